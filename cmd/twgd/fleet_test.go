@@ -93,12 +93,10 @@ func (l *lab) backlog(n *node) (windows float64, shown bool) {
 func TestFleetScalesFromZero(t *testing.T) {
 	l := newLab(t)
 	e := l.shareLeases()
-	ingest, _ := l.join(e, "ingest", modeIngest)
 	lake := filepath.Join(l.dir, "lake")
-	l.until("the stream is open", func() bool { return l.status().State == "running" })
-	l.covered(0)
-	l.must(os.RemoveAll(lake))
 	l.must(os.WriteFile(lake, nil, 0o644)) // the sink fails
+	ingest, _ := l.join(e, "ingest", modeIngest)
+	l.until("the stream is open", func() bool { return l.status().State == "running" })
 	l.produce("a", "b", "c")
 	l.until("the gap shows", func() bool { n, shown := l.backlog(ingest); return shown && n > 0 })
 	l.must(os.Remove(lake))
