@@ -156,9 +156,6 @@ func (c *ingest) assign(a sources.Assignment) {
 		backoff: retry.Backoff{Base: 100 * time.Millisecond, Max: 10 * time.Second},
 		urgent:  !c.leaving.IsZero(), answered: -1, place: -1,
 	}
-	if s := c.opt.Duplicates; s != nil && s.Begin != nil {
-		s.Begin(a.Partition)
-	}
 	for _, l := range c.opt.Lanes {
 		l.Fill(a.Partition, record.Span{From: genesis.(int64), To: a.Next})
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -195,7 +195,7 @@ func BenchmarkScreening(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				opt.Duplicates = &pipeline.DuplicateCheck{Checker: s, Drop: true, Log: func(context.Context, []duplicates.Noted) error { return nil }}
+				opt.Duplicates = &pipeline.DuplicateCheck{Checker: s, Drop: true, Log: logNothing}
 			}
 			s := pipeline.NewIntake(opt)
 			ctx, cancel := context.WithCancel(b.Context())
@@ -211,3 +211,5 @@ func BenchmarkScreening(b *testing.B) {
 		})
 	}
 }
+
+func logNothing(context.Context, raw.Duplicates) error { return nil }

@@ -12,8 +12,8 @@ import (
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // DuplicateCheck finds records whose content was seen before. It runs after raw has stored them and
@@ -30,14 +30,10 @@ type DuplicateCheck struct {
 	// quarter of the budget. 0 means 250 ms.
 	Patience time.Duration
 
-	// Begin is called at each assignment of a partition, before Log is called for it, because
-	// another process may have written to the partition's log meanwhile. It must not wait. It may
-	// be nil.
-	Begin func(p record.Partition)
-
 	// Log stores the duplicates that will be dropped. They are durable when it returns nil. It is
-	// called only if Drop is set, and must be safe for concurrent use.
-	Log func(ctx context.Context, noted []duplicates.Noted) error
+	// called only if Drop is set, and in the order of each partition's offsets. Calls overlap only if
+	// the earlier one has exceeded its time limit.
+	Log func(ctx context.Context, dropped raw.Duplicates) error
 }
 
 // dedupOutcome is the outcome of a check, or of a write to the duplicate log.
@@ -70,7 +66,7 @@ func (c *ingest) stepDedup(ctx context.Context, now time.Time) {
 	for g := c.stage.ask(now); g != nil; g = c.stage.ask(now) {
 		c.askDuplicates(ctx, g)
 	}
-	for g := c.stage.note(now); g != nil; g = c.stage.note(now) {
+	if g := c.stage.note(now); g != nil {
 		c.logDuplicates(ctx, g)
 	}
 	c.offerChecked(now)
@@ -101,14 +97,15 @@ func (c *ingest) askDuplicates(ctx context.Context, g *group) {
 
 // logDuplicates writes the duplicates of a group to the log, in one call.
 func (c *ingest) logDuplicates(ctx context.Context, g *group) {
-	noted := make([]duplicates.Noted, len(g.duplicates))
-	for i, t := range g.duplicates {
-		noted[i] = t.noted
+	dropped := raw.Duplicates{}
+	for _, t := range g.duplicates {
+		p := t.of.offered.Batch.Partition
+		dropped[p] = append(dropped[p], t.entries...)
 	}
 	ctx, cancel := context.WithDeadline(ctx, g.bound)
 	c.tasks.begin("logging duplicates", func() {
 		defer cancel()
-		c.sendOutcome(dedupOutcome{group: g, logged: true, err: c.opt.Duplicates.Log(ctx, noted)})
+		c.sendOutcome(dedupOutcome{group: g, logged: true, err: c.opt.Duplicates.Log(ctx, dropped)})
 	})
 }
 
@@ -200,13 +197,12 @@ type deduplication struct {
 	window   time.Duration
 	patience time.Duration
 	checker  *dedup.Checker
-	filter   *dedupset.Filter   // nil without a cluster
-	log      *duplicates.Writer // the duplicate log
+	filter   *dedupset.Filter // nil without a cluster
 }
 
 // openDedup prepares the duplicate check against the cluster's dedup set. It returns nil if dedup
 // is off, or if the node reads no source.
-func (s *Stream) openDedup(o *openStream, exclusive bool) (*deduplication, error) {
+func (s *Stream) openDedup(o *openStream) (*deduplication, error) {
 	c := &s.cfg.Dedup
 	if !c.Active() || !s.opt.Ingest {
 		return nil, nil
@@ -224,8 +220,6 @@ func (s *Stream) openDedup(o *openStream, exclusive bool) (*deduplication, error
 	if d.checker, err = s.cfg.Checker(claims, o.raw.Identity); err != nil {
 		return nil, fmt.Errorf("dedup: %w", err)
 	}
-	d.log = duplicates.NewWriter(duplicates.Options{Bucket: o.bucket, Stream: s.cfg.Name, Node: s.opt.Node, Instance: s.opt.Instance,
-		Local: exclusive, Log: s.log})
 	return d, nil
 }
 
@@ -262,22 +256,7 @@ func (d *deduplication) check(r *rejectLog) *DuplicateCheck {
 	if d == nil {
 		return nil
 	}
-	return &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Begin: d.log.Forget, Log: func(ctx context.Context, noted []duplicates.Noted) error {
-		err := d.log.Append(ctx, noted)
-		for i := range noted {
-			if err == nil {
-				r.drop(int64(len(noted[i].Dropped)))
-			}
-		}
-		return err
-	}}
-}
-
-func (d *deduplication) close() error {
-	if d == nil {
-		return nil
-	}
-	return d.log.Close()
+	return &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Log: r.logDuplicates}
 }
 
 // status completes the counts of the intake; st is nil without dedup.

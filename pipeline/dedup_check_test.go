@@ -19,10 +19,10 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -33,7 +33,6 @@ type judge struct {
 	before func(context.Context) error
 	notes  func(context.Context) error
 	noted  map[record.Partition][]int64
-	begun  []string
 }
 
 func (j *judge) Check(ctx context.Context, batches []dedup.Batch) (dedup.Verdict, error) {
@@ -60,7 +59,7 @@ func (j *judge) Check(ctx context.Context, batches []dedup.Batch) (dedup.Verdict
 	return v, nil
 }
 
-func (j *judge) note(ctx context.Context, all []duplicates.Noted) error {
+func (j *judge) note(ctx context.Context, all raw.Duplicates) error {
 	j.mu.Lock()
 	notes := j.notes
 	j.mu.Unlock()
@@ -74,12 +73,12 @@ func (j *judge) note(ctx context.Context, all []duplicates.Noted) error {
 	if j.noted == nil {
 		j.noted = map[record.Partition][]int64{}
 	}
-	for _, n := range all {
-		for _, d := range n.Dropped {
-			if d.Offset < n.Span.From || d.Offset >= n.Span.To || d.Original != [8]byte{9} || d.ID == (record.ID{}) {
-				panic(fmt.Sprintf("%+v of %v", d, n.Span))
+	for p, list := range all {
+		for _, d := range list {
+			if d.Original != [8]byte{9} || d.ID == (record.ID{}) {
+				panic(fmt.Sprintf("%+v of %v", d, p))
 			}
-			j.noted[n.Partition] = append(j.noted[n.Partition], d.Offset)
+			j.noted[p] = append(j.noted[p], d.Offset)
 		}
 	}
 	return nil
@@ -89,12 +88,6 @@ func (j *judge) set(before, notes func(context.Context) error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.before, j.notes = before, notes
-}
-
-func (j *judge) begin(p record.Partition) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.begun = append(j.begun, fmt.Sprintf("%s after %d notes", p.Topic, len(j.noted[p])))
 }
 
 func (j *judge) of(p record.Partition) []int64 {
@@ -118,7 +111,7 @@ func hanging(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 func dedupOutcome(t *testing.T, files bool, lo lane.Options, opt pipeline.IntakeOptions, f func(*fixture, *judge)) {
 	t.Helper()
 	j := &judge{}
-	opt.Duplicates = &pipeline.DuplicateCheck{Checker: j, Drop: true, Begin: j.begin, Log: j.note}
+	opt.Duplicates = &pipeline.DuplicateCheck{Checker: j, Drop: true, Log: j.note}
 	withLane(t, files, lo, opt, func(h *fixture) { f(h, j) })
 }
 
@@ -181,23 +174,6 @@ func (h *fixture) covers(p record.Partition, next int64) {
 	if !set.Covers(record.Span{From: 0, To: next}) {
 		h.Errorf("%v is covered, want all below %d", set, next)
 	}
-}
-
-// Begin is called for each assignment before duplicates of the partition are logged.
-func TestAssignmentsAreTold(t *testing.T) {
-	dedupOutcome(t, false, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture, j *judge) {
-		h.src.Poll(orders, h.assign(orders), 0, 20)
-		time.Sleep(2 * time.Second)
-		h.src.Revoke(false, orders)
-		time.Sleep(time.Minute)
-		h.assign(bills)
-		h.src.Poll(orders, h.assign(orders), 20, 30)
-		time.Sleep(2 * time.Second)
-		want := fmt.Sprintf("[%[1]s after 0 notes %[2]s after 0 notes %[1]s after 2 notes]", orders.Topic, bills.Topic)
-		if got := fmt.Sprint(j.begun); got != want || len(j.of(orders)) != 3 {
-			t.Errorf("told %s, want %s", got, want)
-		}
-	})
 }
 
 func TestMeasuringDropsNothing(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // dedupStage holds batches that are stored and not yet checked for duplicates. It makes decisions
@@ -17,7 +17,9 @@ import (
 // Batches are checked in the order in which they were stored, in groups over all partitions. A
 // group takes all waiting batches when a slot is free. So a quiet stream has no delay, and a busy
 // one sends large groups. Answers arrive in any order, but the batches of a partition leave in
-// their original order, because the files of a sink hold contiguous offsets.
+// their original order, because the files of a sink hold contiguous offsets. The duplicate log takes
+// offsets in order too: one write runs at a time, with all groups in front of the first one that has
+// no answer yet.
 //
 // No request can block the stage. Each has a time limit, after which its batches leave whole. While
 // the stage holds much of the budget, a check has less time, so that the source is not paused. If
@@ -37,7 +39,8 @@ type dedupStage struct {
 	asking   dedupQueue
 	noting   dedupQueue
 	circuit  retry.Circuit // of writes to the duplicate log
-	answers  []*group      // groups with duplicates to log, waiting for a slot
+	answers  []*group      // groups with duplicates to log, by number
+	asked    int           // groups so far
 	ready    []*staged     // may leave
 	bytes    int64
 	counts   DedupStatus
@@ -52,6 +55,7 @@ type staged struct {
 
 // group is a set of batches that are checked together.
 type group struct {
+	number     int // in the order of the checks
 	batches    []*staged
 	asked      time.Time
 	bound      time.Time       // time limit; then the batches leave without the outcome
@@ -65,7 +69,7 @@ type group struct {
 type duplicateRows struct {
 	of      *staged
 	indices []int // ascending
-	noted   duplicates.Noted
+	entries []raw.Duplicate
 }
 
 // dedupQueue is the set of running requests of one kind.
@@ -76,7 +80,7 @@ type dedupQueue struct {
 
 const (
 	groupRecords = 10_000           // records in a group, unless one batch has more; about what fits into one entry of the replicated log
-	groups       = 4                // concurrent checks, and as many concurrent writes to the log
+	groups       = 4                // concurrent checks; as many writes to the log may hang
 	askBound     = 5 * time.Second  // far above the time limit of a claim itself
 	noteBound    = 10 * time.Second // from the answer on
 	probeBound   = 2 * time.Second  // of a write to the log while the circuit is open; a failure that takes longer counts as hanging
@@ -159,7 +163,8 @@ func (s *dedupStage) ask(now time.Time) *group {
 		}
 		n++
 	}
-	g := &group{batches: slices.Clone(s.waiting[:n]), asked: now, bound: now.Add(askBound)}
+	s.asked++
+	g := &group{number: s.asked, batches: slices.Clone(s.waiting[:n]), asked: now, bound: now.Add(askBound)}
 	clear(s.waiting[:n])
 	if s.waiting = s.waiting[n:]; len(s.waiting) == 0 {
 		s.waiting = nil
@@ -208,6 +213,7 @@ func (s *dedupStage) answered(g *group, v dedup.Verdict, err error, now time.Tim
 	if len(g.duplicates) > 0 {
 		g.bound = now.Add(noteBound)
 		s.answers = append(s.answers, g)
+		slices.SortFunc(s.answers, func(a, b *group) int { return a.number - b.number })
 	}
 }
 
@@ -224,40 +230,44 @@ func duplicatesOf(g *group, all []dedup.Duplicate) (out []duplicateRows) {
 	for _, t := range all {
 		b := g.batches[t.Batch]
 		if n := len(out); n == 0 || out[n-1].of != b {
-			batch := b.offered.Batch
-			out = append(out, duplicateRows{of: b, noted: duplicates.Noted{Partition: batch.Partition, Span: batch.Span()}})
+			out = append(out, duplicateRows{of: b})
 		}
 		last := &out[len(out)-1]
 		last.indices = append(last.indices, t.Record)
-		last.noted.Dropped = append(last.noted.Dropped,
-			duplicates.Dropped{Offset: b.offered.Batch.Records[t.Record].Offset, ID: b.offered.IDs()[t.Record], Original: t.Of})
+		last.entries = append(last.entries,
+			raw.Duplicate{Offset: b.offered.Batch.Records[t.Record].Offset, ID: b.offered.IDs()[t.Record], Original: t.Of})
 	}
 	return out
 }
 
-// note returns the next group whose duplicates must be logged, or nil if there is none or no slot
-// is free. While the circuit is open, no group waits for a slot.
+// note returns the group whose duplicates must be logged now, or nil. It joins all groups that are
+// ready into the first one. While the circuit is open, no group waits for a write.
 func (s *dedupStage) note(now time.Time) *group {
-	for len(s.answers) > 0 {
-		full := s.noting.full()
-		_, open := s.circuit.Open()
-		if full && !open {
-			return nil
-		}
-		g := s.answers[0]
-		s.answers = slices.Delete(s.answers, 0, 1)
-		if full || s.circuit.Refuses(now) {
-			s.pass(g, uncheckedLog)
-			continue
-		}
-		if g.attempt, _ = s.circuit.Admit(now); g.attempt.Probe {
-			g.bound = now.Add(probeBound)
-		}
-		g.begun = now
-		s.noting.begin(g)
-		return g
+	busy := s.noting.full() || s.noting.first() != nil
+	if _, open := s.circuit.Open(); open && (busy || s.circuit.Refuses(now)) {
+		s.passAnswers(uncheckedLog)
 	}
-	return nil
+	ready, unanswered := 0, s.asking.first()
+	for ready < len(s.answers) && (unanswered == nil || s.answers[ready].number < unanswered.number) {
+		ready++
+	}
+	if busy || ready == 0 {
+		return nil
+	}
+	g := s.answers[0]
+	for _, next := range s.answers[1:ready] {
+		g.duplicates = append(g.duplicates, next.duplicates...)
+		if next.bound.Before(g.bound) {
+			g.bound = next.bound
+		}
+	}
+	s.answers = slices.Delete(s.answers, 0, ready)
+	if g.attempt, _ = s.circuit.Admit(now); g.attempt.Probe {
+		g.bound = now.Add(probeBound)
+	}
+	g.begun = now
+	s.noting.begin(g)
+	return g
 }
 
 // noted handles the outcome of a write to the log. Only logged duplicates are dropped.
@@ -267,32 +277,18 @@ func (s *dedupStage) noted(g *group, err error, now time.Time) {
 		return
 	}
 	if err != nil && !now.Before(g.begun.Add(probeBound)) {
-		s.hung(g, now)
+		s.circuit.Fail(now, g.attempt, 0)
 	} else {
 		s.circuit.Succeed(g.attempt)
 	}
-	switch {
-	case err != nil:
-		s.pass(g, uncheckedLog)
-		return
-	}
 	for _, t := range g.duplicates {
+		if !raw.Logged(t.of.offered.Batch.Partition, err) {
+			s.passOne(t.of, len(t.indices), uncheckedLog)
+			continue
+		}
 		t.of.offered.Dropped = t.indices
 		s.counts.Dropped += int64(len(t.indices))
 		s.settle(t.of)
-	}
-}
-
-// hung counts a write that had no answer in time. If that opens the circuit, the other writes get
-// the time limit of a probe.
-func (s *dedupStage) hung(g *group, now time.Time) {
-	if !s.circuit.Fail(now, g.attempt, 0) {
-		return
-	}
-	for _, other := range s.noting.under {
-		if short := now.Add(probeBound); short.Before(other.bound) {
-			other.bound = short
-		}
 	}
 }
 
@@ -322,7 +318,7 @@ func (s *dedupStage) passOne(b *staged, records int, reason string) {
 func (s *dedupStage) expire(now time.Time) {
 	s.hurry()
 	s.asking.expire(now, func(g *group) { s.pass(g, uncheckedTimeout) })
-	s.noting.expire(now, func(g *group) { s.pass(g, uncheckedLog); s.hung(g, now) })
+	s.noting.expire(now, func(g *group) { s.pass(g, uncheckedLog); s.circuit.Fail(now, g.attempt, 0) })
 	if s.asking.stuck() {
 		s.passWaiting(uncheckedTimeout)
 	}
@@ -333,6 +329,13 @@ func (s *dedupStage) expire(now time.Time) {
 		}
 		return gone
 	})
+}
+
+func (s *dedupStage) passAnswers(reason string) {
+	for _, g := range s.answers {
+		s.pass(g, reason)
+	}
+	s.answers = nil
 }
 
 func (s *dedupStage) passWaiting(reason string) {
@@ -349,10 +352,7 @@ func (s *dedupStage) end() {
 			s.pass(g, uncheckedStopped)
 		}
 	}
-	for _, g := range s.answers {
-		s.pass(g, uncheckedStopped)
-	}
-	s.answers = nil
+	s.passAnswers(uncheckedStopped)
 	s.passWaiting(uncheckedStopped)
 }
 
@@ -388,7 +388,15 @@ func (d *dedupQueue) full() bool { return len(d.under) >= d.slots }
 
 // stuck reports whether every slot is taken by a request that has exceeded its time limit.
 func (d *dedupQueue) stuck() bool {
-	return d.full() && !slices.ContainsFunc(d.under, func(g *group) bool { return !g.over })
+	return d.full() && d.first() == nil
+}
+
+// first returns the oldest request that has not exceeded its time limit, or nil.
+func (d *dedupQueue) first() *group {
+	if i := slices.IndexFunc(d.under, func(g *group) bool { return !g.over }); i >= 0 {
+		return d.under[i]
+	}
+	return nil
 }
 
 func (d *dedupQueue) expire(now time.Time, pass func(*group)) {

@@ -61,7 +61,7 @@ func (m *minutes) step(t *testing.T, step string) {
 		for g := m.note(m.now); g != nil; g = m.note(m.now) {
 			var all []string
 			for _, w := range g.duplicates {
-				all = append(all, fmt.Sprintf("%s:%d", m.names[w.of], len(w.noted.Dropped)))
+				all = append(all, fmt.Sprintf("%s:%d", m.names[w.of], len(w.entries)))
 			}
 			m.log = append(m.log, fmt.Sprintf("%d[%s]", slices.Index(m.groups, g)+1, strings.Join(all, " ")))
 		}
@@ -168,6 +168,11 @@ func TestStage(t *testing.T) {
 	f(true, "a5 b5 a5 ask 1:a0.1,b0.0 note 1;", "1(a0 b0 a1) 1[a0:1 b0:1] a0-1 a1 b0-0")
 	f(true, "a5 ask 1:a0.1 note a5 b5 ask 2: 1;", "1(a0) 1[a0:1] 2(a1 b0) b0 a0-1 a1")
 	f(false, "a5 b5 ask 1:a0.1,a0.3 note", "1(a0 b0) a0 b0")
+	// The log gets duplicates in order: a write waits for earlier answers and for the write before it,
+	// and takes all groups that are ready.
+	f(true, "a5 ask a5 ask 2:a1.1 note 1:a0.1 note 1;", "1(a0) 2(a1) 1[a0:1 a1:1] a0-1 a1-1")
+	f(true, "a5 ask +1s a5 ask 2:a1.1 note +4s note 2;", "1(a0) 2(a1) a0 2[a1:1] a1-1")
+	f(true, "a5 ask 1:a0.1 note a5 ask b5 ask 2:a1.1 3:b0.1 note 1; note 2;!", "1(a0) 1[a0:1] 2(a1) 3(b0) a0-1 2[a1:1 b0:1] a1 b0")
 	// If the log or the check fails, batches leave whole.
 	f(true, "a5 b5 ask 1:a0.1 note 1;!", "1(a0 b0) b0 1[a0:1] a0")
 	f(true, "a5 b5 ask 1!no_leader note", "1(a0 b0) a0 b0")
@@ -180,11 +185,10 @@ func TestStage(t *testing.T) {
 		"1(a0) 2(a1) 3(a2) 4(a3) a0 a1 a2 a3 a4 a5 5(a6) a6")
 	f(true, "a1 b1 c1 d1 ask e1 ask 1: 2:", "1(a0 b0 c0 d0) 2(e0) a0 b0 c0 d0 e0")
 	f(true, "a1 ask b1 ask c1 ask d1 ask 1:a0.0 2:b0.0 3:c0.0 4:d0.0 note e1 ask 5:e0.0 note +9s f1 ask 6:f0.0 +1s note",
-		"1(a0) 2(b0) 3(c0) 4(d0) 1[a0:1] 2[b0:1] 3[c0:1] 4[d0:1] 5(e0) 6(f0) a0 b0 c0 d0 e0 f0")
-	// A hanging write opens the circuit. Other running writes then have two seconds, and batches
-	// with duplicates pass immediately, except for one probe after a pause.
-	f(true, "a5 ask 1:a0.1 note +3s b5 ask 2:b0.1 note +7s +1s +1s",
-		"1(a0) 1[a0:1] 2(b0) 2[b0:1] a0 b0")
+		"1(a0) 2(b0) 3(c0) 4(d0) 1[a0:1 b0:1 c0:1 d0:1] 5(e0) 6(f0) a0 b0 c0 d0 e0 f0")
+	// A hanging write opens the circuit. Batches with duplicates then pass immediately, except for
+	// one probe after a pause.
+	f(true, "a5 ask 1:a0.1 note +3s b5 ask 2:b0.1 note +7s note", "1(a0) 1[a0:1] 2(b0) a0 b0")
 	const hung = "a5 ask 1:a0.1 note +10s 1;! "
 	f(true, hung+"b5 ask 2:b0.1 note c5 ask 3:c0.1 note", "1(a0) 1[a0:1] a0 2(b0) b0 3(c0) c0")
 	f(true, hung+"+1s b5 ask 2:b0.1 note c5 ask 3:c0.1 note 2; d5 ask 4:d0.1 note 4;", "1(a0) 1[a0:1] a0 2(b0) 2[b0:1] 3(c0) c0 b0-1 4(d0) 4[d0:1] d0-1")
@@ -238,12 +242,13 @@ type diced struct {
 	since   map[*staged]time.Time
 	whole   int64 // records that left although they had no answer or were duplicates
 	clean   map[*staged]bool
+	written map[record.Partition]int64 // how far the log was asked to store
 }
 
 func newDiced(t *testing.T, seed uint64) *diced {
 	m := &minutes{dedupStage: newDedupStage(seed%4 > 0, askBound), now: time.Unix(0, 0), names: map[*staged]string{}, puts: map[string]int{}}
 	return &diced{T: t, minutes: m, dice: rand.New(rand.NewPCG(seed, 3)), twins: map[*staged][]int{}, notes: map[*staged]bool{},
-		order: map[record.Partition][]*staged{}, since: map[*staged]time.Time{}, clean: map[*staged]bool{}}
+		order: map[record.Partition][]*staged{}, since: map[*staged]time.Time{}, clean: map[*staged]bool{}, written: map[record.Partition]int64{}}
 }
 
 func (d *diced) play() {
@@ -295,6 +300,13 @@ func (d *diced) work() {
 	}
 	for g := d.note(d.now); g != nil; g = d.note(d.now) {
 		d.writing = append(d.writing, g)
+		for _, w := range g.duplicates {
+			b := w.of.offered.Batch
+			if b.First < d.written[b.Partition] {
+				d.Errorf("%s is logged out of order", d.names[w.of])
+			}
+			d.written[b.Partition] = b.Next
+		}
 	}
 	for _, b := range d.leave() {
 		d.left(b)

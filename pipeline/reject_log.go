@@ -12,10 +12,10 @@ import (
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // rejectLog records the rejects of a stream's sinks. The reject log beside raw is complete. The
@@ -23,7 +23,7 @@ import (
 type rejectLog struct {
 	writer       *rejects.Writer
 	index        *rejects.Index
-	duplicates   *duplicates.Reader // the duplicate log
+	duplicates   *raw.DuplicateLog
 	quarantine   *quarantine.Quarantine
 	bucket       objstore.Bucket // of the quarantine
 	hideReplayed bool            // keep rejects of recovery out of the quarantine
@@ -180,27 +180,34 @@ func (r *rejectLog) follow(ctx context.Context, covered func(sink string, p reco
 	}
 }
 
-// count adds up the dropped duplicates. It skips damaged parts of the log, which an audit reports.
+// count reads how many duplicates all nodes have dropped. It skips damage, which an audit reports.
 func (r *rejectLog) count(ctx context.Context) error {
-	totals, err := r.duplicates.Totals(ctx)
+	total, err := r.duplicates.Total(ctx)
 	if err != nil && !errors.Is(err, avrofile.ErrDamaged) {
 		return err
 	}
-	sum := int64(0)
-	for _, n := range totals {
-		sum += n
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.dropped, r.known = max(r.dropped, sum), true
+	r.dropped, r.known = max(r.dropped, total), true
 	return nil
 }
 
-// drop counts duplicates that this process has dropped, until the log is read again.
-func (r *rejectLog) drop(n int64) {
+// logDuplicates stores duplicates, and counts them until the log is read again. It adds them to the
+// count from before the write, because a count that is read meanwhile may have them already.
+func (r *rejectLog) logDuplicates(ctx context.Context, all raw.Duplicates) error {
+	r.mu.Lock()
+	total := r.dropped
+	r.mu.Unlock()
+	err := r.duplicates.Append(ctx, all)
+	for p, list := range all {
+		if raw.Logged(p, err) {
+			total += int64(len(list))
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.dropped += n
+	r.dropped = max(r.dropped, total)
+	return err
 }
 
 // counts returns the counts of the logs, or nil until they have been read.
@@ -272,7 +279,7 @@ func (r *rejectLog) close() error {
 }
 
 // openRejects opens the reject log beside raw, and the quarantine. It does not connect.
-func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket) (*rejectLog, error) {
+func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket, duplicates *raw.DuplicateLog) (*rejectLog, error) {
 	view, err := objstore.Open(ctx, string(s.cfg.Quarantine.To), objstore.Options{SpoolDir: s.opt.SpoolDir, Later: true})
 	if err != nil {
 		return nil, errors.Join(errors.New("opening the quarantine"), err)
@@ -281,7 +288,7 @@ func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket) (*reje
 		bucket: view, hideReplayed: s.cfg.Recovery.Quarantine == "skip", log: s.log,
 		writer:     rejects.NewWriter(rejects.Options{Bucket: bucket, Stream: s.cfg.Name, Node: s.opt.Node, Instance: s.opt.Instance}),
 		index:      rejects.NewIndex(bucket, s.cfg.Name),
-		duplicates: duplicates.NewReader(bucket, s.cfg.Name),
+		duplicates: duplicates,
 		quarantine: quarantine.New(quarantine.Options{Bucket: view, Stream: s.cfg.Name, Node: s.opt.client(), Budget: int64(s.cfg.Quarantine.Budget)}),
 		logged:     map[string]map[string]bool{},
 		reported:   map[sinkPartition]*record.SpanSet{},

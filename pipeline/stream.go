@@ -182,6 +182,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })
 	guard.Go(ctx, &running, func() { o.rejects.follow(beside, o.covered) })
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })
+	guard.Go(ctx, &running, func() { o.raw.Duplicates().Run(beside) })
 	guard.Go(ctx, &running, func() { s.retain(recovering, o) })
 	if s.opt.Ingest {
 		guard.Go(ctx, &running, func() { s.forgetter(o).Run(recovering) })
@@ -264,10 +265,10 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
-	if o.rejects, err = s.openRejects(ctx, o.bucket); err != nil {
+	if o.rejects, err = s.openRejects(ctx, o.bucket, o.raw.Duplicates()); err != nil {
 		return nil, err
 	}
-	if o.dedup, err = s.openDedup(o, exclusive); err != nil {
+	if o.dedup, err = s.openDedup(o); err != nil {
 		return nil, err
 	}
 	for i := range s.cfg.Sinks {
@@ -357,7 +358,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		},
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      o.noted(c.Name),
-		Duplicates: recovery.LeaveOut(o.rejects.duplicates, o.rejects.index, c.Name, count, s.log),
+		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
 		Values:     values, Traces: s.opt.Traces,
 		Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}))
@@ -408,7 +409,7 @@ func (o *openStream) close() (err error) {
 	if o.raw != nil {
 		err = errors.Join(err, o.raw.Close())
 	}
-	err = errors.Join(err, o.rejects.close(), o.dedup.close())
+	err = errors.Join(err, o.rejects.close())
 	if o.bucket != nil {
 		err = errors.Join(err, o.bucket.Close())
 	}

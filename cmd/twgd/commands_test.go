@@ -15,9 +15,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 func TestUsage(t *testing.T) {
@@ -188,18 +187,21 @@ func (l *lab) parquet() []string {
 	return files
 }
 
-// note adds a duplicate to the duplicate log, and returns the log's file.
-func (l *lab) note(topicID string) (path string) {
+// note adds two commits to the duplicate log, and returns the log's file.
+func (l *lab) note() (path string) {
 	l.Helper()
-	id, err := record.ParseTopicID(topicID)
-	l.must(err)
 	b, err := objstore.Open(l.Context(), "file://"+l.dir+"/raw", objstore.Options{})
 	l.must(err)
 	defer b.Close()
-	p := record.Partition{Cluster: "another", Topic: "orders", TopicID: id}
-	w := duplicates.NewWriter(duplicates.Options{Bucket: b, Stream: "orders", Node: "n", Instance: "i"})
-	n := duplicates.Noted{Partition: p, Span: record.Span{From: 0, To: 3}, Dropped: []duplicates.Dropped{{Offset: 1}}}
-	l.must(w.Append(l.Context(), []duplicates.Noted{n}))
+	store, err := raw.Open(l.Context(), raw.Options{Bucket: b, Stream: "orders", Codec: "null"})
+	l.must(err)
+	defer store.Close()
+	all, err := store.Partitions(l.Context())
+	l.must(err)
+	p := all[0]
+	for offset := range int64(2) {
+		l.must(store.Duplicates().Append(l.Context(), raw.Duplicates{p: {{Offset: offset}}}))
+	}
 	return filepath.Join(l.dir, "raw", "orders", "_duplicates", filepath.FromSlash(p.Path()), objstore.NumberName(0)+".avro")
 }
 
@@ -239,9 +241,9 @@ func TestAuditFindsWhatIsMissing(t *testing.T) {
 		l.wants(exitDamaged, []string{"damaged: ", "at byte"}, "raw", "verify", "-c", file)
 		l.wants(exitDamaged, nil, "raw", "cat", "-c", file)
 	})
-	l.flipped(l.note(r.Partitions[0].TopicID), func() {
-		l.wants(exitDamaged, []string{"damaged: orders/_duplicates/"}, "raw", "verify", "-c", file)
-		l.wants(exitDamaged, []string{"damage: notes of duplicates: orders/_duplicates/"}, "audit", "-c", file, "--full")
+	l.flipped(l.note(), func() {
+		l.wants(exitDamaged, []string{"damaged: ", "orders/_duplicates/"}, "raw", "verify", "-c", file)
+		l.wants(exitDamaged, []string{"damage: the duplicate log of orders/0", "orders/_duplicates/"}, "audit", "-c", file, "--full")
 	})
 	l.wants(exitDone, []string{"1 chains are intact"}, "raw", "verify", "-c", file)
 	l.wants(exitDone, nil, "audit", "-c", file, "--full")

@@ -21,7 +21,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -393,22 +392,19 @@ func rawVerifyCommand() *cobra.Command {
 		Example: "  twgd raw verify -c twgd.yaml --topic orders",
 	}, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 		out := verifyResult{len(partitions), []findingInfo{}}
-		notes := duplicates.NewReader(s.Bucket, s.Config.Name)
 		damaged := 0
+		found := func(f raw.Finding) {
+			out.Findings = append(out.Findings, newFinding(f))
+			if f.Kind == raw.Damaged {
+				damaged++
+			}
+		}
 		p := newProgress(cmd)
 		for i, part := range partitions {
 			p.tell(fmt.Sprintf("verifying %v, %d of %d", part, i+1, len(partitions)))
-			err := s.Raw.Verify(cmd.Context(), part, func(f raw.Finding) {
-				out.Findings = append(out.Findings, newFinding(f))
-				if f.Kind == raw.Damaged {
-					damaged++
-				}
-			})
+			err := s.Raw.Verify(cmd.Context(), part, found)
 			if err == nil {
-				err = notes.Verify(cmd.Context(), part, func(key string, fault error) {
-					out.Findings = append(out.Findings, findingInfo{Topic: part.Topic, Partition: part.Number, Kind: raw.Damaged.String(), Path: key, Problem: fault.Error()})
-					damaged++
-				})
+				err = s.Raw.Duplicates().Verify(cmd.Context(), part, found)
 			}
 			if err != nil {
 				return fmt.Errorf("verifying %v: %w", part, err)

@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -27,6 +26,7 @@ type Raw interface {
 	Written(ctx context.Context, p record.Partition, offset int64) (time.Time, bool, error)
 	Segments(ctx context.Context, p record.Partition) ([]raw.Segment, error)
 	NotedCoverage(ctx context.Context, p record.Partition, sink string) (record.SpanSet, error)
+	Duplicates() *raw.DuplicateLog
 }
 
 // Broker returns what the source has now.
@@ -69,7 +69,7 @@ type auditor struct {
 	Options
 	facts Facts
 	trail *rejects.Index
-	notes *duplicates.Reader
+	notes *raw.DuplicateLog
 
 	rejects bool // the reject log has entries
 
@@ -102,7 +102,7 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 	}
 	a := &auditor{Options: o}
 	a.facts = Facts{Stream: o.Stream, File: o.File, Program: o.Program, At: o.Now()}
-	a.trail, a.notes = rejects.NewIndex(o.Bucket, o.Stream), duplicates.NewReader(o.Bucket, o.Stream)
+	a.trail, a.notes = rejects.NewIndex(o.Bucket, o.Stream), o.Raw.Duplicates()
 	a.readOriginals(ctx)
 	if err := a.listRaw(ctx); err != nil {
 		return a.facts, err

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // readChain reads a chain up to Next: all of it, or only what the last audit has not read. The
@@ -162,13 +162,11 @@ type droppedRecord struct {
 
 // gather reads the duplicate log of all partitions. It returns nil if the log is empty or cannot be
 // read, which is reported elsewhere.
-func gather(ctx context.Context, notes *duplicates.Reader, partitions []record.Partition) *originals {
+func gather(ctx context.Context, notes *raw.DuplicateLog, partitions []record.Partition) *originals {
 	s := &originals{of: partitions, there: map[[8]byte]bool{}, meant: map[record.Partition]*record.SpanSet{}}
 	for i, p := range partitions {
-		err := notes.Each(ctx, p, record.Span{From: 0, To: Never}, func(named []duplicates.Dropped) {
-			for n := range named {
-				s.dropped = append(s.dropped, droppedRecord{named[n].Original, named[n].ID.Tail(), int32(i), named[n].Offset})
-			}
+		err := notes.Each(ctx, p, record.Span{From: 0, To: Never}, func(d raw.Duplicate) {
+			s.dropped = append(s.dropped, droppedRecord{d.Original, d.ID.Tail(), int32(i), d.Offset})
 		})
 		if err != nil && !errors.Is(err, avrofile.ErrDamaged) {
 			return nil
@@ -209,16 +207,9 @@ func (s *originals) mean(p record.Partition, offset int64) {
 func (s *originals) missing() []record.SpanSet {
 	s.follow()
 	out := make([]record.SpanSet, len(s.of))
-	for _, stood := range []bool{false, true} { // a record with two entries has lost its original only if both are missing
-		for _, t := range s.dropped {
-			one := record.Span{From: t.offset, To: t.offset + 1}
-			switch meant := s.meant[s.of[t.partition]]; {
-			case s.there[t.original] != stood || meant == nil || !meant.Covers(one):
-			case stood:
-				out[t.partition].Remove(one)
-			default:
-				out[t.partition].Add(one)
-			}
+	for _, t := range s.dropped {
+		if meant := s.meant[s.of[t.partition]]; !s.there[t.original] && meant != nil && meant.Covers(only(t.offset)) {
+			out[t.partition].Add(only(t.offset))
 		}
 	}
 	return out

@@ -382,8 +382,8 @@ func (j *judge) missingOriginals(f *PartitionFacts, within record.Span) {
 	set := f.WithoutOriginal.Within(within)
 	for _, o := range set.Spans() {
 		j.found(f.Partition, "original_missing", "", &o, "%v of %v were dropped as duplicates, but raw has no original of them: a part of raw is lost, or was read again while its duplicate log was kept. "+
-			"No sink has their content. To write it into a table, move the partition's duplicate log, %s/_duplicates/%s, away, and run:\n%s",
-			o, f.Partition, j.facts.Stream, f.Partition.Path(), j.remedy(f.Partition, "SINK", o))
+			"No sink has their content. To write it into a table, stop the nodes, move the duplicate log, %s/_duplicates, away, start them, and run:\n%s",
+			o, f.Partition, j.facts.Stream, j.remedy(f.Partition, "SINK", o))
 	}
 }
 

@@ -3,25 +3,28 @@ package audit
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // countNotes reads the counts of the duplicate log. It runs after the sinks were read, because a
 // duplicate is logged before the sink's coverage includes it.
 func (a *auditor) countNotes(ctx context.Context) {
 	a.Progress("counting dropped duplicates")
-	totals, err := a.notes.Totals(ctx)
-	a.notesFault(err)
+	if total, err := a.notes.Total(ctx); total == 0 && err == nil {
+		return
+	}
 	for i := range a.facts.Partitions {
-		f := &a.facts.Partitions[i]
-		f.Dropped = totals[f.Partition]
+		if f := &a.facts.Partitions[i]; f.Chain != nil {
+			var err error
+			f.Dropped, err = a.notes.Count(ctx, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next})
+			a.notesFault(err)
+		}
 	}
 }
 
@@ -45,18 +48,14 @@ func (a *auditor) readNotes(ctx context.Context, f *PartitionFacts) {
 	}
 	var count int64
 	pairs := make([][]pair, len(f.Sinks))
-	var open []duplicates.Dropped
+	var open []raw.Duplicate
 	flush := func() {
 		a.pairRejected(ctx, f, open, pairs)
 		open = open[:0]
 	}
-	err := a.notes.Each(ctx, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next}, func(named []duplicates.Dropped) {
-		for i := range named {
-			if i == 0 || named[i].Offset != named[i-1].Offset {
-				count++
-			}
-		}
-		if open = append(open, named...); len(open) >= notesAhead {
+	err := a.notes.Each(ctx, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next}, func(d raw.Duplicate) {
+		count++
+		if open = append(open, d); len(open) >= notesAhead {
 			flush()
 		}
 	})
@@ -75,7 +74,7 @@ type pair struct {
 }
 
 // pairRejected records the sinks that have rejected the originals of dropped records.
-func (a *auditor) pairRejected(ctx context.Context, f *PartitionFacts, dropped []duplicates.Dropped, pairs [][]pair) {
+func (a *auditor) pairRejected(ctx context.Context, f *PartitionFacts, dropped []raw.Duplicate, pairs [][]pair) {
 	if len(dropped) == 0 || !a.rejects {
 		return
 	}
@@ -160,11 +159,11 @@ const notesAhead = 100_000
 // dropping finds the dropped records while a chain is read. It reads the log ahead, so that not
 // every batch needs a request.
 type dropping struct {
-	notes *duplicates.Reader
+	notes *raw.DuplicateLog
 	p     record.Partition
 	ids   *record.Hasher
 	to    int64 // end of what named includes
-	named []duplicates.Dropped
+	named []raw.Duplicate
 }
 
 // in returns the offsets of the dropped records in b. Batches must come in order.
@@ -173,7 +172,7 @@ func (d *dropping) in(ctx context.Context, b *record.Batch) (offsets []int64, er
 		d.to = max(b.Next, b.First+notesAhead)
 		d.named, err = d.notes.Within(ctx, d.p, record.Span{From: b.First, To: d.to})
 		if err != nil && !errors.Is(err, avrofile.ErrDamaged) {
-			return nil, fmt.Errorf("reading the duplicate log: %w", err)
+			return nil, err
 		}
 	}
 	for i := range b.Records {
@@ -181,11 +180,8 @@ func (d *dropping) in(ctx context.Context, b *record.Batch) (offsets []int64, er
 		for len(d.named) > 0 && d.named[0].Offset < r.Offset {
 			d.named = d.named[1:]
 		}
-		for n := 0; n < len(d.named) && d.named[n].Offset == r.Offset; n++ {
-			if d.named[n].ID == d.ids.ID(r) {
-				offsets = append(offsets, r.Offset)
-				break
-			}
+		if len(d.named) > 0 && d.named[0].Offset == r.Offset && d.named[0].ID == d.ids.ID(r) {
+			offsets = append(offsets, r.Offset)
 		}
 	}
 	return offsets, nil

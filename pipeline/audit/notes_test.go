@@ -6,33 +6,31 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // note logs records as duplicates of the record at offset 90.
-func (w *world) note(from, to int64, offsets ...int64) {
+func (w *world) note(offsets ...int64) {
 	w.Helper()
-	look := w.look()
-	defer look.Close()
-	ids := record.NewHasher(part)
-	id := func(o int64) (id record.ID) {
-		w.check(look.Read(w.Context(), part, record.Span{From: o, To: o + 1}, func(b *record.Batch) error {
-			id = ids.ID(&b.Records[0])
-			return nil
-		}))
-		return id
-	}
-	n := duplicates.Noted{Partition: part, Span: record.Span{From: from, To: to}}
+	var pairs [][2]int64
 	for _, o := range offsets {
-		n.Dropped = append(n.Dropped, duplicates.Dropped{Offset: o, ID: id(o), Original: id(90).Tail()})
+		pairs = append(pairs, [2]int64{o, 90})
 	}
-	x := duplicates.NewWriter(duplicates.Options{Bucket: w.bucket, Stream: "orders", Node: "n", Instance: "1"})
-	w.check(x.Append(w.Context(), []duplicates.Noted{n}))
-	w.check(x.Close())
+	w.noteFor(pairs...)
+}
+
+// log appends to the duplicate log, as a process that owns the partition.
+func (w *world) log(list ...raw.Duplicate) {
+	w.Helper()
+	r, err := raw.Open(w.Context(), raw.Options{Bucket: w.bucket, Stream: "orders", Codec: "null"})
+	w.check(err)
+	defer r.Close()
+	_, err = r.Begin(w.Context(), part, nil)
+	w.check(err)
+	w.check(r.Duplicates().Append(w.Context(), raw.Duplicates{part: list}))
 }
 
 // without makes the sink have all rows except some.
@@ -66,8 +64,8 @@ func (w *world) duplicates(change func(*Options)) int64 {
 func TestCaseD32AuditAccountsForDuplicates(t *testing.T) {
 	both(t, func(w *world) {
 		all := []int64{40, 41, 42, 43, 44, 45, 46, 47, 48}
-		w.note(40, 50, all...)
-		w.note(60, 70, 61)
+		w.note(all...)
+		w.note(61)
 		w.without(append(slices.Clone(all), 61)...)
 		w.wants("bookkeeping", nil, "accounted")
 		w.wants("rows", rows, "accounted")
@@ -87,8 +85,7 @@ func TestCaseD32AuditAccountsForDuplicates(t *testing.T) {
 // A log entry for another record at the same offset has no effect.
 func TestAuditBelievesOnlyTheRightRecord(t *testing.T) {
 	both(t, func(w *world) {
-		x := duplicates.NewWriter(duplicates.Options{Bucket: w.bucket, Stream: "orders", Node: "n", Instance: "1"})
-		w.check(x.Append(w.Context(), []duplicates.Noted{{Partition: part, Span: *at(40, 50), Dropped: []duplicates.Dropped{{Offset: 47, ID: record.ID{1}}}}}))
+		w.log(raw.Duplicate{Offset: 47, ID: record.ID{1}})
 		w.without(47)
 		w.wants("a row is gone", rows, "unaccounted; rows_missing [40, 60)")
 	})
@@ -98,7 +95,7 @@ func TestAuditBelievesOnlyTheRightRecord(t *testing.T) {
 // rejected themselves.
 func TestAuditFindsTwinsOfARejectedRecord(t *testing.T) {
 	both(t, func(w *world) {
-		w.note(40, 50, 42, 43)
+		w.note(42, 43)
 		w.without(42, 43, 90)
 		w.reject("other", 90)
 		w.wants("another sink has rejected it", nil, "accounted")
@@ -120,11 +117,11 @@ func TestAuditFindsTwinsOfARejectedRecord(t *testing.T) {
 // not asked, because nothing is added to a file.
 func TestAuditLeavesTwinsOfARecordThatWasTakenLater(t *testing.T) {
 	both(t, func(w *world) {
-		w.note(40, 50, 42, 43)
-		w.noteFor([2]int64{60, 91}, [2]int64{60, 90})
+		w.note(42, 43)
+		w.noteFor([2]int64{60, 91})
 		w.reject("lake", 90)
 		w.without(42, 43, 60, 90)
-		w.wants("it is not there", nil, "unaccounted; original_rejected [42, 61)")
+		w.wants("it is not there", nil, "unaccounted; original_rejected [42, 44)")
 		w.without(42, 43, 60)
 		w.wants("it is", nil, "accounted")
 		w.wants("rows", rows, "accounted")
@@ -145,9 +142,10 @@ func (noRanges) State(context.Context, record.Partition) (sinks.FileState, error
 
 func TestAuditNamesDamagedNotes(t *testing.T) {
 	w := newWorld(t, "mem://"+t.Name())
-	w.note(40, 50, 42)
-	w.note(60, 70, 61)
-	key := "orders/_duplicates/" + part.Path() + "/" + objstore.NumberName(40) + ".avro"
+	w.note(42)
+	objects, err := w.bucket.List(w.Context(), "orders/_duplicates/logs/", "", 1)
+	w.check(err)
+	key := objects[0].Key
 	body, err := w.bucket.Read(w.Context(), key)
 	w.check(err)
 	body[len(body)-20] ^= 1
@@ -171,12 +169,11 @@ func (w *world) noteFor(pairs ...[2]int64) {
 		}))
 		return id
 	}
-	x := duplicates.NewWriter(duplicates.Options{Bucket: w.bucket, Stream: "orders", Node: "n", Instance: "1"})
+	var list []raw.Duplicate
 	for _, p := range pairs {
-		w.check(x.Append(w.Context(), []duplicates.Noted{{Partition: part, Span: record.Span{From: p[0], To: p[0] + 1},
-			Dropped: []duplicates.Dropped{{Offset: p[0], ID: id(p[0]), Original: id(p[1]).Tail()}}}}))
+		list = append(list, raw.Duplicate{Offset: p[0], ID: id(p[0]), Original: id(p[1]).Tail()})
 	}
-	w.check(x.Close())
+	w.log(list...)
 }
 
 func TestAuditFindsWhomNobodyStandsFor(t *testing.T) {
@@ -205,8 +202,7 @@ func TestAuditFindsWhomNobodyStandsFor(t *testing.T) {
 	}
 	f("", [2]int64{3, 90})
 	f("[3, 4)", [2]int64{3, -1})
-	f("", [2]int64{3, -1}, [2]int64{3, 90}) // one of the two originals exists
 	f("", [2]int64{3, 5}, [2]int64{5, 7}, [2]int64{7, 90})
 	f("[3, 4)[5, 6)", [2]int64{3, 5}, [2]int64{5, 3})
-	f("[3, 4)[5, 6)[7, 8)", [2]int64{7, 3}, [2]int64{3, 5}, [2]int64{5, 3}, [2]int64{11, 90})
+	f("[3, 4)[5, 6)[7, 8)", [2]int64{3, 5}, [2]int64{5, 3}, [2]int64{7, 3}, [2]int64{11, 90})
 }

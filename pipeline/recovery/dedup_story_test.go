@@ -12,12 +12,12 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // TestStoryOfTwins plays a stream that drops duplicates. The content of a record follows from its
@@ -38,7 +38,6 @@ func TestStoryOfTwins(t *testing.T) {
 type dedupStory struct {
 	*story
 	claims *pipetest.Claims
-	lives  int
 
 	mu                 sync.Mutex
 	asked              map[record.ID]bool
@@ -55,14 +54,12 @@ func newDedupStory(s *story) *dedupStory {
 }
 
 // screening is the duplicate check of one process.
-func (w *dedupStory) screening() *pipeline.DuplicateCheck {
-	w.lives++
+func (w *dedupStory) screening(notes *raw.DuplicateLog) *pipeline.DuplicateCheck {
 	s, err := dedup.New(dedup.Options{Stream: "s", On: dedup.OnValue, Claims: w.claims})
 	if err != nil {
 		w.Fatal(err)
 	}
-	notes := duplicates.NewWriter(duplicates.Options{Bucket: w.bucket, Stream: "s", Node: "writer", Instance: fmt.Sprint(w.lives)})
-	return &pipeline.DuplicateCheck{Checker: &watched{w, s}, Drop: true, Log: func(ctx context.Context, noted []duplicates.Noted) error {
+	return &pipeline.DuplicateCheck{Checker: &watched{w, s}, Drop: true, Log: func(ctx context.Context, noted raw.Duplicates) error {
 		err := notes.Append(ctx, noted)
 		if err == nil && ctx.Err() == nil {
 			w.note(noted)
@@ -101,18 +98,18 @@ func (w *dedupStory) mark(in map[record.ID]bool, batches []dedup.Batch, but []de
 	}
 }
 
-func (w *dedupStory) note(noted []duplicates.Noted) {
+func (w *dedupStory) note(noted raw.Duplicates) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range noted {
-		for _, d := range n.Dropped {
+		for _, d := range n {
 			w.judged[d.ID] = true
 		}
 	}
 }
 
-func (w *dedupStory) leaveOut(sink string, rows sinks.Rows) lane.Duplicates {
-	return recovery.LeaveOut(duplicates.NewReader(w.bucket, "s"), rejects.NewIndex(w.bucket, "s"), sink, rows, nil)
+func (w *dedupStory) leaveOut(notes *raw.DuplicateLog, sink string, rows sinks.Rows) lane.Duplicates {
+	return recovery.LeaveOut(notes, rejects.NewIndex(w.bucket, "s"), sink, rows, nil)
 }
 
 // fault makes claims work for a while and fail for another, like a change of leader.

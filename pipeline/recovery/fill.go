@@ -12,10 +12,10 @@ import (
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // errClaims means that no window can be leased at present.
@@ -205,7 +205,7 @@ func (a *Agent) fillOrWait(ctx context.Context, w window) error {
 // If the duplicate log is damaged, recovery uses the part that can be read. If the reject log is
 // damaged, it leaves nothing out. A sink may then get a duplicate, but no content is lost. An audit
 // reports the damage.
-func LeaveOut(notes *duplicates.Reader, refused *rejects.Index, sink string, rows sinks.Rows, log *slog.Logger) lane.Duplicates {
+func LeaveOut(notes *raw.DuplicateLog, refused *rejects.Index, sink string, rows sinks.Rows, log *slog.Logger) lane.Duplicates {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
@@ -242,7 +242,7 @@ func tolerate(err error, log *slog.Logger, p record.Partition, s record.Span) er
 
 // lacking returns a function that reports whether the sink has rejected an original and does not
 // have it.
-func lacking(ctx context.Context, named []duplicates.Dropped, rejected func(tail [8]byte) (rejects.Rejected, bool), rows sinks.Rows, log *slog.Logger) func(tail [8]byte) bool {
+func lacking(ctx context.Context, named []raw.Duplicate, rejected func(tail [8]byte) (rejects.Rejected, bool), rows sinks.Rows, log *slog.Logger) func(tail [8]byte) bool {
 	lacks, places := map[[8]byte]bool{}, map[record.Partition]map[int64][8]byte{}
 	for i := range named {
 		tail := named[i].Original
@@ -278,22 +278,11 @@ func lacking(ctx context.Context, named []duplicates.Dropped, rejected func(tail
 }
 
 // leaves returns a function that reports whether to leave out a record. named is sorted by offset.
-// A record with several originals is written if any of them is missing.
-func leaves(named []duplicates.Dropped, missing func(tail [8]byte) bool) func(int64, record.ID) bool {
+func leaves(named []raw.Duplicate, missing func(tail [8]byte) bool) func(int64, record.ID) bool {
 	return func(offset int64, id record.ID) bool {
-		i, found := slices.BinarySearchFunc(named, offset, func(d duplicates.Dropped, o int64) int {
+		i, found := slices.BinarySearchFunc(named, offset, func(d raw.Duplicate, o int64) int {
 			return cmp.Compare(d.Offset, o)
 		})
-		leave := false
-		for ; found && i < len(named) && named[i].Offset == offset; i++ {
-			if named[i].ID != id {
-				continue
-			}
-			if missing(named[i].Original) {
-				return false
-			}
-			leave = true
-		}
-		return leave
+		return found && named[i].ID == id && !missing(named[i].Original)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // The model has a few records of one content, two sinks, and a claim in the replicated set that can
@@ -74,10 +74,10 @@ func tail(r int) (t [8]byte) { t[7] = byte(r + 1); return t }
 func idOf(r int) (id record.ID) { t := tail(r); copy(id[8:], t[:]); return id }
 
 // named returns the log's entries for a record.
-func (s *lot) named(r int) (out []duplicates.Dropped) {
+func (s *lot) named(r int) (out []raw.Duplicate) {
 	for by := range s.live {
 		if s.noted[r]>>by&1 == 1 {
-			out = append(out, duplicates.Dropped{Offset: int64(r), ID: idOf(r), Original: tail(by)})
+			out = append(out, raw.Duplicate{Offset: int64(r), ID: idOf(r), Original: tail(by)})
 		}
 	}
 	return out

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/duplicates"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // standing is the tail of the id of the original of all duplicates in these tests.
@@ -22,19 +22,18 @@ var standing = record.ID{15: 77}
 func (s *site) note(p *process, twin func(offset int64) bool) (dropped []int64) {
 	s.Helper()
 	ids := record.NewHasher(orders)
-	n := duplicates.Noted{Partition: orders}
+	var list []raw.Duplicate
 	err := p.raw.Read(s.Context(), orders, sp(0, 1<<40), func(b *record.Batch) error {
-		n.Span.To = b.Next
 		for i := range b.Records {
 			if r := &b.Records[i]; twin(r.Offset) {
-				n.Dropped = append(n.Dropped, duplicates.Dropped{Offset: r.Offset, ID: ids.ID(r), Original: standing.Tail()})
+				list = append(list, raw.Duplicate{Offset: r.Offset, ID: ids.ID(r), Original: standing.Tail()})
 				dropped = append(dropped, r.Offset)
 			}
 		}
 		return nil
 	})
 	if err == nil {
-		err = duplicates.NewWriter(duplicates.Options{Bucket: s.bucket, Stream: "s", Node: "dead", Instance: "i"}).Append(s.Context(), []duplicates.Noted{n})
+		err = p.store.Duplicates().Append(s.Context(), raw.Duplicates{orders: list})
 	}
 	if err != nil {
 		s.Fatal(err)
@@ -48,7 +47,12 @@ func (s *site) leaving() options {
 	if s.table.Files {
 		rows = nil
 	}
-	return options{lane: lane.Options{Duplicates: recovery.LeaveOut(duplicates.NewReader(s.bucket, "s"), rejects.NewIndex(s.bucket, "s"), "t", rows, nil)}}
+	store, err := raw.Open(s.Context(), raw.Options{Bucket: s.bucket, Stream: "s", Codec: "null", ReadOnly: true})
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() { store.Close() })
+	return options{lane: lane.Options{Duplicates: recovery.LeaveOut(store.Duplicates(), rejects.NewIndex(s.bucket, "s"), "t", rows, nil)}}
 }
 
 // completeBut checks that the sink has every record of [0, next) except those.
@@ -226,10 +230,9 @@ func TestWhatIsNotNamedIsWritten(t *testing.T) {
 		s.note(p, func(o int64) bool { return o%2 == 0 })
 		s.spoil("s/_duplicates")
 	})
-	f(func(s *site, _ *process) {
-		w := duplicates.NewWriter(duplicates.Options{Bucket: s.bucket, Stream: "s", Node: "dead", Instance: "i"})
-		n := duplicates.Noted{Partition: orders, Span: sp(0, 100), Dropped: []duplicates.Dropped{{Offset: 5, ID: record.ID{1}, Original: standing.Tail()}}}
-		if err := w.Append(s.Context(), []duplicates.Noted{n}); err != nil {
+	f(func(s *site, p *process) {
+		other := raw.Duplicates{orders: {{Offset: 5, ID: record.ID{1}, Original: standing.Tail()}}}
+		if err := p.store.Duplicates().Append(s.Context(), other); err != nil {
 			s.Fatal(err)
 		}
 	})

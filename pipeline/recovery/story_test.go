@@ -195,7 +195,7 @@ func (s *story) chapter(length time.Duration, crash bool) {
 	}
 	opt.Lanes = lanes
 	if s.dedup != nil {
-		opt.Duplicates = s.dedup.screening()
+		opt.Duplicates = s.dedup.screening(store.Duplicates())
 	}
 	stream := pipeline.NewIntake(opt)
 	ctx, cancel := context.WithCancel(s.Context())
@@ -206,6 +206,7 @@ func (s *story) chapter(length time.Duration, crash bool) {
 	}
 	run(stream.Run)
 	run(func(ctx context.Context) error { store.Run(ctx); return nil })
+	run(func(ctx context.Context) error { store.Duplicates().Run(ctx); return nil })
 	leases, c := lease.NewLocal(lease.Options{}), (*client)(nil)
 	if s.fleet != nil {
 		s.muster()
@@ -270,7 +271,7 @@ func (s *story) lane(table *pipetest.Table, gate *pipetest.Raw, store *raw.Store
 		opt.Ranges = fileranges.New(fileranges.Options{Raw: store, Bucket: s.bucket, Stream: "s", Sink: "files", Cell: 100})
 	}
 	if s.dedup != nil {
-		opt.Duplicates = s.dedup.leaveOut(opt.Name, table.Count)
+		opt.Duplicates = s.dedup.leaveOut(store.Duplicates(), opt.Name, table.Count)
 	}
 	if s.fleet != nil {
 		opt.Shared = s.fleet.leases.answer

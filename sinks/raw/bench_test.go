@@ -111,11 +111,11 @@ func BenchmarkAppend(b *testing.B) {
 // BenchmarkParts measures encoding, compression and decoding separately.
 func BenchmarkParts(b *testing.B) {
 	batches := values(record.Partition{}, 0, perCommit)
-	entries, _ := appendCommit(nil, identity(batches[0].Partition), batches, time.Unix(0, 0))
+	entries, _ := appendCommit(nil, kindRecord, identity(batches[0].Partition), batches, time.Unix(0, 0))
 	b.Run("encode", func(b *testing.B) {
 		var dst []byte
 		for b.Loop() {
-			dst, _ = appendCommit(dst[:0], identity(batches[0].Partition), batches, time.Unix(0, 0))
+			dst, _ = appendCommit(dst[:0], kindRecord, identity(batches[0].Partition), batches, time.Unix(0, 0))
 		}
 		b.ReportMetric(float64(perCommit*b.N)/b.Elapsed().Seconds(), "records/s")
 	})

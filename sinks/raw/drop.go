@@ -28,6 +28,15 @@ func (s *Store) Boundary(ctx context.Context, p record.Partition, offset int64) 
 // Drop deletes what the chain of p has in front of a boundary, which is its first offset from then on. It
 // returns false if another process has taken p over. After an error the next Drop goes on.
 func (s *Store) Drop(ctx context.Context, p record.Partition, first int64) (ours bool, err error) {
+	if ours, err = s.drop(ctx, p, first); ours && err == nil {
+		if err := s.duplicates.drop(ctx, p, first); err != nil {
+			s.opt.Log.Warn("old entries of the duplicate log cannot be deleted; they go with the next records", "error", err)
+		}
+	}
+	return ours, err
+}
+
+func (s *Store) drop(ctx context.Context, p record.Partition, first int64) (ours bool, err error) {
 	if ours, err = s.medium.drop(ctx, s.id(p), first); err != nil {
 		return ours, fmt.Errorf("deleting what %v has below %d: %w", p, first, err)
 	}

@@ -22,7 +22,7 @@ import (
 // schema is the Avro schema of an entry; docs/formats/raw.md explains each field. New fields go to
 // the end, with a default.
 const schema = `{"type":"record","name":"Entry","namespace":"twgd.raw.v1","fields":[` +
-	`{"name":"kind","type":{"type":"enum","name":"Kind","symbols":["record","gap","cursor"]}},` +
+	`{"name":"kind","type":{"type":"enum","name":"Kind","symbols":["record","gap","cursor","duplicate"]}},` +
 	`{"name":"__kafka_topic","type":"string"},` +
 	`{"name":"__kafka_topic_id","type":{"type":"fixed","name":"TopicID","size":16}},` +
 	`{"name":"__kafka_partition","type":"int"},` +
@@ -34,9 +34,10 @@ const schema = `{"type":"record","name":"Entry","namespace":"twgd.raw.v1","field
 
 // Kinds of entries, by their index in the schema's enum.
 const (
-	kindRecord = 0
-	kindGap    = 1
-	kindCursor = 2
+	kindRecord    = 0
+	kindGap       = 1
+	kindCursor    = 2
+	kindDuplicate = 3 // takes the place of kindRecord in the duplicate log
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -117,10 +118,10 @@ func (c *commit) entries() int64 {
 }
 
 // appendCommit appends the entries of the batches and a cursor, and returns the number of entries.
-// of is the identity of their partition.
+// kind is that of their records, and of is the identity of their partition.
 // The cursor's checksum covers everything before it in the block, including the cursor's own
 // fields: a flipped bit in `next` would move the head.
-func appendCommit(dst, of []byte, batches []*record.Batch, written time.Time) ([]byte, int) {
+func appendCommit(dst []byte, kind byte, of []byte, batches []*record.Batch, written time.Time) ([]byte, int) {
 	begin, count := len(dst), 1
 	for _, b := range batches {
 		if b.Gap != "" {
@@ -129,7 +130,7 @@ func appendCommit(dst, of []byte, batches []*record.Batch, written time.Time) ([
 			count++
 		}
 		for i := range b.Records {
-			dst = appendRecord(dst, of, &b.Records[i])
+			dst = appendRecord(dst, kind, of, &b.Records[i])
 		}
 		count += len(b.Records)
 	}
@@ -140,8 +141,8 @@ func appendCommit(dst, of []byte, batches []*record.Batch, written time.Time) ([
 }
 
 // appendRecord appends the entry of a record, which has no mark.
-func appendRecord(b, of []byte, r *record.Record) []byte {
-	return append(avrofile.AppendRecord(append(append(b, kindRecord<<1), of...), r), 0)
+func appendRecord(b []byte, kind byte, of []byte, r *record.Record) []byte {
+	return append(avrofile.AppendRecord(append(append(b, kind<<1), of...), r), 0)
 }
 
 // appendMark appends an entry with a mark instead of a record, up to the mark's checksum and
@@ -197,6 +198,9 @@ func (b *blockDecoder) next() (commit, error) {
 	for n := 0; b.left > 0; n++ {
 		b.left--
 		kind := d.Long()
+		if kind == kindDuplicate {
+			kind = kindRecord
+		}
 		if !bytes.Equal(d.Fixed(len(b.of)), b.of) {
 			return commit{}, fmt.Errorf("%w: entry %d does not belong to this partition", errBlock, n)
 		}

@@ -17,7 +17,7 @@ func FuzzCommit(f *testing.F) {
 		{First: 7, Next: 9},
 		{First: 9, Next: 100, Gap: "retention"},
 	} {
-		entries, count := appendCommit(nil, of, []*record.Batch{b}, at)
+		entries, count := appendCommit(nil, kindRecord, of, []*record.Batch{b}, at)
 		f.Add(entries, int64(count))
 	}
 	f.Fuzz(func(t *testing.T, entries []byte, count int64) {
@@ -30,7 +30,7 @@ func FuzzCommit(f *testing.F) {
 		}
 		b := &record.Batch{First: c.first, Next: c.next, LeaderEpoch: c.epoch, Records: c.records, Gap: c.gap}
 		mustFollow(c.first, []*record.Batch{b})
-		again, n := appendCommit(nil, of, []*record.Batch{b}, c.written)
+		again, n := appendCommit(nil, kindRecord, of, []*record.Batch{b}, c.written)
 		if d, err := parseCommit(nil, again, int64(n), of); err != nil || int64(n) != count || d.first != c.first || d.next != c.next || len(d.records) != len(c.records) {
 			t.Fatalf("%+v was written and read back as %+v, %v", c, d, err)
 		}
@@ -50,7 +50,7 @@ func FuzzBlock(f *testing.F) {
 		{First: 100, Next: 101, Records: []record.Record{{Offset: 100, Headers: []record.Header{{Key: "\xff"}}}}},
 	} {
 		n := 0
-		block, n = appendCommit(block, of, []*record.Batch{b}, at)
+		block, n = appendCommit(block, kindRecord, of, []*record.Batch{b}, at)
 		count += n
 		f.Add(block, int64(count))
 	}
@@ -75,7 +75,7 @@ func FuzzBlock(f *testing.F) {
 			b := &record.Batch{First: c.first, Next: c.next, LeaderEpoch: c.epoch, Records: c.records, Gap: c.gap}
 			mustFollow(c.first, []*record.Batch{b})
 			n := 0
-			again, n = appendCommit(again, of, []*record.Batch{b}, c.written)
+			again, n = appendCommit(again, kindRecord, of, []*record.Batch{b}, c.written)
 			entriesAgain += n
 		}
 		same, err := decode(again, int64(entriesAgain))

@@ -31,7 +31,7 @@ type made struct {
 // makeCommit encodes a batch of c. Its records are decoded again, so they alias the entries.
 func makeCommit(t testing.TB, c chainID, b *record.Batch, written time.Time) made {
 	t.Helper()
-	entries, count := appendCommit(nil, c.of, []*record.Batch{b}, written)
+	entries, count := appendCommit(nil, kindRecord, c.of, []*record.Batch{b}, written)
 	got, err := parseCommit(nil, entries, int64(count), c.of)
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func (p *partition) holds(all []made, span record.Span) error {
 	var got [][]byte
 	next, err := p.read(p.Context(), span, func(c commit) error {
 		b := &record.Batch{First: c.first, Next: c.next, LeaderEpoch: c.epoch, Records: c.records, Gap: c.gap}
-		entries, _ := appendCommit(nil, p.c.of, []*record.Batch{b}, c.written)
+		entries, _ := appendCommit(nil, kindRecord, p.c.of, []*record.Batch{b}, c.written)
 		got = append(got, entries)
 		c.release()
 		return nil

@@ -268,8 +268,15 @@ func (r *logReader) share(ctx context.Context, sh share, place int32, of []byte,
 		return nil
 	}
 	// How many objects the span takes is not known, so the first requests are few.
-	for some := int64(2); first <= newest && err == nil; some *= 2 {
-		some = min(some, 8*parallelReads)
+	for some, was := int64(2), int64(-1); first <= newest && err == nil; some *= 2 {
+		if at == was && some > parallelReads { // the partition has few commits: search for the next one
+			next, err := r.seek(ctx, sh, place, at, newest)
+			if err != nil {
+				return at, err
+			}
+			first, some = max(first, next), 2
+		}
+		some, was = min(some, 8*parallelReads), at
 		var numbers []int64
 		for ; first <= newest && int64(len(numbers)) < some; first++ {
 			numbers = append(numbers, first)

@@ -447,6 +447,12 @@ func (l *nodeLog) find(p record.Partition) (h *held, lost bool) {
 	return h, h.lost
 }
 
+// holds reports whether the log has a partition, as far as is known.
+func (l *nodeLog) holds(p record.Partition) bool {
+	h, lost := l.find(p)
+	return h != nil && !lost
+}
+
 // extent returns what a reader needs to know of a partition of this log.
 func (l *nodeLog) extent(h *held) extent {
 	table, _ := l.owners.known()

@@ -51,9 +51,12 @@ type Options struct {
 type Store struct {
 	opt    Options
 	codec  avrofile.Codec
+	kind   byte // of the entries that it writes for records
 	medium medium
 	lock   *objstore.FileLock
 	bufs   sync.Pool // of *buffers, so that idle chains hold no memory
+
+	duplicates *DuplicateLog
 
 	mu struct {
 		sync.Mutex
@@ -181,13 +184,20 @@ func Open(ctx context.Context, opt Options) (*Store, error) {
 	if opt.Fold == 0 {
 		opt.Fold = 24 * time.Hour
 	}
-	s := &Store{opt: opt, codec: codec}
-	s.bufs.New = func() any { return &buffers{pool: &s.bufs} }
-	s.mu.chains = map[record.Partition]*openChain{}
+	s := newStore(opt, codec, kindRecord)
 	if err := s.openMedium(ctx); err != nil {
 		return nil, err
 	}
+	s.duplicates = newDuplicateLog(s)
 	return s, nil
+}
+
+// newStore returns a store without a medium.
+func newStore(opt Options, codec avrofile.Codec, kind byte) *Store {
+	s := &Store{opt: opt, codec: codec, kind: kind}
+	s.bufs.New = func() any { return &buffers{pool: &s.bufs} }
+	s.mu.chains = map[record.Partition]*openChain{}
+	return s
 }
 
 func (s *Store) openMedium(ctx context.Context) error {
@@ -300,7 +310,7 @@ func (s *Store) encode(p record.Partition, batches []*record.Batch) (block, erro
 	b := block{first: batches[0].First, next: last.Next, epoch: last.LeaderEpoch, written: s.opt.Now(), buf: buf}
 	of := identity(p)
 	buf.entries = slices.Grow(buf.entries[:0], room(of, batches))
-	buf.entries, b.count = appendCommit(buf.entries, of, batches, b.written)
+	buf.entries, b.count = appendCommit(buf.entries, s.kind, of, batches, b.written)
 	if len(buf.entries) > avrofile.MaxBlock {
 		defer buf.free()
 		return b, fmt.Errorf("%d bytes are more than one commit may hold", len(buf.entries))
@@ -549,14 +559,19 @@ func (s *Store) Weigh(ctx context.Context, p record.Partition, span record.Span)
 	return s.medium.weigh(ctx, s.id(p), span, head)
 }
 
-// Close closes all chains and releases the lock.
-func (s *Store) Close() error {
+func (s *Store) endAll() {
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.mu.chains))
 	s.mu.Unlock()
 	for _, p := range all {
 		s.End(p)
 	}
+}
+
+// Close closes all chains and releases the lock.
+func (s *Store) Close() error {
+	s.endAll()
+	s.duplicates.store.endAll()
 	if m, ok := s.medium.(*logs); ok {
 		return m.reader.cache.close()
 	}

@@ -51,55 +51,24 @@ def lake_ids():
         yield r["id"]
 
 
-def crc32c(data):
-    crc = 0xffffffff
-    for b in data:
-        crc ^= b
-        for _ in range(8):
-            crc = (crc >> 1) ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
-
-
-def batches(path, torn):
-    """The entries of one file of _duplicates; where torn, up to the end of what can be read."""
+def entries(path, torn):
+    """The entries of one file; if it may be torn, up to the end of what can be read."""
     import fastavro
     with open(path, "rb") as f:
-        blocks = fastavro.block_reader(f)
-        meta, sync = blocks._header["meta"], blocks._header["sync"]
-        seal = b"".join(k.encode() + b"\0" + v + b"\0" for k, v in sorted(meta.items()) if k != "twgd.crc32c") + sync
-        if meta["twgd.crc32c"] != b"%08x" % crc32c(seal) or not os.path.basename(path).startswith("%020d" % int(meta["twgd.first"])):
-            raise ValueError(path + ": the header is not as it was written")
-        fields = blocks.writer_schema["fields"]
-        assert fields[-1]["name"] == "crc32c", fields
-        sealed = fastavro.parse_schema({"type": "record", "name": "Sealed", "fields": fields[:-1]})
-        while True:
-            try:
-                block = next(blocks)
-            except StopIteration:
-                return
-            except Exception:
-                if torn:
-                    return
+        try:
+            yield from fastavro.reader(f)
+        except Exception:
+            if not torn:
                 raise
-            for _ in range(block.num_records):
-                begin = block.bytes_.tell()
-                entry = fastavro.schemaless_reader(block.bytes_, sealed, None)
-                end = block.bytes_.tell()
-                if fastavro.schemaless_reader(block.bytes_, "long", None) != crc32c(block.bytes_.getvalue()[begin:end]):
-                    raise ValueError(path + ": an entry does not have its checksum")
-                yield entry
 
 
 def dropped(torn=False):
     import uuid
-    root = os.path.join(glob.escape(folder), "_duplicates")
-    for path in sorted(glob.glob(os.path.join(root, "*", "*", "*.avro"))):
-        where = "/".join(path.split(os.sep)[-3:-1])
-        for entry in batches(path, torn):
-            for d in entry["dropped"]:
-                if not entry["from"] <= d["offset"] < entry["to"]:
-                    raise ValueError(path + ": an entry names an offset outside of it")
-                yield {"Path": where, "Offset": d["offset"], "ID": str(uuid.UUID(bytes=d["record_id"])), "Stands": d["stands"].hex()}
+    for path in sorted(glob.glob(os.path.join(glob.escape(folder), "_duplicates", "**", "*.avro"), recursive=True)):
+        for e in entries(path, torn):
+            if e["kind"] == "duplicate":
+                where = "%s~%s/%d" % (e["__kafka_topic"], e["__kafka_topic_id"].hex()[:8], e["__kafka_partition"])
+                yield {"Path": where, "Offset": e["__kafka_offset"], "ID": str(uuid.UUID(bytes=e["__kafka_key"])), "Stands": e["__kafka_value"][:8].hex()}
 
 
 def dropped_torn():
