@@ -359,7 +359,7 @@ func checkSeal(h *avrofile.Header) error {
 		return fmt.Errorf("%w: the header's CRC-32C is %s, its metadata has %q", avrofile.ErrDamaged, want, h.Meta[sealKey])
 	}
 	if v := h.Meta["twgd.version"]; v != "1" || h.Meta["avro.schema"] != schema {
-		return fmt.Errorf("it is of version %q with another schema than this program knows: a newer one wrote it", v)
+		return fmt.Errorf("it is of version %q with another schema than this program knows: read it with the twgd that wrote it", v)
 	}
 	return nil
 }

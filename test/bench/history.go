@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,11 +18,14 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// far is a store in memory that takes as long for a request as object storage, and counts them.
+// far is a store in memory that takes as long for a request as object storage, and counts them. Ten
+// years of all segments do not fit into memory, so it keeps those of partition 0. It counts the others,
+// and fails a request that asks for them.
 type far struct {
 	*storetest.FaultBucket
 	slow          atomic.Bool
 	writes, reads atomic.Int64 // listings are billed like writes
+	segments      atomic.Int64
 }
 
 const distance = 30 * time.Millisecond
@@ -33,7 +39,35 @@ func (b *far) request(n *atomic.Int64) {
 
 func (b *far) Create(ctx context.Context, key string, body []byte) error {
 	b.request(&b.writes)
+	if strings.Contains(key, "/segments/") {
+		b.segments.Add(1)
+	}
+	if !kept(key) {
+		return nil
+	}
 	return b.FaultBucket.Create(ctx, key, body)
+}
+
+func kept(key string) bool {
+	return !strings.Contains(key, "/segments/") || strings.Contains(key, "/0/segments/")
+}
+
+func (b *far) Stage(ctx context.Context) (objstore.Stage, error) {
+	s, err := b.FaultBucket.Stage(ctx)
+	return &farStage{Stage: s, bucket: b}, err
+}
+
+// farStage publishes an object with one request.
+type farStage struct {
+	objstore.Stage
+	bucket *far
+	body   bytes.Buffer
+}
+
+func (s *farStage) Write(p []byte) (int, error) { return s.body.Write(p) }
+
+func (s *farStage) Publish(ctx context.Context, key string) error {
+	return s.bucket.Create(ctx, key, s.body.Bytes())
 }
 
 func (b *far) Replace(ctx context.Context, key string, body []byte) error {
@@ -43,6 +77,9 @@ func (b *far) Replace(ctx context.Context, key string, body []byte) error {
 
 func (b *far) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Entry, error) {
 	b.request(&b.writes)
+	if !kept(prefix) { // readers list segments before they read one
+		return nil, fmt.Errorf("%s is listed, so the figure depends on segments that the bench does not keep", prefix)
+	}
 	return b.FaultBucket.List(ctx, prefix, after, limit)
 }
 
@@ -64,7 +101,9 @@ type past struct {
 	bucket     *far
 	now        atomic.Int64 // in milliseconds, the clock of the nodes
 	partitions int
-	nodes      []*raw.Store
+	days       int
+	next       int64  // the end of every partition
+	name       string // of its age, in front of each figure
 }
 
 const historyNodes = 3
@@ -108,6 +147,13 @@ func (h *past) of(node int) (out []int) {
 	return out
 }
 
+func (h *past) all() (out []int) {
+	for p := range h.partitions {
+		out = append(out, p)
+	}
+	return out
+}
+
 // commit lets one node store a record of each of some partitions.
 func (h *past) commit(ctx context.Context, s *raw.Store, partitions []int, offset int64, value []byte) error {
 	return h.at(partitions, len(partitions), func(p record.Partition) error {
@@ -127,74 +173,76 @@ func measureHistory(ctx context.Context, b *bench) error {
 	if b.records <= 120_000 {
 		h.partitions = 90
 	}
-	h.now.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
-	years := []int{1, 10}
-	if b.records <= 120_000 {
-		years = years[:1]
-	}
+	h.now.Store(time.Now().Truncate(24 * time.Hour).Add(2 * time.Hour).UnixMilli()) // behind the hour in which nodes fold
 	value := make([]byte, 200)
 	for i := range value {
 		value[i] = byte('a' + rand.IntN(26))
 	}
-	days := 0
-	for _, year := range years {
-		if err := h.grow(ctx, year*365-days, value); err != nil {
+	for _, years := range slices.Compact([]int{1, max(1, b.years)}) {
+		h.name = fmt.Sprintf("year %d: ", years)
+		if err := h.grow(ctx, years*365, value); err != nil {
 			return err
 		}
-		days = year * 365
-		if err := h.search(ctx, b, fmt.Sprintf("%d year, %d segments", year, days)); err != nil {
+		b.report.add(h.name+"segments", "all", []float64{float64(h.bucket.segments.Load())})
+		if err := h.search(ctx, b); err != nil {
 			return err
 		}
-	}
-	return h.hour(ctx, b, value)
-}
-
-// grow writes some days of one partition, a commit every twelve hours, and folds each.
-func (h *past) grow(ctx context.Context, days int, value []byte) error {
-	s, err := h.open(ctx, "old", false)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	p := benchPartition(h.partitions)
-	head, err := s.Begin(ctx, p, fromStart)
-	if err != nil {
-		return err
-	}
-	for range days {
-		for range 2 {
-			if err := h.commit(ctx, s, []int{h.partitions}, head.Next, value); err != nil {
-				return err
-			}
-			head.Next++
-			h.now.Add(12 * time.Hour.Milliseconds())
-		}
-		h.now.Add(time.Hour.Milliseconds()) // nodes fold at different times within the first hour
-		if err := s.Fold(ctx); err != nil {
+		if err := h.hour(ctx, b, value); err != nil {
 			return err
 		}
-		h.now.Add(-time.Hour.Milliseconds())
 	}
 	return nil
 }
 
+// start opens a node that takes some partitions over.
+func (h *past) start(ctx context.Context, node string, partitions []int) (*raw.Store, error) {
+	s, err := h.open(ctx, node, false)
+	if err != nil {
+		return nil, err
+	}
+	return s, h.at(partitions, len(partitions), func(p record.Partition) error { _, err := s.Begin(ctx, p, fromStart); return err })
+}
+
+// grow stores a commit a day of all partitions and folds it, until the history has so many days.
+func (h *past) grow(ctx context.Context, days int, value []byte) error {
+	s, err := h.start(ctx, "old", h.all())
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for ; h.days < days; h.next++ {
+		if err := h.commit(ctx, s, h.all(), h.next, value); err != nil {
+			return err
+		}
+		if err := h.endDay(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *past) endDay(ctx context.Context, s *raw.Store) error {
+	h.days++
+	h.now.Add(24 * time.Hour.Milliseconds())
+	return s.Fold(ctx)
+}
+
 // search looks for times and offsets as a process that has just started.
-func (h *past) search(ctx context.Context, b *bench, name string) error {
+func (h *past) search(ctx context.Context, b *bench) error {
 	h.bucket.slow.Store(true)
 	defer h.bucket.slow.Store(false)
-	p := benchPartition(h.partitions)
+	p := benchPartition(0)
 	var times, reads []float64
 	for range 10 * b.runs {
 		s, err := h.open(ctx, "", true)
 		if err != nil {
 			return err
 		}
-		head, err := s.Head(ctx, p)
-		if err != nil {
+		if _, err := s.Head(ctx, p); err != nil {
 			return err
 		}
 		begin := time.Now()
-		at, err := s.Since(ctx, p, time.UnixMilli(h.now.Load()).Add(-time.Duration(rand.Int64N(head.Next))*12*time.Hour))
+		at, err := s.Since(ctx, p, time.UnixMilli(h.now.Load()).Add(-time.Duration(1+rand.IntN(h.days))*24*time.Hour))
 		if err != nil {
 			return err
 		}
@@ -205,134 +253,115 @@ func (h *past) search(ctx context.Context, b *bench, name string) error {
 		}
 		reads = append(reads, time.Since(begin).Seconds())
 	}
-	b.report.add(name+": the offset of a time", "s", times, aim{AtMost: 0.5})
-	b.report.add(name+": one commit by its offset", "s", reads)
+	b.report.add(h.name+"the offset of a time", "s", times, aim{AtMost: 0.5})
+	b.report.add(h.name+"one commit by its offset", "s", reads)
 	return nil
 }
 
 // hour lets three nodes store an hour of records that trickle, one a partition every five seconds.
 // Then one node restarts, another reads the hour, and it is folded.
 func (h *past) hour(ctx context.Context, b *bench, value []byte) error {
+	var nodes []*raw.Store
 	for n := range historyNodes {
-		s, err := h.open(ctx, fmt.Sprint("node-", n), false)
+		s, err := h.start(ctx, fmt.Sprint("node-", n), h.of(n))
 		if err != nil {
 			return err
 		}
 		defer s.Close()
-		h.nodes = append(h.nodes, s)
-		if err := h.at(h.of(n), h.partitions, func(p record.Partition) error { _, err := s.Begin(ctx, p, fromStart); return err }); err != nil {
-			return err
-		}
+		nodes = append(nodes, s)
 	}
 	h.bucket.taken()
 	const commits = 720
-	for i := range int64(commits) {
-		for n, s := range h.nodes {
-			if err := h.commit(ctx, s, h.of(n), i, value); err != nil {
+	hour := record.Span{From: h.next, To: h.next + commits}
+	for ; h.next < hour.To; h.next++ {
+		for n, s := range nodes {
+			if err := h.commit(ctx, s, h.of(n), h.next, value); err != nil {
 				return err
 			}
 		}
 		h.now.Add(5000)
 	}
 	writes, reads := h.bucket.taken()
-	b.report.add("requests for a commit of a node: writes", "each", []float64{float64(writes) / commits / historyNodes})
-	b.report.add("requests for a commit of a node: reads", "each", []float64{float64(reads) / commits / historyNodes})
-	if err := h.starts(ctx, b); err != nil {
+	b.report.add(h.name+"writes for a commit of a node", "each", []float64{float64(writes) / commits / historyNodes})
+	b.report.add(h.name+"reads for a commit of a node", "each", []float64{float64(reads) / commits / historyNodes})
+	err := h.timed(b, fmt.Sprintf("a node takes over all %d partitions", h.partitions), 3, func() (*raw.Store, error) { return h.start(ctx, "new", h.all()) })
+	if err != nil {
 		return err
 	}
-	if err := h.readAll(ctx, b, commits); err != nil {
+	if err := h.timed(b, "reading an hour of all partitions", 10, func() (*raw.Store, error) { return h.read(ctx, hour) }); err != nil {
 		return err
 	}
 	return h.year(ctx, b, float64(writes), float64(reads))
 }
 
-func (h *past) starts(ctx context.Context, b *bench) error {
+// timed reports the time and the requests of a process that has just started, and the heap that it
+// holds afterwards.
+func (h *past) timed(b *bench, what string, seconds float64, f func() (*raw.Store, error)) error {
 	h.bucket.slow.Store(true)
 	defer h.bucket.slow.Store(false)
-	var all []int
-	for p := range h.partitions {
-		all = append(all, p)
-	}
-	var took, asked []float64
-	for i := range b.runs {
+	var took, asked, held []float64
+	for range b.runs {
 		h.bucket.taken()
-		begin := time.Now()
-		s, err := h.open(ctx, fmt.Sprint("new-", i), false)
+		before, begin := liveHeap(), time.Now()
+		s, err := f()
 		if err != nil {
 			return err
 		}
-		defer s.Close()
-		if err := h.at(all, len(all), func(p record.Partition) error { _, err := s.Begin(ctx, p, fromStart); return err }); err != nil {
-			return err
-		}
-		took = append(took, time.Since(begin).Seconds())
 		writes, reads := h.bucket.taken()
-		asked = append(asked, float64(writes+reads))
-		h.nodes = []*raw.Store{s}
+		took, asked = append(took, time.Since(begin).Seconds()), append(asked, float64(writes+reads))
+		held = append(held, liveHeap()-before)
+		s.Close()
 	}
-	b.report.add(fmt.Sprintf("a node takes over all %d partitions", h.partitions), "s", took, aim{AtMost: 3})
-	b.report.add("requests for that", "all", asked)
+	b.report.add(h.name+what, "s", took, aim{AtMost: seconds})
+	b.report.add(h.name+"requests for that", "all", asked)
+	b.report.add(h.name+"heap after that", "MiB", held)
 	return nil
 }
 
-func (h *past) readAll(ctx context.Context, b *bench, commits int64) error {
-	h.bucket.slow.Store(true)
-	defer h.bucket.slow.Store(false)
-	var took, asked []float64
-	for range b.runs {
-		s, err := h.open(ctx, "", true)
-		if err != nil {
-			return err
-		}
-		h.bucket.taken()
-		begin := time.Now()
-		var all []int
-		for p := range h.partitions {
-			all = append(all, p)
-		}
-		err = h.at(all, 32, func(p record.Partition) error {
-			n := int64(0)
-			err := s.Read(ctx, p, record.Span{From: 0, To: commits}, func(b *record.Batch) error { n += int64(len(b.Records)); return nil })
-			if err == nil && n != commits {
-				err = fmt.Errorf("%v has %d records, want %d", p, n, commits)
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		took = append(took, time.Since(begin).Seconds())
-		writes, reads := h.bucket.taken()
-		asked = append(asked, float64(writes+reads))
+// liveHeap returns the MiB that are reachable. The second collection empties pools.
+func liveHeap() float64 {
+	runtime.GC()
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc) / (1 << 20)
+}
+
+func (h *past) read(ctx context.Context, span record.Span) (*raw.Store, error) {
+	s, err := h.open(ctx, "", true)
+	if err != nil {
+		return nil, err
 	}
-	b.report.add("reading an hour of all partitions", "s", took, aim{AtMost: 10})
-	b.report.add("requests for that", "all", asked)
-	return nil
+	return s, h.at(h.all(), 32, func(p record.Partition) error {
+		n := int64(0)
+		err := s.Read(ctx, p, span, func(b *record.Batch) error { n += int64(len(b.Records)); return nil })
+		if err == nil && n != span.Len() {
+			err = fmt.Errorf("%v has %d records, want %d", p, n, span.Len())
+		}
+		return err
+	})
 }
 
 // year folds the hour as a day is folded, and adds up what a year costs at the prices of S3: $5 for a
 // million writes and listings, $0.40 for a million reads. Deletions are free.
 func (h *past) year(ctx context.Context, b *bench, writes, reads float64) error {
-	h.now.Add(25 * time.Hour.Milliseconds())
-	h.bucket.taken()
-	begin, used := time.Now(), ownCPU()
-	if err := h.nodes[0].Fold(ctx); err != nil {
+	s, err := h.start(ctx, "folding", h.all())
+	if err != nil {
 		return err
 	}
-	b.report.add("folding the hour into segments", "s", []float64{time.Since(begin).Seconds()})
-	b.report.add("processor time of that", "s", []float64{(ownCPU() - used).Seconds()})
-	foldWrites, foldReads := h.bucket.taken()
-	segments := 0
-	for _, k := range h.bucket.Keys() {
-		if strings.Contains(k, "/segments/") && !strings.Contains(k, fmt.Sprintf("/%d/", h.partitions)) {
-			segments++
-		}
+	defer s.Close()
+	h.bucket.taken()
+	begin, used := time.Now(), ownCPU()
+	if err := h.endDay(ctx, s); err != nil {
+		return err
 	}
+	b.report.add(h.name+"folding the hour into segments", "s", []float64{time.Since(begin).Seconds()})
+	b.report.add(h.name+"processor time of that", "s", []float64{(ownCPU() - used).Seconds()})
+	foldWrites, foldReads := h.bucket.taken()
 	// An hour of commits, 24 times a day; folding reads each object once, and writes each segment once.
 	writes, reads = (writes*24+float64(foldWrites))*365, (reads*24+float64(foldReads)*24)*365
-	b.report.add("a year of commits and folding: writes and listings", "millions", []float64{writes / 1e6})
-	b.report.add("a year of commits and folding: reads", "millions", []float64{reads / 1e6})
-	b.report.add("price of these requests at S3 in a year", "$", []float64{writes*5/1e6 + reads*0.4/1e6})
-	b.report.add("segments of a partition after a year", "all", []float64{float64(segments) / float64(h.partitions) * 365})
+	b.report.add(h.name+"writes and listings of commits and folding", "millions", []float64{writes / 1e6})
+	b.report.add(h.name+"reads of commits and folding", "millions", []float64{reads / 1e6})
+	b.report.add(h.name+"price of these requests at S3", "$", []float64{writes*5/1e6 + reads*0.4/1e6})
 	return nil
 }

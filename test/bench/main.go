@@ -37,6 +37,7 @@ type options struct {
 	pairs      int    // of a pass into Postgres and a plain COPY
 	seconds    int    // that the delay is measured for
 	slow       int    // seconds that a slow sink is watched for
+	years      int    // of the longer history
 	queue      string // of the lanes, empty for the default
 	only       []string
 	json       bool
@@ -109,6 +110,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.pairs, "pairs", 5, "passes into Postgres, each followed by a plain COPY")
 	f.IntVar(&o.seconds, "seconds", 10, "seconds that the delay and the idle node are watched for")
 	f.IntVar(&o.slow, "slow", 30, "seconds that records are produced beside a slow sink, and again beside a fast one")
+	f.IntVar(&o.years, "years", 1, "above 1: measure the history again after so many years")
 	f.StringVar(&o.queue, "queue", "", "what a lane may hold, as in the configuration; empty for its default")
 	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, and for CPU, mutex and allocation profiles of the cluster's commits")
 	only := f.String("only", "", "sections, separated by commas: "+strings.Join(names(sections), ",")+"; cluster stands for commits,gaps,start,rest")

@@ -255,10 +255,14 @@ func (b *FaultBucket) List(ctx context.Context, prefix, after string, limit int)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []objstore.Entry
-	for _, k := range slices.Sorted(maps.Keys(b.mu.objects)) {
-		if strings.HasPrefix(k, prefix) && k > after && (limit == 0 || len(out) < limit) {
-			out = append(out, objstore.Entry{Key: k, Size: int64(len(b.mu.objects[k])), Time: b.mu.times[k]})
+	for k, body := range b.mu.objects {
+		if strings.HasPrefix(k, prefix) && k > after {
+			out = append(out, objstore.Entry{Key: k, Size: int64(len(body)), Time: b.mu.times[k]})
 		}
+	}
+	slices.SortFunc(out, func(a, b objstore.Entry) int { return strings.Compare(a.Key, b.Key) })
+	if limit > 0 {
+		out = out[:min(limit, len(out))]
 	}
 	return out, nil
 }
