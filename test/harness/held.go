@@ -83,3 +83,10 @@ func HeldIDs(rows []Held) (out []string) {
 	}
 	return out
 }
+
+// FilesWithKey returns the Avro files of a location in which fastavro finds a record with this key.
+func (s *Suite) FilesWithKey(t testing.TB, location, key string) (files []string) {
+	t.Helper()
+	Must(t, servers.PythonJSON(t.Context(), readers, nil, &files, "with_key", s.Local(t, location), key))
+	return files
+}

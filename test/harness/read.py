@@ -71,8 +71,14 @@ def dropped(torn=False):
                 yield {"Path": where, "Offset": e["__kafka_offset"], "ID": str(uuid.UUID(bytes=e["__kafka_key"])), "Stands": e["__kafka_value"][:8].hex()}
 
 
+def with_key():
+    for path in sorted(glob.glob(os.path.join(glob.escape(folder), "**", "*.avro"), recursive=True)):
+        if any(e.get("__kafka_key") == sys.argv[3].encode() for e in entries(path, False)):
+            yield os.path.relpath(path, folder)
+
+
 def dropped_torn():
     return dropped(True)
 
 
-json.dump(list({"raw": raw, "lake": lake, "lake_ids": lake_ids, "dropped": dropped, "dropped_torn": dropped_torn}[what]()), sys.stdout)
+json.dump(list({"raw": raw, "lake": lake, "lake_ids": lake_ids, "with_key": with_key, "dropped": dropped, "dropped_torn": dropped_torn}[what]()), sys.stdout)

@@ -6,11 +6,13 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/servers"
 )
 
 var (
@@ -193,15 +195,24 @@ func TestKillLocal(t *testing.T) {
 }
 
 // TestKillShared does things to one or both of two processes that share a group, raw on object
-// storage, and the sinks.
+// storage, and the sinks. In each round the store loses replies to writes of every kind.
 func TestKillShared(t *testing.T) {
-	h := begin(t, suite.Bucket(t, "raw"), suite.Bucket(t, "lake"), 2)
+	faults, err := servers.NewS3Faults(suite.S3)
+	harness.Must(t, err)
+	t.Cleanup(func() { faults.Close() })
+	bucket, err := suite.S3.NewBucket(t.Context())
+	harness.Must(t, err)
+	h := begin(t, faults.URL(bucket, "raw"), faults.URL(bucket, "lake"), 2)
 	for _, n := range h.nodes {
 		n.Start()
 	}
 	h.moves(h.nodes[0])
 	seen := map[string]string{}
 	for round := range *rounds / 2 {
+		faults.Clear()
+		for _, key := range []string{"/logs/", "/owners/", "/segments/", ".parquet"} {
+			faults.Add(servers.S3Fault{S3Match: servers.S3Match{Op: "PutObject", Key: key}, Do: servers.DropAnswer()})
+		}
 		victim := h.dice.IntN(2)
 		n, other := h.nodes[victim], h.nodes[1-victim]
 		what := h.act(n, other)
@@ -216,6 +227,10 @@ func TestKillShared(t *testing.T) {
 		}
 	}
 	h.complete()
+	lost := len(slices.DeleteFunc(faults.Requests(), func(r servers.S3Request) bool { return r.Fault == "" }))
+	if t.Logf("%d replies were lost", lost); lost < *rounds/2 {
+		t.Error("that is fewer than one a round")
+	}
 }
 
 // act does one thing to n, or to both.
