@@ -114,8 +114,13 @@ churn: go
 
 ##   bench      the benchmarks against real servers; ARGS goes to the program
 .PHONY: bench
-bench: tools build
+bench: tools build $(if $(ARGS),,bench-columns)
 	$(GO) run ./test/bench $(ARGS)
+
+##   bench-columns  decoding beside dynamic values, typed Parquet beside pqarrow; part of bench without ARGS
+.PHONY: bench-columns
+bench-columns: go
+	$(GO) test -p 1 -run '^$$' -bench '^Benchmark(Append|Typed)$$' -count 5 ./pipeline/codec/avro ./pipeline/codec/json ./sinks/parquet
 
 ##   bench-peers  the same work by bin/twgd and by Bento, which is built once; ARGS goes to the program
 .PHONY: bench-peers
