@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"context"
+	"math"
 
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -17,21 +18,56 @@ type Eraser interface {
 	Erase(ctx context.Context, p record.Partition, records []Erased) (EraseResult, error)
 }
 
+// Query says which rows a Search finds.
+type Query struct {
+	Filter
+	Below int64 // only rows with a smaller offset
+	Erase bool  // remove the rows; otherwise they are only counted
+}
+
+// Filter matches records by key and timestamp.
+type Filter struct {
+	Keys        map[string]bool // empty matches all records, also those without a key
+	First, Last int64           // timestamps, inclusive; a record without one has -1
+}
+
+// NewFilter returns a filter for these keys and all timestamps.
+func NewFilter(keys ...[]byte) Filter {
+	f := Filter{make(map[string]bool, len(keys)), math.MinInt64, math.MaxInt64}
+	for _, k := range keys {
+		f.Keys[string(k)] = true
+	}
+	return f
+}
+
+// Timed reports whether the filter needs the timestamp.
+func (f Filter) Timed() bool { return f.First > math.MinInt64 || f.Last < math.MaxInt64 }
+
+// Matches reports whether the record passes the filter.
+func (f Filter) Matches(r *record.Record) bool {
+	return f.First <= r.Timestamp && r.Timestamp <= f.Last &&
+		(len(f.Keys) == 0 || r.Key != nil && f.Keys[string(r.Key)])
+}
+
 // Erased is a record that is to be removed. Tables know it by its id, files by its offset.
 type Erased struct {
 	Offset int64
 	ID     record.ID
 }
 
-// EraseResult says what an Erase has done, and what is left to people.
+// EraseResult says what an Erase or a Search has done, and what is left to people.
 type EraseResult struct {
-	Rows   int64        // that were removed
+	Rows   int64        // that were removed, or counted
 	Others []OthersFile // that have such rows, or may have them
+
+	// Unsearched bounds the offsets of rows that a Search has left, because their columns do not
+	// show whether they match.
+	Unsearched record.Span
 }
 
 // OthersFile is a file in a folder of the sink that other programs have written. A sink does not
 // change it.
 type OthersFile struct {
 	Key  string
-	Rows int64 // of erased records; -1 if the file cannot be read or has no offsets
+	Rows int64 // of erased records; -1 if the file cannot be read or lacks a column
 }

@@ -22,6 +22,17 @@ func (s Span) Empty() bool { return s.To <= s.From }
 // Intersect returns the offsets that are in both spans.
 func (s Span) Intersect(t Span) Span { return Span{max(s.From, t.From), min(s.To, t.To)} }
 
+// Hull returns the smallest span that has the offsets of both.
+func (s Span) Hull(t Span) Span {
+	switch {
+	case t.Empty():
+		return s
+	case s.Empty():
+		return t
+	}
+	return Span{min(s.From, t.From), max(s.To, t.To)}
+}
+
 // Overlaps reports whether the spans have a common offset.
 func (s Span) Overlaps(t Span) bool { return !s.Intersect(t).Empty() }
 

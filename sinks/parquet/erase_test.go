@@ -256,6 +256,10 @@ func TestEraseNamesOthers(t *testing.T) {
 	if want := []sinks.OthersFile{{Key: a, Rows: 1}, {Key: torn, Rows: -1}}; got.Rows != 1 || !slices.Equal(got.Others, want) {
 		t.Errorf("got %+v, want 1 row and %+v", got, want)
 	}
+	found, err := s.Search(t.Context(), partition, sinks.Query{Filter: sinks.Filter{Last: 1}, Below: 1, Erase: true})
+	if err != nil || found.Rows != 0 || !slices.Equal(found.Others, got.Others) {
+		t.Errorf("a search finds %+v, %v, want %+v", found, err, got.Others)
+	}
 }
 
 // TestEraseBesideDamage: a damaged file is reported, and the others are replaced all the same.
@@ -273,5 +277,8 @@ func TestEraseBesideDamage(t *testing.T) {
 	got, err := s.Erase(t.Context(), partition, []sinks.Erased{{Offset: 0}, {Offset: 1}})
 	if got.Rows != 1 || sinks.KindOf(err) != sinks.Blocked || !strings.Contains(err.Error(), key) {
 		t.Errorf("%+v, %v", got, err)
+	}
+	if _, err := s.Search(t.Context(), partition, sinks.Query{Below: 2}); sinks.KindOf(err) != sinks.Blocked {
+		t.Errorf("a search skips the damaged file: %v", err)
 	}
 }

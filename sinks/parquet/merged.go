@@ -36,30 +36,26 @@ func unreadable(err error) bool {
 
 // readOffsets reads the column of offsets. If there is none, the file is unreadable.
 func readOffsets(ctx context.Context, b ranger, e Entry) (out []int64, err error) {
+	err = eachGroup(ctx, b, e, func(g *file.RowGroupReader) error {
+		offsets, err := readNamed[int64](g, "__kafka_offset")
+		out = append(out, offsets.values...)
+		return err
+	})
+	return out, err
+}
+
+// eachGroup visits the row groups of any Parquet file. If visit fails, the file is unreadable.
+func eachGroup(ctx context.Context, b ranger, e Entry, visit func(*file.RowGroupReader) error) (err error) {
 	source := &ranges{ctx: ctx, bucket: b, key: e.Key, size: e.Size}
 	defer damaged(e.Key, source, &err)
 	f, err := file.NewParquetReader(io.NewSectionReader(source, 0, e.Size))
 	if err != nil {
-		return nil, fmt.Errorf("read the footer: %w", err)
-	}
-	at := f.MetaData().Schema.ColumnIndexByName("__kafka_offset")
-	if at < 0 {
-		return nil, errors.New("it has no column __kafka_offset")
+		return fmt.Errorf("read the footer: %w", err)
 	}
 	for i := range f.NumRowGroups() {
-		column, err := f.RowGroup(i).Column(at)
-		if err != nil {
-			return nil, fmt.Errorf("open the column of offsets: %w", err)
+		if err := visit(f.RowGroup(i)); err != nil {
+			return err
 		}
-		c, ok := column.(*file.Int64ColumnChunkReader)
-		if !ok {
-			return nil, fmt.Errorf("the offsets are of type %v", column.Type())
-		}
-		rows, err := readLevels(f.MetaData().RowGroup(i).NumRows(), c.ReadBatch)
-		if err != nil {
-			return nil, fmt.Errorf("read the offsets: %w", err)
-		}
-		out = append(out, rows.values...)
 	}
-	return out, nil
+	return nil
 }

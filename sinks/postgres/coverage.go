@@ -233,13 +233,7 @@ func (s *Sink) notOpen() error {
 // bounds returns the smallest span that contains all spans.
 func bounds(spans []record.Span) (b record.Span) {
 	for _, sp := range spans {
-		switch {
-		case sp.Empty():
-		case b.Empty():
-			b = sp
-		default:
-			b = record.Span{From: min(b.From, sp.From), To: max(b.To, sp.To)}
-		}
+		b = b.Hull(sp)
 	}
 	return b
 }

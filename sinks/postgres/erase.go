@@ -22,25 +22,30 @@ const erasedAtOnce = 10_000
 // many. If the table has no index that begins with the id, each of them reads the whole table, so
 // only ctx limits their time.
 func (s *Sink) Erase(ctx context.Context, _ record.Partition, records []sinks.Erased) (out sinks.EraseResult, err error) {
+	ids := make([]string, len(records))
+	for i, r := range records {
+		ids[i] = r.ID.String()
+	}
+	out.Rows, err = s.eraseIDs(ctx, ids)
+	return out, err
+}
+
+func (s *Sink) eraseIDs(ctx context.Context, ids []string) (rows int64, err error) {
 	t := s.table()
 	if t == nil {
-		return out, s.notOpen()
+		return 0, s.notOpen()
 	}
-	for some := range slices.Chunk(records, erasedAtOnce) {
-		ids := make([]string, len(some))
-		for i, r := range some {
-			ids[i] = r.ID.String()
-		}
+	for some := range slices.Chunk(ids, erasedAtOnce) {
 		var n int64
 		if err := s.session(ctx, "delete rows of "+t.name.String(), func(ss *session) (err error) {
-			n, err = ss.erase(ctx, t, array(ids))
+			n, err = ss.erase(ctx, t, array(some))
 			return err
 		}); err != nil {
-			return out, err
+			return rows, err
 		}
-		out.Rows += n
+		rows += n
 	}
-	return out, nil
+	return rows, nil
 }
 
 // The ids are joined, since older servers compare each row with all elements of an array.

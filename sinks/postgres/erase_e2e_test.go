@@ -146,6 +146,9 @@ func TestEraseWhatAPolicyHides(t *testing.T) {
 	}
 	f("GRANT SELECT ON orders TO "+role, "permission denied")
 	f("GRANT DELETE ON orders TO "+role+"; ALTER TABLE orders ENABLE ROW LEVEL SECURITY", "row-level security")
+	d.exec("GRANT SELECT ON _twg_coverage TO " + role)
+	_, err := as.Search(t.Context(), orders0, sinks.Query{Below: 2})
+	fails(t, err, sinks.Blocked, "row-level security")
 	d.exec("ALTER TABLE orders DISABLE ROW LEVEL SECURITY")
 	erases(t, as, 1, erased(rs, 0))
 }
@@ -165,4 +168,28 @@ func TestErasedBytesAreGone(t *testing.T) {
 	d.exec("CHECKPOINT")
 	d.ask(found, "false")
 	d.ask("SELECT __kafka_value FROM orders ORDER BY __kafka_offset", "a", "c")
+}
+
+func searches(t *testing.T, s *Sink, below, rows int64, unsearched record.Span) {
+	t.Helper()
+	got, err := s.Search(t.Context(), orders0, sinks.Query{Filter: sinks.NewFilter([]byte("k")), Below: below, Erase: true})
+	if err != nil || got.Rows != rows || got.Unsearched != unsearched {
+		t.Errorf("%+v, %v, want %d rows and %v unsearched", got, err, rows, unsearched)
+	}
+}
+
+// TestSearchLeavesUnsureRows: rows that are older than their metadata columns, or that may belong
+// to another generation, stay and are reported.
+func TestSearchLeavesUnsureRows(t *testing.T) {
+	d := newDatabase(t, server)
+	s := d.opened(nil)
+	commits(t, loaded(t, s, orders0, values("a", "b", "c", "d", "e")))
+	d.exec(`UPDATE orders SET __kafka_key = 'k';
+ALTER TABLE orders ALTER __kafka_timestamp_type DROP NOT NULL;
+UPDATE orders SET __kafka_key = NULL, __kafka_timestamp_type = NULL WHERE __kafka_offset = 2;
+UPDATE _twg_coverage SET spans = '{"[1,4)"}';
+INSERT INTO _twg_coverage SELECT stream_id, stream, sink, topic, topic_id, partition,
+  generation + 1, table_name, '{"[3,5)"}' FROM _twg_coverage`)
+	searches(t, s, 5, 2, record.Span{From: 2, To: 4})
+	d.ask("SELECT __kafka_offset FROM orders ORDER BY 1", "2", "3", "4")
 }

@@ -132,6 +132,8 @@ func TestTypedKeyOnly(t *testing.T) {
 	d.ask("SELECT __kafka_topic, __kafka_partition, __kafka_offset, __kafka_tombstone, n FROM orders ORDER BY __kafka_offset",
 		"orders|0|5|false|1", "orders|0|6|true|<nil>", "orders|0|7|false|3")
 	d.ask("SELECT count(*) FROM pg_attribute WHERE attrelid = 'orders'::regclass AND attnum > 0", "7")
+	searches(t, s, 5, 0, record.Span{})
+	searches(t, s, 7, 0, record.Span{From: 5, To: 7})
 	counts, err := s.Count(t.Context(), orders0, []record.Span{{From: 5, To: 7}})
 	if err != nil || counts[0] != 2 {
 		t.Errorf("counts %v, %v", counts, err)

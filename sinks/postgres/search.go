@@ -1,0 +1,109 @@
+package postgres
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// foundAtOnce bounds the ids that a search holds in memory.
+const foundAtOnce = 10 * erasedAtOnce
+
+// searchSQL defines the rows that match or may match. A row is unsure if it has no metadata, or if
+// another topic or generation of the same name has written its offset too. Offsets that only such
+// a twin has written are left out.
+const searchSQL = `WITH keys AS (SELECT unnest($6::bytea[]) AS key),
+times AS (SELECT $7::bigint AS first, $8::bigint AS last),
+covered AS (SELECT (topic_id, generation) = ($4::uuid, $5::integer) AS own, unnest(spans) AS span
+  FROM %[2]s WHERE table_name = $9 AND topic = $1::text AND partition = $2::integer),
+candidates AS (SELECT _twg_record_id AS id, __kafka_offset AS at, %[3]s AS bare,
+    __kafka_offset::bigint <@ ANY (ARRAY(SELECT span FROM covered WHERE own)) AS own,
+    __kafka_offset::bigint <@ ANY (ARRAY(SELECT span FROM covered WHERE NOT own)) AS twin
+  FROM %[1]s WHERE __kafka_topic = $1::text AND __kafka_partition = $2::integer
+    AND __kafka_offset < $3::bigint AND (%[3]s OR %[4]s)),
+found AS (SELECT id, at, bare OR twin AS unsure FROM candidates WHERE own OR NOT twin) `
+
+const (
+	totalSQL = `SELECT concat_ws(' ', count(*) FILTER (WHERE NOT unsure),
+  coalesce(min(at) FILTER (WHERE unsure), 0), coalesce(max(at) FILTER (WHERE unsure) + 1, 0))
+FROM found`
+	idsSQL = "SELECT id FROM found WHERE NOT unsure LIMIT %d"
+)
+
+// Search implements sinks.Eraser. Like Count, it reads the whole table unless an operator has
+// created an index on partition and offset. Only ctx limits its time.
+func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (out sinks.EraseResult, err error) {
+	rows, err := s.search(ctx, p, q, totalSQL)
+	if err != nil {
+		return out, err
+	}
+	var n int64
+	if _, err := fmt.Sscan(string(rows[0][0]), &n, &out.Unsearched.From, &out.Unsearched.To); err != nil {
+		return out, s.failure("count the rows of "+p.String(), err)
+	}
+	if !q.Erase {
+		out.Rows = n
+		return out, nil
+	}
+	for ; n > 0; n -= foundAtOnce {
+		if rows, err = s.search(ctx, p, q, fmt.Sprintf(idsSQL, foundAtOnce)); err != nil {
+			return out, err
+		}
+		ids := make([]string, len(rows))
+		for i, row := range rows {
+			ids[i] = string(row[0])
+		}
+		deleted, err := s.eraseIDs(ctx, ids)
+		if out.Rows += deleted; err != nil {
+			return out, err
+		}
+	}
+	return out, nil
+}
+
+// search runs a SELECT on the rows that searchSQL defines.
+func (s *Sink) search(ctx context.Context, p record.Partition, q sinks.Query, selectSQL string) (rows [][][]byte, err error) {
+	t := s.table()
+	if t == nil {
+		return nil, s.notOpen()
+	}
+	keys := make([]string, 0, len(q.Keys))
+	for k := range q.Keys {
+		keys = append(keys, `\x`+hex.EncodeToString([]byte(k)))
+	}
+	bare, matches := filterSQL(t, q.Filter)
+	st := sql(fmt.Sprintf(searchSQL, t.name.sql(), t.coverage.sql(), bare, matches)+selectSQL,
+		p.Topic, number(p), offset(q.Below), topicID(p), generation(p),
+		array(keys), fmt.Sprint(q.First), fmt.Sprint(q.Last), t.name.table)
+	err = s.session(ctx, "search the rows of "+p.String(), func(ss *session) (err error) {
+		// With row_security on, rows that a policy hides would seem to be gone.
+		if _, err := ss.batch(ctx, sql("BEGIN READ ONLY"), sql("SET LOCAL statement_timeout = 0"),
+			sql("SET LOCAL row_security = off")); err != nil {
+			return err
+		}
+		if rows, err = ss.scan(ctx, st); err != nil {
+			return err
+		}
+		return ss.exec(ctx, "COMMIT")
+	})
+	return rows, err
+}
+
+// filterSQL returns the SQL for rows without metadata, and for rows that match.
+func filterSQL(t *table, f sinks.Filter) (bare, matches string) {
+	if t.layout[colKey] == 0 {
+		return "true", "false"
+	}
+	matches = "true"
+	if len(f.Keys) > 0 {
+		matches = "__kafka_key IN (SELECT key FROM keys)"
+	}
+	if f.Timed() {
+		matches += " AND coalesce((extract(epoch FROM __kafka_timestamp) * 1000)::bigint, -1)" +
+			" BETWEEN (SELECT first FROM times) AND (SELECT last FROM times)"
+	}
+	return "__kafka_timestamp_type IS NULL", matches // the row is older than the column
+}
