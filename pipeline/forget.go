@@ -18,8 +18,8 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 		owned = o.extents
 	}
 	opt := forget.Options{Stream: s.cfg.Name, Bucket: o.bucket, Raw: o.raw, Owned: owned, Log: s.log,
-		Quarantine: func(ctx context.Context, ids map[record.ID]bool) error {
-			_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, func(r *quarantine.Row) bool { return ids[r.ID] })
+		Quarantine: func(ctx context.Context, gone func(*quarantine.Row) bool) error {
+			_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
 			return err
 		}}
 	if _, local := o.bucket.Local(); local { // looking costs no request

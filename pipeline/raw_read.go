@@ -55,6 +55,13 @@ func MustExist(l config.Location, what string) error {
 // Close closes raw and its bucket.
 func (s *RawReader) Close() error { return errors.Join(s.Raw.Close(), s.Bucket.Close()) }
 
+// NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
+func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
+	c := &s.Config.Sinks[i]
+	return c.Options.New(ctx, sinks.Deps{Stream: s.Config.Name, Name: c.Name, ReadOnly: true,
+		StreamID: streamID(s.Bucket, s.Config.Name), Log: slog.New(slog.DiscardHandler)})
+}
+
 // Audit compares the source, raw and the sinks. The caller sets the switches in o; Audit fills in
 // the rest.
 func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report, err error) {
@@ -62,7 +69,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	o.Retains = s.Config.Raw.Retain > 0 || s.Config.Raw.RetainAtMost > 0
 	for i := range s.Config.Sinks {
 		c := &s.Config.Sinks[i]
-		sink, err := c.Options.New(ctx, sinks.Deps{Stream: s.Config.Name, Name: c.Name, StreamID: streamID(s.Bucket, s.Config.Name), Log: slog.New(slog.DiscardHandler), ReadOnly: true})
+		sink, err := s.NewSink(ctx, i)
 		if err != nil {
 			return audit.Report{}, fmt.Errorf("sink %s: %w", c.Name, err)
 		}

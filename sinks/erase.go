@@ -16,6 +16,10 @@ type Eraser interface {
 	// that one Erase of p runs at a time. Erase may be called again after any error, which is an
 	// *Error. The result then has what was done before.
 	Erase(ctx context.Context, p record.Partition, records []Erased) (EraseResult, error)
+
+	// Search counts or removes rows of p by their own columns, for records that raw no longer has.
+	// If it removes them, the rules of Erase apply.
+	Search(ctx context.Context, p record.Partition, q Query) (EraseResult, error)
 }
 
 // Query says which rows a Search finds.

@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // forgetFlags are the flags of `forget`.
@@ -123,112 +124,159 @@ func parseTime(flag, text string) (t time.Time, err error) {
 	return t, fmt.Errorf("%s %q: it must be a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z", flag, text)
 }
 
-// countForgotten reads raw and counts what would be removed.
+// forgetCount is what a request would remove. Its rows are those that are older than raw.
+type forgetCount struct {
+	forget.Totals
+	Partitions map[string]int64 `json:"partitions"` // records in raw
+}
+
+// countForgotten counts what would be removed: in raw, and below its beginning in the sinks. If a
+// sink cannot be searched, it shows the rest and fails.
 func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []record.Partition, s *forget.Selection) error {
-	counts, all := map[string]int64{}, int64(0)
+	ctx, filter := cmd.Context(), s.Filter()
+	count, older := forgetCount{Partitions: map[string]int64{}}, map[record.Partition]sinks.Query{}
 	for _, p := range partitions {
-		head, err := r.Raw.Head(cmd.Context(), p)
+		head, err := r.Raw.Head(ctx, p)
 		if err == nil {
-			err = r.Raw.Read(cmd.Context(), p, record.Span{From: head.Genesis, To: head.Next}, func(b *record.Batch) error {
+			err = r.Raw.Read(ctx, p, record.Span{From: head.Genesis, To: head.Next}, func(b *record.Batch) error {
 				for i := range b.Records {
-					if s.Matches(p, &b.Records[i]) {
-						counts[p.String()]++
-						all++
+					if filter.Matches(&b.Records[i]) {
+						count.Partitions[p.String()]++
+						count.Records++
 					}
 				}
 				return nil
 			})
 		}
+		if err == nil {
+			head, err = r.Raw.Head(ctx, p) // retention may have moved the beginning
+		}
 		if err != nil {
 			return damagedExit(err)
 		}
-	}
-	return show(cmd, counts, func(to io.Writer) error {
-		for _, p := range slices.Sorted(maps.Keys(counts)) {
-			fmt.Fprintf(to, "%s: %d records\n", p, counts[p])
+		if head.Genesis > 0 {
+			older[p] = sinks.Query{Filter: filter, Below: head.Genesis}
 		}
-		fmt.Fprintf(to, "%d records would be removed; nothing was changed. Add --yes to remove them for good\n", all)
-		return tellOlder(to, r)
-	})
+	}
+	var failed error
+	for i := range r.Config.Sinks {
+		if err := count.addOlder(ctx, r, i, older); err != nil && !errors.Is(err, sinks.ErrNotCreated) {
+			failed = errors.Join(failed, fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", r.Config.Sinks[i].Name, err))
+		}
+	}
+	return errors.Join(failed, show(cmd, count, count.write))
 }
 
-// tellOlder says what cannot be found, because raw has deleted it.
-func tellOlder(to io.Writer, r *pipeline.RawReader) (err error) {
-	if raw := &r.Config.Raw; raw.Retain > 0 || raw.RetainAtMost > 0 {
-		_, err = fmt.Fprintln(to, "raw deletes old records (raw.retain), and finds only those that it has: remove older rows from the sinks yourself")
+// addOlder searches sink i.
+func (c *forgetCount) addOlder(ctx context.Context, r *pipeline.RawReader, i int, older map[record.Partition]sinks.Query) error {
+	if len(older) == 0 {
+		return nil
 	}
-	return err
+	sink, err := r.NewSink(ctx, i)
+	if err != nil {
+		return err
+	}
+	defer sink.Close()
+	eraser, ok := sink.(sinks.Eraser)
+	if !ok {
+		return errors.New("the sink cannot remove rows")
+	}
+	if !sink.Traits().Files { // Open of a file sink would write a probe
+		err = sink.Open(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(older), record.Partition.Compare) {
+		got, err := eraser.Search(ctx, p, older[p])
+		if err != nil {
+			return err
+		}
+		c.AddSink(r.Config.Sinks[i].Name, p, got)
+	}
+	return nil
+}
+
+func (c *forgetCount) write(to io.Writer) error {
+	for _, p := range slices.Sorted(maps.Keys(c.Partitions)) {
+		fmt.Fprintf(to, "%s: %d records\n", p, c.Partitions[p])
+	}
+	older := ""
+	if len(c.Rows) > 0 {
+		older = fmt.Sprintf(", and rows that are older than raw (%s; the quarantine is not counted)", rowsBySink(c.Rows))
+	}
+	fmt.Fprintf(to, "%d records would be removed%s; nothing was changed. Add --yes to remove them for good\n", c.Records, older)
+	writeRemaining(to, "", c.Totals)
+	return nil
+}
+
+// writeRemaining lists what the operator has to remove.
+func writeRemaining(to io.Writer, prefix string, t forget.Totals) {
+	for _, u := range t.Unsearched {
+		fmt.Fprintf(to, "%ssink %s cannot be searched in %s at offsets %v: raw no longer has them, and the rows "+
+			"lack the columns that identify the records (see `metadata`); remove them there\n", prefix, u.Sink, u.Partition, u.Offsets)
+	}
+	for _, key := range t.Others {
+		fmt.Fprintf(to, "%s%s may have rows of them, and was written by another program: remove them there\n", prefix, key)
+	}
 }
 
 // forgotten is a request with how far it is.
 type forgotten struct {
-	ID         string                     `json:"id"`
-	Created    time.Time                  `json:"created"`
-	Ended      time.Time                  `json:"ended,omitzero"`
-	Reason     string                     `json:"reason"`
-	Partitions map[string]forget.Progress `json:"partitions"`
+	ID      string    `json:"id"`
+	Created time.Time `json:"created"`
+	Ended   time.Time `json:"ended,omitzero"`
+	Reason  string    `json:"reason"`
+	forget.Totals
+	Steps map[forget.Step][]string `json:"steps,omitempty"` // the partitions, while it is open
 }
 
-func readForgotten(ctx context.Context, r *pipeline.RawReader, partitions []record.Partition) (out []forgotten, err error) {
-	requests, err := forget.List(ctx, r.Bucket, r.Config.Name)
-	for _, q := range requests {
-		f := forgotten{q.ID, q.Created, q.Ended, q.Reason, map[string]forget.Progress{}}
-		for _, p := range partitions {
-			is, err := forget.ProgressOf(ctx, r.Bucket, r.Config.Name, q.ID, p)
-			if err != nil {
-				return nil, err
-			}
-			is.Found, is.Left = nil, nil
-			f.Partitions[p.String()] = is
-		}
-		out = append(out, f)
-	}
-	return out, err
+func readForgotten(ctx context.Context, r *pipeline.RawReader, q *forget.Request, partitions []record.Partition) (forgotten, error) {
+	sum, steps, err := q.Status(ctx, r.Bucket, r.Config.Name, partitions)
+	return forgotten{q.ID, q.Created, q.Ended, q.Reason, sum, steps}, err
 }
 
 func showForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []record.Partition) error {
-	all, err := readForgotten(cmd.Context(), r, partitions)
+	requests, err := forget.List(cmd.Context(), r.Bucket, r.Config.Name)
 	if err != nil {
 		return err
+	}
+	all := make([]forgotten, len(requests))
+	for i := range requests {
+		if all[i], err = readForgotten(cmd.Context(), r, &requests[i], partitions); err != nil {
+			return err
+		}
 	}
 	return show(cmd, all, func(to io.Writer) error {
 		w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 		fmt.Fprintln(w, "request\treason\trecords\trows\tstate")
-		for i := range all {
-			records, rows, _ := all[i].sum()
-			fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", all[i].ID, cmp.Or(all[i].Reason, "-"), records, rows, all[i].state())
+		for _, f := range all {
+			fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", f.ID, cmp.Or(f.Reason, "-"), f.Records, rowsBySink(f.Rows), f.state())
+		}
+		for _, f := range all {
+			writeRemaining(w, f.ID+": ", f.Totals)
 		}
 		return w.Flush()
 	})
 }
 
-// sum adds up the partitions.
-func (f *forgotten) sum() (records int64, rows string, others []string) {
-	bySink := map[string]int64{}
-	for _, is := range f.Partitions {
-		records += is.Records
-		for sink, n := range is.Rows {
-			bySink[sink] += n
-		}
-		others = append(others, is.Others...)
-	}
+func rowsBySink(rows map[string]int64) string {
 	var parts []string
-	for _, sink := range slices.Sorted(maps.Keys(bySink)) {
-		parts = append(parts, fmt.Sprintf("%s %d", sink, bySink[sink]))
+	for _, sink := range slices.Sorted(maps.Keys(rows)) {
+		parts = append(parts, fmt.Sprintf("%s %d", sink, rows[sink]))
 	}
-	slices.Sort(others)
-	return records, cmp.Or(strings.Join(parts, ", "), "-"), slices.Compact(others)
+	return cmp.Or(strings.Join(parts, ", "), "-")
 }
 
 // state says what the request waits for.
 func (f *forgotten) state() string {
 	if !f.Ended.IsZero() {
+		if len(f.Unsearched)+len(f.Others) > 0 {
+			return "ended on " + f.Ended.Format(time.DateOnly) + ", but rows may be left: see below"
+		}
 		return "removed everywhere on " + f.Ended.Format(time.DateOnly)
 	}
-	waits := map[forget.Step][]string{}
-	for _, p := range slices.Sorted(maps.Keys(f.Partitions)) {
-		waits[f.Partitions[p].Step] = append(waits[f.Partitions[p].Step], p)
-	}
+	waits := f.Steps
 	of := func(s forget.Step) string {
 		some := waits[s]
 		if len(some) > 3 {
@@ -237,7 +285,7 @@ func (f *forgotten) state() string {
 		return strings.Join(some, ", ")
 	}
 	switch {
-	case len(f.Partitions) == 0:
+	case len(waits) == 0:
 		return "waiting for a node, since raw has no records yet"
 	case len(waits[forget.Searching]) > 0:
 		return "waiting for a node that reads " + of(forget.Searching)
@@ -246,34 +294,35 @@ func (f *forgotten) state() string {
 	case len(waits[forget.Raw]) > 0:
 		return "removed from raw; waiting for sinks that are away, or that have not written all offsets of " + of(forget.Raw)
 	case len(waits[forget.Sinks]) == 0:
-		return "waiting for the end of earlier requests, which may have the same records"
+		return "waiting for the end of earlier requests, which may have the same records, and for the search of the quarantine"
 	}
-	return "no reader gets them any more; waiting for late writers and, on object storage, until logs are deleted, which takes two to three days"
+	return "what was found is removed from raw and sinks; waiting for late writers and, on object storage, until logs are deleted, which takes two to three days"
 }
 
-// followForgotten shows how far a request is until it has ended.
+// followForgotten shows how far a request is until it has ended. It polls less often as time
+// passes, because a request may take days and each poll reads an object for each partition.
 func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string) error {
 	progress := newProgress(cmd)
 	defer progress.done()
-	for {
+	for began := time.Now(); ; {
 		partitions, err := r.Raw.Partitions(cmd.Context())
 		if err != nil {
 			return damagedExit(err)
 		}
-		all, err := readForgotten(cmd.Context(), r, partitions)
+		request, err := forget.Get(cmd.Context(), r.Bucket, r.Config.Name, id)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(all, func(f forgotten) bool { return f.ID == id })
-		if i < 0 {
-			return fmt.Errorf("request %s is gone", id)
+		f, err := readForgotten(cmd.Context(), r, &request, partitions)
+		if err != nil {
+			return err
 		}
-		if f := &all[i]; !f.Ended.IsZero() {
-			return show(cmd, f, func(to io.Writer) error { return errors.Join(f.write(to), tellOlder(to, r)) })
+		if !f.Ended.IsZero() {
+			return show(cmd, f, f.write)
 		}
-		progress.tell(all[i].state() + "; this command may be ended, the nodes go on")
+		progress.tell(f.state() + "; this command may be ended, the nodes go on")
 		select {
-		case <-time.After(time.Second):
+		case <-time.After(min(max(time.Since(began)/30, time.Second), 5*time.Minute)):
 		case <-cmd.Context().Done():
 			return fmt.Errorf("request %s has not ended yet; the nodes go on with it", id)
 		}
@@ -281,10 +330,8 @@ func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string) error
 }
 
 func (f *forgotten) write(to io.Writer) error {
-	records, rows, others := f.sum()
-	fmt.Fprintf(to, "%d records were removed from raw, and their rows from the sinks: %s\n", records, rows)
-	for _, key := range others {
-		fmt.Fprintf(to, "%s has rows of them, and was written by another program: remove them there\n", key)
-	}
+	fmt.Fprintf(to, "%d records were removed from raw, and their rows from the sinks: %s (with any that are older than raw)\n",
+		f.Records, rowsBySink(f.Rows))
+	writeRemaining(to, "", f.Totals)
 	return nil
 }

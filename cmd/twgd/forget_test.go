@@ -2,12 +2,23 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/parquet"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // A person's records are removed from raw, logs, files of the lake and the quarantine, and nothing else is.
@@ -67,4 +78,75 @@ func forgets(t *testing.T, raw string) {
 	if found := l.holding("stays too"); len(found) == 0 {
 		t.Error("other records are gone too")
 	}
+}
+
+// The lake has two files that are older than raw, one of them without keys. The command reports
+// that one, in the dry run and after the end.
+func TestForgetRowsOlderThanRaw(t *testing.T) {
+	l := newLab(t)
+	file := l.config("one", "", "")
+	node := func(forgets bool) {
+		synctest.Test(t, func(t *testing.T) { (&lab{T: t, dir: l.dir}).olderThanRaw(forgets) })
+	}
+	const unsearched = "sink lake cannot be searched in orders/0 at offsets [0, 2)"
+	node(false)
+	l.wants(exitDone, []string{"older than raw (lake 1;", unsearched}, "forget", "-c", file, "--key", personal)
+	if found := l.holding(personal); len(found) != 1 {
+		t.Fatalf("%q have the key, want one file", found)
+	}
+	node(true)
+	out := l.wants(exitDone, []string{"lake 1", "rows may be left", unsearched}, "forget", "-c", file)
+	if found := l.holding(personal); len(found) > 0 || strings.Contains(out, "everywhere") {
+		t.Errorf("%q have the key, and the command says: %s", found, out)
+	}
+	l.must(os.WriteFile(l.dir+l.holding("stays")[0], []byte("damaged"), 0o644))
+	l.wants(exitFailed, []string{"sink lake: rows that are older than raw were not counted"}, "forget", "-c", file, "--key", "k")
+}
+
+// olderThanRaw writes the offsets below 4 into the lake, and begins raw at 4. If forgets is set,
+// it then carries a request out.
+func (l *lab) olderThanRaw(forgets bool) {
+	ctx, p := l.Context(), record.Partition{Cluster: "c", Topic: "orders"}
+	open := func(name string) objstore.Bucket {
+		b, err := objstore.Open(ctx, "file://"+l.dir+"/"+name, objstore.Options{})
+		l.must(err)
+		return b
+	}
+	bucket := open("raw")
+	defer bucket.Close()
+	store, err := raw.Open(ctx, raw.Options{Bucket: bucket, Stream: "orders", Codec: "null"})
+	l.must(err)
+	defer store.Close()
+	_, err = store.Begin(ctx, p, func(context.Context) (int64, error) { return 4, nil })
+	l.must(err)
+	var lake *parquet.Sink
+	for _, o := range []int64{0, 2} {
+		lake, err = parquet.New(parquet.Options{Bucket: open("lake"), Stream: "orders", Compression: "none", Typed: true, KeyOnly: o == 0})
+		l.must(err)
+		defer lake.Close()
+		b := &sinks.Batch{Partition: p, Span: record.Span{From: o, To: o + 2}, Values: column.NewBatch(&column.Shape{}),
+			Records: []record.Record{{Offset: o, Key: []byte(personal)}, {Offset: o + 1, Key: []byte("stays")}}}
+		b.IDs = record.NewHasher(p).IDs(nil, b.Records)
+		for range b.Records {
+			l.must(b.Values.EndRow())
+		}
+		w, err := lake.Begin()
+		l.must(err)
+		defer w.Discard()
+		l.must(w.Add(b))
+		_, err = w.Commit(ctx, nil)
+		l.must(err)
+	}
+	if !forgets {
+		return
+	}
+	_, err = forget.Add(ctx, bucket, "orders", "", forget.Selection{Keys: [][]byte{[]byte(personal)}})
+	l.must(err)
+	w := forget.NewWorker(forget.Options{Stream: "orders", Bucket: bucket, Raw: store,
+		Sinks:      []forget.Sink{{Name: "lake", Eraser: lake, Covers: func(record.Partition, record.SpanSet) bool { return true }}},
+		Owned:      func(context.Context) map[record.Partition]record.Span { return map[record.Partition]record.Span{p: {}} },
+		Quarantine: func(context.Context, func(*quarantine.Row) bool) error { return nil }})
+	l.must(w.Work(ctx))
+	time.Sleep(time.Minute)
+	l.must(w.Work(ctx))
 }

@@ -173,15 +173,15 @@ func (a *auditor) partition(p record.Partition) *PartitionFacts {
 // readForgotten notes which records were removed on request: raw has their offsets without them.
 func (a *auditor) readForgotten(ctx context.Context) {
 	requests, err := forget.List(ctx, a.Bucket, a.Stream)
+	var partitions []record.Partition
+	for _, f := range a.facts.Partitions {
+		partitions = append(partitions, f.Partition)
+	}
 	for _, r := range requests {
-		out := Forgotten{At: r.Created, Reason: r.Reason}
-		for _, f := range a.facts.Partitions {
-			is, perr := forget.ProgressOf(ctx, a.Bucket, a.Stream, r.ID, f.Partition)
-			err = errors.Join(err, perr)
-			out.Records += is.Records
-			out.Waits = out.Waits || r.Ended.IsZero() && is.Step != forget.Sinks && is.Step != forget.Done
-		}
-		a.facts.Forgotten = append(a.facts.Forgotten, out)
+		sum, steps, rerr := r.Status(ctx, a.Bucket, a.Stream, partitions)
+		err = errors.Join(err, rerr)
+		waits := r.Ended.IsZero() && len(steps[forget.Sinks])+len(steps[forget.Done]) < len(partitions)
+		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Waits: waits})
 	}
 	if err != nil {
 		a.Progress("requests to forget records cannot be read, and are not listed: " + err.Error())

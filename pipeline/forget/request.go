@@ -4,7 +4,6 @@
 package forget
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,16 +14,18 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
-// Request says which records of a stream are to be removed.
+// Request says which records of a stream are to be removed; see docs/formats/forget.md.
 type Request struct {
-	ID      string
-	Created time.Time
-	Reason  string
-	Select  *Selection // nil once everything is removed: it may name a person
-	Ended   time.Time  // zero before
+	ID      string     `json:"-"`
+	Version int        `json:"version"`
+	Created time.Time  `json:"created"`
+	Reason  string     `json:"reason,omitempty"`
+	Select  *Selection `json:"select,omitempty"` // nil once it has ended: it may name a person
+	Ended   time.Time  `json:"ended,omitzero"`
+	Totals  Totals     `json:"totals,omitzero"` // set once it has ended
 }
 
 // Selection matches records. What is not set matches all.
@@ -36,101 +37,84 @@ type Selection struct {
 	To        time.Time `json:"to,omitzero"`   // the first time behind them
 }
 
-// Matches reports whether a record of p is to be removed.
-func (s *Selection) Matches(p record.Partition, r *record.Record) bool {
-	at := time.UnixMilli(r.Timestamp)
-	return (s.Topic == "" || s.Topic == p.Topic) && (s.Partition == nil || *s.Partition == p.Number) &&
-		(s.From.IsZero() || !at.Before(s.From)) && (s.To.IsZero() || at.Before(s.To)) &&
-		(len(s.Keys) == 0 || r.Key != nil && slices.ContainsFunc(s.Keys, func(k []byte) bool { return bytes.Equal(k, r.Key) }))
+// Includes reports whether records of p may match.
+func (s *Selection) Includes(p record.Partition) bool {
+	return (s.Topic == "" || s.Topic == p.Topic) && (s.Partition == nil || *s.Partition == p.Number)
 }
 
-// stored is a request as it lies beside raw; see docs/formats/forget.md.
-type stored struct {
-	Version int        `json:"version"`
-	Created time.Time  `json:"created"`
-	Reason  string     `json:"reason,omitempty"`
-	Select  *Selection `json:"select,omitempty"`
-	Ended   time.Time  `json:"ended,omitzero"`
+// Filter returns the filter for the records of included partitions.
+func (s *Selection) Filter() sinks.Filter {
+	f := sinks.NewFilter(s.Keys...)
+	if !s.From.IsZero() {
+		f.First = s.From.Add(-time.Nanosecond).UnixMilli() + 1
+	}
+	if !s.To.IsZero() {
+		f.Last = s.To.Add(-time.Nanosecond).UnixMilli()
+	}
+	return f
 }
 
-func dir(stream string) string { return stream + "/_forget/" }
+// Open requests have a folder of their own, because every node lists it all the time.
+func openDir(stream string) string  { return stream + "/_forget/open/" }
+func endedDir(stream string) string { return stream + "/_forget/ended/" }
 
-const suffix = ".json"
+const (
+	suffix  = ".json"
+	version = 1
+)
 
 // Add stores a request. Nodes find it within seconds.
 func Add(ctx context.Context, bucket objstore.Bucket, stream, reason string, s Selection) (Request, error) {
 	now, nonce := time.Now().UTC(), objstore.NewNonce()
-	r := Request{ID: fmt.Sprintf("%s-%x", now.Format("20060102T150405Z"), nonce[:4]), Created: now, Reason: reason, Select: &s}
-	return r, r.store(ctx, bucket, stream)
+	id := fmt.Sprintf("%s-%x", now.Format("20060102T150405Z"), nonce[:4])
+	r := Request{ID: id, Version: version, Created: now, Reason: reason, Select: &s}
+	return r, put(ctx, bucket, openDir(stream)+id+suffix, r)
 }
 
-func (r *Request) store(ctx context.Context, bucket objstore.Bucket, stream string) error {
-	return put(ctx, bucket, dir(stream)+r.ID+suffix, stored{1, r.Created, r.Reason, r.Select, r.Ended})
+// Get returns one request. It counts as open until the object with its keys is deleted.
+func Get(ctx context.Context, bucket objstore.Bucket, stream, id string) (Request, error) {
+	r := Request{ID: id}
+	err := get(ctx, bucket, openDir(stream)+id+suffix, &r)
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = get(ctx, bucket, endedDir(stream)+id+suffix, &r)
+	}
+	return r, err
 }
 
-// List returns the requests of a stream, the oldest first.
-func List(ctx context.Context, bucket objstore.Bucket, stream string) (out []Request, err error) {
-	entries, err := bucket.List(ctx, dir(stream), "", 0)
+// List returns all requests of a stream, the oldest first.
+func List(ctx context.Context, bucket objstore.Bucket, stream string) ([]Request, error) {
+	open, err := list(ctx, bucket, openDir(stream)) // first, so that none is missed while it ends
+	if err != nil {
+		return nil, err
+	}
+	ended, err := list(ctx, bucket, endedDir(stream))
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Concat(open, ended)
+	slices.SortStableFunc(all, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(all, func(a, b Request) bool { return a.ID == b.ID }), nil
+}
+
+// list returns the requests in one folder, the oldest first.
+func list(ctx context.Context, bucket objstore.Bucket, dir string) (out []Request, err error) {
+	entries, err := bucket.List(ctx, dir, "", 0)
 	if err != nil {
 		return nil, fmt.Errorf("listing what is to be forgotten: %w", err)
 	}
 	for _, e := range entries {
-		id, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, dir(stream)), suffix)
-		if !ok || strings.Contains(id, "/") {
+		id, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, dir), suffix)
+		if !ok {
 			continue
 		}
-		var s stored
-		if err := get(ctx, bucket, e.Key, &s); err != nil {
+		r := Request{ID: id}
+		if err := get(ctx, bucket, e.Key, &r); err == nil {
+			out = append(out, r)
+		} else if !errors.Is(err, objstore.ErrNotFound) { // it may have ended since it was listed
 			return nil, err
 		}
-		out = append(out, Request{id, s.Created, s.Reason, s.Select, s.Ended})
 	}
 	return out, nil
-}
-
-// Step is how far the work on a partition is.
-type Step string
-
-// Steps, in their order.
-const (
-	Searching Step = ""      // no record has been removed
-	Found     Step = "found" // the records are known
-	Raw       Step = "raw"   // no reader gets them from raw any more
-	Sinks     Step = "sinks" // neither does one of a sink
-	Done      Step = "done"  // no object has them any more
-)
-
-// Progress is how far a request is in one partition.
-type Progress struct {
-	Version int              `json:"version"`
-	Step    Step             `json:"step"`
-	Records int64            `json:"records"`
-	Found   []found          `json:"found,omitempty"`  // the records that are being removed
-	More    bool             `json:"more,omitempty"`   // others are to be searched for after them
-	Left    raw.Leftovers    `json:"left,omitempty"`   // objects of logs that may still hold them
-	Erased  []string         `json:"erased,omitempty"` // sinks that have none of them any more
-	At      time.Time        `json:"at,omitzero"`      // when the sinks had none
-	Rows    map[string]int64 `json:"rows,omitempty"`   // removed, by sink
-	Others  []string         `json:"others,omitempty"` // files with such rows that other programs have written
-}
-
-// found is a record that is removed.
-type found struct {
-	Offset int64  `json:"offset"`
-	ID     string `json:"id"`
-}
-
-func progressKey(stream, request string, p record.Partition) string {
-	return dir(stream) + request + "/" + p.Path() + suffix
-}
-
-// ProgressOf returns how far a request is in a partition.
-func ProgressOf(ctx context.Context, bucket objstore.Bucket, stream, request string, p record.Partition) (out Progress, err error) {
-	err = get(ctx, bucket, progressKey(stream, request, p), &out)
-	if errors.Is(err, objstore.ErrNotFound) {
-		err = nil
-	}
-	return out, err
 }
 
 func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {

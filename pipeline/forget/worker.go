@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -18,6 +19,7 @@ import (
 // RawStore is the part of the raw store that a worker uses.
 type RawStore interface {
 	Partitions(ctx context.Context) ([]record.Partition, error)
+	Head(ctx context.Context, p record.Partition) (sinks.Head, error)
 	Since(ctx context.Context, p record.Partition, t time.Time) (int64, error)
 	Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error
 	Erase(ctx context.Context, p record.Partition, offsets record.SpanSet) (raw.Erased, error)
@@ -42,9 +44,10 @@ type Options struct {
 	// Owned lists what raw has of the partitions that this process may change.
 	Owned func(context.Context) map[record.Partition]record.Span
 
-	// Quarantine removes the rows with these ids from the quarantine.
-	Quarantine func(ctx context.Context, ids map[record.ID]bool) error
+	// Quarantine removes the rows for which gone returns true from the quarantine.
+	Quarantine func(ctx context.Context, gone func(*quarantine.Row) bool) error
 
+	Batch int           // how many records it holds and removes together; 0 means 100,000
 	Every time.Duration // how often it looks for requests; 0 means 15 s
 	Log   *slog.Logger
 }
@@ -52,13 +55,14 @@ type Options struct {
 // Worker carries requests out for the partitions of one process.
 type Worker struct {
 	opt  Options
-	done map[place]bool // where nothing is left to do, which stays so; it saves a read each time
+	open map[string]*job // by id
 }
 
-// place is a partition of a request.
-type place struct {
-	request   string
-	partition record.Partition
+// job is an open request.
+type job struct {
+	Request
+	filter sinks.Filter
+	done   map[record.Partition]Progress // finished partitions, which need not be read again
 }
 
 // NewWorker does no I/O.
@@ -69,7 +73,10 @@ func NewWorker(opt Options) *Worker {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Worker{opt, map[place]bool{}}
+	if opt.Batch == 0 {
+		opt.Batch = 100_000
+	}
+	return &Worker{opt: opt}
 }
 
 // Run works until ctx ends.
@@ -93,63 +100,105 @@ func (w *Worker) Run(ctx context.Context) {
 
 // Work does what can be done now. A fault of one partition does not delay the others.
 func (w *Worker) Work(ctx context.Context) error {
-	requests, err := List(ctx, w.opt.Bucket, w.opt.Stream)
-	requests = slices.DeleteFunc(requests, func(r Request) bool { return r.Select == nil })
-	for i := range requests {
-		err = errors.Join(err, w.request(ctx, &requests[i], requests[:i]))
+	requests, err := list(ctx, w.opt.Bucket, openDir(w.opt.Stream))
+	if err != nil {
+		return err
+	}
+	known := w.open
+	w.open = map[string]*job{}
+	for _, r := range requests {
+		if r.Select == nil {
+			err = errors.Join(err, fmt.Errorf("request %s has no field select", r.ID))
+			continue
+		}
+		j := known[r.ID]
+		if j == nil {
+			j = &job{r, r.Select.Filter(), map[record.Partition]Progress{}}
+		}
+		ended, one := w.request(ctx, j, len(w.open) == 0)
+		if err = errors.Join(err, one); !ended {
+			w.open[r.ID] = j
+		}
 	}
 	return err
 }
 
-// request carries one out. Earlier ones that have not ended may have the same records: raw has lost them
-// already, and sinks not yet. So it ends after them.
-func (w *Worker) request(ctx context.Context, r *Request, earlier []Request) (err error) {
+// request carries one out. Only the oldest open request may end, because it may have removed the
+// records of a later one from raw, and not yet from the sinks.
+func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, err error) {
 	for _, p := range slices.SortedFunc(maps.Keys(w.opt.Owned(ctx)), record.Partition.Compare) {
 		if perr := w.partition(ctx, r, p); perr != nil {
 			err = errors.Join(err, fmt.Errorf("%v: %w", p, perr))
 		}
 	}
-	if err != nil {
-		return err
+	if err != nil || !oldest {
+		return false, err
 	}
 	all, err := w.opt.Raw.Partitions(ctx)
 	if err != nil {
+		return false, err
+	}
+	var sum Totals
+	for _, p := range all {
+		is, err := w.progress(ctx, r, p)
+		if err != nil || is.Step != Done {
+			return false, err // another node has the partition, or the step is not over
+		}
+		sum.add(is.Totals)
+	}
+	err = w.end(ctx, r, sum)
+	return err == nil, err
+}
+
+// end ends a request whose partitions are done. It deletes the open request last, so that any node
+// repeats it after a crash.
+//
+// The quarantine is searched here for late rows and for those that are older than raw. Its files
+// mix all partitions, so a search for each partition would read all of them each time.
+func (w *Worker) end(ctx context.Context, r *job, sum Totals) error {
+	if err := w.opt.Quarantine(ctx, func(row *quarantine.Row) bool {
+		return row.Record.Offset < r.done[row.Partition].End && row.Matches(r.filter)
+	}); err != nil {
 		return err
 	}
-	for _, p := range all {
-		if is, err := w.progress(ctx, r, p); err != nil || is.Step != Done {
-			return err // another node has the partition, or the step is not over
+	bucket, stream, ended := w.opt.Bucket, w.opt.Stream, r.Request
+	ended.Select, ended.Ended, ended.Totals = nil, time.Now().UTC(), sum
+	if err := put(ctx, bucket, endedDir(stream)+r.ID+suffix, ended); err != nil {
+		return err
+	}
+	batches, err := bucket.List(ctx, batchDir(stream, r.ID), "", 0)
+	if err != nil {
+		return err
+	}
+	for _, b := range batches {
+		if err := bucket.Delete(ctx, b.Key); err != nil {
+			return err
 		}
 	}
-	if slices.ContainsFunc(earlier, func(e Request) bool { return e.Ended.IsZero() }) {
-		return nil
-	}
-	r.Select, r.Ended = nil, time.Now().UTC()
-	return r.store(ctx, w.opt.Bucket, w.opt.Stream)
+	return bucket.Delete(ctx, openDir(stream)+r.ID+suffix)
 }
 
 // partition takes one partition as many steps further as it can.
-func (w *Worker) partition(ctx context.Context, r *Request, p record.Partition) error {
+func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) error {
 	is, err := w.progress(ctx, r, p)
 	for err == nil && is.Step != Done {
 		var next bool
 		if next, err = w.step(ctx, r, p, &is); !next || err != nil {
 			return err
 		}
-		is.Version = 1
+		is.Version = version
 		err = put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), is)
 	}
 	return err
 }
 
 // progress returns how far a request is in a partition.
-func (w *Worker) progress(ctx context.Context, r *Request, p record.Partition) (is Progress, err error) {
-	at := place{r.ID, p}
-	if w.done[at] {
-		return Progress{Step: Done}, nil
+func (w *Worker) progress(ctx context.Context, r *job, p record.Partition) (is Progress, err error) {
+	if is, ok := r.done[p]; ok {
+		return is, nil
 	}
 	if is, err = ProgressOf(ctx, w.opt.Bucket, w.opt.Stream, r.ID, p); err == nil && is.Step == Done {
-		w.done[at] = true
+		r.done[p] = is
 	}
 	return is, err
 }
@@ -158,57 +207,18 @@ func (w *Worker) progress(ctx context.Context, r *Request, p record.Partition) (
 //
 // Raw comes first, because lanes and recovery read it: once the sinks have the offsets without the
 // records, nothing brings them back.
-func (w *Worker) step(ctx context.Context, r *Request, p record.Partition, is *Progress) (next bool, err error) {
-	offsets, records, err := is.records()
-	if err != nil {
-		return false, err
-	}
+func (w *Worker) step(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
 	switch is.Step {
 	case Searching:
-		if err := w.search(ctx, r, p, is); err != nil {
-			return false, err
-		}
-		if is.Step = Found; len(is.Found) == 0 {
-			is.Step = Sinks
-		}
+		return true, w.search(ctx, r, p, is)
 	case Found:
-		got, err := w.opt.Raw.Erase(ctx, p, offsets)
-		if err != nil || !got.Ours {
-			return false, err
-		}
-		is.leave(got.Left)
-		is.Step = Raw
+		return w.eraseRaw(ctx, r, p, is)
 	case Raw:
-		if erased, err := w.eraseNext(ctx, p, offsets, records, is); erased || err != nil {
-			return erased, err
-		}
-		if slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return !slices.Contains(is.Erased, s.Name) }) {
-			return false, nil
-		}
-		if err := w.quarantine(ctx, records); err != nil {
-			return false, err
-		}
-		w.opt.Log.Info("records were forgotten", "partition", p.String(), "records", len(records), "request", r.ID)
-		is.Step, is.Erased, is.At = Sinks, nil, time.Now().UTC()
+		return w.eraseNext(ctx, r, p, is)
 	case Sinks:
-		if time.Since(is.At) < settle {
-			return false, nil
-		}
-		if !is.More {
-			if waits, err := w.opt.Raw.Erasing(ctx, is.Left); waits || err != nil {
-				return false, err
-			}
-		}
-		if err := w.eraseLate(ctx, p, records, is); err != nil {
-			return false, err
-		}
-		if is.Step, is.Found = Done, nil; is.More {
-			is.Step = Searching
-		} else {
-			is.Left = nil
-		}
+		return w.eraseLate(ctx, r, p, is)
 	}
-	return true, nil
+	return false, fmt.Errorf("request %s is at the unknown step %q", r.ID, is.Step)
 }
 
 // leave adds objects that may still hold records.
@@ -221,9 +231,13 @@ func (is *Progress) leave(left raw.Leftovers) {
 	}
 }
 
-// records returns what is being removed.
-func (is *Progress) records() (offsets record.SpanSet, out []sinks.Erased, err error) {
-	for _, f := range is.Found {
+// batch reads the records of batch n, counted from 1.
+func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, n int) (offsets record.SpanSet, out []sinks.Erased, err error) {
+	var b batch
+	if err := get(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, n), &b); err != nil {
+		return offsets, nil, err
+	}
+	for _, f := range b.Found {
 		id, err := record.ParseID(f.ID)
 		if err != nil {
 			return offsets, nil, err
@@ -234,27 +248,30 @@ func (is *Progress) records() (offsets record.SpanSet, out []sinks.Erased, err e
 	return offsets, out, nil
 }
 
-// atOnce bounds the records that are removed together, and so what a worker holds of them.
-const atOnce = 100_000
-
 var errEnough = errors.New("enough records")
 
-// search finds the records that raw had when the request was made.
-func (w *Worker) search(ctx context.Context, r *Request, p record.Partition, is *Progress) error {
-	to, err := w.opt.Raw.Since(ctx, p, r.Created)
-	if err != nil {
-		return err
+// search stores the next batch of the records that raw had when the request was made.
+func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Progress) (err error) {
+	if !r.Select.Includes(p) {
+		is.Step = Done
+		return nil
 	}
-	is.Found, is.More = nil, false
-	ids := record.NewHasher(p)
-	err = w.opt.Raw.Read(ctx, p, record.Span{From: 0, To: to}, func(b *record.Batch) error {
+	if is.Batches == 0 {
+		if is.End, err = w.opt.Raw.Since(ctx, p, r.Created); err != nil {
+			return err
+		}
+	}
+	var records []found
+	ids, next := record.NewHasher(p), is.End
+	err = w.opt.Raw.Read(ctx, p, record.Span{From: is.Next, To: is.End}, func(b *record.Batch) error {
 		for i := range b.Records {
-			if one := &b.Records[i]; r.Select.Matches(p, one) {
-				is.Found = append(is.Found, found{one.Offset, ids.ID(one).String()})
-			}
-			if len(is.Found) == atOnce {
-				is.More = true
+			switch one := &b.Records[i]; {
+			case !r.filter.Matches(one):
+			case len(records) == w.opt.Batch:
+				next = one.Offset
 				return errEnough
+			default:
+				records = append(records, found{one.Offset, ids.ID(one).String()})
 			}
 		}
 		return nil
@@ -262,43 +279,109 @@ func (w *Worker) search(ctx context.Context, r *Request, p record.Partition, is 
 	if err != nil && !errors.Is(err, errEnough) {
 		return err
 	}
-	is.Records += int64(len(is.Found))
-	return nil
+	// The beginning is read after the records, because retention may move it at any time.
+	head, err := w.opt.Raw.Head(ctx, p)
+	if err != nil {
+		return err
+	}
+	if head.Genesis > is.Next {
+		is.Older = min(head.Genesis, is.End)
+	}
+	is.Next = next
+	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 {
+		is.Step = Done
+		return nil
+	}
+	is.Step = Found
+	is.Batches++
+	return put(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, is.Batches), batch{version, records})
 }
 
-// eraseNext removes the rows from the first sink that is ready and still has them. One that is behind or
-// away does not hold up the others.
-func (w *Worker) eraseNext(ctx context.Context, p record.Partition, offsets record.SpanSet, records []sinks.Erased, is *Progress) (erased bool, err error) {
-	for i := range w.opt.Sinks {
-		s := &w.opt.Sinks[i]
+// eraseRaw removes the last batch from raw. It calls raw for an empty batch too, because logs may
+// still hold records that retention has removed from the chain.
+func (w *Worker) eraseRaw(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	offsets, _, err := w.batch(ctx, r, p, is.Batches)
+	if err != nil {
+		return false, err
+	}
+	got, err := w.opt.Raw.Erase(ctx, p, offsets)
+	if err != nil || !got.Ours {
+		return false, err
+	}
+	is.leave(got.Left)
+	is.Step = Raw
+	return true, nil
+}
+
+// eraseNext removes the last batch from the first sink that is ready and still has it, and after
+// all sinks from the quarantine. A sink that is behind or away does not hold up the others.
+func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	offsets, records, err := w.batch(ctx, r, p, is.Batches)
+	if err != nil {
+		return false, err
+	}
+	offsets.Add(record.Span{To: is.Older})
+	final := is.Next == is.End
+	for _, s := range w.opt.Sinks {
 		if slices.Contains(is.Erased, s.Name) || !s.Covers(p, offsets) {
 			continue
 		}
-		one := w.erase(ctx, s, p, records, is)
+		one := s.erase(ctx, p, records, is)
+		if one == nil && final {
+			one = s.eraseOlder(ctx, p, r.filter, is)
+		}
 		if one == nil {
 			is.Erased = append(is.Erased, s.Name)
 			return true, nil
 		}
 		err = errors.Join(err, one)
 	}
-	return false, err
+	if slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return !slices.Contains(is.Erased, s.Name) }) {
+		return false, err
+	}
+	if len(records) > 0 {
+		if err := w.quarantine(ctx, records); err != nil {
+			return false, err
+		}
+		w.opt.Log.Info("records were forgotten", "partition", p.String(), "records", len(records), "request", r.ID)
+	}
+	if is.Step, is.Erased = Searching, nil; final {
+		is.Step, is.At = Sinks, time.Now().UTC()
+	}
+	return true, nil
 }
 
 // settle is how long a process may take to write what it held of the records: rejects for the quarantine,
 // mostly.
 const settle = 15 * time.Second
 
-// eraseLate removes what processes have written that held the records while they were removed.
-func (w *Worker) eraseLate(ctx context.Context, p record.Partition, records []sinks.Erased, is *Progress) error {
-	if len(records) == 0 {
-		return nil
+// eraseLate waits until no log has the records. It then removes the rows once more, because a
+// process that held records while they were removed may have written them since.
+func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	if time.Since(is.At) < settle {
+		return false, nil
 	}
-	for i := range w.opt.Sinks {
-		if err := w.erase(ctx, &w.opt.Sinks[i], p, records, is); err != nil {
-			return err
+	if waits, err := w.opt.Raw.Erasing(ctx, is.Left); waits || err != nil {
+		return false, err
+	}
+	for n := range is.Batches {
+		_, records, err := w.batch(ctx, r, p, n+1)
+		if err != nil {
+			return false, err
+		}
+		for _, s := range w.opt.Sinks {
+			if err := s.erase(ctx, p, records, is); err != nil {
+				return false, err
+			}
 		}
 	}
-	return w.quarantine(ctx, records)
+	for _, s := range w.opt.Sinks {
+		if err := s.eraseOlder(ctx, p, r.filter, is); err != nil {
+			return false, err
+		}
+	}
+	is.Step, is.Left = Done, nil
+	return true, nil
 }
 
 func (w *Worker) quarantine(ctx context.Context, records []sinks.Erased) error {
@@ -306,23 +389,33 @@ func (w *Worker) quarantine(ctx context.Context, records []sinks.Erased) error {
 	for _, r := range records {
 		ids[r.ID] = true
 	}
-	return w.opt.Quarantine(ctx, ids)
+	return w.opt.Quarantine(ctx, func(row *quarantine.Row) bool { return ids[row.ID] })
 }
 
-// erase removes the rows of one sink.
-func (w *Worker) erase(ctx context.Context, s *Sink, p record.Partition, records []sinks.Erased, is *Progress) error {
+// erase removes the rows of records that were found in raw.
+func (s Sink) erase(ctx context.Context, p record.Partition, records []sinks.Erased, is *Progress) error {
+	if len(records) == 0 {
+		return nil
+	}
 	got, err := s.Eraser.Erase(ctx, p, records)
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", s.Name, err)
 	}
-	if is.Rows == nil {
-		is.Rows = map[string]int64{}
+	is.AddSink(s.Name, p, got)
+	return nil
+}
+
+// eraseOlder removes the matching rows that are older than raw. What it cannot search replaces
+// the result of an earlier search.
+func (s Sink) eraseOlder(ctx context.Context, p record.Partition, f sinks.Filter, is *Progress) error {
+	if is.Older == 0 {
+		return nil
 	}
-	is.Rows[s.Name] += got.Rows
-	for _, o := range got.Others {
-		if !slices.Contains(is.Others, o.Key) {
-			is.Others = append(is.Others, o.Key)
-		}
+	got, err := s.Eraser.Search(ctx, p, sinks.Query{Filter: f, Below: is.Older, Erase: true})
+	if err != nil {
+		return fmt.Errorf("sink %s: %w", s.Name, err)
 	}
+	is.Unsearched = slices.DeleteFunc(is.Unsearched, func(u Unsearched) bool { return u.Sink == s.Name })
+	is.AddSink(s.Name, p, got)
 	return nil
 }

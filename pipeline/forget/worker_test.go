@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -27,11 +32,15 @@ type desk struct {
 	covers bool
 	away   error
 	erased map[int64]int // by the sink
-	ids    map[record.ID]bool
+
+	rows       map[int64]record.Record // of the sink
+	rejects    []quarantine.Row
+	bare       bool // the sink has no keys
+	beforeRead func()
 }
 
 func newDesk(t *testing.T, b *storetest.FaultBucket) *desk {
-	d := &desk{T: t, bucket: b, covers: true, erased: map[int64]int{}, ids: map[record.ID]bool{}}
+	d := &desk{T: t, bucket: b, covers: true, erased: map[int64]int{}, rows: map[int64]record.Record{}}
 	var err error
 	if d.store, err = raw.Open(t.Context(), raw.Options{Bucket: b, Stream: "s", Codec: "null", Fold: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -46,15 +55,13 @@ func newDesk(t *testing.T, b *storetest.FaultBucket) *desk {
 
 // work makes a worker with the sinks.
 func (d *desk) work() {
-	d.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: d.bucket, Raw: d.store, Sinks: d.sinks,
+	d.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: d.bucket, Raw: watchedRaw{d.store, d}, Batch: 2, Sinks: d.sinks,
 		Owned: func(ctx context.Context) map[record.Partition]record.Span {
 			head, _ := d.store.Head(ctx, orders)
 			return map[record.Partition]record.Span{orders: {From: head.Genesis, To: head.Next}}
 		},
-		Quarantine: func(_ context.Context, ids map[record.ID]bool) error {
-			for id := range ids {
-				d.ids[id] = true
-			}
+		Quarantine: func(_ context.Context, gone func(*quarantine.Row) bool) error {
+			d.rejects = slices.DeleteFunc(d.rejects, func(r quarantine.Row) bool { return gone(&r) })
 			return nil
 		}})
 }
@@ -65,17 +72,43 @@ func (d *desk) Erase(_ context.Context, _ record.Partition, records []sinks.Eras
 	}
 	for _, r := range records {
 		d.erased[r.Offset]++
+		delete(d.rows, r.Offset)
 		out.Rows++
 	}
 	return out, nil
 }
 
-// put stores records whose keys are their offsets modulo 5.
+func (d *desk) Search(_ context.Context, _ record.Partition, q sinks.Query) (out sinks.EraseResult, err error) {
+	if d.bare {
+		return sinks.EraseResult{Unsearched: record.Span{To: q.Below}}, nil
+	}
+	maps.DeleteFunc(d.rows, func(o int64, r record.Record) bool { return q.Erase && o < q.Below && q.Matches(&r) })
+	return out, nil
+}
+
+// watchedRaw lets a test act just before the worker reads.
+type watchedRaw struct {
+	*raw.Store
+	d *desk
+}
+
+func (w watchedRaw) Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error {
+	if w.d.beforeRead != nil {
+		w.d.beforeRead()
+	}
+	return w.Store.Read(ctx, p, s, f)
+}
+
+// put stores records whose keys are their offsets modulo 5, in raw, sink and quarantine.
 func (d *desk) put(from, to int64) {
 	d.Helper()
 	b := &record.Batch{Partition: orders, First: from, Next: to}
 	for o := from; o < to; o++ {
 		b.Records = append(b.Records, record.Record{Offset: o, Timestamp: o, Key: fmt.Append(nil, o%5), Value: []byte("v")})
+	}
+	for _, r := range b.Records {
+		d.rows[r.Offset] = r
+		d.rejects = append(d.rejects, quarantine.Row{Partition: orders, Record: r, ID: record.NewHasher(orders).ID(&r)})
 	}
 	if _, err := d.store.Append(d.Context(), orders, []*record.Batch{b.Weigh(nil)}); err != nil {
 		d.Fatal(err)
@@ -127,7 +160,7 @@ func TestWorkerGoesOn(t *testing.T) {
 			t.Errorf("raw has the keys %s; the sink has removed %v while it may still write", got, d.erased)
 		}
 		next := newDesk(t, b)
-		next.away = errors.New("away")
+		next.away, next.rejects = errors.New("away"), d.rejects
 		if err := next.worker.Work(t.Context()); !errors.Is(err, next.away) {
 			t.Errorf("the sink is away: %v", err)
 		}
@@ -136,8 +169,8 @@ func TestWorkerGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		is := next.step(r, forget.Sinks)
-		if is.Records != 2 || is.Rows["lake"] != 2 || next.erased[3] != 1 || next.erased[8] != 1 || len(next.ids) != 2 {
-			t.Errorf("%+v, %v, %d rejects", is, next.erased, len(next.ids))
+		if is.Records != 2 || is.Rows["lake"] != 2 || next.erased[3] != 1 || next.erased[8] != 1 || len(next.rejects) != 13 {
+			t.Errorf("%+v, %v, %d rejects", is, next.erased, len(next.rejects))
 		}
 		for o := int64(15); o < 21; o++ { // logs are folded and deleted
 			next.put(o, o+1)
@@ -149,9 +182,7 @@ func TestWorkerGoesOn(t *testing.T) {
 		if err := next.worker.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if is = next.step(r, forget.Done); len(is.Found) > 0 {
-			t.Errorf("%+v", is)
-		}
+		next.step(r, forget.Done)
 		all, err := forget.List(t.Context(), b, "s")
 		if err != nil || len(all) != 1 || all[0].Select != nil || all[0].Ended.IsZero() || all[0].Reason != "request 1" {
 			t.Errorf("%+v, %v", all, err)
@@ -172,12 +203,14 @@ func TestSelection(t *testing.T) {
 		{forget.Selection{From: at(5), To: at(6)}, true},
 		{forget.Selection{To: at(5)}, false},
 		{forget.Selection{From: at(6)}, false},
+		{forget.Selection{From: at(5).Add(time.Microsecond)}, false},
+		{forget.Selection{To: at(5).Add(time.Microsecond)}, true},
 	} {
-		if got := c.s.Matches(orders, r); got != c.want {
+		if got := c.s.Includes(orders) && c.s.Filter().Matches(r); got != c.want {
 			t.Errorf("%+v matches: %v", c.s, got)
 		}
 	}
-	if (&forget.Selection{Keys: [][]byte{{}}}).Matches(orders, &record.Record{}) {
+	if (&forget.Selection{Keys: [][]byte{{}}}).Filter().Matches(&record.Record{}) {
 		t.Error("an empty key matches a record without one")
 	}
 }
@@ -219,4 +252,177 @@ func TestOneSinkIsAway(t *testing.T) {
 			t.Errorf("%+v, %v", is, d.erased)
 		}
 	})
+}
+
+func (d *desk) must(err error) {
+	d.Helper()
+	if err != nil {
+		d.Fatal(err)
+	}
+}
+
+// fold lets an hour pass.
+func (d *desk) fold() {
+	d.Helper()
+	time.Sleep(time.Hour)
+	d.must(d.store.Fold(d.Context()))
+}
+
+// drop does what retention does.
+func (d *desk) drop(first int64) {
+	d.Helper()
+	_, err := d.store.Drop(d.Context(), orders, first)
+	d.must(err)
+}
+
+// request stores segments that begin at 0, 10, 20 and 30, a request for the key 3, and then the
+// offsets from 32 to 34.
+func (d *desk) request(topic string) forget.Request {
+	d.Helper()
+	for o := int64(0); o < 32; o += 10 {
+		d.put(o, min(o+10, 32))
+		d.fold()
+		d.fold()
+	}
+	r, err := forget.Add(d.Context(), d.bucket, "s", "", forget.Selection{Topic: topic, Keys: [][]byte{[]byte("3")}})
+	d.must(err)
+	time.Sleep(time.Second)
+	d.put(32, 35)
+	return r
+}
+
+// expireLogs lets enough time pass that the present objects of logs are deleted.
+func (d *desk) expireLogs() {
+	d.Helper()
+	for o := int64(35); o < 38; o++ {
+		d.put(o, o+1)
+		d.fold()
+		d.fold()
+	}
+}
+
+// ends expects that the request ends now, and the offsets of the key 3 in sink and quarantine.
+func (d *desk) ends(r forget.Request, want string) forget.Request {
+	d.Helper()
+	d.must(d.worker.Work(d.Context()))
+	r, err := forget.Get(d.Context(), d.bucket, "s", r.ID)
+	if err != nil || r.Ended.IsZero() {
+		d.Fatalf("the request has not ended: %v", err)
+	}
+	var rows, rejects []int64
+	for o := range int64(38) {
+		_, row := d.rows[o]
+		reject := slices.ContainsFunc(d.rejects, func(r quarantine.Row) bool { return r.Record.Offset == o })
+		if o%5 != 3 {
+			if !row || !reject {
+				d.Errorf("offset %d has another key and is gone", o)
+			}
+			continue
+		}
+		if row {
+			rows = append(rows, o)
+		}
+		if reject {
+			rejects = append(rejects, o)
+		}
+	}
+	if got := fmt.Sprint(rows, rejects); got != want {
+		d.Errorf("sink and quarantine have the key at %s, want %s", got, want)
+	}
+	return r
+}
+
+// Rows are removed whenever retention deletes their records, and again if they are written late.
+// Offset 33 is newer than the request and stays.
+func TestRowsOlderThanRaw(t *testing.T) {
+	for _, c := range []struct {
+		name, topic      string
+		read             int   // raw drops before this read
+		first            int64 // and then begins here
+		bare             bool
+		left, unsearched string
+	}{
+		{"before the search", "", 1, 10, false, "[33] [33]", "[]"},
+		{"between batches", "", 2, 20, false, "[33] [33]", "[]"},
+		{"raw has no match", "", 1, 30, false, "[33] [33]", "[]"},
+		{"no keys", "", 1, 10, true, "[3 8 33] [33]", "[{lake orders/0 [0, 10)}]"},
+		{"no keys, found before", "", 2, 10, true, "[33] [33]", "[]"},
+		{"no keys, three batches", "", 0, 0, true, "[33] [33]", "[]"},
+		{"another topic", "bills", 1, 10, false, "[3 8 13 18 23 28 33] [3 8 13 18 23 28 33]", "[]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDesk(t, storetest.NewFaultBucket())
+				r := d.request(c.topic)
+				d.bare, d.beforeRead = c.bare, func() {
+					if c.read--; c.read == 0 {
+						d.drop(c.first)
+					}
+				}
+				rows, rejects := maps.Clone(d.rows), slices.Clone(d.rejects)
+				for range 2 {
+					d.must(d.worker.Work(t.Context()))
+					time.Sleep(time.Minute)
+				}
+				if c.topic == "" {
+					d.step(r, forget.Sinks) // logs may still have records
+					if n := len(rows) - len(d.rows); n != 6 && !c.bare {
+						t.Errorf("%d rows are removed before the late pass", n)
+					}
+					d.rows, d.rejects = rows, rejects // a late writer
+				}
+				d.expireLogs()
+				if got := fmt.Sprint(d.ends(r, c.left).Totals.Unsearched); got != c.unsearched {
+					t.Errorf("unsearched: %s, want %s", got, c.unsearched)
+				}
+			})
+		})
+	}
+}
+
+// A request ends although any one write fails, the process is replaced, and retention deletes the
+// records meanwhile. Afterwards neither a worker nor Status reads anything of it.
+func TestRequestEndsAfterACrash(t *testing.T) {
+	for n, failed := int64(1), true; failed && !t.Failed(); n++ {
+		synctest.Test(t, func(t *testing.T) {
+			b := storetest.NewFaultBucket()
+			d := newDesk(t, b)
+			r := d.request("")
+			var writes, reads atomic.Int64
+			b.Fault(func(c storetest.Call) (none storetest.Fault) {
+				switch {
+				case !strings.Contains(c.Key, "/_forget/"):
+				case c.Op == "read" || c.Op == "list":
+					reads.Add(1)
+				case writes.Add(1) == n:
+					return storetest.Vanish
+				}
+				return none
+			})
+			failed = false
+			work := func() {
+				if d.worker.Work(t.Context()) != nil {
+					failed = true
+					d.drop(20)
+					d.work()
+					d.must(d.worker.Work(t.Context()))
+				}
+			}
+			work()
+			d.expireLogs()
+			work()
+			r = d.ends(r, "[33] [33]")
+			for _, key := range b.Keys() {
+				if strings.Contains(key, "/_forget/open/") || strings.Contains(key, "/_forget/found/") {
+					t.Errorf("write %d failed: %s is left", n, key)
+				}
+			}
+			reads.Store(0)
+			d.must(d.worker.Work(t.Context()))
+			sum, _, err := r.Status(t.Context(), b, "s", []record.Partition{orders})
+			if err != nil || reads.Load() != 1 || !failed && sum.Records != 6 {
+				t.Errorf("%+v, %v, after %d calls; want one listing", sum, err, reads.Load())
+			}
+		})
+	}
 }

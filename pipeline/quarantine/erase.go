@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Erase removes the rows for which gone returns true from all files of a stream, and returns how
@@ -90,4 +92,20 @@ func replace(ctx context.Context, bucket objstore.Bucket, key string, meta map[s
 		return err
 	}
 	return bucket.Replace(ctx, key, body)
+}
+
+// Matches reports whether the row's record passes the filter. A truncated key matches by its
+// beginning and its size.
+func (r *Row) Matches(f sinks.Filter) bool {
+	whole := r.Record
+	if r.KeySize > int64(len(whole.Key)) {
+		for k := range f.Keys {
+			if int64(len(k)) == r.KeySize && strings.HasPrefix(k, string(r.Record.Key)) {
+				whole.Key = []byte(k)
+				return f.Matches(&whole)
+			}
+		}
+		whole.Key = nil
+	}
+	return f.Matches(&whole)
 }

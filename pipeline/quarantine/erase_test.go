@@ -93,3 +93,12 @@ func TestEraseBesideFaults(t *testing.T) {
 		}
 	})
 }
+
+func TestTruncatedKeyMatches(t *testing.T) {
+	row := Row{Record: record.Record{Key: []byte("ab")}, KeySize: 3}
+	for key, want := range map[string]bool{"abc": true, "ab": false, "abcd": false, "xbc": false} {
+		if got := row.Matches(sinks.NewFilter([]byte(key))); got != want {
+			t.Errorf("%q matches: %v", key, got)
+		}
+	}
+}

@@ -61,6 +61,38 @@ func testEraseRetry(t *testing.T, s *suite) {
 	s.holds(t, p, plain(0), plain(1), plain(2), plain(4))
 }
 
+// testSearch counts and removes rows by key and timestamp.
+func testSearch(t *testing.T, s *suite) {
+	eraser, ok := s.sink.(sinks.Eraser)
+	if !ok {
+		t.Skip("the sink cannot remove records")
+	}
+	p, other, rows := s.partition(0), s.partition(1), plains(0, 10)
+	odd := []byte("\x00\"\\,\xff")
+	rows[0].Key, rows[1].Key, rows[2].Key, rows[6].Key, rows[8].Key = nil, []byte{}, odd, odd, odd
+	rows[3].Timestamp, rows[3].TimestampType = -1, record.TimestampNone
+	s.commit(t, s.load(t, s.sink, batch(p, 0, 5, rows[:5]...)))
+	s.commit(t, s.load(t, s.sink, batch(p, 5, 10, rows[5:]...)))
+	s.commit(t, s.load(t, s.sink, batch(other, 0, 10, plains(0, 10)...)))
+	f := func(filter sinks.Filter, gone ...int64) {
+		t.Helper()
+		for _, erase := range []bool{false, true} {
+			got, err := eraser.Search(t.Context(), p, sinks.Query{Filter: filter, Below: 8, Erase: erase})
+			if err != nil || got.Rows != int64(len(gone)) || !got.Unsearched.Empty() {
+				t.Fatalf("erase %v: %+v, %v, want the offsets %v", erase, got, err, gone)
+			}
+		}
+		rows = slices.DeleteFunc(rows, func(r record.Record) bool { return slices.Contains(gone, r.Offset) })
+		s.holds(t, p, rows...)
+	}
+	f(sinks.Filter{Keys: map[string]bool{"key": true}, First: plain(5).Timestamp, Last: plain(6).Timestamp}, 5)
+	f(sinks.NewFilter(odd, []byte("ke")), 2, 6)
+	f(sinks.NewFilter([]byte{}), 1)
+	f(sinks.Filter{First: -1, Last: plain(0).Timestamp}, 0, 3)
+	s.holds(t, other, plains(0, 10)...)
+	s.covered(t, p, span(0, 5), span(5, 10))
+}
+
 // erase expects that so many rows are removed.
 func (s *suite) erase(t *testing.T, p record.Partition, want int64, gone ...record.Record) {
 	t.Helper()

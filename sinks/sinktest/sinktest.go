@@ -61,6 +61,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		{"ManyPartitions", testManyPartitions},
 		{"Erase", testErase},
 		{"EraseRetry", testEraseRetry},
+		{"Search", testSearch},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := open(t)
