@@ -22,6 +22,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 			_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
 			return err
 		}}
+	opt.Oldest = func(created time.Time) { s.opt.Metrics.oldestRequest(s.cfg.Name, created) }
 	if _, local := o.bucket.Local(); local { // looking costs no request
 		opt.Every = time.Second
 	}

@@ -21,6 +21,7 @@ type Metrics struct {
 
 	sourceRecords, sourceBytes, sourceGaps, sourceNotices *prometheus.CounterVec
 	sourcePosition, sourcePaused, rawHeldBack             *prometheus.GaugeVec
+	forgetOldest                                          *prometheus.GaugeVec
 	rawRecords, rawBytes, rawFailures, rawFenced          *prometheus.CounterVec
 	rawSeconds, waitSeconds                               *prometheus.HistogramVec
 	dedupChecked, dedupDuplicates                         *prometheus.CounterVec
@@ -62,6 +63,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		rawSeconds:     histogram("raw_commit_seconds", "Time of one commit to raw."),
 		waitSeconds:    histogram("budget_wait_seconds", "Time that batches waited for the byte budget."),
 
+		forgetOldest: gauge("forget_oldest_request_timestamp_seconds", "When the oldest open request of twgd forget was made; 0 if there is none."),
+
 		dedupChecked:    counter("dedup_checked_total", "Records whose content was compared with earlier ones."),
 		dedupDuplicates: counter("dedup_duplicates_total", "Records whose content an earlier record within the window has."),
 		dedupUnchecked:  counter("dedup_unchecked_total", "Records that were passed on without a check, because the cluster or the duplicate log did not answer in time.", "reason"),
@@ -81,6 +84,7 @@ func (m *Metrics) Begin(stream string, sinks ...string) {
 	}
 	m.sourcePaused.WithLabelValues(stream)
 	m.rawHeldBack.WithLabelValues(stream)
+	m.forgetOldest.WithLabelValues(stream)
 	for _, h := range []*prometheus.HistogramVec{m.rawSeconds, m.waitSeconds} {
 		h.WithLabelValues(stream)
 	}
@@ -182,6 +186,13 @@ func (m *Metrics) fenced(stream string) {
 func (m *Metrics) heldBack(stream string, bytes int64) {
 	if m != nil {
 		m.rawHeldBack.WithLabelValues(stream).Set(float64(bytes))
+	}
+}
+
+// oldestRequest exports a time and not an age, which would stop growing while the worker hangs.
+func (m *Metrics) oldestRequest(stream string, created time.Time) {
+	if m != nil {
+		m.forgetOldest.WithLabelValues(stream).Set(float64(max(created.Unix(), 0)))
 	}
 }
 

@@ -93,6 +93,14 @@ groups:
           summary: Raw of stream {{ $labels.stream }} keeps {{ $value | humanize1024 }}B longer than it has to, because a sink lacks them
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrawheldback
 
+      - alert: TwgdForgetOverdue
+        expr: time() - min without (instance, pod) (twg_forget_oldest_request_timestamp_seconds != 0) > 5 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A request to forget records of stream {{ $labels.stream }} has been open for more than five days
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdforgetoverdue
+
       - alert: TwgdRejects
         expr: |
           sum without (instance, pod) (increase(twg_quarantine_records_total[1h])) > 0

@@ -63,3 +63,18 @@ tests:
             exp_annotations:
               summary: The loss of one more node stops the cluster
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdnotolerance
+
+  - name: A request to forget records may take five days
+    interval: 5m
+    input_series:
+      - {series: 'twg_forget_oldest_request_timestamp_seconds{instance="a", stream="s"}', values: "-430200x12"} # five days before 30m
+      - {series: 'twg_forget_oldest_request_timestamp_seconds{instance="a", stream="none"}', values: "0x12"}
+    alert_rule_test:
+      - {eval_time: 40m, alertname: TwgdForgetOverdue, exp_alerts: []}
+      - eval_time: 50m
+        alertname: TwgdForgetOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s}
+            exp_annotations:
+              summary: A request to forget records of stream s has been open for more than five days
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdforgetoverdue

@@ -47,6 +47,9 @@ type Options struct {
 	// Quarantine removes the rows for which gone returns true from the quarantine.
 	Quarantine func(ctx context.Context, gone func(*quarantine.Row) bool) error
 
+	// Oldest, if set, receives the time of the oldest open request, or zero if there is none.
+	Oldest func(created time.Time)
+
 	Batch int           // how many records it holds and removes together; 0 means 100,000
 	Every time.Duration // how often it looks for requests; 0 means 15 s
 	Log   *slog.Logger
@@ -73,6 +76,9 @@ func NewWorker(opt Options) *Worker {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
+	if opt.Oldest == nil {
+		opt.Oldest = func(time.Time) {}
+	}
 	if opt.Batch == 0 {
 		opt.Batch = 100_000
 	}
@@ -81,6 +87,7 @@ func NewWorker(opt Options) *Worker {
 
 // Run works until ctx ends.
 func (w *Worker) Run(ctx context.Context) {
+	defer w.opt.Oldest(time.Time{}) // a stream that was removed must not raise an alert
 	for fault := ""; ; {
 		now := ""
 		if err := w.Work(ctx); err != nil {
@@ -104,6 +111,11 @@ func (w *Worker) Work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var oldest time.Time
+	if len(requests) > 0 {
+		oldest = requests[0].Created
+	}
+	w.opt.Oldest(oldest)
 	known := w.open
 	w.open = map[string]*job{}
 	for _, r := range requests {

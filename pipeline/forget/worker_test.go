@@ -37,6 +37,7 @@ type desk struct {
 	rejects    []quarantine.Row
 	bare       bool // the sink has no keys
 	beforeRead func()
+	oldest     time.Time
 }
 
 func newDesk(t *testing.T, b *storetest.FaultBucket) *desk {
@@ -56,6 +57,7 @@ func newDesk(t *testing.T, b *storetest.FaultBucket) *desk {
 // work makes a worker with the sinks.
 func (d *desk) work() {
 	d.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: d.bucket, Raw: watchedRaw{d.store, d}, Batch: 2, Sinks: d.sinks,
+		Oldest: func(created time.Time) { d.oldest = created },
 		Owned: func(ctx context.Context) map[record.Partition]record.Span {
 			head, _ := d.store.Head(ctx, orders)
 			return map[record.Partition]record.Span{orders: {From: head.Genesis, To: head.Next}}
@@ -241,6 +243,9 @@ func TestOneSinkIsAway(t *testing.T) {
 			t.Errorf("%+v, %v", is, d.erased)
 		}
 		d.step(requests[1], forget.Done)
+		if !d.oldest.Equal(requests[0].Created) {
+			t.Errorf("the oldest open request is of %v", d.oldest)
+		}
 		if all, err := forget.List(t.Context(), b, "s"); err != nil || !all[1].Ended.IsZero() {
 			t.Errorf("the second request has ended: %v, %v", all, err)
 		}
@@ -419,6 +424,9 @@ func TestRequestEndsAfterACrash(t *testing.T) {
 			}
 			reads.Store(0)
 			d.must(d.worker.Work(t.Context()))
+			if !d.oldest.IsZero() {
+				t.Errorf("a request of %v counts as open", d.oldest)
+			}
 			sum, _, err := r.Status(t.Context(), b, "s", []record.Partition{orders})
 			if err != nil || reads.Load() != 1 || !failed && sum.Records != 6 {
 				t.Errorf("%+v, %v, after %d calls; want one listing", sum, err, reads.Load())
