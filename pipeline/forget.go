@@ -13,11 +13,7 @@ import (
 
 // forgetter returns what carries out requests to forget records, for the partitions that this node owns.
 func (s *Stream) forgetter(o *openStream) *forget.Worker {
-	owned := o.intake.Assigned
-	if !o.shared && o.chains != nil { // raw belongs to this process alone
-		owned = o.extents
-	}
-	opt := forget.Options{Stream: s.cfg.Name, Bucket: o.bucket, Raw: o.raw, Owned: owned, Log: s.log,
+	opt := forget.Options{Stream: s.cfg.Name, Bucket: o.bucket, Raw: o.raw, Owned: o.stillOwned, Log: s.log,
 		Quarantine: func(ctx context.Context, gone func(*quarantine.Row) bool) error {
 			_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
 			return err
@@ -32,7 +28,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 			continue
 		}
 		opt.Sinks = append(opt.Sinks, forget.Sink{Name: l.Name(), Eraser: eraser, Covers: func(p record.Partition, offsets record.SpanSet) bool {
-			has, ours := owned(context.Background())[p]
+			has, ours := o.owned(context.Background())[p]
 			set, known := l.Coverage(p)
 			for _, one := range offsets.Within(has).Spans() {
 				known = known && set.Covers(one)

@@ -17,7 +17,7 @@ import (
 // openRecovery makes an agent for each sink, and the scanner that finds the chains which this node
 // does not read. If only this process uses raw, its lanes fill these too. If nodes share leases, or if
 // this node reads no source, they are for the agents of all nodes. Otherwise a neighbour may own them,
-// and only partitions that this node reads are filled.
+// and only partitions that this node owns are filled, see adopt.
 func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 	if exclusive || o.shared {
 		o.chains = recovery.NewScanner(recovery.ScannerOptions{Raw: o.raw, Assigned: o.intake.Assigned, Log: s.log, Found: func(p record.Partition, raw record.Span) {

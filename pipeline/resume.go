@@ -125,19 +125,11 @@ func (s *Stream) skip(ctx context.Context, o *openStream, p record.Partition, he
 // accept makes the next assignment of p continue at next, whatever the log had there before. The
 // leader epoch in raw is not passed on, so the source does not compare the log by it.
 func (s *Intake) accept(ctx context.Context, p record.Partition, next int64) {
-	done := make(chan struct{})
-	forget := func(c *ingest) { // so that the status does not show the hold and the end of before
+	s.inLoop(ctx, func(c *ingest) { // so that the status does not show the hold and the end of before
 		c.accepted.Store(p, next)
 		delete(c.held, p)
 		delete(c.ends, p)
-		close(done)
-	}
-	select {
-	case s.ask <- forget:
-		<-done
-	case <-s.end:
-	case <-ctx.Done():
-	}
+	})
 }
 
 // resumePatience is how long Resume waits until the partition is read. If the source's log is still

@@ -19,7 +19,7 @@ const trimmedAtOnce = 16
 
 // retain deletes from raw what is older than raw.retain and in every sink, and what is older than
 // raw.retain_at_most whether it is or not. It also deletes files of sinks that keep them for a time. Each
-// node does that for the partitions that it reads.
+// node does that for the partitions that it owns.
 func (s *Stream) retain(ctx context.Context, o *openStream) {
 	ages := []time.Duration{time.Duration(s.cfg.Raw.Retain), time.Duration(s.cfg.Raw.RetainAtMost)}
 	for _, k := range o.sinks {
@@ -31,15 +31,8 @@ func (s *Stream) retain(ctx context.Context, o *openStream) {
 	if len(ages) == 0 {
 		return
 	}
-	for every, fault := min(max(slices.Min(ages)/100, time.Second), 24*time.Hour), ""; sleep(ctx, every) == nil; {
-		err := s.trimAll(ctx, o)
-		if err != nil && err.Error() != fault && ctx.Err() == nil {
-			s.log.Warn("what is older than it has to be kept cannot be deleted; retrying", "error", err)
-		}
-		if fault = ""; err != nil {
-			fault = err.Error()
-		}
-	}
+	every := min(max(slices.Min(ages)/100, time.Second), 24*time.Hour)
+	s.repeat(ctx, every, every, "what is older than it has to be kept cannot be deleted; retrying", func() error { return s.trimAll(ctx, o) })
 }
 
 func (s *Stream) trimAll(ctx context.Context, o *openStream) error {
@@ -48,7 +41,7 @@ func (s *Stream) trimAll(ctx context.Context, o *openStream) error {
 	var sum trimmed
 	var all error
 	partitions, slots := 0, make(chan struct{}, trimmedAtOnce)
-	for p, raw := range o.intake.Assigned(ctx) {
+	for p, raw := range o.stillOwned(ctx) {
 		slots <- struct{}{}
 		guard.Go(ctx, &trimming, func() {
 			defer func() { <-slots }()
@@ -226,9 +219,7 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 
 // Trim tells the lanes that raw has a partition from an offset on.
 func (s *Intake) Trim(ctx context.Context, p record.Partition, first int64) {
-	done := make(chan struct{})
-	trim := func(c *ingest) {
-		defer close(done)
+	s.inLoop(ctx, func(c *ingest) {
 		c.genesis.Store(p, first)
 		if part := c.parts[p]; part != nil {
 			part.head.Genesis = max(part.head.Genesis, first)
@@ -236,11 +227,5 @@ func (s *Intake) Trim(ctx context.Context, p record.Partition, first int64) {
 		for _, l := range c.opt.Lanes {
 			l.Trim(p, first)
 		}
-	}
-	select {
-	case s.ask <- trim:
-		<-done
-	case <-s.end:
-	case <-ctx.Done():
-	}
+	})
 }

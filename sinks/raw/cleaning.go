@@ -50,7 +50,7 @@ func (m *logs) clean(ctx context.Context, now time.Time, period time.Duration) (
 }
 
 // ours reports whether this process was the last one that has taken a partition over. If it ends,
-// another one takes that over, or has taken others over since.
+// a reader or an Adopter takes that partition over, and is the last one then.
 func (c *cleaning) ours() bool {
 	var last share
 	for i := range c.table.Partitions {

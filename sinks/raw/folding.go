@@ -324,6 +324,11 @@ func (l *nodeLog) renew(ctx context.Context, before time.Time) error {
 	if !old {
 		return nil
 	}
+	return l.writeEnds(ctx)
+}
+
+// writeEnds writes an object without commits.
+func (l *nodeLog) writeEnds(ctx context.Context) error {
 	return l.settled(ctx, func() error {
 		l.try(nil)
 		return l.settle(ctx)

@@ -64,6 +64,15 @@ func (o *owned) owner() (share, bool) {
 	return o.Logs[len(o.Logs)-1], true
 }
 
+// holder returns the claim if there is one, else the owner.
+func (o *owned) holder() share {
+	if o.Claim != nil {
+		return *o.Claim
+	}
+	owner, _ := o.owner()
+	return owner
+}
+
 // writes reports whether the log of that name and term owns the partition, and no other claims it.
 func (o *owned) writes(log string, term int32) bool {
 	last, ok := o.owner()
@@ -102,6 +111,7 @@ func (t *ownerTable) clone() *ownerTable {
 type wanted struct {
 	partition record.Partition
 	genesis   int64
+	from      share // if set, the claim fails unless this is still the holder
 }
 
 // claim adds the claims of a log, and the partitions that are new. term is the number that the
@@ -118,6 +128,9 @@ func (t *ownerTable) claim(places map[record.Partition]int32, want []wanted, log
 			t.Cluster = p.Cluster
 			t.Partitions = append(t.Partitions, owned{Topic: p.Topic, TopicID: hex.EncodeToString(p.TopicID[:]), Partition: p.Number,
 				Generation: p.Generation, Genesis: w.genesis, Logs: []share{}})
+		}
+		if w.from != (share{}) && w.from != t.Partitions[i].holder() {
+			return errClaimed
 		}
 		t.Partitions[i].Claim = &share{Log: log, Term: term}
 	}

@@ -1,0 +1,90 @@
+package pipeline
+
+import (
+	"context"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// adopt takes over partitions that no node reads any more, until ctx ends. The lanes fill all that
+// this node owns, because retention and requests to forget wait for the sinks.
+func (s *Stream) adopt(ctx context.Context, o *openStream) {
+	adopter := o.raw.Adopter()
+	if adopter == nil {
+		return
+	}
+	var filled map[record.Partition]record.Span
+	const failed = "partitions that no node reads cannot be taken over; retrying"
+	s.repeat(ctx, raw.HeartbeatEvery, raw.HeartbeatEvery, failed, func() error {
+		err := adopter.Round(ctx)
+		owned := o.raw.Owned()
+		o.intake.inLoop(ctx, func(c *ingest) { c.fillUnread(filled, owned) })
+		filled = owned
+		return err
+	})
+}
+
+// fillUnread makes the lanes fill the partitions that the node owns and does not read, and ends that
+// for those that it has lost. It runs in the ingest loop, so that it cannot undo an assignment.
+func (c *ingest) fillUnread(before, owned map[record.Partition]record.Span) {
+	for _, l := range c.opt.Lanes {
+		for p := range before {
+			if _, still := owned[p]; !still && c.parts[p] == nil {
+				l.Revoked(p)
+			}
+		}
+		for p, span := range owned {
+			if c.parts[p] == nil {
+				l.Extend(p, span)
+			}
+		}
+	}
+}
+
+// owned lists what raw has of the partitions that this node may change, whether it reads them or not.
+func (o *openStream) owned(ctx context.Context) map[record.Partition]record.Span {
+	if o.exclusive() {
+		return o.extents(ctx)
+	}
+	return o.raw.Owned()
+}
+
+// exclusive reports whether raw belongs to this process alone.
+func (o *openStream) exclusive() bool { return !o.shared && o.chains != nil }
+
+// stillOwned is owned after a check with the store, or nil if that fails. An idle node would
+// otherwise work on a partition of which the next owner has stored more.
+func (o *openStream) stillOwned(ctx context.Context) map[record.Partition]record.Span {
+	if o.raw.CheckOwned(ctx) != nil {
+		return nil
+	}
+	return o.owned(ctx)
+}
+
+// repeat calls f until ctx ends, after pauses that double from first to longest. It logs an error
+// unless the call before had the same one.
+func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, failed string, f func() error) {
+	fault := ""
+	for pause := min(first, longest); sleep(ctx, pause) == nil; pause = min(2*pause, longest) {
+		err := f()
+		if err != nil && err.Error() != fault && ctx.Err() == nil {
+			s.log.Warn(failed, "error", err)
+		}
+		if fault = ""; err != nil {
+			fault = err.Error()
+		}
+	}
+}
+
+// inLoop runs f in the ingest loop and waits for it. It does nothing if the loop has ended.
+func (s *Intake) inLoop(ctx context.Context, f func(*ingest)) {
+	done := make(chan struct{})
+	select {
+	case s.ask <- func(c *ingest) { defer close(done); f(c) }:
+		<-done
+	case <-s.end:
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,204 @@
+package pipeline_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/lease"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/pipetest"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// site runs whole streams on one raw store and one sink, in fake time. The sink of a cluster is a
+// table, because for files recovery would take partitions over too.
+type site struct {
+	*testing.T
+	raw    pipeline.RawConfig
+	bucket objstore.Bucket
+	table  *pipetest.Table
+	leases *lease.Client // nil without a cluster
+}
+
+const period = 5 * time.Minute // of folding
+
+func onSites(t *testing.T, kinds string, f func(*site)) {
+	for kind := range strings.FieldsSeq(kinds) {
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				url := fmt.Sprintf("mem://%x", objstore.NewNonce())
+				if kind == "directory" {
+					url = "file://" + t.TempDir()
+				}
+				bucket, err := objstore.Open(t.Context(), url, objstore.Options{})
+				s := &site{T: t, bucket: bucket, table: pipetest.NewTable(kind != "cluster")}
+				s.must(err)
+				t.Cleanup(func() { bucket.Close() })
+				s.raw = pipeline.RawConfig{To: config.Location(url), Compression: "null", Fold: config.Duration(period),
+					Flush: pipeline.FlushConfig{Bytes: 1 << 20, Records: 1000, Age: config.Duration(time.Second)}}
+				if kind == "cluster" {
+					s.leases = lease.NewLocal(lease.Options{Holder: "fleet"})
+					go s.leases.Run(t.Context())
+				}
+				f(s)
+			})
+		})
+	}
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+type scriptOptions struct {
+	sources.Config
+	script *pipetest.Script
+}
+
+func (o scriptOptions) New(sources.Deps) (sources.Source, error) { return o.script, nil }
+
+type tableOptions struct {
+	sinks.Config
+	table *pipetest.Table
+}
+
+func (o tableOptions) Typed() bool          { return false }
+func (o tableOptions) CommitAt() sinks.Roll { return sinks.Roll{Rows: 1000, Age: time.Second} }
+func (o tableOptions) New(context.Context, sinks.Deps) (sinks.Sink, error) {
+	return erasable{o.table}, nil
+}
+
+// erasable reports every row as erased.
+type erasable struct{ *pipetest.Table }
+
+func (erasable) Erase(_ context.Context, _ record.Partition, all []sinks.Erased) (sinks.EraseResult, error) {
+	return sinks.EraseResult{Rows: int64(len(all))}, nil
+}
+
+// start runs a node until the test ends.
+func (s *site) start(name string) *pipetest.Script {
+	script := pipetest.NewScript()
+	cfg := &pipeline.Config{Name: "s", Raw: s.raw, Budget: 1 << 20, Recovery: pipeline.RecoveryConfig{Window: 1000},
+		Quarantine: pipeline.QuarantineConfig{To: s.raw.To + "/quarantine", Budget: 1 << 20},
+		Sinks:      []pipeline.SinkConfig{{Name: "t", Deadline: config.Duration(time.Minute), Queue: 1 << 20}}}
+	cfg.Source.Options, cfg.Sinks[0].Options = scriptOptions{script: script}, tableOptions{table: s.table}
+	stream := pipeline.New(cfg, pipeline.Options{Node: name, Instance: "1", Grace: time.Minute, Ingest: true, Recover: true,
+		Leases: s.leases, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
+		Log: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := stream.Run(s.Context()); err != nil {
+			s.Error(err)
+		}
+	})
+	s.Cleanup(running.Wait)
+	time.Sleep(time.Second)
+	synctest.Wait()
+	return script
+}
+
+// leave stores ten offsets of each partition in turn, one commit a period, as a process that ends
+// afterwards. Each commit becomes a segment or a file of about 9 kB.
+func (s *site) leave(partitions ...record.Partition) {
+	store, err := raw.Open(s.Context(), raw.Options{Bucket: s.bucket, Stream: "s", Node: "dead", Codec: "null", Roll: 1})
+	s.must(err)
+	for _, p := range partitions {
+		head, err := store.Begin(s.Context(), p, func(context.Context) (int64, error) { return 0, nil })
+		s.must(err)
+		_, err = store.Append(s.Context(), p, []*record.Batch{new(pipetest.Heap).Batch(p, 0, head.Next, head.Next+10, 800)})
+		s.must(err)
+		time.Sleep(period)
+	}
+	s.must(store.Close())
+}
+
+// begins checks the first offset that raw has of a partition.
+func (s *site) begins(p record.Partition, want int64) {
+	s.Helper()
+	synctest.Wait()
+	store, err := raw.Open(s.Context(), raw.Options{Bucket: s.bucket, Stream: "s", Codec: "null", ReadOnly: true})
+	s.must(err)
+	defer store.Close()
+	if head, err := store.Head(s.Context(), p); err != nil || head.Genesis != want {
+		s.Errorf("%v begins at %d, %v, want %d", p, head.Genesis, err, want)
+	}
+}
+
+// forgets makes a request for all records, and checks that it ends.
+func (s *site) forgets(p record.Partition, rows int64) {
+	s.Helper()
+	r, err := forget.Add(s.Context(), s.bucket, "s", "", forget.Selection{})
+	s.must(err)
+	var is forget.Progress
+	for end := time.Now().Add(6 * period); is.Step != forget.Done && time.Now().Before(end); {
+		time.Sleep(time.Minute)
+		is, err = forget.ProgressOf(s.Context(), s.bucket, "s", r.ID, p)
+		s.must(err)
+	}
+	if is.Step != forget.Done || is.Rows["t"] < rows {
+		s.Errorf("the request has come to %+v, want %d rows", is, rows)
+	}
+}
+
+// A topic was removed from the configuration while the sink lacked its records.
+func TestPartitionThatNoNodeReads(t *testing.T) {
+	onSites(t, "directory bucket cluster", func(s *site) {
+		s.leave(bills, bills, bills)
+		s.raw.Retain = config.Duration(period)
+		s.start("a")
+		if s.leases != nil {
+			s.start("b")
+		}
+		if _, local := s.bucket.Local(); !local {
+			time.Sleep(4 * raw.HeartbeatEvery)
+		}
+		time.Sleep(2 * time.Minute)
+		s.begins(bills, 20)
+		if rows := s.table.Rows(bills); len(rows) != 26 {
+			s.Errorf("the sink has %d rows", len(rows))
+		}
+		s.forgets(bills, 9)
+		if left, err := s.bucket.List(s.Context(), "s/logs/dead", "", 0); err != nil || len(left) > 0 {
+			s.Errorf("the log of the process that has ended: %v, %v", left, err)
+		}
+	})
+}
+
+// An idle partition stays with the node that reads it, and also after its topic was deleted.
+func TestIdlePartitionStaysWithItsNode(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		a := s.start("a")
+		s.start("b")
+		epoch, _, err := a.Assign(s.Context(), orders, 0)
+		s.must(err)
+		time.Sleep(5 * raw.HeartbeatEvery)
+		a.Poll(orders, epoch, 0, 10)
+		<-a.Revoke(false, orders)
+		time.Sleep(time.Second)
+		s.forgets(orders, 9)
+		if entries, err := s.bucket.List(s.Context(), "s/owners/", "", 0); err != nil || len(entries) != 2 {
+			s.Errorf("%d entries of owners, %v, want those of one takeover", len(entries), err)
+		}
+	})
+}
+
+func (erasable) Search(context.Context, record.Partition, sinks.Query) (sinks.EraseResult, error) {
+	return sinks.EraseResult{}, nil
+}
