@@ -38,6 +38,7 @@ type RawConfig struct {
 	Compression  string          `yaml:"compression" auto:"snappy in a directory of one process, zstd on object storage and with shared: true" enum:"zstd|snappy|deflate|null" example:"#snappy" doc:"The Avro codec of the segments: snappy takes a quarter of the CPU of zstd, and twice the space. DuckDB and polars cannot read zstd."`
 	Flush        FlushConfig     `yaml:"flush" doc:"When a commit is made, whichever comes first."`
 	Retain       config.Duration `yaml:"retain" default:"0s" example:"#90d" doc:"How long records are kept; 0s: for ever. Older ones are deleted once every sink of the stream has them, whole segments at a time."`
+	RetainBytes  config.Size     `yaml:"retain_bytes" default:"0B" example:"#2TiB" doc:"How much is kept of all partitions together, as stored and without logs; 0B: no limit. The oldest segments are deleted once every sink has them, even if they are younger than retain."`
 	RetainAtMost config.Duration `yaml:"retain_at_most" default:"0s" example:"#120d" doc:"When records are deleted even if a sink does not have them yet; 0s: never. It never gets them then: an audit says so."`
 	Fold         config.Duration `yaml:"fold" default:"1d" min:"1s" max:"7d" doc:"On object storage and with shared: true, how often what each node has stored of all its partitions is copied into segments of one partition each. The objects that it was in are deleted as much later."`
 }
@@ -126,6 +127,18 @@ func (s *Config) completeQuarantine(d *config.File, path, dataDir string) {
 	if d.Hidden("node.data_dir") {
 		d.Hide(path + ".quarantine.to")
 	}
+}
+
+// Retains reports whether raw deletes old records.
+func (r *RawConfig) Retains() bool { return r.Retain > 0 || r.RetainBytes > 0 || r.RetainAtMost > 0 }
+
+// rollBytes is the size at which raw begins a new file, or 0 for its default. A small limit needs small
+// files, because the newest one of each partition stays.
+func (r *RawConfig) rollBytes() int64 {
+	if r.RetainBytes == 0 {
+		return 0
+	}
+	return min(max(int64(r.RetainBytes)/1000, 1<<20), 128<<20)
 }
 
 // rollAge is the age at which raw begins a new file, so that an old one can be deleted soon after its time.

@@ -59,7 +59,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		rawBytes:       counter("raw_bytes_total", "Bytes written to raw, compressed."),
 		rawFailures:    counter("raw_failures_total", "Commits to raw that failed."),
 		rawFenced:      counter("raw_fenced_total", "Times that another node had taken over a partition in raw."),
-		rawHeldBack:    gauge("raw_held_back_bytes", "Bytes in raw that are older than raw.retain, and stay because a sink does not have them yet; an estimate."),
+		rawHeldBack:    gauge("raw_held_back_bytes", "Bytes in raw that are beyond raw.retain or raw.retain_bytes, and stay because a sink does not have them yet; an estimate."),
 		rawSeconds:     histogram("raw_commit_seconds", "Time of one commit to raw."),
 		waitSeconds:    histogram("budget_wait_seconds", "Time that batches waited for the byte budget."),
 

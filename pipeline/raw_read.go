@@ -66,7 +66,7 @@ func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 // the rest.
 func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report, err error) {
 	o.Stream, o.Raw, o.Bucket, o.Window, o.Broker = s.Config.Name, s.Raw, s.Bucket, int64(s.Config.Recovery.Window), s.Config.Source.Options
-	o.Retains = s.Config.Raw.Retain > 0 || s.Config.Raw.RetainAtMost > 0
+	o.Retains = s.Config.Raw.Retains()
 	for i := range s.Config.Sinks {
 		c := &s.Config.Sinks[i]
 		sink, err := s.NewSink(ctx, i)

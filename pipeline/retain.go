@@ -1,11 +1,14 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
@@ -17,126 +20,186 @@ import (
 // trimmedAtOnce is how many partitions are looked at at the same time: each takes some requests.
 const trimmedAtOnce = 16
 
-// retain deletes from raw what is older than raw.retain and in every sink, and what is older than
-// raw.retain_at_most whether it is or not. It also deletes files of sinks that keep them for a time. Each
-// node does that for the partitions that it owns.
+// firstTrim is the pause before the first round. It is short, because a node may restart more often
+// than rounds are due. The next ones follow soon, for partitions and sinks that were not ready.
+const firstTrim = time.Minute
+
+// trimEvery returns the pause between two rounds that delete what has one of these ages, or 0 if all
+// are 0.
+func trimEvery(ages ...time.Duration) time.Duration {
+	if ages = slices.DeleteFunc(ages, func(age time.Duration) bool { return age == 0 }); len(ages) == 0 {
+		return 0
+	}
+	return min(max(slices.Min(ages)/100, time.Second), 24*time.Hour)
+}
+
+// retain deletes from raw what is beyond raw.retain or raw.retain_bytes and in every sink, and what is
+// older than raw.retain_at_most whether it is or not. Each node does that for the partitions that it
+// owns.
 func (s *Stream) retain(ctx context.Context, o *openStream) {
-	ages := []time.Duration{time.Duration(s.cfg.Raw.Retain), time.Duration(s.cfg.Raw.RetainAtMost)}
+	cfg := &s.cfg.Raw
+	if !cfg.Retains() {
+		return
+	}
+	every := trimEvery(time.Duration(cfg.Retain), time.Duration(cfg.RetainAtMost))
+	if cfg.RetainBytes > 0 {
+		bySize := max(time.Duration(cfg.Fold)/24, time.Second)
+		if o.exclusive() { // a disk fills up, and a listing costs no request
+			bySize = time.Minute
+		}
+		every = min(cmp.Or(every, bySize), bySize)
+	}
+	quota := o.raw.Quota(int64(cfg.RetainBytes))
+	s.repeat(ctx, firstTrim, every, "raw cannot delete old records; retrying", func() (err error) {
+		var surplus map[record.Partition]int64
+		if cfg.RetainBytes > 0 {
+			surplus, err = quota.Surplus(ctx)
+		}
+		return errors.Join(err, s.trimAll(ctx, o, surplus))
+	})
+}
+
+// expire deletes the old files of sinks that keep files for a time.
+func (s *Stream) expire(ctx context.Context, o *openStream) {
+	var ages []time.Duration
 	for _, k := range o.sinks {
 		if e, ok := k.(sinks.Expirer); ok {
 			ages = append(ages, e.Keeps())
 		}
 	}
-	ages = slices.DeleteFunc(ages, func(age time.Duration) bool { return age == 0 })
-	if len(ages) == 0 {
-		return
+	if every := trimEvery(ages...); every > 0 {
+		s.repeat(ctx, firstTrim, every, "a sink cannot delete old files; retrying", func() error {
+			return o.eachOwned(ctx, func(p record.Partition) error { return s.expireFiles(ctx, o, p) })
+		})
 	}
-	every := min(max(slices.Min(ages)/100, time.Second), 24*time.Hour)
-	s.repeat(ctx, every, every, "what is older than it has to be kept cannot be deleted; retrying", func() error { return s.trimAll(ctx, o) })
 }
 
-func (s *Stream) trimAll(ctx context.Context, o *openStream) error {
-	var trimming sync.WaitGroup
-	var mu sync.Mutex
-	var sum trimmed
-	var all error
-	partitions, slots := 0, make(chan struct{}, trimmedAtOnce)
-	for p, raw := range o.stillOwned(ctx) {
+// eachOwned calls f for all partitions that the node owns, several at once. It returns the first error.
+func (o *openStream) eachOwned(ctx context.Context, f func(record.Partition) error) (first error) {
+	var running sync.WaitGroup
+	var once sync.Once
+	slots := make(chan struct{}, trimmedAtOnce)
+	for p := range o.stillOwned(ctx) {
 		slots <- struct{}{}
-		guard.Go(ctx, &trimming, func() {
+		guard.Go(ctx, &running, func() {
 			defer func() { <-slots }()
-			one, err := s.trim(ctx, o, p, raw)
-			err = errors.Join(err, s.expireFiles(ctx, o, p))
-			mu.Lock()
-			defer mu.Unlock()
-			sum.offsets += one.offsets
-			sum.heldBack += one.heldBack
-			if one.offsets > 0 {
-				partitions++
-			}
-			if err != nil && all == nil {
-				all = fmt.Errorf("partition %v: %w", p, err)
+			if err := f(p); err != nil {
+				once.Do(func() { first = fmt.Errorf("partition %v: %w", p, err) })
 			}
 		})
 	}
-	trimming.Wait()
-	s.opt.Metrics.heldBack(s.cfg.Name, sum.heldBack)
-	if sum.offsets > 0 {
-		s.log.Info("raw has deleted what it need not keep any more", "offsets", sum.offsets, "partitions", partitions)
+	running.Wait()
+	return first
+}
+
+func (s *Stream) trimAll(ctx context.Context, o *openStream, surplus map[record.Partition]int64) error {
+	var offsets, partitions, heldBack atomic.Int64
+	err := o.eachOwned(ctx, func(p record.Partition) error {
+		one, err := s.trim(ctx, o, p, surplus[p])
+		offsets.Add(one.offsets)
+		partitions.Add(min(one.offsets, 1))
+		heldBack.Add(one.heldBack)
+		return err
+	})
+	s.opt.Metrics.heldBack(s.cfg.Name, heldBack.Load())
+	if offsets.Load() > 0 {
+		s.log.Info("raw has deleted what it need not keep any more", "offsets", offsets.Load(), "partitions", partitions.Load())
 	}
-	return all
+	return err
 }
 
 // trimmed is what became of a partition's old part.
 type trimmed struct {
 	offsets  int64 // deleted
-	heldBack int64 // bytes that are old enough, and stay because a sink does not have them
+	heldBack int64 // bytes that stay only because a sink does not have them
 }
 
-// cut says which part of a partition goes.
+// cut has the facts that decide which part of a partition goes.
 type cut struct {
-	old    int64 // everything below is older than raw.retain
-	tooOld int64 // everything below is older than raw.retain_at_most
-	have   int64 // every sink has everything below
+	first   int64         // raw begins here
+	old     int64         // everything below is older than raw.retain
+	surplus int64         // everything below does not fit into raw.retain_bytes
+	tooOld  int64         // everything below is older than raw.retain_at_most
+	have    int64         // every sink has everything below
+	whole   []record.Span // what sinks still have to write in one piece
 }
 
-// to returns the offset below which everything may go.
-func (c cut) to() int64 { return max(min(c.old, c.have), c.tooOld) }
-
-// trim deletes the beginning of one partition.
-func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, raw record.Span) (out trimmed, err error) {
-	if s.cfg.Raw.Retain == 0 && s.cfg.Raw.RetainAtMost == 0 {
-		return out, nil
+// upTo returns the greatest offset up to limit below which everything may go.
+func (c cut) upTo(limit int64) int64 {
+	to := min(limit, max(min(max(c.old, c.surplus), c.have), c.tooOld))
+	for _, w := range c.whole {
+		if to > c.have && w.From < to && to < w.To {
+			return c.upTo(w.From)
+		}
 	}
-	c := cut{old: raw.From, tooOld: raw.From, have: raw.To}
+	return max(to, c.first)
+}
+
+// waiting returns the offsets that stay only because a sink does not have them.
+func (c cut) waiting() record.Span {
+	from := max(c.have, c.tooOld)
+	return record.Span{From: from, To: max(from, c.old, c.surplus)}
+}
+
+// cutOf gathers the facts of a partition.
+func (s *Stream) cutOf(ctx context.Context, o *openStream, p record.Partition, surplus int64) (cut, error) {
+	head, err := o.raw.Head(ctx, p)
+	if err != nil {
+		return cut{}, err
+	}
+	c := cut{first: head.Genesis, surplus: surplus, have: head.Next}
+	age, most := time.Duration(s.cfg.Raw.Retain), time.Duration(s.cfg.Raw.RetainAtMost)
 	for _, l := range o.lanes {
 		set, known := l.Coverage(p)
 		if !known {
 			set = record.SpanSet{}
 		}
-		c.have = min(c.have, set.ContiguousFrom(raw.From))
+		c.have = min(c.have, set.ContiguousFrom(c.first))
 	}
-	for age, at := range map[time.Duration]*int64{time.Duration(s.cfg.Raw.Retain): &c.old, time.Duration(s.cfg.Raw.RetainAtMost): &c.tooOld} {
-		if age == 0 {
-			continue
-		}
-		if *at, err = o.raw.Since(ctx, p, time.Now().Add(-age)); err != nil {
-			return out, err
-		}
+	if age > 0 {
+		c.old, err = o.raw.Since(ctx, p, time.Now().Add(-age))
 	}
-	if c.old > c.have {
-		if out.heldBack, err = o.raw.Weigh(ctx, p, record.Span{From: max(c.have, c.tooOld), To: c.old}); err != nil {
-			return out, err
-		}
+	if err == nil && most > 0 {
+		c.tooOld, err = o.raw.Since(ctx, p, time.Now().Add(-most))
 	}
-	first, err := o.raw.Boundary(ctx, p, c.to())
-	for err == nil && first > c.have { // until it lies between two files of raw, and of each sink
-		to := first
-		if to, err = o.betweenFiles(ctx, p, first, time.Duration(s.cfg.Raw.RetainAtMost)); err != nil || to == first {
-			break
-		}
-		first, err = o.raw.Boundary(ctx, p, to)
+	if err == nil && c.tooOld > c.have {
+		c.whole, err = o.unwritten(ctx, p, most)
+	}
+	return c, err
+}
+
+// trim deletes the beginning of one partition.
+func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, surplus int64) (out trimmed, err error) {
+	c, err := s.cutOf(ctx, o, p, surplus)
+	if err == nil {
+		out.heldBack, err = o.raw.Weigh(ctx, p, c.waiting())
+	}
+	first := c.upTo(math.MaxInt64)
+	for boundary := c.first; err == nil && first > c.first && first != boundary; {
+		boundary, err = o.raw.Boundary(ctx, p, first)
+		boundary = min(boundary, first)
+		first = c.upTo(boundary)
 	}
 	if err != nil {
 		return out, err
 	}
-	first = max(first, raw.From)
-	if _, whole := o.dropped.Load(p); first == raw.From && (whole || first == 0) {
+	if _, whole := o.dropped.Load(p); first == c.first && (whole || first == 0) {
 		return out, nil
 	}
-	if first > max(c.have, raw.From) {
-		if err := s.giveUp(ctx, o, p, record.Span{From: raw.From, To: first}); err != nil {
+	if first > max(c.have, c.first) {
+		if noted, err := s.giveUp(ctx, o, p, record.Span{From: c.first, To: first}); err != nil || !noted {
 			return out, err
 		}
 	}
 	whole, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a process that stops deletes what it has begun to
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(dropTime, cancel) })()
+	o.dropped.Delete(p) // if Drop fails halfway, the next round repeats it
 	ours, err := o.raw.Drop(whole, p, first)
 	if ours && err == nil {
 		o.dropped.Store(p, true)
 		o.intake.Trim(ctx, p, first)
-		out.offsets = first - raw.From
+		out.offsets = first - c.first
 	}
 	return out, err
 }
@@ -166,47 +229,45 @@ func (s *Stream) expireFiles(ctx context.Context, o *openStream, p record.Partit
 // dropTime is how long a process that stops may go on deleting.
 const dropTime = 5 * time.Second
 
-// betweenFiles returns the greatest offset up to a given one that lies in no file which is still to be
-// written, since a file is written whole, and in nothing that a lane holds. A lane has the sink's deadline
-// to write what it holds. Otherwise a sink that comes back would lose each file before it is written.
-func (o *openStream) betweenFiles(ctx context.Context, p record.Partition, to int64, age time.Duration) (int64, error) {
+// unwritten returns the files that sinks have reserved and not written, since a file is written whole,
+// and what lanes hold. A lane has the sink's deadline to write what it holds. Otherwise a sink that
+// comes back would lose each file before it is written.
+func (o *openStream) unwritten(ctx context.Context, p record.Partition, age time.Duration) (whole []record.Span, err error) {
 	for _, l := range o.lanes {
 		late, err := o.raw.Since(ctx, p, time.Now().Add(-age-l.Deadline()))
 		if err != nil {
-			return to, err
+			return nil, err
 		}
-		whole := slices.DeleteFunc(l.Holding(p), func(held record.Span) bool { return held.From < late })
+		whole = append(whole, slices.DeleteFunc(l.Holding(p), func(held record.Span) bool { return held.From < late })...)
 		if l.Ranges() != nil {
 			state, err := l.Ranges().State(ctx, p)
 			if err != nil {
-				return to, err
+				return nil, err
 			}
 			whole = append(whole, state.Missing...)
 		}
-		for _, f := range whole {
-			if f.From < to && to < f.To {
-				return o.betweenFiles(ctx, p, f.From, age)
-			}
-		}
 	}
-	return to, nil
+	return whole, nil
 }
 
-// giveUp notes which records sinks will never get.
-func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, within record.Span) error {
+// giveUp notes which records sinks will never get. It returns false if a lane does not know that yet,
+// because the partition is new to it.
+func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, within record.Span) (noted bool, all error) {
 	var entries []rejects.Entry
-	var all error
 	for _, l := range o.lanes {
-		lost := l.Lacks(p, within)
+		lost, known := l.Lacks(p, within)
+		if !known {
+			return false, nil
+		}
 		for _, span := range lost {
 			entries = append(entries, rejects.Entry{Partition: p, Span: span, Sink: l.Name(), Reason: rejects.Expired, At: time.Now()})
 		}
-		if len(lost) > 0 {
-			s.log.Error("raw deletes records that a sink never had, because they are older than raw.retain_at_most", "sink", l.Name(), "partition", p.String(), "offsets", record.NewSpanSet(lost...).String())
-		}
 	}
 	if err := o.rejects.writer.Append(ctx, entries); err != nil {
-		return err
+		return false, err
+	}
+	for _, e := range entries {
+		s.log.Error("raw deletes records that a sink never had, because they are older than raw.retain_at_most", "sink", e.Sink, "partition", p.String(), "offsets", e.Span.String())
 	}
 	o.rejects.index.Add(entries...)
 	for _, l := range o.lanes {
@@ -214,7 +275,7 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 			all = errors.Join(all, ranges.GiveUp(ctx, p, within.To))
 		}
 	}
-	return all
+	return true, all
 }
 
 // Trim tells the lanes that raw has a partition from an offset on.

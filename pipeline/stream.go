@@ -186,6 +186,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if s.opt.Ingest {
 		guard.Go(ctx, &running, func() { s.adopt(recovering, o) })
 		guard.Go(ctx, &running, func() { s.retain(recovering, o) })
+		guard.Go(ctx, &running, func() { s.expire(recovering, o) })
 		guard.Go(ctx, &running, func() { s.forgetter(o).Run(recovering) })
 	}
 	if o.schemas != nil {
@@ -311,7 +312,7 @@ func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (er
 			s.cfg.Name, ErrRefused, s.cfg.Raw.To)
 	}
 	o.raw, err = raw.Open(ctx, raw.Options{Bucket: o.bucket, Stream: s.cfg.Name, Node: s.opt.Node, Codec: s.cfg.Raw.Compression, Shared: s.cfg.Raw.Shared,
-		Gather: gather, Fold: time.Duration(s.cfg.Raw.Fold), RollAge: s.cfg.Raw.rollAge(), SpoolDir: s.opt.SpoolDir, Log: s.log})
+		Gather: gather, Fold: time.Duration(s.cfg.Raw.Fold), Roll: s.cfg.Raw.rollBytes(), RollAge: s.cfg.Raw.rollAge(), SpoolDir: s.opt.SpoolDir, Log: s.log})
 	if err != nil || !s.opt.Ingest {
 		return err
 	}

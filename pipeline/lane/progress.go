@@ -103,12 +103,13 @@ func (l *Lane) setBack(p record.Partition, fault bool, now time.Time) {
 	}
 }
 
-// Lacks returns the parts of within that the sink does not have, as far as is known.
-func (l *Lane) Lacks(p record.Partition, within record.Span) []record.Span {
+// Lacks returns the parts of within that the sink does not have, by its answer or, after it has failed
+// to answer, by what raw notes. known is false before that, and if the lane does not fill p.
+func (l *Lane) Lacks(p record.Partition, within record.Span) (missing []record.Span, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	set, _ := l.covers(p)
-	return set.Missing(within)
+	set, known := l.covers(p)
+	return set.Missing(within), known && l.mu.progress[p] != nil
 }
 
 // Trim tells the lane that raw has a partition from an offset on. What the sink lacks in front of that it

@@ -355,10 +355,10 @@ func (m *logs) written(ctx context.Context, c chainID, offset int64) (at time.Ti
 	return time.UnixMilli(b.written).UTC(), ok, nil
 }
 
-// weigh implements medium. Each offset counts as the mean of the chain.
+// weigh implements medium. Each offset counts as the mean of all that the chain has ever had.
 func (m *logs) weigh(ctx context.Context, c chainID, s record.Span, head sinks.Head) (int64, error) {
 	e, err := m.extent(ctx, c, time.Second)
-	return int64(float64(e.end.bytes) * float64(s.Len()) / float64(max(1, head.Next-head.Genesis))), err
+	return int64(float64(e.end.bytes) * float64(s.Len()) / float64(max(1, head.Next-e.owned.Genesis))), err
 }
 
 // segments implements medium.

@@ -1,0 +1,61 @@
+package pipeline_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/pipetest"
+)
+
+// reads starts a node that reads these partitions.
+func (s *site) reads(partitions ...record.Partition) {
+	script := s.start("a")
+	for _, p := range partitions {
+		_, _, err := script.Assign(s.Context(), p, 0)
+		s.must(err)
+	}
+}
+
+func TestRetentionBySize(t *testing.T) {
+	onSites(t, "directory bucket", func(s *site) {
+		s.leave(orders, orders, bills, orders, bills, bills, orders)
+		s.raw.RetainBytes = 42_000 // four of the seven
+		s.table.Fault(func(context.Context, string) error { return pipetest.ErrDown })
+		s.reads(orders, bills)
+		time.Sleep(90 * time.Second)
+		s.begins(orders, 0)
+		s.table.Fault(nil)
+		time.Sleep(2 * time.Minute)
+		s.begins(orders, 20)
+		s.begins(bills, 10)
+	})
+}
+
+func TestRetentionBeginsSoonAfterAStart(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		const year = 365 * 24 * time.Hour
+		s.leave(orders, orders)
+		time.Sleep(year)
+		s.raw.Retain = config.Duration(year)
+		s.reads(orders)
+		time.Sleep(2 * time.Minute)
+		s.begins(orders, 10)
+	})
+}
+
+// Before a sink has answered or failed, raw cannot note which records it never gets.
+func TestRetentionWaitsForTheFirstAnswerOfASink(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.leave(orders, orders)
+		s.raw.RetainAtMost = config.Duration(2 * time.Minute)
+		s.table.Fault(func(ctx context.Context, _ string) error { return hang(ctx, nil) })
+		s.reads(orders)
+		time.Sleep(20 * time.Second)
+		s.begins(orders, 0)
+		time.Sleep(time.Minute)
+		s.begins(orders, 10)
+	})
+}
