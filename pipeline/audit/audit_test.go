@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -159,7 +161,7 @@ func rows(o *Options) { o.Rows = true }
 func full(o *Options) { o.Full = true }
 
 func both(t *testing.T, f func(w *world)) {
-	for name, url := range map[string]string{"files": "file://" + t.TempDir(), "objects": "mem://" + t.Name()} {
+	for name, url := range map[string]string{"files": "file://" + t.TempDir(), "objects": fmt.Sprintf("mem://%x", objstore.NewNonce())} {
 		t.Run(name, func(t *testing.T) { f(newWorld(t, url)) })
 	}
 }
@@ -179,6 +181,52 @@ func TestAuditOfAWholeStream(t *testing.T) {
 			w.Errorf("a full audit read %d commits", w.reads)
 		}
 		w.wants("rows", rows, "accounted")
+	})
+}
+
+func TestAuditReadsOnlyWhatHasChanged(t *testing.T) {
+	both(t, func(w *world) {
+		f := func(what string, reads int) {
+			w.Helper()
+			got := w.run(nil)
+			if w.reads != reads {
+				w.Errorf("%s: %d commits were read, want %d", what, w.reads, reads)
+			}
+			if want := w.run(full); !reflect.DeepEqual(got.Partitions, want.Partitions) || inShort(got) != "accounted" {
+				w.Errorf("%s: %+v, and a full audit says %+v", what, got, want)
+			}
+		}
+		change := func(how func(*raw.Store) error) {
+			synctest.Test(w.T, func(t *testing.T) { // a new owner pauses before it deletes
+				s, err := raw.Open(t.Context(), raw.Options{Bucket: w.bucket, Stream: "orders", Codec: "null"})
+				if err == nil {
+					_, err = s.Begin(t.Context(), part, nil)
+					err = errors.Join(err, how(s), s.Close())
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			})
+		}
+		f("at first", 10)
+		change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 20); return err })
+		f("after retention", 1)
+		change(func(s *raw.Store) error { _, err := s.Erase(context.Background(), part, set(52, 55)); return err })
+		f("after an erasure", 2)
+
+		restore := w.remove(20)
+		if got := w.audit(nil); !strings.HasPrefix(got, "damaged; damage") {
+			w.Errorf("the first segment is gone: %s", got)
+		}
+		restore()
+		look := w.look()
+		defer look.Close()
+		all, err := look.Segments(w.Context(), part)
+		w.check(err)
+		body, err := w.bucket.Read(w.Context(), all[1].Key)
+		w.check(err)
+		w.check(w.bucket.Replace(w.Context(), all[1].Key, body[:len(body)-1]))
+		w.wants("a segment is truncated", nil, "damaged; damage")
 	})
 }
 

@@ -25,45 +25,37 @@ func (a *auditor) readChain(ctx context.Context, f *PartitionFacts, counters []*
 	if err != nil {
 		return err
 	}
-	next := c.Genesis // start of the last segment, which may still grow
-	for _, s := range segments {
-		if s.First < c.Next {
-			next = max(next, s.First)
-		}
-	}
-	at := checkpoint{Genesis: c.Genesis, Next: c.Genesis}
 	m, ok := readCheckpoint(ctx, a.Bucket, a.Stream, f.Partition, c.Genesis)
-	switch {
-	case ok && m.Next > c.Next:
-		c.Damage = append(c.Damage, fmt.Sprintf("an earlier audit has read the chain up to %d, but now it ends at %d", m.Next, c.Next))
+	if ok && m.end() > c.Next {
+		c.Damage = append(c.Damage, fmt.Sprintf("an earlier audit has read the chain up to %d, but now it ends at %d", m.end(), c.Next))
 		return nil
-	case ok && !a.Full && counters == nil && m.Listing == listing(segments, m.Next):
-		at = m
 	}
-	begun := at.Next
-	r := &reading{a: a, p: f.Partition, sum: at, next: next, at: at.Next, to: c.Next, counters: counters}
+	if !ok || a.Full || counters != nil {
+		m = checkpoint{}
+	}
+	all := sections(segments, c.Genesis, c.Next)
+	unread := m.fill(all)
+	r := &reading{a: a, p: f.Partition, rest: all, to: c.Next, counters: counters}
 	if (counters != nil || a.originals != nil) && f.Dropped > 0 {
 		r.dropping = &dropping{notes: a.notes, p: f.Partition, ids: record.NewHasher(f.Partition)}
 	}
 	if a.originals != nil {
 		r.ids = record.NewHasher(f.Partition)
 	}
-	r.mark = r.sum
-	err = a.Raw.Read(ctx, f.Partition, record.Span{From: begun, To: c.Next}, func(b *record.Batch) error { return r.take(ctx, b) })
-	c.Commits, c.Records, c.Gaps = r.sum.Commits, r.sum.Records, r.sum.Gaps
+	err = r.read(ctx, unread)
+	for _, s := range all {
+		c.Commits, c.Records, c.Gaps = c.Commits+s.Commits, c.Records+s.Records, append(c.Gaps, s.Gaps...)
+	}
 	switch {
 	case errors.Is(err, avrofile.ErrDamaged):
 		c.Damage = append(c.Damage, err.Error())
 		return nil
 	case err != nil:
 		return fmt.Errorf("reading raw of %v: %w", f.Partition, err)
-	case r.at != c.Next:
-		c.Damage = append(c.Damage, fmt.Sprintf("the chain ends at %d, and its head was %d", r.at, c.Next))
-		return nil
 	}
-	if r.mark.Next > begun {
-		r.mark.Listing, r.mark.Read = listing(segments, r.mark.Next), a.Now().UTC().Format(time.RFC3339)
-		if err := writeCheckpoint(ctx, a.Bucket, a.Stream, f.Partition, r.mark); err != nil {
+	if last := len(all) - 1; unread.Overlaps(record.Span{From: c.Genesis, To: all[last].First}) {
+		m = checkpoint{Segments: all[:last], Read: a.Now().UTC().Format(time.RFC3339)}
+		if err := writeCheckpoint(ctx, a.Bucket, a.Stream, f.Partition, m); err != nil {
 			a.Progress("the checkpoint cannot be written, so the next audit reads this again: " + err.Error())
 		}
 	}
@@ -74,9 +66,7 @@ func (a *auditor) readChain(ctx context.Context, f *PartitionFacts, counters []*
 type reading struct {
 	a        *auditor
 	p        record.Partition
-	sum      checkpoint // of everything that was read
-	mark     checkpoint // of everything below the last segment
-	next     int64      // start of the last segment
+	rest     []section // from the one that is being read on
 	at, to   int64
 	counters []*counter
 	dropping *dropping      // nil if nothing was dropped or nothing is counted
@@ -84,15 +74,33 @@ type reading struct {
 	told     time.Time
 }
 
+// read reads these offsets, and counts what they hold into the sections.
+func (r *reading) read(ctx context.Context, offsets record.SpanSet) error {
+	for _, s := range offsets.Spans() {
+		r.at = s.From
+		if err := r.a.Raw.Read(ctx, r.p, s, func(b *record.Batch) error { return r.take(ctx, b) }); err != nil {
+			return err
+		}
+		if r.at != s.To {
+			return fmt.Errorf("%w: the chain ends at %d, and its head was %d", avrofile.ErrDamaged, r.at, r.to)
+		}
+	}
+	return nil
+}
+
 func (r *reading) take(ctx context.Context, b *record.Batch) error {
 	if b.First != r.at {
 		return fmt.Errorf("%w: found [%d, %d) of %v where %d was expected", avrofile.ErrDamaged, b.First, b.Next, r.p, r.at)
 	}
 	r.at = b.Next
-	r.sum.Commits++
-	r.sum.Records += int64(len(b.Records))
+	for r.rest[0].Next <= b.First {
+		r.rest = r.rest[1:]
+	}
+	sum := &r.rest[0]
+	sum.Commits++
+	sum.Records += int64(len(b.Records))
 	if b.Gap != "" {
-		r.sum.Gaps = append(r.sum.Gaps, Gap{record.Span{From: b.First, To: b.Next}, b.Gap})
+		sum.Gaps = append(sum.Gaps, Gap{record.Span{From: b.First, To: b.Next}, b.Gap})
 	}
 	var dropped []int64
 	if r.dropping != nil {
@@ -106,10 +114,6 @@ func (r *reading) take(ctx context.Context, b *record.Batch) error {
 	}
 	if r.ids != nil {
 		r.a.originals.see(r.p, r.ids, b, dropped)
-	}
-	if r.at <= r.next {
-		r.mark = r.sum
-		r.mark.Next = r.at
 	}
 	if now := time.Now(); now.Sub(r.told) > time.Second {
 		r.told = now
