@@ -71,11 +71,11 @@ func (m *logs) drop(ctx context.Context, c chainID, first int64) (bool, error) {
 		end.first = max(end.first, first)
 		return changed
 	})
-	if err != nil || !ours {
-		return false, err
+	if err != nil || !ours || first == 0 {
+		return ours, err
 	}
 	h := newHistory(m.reader.bucket, m.reader.stream, c)
-	items, err := h.series.Between(ctx, 0, first)
+	items, err := h.series.UpTo(ctx, first-1, 0)
 	if err != nil {
 		return true, err
 	}

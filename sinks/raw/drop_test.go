@@ -4,9 +4,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -138,3 +140,23 @@ func TestDropGoesOn(t *testing.T) {
 }
 
 func isShared(url string) bool { return strings.HasSuffix(url, sharedMark) }
+
+// A segment that was written again without erased records goes with all its versions.
+func TestDropDeletesEveryVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := storetest.NewFaultBucket()
+		b := openStore(t, raw.Options{Bucket: bucket, Codec: "null"})
+		b.begin(0)
+		for _, first := range []int64{0, 10} {
+			b.put(first, first+10)
+			o := offsets(first, first+10)[0]
+			b.erase(1, record.NewSpanSet(record.Span{From: o, To: o + 1}))
+		}
+		if ours, err := b.Drop(t.Context(), orders, 10); !ours || err != nil {
+			t.Fatal(ours, err)
+		}
+		if left := keysWith(bucket, "/segments/9223372036854775807-0-"); len(left) > 0 {
+			t.Errorf("%q are left", left)
+		}
+	})
+}
