@@ -92,6 +92,10 @@ func (erasable) Erase(_ context.Context, _ record.Partition, all []sinks.Erased)
 	return sinks.EraseResult{Rows: int64(len(all))}, nil
 }
 
+func (erasable) Search(context.Context, record.Partition, sinks.Query) (sinks.EraseResult, error) {
+	return sinks.EraseResult{}, nil
+}
+
 // start runs a node until the test ends.
 func (s *site) start(name string) *pipetest.Script {
 	script := pipetest.NewScript()
@@ -197,8 +201,4 @@ func TestIdlePartitionStaysWithItsNode(t *testing.T) {
 			s.Errorf("%d entries of owners, %v, want those of one takeover", len(entries), err)
 		}
 	})
-}
-
-func (erasable) Search(context.Context, record.Partition, sinks.Query) (sinks.EraseResult, error) {
-	return sinks.EraseResult{}, nil
 }

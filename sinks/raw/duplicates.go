@@ -169,12 +169,6 @@ func (d *DuplicateLog) takeOver(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	select {
-	case m.log.takes <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	defer func() { <-m.log.takes }()
 	records := d.records.medium.(*logs).log
 	missing := func() (out []wanted) {
 		for _, h := range records.all() {
@@ -190,7 +184,8 @@ func (d *DuplicateLog) takeOver(ctx context.Context) error {
 	if err := records.check(ctx); err != nil {
 		return err
 	}
-	return m.log.takeAll(ctx, &takeover{wanted: missing(), results: map[record.Partition]taken{}})
+	_, err := m.log.takeAlone(ctx, missing())
+	return err
 }
 
 // Run folds the log until ctx ends. It also takes chains over that get no new duplicates, so that the

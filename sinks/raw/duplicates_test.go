@@ -183,7 +183,7 @@ func TestDuplicatesGoOnWhenAPartitionComesBack(t *testing.T) {
 func TestDuplicatesAreFoldedAndDeletedLikeRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := storetest.NewFaultBucket()
-		a := openStore(t, raw.Options{Bucket: bucket, Node: "a", Fold: time.Minute})
+		a := openStore(t, raw.Options{Bucket: bucket, Node: "a", Codec: "null", Fold: time.Minute})
 		a.begin(0)
 		for i := range int64(3) {
 			a.put(i*10, i*10+10)
@@ -191,7 +191,7 @@ func TestDuplicatesAreFoldedAndDeletedLikeRecords(t *testing.T) {
 			a.logs(i*10 + 5)
 			time.Sleep(time.Minute)
 		}
-		b := openStore(t, raw.Options{Bucket: bucket, Node: "b", Fold: time.Minute})
+		b := openStore(t, raw.Options{Bucket: bucket, Node: "b", Codec: "null", Fold: time.Minute})
 		b.begin(30)
 		defer b.runs()()
 		time.Sleep(5 * time.Minute)

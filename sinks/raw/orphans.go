@@ -59,7 +59,7 @@ func (a *Adopter) Round(ctx context.Context) error {
 	table, _ := m.owners.known()
 	var orphans []wanted
 	for _, p := range partitions {
-		if h, lost := m.log.find(p); h != nil && !lost {
+		if m.log.holds(p) {
 			continue
 		}
 		place, _ := m.owners.find(p)
@@ -84,18 +84,8 @@ func (a *Adopter) Round(ctx context.Context) error {
 // take takes orphans over. It does not join the takeover of a reader, because it fails as a whole
 // if another process has claimed one of them.
 func (a *Adopter) take(ctx context.Context, l *nodeLog, orphans []wanted) error {
-	if len(orphans) == 0 {
-		return nil
-	}
-	select {
-	case l.takes <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	t := &takeover{wanted: orphans, results: map[record.Partition]taken{}}
-	err := l.takeAll(ctx, t)
-	<-l.takes
-	for p, r := range t.results {
+	results, err := l.takeAlone(ctx, orphans)
+	for p, r := range results {
 		if r.held != nil {
 			a.store.End(p) // a chain that is still open from an earlier term has an old head
 			a.store.opt.Log.Info("taking over a partition whose owner has ended", "partition", p.String())

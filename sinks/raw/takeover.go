@@ -71,6 +71,21 @@ func (l *nodeLog) take(ctx context.Context, w wanted) (*held, error) {
 	return r.held, r.err
 }
 
+// takeAlone takes partitions over in a takeover that no other caller joins.
+func (l *nodeLog) takeAlone(ctx context.Context, all []wanted) (map[record.Partition]taken, error) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+	select {
+	case l.takes <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	defer func() { <-l.takes }()
+	t := &takeover{wanted: all, results: map[record.Partition]taken{}}
+	return t.results, l.takeAll(ctx, t)
+}
+
 func (l *nodeLog) takeAll(ctx context.Context, t *takeover) error {
 	if err := l.owners.refresh(ctx, time.Now()); err != nil {
 		return err
