@@ -271,7 +271,7 @@ func rowsBySink(rows map[string]int64) string {
 // state says what the request waits for.
 func (f *forgotten) state() string {
 	if !f.Ended.IsZero() {
-		if len(f.Unsearched)+len(f.Others) > 0 {
+		if f.Incomplete() {
 			return "ended on " + f.Ended.Format(time.DateOnly) + ", but rows may be left: see below"
 		}
 		return "removed everywhere on " + f.Ended.Format(time.DateOnly)
@@ -318,7 +318,7 @@ func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string) error
 			return err
 		}
 		if !f.Ended.IsZero() {
-			return show(cmd, f, f.write)
+			return cmp.Or(show(cmd, f, f.write), f.outcome())
 		}
 		progress.tell(f.state() + "; this command may be ended, the nodes go on")
 		select {
@@ -327,6 +327,14 @@ func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string) error
 			return fmt.Errorf("request %s has not ended yet; the nodes go on with it", id)
 		}
 	}
+}
+
+// outcome returns an error if an ended request has left rows, so that no script takes it for done.
+func (f *forgotten) outcome() error {
+	if f.Incomplete() {
+		return fail(exitAudit, errors.New("rows may be left that twgd cannot remove; remove them from the places named above"))
+	}
+	return nil
 }
 
 func (f *forgotten) write(to io.Writer) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -99,6 +100,10 @@ func TestForgetRowsOlderThanRaw(t *testing.T) {
 	if found := l.holding(personal); len(found) > 0 || strings.Contains(out, "everywhere") {
 		t.Errorf("%q have the key, and the command says: %s", found, out)
 	}
+	if ended := decode[[]forgotten](l, exitDone, "forget", "-c", file)[0]; report(io.Discard, ended.outcome()) != exitAudit {
+		t.Errorf("a command that waits for %+v ends with %v", ended, ended.outcome())
+	}
+	l.wants(exitDone, []string{"except for rows that `twgd forget` lists"}, "audit", "-c", file)
 	l.must(os.WriteFile(l.dir+l.holding("stays")[0], []byte("damaged"), 0o644))
 	l.wants(exitFailed, []string{"sink lake: rows that are older than raw were not counted"}, "forget", "-c", file, "--key", "k")
 }

@@ -31,7 +31,7 @@ const (
 	exitDone    = 0
 	exitFailed  = 1 // failed while working
 	exitUsage   = 2 // usage or configuration
-	exitAudit   = 3 // audit found something unaccounted for
+	exitAudit   = 3 // audit found something unaccounted for, or forget has left rows
 	exitDamaged = 4 // damaged data
 	exitRefused = 5 // refused because it would be unsafe
 )

@@ -181,7 +181,7 @@ func (a *auditor) readForgotten(ctx context.Context) {
 		sum, steps, rerr := r.Status(ctx, a.Bucket, a.Stream, partitions)
 		err = errors.Join(err, rerr)
 		waits := r.Ended.IsZero() && len(steps[forget.Sinks])+len(steps[forget.Done]) < len(partitions)
-		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Waits: waits})
+		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Waits: waits, Incomplete: sum.Incomplete()})
 	}
 	if err != nil {
 		a.Progress("requests to forget records cannot be read, and are not listed: " + err.Error())

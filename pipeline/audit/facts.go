@@ -45,10 +45,11 @@ type Facts struct {
 
 // Forgotten is a request to remove a person's records.
 type Forgotten struct {
-	At      time.Time
-	Reason  string
-	Records int64 // removed so far
-	Waits   bool  // raw or a sink may still have some
+	At         time.Time
+	Reason     string
+	Records    int64 // removed so far
+	Waits      bool  // raw or a sink may still have some
+	Incomplete bool  // sinks may have rows that twgd cannot remove
 }
 
 // SinkFacts are the facts about a whole sink.

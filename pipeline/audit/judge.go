@@ -131,6 +131,8 @@ func (j *judge) whole() {
 		have := "were removed from raw and all sinks"
 		if f.Waits {
 			have = "are being removed, and sinks may still have them,"
+		} else if f.Incomplete {
+			have = "were removed, except for rows that `twgd forget` lists,"
 		}
 		j.note("%d records %s on a request of %s: %s", f.Records, have, f.At.Format(time.DateOnly), cmp.Or(f.Reason, "no reason was given"))
 	}

@@ -54,6 +54,9 @@ type Unsearched struct {
 	Offsets   record.Span `json:"offsets"`
 }
 
+// Incomplete reports whether sinks may have rows that twgd cannot remove.
+func (t *Totals) Incomplete() bool { return len(t.Unsearched)+len(t.Others) > 0 }
+
 func (t *Totals) add(more Totals) {
 	t.Records += more.Records
 	for sink, n := range more.Rows {
