@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -379,9 +380,15 @@ func firstOf(set record.SpanSet) string {
 }
 
 // missingOriginals reports dropped duplicates whose original is no longer in raw. No sink that has
-// left them out has their content.
+// left them out has their content. If records were forgotten, that may be the purpose, and nothing
+// is left to tell which ones they were.
 func (j *judge) missingOriginals(f *PartitionFacts, within record.Span) {
 	set := f.WithoutOriginal.Within(within)
+	if set.Len() > 0 && slices.ContainsFunc(j.facts.Forgotten, func(r Forgotten) bool { return r.Records > 0 }) {
+		j.note("%d records of %v (%s) were dropped as duplicates of records that raw no longer has, presumably because of `twgd forget`; "+
+			"their content is in raw and in no sink", set.Len(), f.Partition, firstOf(set))
+		return
+	}
 	for _, o := range set.Spans() {
 		j.found(f.Partition, "original_missing", "", &o, "%v of %v were dropped as duplicates, but raw has no original of them: a part of raw is lost, or was read again while its duplicate log was kept. "+
 			"No sink has their content. To write it into a table, stop the nodes, move the duplicate log, %s/_duplicates, away, start them, and run:\n%s",

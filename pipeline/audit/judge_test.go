@@ -221,3 +221,14 @@ func TestText(t *testing.T) {
 		}
 	}
 }
+
+// An audit must not advise to write what was forgotten back into the sinks.
+func TestDuplicatesOfForgottenRecordsAreANote(t *testing.T) {
+	for records, want := range []Verdict{Unaccounted, Accounted} {
+		r := Judge(Facts{Forgotten: []Forgotten{{Records: int64(records)}},
+			Partitions: []PartitionFacts{{Partition: part, Chain: &Chain{Next: 10, End: 10}, WithoutOriginal: set(3, 4)}}}, Rules{})
+		if r.Verdict != want || len(r.Notes) != 1+records {
+			t.Errorf("%d forgotten records: %s with the notes %q", records, r.Verdict, r.Notes)
+		}
+	}
+}
