@@ -191,7 +191,7 @@ func (s *Config) checkRetention(d *config.File, path string) {
 		return
 	}
 	if most < s.Raw.Retain {
-		d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("records are kept for raw.retain (%s) in any case: this is at least as long", s.Raw.Retain)})
+		d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("it must be at least as long as raw.retain (%s)", s.Raw.Retain)})
 	}
 	for _, k := range s.Sinks {
 		if most <= k.Deadline {

@@ -87,7 +87,7 @@ func (f *forgetFlags) selection(cmd *cobra.Command) (s *forget.Selection, asked 
 		if err != nil {
 			return nil, false, fmt.Errorf("--keys: %w", err)
 		}
-		for line := range bytes.Lines(body) {
+		for line := range bytes.Lines(bytes.TrimPrefix(body, []byte("\ufeff"))) {
 			if k := bytes.TrimRight(line, "\r\n"); len(k) > 0 {
 				s.Keys = append(s.Keys, k)
 			}
@@ -127,14 +127,17 @@ func parseTime(flag, text string) (t time.Time, err error) {
 // forgetCount is what a request would remove. Its rows are those that are older than raw.
 type forgetCount struct {
 	forget.Totals
-	Partitions map[string]int64 `json:"partitions"` // records in raw
+	Partitions map[string]int64 `json:"partitions"`            // records in raw
+	Keys       int              `json:"keys"`                  // 0: records of all keys match
+	Absent     []string         `json:"absent_keys,omitempty"` // without a record in raw
 }
 
 // countForgotten counts what would be removed: in raw, and below its beginning in the sinks. If a
 // sink cannot be searched, it shows the rest and fails.
 func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []record.Partition, s *forget.Selection) error {
 	ctx, filter := cmd.Context(), s.Filter()
-	count, older := forgetCount{Partitions: map[string]int64{}}, map[record.Partition]sinks.Query{}
+	count, older := forgetCount{Partitions: map[string]int64{}, Keys: len(filter.Keys)}, map[record.Partition]sinks.Query{}
+	absent := maps.Clone(filter.Keys)
 	for _, p := range partitions {
 		head, err := r.Raw.Head(ctx, p)
 		if err == nil {
@@ -143,6 +146,7 @@ func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []reco
 					if filter.Matches(&b.Records[i]) {
 						count.Partitions[p.String()]++
 						count.Records++
+						delete(absent, string(b.Records[i].Key))
 					}
 				}
 				return nil
@@ -158,6 +162,7 @@ func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []reco
 			older[p] = sinks.Query{Filter: filter, Below: head.Genesis}
 		}
 	}
+	count.Absent = slices.Sorted(maps.Keys(absent))
 	var failed error
 	for i := range r.Config.Sinks {
 		if err := count.addOlder(ctx, r, i, older); err != nil && !errors.Is(err, sinks.ErrNotCreated) {
@@ -200,6 +205,12 @@ func (c *forgetCount) addOlder(ctx context.Context, r *pipeline.RawReader, i int
 func (c *forgetCount) write(to io.Writer) error {
 	for _, p := range slices.Sorted(maps.Keys(c.Partitions)) {
 		fmt.Fprintf(to, "%s: %d records\n", p, c.Partitions[p])
+	}
+	if c.Keys == 0 {
+		fmt.Fprintln(to, "no key is given, so this selects the records of all keys in that time")
+	}
+	if n := len(c.Absent); n > 0 {
+		fmt.Fprintf(to, "%d of %d keys have no record in raw, such as %.60q; -o json lists all\n", n, c.Keys, c.Absent[:min(n, 3)])
 	}
 	older := ""
 	if len(c.Rows) > 0 {
@@ -292,11 +303,11 @@ func (f *forgotten) state() string {
 	case len(waits[forget.Found]) > 0:
 		return "removing records from raw: " + of(forget.Found)
 	case len(waits[forget.Raw]) > 0:
-		return "removed from raw; waiting for sinks that are away, or that have not written all offsets of " + of(forget.Raw)
+		return "removed from raw; waiting for a sink that is away or behind, or for the next file (roll.age) of " + of(forget.Raw)
 	case len(waits[forget.Sinks]) == 0:
 		return "waiting for the end of earlier requests, which may have the same records, and for the search of the quarantine"
 	}
-	return "what was found is removed from raw and sinks; waiting for late writers and, on object storage, until logs are deleted, which takes two to three days"
+	return "what was found is removed from raw and sinks; waiting some seconds for late writers, and for two to three days if raw is on object storage or shared, until its logs are deleted"
 }
 
 // followForgotten shows how far a request is until it has ended. It polls less often as time
@@ -324,7 +335,7 @@ func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string) error
 		select {
 		case <-time.After(min(max(time.Since(began)/30, time.Second), 5*time.Minute)):
 		case <-cmd.Context().Done():
-			return fmt.Errorf("request %s has not ended yet; the nodes go on with it", id)
+			return fmt.Errorf("request %s has not ended yet; it is stored, and the nodes work on it whenever they run", id)
 		}
 	}
 }

@@ -124,7 +124,7 @@ func quarantineCat() *cobra.Command {
 		Example: "  twgd quarantine cat -c twgd.yaml --sink db --since 1h",
 	}, func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error {
 		if len(files) == 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "there is nothing yet; a new entry is here within some seconds")
+			fmt.Fprintln(cmd.ErrOrStderr(), "there is nothing; a new entry takes some seconds, and forgotten records are removed")
 		}
 		out := bufio.NewWriter(cmd.OutOrStdout())
 		lines := json.NewEncoder(out)
