@@ -323,11 +323,34 @@ func (a *auditor) trailFault(err error) {
 	}
 }
 
-// finish reads the chain, and the facts that need the reject log.
+// finish calls compare. If that fails and retention has moved the beginning of the chain since the
+// audit began, it compares what is left.
 func (a *auditor) finish(ctx context.Context, f *PartitionFacts) error {
-	if f.Chain == nil {
+	c := f.Chain
+	if c == nil {
 		return nil
 	}
+	for {
+		err := a.compare(ctx, f)
+		if err == nil && len(c.Damage) == 0 {
+			return nil
+		}
+		head, herr := a.Raw.Head(ctx, f.Partition)
+		first := min(head.Genesis, c.Next)
+		if herr != nil || first <= c.Genesis {
+			return err
+		}
+		*c = Chain{Genesis: first, Next: c.Next, End: c.End}
+		for i := range f.Sinks {
+			f.Sinks[i].Uncount = ""
+		}
+		f.Dropped, err = a.notes.Count(ctx, f.Partition, record.Span{From: first, To: c.Next})
+		a.notesFault(err)
+	}
+}
+
+// compare reads the chain, and the facts that need the reject log.
+func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 	for i := range f.Sinks {
 		if s := &a.facts.Sinks[i]; s.Files && s.Away == "" && s.Refuse == "" {
 			if err := a.findWithoutRows(ctx, f, &f.Sinks[i]); err != nil {

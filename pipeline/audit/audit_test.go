@@ -196,22 +196,10 @@ func TestAuditReadsOnlyWhatHasChanged(t *testing.T) {
 				w.Errorf("%s: %+v, and a full audit says %+v", what, got, want)
 			}
 		}
-		change := func(how func(*raw.Store) error) {
-			synctest.Test(w.T, func(t *testing.T) { // a new owner pauses before it deletes
-				s, err := raw.Open(t.Context(), raw.Options{Bucket: w.bucket, Stream: "orders", Codec: "null"})
-				if err == nil {
-					_, err = s.Begin(t.Context(), part, nil)
-					err = errors.Join(err, how(s), s.Close())
-				}
-				if err != nil {
-					t.Fatal(err)
-				}
-			})
-		}
 		f("at first", 10)
-		change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 20); return err })
+		w.change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 20); return err })
 		f("after retention", 1)
-		change(func(s *raw.Store) error { _, err := s.Erase(context.Background(), part, set(52, 55)); return err })
+		w.change(func(s *raw.Store) error { _, err := s.Erase(context.Background(), part, set(52, 55)); return err })
 		f("after an erasure", 2)
 
 		restore := w.remove(20)
@@ -327,4 +315,40 @@ func (w *world) remove(first int64) func() {
 	w.check(err)
 	w.check(w.bucket.Delete(w.Context(), key))
 	return func() { w.Helper(); w.check(w.bucket.Create(w.Context(), key, body)) }
+}
+
+// change changes raw as the process that owns the partition.
+func (w *world) change(how func(*raw.Store) error) {
+	synctest.Test(w.T, func(t *testing.T) { // a new owner pauses before it deletes
+		s, err := raw.Open(t.Context(), raw.Options{Bucket: w.bucket, Stream: "orders", Codec: "null", Roll: 1, Fold: time.Minute})
+		if err == nil {
+			_, err = s.Begin(t.Context(), part, nil)
+			err = errors.Join(err, how(s), s.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// during makes an audit count rows, and calls f when it reaches a step.
+func during(step string, f func()) func(*Options) {
+	return func(o *Options) {
+		o.Rows, o.Progress = true, func(what string) {
+			if strings.HasPrefix(what, step) {
+				f()
+			}
+		}
+	}
+}
+
+func TestAuditDuringRetention(t *testing.T) {
+	for _, step := range []string{"asking the source", "reading raw"} {
+		both(t, func(w *world) {
+			w.without(85)
+			w.wants(step, during(step, func() {
+				w.change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 70); return err })
+			}), "unaccounted; rows_missing [80, 100)")
+		})
+	}
 }
