@@ -352,3 +352,17 @@ func TestAuditDuringRetention(t *testing.T) {
 		})
 	}
 }
+
+// A later audit overtakes a slow one, and its checkpoint goes beyond the slow one's end.
+func TestAuditIsOvertaken(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	w.wants("the slow one", during("reading the reject log", func() {
+		for o := int64(100); o < 103; o++ {
+			w.change(func(s *raw.Store) error {
+				_, err := s.Append(context.Background(), part, []*record.Batch{{Partition: part, First: o, Next: o + 1, LeaderEpoch: -1}})
+				return err
+			})
+		}
+		w.run(nil)
+	}), "accounted")
+}

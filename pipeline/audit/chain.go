@@ -27,8 +27,14 @@ func (a *auditor) readChain(ctx context.Context, f *PartitionFacts, counters []*
 	}
 	m, ok := readCheckpoint(ctx, a.Bucket, a.Stream, f.Partition, c.Genesis)
 	if ok && m.end() > c.Next {
-		c.Damage = append(c.Damage, fmt.Sprintf("an earlier audit has read the chain up to %d, but now it ends at %d", m.end(), c.Next))
-		return nil
+		head, err := a.Raw.Head(ctx, f.Partition) // the checkpoint may be of an audit that began later
+		if err != nil {
+			return err
+		}
+		if m.end() > head.Next {
+			c.Damage = append(c.Damage, fmt.Sprintf("an earlier audit has read the chain up to %d, but now it ends at %d", m.end(), head.Next))
+			return nil
+		}
 	}
 	if !ok || a.Full || counters != nil {
 		m = checkpoint{}
