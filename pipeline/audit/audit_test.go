@@ -366,3 +366,22 @@ func TestAuditIsOvertaken(t *testing.T) {
 		w.run(nil)
 	}), "accounted")
 }
+
+// expiring says that the files below an offset were deleted because of their age.
+type expiring struct {
+	sinks.FileRanges
+	below int64
+}
+
+func (e *expiring) State(context.Context, record.Partition) (sinks.FileState, error) {
+	return sinks.FileState{Reserved: record.Span{From: e.below, To: 100}}, nil
+}
+
+func TestAuditWhileFilesExpire(t *testing.T) {
+	w, ranges := newWorld(t, "file://"+t.TempDir()), &expiring{}
+	w.opt.Sinks[0].Ranges = ranges
+	w.wants("three rows expire, one is lost", during("counting rows", func() {
+		ranges.below = 3
+		w.without(0, 1, 2, 47)
+	}), "unaccounted; rows_missing [40, 60)")
+}
