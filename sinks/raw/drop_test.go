@@ -160,3 +160,23 @@ func TestDropDeletesEveryVersion(t *testing.T) {
 		}
 	})
 }
+
+// The name of a segment has its time in whole seconds. Since is exact all the same.
+func TestSinceInTheFirstSecondOfASegment(t *testing.T) {
+	bothLayouts(t, func(t *testing.T, url string) {
+		now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+		s := openStore(t, raw.Options{Bucket: openBucket(t, url), Shared: isShared(url), Fold: time.Hour, Now: func() time.Time { return now }})
+		s.begin(0)
+		asked := now.Add(time.Hour + 900*time.Millisecond)
+		for o := int64(0); o < 80; o += 20 {
+			s.put(o, o+20)
+			now = now.Add(time.Hour)
+		}
+		if err := s.Fold(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := s.Since(t.Context(), orders, asked); err != nil || got != 40 {
+			t.Errorf("%d, %v, want 40", got, err)
+		}
+	})
+}

@@ -513,10 +513,14 @@ func (s *Store) Since(ctx context.Context, p record.Partition, t time.Time) (int
 			return errPast
 		})
 		switch {
-		case errors.Is(err, errPast), err == nil && old.To < e.end.folded:
+		case errors.Is(err, errPast):
 			return old.To, nil
 		case err != nil:
 			return 0, err
+		case old.To < e.end.folded: // the next segment may begin before t, within the same second
+			if at, ok, err := s.Written(ctx, p, old.To); err != nil || ok && !at.Before(t) {
+				return old.To, err
+			}
 		}
 		in.From = old.To
 	}
