@@ -35,7 +35,7 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 	for errors.Is(err, errGrown) { // ends, since the columns are kept
 		c.discard()
 		c.at = s.From
-		err = l.opt.Raw.Read(ctx, p, s, func(b *record.Batch) error { return c.add(ctx, b) })
+		err = l.read(ctx, p, s, l.opt.Ranges != nil, func(b *record.Batch) error { return c.add(ctx, b) })
 	}
 	if err != nil {
 		return c.failed(ctx, err)

@@ -121,7 +121,7 @@ func (l *Lane) catchUp(ctx context.Context, p record.Partition, g *progress) err
 		}
 	}
 	at := s.span.From
-	err = l.opt.Raw.Read(ctx, p, s.span, func(b *record.Batch) error {
+	err = l.read(ctx, p, s.span, !s.file.Empty(), func(b *record.Batch) error {
 		if b.First != at {
 			return fmt.Errorf("raw goes on at %d where %d was expected", b.First, at)
 		}
@@ -155,6 +155,24 @@ func (l *Lane) catchUp(ctx context.Context, p record.Partition, g *progress) err
 	return nil
 }
 
+// read reads a span of raw. If the span is of a reserved file, and retention has deleted its
+// beginning, f gets a batch without records for that part. The file must keep its name, because an
+// earlier writer may still store it.
+func (l *Lane) read(ctx context.Context, p record.Partition, s record.Span, file bool, f func(*record.Batch) error) error {
+	first := true
+	return l.opt.Raw.Read(ctx, p, s, func(b *record.Batch) error {
+		if file && first && b.First > s.From { // a hole would be an error of Read
+			deleted := (&record.Batch{Partition: p, First: s.From, Next: b.First, LeaderEpoch: -1}).Weigh(nil)
+			defer deleted.Release()
+			if err := f(deleted); err != nil {
+				return err
+			}
+		}
+		first = false
+		return f(b)
+	})
+}
+
 // slice is how many bytes the reader hands over at once: a commit of raw may be larger than the
 // queue.
 func (l *Lane) slice() int64 { return max(l.limits.Load().Queue/8, 1) }
@@ -177,6 +195,9 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 	gap := gaps[0]
 	s.file = g.file
 	s.span = gap.Intersect(s.file)
+	if !s.span.Empty() && s.span.From == g.raw.From { // the file may begin in front of raw
+		s.span.From = l.gaps(p, s.file)[0].From
+	}
 	l.mu.Unlock()
 	if !s.span.Empty() {
 		return s, nil

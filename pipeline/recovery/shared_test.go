@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // writeWhileAway lets one process store [0, next) of each partition while its sink is down, and
@@ -531,4 +532,43 @@ func TestLaneTakesBackWithoutLeases(t *testing.T) {
 		s.complete(orders, 600)
 		s.end(p)
 	})
+}
+
+// Retention has gone on while the sink was not configured. The reserved file that raw now begins in
+// gets what is left, and those in front of it are given up.
+func TestReservedFileThatRawBeginsIn(t *testing.T) {
+	for _, node := range []string{"", "a"} {
+		onSite(t, true, func(s *site) {
+			must := func(_ any, err error) {
+				s.Helper()
+				if err != nil {
+					s.Fatal(err)
+				}
+			}
+			store, err := raw.Open(s.Context(), raw.Options{Bucket: s.bucket, Stream: "s", Codec: "null", Fold: time.Minute})
+			must(store, err)
+			must(store.Begin(s.Context(), orders, func(context.Context) (int64, error) { return 0, nil }))
+			for o := int64(0); o < 120; o += 60 {
+				must(store.Append(s.Context(), orders, []*record.Batch{new(pipetest.Heap).Batch(orders, 0, o, o+60, 10)}))
+				time.Sleep(2 * time.Minute)
+			}
+			must(nil, store.Fold(s.Context()))
+			must(store.SetSinkState(s.Context(), orders, "t", 0, func(string) (string, bool) { return "0-100 0-100/50", true }))
+			must(store.Drop(s.Context(), orders, 60))
+			must(nil, store.Close())
+
+			s.table.Fault(on("commit", away)) // the first attempt is let go
+			p := s.start(options{node: node})
+			defer s.end(p)
+			s.assign(orders)
+			time.Sleep(time.Minute)
+			s.table.Fault(nil)
+			time.Sleep(3 * time.Minute)
+			s.rows(orders, rowsIn(120)-rowsIn(60))
+			state, err := p.lane.Ranges().State(s.Context(), orders)
+			if names := s.table.Names(orders); err != nil || len(state.Missing) > 0 || len(names) != 2 || names[0] != sp(50, 100) {
+				s.Errorf("node %q: the files are %v, and %v are missing, %v", node, names, state.Missing, err)
+			}
+		})
+	}
 }

@@ -138,7 +138,7 @@ func (r *Ranges) change(ctx context.Context, p record.Partition, within time.Dur
 			damage = fmt.Errorf("what sink %s has of %v: %w", r.opt.Sink, p, err)
 			return text, false
 		}
-		if was.reserved.To < head.Genesis { // the sink was away while raw deleted what follows
+		if was.covered().ContiguousFrom(0) < head.Genesis { // the sink was away while raw deleted what it lacks
 			was = was.giveUp(head.Genesis)
 		}
 		return f(was).String(), true
