@@ -122,6 +122,7 @@ type cut struct {
 	tooOld  int64         // everything below is older than raw.retain_at_most
 	have    int64         // every sink has everything below
 	whole   []record.Span // what sinks still have to write in one piece
+	held    []record.Span // the part of whole that lanes are writing
 }
 
 // upTo returns the greatest offset up to limit below which everything may go.
@@ -163,7 +164,7 @@ func (s *Stream) cutOf(ctx context.Context, o *openStream, p record.Partition, s
 		c.tooOld, err = o.raw.Since(ctx, p, time.Now().Add(-most))
 	}
 	if err == nil && c.tooOld > c.have {
-		c.whole, err = o.unwritten(ctx, p, most)
+		c.whole, c.held, err = o.unwritten(ctx, p, most)
 	}
 	return c, err
 }
@@ -175,6 +176,7 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 		out.heldBack, err = o.raw.Weigh(ctx, p, c.waiting())
 	}
 	first := c.upTo(math.MaxInt64)
+	c.whole = c.held // files in front of first are too old as a whole, so raw may begin in one
 	for boundary := c.first; err == nil && first > c.first && first != boundary; {
 		boundary, err = o.raw.Boundary(ctx, p, first)
 		boundary = min(boundary, first)
@@ -232,30 +234,49 @@ const dropTime = 5 * time.Second
 // unwritten returns the files that sinks have reserved and not written, since a file is written whole,
 // and what lanes hold. A lane has the sink's deadline to write what it holds. Otherwise a sink that
 // comes back would lose each file before it is written.
-func (o *openStream) unwritten(ctx context.Context, p record.Partition, age time.Duration) (whole []record.Span, err error) {
+func (o *openStream) unwritten(ctx context.Context, p record.Partition, age time.Duration) (whole, held []record.Span, err error) {
 	for _, l := range o.lanes {
 		late, err := o.raw.Since(ctx, p, time.Now().Add(-age-l.Deadline()))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		whole = append(whole, slices.DeleteFunc(l.Holding(p), func(held record.Span) bool { return held.From < late })...)
+		held = append(held, slices.DeleteFunc(l.Holding(p), func(s record.Span) bool { return s.From < late })...)
 		if l.Ranges() != nil {
 			state, err := l.Ranges().State(ctx, p)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			whole = append(whole, state.Missing...)
 		}
 	}
-	return whole, nil
+	return append(whole, held...), held, nil
+}
+
+// fileEnd returns the end of the missing file that an offset cuts in two, or else the offset.
+func fileEnd(ctx context.Context, ranges sinks.FileRanges, p record.Partition, offset int64) (int64, error) {
+	if ranges == nil {
+		return offset, nil
+	}
+	state, err := ranges.State(ctx, p)
+	for _, f := range state.Missing {
+		if f.From < offset && offset < f.To {
+			return f.To, err
+		}
+	}
+	return offset, err
 }
 
 // giveUp notes which records sinks will never get. It returns false if a lane does not know that yet,
 // because the partition is new to it.
 func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, within record.Span) (noted bool, all error) {
 	var entries []rejects.Entry
-	for _, l := range o.lanes {
-		lost, known := l.Lacks(p, within)
+	ends := make([]int64, len(o.lanes))
+	for i, l := range o.lanes {
+		var err error
+		if ends[i], err = fileEnd(ctx, l.Ranges(), p, within.To); err != nil {
+			return false, err
+		}
+		lost, known := l.Lacks(p, record.Span{From: within.From, To: ends[i]})
 		if !known {
 			return false, nil
 		}
@@ -270,9 +291,9 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 		s.log.Error("raw deletes records that a sink never had, because they are older than raw.retain_at_most", "sink", e.Sink, "partition", p.String(), "offsets", e.Span.String())
 	}
 	o.rejects.index.Add(entries...)
-	for _, l := range o.lanes {
+	for i, l := range o.lanes {
 		if ranges := l.Ranges(); ranges != nil {
-			all = errors.Join(all, ranges.GiveUp(ctx, p, within.To))
+			all = errors.Join(all, ranges.GiveUp(ctx, p, ends[i]))
 		}
 	}
 	return true, all

@@ -8,6 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // reads starts a node that reads these partitions.
@@ -57,5 +58,29 @@ func TestRetentionWaitsForTheFirstAnswerOfASink(t *testing.T) {
 		s.begins(orders, 0)
 		time.Sleep(time.Minute)
 		s.begins(orders, 10)
+	})
+}
+
+// No segment begins where a missing file does. The file that raw then begins in is given up whole.
+func TestRetentionAmongMissingFiles(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.leave(orders, orders, orders)
+		store, err := raw.Open(s.Context(), raw.Options{Bucket: s.bucket, Stream: "s", Codec: "null"})
+		s.must(err)
+		_, err = store.Begin(s.Context(), orders, nil)
+		s.must(err)
+		_, err = store.SetSinkState(s.Context(), orders, "t", 0, func(string) (string, bool) { return "0-30 0-30/7", true })
+		s.must(err)
+		s.must(store.Close())
+		s.raw.RetainAtMost = config.Duration(2 * time.Minute)
+		s.table.Fault(func(context.Context, string) error { return pipetest.ErrDown })
+		s.reads(orders)
+		time.Sleep(2 * time.Minute)
+		s.begins(orders, 20)
+		s.table.Fault(nil)
+		time.Sleep(2 * time.Minute)
+		if names := s.table.Names(orders); len(names) != 2 || names[0].From != 21 {
+			s.Errorf("the sink has the files %v", names)
+		}
 	})
 }

@@ -312,7 +312,7 @@ func (j *judge) rejected() {
 // Rejected returns how many records the sink has refused.
 func (s *SinkReport) Rejected() (n int64) {
 	for reason, count := range s.LeftOut {
-		if reason != duplicate && reason != deleted {
+		if reason != duplicate && reason != deleted && reason != rejects.Expired {
 			n += count
 		}
 	}
