@@ -1,6 +1,7 @@
 package raw_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -177,6 +178,57 @@ func TestSinceInTheFirstSecondOfASegment(t *testing.T) {
 		}
 		if got, err := s.Since(t.Context(), orders, asked); err != nil || got != 40 {
 			t.Errorf("%d, %v, want 40", got, err)
+		}
+	})
+}
+
+// interrupted runs a function once, before the next listing or look at the clock.
+type interrupted struct {
+	objstore.Bucket
+	now  time.Time
+	next func()
+}
+
+func (b *interrupted) Now() time.Time {
+	if f := b.next; f != nil {
+		b.next = nil
+		f()
+	}
+	return b.now
+}
+
+func (b *interrupted) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Entry, error) {
+	b.Now()
+	return b.Bucket.List(ctx, prefix, after, limit)
+}
+
+// A search by time and a verification begin again if retention deletes what they are reading.
+func TestDropWhileSearchingOrVerifying(t *testing.T) {
+	began := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	f := func(url string, check func(*bench)) {
+		synctest.Test(t, func(t *testing.T) {
+			b := &interrupted{Bucket: openBucket(t, url), now: began}
+			s := openStore(t, raw.Options{Bucket: b, Codec: "null", Roll: 1, Fold: time.Hour, Now: b.Now})
+			s.begin(0)
+			for o := int64(0); o < 200; o += 20 {
+				s.put(o, o+20)
+				b.now = b.now.Add(time.Hour)
+			}
+			if err := s.Fold(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			b.next = func() {
+				if _, err := s.Drop(t.Context(), orders, 140); err != nil {
+					t.Error(err)
+				}
+			}
+			check(s)
+		})
+	}
+	f(memURL(), (*bench).clean)
+	f("file://"+t.TempDir(), func(s *bench) {
+		if got, err := s.Since(s.Context(), orders, began.Add(9*time.Hour)); got != 180 || err != nil {
+			s.Errorf("the last hour begins at %d, %v; want 180", got, err)
 		}
 	})
 }

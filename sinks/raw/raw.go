@@ -486,6 +486,19 @@ func (s *Store) Written(ctx context.Context, p record.Partition, offset int64) (
 // Since returns the first offset of p that was stored at t or later, by the clocks of the nodes that
 // stored it, or the end of the chain.
 func (s *Store) Since(ctx context.Context, p record.Partition, t time.Time) (int64, error) {
+	for {
+		at, err := s.since(ctx, p, t)
+		if err != nil {
+			return 0, err
+		}
+		// A search that meets offsets which retention has just deleted ends among them.
+		if head, err := s.RecentHead(ctx, p); err != nil || at >= head.Genesis {
+			return at, err
+		}
+	}
+}
+
+func (s *Store) since(ctx context.Context, p record.Partition, t time.Time) (int64, error) {
 	head, err := s.Head(ctx, p)
 	if err != nil {
 		return 0, err
@@ -503,7 +516,7 @@ func (s *Store) Since(ctx context.Context, p record.Partition, t time.Time) (int
 	if err != nil {
 		return 0, err
 	}
-	if found {
+	if found && old.To > head.Genesis { // a segment in front of that is about to be deleted
 		err = s.read(ctx, p, old, func(c commit) error {
 			defer c.release()
 			if c.written.Before(t) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
@@ -60,10 +61,32 @@ func (k FindingKind) String() string {
 
 // Verify reads the whole chain of p and reports all problems: names, headers, checksums, offsets,
 // gaps between segments. After damage it continues with the next valid block. It returns an error
-// only if it could not read, not if it found something.
+// only if it could not read, not if it found something. If the first problem lies in what retention
+// has deleted meanwhile, it begins again.
 func (s *Store) Verify(ctx context.Context, p record.Partition, report func(Finding)) error {
-	id, known, err := s.reader(ctx, p)
-	v := &verifier{ctx: ctx, id: id, report: report, at: id.genesis, limit: OpenEnd}
+	for {
+		var found []Finding
+		v := &verifier{ctx: ctx, report: func(f Finding) { found = append(found, f) }, limit: OpenEnd}
+		err := s.verify(v, p)
+		at, damage := v.at, slices.IndexFunc(found, func(f Finding) bool { return f.Kind == Damaged })
+		if damage >= 0 {
+			at = found[damage].Span.From
+		}
+		if err != nil || damage >= 0 {
+			if head, err := s.Head(ctx, p); err == nil && head.Genesis > max(at, v.id.genesis) {
+				continue
+			}
+		}
+		for _, f := range found {
+			report(f)
+		}
+		return err
+	}
+}
+
+func (s *Store) verify(v *verifier, p record.Partition) error {
+	id, known, err := s.reader(v.ctx, p)
+	v.id, v.at = id, id.genesis
 	if errors.Is(err, avrofile.ErrDamaged) {
 		v.found(Damaged, id.dir+"/_genesis", -1, OpenEnd, err.Error())
 		return nil
