@@ -247,11 +247,13 @@ func (l *nodeLog) leave(g *group, m *member) bool {
 // gather waits for the commits of other partitions, and closes the group: a node commits all its
 // partitions at the same time, and one object is enough.
 func (l *nodeLog) gather(ctx context.Context, g *group) {
-	if left := l.wait - time.Since(g.begun); left > 0 {
-		_ = pause(ctx, left)
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if left := l.wait - time.Since(g.begun); left > 0 {
+		l.mu.Unlock()
+		_ = pause(ctx, left)
+		l.mu.Lock()
+	}
 	for l.open == g && l.coming > 0 && g.size < groupSize && ctx.Err() == nil {
 		if l.joined == nil {
 			l.joined = make(chan struct{})
