@@ -50,19 +50,14 @@ func (s *Suite) RawEnds(t testing.TB, location string, topic Topic) map[int32]in
 	t.Helper()
 	u, err := url.Parse(location)
 	Must(t, err)
-	newest := map[string]string{} // by folder; names begin with the newest
-	for key := range s.Objects(t, location) {
-		if was, ok := newest[path.Dir(key)]; !ok || key < was {
-			newest[path.Dir(key)] = key
-		}
-	}
 	out := map[int32]int64{}
-	for dir, key := range newest {
-		if path.Base(dir) != "owners" {
+	for dir, key := range s.newest(t, location) {
+		if path.Base(dir) != "owners" || strings.Contains(dir, "/_duplicates/") {
 			continue
 		}
 		var table owners
 		Must(t, s.object(t, u.Host, key, func(r io.Reader) error { return json.NewDecoder(r).Decode(&table) }))
+		newest := s.newest(t, location) // after the table, which may name a log that has just taken over
 		ends := map[string]map[int]int64{}
 		for place, p := range table.Partitions {
 			if table.path(place) != topic.Path(p.Partition) || len(p.Logs) == 0 {
@@ -76,6 +71,18 @@ func (s *Suite) RawEnds(t testing.TB, location string, topic Topic) map[int32]in
 				}))
 			}
 			out[p.Partition] = ends[log][place]
+		}
+	}
+	return out
+}
+
+// newest returns the first key of each folder: names begin with the newest.
+func (s *Suite) newest(t testing.TB, location string) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	for key := range s.Objects(t, location) {
+		if was, ok := out[path.Dir(key)]; !ok || key < was {
+			out[path.Dir(key)] = key
 		}
 	}
 	return out
