@@ -149,14 +149,14 @@ type byteValues struct {
 	width   int
 }
 
-func (v byteValues) len() int {
+func (v *byteValues) len() int {
 	if v.width > 0 {
 		return len(v.data) / v.width
 	}
 	return len(v.offsets) - 1
 }
 
-func (v byteValues) at(i int) []byte {
+func (v *byteValues) at(i int) []byte {
 	if v.width > 0 {
 		return v.data[i*v.width : (i+1)*v.width]
 	}
@@ -164,7 +164,7 @@ func (v byteValues) at(i int) []byte {
 }
 
 // size returns how many bytes all values have.
-func (v byteValues) size() int {
+func (v *byteValues) size() int {
 	if v.width > 0 {
 		return len(v.data)
 	}
@@ -172,7 +172,7 @@ func (v byteValues) size() int {
 }
 
 // appendPlain appends values as PLAIN.
-func (v byteValues) appendPlain(dst []byte, from, to int) []byte {
+func (v *byteValues) appendPlain(dst []byte, from, to int) []byte {
 	if v.width > 0 {
 		return append(dst, v.data[from*v.width:to*v.width]...)
 	}
@@ -185,7 +185,7 @@ func (v byteValues) appendPlain(dst []byte, from, to int) []byte {
 
 // appendDeltaLength appends values as DELTA_LENGTH_BYTE_ARRAY: all lengths, then all bytes as they
 // lie in the column. lengths is scratch memory.
-func (v byteValues) appendDeltaLength(dst []byte, from, to int, lengths *[]int32) []byte {
+func (v *byteValues) appendDeltaLength(dst []byte, from, to int, lengths *[]int32) []byte {
 	*lengths = (*lengths)[:0]
 	for i := from; i < to; i++ {
 		*lengths = append(*lengths, v.offsets[i+1]-v.offsets[i])
