@@ -289,9 +289,9 @@ func (n *Node) ask(args ...string) (code int, stdout, stderr string) {
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	child, err := servers.Spawn(cmd, syscall.SIGKILL)
 	Must(n.t, err)
-	if !child.Wait(60 * time.Second) {
+	if !child.Wait(2 * time.Minute) { // a reader waits for one minute behind an abandoned claim
 		child.Signal(syscall.SIGKILL)
-		n.t.Fatalf("twgd %q did not end within a minute", args)
+		n.t.Fatalf("twgd %q did not end within two minutes", args)
 	}
 	return child.Code(), out.String(), errs.String()
 }

@@ -97,10 +97,11 @@ func (h *half) complete() {
 	h.compare(want)
 }
 
-// reach waits until every sink covers all that was produced.
+// reach waits until every sink covers all that was produced. An idle lane learns within two minutes what
+// other nodes have written for it.
 func (h *half) reach(want []harness.Record) {
 	h.Helper()
-	harness.Await(h, fmt.Sprintf("all %d records in raw and both sinks", len(want)), 90*time.Second, func() (string, bool) {
+	harness.Await(h, fmt.Sprintf("all %d records in raw and both sinks", len(want)), 150*time.Second, func() (string, bool) {
 		var sum harness.StreamStatus
 		var seen strings.Builder
 		for _, n := range h.nodes {
