@@ -120,7 +120,7 @@ bench: tools build $(if $(ARGS),,bench-columns)
 ##   bench-columns  decoding beside dynamic values, typed Parquet beside pqarrow; part of bench without ARGS
 .PHONY: bench-columns
 bench-columns: go
-	$(GO) test -p 1 -run '^$$' -bench '^Benchmark(Append|Typed)$$' -count 5 ./pipeline/codec/avro ./pipeline/codec/json ./sinks/parquet
+	$(GO) test -p 1 -run '^$$' -bench '^Benchmark(Append|Typed)$$' -benchtime 3s -count 5 ./pipeline/codec/avro ./pipeline/codec/json ./sinks/parquet
 
 ##   bench-peers  the same work by bin/twgd and by Bento, which is built once; ARGS goes to the program
 .PHONY: bench-peers
