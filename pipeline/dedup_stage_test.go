@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -11,9 +12,11 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // minutes plays a script with a stage. Batches are named by partition and number: a0, a1. Steps:
@@ -202,6 +205,29 @@ func TestStage(t *testing.T) {
 	// At the end, all batches leave whole.
 	f(true, "a5 ask a5 ask 1:a0.1 note a5 b5 end 1; 2:", "1(a0) 2(a1) 1[a0:1] a0 a1 a2 b0")
 	f(true, "a5 ask 1:a0.1 end note", "1(a0) a0")
+}
+
+// If the log refuses one partition, only its batches leave whole.
+func TestStageDropsWhatWasLoggedOfAFailedWrite(t *testing.T) {
+	store, err := raw.Open(t.Context(), raw.Options{Bucket: storetest.NewFaultBucket(), Stream: "s", Codec: "null"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	a, b := record.Partition{Topic: "a"}, record.Partition{Topic: "b"} // the store does not own b
+	if _, err := store.Begin(t.Context(), a, func(context.Context) (int64, error) { return 0, nil }); err != nil {
+		t.Fatal(err)
+	}
+	m := &minutes{dedupStage: newDedupStage(true, askBound), names: map[*staged]string{}, puts: map[string]int{}}
+	for step := range strings.FieldsSeq("a5 b5 ask 1:a0.1,b0.2 note") {
+		m.step(t, step)
+	}
+	log := &rejectLog{duplicates: store.Duplicates()}
+	m.noted(m.groups[0], log.logDuplicates(t.Context(), raw.Duplicates{a: {{Offset: 1}}, b: {{Offset: 2}}}), m.now)
+	m.leaves()
+	if got, want := fmt.Sprint(m.log[2:], log.dropped, m.counts.Unavailable), "[a0-1 b0] 1 map[duplicate_log:1]"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
 }
 
 func TestStageCounts(t *testing.T) {

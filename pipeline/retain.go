@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -75,21 +75,14 @@ func (s *Stream) expire(ctx context.Context, o *openStream) {
 }
 
 // eachOwned calls f for all partitions that the node owns, several at once. It returns the first error.
-func (o *openStream) eachOwned(ctx context.Context, f func(record.Partition) error) (first error) {
-	var running sync.WaitGroup
-	var once sync.Once
-	slots := make(chan struct{}, trimmedAtOnce)
-	for p := range o.stillOwned(ctx) {
-		slots <- struct{}{}
-		guard.Go(ctx, &running, func() {
-			defer func() { <-slots }()
-			if err := f(p); err != nil {
-				once.Do(func() { first = fmt.Errorf("partition %v: %w", p, err) })
-			}
-		})
+func (o *openStream) eachOwned(ctx context.Context, f func(record.Partition) error) error {
+	owned := slices.SortedFunc(maps.Keys(o.stillOwned(ctx)), record.Partition.Compare)
+	for i, err := range guard.Each(ctx, trimmedAtOnce, owned, f) {
+		if err != nil {
+			return fmt.Errorf("partition %v: %w", owned[i], err)
+		}
 	}
-	running.Wait()
-	return first
+	return nil
 }
 
 func (s *Stream) trimAll(ctx context.Context, o *openStream, surplus map[record.Partition]int64) error {

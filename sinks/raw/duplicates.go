@@ -14,7 +14,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -47,9 +46,13 @@ type numbered struct {
 	number int64
 }
 
-func (n *numbered) record() record.Record {
+// record encodes the entry into b, which becomes the key and the value.
+func (n *numbered) record(b *[32]byte) record.Record {
+	copy(b[:16], n.ID[:])
+	copy(b[16:24], n.Original[:])
+	binary.BigEndian.PutUint64(b[24:], uint64(n.number))
 	return record.Record{Offset: n.Offset, TimestampType: record.TimestampNone, LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1,
-		Key: n.ID[:], Value: binary.BigEndian.AppendUint64(n.Original[:], uint64(n.number))}
+		Key: b[:16], Value: b[16:]}
 }
 
 func parseNumbered(r *record.Record) (numbered, error) {
@@ -112,7 +115,7 @@ func (d *DuplicateLog) Append(ctx context.Context, all Duplicates) error {
 			return &partialError{fmt.Errorf("taking the duplicate log over: %w", err), logged}
 		}
 		var again []record.Partition
-		for i, err := range forAll(ctx, parallel, left, func(p record.Partition) error { return d.append(ctx, p, all[p]) }) {
+		for i, err := range guard.Each(ctx, parallel, left, func(p record.Partition) error { return d.append(ctx, p, all[p]) }) {
 			switch p := left[i]; {
 			case err == nil:
 				logged[p] = true
@@ -144,12 +147,13 @@ func (d *DuplicateLog) append(ctx context.Context, p record.Partition, list []Du
 		return err
 	}
 	b := &record.Batch{Partition: p, First: last.Offset + 1, LeaderEpoch: -1, Records: make([]record.Record, len(list))}
+	encoded := make([][32]byte, len(list))
 	for i, one := range list {
 		if one.Offset <= last.Offset {
 			return fmt.Errorf("offset %d does not follow %d", one.Offset, last.Offset)
 		}
-		entry := numbered{one, last.number + 1}
-		b.Records[i], b.Next, last = entry.record(), one.Offset+1, entry
+		last = numbered{one, last.number + 1}
+		b.Records[i], b.Next = last.record(&encoded[i]), one.Offset+1
 	}
 	got, err := d.store.Append(ctx, p, []*record.Batch{b})
 	if err != nil {
@@ -266,7 +270,7 @@ func (d *DuplicateLog) Total(ctx context.Context) (int64, error) {
 		return 0, damage
 	}
 	var sum atomic.Int64
-	for i, err := range forAll(ctx, parallelReads, all, func(p record.Partition) error {
+	for i, err := range guard.Each(ctx, parallelReads, all, func(p record.Partition) error {
 		last, err := d.lastEntry(ctx, p)
 		sum.Add(last.number)
 		return err
@@ -277,18 +281,6 @@ func (d *DuplicateLog) Total(ctx context.Context) (int64, error) {
 		damage = cmp.Or(damage, err)
 	}
 	return sum.Load(), damage
-}
-
-// forAll calls f for each partition, some at a time, and returns the errors in the same order. An error
-// does not cancel the other calls.
-func forAll(ctx context.Context, parallel int, all []record.Partition, f func(record.Partition) error) (errs []error) {
-	_ = objstore.Ahead(ctx, parallel, 0, all, func(record.Partition) int64 { return 0 },
-		func(_ context.Context, p record.Partition) (fault, _ error) { return f(p), nil },
-		func(fault error) error {
-			errs = append(errs, fault)
-			return nil
-		})
-	return errs
 }
 
 // lastEntry returns the entry at the end of a chain, or one with offset -1 if the chain is empty. If
