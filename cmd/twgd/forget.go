@@ -216,7 +216,7 @@ func (c *forgetCount) write(to io.Writer) error {
 	if len(c.Rows) > 0 {
 		older = fmt.Sprintf(", and rows that are older than raw (%s; the quarantine is not counted)", rowsBySink(c.Rows))
 	}
-	fmt.Fprintf(to, "%d records would be removed%s; nothing was changed. Add --yes to remove them for good\n", c.Records, older)
+	fmt.Fprintf(to, "%d records would be removed%s; nothing was changed. Add --yes to remove them permanently\n", c.Records, older)
 	writeRemaining(to, "", c.Totals)
 	return nil
 }

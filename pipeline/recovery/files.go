@@ -42,7 +42,7 @@ func (a *Agent) missingFiles(ctx context.Context, p record.Partition, raw record
 	for _, s := range a.opt.Lane.Holding(p) {
 		have.Add(s)
 	}
-	have.Add(record.Span{To: raw.From}) // nobody can write what raw has deleted
+	have.Add(record.Span{To: raw.From}) // no agent can write what raw has deleted
 	m.due = slices.DeleteFunc(slices.Clone(state.Shared), have.Covers)
 	for _, s := range state.Shared {
 		have.Add(s)
