@@ -1,0 +1,161 @@
+package sql
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
+
+// overload is one signature of a function or an operator. Its arguments are converted before build is called.
+type overload struct {
+	takes []column.Type
+	build func(c *compiler, args []*expr) *expr
+}
+
+func with(build func(*compiler, []*expr) *expr, takes ...column.Type) overload {
+	return overload{takes, build}
+}
+
+func fn1[A, R cell](a, result column.Type, fn func(*frame, A) (R, error)) overload {
+	return with(func(c *compiler, args []*expr) *expr { return apply1(c, result, args[0], fn) }, a)
+}
+
+func fn2[A, B, R cell](a, b, result column.Type, fn func(*frame, A, B) (R, error)) overload {
+	return with(func(c *compiler, args []*expr) *expr { return apply2(c, result, args[0], args[1], fn) }, a, b)
+}
+
+func fn3[A, B, C, R cell](a, b, d, result column.Type, fn func(*frame, A, B, C) (R, error)) overload {
+	return with(func(c *compiler, args []*expr) *expr { return apply3(c, result, args, fn) }, a, b, d)
+}
+
+// form is a function that takes several types, or any number of arguments. most is -1 for no limit.
+type form struct {
+	least, most int
+	build       func(c *compiler, args []*expr) *expr
+}
+
+var (
+	overloads = map[string][]overload{}
+	forms     map[string]form
+)
+
+func init() {
+	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(), jsonFunctions()} {
+		for name, list := range more {
+			overloads[name] = append(overloads[name], list...)
+		}
+	}
+	forms = map[string]form{
+		"and":              {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(0, a[0], a[1]) }},
+		"or":               {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(1, a[0], a[1]) }},
+		"not":              {1, 1, func(c *compiler, a []*expr) *expr { return c.not(a[0]) }},
+		"is null":          {1, 1, func(c *compiler, a []*expr) *expr { return c.isNull(a[0]) }},
+		"is true":          {1, 1, func(c *compiler, a []*expr) *expr { return c.is(1, a[0]) }},
+		"is false":         {1, 1, func(c *compiler, a []*expr) *expr { return c.is(0, a[0]) }},
+		"is distinct from": {2, 2, (*compiler).distinct},
+		"between":          {3, 3, (*compiler).between},
+		"in":               {2, -1, (*compiler).in},
+		"nullif":           {2, 2, (*compiler).nullif},
+		"coalesce":         {1, -1, (*compiler).coalesce},
+		"greatest":         {1, -1, func(c *compiler, a []*expr) *expr { return c.extreme(">", a) }},
+		"least":            {1, -1, func(c *compiler, a []*expr) *expr { return c.extreme("<", a) }},
+		"||":               {2, 2, (*compiler).concatenate},
+		"concat":           {1, -1, (*compiler).concat},
+		"to_json":          {1, 1, (*compiler).toJSON},
+		"element_at":       {2, 2, (*compiler).elementAt},
+		"list_length":      {1, 1, (*compiler).listLength},
+		"list_contains":    {2, 2, (*compiler).listContains},
+		"list_sum":         {1, 1, (*compiler).listSum},
+		"list_min":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(-1, a[0]) }},
+		"list_max":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(1, a[0]) }},
+	}
+	for operator := range outcomes {
+		forms[operator] = form{2, 2, func(c *compiler, a []*expr) *expr { return c.compare(operator, a[0], a[1]) }}
+	}
+	overloads["header"] = []overload{with((*compiler).header, text)}
+}
+
+// BuiltIn reports whether the dialect has a function of this name.
+func BuiltIn(name string) bool { return overloads[name] != nil || forms[name].build != nil }
+
+const (
+	unrepeatable = "a replay would give another result; use __kafka_timestamp for the time of the record"
+	aggregate    = "a row must depend on its own record only; list_sum, list_min, list_max and list_length work on a record's lists"
+)
+
+// absent explains well-known functions that the dialect does not have.
+var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeatable, "random": "a replay would give another result; use md5 of a column",
+	"gen_random_uuid": "a replay would give another result; every row has _twg_record_id", "unnest": "it belongs after from: from orders, unnest(items) as i",
+	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate}
+
+func (c *compiler) call(name string, args []*expr) *expr {
+	if f, ok := forms[name]; ok {
+		if len(args) < f.least || f.most >= 0 && len(args) > f.most {
+			c.fail("%s does not take %d arguments", name, len(args))
+		}
+		return f.build(c, args)
+	}
+	if e := c.shifted(name, args); e != nil {
+		return e
+	}
+	candidates, known := overloads[name], slices.Sorted(maps.Keys(overloads))
+	for _, f := range c.functions {
+		if known = append(known, f.Name); f.Name == name {
+			candidates = []overload{{f.Takes, f.compile}}
+		}
+	}
+	if why := absent[name]; candidates == nil && why != "" {
+		c.fail("%s is not available: %s", name, why)
+	} else if candidates == nil {
+		c.fail("unknown function %s%s", syntax.Quote(name), suggest(name, slices.AppendSeq(known, maps.Keys(forms))))
+	}
+	for i := range args {
+		args[i] = c.value(args[i])
+	}
+	o := c.best(name, candidates, args)
+	for i := range args {
+		args[i] = c.coerce(args[i], o.takes[i])
+	}
+	return o.build(c, args)
+}
+
+// best returns the first of the overloads that need the least conversion.
+func (c *compiler) best(name string, candidates []overload, args []*expr) overload {
+	best, least := -1, 0
+	for n, o := range candidates {
+		cost := 0
+		for i := 0; i < len(args) && len(args) == len(o.takes) && cost >= 0; i++ {
+			if d := distance(args[i].typ.Kind, o.takes[i].Kind); d < 0 {
+				cost = -1
+			} else {
+				cost += d
+			}
+		}
+		if len(args) == len(o.takes) && cost >= 0 && (best < 0 || cost < least) {
+			best, least = n, cost
+		}
+	}
+	if best < 0 {
+		var given []column.Type
+		var accepted []string
+		for _, a := range args {
+			given = append(given, a.typ)
+		}
+		for _, o := range candidates {
+			accepted = append(accepted, signature(o.takes))
+		}
+		c.fail("%s does not accept %s; it takes %s. Convert values with ::", name, signature(given), strings.Join(accepted, ", "))
+	}
+	return candidates[best]
+}
+
+func signature(types []column.Type) string {
+	var list []string
+	for _, t := range types {
+		list = append(list, TypeName(t))
+	}
+	return "(" + strings.Join(list, ", ") + ")"
+}

@@ -1,0 +1,325 @@
+package sql
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
+
+var float32Type = column.Type{Kind: column.Float32}
+
+var typeNames = map[string]column.Type{
+	"boolean": boolean, "bool": boolean, "integer": integer, "int": integer, "int4": integer, "bigint": bigint, "int8": bigint,
+	"real": float32Type, "float4": float32Type, "double": double, "float8": double, "float": double, "numeric": anyNumeric, "decimal": anyNumeric,
+	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz, "json": jsonText,
+}
+
+var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
+	column.Float64: "double precision", column.Decimal: "numeric", column.Bytes: "bytea", column.LocalTimestamp: "timestamp", column.Timestamp: "timestamptz"}
+
+// TypeName returns the SQL name of a type.
+func TypeName(t column.Type) string {
+	if t.Precision > 0 {
+		return fmt.Sprintf("numeric(%d,%d)", t.Precision, t.Scale)
+	}
+	if name, ok := kindNames[kindOf(t)]; ok {
+		return name
+	}
+	return t.Kind.String()
+}
+
+// ParseType returns the type of a column that has values of a SQL type.
+func ParseType(name string) (t column.Type, err error) {
+	n, err := syntax.ParseType(name)
+	if err != nil {
+		return t, err
+	}
+	defer syntax.Catch(&err)
+	return stored(typeOf(n)), nil
+}
+
+func typeOf(n syntax.TypeName) column.Type {
+	t, ok := typeNames[n.Name]
+	switch {
+	case !ok:
+		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
+	case len(n.Args) == 0:
+	case t.Kind != column.Decimal:
+		syntax.Fail(n.Pos, "%s takes no length or precision", n.Name)
+	default:
+		t.Precision, t.Scale = n.Args[0], append(n.Args, 0)[1]
+		if len(n.Args) > 2 || t.Precision < 1 || t.Precision > column.MaxPrecision || t.Scale > t.Precision {
+			syntax.Fail(n.Pos, "numeric takes a precision from 1 to %d, and a scale from 0 to the precision", column.MaxPrecision)
+		}
+	}
+	return t
+}
+
+// cast converts explicitly. With try, a value that cannot be converted becomes null.
+func (c *compiler) cast(e *expr, name syntax.TypeName, try bool) *expr {
+	to, original := typeOf(name), e.name
+	if e = c.value(e); try {
+		e = c.tolerate(e, func(x *expr) *expr { return c.convert(x, to) })
+	} else {
+		e = c.convert(e, to)
+	}
+	named := *e
+	named.name = original
+	return &named
+}
+
+// tolerate makes the failures of body, but not those of e, yield null.
+func (c *compiler) tolerate(e *expr, body func(*expr) *expr) *expr {
+	variable := *e
+	variable.constant = nil
+	return c.share(&variable, func(x *expr) *expr {
+		inner := body(x)
+		return &expr{typ: inner.typ, pos: inner.pos, eval: func(f *frame, rows []int32) *vector {
+			f.tolerant = true
+			defer func() { f.tolerant = false }()
+			return inner.eval(f, rows)
+		}}
+	})
+}
+
+func retyped(e *expr, t column.Type) *expr {
+	out := *e
+	out.typ = t
+	return &out
+}
+
+func isInt(k column.Kind) bool   { return k == column.Int32 || k == column.Int64 }
+func isFloat(k column.Kind) bool { return k == column.Float32 || k == column.Float64 }
+
+// convert casts a value, and fails if PostgreSQL has no such cast.
+func (c *compiler) convert(e *expr, to column.Type) *expr {
+	from := e.typ.Kind
+	switch {
+	case to.Precision > 0:
+		return c.toPrecision(c.convert(e, anyNumeric), to)
+	case from == to.Kind:
+		return e
+	case from == 0 && e.constant != nil && e.constant.null[0]:
+		if to.Kind == column.Decimal {
+			to = scaled(0)
+		}
+		return c.null(to)
+	case to.Kind == column.Text:
+		return c.toText(e)
+	case from == 0 || from == column.Text:
+		return c.fromText(e, to)
+	case to.Kind == column.Int32 && from == column.Bool:
+		return retyped(e, to)
+	case to.Kind == column.Bool && isInt(from):
+		return apply1(c, to, e, func(_ *frame, n int64) (int64, error) { return fromBool(n != 0), nil })
+	}
+	if out := c.convertNumber(e, to); out != nil {
+		return out
+	}
+	if out := c.convertTime(e, to); out != nil {
+		return out
+	}
+	advice := ""
+	if from == column.JSON {
+		advice = "; extract text with ->> first"
+	} else if isInt(from) && to.Kind == column.Timestamp {
+		advice = "; to_timestamp converts seconds since 1970"
+	}
+	c.fail("cannot convert %s to %s%s", TypeName(e.typ), TypeName(to), advice)
+	return nil
+}
+
+func (c *compiler) convertNumber(e *expr, to column.Type) *expr {
+	switch from := e.typ.Kind; {
+	case distance(from, column.Float64) < 0 || distance(to.Kind, column.Float64) < 0:
+		return nil
+	case to.Kind == column.Int32:
+		return c.narrow(c.convert(e, bigint))
+	case to.Kind == column.Float32:
+		return apply1(c, to, c.convert(e, double), func(_ *frame, x float64) (float64, error) { return inRange(float64(float32(x)), x, 0, x == 0) })
+	case isInt(from) && to.Kind == column.Int64, isFloat(from) && to.Kind == column.Float64:
+		return retyped(e, to)
+	case isInt(from) && to.Kind == column.Float64:
+		return apply1(c, to, e, func(_ *frame, n int64) (float64, error) { return float64(n), nil })
+	case isInt(from):
+		return apply1(c, scaled(0), e, func(_ *frame, n int64) (numeric.Value, error) { return numeric.FromInt(n), nil })
+	case isFloat(from) && to.Kind == column.Int64:
+		return apply1(c, to, e, func(_ *frame, x float64) (int64, error) {
+			x = math.RoundToEven(x)
+			return checked(int64(x), x >= -1<<63 && x < 1<<63)
+		})
+	case isFloat(from):
+		return apply1(c, anyNumeric, e, func(_ *frame, x float64) (numeric.Value, error) { return numeric.FromFloat(x) })
+	case to.Kind == column.Int64:
+		return apply1(c, to, e, func(_ *frame, v numeric.Value) (int64, error) { return checked(v.Int()) })
+	}
+	return apply1(c, to, e, func(_ *frame, v numeric.Value) (float64, error) { return v.Float() })
+}
+
+var errInteger = errors.New("integer out of range")
+
+func (c *compiler) narrow(e *expr) *expr {
+	return apply1(c, integer, e, func(_ *frame, n int64) (int64, error) {
+		if int64(int32(n)) != n {
+			return 0, errInteger
+		}
+		return n, nil
+	})
+}
+
+func (c *compiler) toPrecision(e *expr, to column.Type) *expr {
+	tooLarge := fmt.Errorf("the value is too large for %s", TypeName(to))
+	return apply1(c, to, e, func(_ *frame, v numeric.Value) (numeric.Value, error) {
+		v, err := v.Round(int64(to.Scale), numeric.Nearest)
+		if _, ok := v.Decimal(to.Precision, to.Scale); !ok || err != nil {
+			return v, tooLarge
+		}
+		return v, nil
+	})
+}
+
+// shortText is the most bytes in the text of a value of fixed size.
+const shortText = 40
+
+func (c *compiler) toText(e *expr) *expr {
+	ofInt := func(write func([]byte, int64) []byte) *expr {
+		return apply1(c, text, e, func(f *frame, n int64) (string, error) {
+			return f.build(shortText, func(b []byte) []byte { return write(b, n) })
+		})
+	}
+	switch e.typ.Kind {
+	case column.Bool:
+		return ofInt(func(b []byte, n int64) []byte { return strconv.AppendBool(b, n != 0) })
+	case column.Int32, column.Int64:
+		return ofInt(func(b []byte, n int64) []byte { return strconv.AppendInt(b, n, 10) })
+	case column.Float32, column.Float64:
+		return apply1(c, text, e, func(f *frame, x float64) (string, error) {
+			return f.build(shortText, func(b []byte) []byte { return appendFloat(b, x) })
+		})
+	case column.Decimal:
+		return apply1(c, text, e, func(f *frame, v numeric.Value) (string, error) { return f.build(v.MaxLength(), v.Append) })
+	case column.Bytes:
+		return apply1(c, text, e, func(f *frame, s string) (string, error) {
+			return f.build(2+2*len(s), func(b []byte) []byte { return hex.AppendEncode(append(b, `\x`...), bytesOf(s)) })
+		})
+	case column.UUID:
+		return apply1(c, text, e, func(f *frame, s string) (string, error) {
+			return f.build(shortText, func(b []byte) []byte { return fmt.Appendf(b, "%x-%x-%x-%x-%x", s[:4], s[4:6], s[6:8], s[8:10], s[10:]) })
+		})
+	case column.Date, column.Time, column.LocalTimestamp, column.Timestamp:
+		return c.timeToText(e)
+	}
+	return retyped(e, text)
+}
+
+// appendFloat appends the shortest text that reads back as x.
+func appendFloat(b []byte, x float64) []byte {
+	switch size := math.Abs(x); {
+	case math.IsInf(x, 1):
+		return append(b, "Infinity"...)
+	case math.IsInf(x, -1):
+		return append(b, "-Infinity"...)
+	case size != 0 && size < 1e-4 || size >= 1e15:
+		return strconv.AppendFloat(b, x, 'e', -1, 64)
+	}
+	return strconv.AppendFloat(b, x, 'f', -1, 64)
+}
+
+const spaces = " \t\n\r\v\f"
+
+func (c *compiler) fromText(e *expr, to column.Type) *expr {
+	switch to.Kind {
+	case column.Bool:
+		return parsing(c, e, to, parseBool)
+	case column.Int32:
+		return c.narrow(c.fromText(e, bigint))
+	case column.Int64:
+		return parsing(c, e, to, func(s string) (int64, bool) { n, err := strconv.ParseInt(s, 10, 64); return n, err == nil })
+	case column.Float32:
+		return c.convert(c.fromText(e, double), to)
+	case column.Float64:
+		return parsing(c, e, to, parseFloat)
+	case column.Decimal:
+		out := parsing(c, e, anyNumeric, func(s string) (numeric.Value, bool) { v, err := numeric.Parse(s); return v, err == nil })
+		if out.constant != nil {
+			out.typ = scaled(out.constant.numbers[0].Scale())
+		}
+		return out
+	case column.Bytes:
+		return apply1(c, to, e, parseBytes)
+	case column.UUID:
+		return parsing(c, e, to, parseUUID)
+	case column.JSON:
+		return apply1(c, to, e, func(_ *frame, s string) (string, error) {
+			if !json.Valid(bytesOf(s)) {
+				return "", errJSON
+			}
+			return s, nil
+		})
+	}
+	return parsing(c, e, to, func(s string) (int64, bool) { return parseTime(s, to.Kind) })
+}
+
+var errJSON = errors.New("invalid input for type json")
+
+func parsing[R cell](c *compiler, e *expr, to column.Type, parse func(string) (R, bool)) *expr {
+	invalid := errors.New("invalid input for type " + TypeName(to))
+	return apply1(c, to, e, func(_ *frame, s string) (R, error) {
+		v, ok := parse(strings.Trim(s, spaces))
+		if !ok {
+			return v, invalid
+		}
+		return v, nil
+	})
+}
+
+// parseBool accepts the unique prefixes of the words for true and false.
+func parseBool(s string) (int64, bool) {
+	if len(s) == 0 || len(s) > len("false") {
+		return 0, false
+	}
+	s = strings.ToLower(s)
+	begins := func(word string) bool { return strings.HasPrefix(word, s) }
+	yes, no := slices.ContainsFunc([]string{"true", "yes", "on", "1"}, begins), slices.ContainsFunc([]string{"false", "no", "off", "0"}, begins)
+	return fromBool(yes), yes != no
+}
+
+func parseFloat(s string) (float64, bool) {
+	x, err := strconv.ParseFloat(s, 64)
+	mantissa, _, _ := strings.Cut(strings.ToLower(s), "e")
+	return x, err == nil && !strings.ContainsAny(s, "_xX") && (x != 0 || !strings.ContainsAny(mantissa, "123456789"))
+}
+
+func parseUUID(s string) (string, bool) {
+	if len(s) > 2 && s[0] == '{' && s[len(s)-1] == '}' {
+		s = s[1 : len(s)-1]
+	}
+	if len(s) > shortText {
+		return "", false
+	}
+	id, err := hex.DecodeString(strings.ReplaceAll(s, "-", ""))
+	return view(id), err == nil && len(id) == 16
+}
+
+var errBytea = errors.New(`invalid input for type bytea; convert_to(text, 'UTF8') accepts backslashes`)
+
+// parseBytes reads the hex format, and text without escapes.
+func parseBytes(f *frame, s string) (string, error) {
+	if digits, ok := strings.CutPrefix(s, `\x`); ok {
+		return decodeHex(f, digits)
+	}
+	if strings.Contains(s, `\`) {
+		return "", errBytea
+	}
+	return s, nil
+}

@@ -1,0 +1,227 @@
+package sql
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
+
+// compiler checks the types of expressions and turns them into functions over vectors.
+type compiler struct {
+	scope
+	functions []Function
+	pos       syntax.Pos // of the node that is being compiled
+	vectors   int        // made so far
+}
+
+func (c *compiler) fail(format string, args ...any) { syntax.Fail(c.pos, format, args...) }
+
+// suggest returns advice for a misspelled name, or lists the candidates if they are few.
+func suggest(name string, candidates []string) string {
+	lower := make([]string, len(candidates))
+	for i, candidate := range candidates {
+		lower[i] = strings.ToLower(candidate)
+	}
+	if near := config.Near(name, lower); near != "" {
+		return "; did you mean " + syntax.Quote(candidates[slices.Index(lower, near)]) + "?"
+	}
+	if len(candidates) == 0 || len(candidates) > 20 {
+		return ""
+	}
+	return fmt.Sprintf("; there are %.60q", candidates)
+}
+
+// made returns an expression. If it has arguments and all are constant, it is evaluated now.
+func (c *compiler) made(t column.Type, eval func(*frame, []int32) *vector, args ...*expr) *expr {
+	c.vectors++
+	if len(args) == 0 || slices.ContainsFunc(args, func(a *expr) bool { return a.constant == nil }) {
+		return &expr{typ: t, pos: c.pos, eval: eval}
+	}
+	f := &frame{n: 1, origin: []int32{0}, failed: []bool{false}, spent: c.constants}
+	v := eval(f, []int32{0})
+	if c.constants = f.spent; len(f.failures) > 0 {
+		c.fail("%s", f.failures[0].Cause)
+	}
+	one := new(vector)
+	copier(t)(one, v, 1, []int32{0})
+	return c.constant(t, one)
+}
+
+func (c *compiler) constant(t column.Type, v *vector) *expr {
+	c.vectors++
+	grow := byCell(t, repeat[int64], repeat[float64], repeat[numeric.Value], repeat[string])
+	return &expr{typ: t, pos: c.pos, constant: v, eval: func(f *frame, _ []int32) *vector {
+		grow(v, f.n)
+		return v
+	}}
+}
+
+func literal[T cell](c *compiler, t column.Type, value T) *expr {
+	v := new(vector)
+	fill[T](v, 1)[0] = value
+	return c.constant(t, v)
+}
+
+func (c *compiler) null(t column.Type) *expr {
+	return c.constant(t, &vector{null: []bool{true}, ints: []int64{0}, floats: []float64{0}, numbers: []numeric.Value{{}}, texts: []string{""}})
+}
+
+func (c *compiler) number(digits string) *expr {
+	if n, err := strconv.ParseInt(digits, 10, 64); err == nil && int64(int32(n)) == n {
+		return literal(c, integer, n)
+	} else if err == nil {
+		return literal(c, bigint, n)
+	}
+	v, err := numeric.Parse(digits)
+	if err != nil {
+		c.fail("%v", err)
+	}
+	return literal(c, scaled(v.Scale()), v)
+}
+
+// compile returns an expression that may be a reference.
+func (c *compiler) compile(n *syntax.Node) *expr {
+	if e := c.qualified(n); e != nil {
+		return e
+	}
+	args := make([]*expr, len(n.Args))
+	for i, a := range n.Args {
+		args[i] = c.compile(a)
+	}
+	c.pos = n.Pos
+	switch n.Kind {
+	case syntax.Null:
+		return c.null(column.Type{})
+	case syntax.Bool:
+		return literal(c, boolean, fromBool(n.Text == "true"))
+	case syntax.Number:
+		return c.number(n.Text)
+	case syntax.String:
+		return literal(c, column.Type{}, n.Text)
+	case syntax.Interval:
+		return &expr{pos: n.Pos, interval: c.interval(n.Text)}
+	case syntax.Name:
+		return c.resolve(n)
+	case syntax.Field:
+		return c.field(args[0], n)
+	case syntax.Cast:
+		return c.cast(args[0], n.Type, n.Text == "try_cast")
+	case syntax.Case:
+		return c.choose(args)
+	case syntax.CaseOf:
+		return c.chooseBy(args[0], args[1:])
+	case syntax.Call:
+		return c.call(n.Text, args)
+	}
+	c.fail("* can only stand alone in the select list")
+	return nil
+}
+
+// condition compiles an expression that must be boolean.
+func (c *compiler) condition(n *syntax.Node) *expr { return c.coerce(c.compile(n), boolean) }
+
+// families are the kinds that convert implicitly to later ones.
+var families = [][]column.Kind{
+	{column.Int32, column.Int64, column.Decimal, column.Float32, column.Float64},
+	{column.Date, column.LocalTimestamp, column.Timestamp},
+}
+
+func kindOf(t column.Type) column.Kind {
+	if t.Numeric {
+		return column.Decimal
+	}
+	return t.Kind
+}
+
+// distance is the cost of converting implicitly, or -1 if that needs a cast.
+func distance(from, to column.Kind) int {
+	if from == to || from == 0 {
+		return 0
+	}
+	for _, family := range families {
+		if i, j := slices.Index(family, from), slices.Index(family, to); 0 <= i && i < j {
+			return j - i
+		}
+	}
+	return -1
+}
+
+// coerce converts a value implicitly.
+func (c *compiler) coerce(e *expr, to column.Type) *expr {
+	if e = c.value(e); distance(e.typ.Kind, to.Kind) < 0 {
+		syntax.Fail(e.pos, "expected %s, found %s; convert it with ::%[1]s", TypeName(column.Type{Kind: to.Kind}), TypeName(e.typ))
+	}
+	if e.typ.Kind == to.Kind {
+		return e
+	}
+	if e.typ.Kind == 0 { // a mistake in a literal is reported at the literal
+		defer func(pos syntax.Pos) { c.pos = pos }(c.pos)
+		c.pos = e.pos
+	}
+	if to.Kind == column.Decimal {
+		to = anyNumeric
+	}
+	return c.convert(e, to)
+}
+
+// unify converts values to their common type.
+func (c *compiler) unify(what string, list ...*expr) ([]*expr, column.Type) {
+	out, common := make([]*expr, len(list)), column.Type{}
+	for i, e := range list {
+		switch out[i] = c.value(e); {
+		case out[i].typ.Kind == 0:
+		case distance(common.Kind, out[i].typ.Kind) >= 0:
+			common = out[i].typ
+		case distance(out[i].typ.Kind, common.Kind) < 0:
+			c.fail("%s cannot combine %s and %s; convert one of them with ::", what, TypeName(common), TypeName(out[i].typ))
+		}
+	}
+	switch common.Kind {
+	case 0:
+		common = text
+	case column.Float32:
+		common = double
+	case column.Decimal:
+		common = scaled(0)
+	}
+	for i := range out {
+		if out[i] = c.coerce(out[i], common); common.Kind == column.Decimal {
+			common.Scale = widerScale(common.Scale, out[i].typ.Scale)
+		}
+	}
+	return out, common
+}
+
+func widerScale(a, b int) int {
+	if a == varies || b == varies {
+		return varies
+	}
+	return max(a, b)
+}
+
+// share compiles an expression that uses e several times and evaluates it once.
+func (c *compiler) share(e *expr, body func(*expr) *expr) *expr {
+	if e = c.value(e); e.constant != nil {
+		return body(e)
+	}
+	var current *vector
+	inner := body(&expr{typ: e.typ, pos: e.pos, eval: func(*frame, []int32) *vector { return current }})
+	return &expr{typ: inner.typ, pos: inner.pos, eval: func(f *frame, rows []int32) *vector {
+		current = e.eval(f, rows)
+		return inner.eval(f, rows)
+	}}
+}
+
+// fixed returns the value of an argument that must be a constant string.
+func (c *compiler) fixed(e *expr, what string) string {
+	if e.constant == nil || e.constant.null[0] {
+		syntax.Fail(e.pos, "%s must be a constant string", what)
+	}
+	return e.constant.texts[0]
+}

@@ -1,0 +1,201 @@
+package sql
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
+
+// Patterns are constants and run on RE2, so matching takes time linear in the text.
+
+const maxPattern = 4096
+
+var errPatternLength = fmt.Errorf("a pattern or a set of characters may have %d bytes", maxPattern)
+
+func patternFunctions() map[string][]overload {
+	matches := func(flags string, want bool) []overload {
+		return []overload{with(func(c *compiler, args []*expr) *expr {
+			re := c.regexp(args[1], flags)
+			return apply1(c, boolean, args[0], func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
+		}, text, text)}
+	}
+	return map[string][]overload{
+		"~": matches("", true), "~*": matches("i", true), "!~": matches("", false), "!~*": matches("i", false),
+		"like":           {with(func(c *compiler, args []*expr) *expr { return c.like(args[0], args[1]) }, text, text)},
+		"ilike":          {with(func(c *compiler, args []*expr) *expr { return c.like(c.lower(args[0]), c.lower(args[1])) }, text, text)},
+		"regexp_match":   {with((*compiler).regexpMatch, text, text), with((*compiler).regexpMatch, text, text, text)},
+		"regexp_replace": {with((*compiler).regexpReplace, text, text, text), with((*compiler).regexpReplace, text, text, text, text)},
+	}
+}
+
+func (c *compiler) lower(e *expr) *expr {
+	return apply1(c, text, e, changeCase('A', 'Z', unicode.ToLower))
+}
+
+func (c *compiler) pattern(e *expr) string {
+	pattern := c.fixed(e, "a pattern")
+	if len(pattern) > maxPattern {
+		syntax.Fail(e.pos, "%v", errPatternLength)
+	}
+	return pattern
+}
+
+var lazyQuantifier = regexp.MustCompile(`[^\\][*+?}]\?`)
+
+// regexp compiles a pattern. As in PostgreSQL, a dot matches a newline and the longest match wins.
+func (c *compiler) regexp(e *expr, flags string) *regexp.Regexp {
+	pattern := c.pattern(e)
+	re, err := regexp.Compile("(?s" + flags + ")" + pattern)
+	if err != nil {
+		syntax.Fail(e.pos, "%s; patterns have RE2 syntax, without backreferences or lookaround", syntax.Quote(strings.TrimPrefix(err.Error(), "error parsing regexp: ")))
+	}
+	if !lazyQuantifier.MatchString(pattern) {
+		re.Longest()
+	}
+	return re
+}
+
+// flags returns the optional last argument of a function: i for RE2, and whether g is set.
+func (c *compiler) flags(args []*expr, at int, allowed string) (flags string, global bool) {
+	if len(args) <= at {
+		return "", false
+	}
+	given := c.fixed(args[at], "the flags")
+	if strings.Trim(given, allowed) != "" {
+		syntax.Fail(args[at].pos, "the supported flags are %q", allowed)
+	}
+	if strings.Contains(given, "i") {
+		flags = "i"
+	}
+	return flags, strings.Contains(given, "g")
+}
+
+func (c *compiler) like(e, pattern *expr) *expr {
+	var re strings.Builder
+	parts, escaped, single := []string{""}, false, false // the text between the % signs
+	for _, r := range c.pattern(pattern) {
+		switch {
+		case !escaped && r == '\\':
+			escaped = true
+		case !escaped && r == '%':
+			re.WriteString(".*")
+			parts = append(parts, "")
+		case !escaped && r == '_':
+			re.WriteString(".")
+			single = true
+		default:
+			re.WriteString(regexp.QuoteMeta(string(r)))
+			parts[len(parts)-1], escaped = parts[len(parts)-1]+string(r), false
+		}
+	}
+	if escaped {
+		syntax.Fail(pattern.pos, "a pattern must not end with a backslash")
+	}
+	match := func(s string) bool { return matchParts(s, parts) }
+	if single {
+		match = regexp.MustCompile(`(?s)^` + re.String() + `$`).MatchString
+	}
+	return apply1(c, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(match(s)), nil })
+}
+
+// matchParts reports whether s consists of the parts with anything between them.
+func matchParts(s string, parts []string) bool {
+	s, ok := strings.CutPrefix(s, parts[0])
+	last := len(parts) - 1
+	if last == 0 {
+		return ok && s == ""
+	}
+	for i := 1; i < last && ok; i++ {
+		_, s, ok = strings.Cut(s, parts[i])
+	}
+	return ok && strings.HasSuffix(s, parts[last])
+}
+
+// regexpMatch returns the groups of the first match, or the match itself if the pattern has none.
+func (c *compiler) regexpMatch(args []*expr) *expr {
+	flags, _ := c.flags(args, 2, "i")
+	re, t := c.regexp(args[1], flags), column.ListOf(text)
+	out := &vector{column: column.New(t)}
+	e := c.made(t, func(f *frame, rows []int32) *vector {
+		v, list := args[0].eval(f, rows), out.column
+		list.Truncate(0)
+		out.rows = resize(out.rows, f.n)
+		for _, i := range rows {
+			out.rows[i] = -1
+			if v.null[i] {
+				continue
+			}
+			found := re.FindStringSubmatchIndex(v.texts[i])
+			if len(found) > 2 {
+				found = found[2:]
+			}
+			if found == nil || f.spend(int64(len(found)/2*(len(v.texts[i])+8))) != nil {
+				continue
+			}
+			for ; len(found) > 0; found = found[2:] {
+				if found[0] < 0 {
+					list.Child(0).AppendNull()
+				} else {
+					list.Child(0).AppendBytes(bytesOf(v.texts[i][found[0]:found[1]]))
+				}
+			}
+			out.rows[i] = int32(list.Rows())
+			list.End()
+		}
+		return out
+	})
+	e.reference = true
+	return e
+}
+
+// maxMatches limits the replacements in one value.
+const maxMatches = 100_000
+
+var errMatches = errors.New("the pattern matches more than 100,000 times")
+
+func (c *compiler) regexpReplace(args []*expr) *expr {
+	flags, global := c.flags(args, 3, "gi")
+	re, most := c.regexp(args[1], flags), 1
+	if global {
+		most = maxMatches + 1
+	}
+	return apply2(c, text, args[0], args[2], func(f *frame, s, template string) (string, error) {
+		matches := re.FindAllStringSubmatchIndex(s, most)
+		if len(matches) > maxMatches {
+			return "", errMatches
+		}
+		var out []byte
+		at := 0
+		for _, m := range matches {
+			if out = expand(append(out, s[at:m[0]]...), template, s, m); len(out) > MaxValue {
+				return "", errTooLong
+			}
+			at = m[1]
+		}
+		out = append(out, s[at:]...)
+		return view(out), f.spend(int64(len(out)))
+	})
+}
+
+// expand appends a replacement, in which \1 to \9 stand for groups and \& for the whole match.
+func expand(out []byte, template, s string, match []int) []byte {
+	for i := 0; i < len(template) && len(out) <= MaxValue; i++ {
+		group := -1
+		if template[i] == '\\' && i+1 < len(template) {
+			if group = strings.IndexByte("&123456789", template[i+1]); group >= 0 || template[i+1] == '\\' {
+				i++
+			}
+		}
+		if group < 0 {
+			out = append(out, template[i])
+		} else if 2*group < len(match) && match[2*group] >= 0 {
+			out = append(out, s[match[2*group]:match[2*group+1]]...)
+		}
+	}
+	return out
+}

@@ -1,0 +1,262 @@
+package sql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+// Program is a query that is compiled for the columns of its input. It has buffers, so it is not safe
+// for concurrent use.
+type Program struct {
+	fields  []column.Field
+	columns int // nested ones included
+	indexed bool
+	vectors int
+
+	lists   []*expr
+	where   *expr
+	outputs []*expr
+	rules   []check
+
+	frame           frame
+	all, kept, take []int32
+}
+
+type check struct {
+	name string
+	*expr
+}
+
+// Fields returns the columns of the program's rows.
+func (p *Program) Fields() []column.Field { return p.fields }
+
+// Rows are the rows that a table has for some records of one partition, in the order of the records.
+type Rows struct {
+	Partition record.Partition
+	Records   []record.Record
+	Values    *column.Batch
+	Origin    []int32 // each row's place in Records; nil if each record has one row
+	Index     []int32 // each row's place among the elements of its record, from 0; nil unless there was an unnest
+}
+
+// Failure is why a record is rejected. None of its rows are in the result.
+type Failure struct {
+	Record int
+	Index  int    // of the failing row, or -1
+	Rule   string // empty if the query itself failed
+	Part   string // of the query: unnest, where or column NAME
+	Cause  string // never quotes a value
+}
+
+func (f Failure) String() string {
+	text := f.Part + ": " + f.Cause
+	if f.Rule != "" {
+		text = "rule " + f.Rule + ": " + f.Cause
+	}
+	if f.Index >= 0 {
+		text += fmt.Sprintf(" (element %d)", f.Index)
+	}
+	return text
+}
+
+// Result is the outcome of a run. Its rows do not refer to the program's memory.
+type Result struct {
+	Rows
+	Filtered int       // rows that the where clause dropped
+	Failures []Failure // in the order of the records
+}
+
+// cellSize is what each vector is taken to need for a row.
+const cellSize = 16
+
+// Run evaluates the program and appends its rows to out, which is empty and has the program's fields.
+// An error is ErrTooLarge or comes from a Function.
+func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
+	f := p.begin(ctx, in)
+	for _, list := range p.lists {
+		if f.err == nil {
+			p.unnest(list)
+		}
+	}
+	if f.err != nil {
+		return Result{}, f.err
+	}
+	rows, filtered := p.filter()
+	result := Result{Rows: p.project(rows, out), Filtered: filtered}
+	if f.err == nil && len(p.rules) > 0 {
+		p.expect(&result.Rows)
+	}
+	result.Failures = slices.SortedFunc(slices.Values(f.failures), func(a, b Failure) int { return cmp.Compare(a.Record, b.Record) })
+	return result, f.err
+}
+
+func (p *Program) begin(ctx context.Context, in Rows) *frame {
+	f := &p.frame
+	*f = frame{ctx: ctx, in: in, failed: resize(f.failed, len(in.Records)), arena: f.arena[:0]}
+	clear(f.failed)
+	p.read(in)
+	return f
+}
+
+// read makes the frame's rows those of a table.
+func (p *Program) read(in Rows) {
+	f := &p.frame
+	p.all = count(p.all, in.Values.Rows())
+	f.n, f.origin, f.index, f.sources = len(p.all), in.Origin, in.Index, []source{{column: in.Values.Root(), rows: p.all}}
+	if f.origin == nil {
+		f.origin = p.all
+	}
+	_ = f.spend(int64(f.n) * int64(p.vectors) * cellSize) // sets f.err
+}
+
+var errElements = fmt.Errorf("the record has more than %d elements", MaxElements)
+
+// unnest replaces each row by one for each element of its list.
+func (p *Program) unnest(list *expr) {
+	f := &p.frame
+	f.place = Failure{Part: "unnest"}
+	p.kept = count(p.kept, f.n)
+	v := list.eval(f, p.kept)
+	sizes, total := make([]int, len(f.failed)), int64(0)
+	for _, i := range p.kept {
+		if value, ok := v.valueAt(i); ok {
+			if sizes[f.origin[i]] += value.Len(); sizes[f.origin[i]] > MaxElements {
+				f.fail(i, errElements)
+			}
+		}
+	}
+	for record, size := range sizes {
+		if !f.failed[record] {
+			total += int64(size)
+		}
+	}
+	if f.spend(total*int64(p.vectors)*cellSize) != nil {
+		return
+	}
+	elements, parents := source{column: v.column.Child(0)}, make([]int32, 0, total)
+	for _, i := range p.kept {
+		if !f.failed[f.origin[i]] {
+			elements.rows = appendElements(elements.rows, v, i)
+			for n := int32(1); len(parents) < len(elements.rows); n++ {
+				parents, elements.ordinals = append(parents, i), append(elements.ordinals, n)
+			}
+		}
+	}
+	for i, s := range f.sources {
+		f.sources[i].rows, f.sources[i].ordinals = at(s.rows, parents), at(s.ordinals, parents)
+	}
+	f.n, f.sources, f.origin, f.index = len(parents), append(f.sources, elements), at(f.origin, parents), make([]int32, len(parents))
+	for i := 1; i < f.n; i++ {
+		if f.origin[i] == f.origin[i-1] {
+			f.index[i] = f.index[i-1] + 1
+		}
+	}
+}
+
+// at returns the values at these rows, or nil if values is nil.
+func at(values, rows []int32) []int32 {
+	if values == nil {
+		return nil
+	}
+	out := make([]int32, len(rows))
+	for n, i := range rows {
+		out[n] = values[i]
+	}
+	return out
+}
+
+func (p *Program) filter() (rows []int32, filtered int) {
+	f := &p.frame
+	p.kept = count(p.kept, f.n)
+	if p.where == nil {
+		return p.kept, 0
+	}
+	f.place = Failure{Part: "where"}
+	v := p.where.eval(f, p.kept)
+	rows = f.withoutFailed(p.kept)
+	before := len(rows)
+	rows = slices.DeleteFunc(rows, func(i int32) bool { return v.null[i] || v.ints[i] == 0 })
+	return rows, before - len(rows)
+}
+
+func (f *frame) withoutFailed(rows []int32) []int32 {
+	if len(f.failures) == 0 {
+		return rows
+	}
+	return slices.DeleteFunc(rows, func(i int32) bool { return f.failed[f.origin[i]] })
+}
+
+// project computes the columns of some rows, and appends the rows whose records have not failed.
+func (p *Program) project(rows []int32, out *column.Batch) Rows {
+	f := &p.frame
+	values := make([]*vector, len(p.outputs))
+	for n, e := range p.outputs {
+		f.place = Failure{Part: "column " + p.fields[n].Name}
+		values[n] = e.eval(f, rows)
+	}
+	rows = f.withoutFailed(rows)
+	for n, v := range values {
+		if !p.outputs[n].reference {
+			if f.spend(sizeOfValues(p.fields[n].Type, v, rows)) == nil {
+				appendValues(out.Column(n), v, rows)
+			}
+			continue
+		}
+		p.take = p.take[:0]
+		for _, i := range rows {
+			p.take = append(p.take, v.rows[i])
+		}
+		if f.spend(v.column.SizeOf(p.take)) == nil {
+			out.Column(n).Take(v.column, p.take)
+		}
+	}
+	out.EndRows(len(rows))
+	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: append([]int32{}, at(f.origin, rows)...)}
+	if p.indexed {
+		result.Index = append([]int32{}, at(f.index, rows)...)
+	}
+	return result
+}
+
+var (
+	errFalse    = errors.New("is false")
+	errNullRule = errors.New("is null")
+)
+
+// expect removes the records with a row for which a rule is not true.
+func (p *Program) expect(rows *Rows) {
+	f := &p.frame
+	before := len(f.failures)
+	if p.read(*rows); f.err != nil {
+		return
+	}
+	p.kept = count(p.kept, f.n)
+	for _, r := range p.rules {
+		f.place, p.kept = Failure{Rule: r.name}, f.withoutFailed(p.kept)
+		v := r.eval(f, p.kept)
+		for _, i := range p.kept {
+			if v.null[i] {
+				f.fail(i, errNullRule)
+			} else if v.ints[i] == 0 {
+				f.fail(i, errFalse)
+			}
+		}
+	}
+	if len(f.failures) == before {
+		return
+	}
+	var failed []int
+	for i, record := range rows.Origin {
+		if f.failed[record] {
+			failed = append(failed, i)
+		}
+	}
+	p.kept = f.withoutFailed(p.kept)
+	rows.Values, rows.Origin, rows.Index = rows.Values.Without(failed), at(rows.Origin, p.kept), at(rows.Index, p.kept)
+}

@@ -1,0 +1,221 @@
+// Package sql checks the queries of derived tables and evaluates them on columns, with the semantics of
+// PostgreSQL. What a query makes of a record depends on nothing but that record: not on the clock, and
+// not on the other records of its batch.
+package sql
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
+
+// Query is a parsed query with its rules. It is immutable.
+type Query struct {
+	tree  *syntax.Select
+	rules []rule // by name
+}
+
+type rule struct {
+	name string
+	tree *syntax.Node
+}
+
+// Error is a mistake in a query or in one of its rules.
+type Error struct {
+	Rule         string // empty for the query
+	Line, Column int
+	Text         string
+}
+
+func (e *Error) Error() string {
+	place := fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Text)
+	if e.Rule != "" {
+		return "rule " + e.Rule + ", " + place
+	}
+	return place
+}
+
+// within runs a step of parsing or checking, and returns its mistake as an *Error.
+func within(rule string, step func() error) error {
+	err := func() (err error) {
+		defer syntax.Catch(&err)
+		return step()
+	}()
+	if e, ok := errors.AsType[*syntax.Error](err); ok {
+		return &Error{rule, e.Line, e.Column, e.Text}
+	}
+	return err
+}
+
+// Parse parses a query, and the rules that each of its rows must satisfy. It returns an *Error.
+func Parse(query string, rules map[string]string) (*Query, error) {
+	q := new(Query)
+	err := within("", func() (err error) { q.tree, err = syntax.Parse(query); return err })
+	for _, name := range sortedKeys(rules) {
+		r := rule{name: name}
+		err = cmp.Or(err, within(name, func() (err error) { r.tree, err = syntax.ParseExpression(rules[name]); return err }))
+		q.rules = append(q.rules, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return q, nil
+}
+
+// From returns the name of the table that the query reads.
+func (q *Query) From() string { return q.tree.From.Text }
+
+// FromError returns an error at the place of that name.
+func (q *Query) FromError(text string) *Error {
+	return &Error{Line: q.tree.From.Pos.Line, Column: q.tree.From.Pos.Column, Text: text}
+}
+
+// Unnests reports whether the query may make several rows of one.
+func (q *Query) Unnests() bool { return len(q.tree.Unnests) > 0 }
+
+// Calls reports whether the query or one of its rules calls a function.
+func (q *Query) Calls(function string) bool {
+	var calls func(*syntax.Node) bool
+	calls = func(n *syntax.Node) bool {
+		return n != nil && (n.Kind == syntax.Call && n.Text == function || slices.ContainsFunc(n.Args, calls))
+	}
+	return calls(q.tree.Where) ||
+		slices.ContainsFunc(q.tree.Items, func(i syntax.Item) bool { return calls(i.Node) }) ||
+		slices.ContainsFunc(q.tree.Unnests, func(u syntax.Unnest) bool { return calls(u.List) }) ||
+		slices.ContainsFunc(q.rules, func(r rule) bool { return calls(r.tree) })
+}
+
+// maxColumns limits the columns of a table, nested ones included.
+const maxColumns = 4096
+
+// Compile checks the query against the columns of its input, whose rows have an index if indexed is set.
+// It returns an *Error.
+func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (*Program, error) {
+	c := &compiler{scope: scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions: functions}
+	p := &Program{indexed: indexed || q.Unnests()}
+	err := within("", func() error {
+		for _, u := range q.tree.Unnests {
+			list := c.compile(u.List)
+			c.unnests, p.lists = append(c.unnests, unnested{u, c.list(list)}), append(p.lists, list)
+			c.indexed = true
+		}
+		if q.tree.Where != nil {
+			p.where = c.condition(q.tree.Where)
+		}
+		for _, item := range q.tree.Items {
+			p.addItem(c, item)
+		}
+		return nil
+	})
+	c.columns, c.unnests = p.fields, nil
+	for _, r := range q.rules {
+		err = cmp.Or(err, within(r.name, func() error {
+			p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
+			return nil
+		}))
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.vectors = c.vectors + len(p.lists) + p.columns
+	return p, nil
+}
+
+func (p *Program) addItem(c *compiler, item syntax.Item) {
+	if item.Kind != syntax.Star {
+		e := c.compile(item.Node)
+		name := cmp.Or(item.Alias, e.name)
+		if name == "" && item.Kind == syntax.Call && item.Text[0] >= 'a' && item.Text[0] <= 'z' && !strings.Contains(item.Text, " ") {
+			name = item.Text
+		}
+		c.pos = item.Pos
+		p.addColumn(c, name, e)
+		return
+	}
+	var all []*expr
+	switch c.pos = item.Pos; {
+	case len(item.Args) == 0:
+		all = c.children(c.row())
+		for i, u := range c.unnests {
+			if all = append(all, c.children(c.element(i))...); u.Ordinal != "" {
+				all = append(all, c.ofUnnest(i, &syntax.Node{Text: u.Ordinal}))
+			}
+		}
+	case item.Args[0].Kind == syntax.Name && item.Args[0].Text == c.table:
+		all = c.children(c.row())
+	default:
+		all = c.children(c.compile(item.Args[0]))
+	}
+	for _, e := range all {
+		p.addColumn(c, e.name, e)
+	}
+}
+
+// children returns the fields of a struct, or else e itself.
+func (c *compiler) children(e *expr) (out []*expr) {
+	if e.typ.Kind != column.Struct {
+		return []*expr{e}
+	}
+	for i := range e.typ.Fields {
+		out = append(out, c.child(e, i))
+	}
+	return out
+}
+
+// special are the columns to which sinks attach a meaning. A query can pass them on, but not compute them.
+var special = []string{column.Extra, "_key", "_op", "_unchanged"}
+
+func (p *Program) addColumn(c *compiler, name string, e *expr) {
+	switch {
+	case name == "":
+		c.fail("this column needs a name; add: as NAME")
+	case strings.HasPrefix(name, "__kafka_") || strings.HasPrefix(name, "_twg_"):
+		c.fail("sinks add the column %s themselves; remove it, or give it another name with as", syntax.Quote(name))
+	case slices.Contains(special, name) && (!e.reference || e.name != name):
+		c.fail("the name %s is reserved", name)
+	case slices.Contains(names(p.fields), name):
+		c.fail("two columns are named %s; rename one with as, or list the columns instead of *", syntax.Quote(name))
+	}
+	t := e.typ
+	if !e.reference {
+		e, t = c.storable(e)
+	}
+	p.fields, p.outputs = append(p.fields, numbered(column.Field{Name: name, Type: t}, &p.columns)), append(p.outputs, e)
+	if p.columns > maxColumns {
+		c.fail("the table has more than %d columns", maxColumns)
+	}
+}
+
+// storable returns the type of a column for e, and makes e fail for values that it cannot hold exactly.
+func (c *compiler) storable(e *expr) (*expr, column.Type) {
+	if e = c.value(e); e.typ.Kind == 0 {
+		e = c.convert(e, text)
+	}
+	t := stored(e.typ)
+	if t.Kind != column.Decimal || e.typ.Precision > 0 {
+		return e, t
+	}
+	misfit := fmt.Errorf("the value does not fit %s; round it, or convert it to another type", TypeName(t))
+	return apply1(c, e.typ, e, func(_ *frame, v numeric.Value) (numeric.Value, error) {
+		if _, ok := v.Decimal(t.Precision, t.Scale); !ok {
+			return v, misfit
+		}
+		return v, nil
+	}), t
+}
+
+// numbered gives a field and those below it the next ids.
+func numbered(f column.Field, last *int) column.Field {
+	*last++
+	f.ID, f.Aliases, f.Type.Fields = *last, nil, slices.Clone(f.Type.Fields)
+	for i := range f.Type.Fields {
+		f.Type.Fields[i] = numbered(f.Type.Fields[i], last)
+	}
+	return f
+}

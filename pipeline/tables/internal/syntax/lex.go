@@ -1,0 +1,160 @@
+package syntax
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+type tokenKind uint8
+
+const (
+	end tokenKind = iota
+	word
+	quotedName
+	text
+	number
+	symbol
+)
+
+type token struct {
+	kind tokenKind
+	text string // lower case for a word, without quotes for a string or a quoted name
+	pos  Pos
+}
+
+func (t token) String() string {
+	switch t.kind {
+	case end:
+		return "the end of the query"
+	case text:
+		return "a string"
+	}
+	return Quote(t.text)
+}
+
+// symbols has the longer ones first.
+var symbols = []string{"->>", "!~*", "->", "::", "<=", ">=", "<>", "!=", "||", "!~", "~*", "~", "(", ")", "[", "]", ",", ".", ";", "+", "-", "*", "/", "%", "=", "<", ">"}
+
+type lexer struct {
+	rest string
+	pos  Pos
+}
+
+func lex(source string) (tokens []token) {
+	l := lexer{strings.TrimPrefix(source, "\uFEFF"), Pos{1, 1}}
+	if len(source) > MaxText {
+		Fail(l.pos, "the query has %d bytes, and the limit is %d; split it into several tables", len(source), MaxText)
+	}
+	if !utf8.ValidString(source) || strings.Contains(source, "\x00") {
+		Fail(l.pos, "the query is not valid UTF-8 text")
+	}
+	for {
+		l.skipSpace()
+		t := l.next()
+		if tokens = append(tokens, t); t.kind == end {
+			return tokens
+		}
+	}
+}
+
+func (l *lexer) take(n int) (taken string) {
+	taken, l.rest = l.rest[:n], l.rest[n:]
+	for _, r := range taken {
+		if l.pos.Column++; r == '\n' {
+			l.pos = Pos{l.pos.Line + 1, 1}
+		}
+	}
+	return taken
+}
+
+// span returns the end of the runes from at on for which f is true.
+func (l *lexer) span(at int, f func(rune) bool) int {
+	return len(l.rest) - len(strings.TrimLeftFunc(l.rest[at:], f))
+}
+
+func (l *lexer) skipSpace() {
+	for {
+		l.take(l.span(0, unicode.IsSpace))
+		switch {
+		case strings.HasPrefix(l.rest, "--"):
+			l.take(l.span(0, func(r rune) bool { return r != '\n' }))
+		case strings.HasPrefix(l.rest, "/*"):
+			n := strings.Index(l.rest[2:], "*/")
+			if n < 0 {
+				Fail(l.pos, "the comment has no closing */")
+			}
+			l.take(n + 4)
+		default:
+			return
+		}
+	}
+}
+
+func isDigit(r rune) bool  { return r >= '0' && r <= '9' }
+func isLetter(r rune) bool { return r == '_' || unicode.IsLetter(r) }
+
+func (l *lexer) next() token {
+	pos := l.pos
+	r, _ := utf8.DecodeRuneInString(l.rest)
+	switch {
+	case l.rest == "":
+		return token{end, "", pos}
+	case isLetter(r):
+		return token{word, strings.ToLower(l.take(l.span(0, func(r rune) bool { return isLetter(r) || isDigit(r) || r == '$' }))), pos}
+	case isDigit(r) || r == '.' && l.span(1, isDigit) > 1:
+		return token{number, l.number(), pos}
+	case r == '\'':
+		return token{text, l.quoted("'"), pos}
+	case r == '"':
+		name := l.quoted(`"`)
+		if name == "" {
+			Fail(pos, "a quoted name must not be empty; strings take single quotes")
+		}
+		return token{quotedName, name, pos}
+	case strings.HasPrefix(l.rest, "=="):
+		Fail(pos, "== is not an operator; use =")
+	case strings.ContainsRune("`‘’“”", r):
+		Fail(pos, `unexpected %s; use ' for strings and " for names`, Quote(string(r)))
+	}
+	for _, s := range symbols {
+		if strings.HasPrefix(l.rest, s) {
+			return token{symbol, l.take(len(s)), pos}
+		}
+	}
+	Fail(pos, "unexpected %s", Quote(string(r)))
+	return token{}
+}
+
+func (l *lexer) number() string {
+	n := l.span(0, isDigit)
+	if strings.HasPrefix(l.rest[n:], ".") {
+		n = l.span(n+1, isDigit)
+	}
+	if rest := l.rest[n:]; len(rest) > 1 && rest[0]|0x20 == 'e' {
+		digits := n + 1
+		if rest[1] == '+' || rest[1] == '-' {
+			digits++
+		}
+		if last := l.span(digits, isDigit); last > digits {
+			n = last
+		}
+	}
+	if last := l.span(n, isLetter); last > n {
+		Fail(l.pos, "%s is not a number; quote a name that begins with a digit", Quote(l.rest[:last]))
+	}
+	return l.take(n)
+}
+
+// quoted reads up to the closing quote. A doubled quote stands for itself.
+func (l *lexer) quoted(quote string) string {
+	for n := 1; ; n++ {
+		i := strings.Index(l.rest[n:], quote)
+		if i < 0 {
+			Fail(l.pos, "the closing %s is missing", quote)
+		}
+		if n += i + 1; !strings.HasPrefix(l.rest[n:], quote) {
+			return strings.ReplaceAll(l.take(n)[1:n-1], quote+quote, quote)
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package syntax
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Parse parses a query.
+func Parse(source string) (s *Select, err error) {
+	defer Catch(&err)
+	p := parser{tokens: lex(source)}
+	s = p.query()
+	p.accept(";")
+	p.finish()
+	return s, nil
+}
+
+// ParseExpression parses an expression.
+func ParseExpression(source string) (n *Node, err error) {
+	defer Catch(&err)
+	p := parser{tokens: lex(source)}
+	n = p.expression()
+	p.finish()
+	return n, nil
+}
+
+// ParseType parses the name of a type.
+func ParseType(source string) (t TypeName, err error) {
+	defer Catch(&err)
+	p := parser{tokens: lex(source)}
+	t = p.typeName()
+	p.finish()
+	return t, nil
+}
+
+type parser struct {
+	tokens       []token
+	depth, terms int
+}
+
+func (p *parser) peek() token { return p.tokens[0] }
+
+func (p *parser) next() token {
+	t := p.tokens[0]
+	if t.kind != end {
+		p.tokens = p.tokens[1:]
+	}
+	return t
+}
+
+// at reports whether the next tokens are these keywords or symbols, separated by spaces.
+func (p *parser) at(words string) bool {
+	i := 0
+	for w := range strings.SplitSeq(words, " ") {
+		if t := p.tokens[i]; t.kind != word && t.kind != symbol || t.text != w {
+			return false
+		}
+		i++
+	}
+	return true
+}
+
+func (p *parser) accept(words string) bool {
+	if !p.at(words) {
+		return false
+	}
+	p.tokens = p.tokens[strings.Count(words, " ")+1:]
+	return true
+}
+
+func (p *parser) expect(words string) {
+	if !p.accept(words) {
+		p.unexpected(words)
+	}
+}
+
+const acrossRecords = "is not supported: a row must depend on its own record only; use a query on the sink instead"
+
+// unsupported explains the parts of SQL that the dialect leaves out.
+var unsupported = map[string]string{
+	"group": "group by " + acrossRecords, "having": "having " + acrossRecords, "order": "order by " + acrossRecords,
+	"limit": "limit " + acrossRecords, "offset": "offset " + acrossRecords, "distinct": "distinct " + acrossRecords,
+	"over": "a window function " + acrossRecords, "window": "window " + acrossRecords,
+	"join": joins, "left": joins, "right": joins, "inner": joins, "full": joins, "cross": joins,
+	"union": "union is not supported; give each query a table", "with": subqueries, "select": subqueries,
+}
+
+const (
+	joins      = "joins are not supported, except with the elements of a list: from orders, unnest(items) as i"
+	subqueries = "subqueries are not supported; make the inner query a table of its own"
+)
+
+func (p *parser) unexpected(want string) {
+	t := p.peek()
+	if why := unsupported[t.text]; why != "" && t.kind == word {
+		Fail(t.pos, "%s", why)
+	}
+	if t.kind == word && slices.Contains(reserved, t.text) && strings.HasPrefix(want, "a") {
+		Fail(t.pos, "expected %s, found the keyword %s; a name that is a keyword needs double quotes", want, t.text)
+	}
+	Fail(t.pos, "expected %s, found %s", want, t)
+}
+
+func (p *parser) finish() {
+	if p.peek().kind != end {
+		p.unexpected("the end of the query")
+	}
+}
+
+var reserved = strings.Fields(`and as between case cast cross distinct else end false from full group having ilike in inner is join
+	left like limit not null offset or order over right select then true union when where window with`)
+
+func (p *parser) atName() bool {
+	t := p.peek()
+	return t.kind == quotedName || t.kind == word && !slices.Contains(reserved, t.text)
+}
+
+func (p *parser) name() *Node {
+	if !p.atName() {
+		p.unexpected("a name")
+	}
+	return p.label()
+}
+
+// label reads a name that may also be a keyword.
+func (p *parser) label() *Node {
+	t := p.peek()
+	if t.kind != word && t.kind != quotedName {
+		p.unexpected("a name")
+	}
+	n := p.node(Name, p.next().pos, t.text)
+	n.Quoted = t.kind == quotedName
+	return n
+}
+
+func (p *parser) alias() string {
+	if p.accept("as") {
+		return p.label().Text
+	}
+	if p.atName() {
+		return p.label().Text
+	}
+	return ""
+}
+
+func (p *parser) node(kind Kind, pos Pos, text string, args ...*Node) *Node {
+	if p.terms++; p.terms > MaxTerms {
+		Fail(pos, "the query has more than %d terms; split it into several tables", MaxTerms)
+	}
+	return &Node{Kind: kind, Pos: pos, Text: text, Args: args}
+}
+
+func (p *parser) query() *Select {
+	s := &Select{}
+	p.expect("select")
+	for more := true; more; more = p.accept(",") {
+		if pos := p.peek().pos; p.accept("*") {
+			s.Items = append(s.Items, Item{Node: p.node(Star, pos, "")})
+		} else if n := p.expression(); n.Kind == Star {
+			s.Items = append(s.Items, Item{Node: n})
+		} else {
+			s.Items = append(s.Items, Item{n, p.alias()})
+		}
+	}
+	p.expect("from")
+	if p.at("(") {
+		Fail(p.peek().pos, subqueries)
+	}
+	s.From, s.Alias = p.name(), ""
+	if p.at("-") {
+		Fail(s.From.Pos, "a table name with a hyphen needs double quotes")
+	}
+	s.Alias = p.alias()
+	for p.accept(",") || p.accept("cross join") {
+		s.Unnests = append(s.Unnests, p.unnest())
+	}
+	if p.accept("where") {
+		s.Where = p.expression()
+	}
+	return s
+}
+
+func (p *parser) unnest() (u Unnest) {
+	p.accept("lateral")
+	if !p.accept("unnest (") {
+		Fail(p.peek().pos, joins)
+	}
+	u.List = p.expression()
+	p.expect(")")
+	if p.accept("with ordinality") {
+		u.Ordinal = "ordinality"
+	}
+	u.Alias = cmp.Or(p.alias(), "unnest")
+	if u.Element = u.Alias; p.accept("(") {
+		if u.Element = p.name().Text; u.Ordinal != "" && p.accept(",") {
+			u.Ordinal = p.name().Text
+		}
+		p.expect(")")
+	}
+	return u
+}
+
+func (p *parser) typeName() TypeName {
+	if p.peek().kind != word {
+		p.unexpected("a type")
+	}
+	first := p.next()
+	t := TypeName{Name: first.text, Pos: first.pos}
+	switch {
+	case t.Name == "double":
+		p.accept("precision")
+	case t.Name == "character" && p.accept("varying"):
+		t.Name = "varchar"
+	case t.Name == "timestamp" && p.accept("with time zone"):
+		t.Name = "timestamptz"
+	default:
+		p.accept("without time zone")
+	}
+	if !p.accept("(") {
+		return t
+	}
+	for more := true; more; more = p.accept(",") {
+		n, err := strconv.Atoi(p.peek().text)
+		if p.peek().kind != number || err != nil {
+			p.unexpected("a whole number")
+		}
+		p.next()
+		t.Args = append(t.Args, n)
+	}
+	p.expect(")")
+	return t
+}

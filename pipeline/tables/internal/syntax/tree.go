@@ -1,0 +1,101 @@
+// Package syntax parses the SQL of derived tables. It knows no columns, types or functions.
+package syntax
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// Limits of one query or rule.
+const (
+	MaxText    = 64 << 10
+	MaxNesting = 64
+	MaxTerms   = 4096
+)
+
+// Pos is a place in a query. Both numbers count from 1, and columns count characters.
+type Pos struct{ Line, Column int }
+
+// Error is a mistake in a query.
+type Error struct {
+	Pos
+	Text string
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Text)
+}
+
+// Fail ends parsing or type checking with an error. The entry point must defer Catch.
+func Fail(pos Pos, format string, args ...any) { panic(&Error{pos, fmt.Sprintf(format, args...)}) }
+
+// Catch stores the error of Fail.
+func Catch(err *error) {
+	switch e := recover().(type) {
+	case nil:
+	case *Error:
+		*err = e
+	default:
+		panic(e)
+	}
+}
+
+// Quote quotes a part of a query for a message.
+func Quote(s string) string { return strconv.Quote(fmt.Sprintf("%.60s", s)) }
+
+// Kind is the kind of a Node.
+type Kind uint8
+
+// Kinds, with the fields that they use.
+const (
+	Null     Kind = iota
+	Bool          // Text is true or false
+	Number        // Text
+	String        // Text
+	Interval      // Text
+	Name          // Text, Quoted
+	Field         // Args[0].Text
+	Call          // Text(Args), for functions and operators
+	Cast          // Args[0] as Type; Text is cast or try_cast
+	Case          // Args are conditions and results in turn, then the else value
+	CaseOf        // like Case, after the value that is compared
+	Star          // all columns, or Args[0].*
+)
+
+// Node is an expression.
+type Node struct {
+	Kind   Kind
+	Pos    Pos
+	Text   string
+	Quoted bool
+	Args   []*Node
+	Type   TypeName
+}
+
+// TypeName is a type as written, such as numeric(12,2).
+type TypeName struct {
+	Name string
+	Args []int
+	Pos  Pos
+}
+
+// Select is a query.
+type Select struct {
+	Items   []Item
+	From    *Node // a Name
+	Alias   string
+	Unnests []Unnest
+	Where   *Node // may be nil
+}
+
+// Item is an output column, or several.
+type Item struct {
+	*Node
+	Alias string
+}
+
+// Unnest joins each row with the elements of one of its lists.
+type Unnest struct {
+	List                    *Node
+	Alias, Element, Ordinal string // Ordinal is empty without "with ordinality"
+}
