@@ -8,24 +8,27 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
 
 // Config is the configuration of one stream. Package config explains the tags.
 type Config struct {
-	Name       string           `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in paths and metrics. Renaming creates a new stream."`
-	Source     SourceConfig     `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
-	Raw        RawConfig        `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
-	State      StateConfig      `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
-	Ack        string           `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
-	Budget     config.Size      `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
-	Contract   ContractConfig   `yaml:"contract" doc:"Guarantees made by the producers."`
-	Dedup      DedupConfig      `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
-	Decode     schema.Config    `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
-	Sinks      []SinkConfig     `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
-	Quarantine QuarantineConfig `yaml:"quarantine" doc:"Readable copies of rejected records."`
-	Recovery   RecoveryConfig   `yaml:"recovery" doc:"Backfill of sinks from raw."`
+	Name       string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in paths and metrics. Renaming creates a new stream."`
+	Source     SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
+	Raw        RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
+	State      StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
+	Ack        string                  `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
+	Budget     config.Size             `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
+	Contract   ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
+	Dedup      DedupConfig             `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
+	Decode     schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
+	Functions  []tables.FunctionConfig `yaml:"functions" doc:"WebAssembly or sidecar functions for the queries of tables."`
+	Tables     []tables.Config         `yaml:"tables" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
+	Sinks      []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
+	Quarantine QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
+	Recovery   RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
 }
 
 // SourceConfig is one of the kinds of sources.
@@ -71,6 +74,7 @@ type DedupConfig struct {
 // SinkConfig is one sink of a stream, with the options of its kind.
 type SinkConfig struct {
 	Name      string          `yaml:"name" required:"set the sink name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" doc:"Sink name, unique in the stream. Renaming creates a new sink, filled from the start of raw."`
+	From      string          `yaml:"from" default:"" example:"#clean" doc:"The table whose rows the sink gets. If empty, it gets the stream's records."`
 	Deadline  config.Duration `yaml:"deadline" auto:"60s, or five times roll.age for files" min:"1s" max:"7d" example:"#5m" doc:"How long rows stay in memory for an unavailable sink; afterwards they are read from raw. In a cluster, older rows are recovered by all nodes."`
 	Queue     config.Size     `yaml:"queue" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
 	MaxRecord config.Size     `yaml:"max_record" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
@@ -134,7 +138,7 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 		k, at := &s.Sinks[j], fmt.Sprintf("%s.sinks[%d].", path, j)
 		k.relaxed = !k.Durable && d.Given(at+"durable")
 		if c, ok := k.Options.(sinks.Completer); ok {
-			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given()}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
+			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given(), Derived: s.TableOf(k) != ""}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
 		}
 		if k.Options != nil && !d.Given(at+"deadline") {
 			k.Deadline = deadline(k.Options.RollAge())
@@ -225,6 +229,7 @@ func (s *Config) Check(d *config.File, path string, clustered bool) {
 	s.checkRetention(d, path+".raw.retain_at_most")
 	s.checkDurability(d, path)
 	s.checkTyped(d, path)
+	s.checkTables(d, path)
 	s.checkDedup(d, path, clustered)
 	s.checkLatest(d, path)
 }

@@ -51,6 +51,10 @@ type IntakeOptions struct {
 	// Prompt commits a position to the source as soon as it is durable.
 	Prompt bool
 
+	// Started, if not nil, is called with the first offset of each assignment, before anything is read.
+	// It is called again after an error.
+	Started func(ctx context.Context, p record.Partition, next int64) error
+
 	// HandOver, if not nil, is called before the source releases partitions to their next owner.
 	HandOver func(context.Context, []record.Partition)
 }
@@ -222,6 +226,9 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 		var cursor string
 		if err == nil && s.ingest.traits.Numbered {
 			cursor, err = cursorOf(ctx, s.opt.Raw, chain)
+		}
+		if err == nil && s.opt.Started != nil {
+			err = s.opt.Started(ctx, chain, head.Next)
 		}
 		if err == nil {
 			s.ingest.genesis.Store(chain, head.Genesis)

@@ -62,7 +62,7 @@ func (s *RawReader) Close() error { return errors.Join(s.Raw.Close(), s.Bucket.C
 // NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
 func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 	c := &s.Config.Sinks[i]
-	return c.Options.New(ctx, sinks.Deps{Stream: s.Config.Name, Name: c.Name, ReadOnly: true,
+	return c.Options.New(ctx, sinks.Deps{Stream: s.Config.Name, Name: c.Name, ReadOnly: true, Indexed: s.Config.traitsOf(c).Indexed,
 		StreamID: streamID(s.Bucket, s.Config.Name), Log: slog.New(slog.DiscardHandler)})
 }
 

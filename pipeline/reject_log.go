@@ -234,7 +234,7 @@ const ReasonDuplicate = "duplicate"
 // isReject reports whether a reason is that of a reject. For all other reasons a record is dropped.
 func isReject(reason string) bool {
 	switch reason {
-	case sinks.ReasonSink, sinks.ReasonOversize, sinks.ReasonDecode, sinks.ReasonContract:
+	case sinks.ReasonSink, sinks.ReasonOversize, sinks.ReasonDecode, sinks.ReasonContract, sinks.ReasonQuality:
 		return true
 	}
 	return false

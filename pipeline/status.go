@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 // Status is the state of a stream, as /status and `twgd status` show it.
@@ -36,6 +37,8 @@ type Status struct {
 	Drops      map[string]int64  `json:"drops"`           // records by reason, since the stream's first start; nil if unknown
 	Dedup      *DedupStatus      `json:"dedup,omitempty"` // nil without dedup
 	Flow       *FlowStatus       `json:"flow,omitempty"`  // nil unless a source is open
+
+	Tables []tables.Status `json:"tables,omitempty"` // derived tables
 
 	// Sole is true for a stream without raw. What is said of raw then applies to the sink's queue.
 	Sole bool `json:"sole_sink,omitempty"`
@@ -287,7 +290,7 @@ func (s *Stream) Status() Status {
 	st := s.reading(o, why)
 	if o != nil {
 		s.addSinks(&st, o)
-		st.Flow = s.flowStatus(o)
+		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 	} else {
 		for _, c := range s.cfg.Sinks {
 			st.Sinks = append(st.Sinks, newSinkStatus(lane.Status{Name: c.Name, State: "live"}))

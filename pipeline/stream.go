@@ -123,6 +123,7 @@ type openStream struct {
 	rejects *rejectLog
 	misfits *misfits.Ledger
 	dedup   *deduplication // nil without dedup
+	tables  *derivation    // nil without derived tables
 	schemas *schema.Keeper // nil if records name no schema
 	pausing sync.Mutex     // held while pause markers are applied
 	dropped sync.Map       // partitions of which raw has nothing left that this process has to delete
@@ -299,6 +300,9 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		return nil, err
 	}
 	o.misfits = misfits.NewLedger(misfits.Store{Bucket: o.bucket, Stream: s.cfg.Name}, s.opt.client(), s.log)
+	if o.tables, err = s.cfg.openTables(o.bucket, o.raw, false); err != nil {
+		return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
+	}
 	if s.cfg.Sole() {
 		if err := s.openRelay(o); err != nil {
 			return nil, err
@@ -315,7 +319,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	o.schemas = s.schemaKeeper(o.bucket)
 	o.intake = NewIntake(IntakeOptions{
 		Stream: s.cfg.Name, Source: o.source, Raw: o.records(), Lanes: o.lanes, Duplicates: o.dedup.check(o.rejects), Schemas: o.schemas,
-		Flush: s.cfg.flush(), Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Gate: o.gate(), Prompt: s.cfg.perRecord(),
+		Flush: s.cfg.flush(), Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Started: s.switchPlans(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
 		Budget: int64(s.cfg.Budget), Grace: max(s.opt.Grace-flushTime, s.opt.Grace/2), Metrics: s.opt.Metrics, Traces: s.opt.Traces, Log: s.log,
 	})
 	s.openRecovery(o, exclusive)
@@ -371,7 +375,7 @@ func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[reco
 // else.
 func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
 	sink, err := c.Options.New(ctx, sinks.Deps{Stream: s.cfg.Name, Name: c.Name, StreamID: streamID(o.bucket, s.cfg.Name), SpoolDir: s.opt.SpoolDir, Queue: s.scaled(c.Queue), Log: s.log.With("sink", c.Name),
-		NotDurable: c.relaxed})
+		NotDurable: c.relaxed, Indexed: s.cfg.traitsOf(c).Indexed})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}
@@ -400,7 +404,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      o.noted(c.Name),
 		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
-		Values:     values, Misfits: o.misfits, Traces: s.opt.Traces,
+		Values:     values, Table: o.tables.tap(c.Name), Misfits: o.misfits, Traces: s.opt.Traces,
 		Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if o.relay != nil {
@@ -457,7 +461,7 @@ func (o *openStream) close() (err error) {
 	if o.raw != nil {
 		err = errors.Join(err, o.raw.Close())
 	}
-	err = errors.Join(err, o.rejects.close())
+	err = errors.Join(err, o.rejects.close(), o.tables.close())
 	if o.bucket != nil {
 		err = errors.Join(err, o.bucket.Close())
 	}

@@ -5,6 +5,8 @@ type StreamInfo struct {
 	Name string
 	// Decodes is true if the stream has decode.value, or its source supplies the schemas of its values.
 	Decodes bool
+	// Derived is true if the sink takes a derived table. Its rows are then typed by default.
+	Derived bool
 }
 
 // Completer is implemented by options with defaults that depend on the stream. Complete is called
@@ -17,4 +19,12 @@ type Completer interface {
 type Relaxable interface {
 	// Relaxed names what a crash of the destination can lose if Deps.NotDurable is set.
 	Relaxed() string
+}
+
+// Deriving is implemented by the options of sinks that can take the rows of a derived table. Such a
+// Batch has no row for a record that was filtered out. If the table is indexed, it repeats a record and
+// its id for each of the record's rows, and the last column of Values is column.RowIndex.
+type Deriving interface {
+	// CheckDerived returns why these options cannot take such rows, or "".
+	CheckDerived(indexed bool) string
 }

@@ -187,6 +187,7 @@ const (
 	ReasonOversize = "oversize" // larger than the sink's max_record
 	ReasonDecode   = "decode"   // the value is not what its schema says, or names none that is known
 	ReasonContract = "contract" // the value is well formed, and a column cannot hold it exactly
+	ReasonQuality  = "dq"       // a rule or an expression of a derived table fails for the record
 )
 
 // Receipt describes what a Commit made durable.
@@ -291,6 +292,8 @@ type Deps struct {
 	Log      *slog.Logger
 	// NotDurable allows a Relaxable sink to return from Commit before the rows survive a crash.
 	NotDurable bool
+	// Indexed says that the sink gets several rows for a record; see Deriving.
+	Indexed bool
 }
 
 // ErrNotCreated is what Open of a read-only sink wraps if the destination is not there yet and the

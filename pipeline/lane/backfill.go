@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -26,7 +25,7 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 	defer end()
 	c := &carrier{l: l, p: p, maker: NewIDs(p)}
 	if l.opt.Values != nil {
-		c.decoder = l.opt.Values.Decoder(false)
+		c.decoder = newDecoder(l.opt.Values.Decoder(false), l.opt.Table, false)
 	}
 	defer c.discard()
 	if l.opt.Ranges != nil { // the lane may not have opened the sink yet, and Open selects the format of its files
@@ -64,7 +63,7 @@ type carrier struct {
 	l       *Lane
 	p       record.Partition
 	maker   *IDs
-	decoder *schema.BatchDecoder // nil if the sink takes values as bytes
+	decoder *decoder // nil if the sink takes values as bytes
 	open    *load
 	at      int64
 	leave   func(offset int64, id record.ID) bool // nil: nothing is left out
@@ -107,7 +106,7 @@ func (c *carrier) addSlice(ctx context.Context, s sifted) error {
 		return err
 	}
 	c.open.took(c.p, rows, rejects)
-	c.l.noteMisfits(c.open, c.decoder)
+	c.l.noteDecoded(c.open, s, c.decoder)
 	held := c.open.sink.Size().Held + c.open.extra
 	c.l.charge(held - c.open.held)
 	c.at, c.open.held = rows.Span.To, held

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
-	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
 // round moves queued batches into loads, slice by slice. Workers decode slices and add them to files;
@@ -28,7 +27,7 @@ type round struct {
 // job takes one slice of a queued batch through two steps: decoding, then adding to a load.
 type job struct {
 	entry   *entry
-	decoder *schema.BatchDecoder
+	decoder *decoder
 	inline  bool // a goroutine would gain nothing
 
 	sifted
@@ -78,7 +77,9 @@ func (r *round) start(ctx context.Context) {
 		j := &job{entry: e, decoder: l.values.borrow(), inline: r.workers == 1 || only && e.Batch.Bytes < smallBatch}
 		r.jobs = append(r.jobs, j)
 		r.started++
-		r.run(ctx, j, func() { j.sifted, j.decoded = sift(j.decoder, e.remaining(), l.limits.Load().MaxRecord, l.sliceSize()) })
+		r.run(ctx, j, func() {
+			j.sifted, j.decoded = j.decoder.sift(ctx, e.remaining(), l.limits.Load().MaxRecord, l.sliceSize())
+		})
 	}
 }
 
@@ -193,7 +194,7 @@ func (r *round) added(j *job) {
 		return
 	}
 	ld.took(e.Batch.Partition, j.rows, j.rejects)
-	l.noteMisfits(ld, j.decoder)
+	l.noteDecoded(ld, j.sifted, j.decoder)
 	ld.next, e.from, e.rest = j.rows.Span.To, j.rows.Span.To, j.rest
 	ld.traced = append(ld.traced, l.opt.Traces.Find(e.Batch.Partition, j.rows.Records, e.Stored)...)
 	l.reweigh(ld)

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -54,6 +55,9 @@ type Options struct {
 	Prompt bool
 	// Moved is nil unless the stream has no raw. It is called after the known coverage may have changed.
 	Moved func()
+
+	// Table is nil unless the stream has derived tables and the sink is typed.
+	Table *tables.Tap
 
 	Misfits MisfitCounter // may be nil
 	Metrics *Metrics
@@ -193,7 +197,7 @@ func New(opt Options) *Lane {
 	l.mu.reading = map[record.Partition]bool{}
 	l.mu.alone = newPause()
 	l.mu.health.state = live
-	l.values = newDecoding(opt.Values)
+	l.values = newDecoding(opt.Values, opt.Table)
 	return l
 }
 
@@ -278,6 +282,9 @@ func poke(c chan struct{}) {
 // process calls it at each assignment, because another owner may have written meanwhile. The lane
 // asks the sink for its coverage first.
 func (l *Lane) Fill(p record.Partition, raw record.Span) {
+	if l.opt.Table != nil {
+		l.opt.Table.Forget(p)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.of(p)

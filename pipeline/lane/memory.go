@@ -68,7 +68,7 @@ func (l *Lane) charge(bytes int64) {
 func (l *Lane) trimDecoders() {
 	v, held := &l.values, int64(0)
 	for _, d := range v.decoders {
-		held += d.Trim(l.sliceSize())
+		held += d.trim(l.sliceSize())
 	}
 	l.charge(held - v.held)
 	v.held = held

@@ -2,7 +2,6 @@ package lane
 
 import (
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
-	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -14,20 +13,27 @@ type MisfitCounter interface {
 	List(sink string) []sinks.Misfit
 }
 
-// noteMisfits adds the misfits of the last decoded batch to a load. A Selective sink reports its own.
-func (l *Lane) noteMisfits(ld *load, d *schema.BatchDecoder) {
+// noteDecoded adds the counts and misfits of a slice to a load. A Selective sink reports its own misfits.
+func (l *Lane) noteDecoded(ld *load, s sifted, d *decoder) {
+	ld.derived = ld.derived.Add(s.tally)
 	if _, selective := l.opt.Sink.(sinks.Selective); selective || d == nil {
 		return
 	}
-	list := d.Misfits()
+	list := s.misfits
+	if d.table == nil {
+		list = d.Misfits()
+	}
 	if ld.misfits == nil && len(list) > 0 {
 		ld.misfits = misfits.Counts{}
 	}
 	ld.misfits.Add(l.opt.Name, list)
 }
 
-// countMisfits counts the misfits of a committed load.
+// countMisfits counts the misfits of a committed load, and what derived tables have made of its records.
 func (l *Lane) countMisfits(ld *load, r sinks.Receipt, replayed bool) {
+	if l.opt.Table != nil && !replayed {
+		l.opt.Table.Committed(ld.derived)
+	}
 	if l.opt.Misfits == nil || len(ld.misfits)+len(r.Misfits) == 0 {
 		return
 	}

@@ -107,8 +107,9 @@ func (e *refusedTopic) Error() string { return e.text }
 func (l *Lane) report(ld *load) sinks.Report {
 	return func(ctx context.Context, rejects []sinks.Reject) error {
 		for i := range rejects {
-			t := topicOf(rejects[i].Partition)
-			ld.tally(t).refuse(&rejects[i])
+			if rejects[i].Reason != sinks.ReasonQuality { // the user's own rules may reject everything
+				ld.tally(topicOf(rejects[i].Partition)).refuse(&rejects[i])
+			}
 		}
 		for t, n := range ld.tallies {
 			if !l.blocks(t, n) {

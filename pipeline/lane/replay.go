@@ -28,5 +28,5 @@ func noteReplay(ctx context.Context, r sinks.Receipt) (replayed bool) {
 // calls f with consecutive slices of bounded size, which are valid during the call. d is nil for a sink
 // that stores values as bytes. A maxRecord of 0 means no limit.
 func Sift(ctx context.Context, d *schema.BatchDecoder, all *sinks.Batch, maxRecord int64, f func(*sinks.Batch, []sinks.Reject) error) error {
-	return siftAll(ctx, d, all, maxRecord, maxSlice, func(s sifted) error { return f(s.rows, s.rejects) })
+	return siftAll(ctx, newDecoder(d, nil, false), all, maxRecord, maxSlice, func(s sifted) error { return f(s.rows, s.rejects) })
 }

@@ -8,43 +8,44 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // decoding is how the lane gets values as columns. The schemas for that are fetched beside the
 // lane's goroutine, while the first batch stays in the queue.
 type decoding struct {
-	decoders  []*schema.BatchDecoder // idle ones; none if the sink takes values as bytes
-	first     *schema.BatchDecoder   // the others are its forks
-	held      int64                  // memory of the decoders, counted against the queue
-	preparing bool                   // then nothing else uses the decoders
-	failed    bool                   // the last preparation
+	decoders  []*decoder // idle ones; none if the sink takes values as bytes
+	first     *decoder   // the others are its forks
+	held      int64      // memory of the decoders, counted against the queue
+	preparing bool       // then nothing else uses the decoders
+	failed    bool       // the last preparation
 	again     pause
 }
 
-func newDecoding(v *schema.Values) decoding {
+func newDecoding(v *schema.Values, tap *tables.Tap) decoding {
 	if v == nil {
 		return decoding{}
 	}
-	d := v.Decoder(true)
-	return decoding{first: d, decoders: []*schema.BatchDecoder{d}, again: newPause()}
+	d := newDecoder(v.Decoder(true), tap, true)
+	return decoding{first: d, decoders: []*decoder{d}, again: newPause()}
 }
 
 // borrow returns an idle decoder, or nil if the sink takes values as bytes.
-func (v *decoding) borrow() *schema.BatchDecoder {
+func (v *decoding) borrow() *decoder {
 	last := len(v.decoders) - 1
 	switch {
 	case v.first == nil:
 		return nil
 	case last < 0:
-		return v.first.Fork()
+		return v.first.fork()
 	}
 	d := v.decoders[last]
 	v.decoders = v.decoders[:last]
 	return d
 }
 
-func (v *decoding) giveBack(d *schema.BatchDecoder) {
+func (v *decoding) giveBack(d *decoder) {
 	if d != nil {
 		v.decoders = append(v.decoders, d)
 	}
@@ -57,14 +58,14 @@ func (v *decoding) ready(now time.Time) bool { return !v.preparing && v.again.ov
 const prepareTime = 10 * time.Second
 
 // prepare gets what the decoder needs for the batch that it has seen last.
-func (l *Lane) prepare(ctx context.Context, d *schema.BatchDecoder) {
+func (l *Lane) prepare(ctx context.Context, d *decoder) {
 	v := &l.values
 	v.preparing = true
 	o := &prepareOutcome{errFault}
 	l.beside(ctx, o, func() {
 		ctx, cancel := context.WithTimeout(ctx, prepareTime)
 		defer cancel()
-		o.err = d.Prepare(ctx)
+		o.err = d.prepare(ctx)
 	})
 }
 
@@ -91,6 +92,9 @@ type sifted struct {
 	rows    *sinks.Batch   // for the sink, decoded if it wants that; valid until the decoder is used again
 	rejects []sinks.Reject // the other records in the span of rows
 	rest    *sinks.Batch   // what follows the slice; nil at the end of the batch
+
+	misfits []sinks.Misfit // found by the decoder, if it was asked
+	tally   tables.Tally
 }
 
 // minExpansion is how many bytes a value may always gain by decoding. Only a larger max_record raises
@@ -146,14 +150,14 @@ func split(b *sinks.Batch, n int) (head, rest *sinks.Batch) {
 }
 
 // siftAll calls f with each slice of a batch, and fetches schemas as needed.
-func siftAll(ctx context.Context, d *schema.BatchDecoder, all *sinks.Batch, maxRecord, size int64, f func(sifted) error) error {
+func siftAll(ctx context.Context, d *decoder, all *sinks.Batch, maxRecord, size int64, f func(sifted) error) error {
 	for all != nil {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		s, ok := sift(d, all, maxRecord, size)
+		s, ok := d.sift(ctx, all, maxRecord, size)
 		if !ok {
-			if err := d.Prepare(ctx); err != nil {
+			if err := d.prepare(ctx); err != nil {
 				return err
 			}
 			continue
@@ -164,7 +168,7 @@ func siftAll(ctx context.Context, d *schema.BatchDecoder, all *sinks.Batch, maxR
 		all = s.rest
 	}
 	if d != nil {
-		d.Trim(size)
+		d.trim(size)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -23,10 +24,11 @@ type load struct {
 	rejects []sinks.Reject          // found by the lane, not yet reported
 	tallies map[topic]*tally        // of the records that it has
 	misfits misfits.Counts          // found by the decoder
-	extra   int64                   // bytes of rejects
-	traced  []tracing.Record        // of the rows, those whose traces go on
-	retry   pause                   // after a commit that failed
-	failing time.Time               // since when its commits fail; zero before
+	derived tables.Tally
+	extra   int64            // bytes of rejects
+	traced  []tracing.Record // of the rows, those whose traces go on
+	retry   pause            // after a commit that failed
+	failing time.Time        // since when its commits fail; zero before
 }
 
 // partial reports whether a part of the load's reserved file is still to be added. Such a load

@@ -70,3 +70,7 @@ func (b *Batch) EndRows(n int) {
 		b.root.added()
 	}
 }
+
+// RowIndex is the last column of a table that has several rows for a record. It is an Int32 that counts
+// the record's elements from 0. The record id and this column identify a row.
+const RowIndex = "_twg_index"

@@ -18,6 +18,7 @@ type Program struct {
 	columns int // nested ones included
 	indexed bool
 	vectors int
+	held    int64
 
 	lists   []*expr
 	where   *expr
@@ -79,6 +80,7 @@ const cellSize = 16
 // An error is ErrTooLarge or comes from a Function.
 func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
 	f := p.begin(ctx, in)
+	defer func() { p.held = max(p.held, f.spent) }()
 	for _, list := range p.lists {
 		if f.err == nil {
 			p.unnest(list)
@@ -260,3 +262,16 @@ func (p *Program) expect(rows *Rows) {
 	p.kept = f.withoutFailed(p.kept)
 	rows.Values, rows.Origin, rows.Index = rows.Values.Without(failed), at(rows.Origin, p.kept), at(rows.Index, p.kept)
 }
+
+// Refuse returns the result for a single record whose Run has ended with ErrTooLarge. out is empty.
+func (p *Program) Refuse(in Rows, out *column.Batch) Result {
+	r := Result{Rows: Rows{Partition: in.Partition, Records: in.Records, Values: out, Origin: []int32{}},
+		Failures: []Failure{{Index: -1, Part: "record", Cause: ErrTooLarge.Error()}}}
+	if p.indexed {
+		r.Index = []int32{}
+	}
+	return r
+}
+
+// Held estimates the memory that the program's buffers keep between runs.
+func (p *Program) Held() int64 { return p.held }

@@ -95,8 +95,11 @@ func (q *Query) Calls(function string) bool {
 const maxColumns = 4096
 
 // Compile checks the query against the columns of its input, whose rows have an index if indexed is set.
-// It returns an *Error.
+// Such rows have it in their last column too. Compile returns an *Error.
 func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (*Program, error) {
+	if indexed {
+		in = in[:len(in)-1] // so that * leaves it out
+	}
 	c := &compiler{scope: scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions: functions}
 	p := &Program{indexed: indexed || q.Unnests()}
 	err := within("", func() error {
@@ -122,6 +125,10 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 	}
 	if err != nil {
 		return nil, err
+	}
+	if p.indexed {
+		p.fields = append(slices.Clip(p.fields), numbered(column.Field{Name: column.RowIndex, Type: integer}, &p.columns))
+		p.outputs = append(p.outputs, c.metadata(column.RowIndex))
 	}
 	p.vectors = c.vectors + len(p.lists) + p.columns
 	return p, nil

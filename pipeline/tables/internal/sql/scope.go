@@ -194,7 +194,7 @@ func (c *compiler) metadata(name string) *expr {
 		return perRecord(c, bytea, func(r *record.Record) (string, bool) { return view(r.Key), r.Key != nil })
 	case "__kafka_tombstone":
 		return perRecord(c, boolean, func(r *record.Record) (int64, bool) { return fromBool(r.Value == nil), true })
-	case "_twg_index":
+	case column.RowIndex:
 		if c.indexed {
 			return perRow(c, integer, func(f *frame, row int32) (int64, bool) { return int64(f.index[row]), true })
 		}

@@ -1,0 +1,143 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// Definitions returns the stream's derived tables and their functions.
+func (s *Config) Definitions() tables.Definitions {
+	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions}
+}
+
+// TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.
+func (s *Config) TableOf(k *SinkConfig) string {
+	if k.From == s.Name {
+		return ""
+	}
+	return k.From
+}
+
+// traitsOf returns the traits of a valid sink's table.
+func (s *Config) traitsOf(k *SinkConfig) (t tables.Traits) {
+	if table := s.TableOf(k); table != "" {
+		t, _ = s.Definitions().TraitsOf(table) // Check has reported any error
+	}
+	return t
+}
+
+func (s *Config) checkTables(d *config.File, path string) {
+	s.Definitions().Check(d.Report(path))
+	if len(s.Tables) > 0 && !s.Decode.Value.Given() && !d.Noted(path+".decode.value") {
+		d.Problem(path+".tables", config.Problem{Text: "tables require decode.value in the stream, such as decode: {value: {format: json, others: infer}}"})
+	}
+	for i := range s.Sinks {
+		if k := &s.Sinks[i]; s.TableOf(k) != "" && k.Options != nil {
+			if why := s.refuseTable(k); why != "" {
+				d.Problem(fmt.Sprintf("%s.sinks[%d].from", path, i), config.Problem{Text: why})
+			}
+		}
+	}
+}
+
+// refuseTable returns why a sink cannot take its table, or "".
+func (s *Config) refuseTable(k *SinkConfig) string {
+	traits, err := s.Definitions().TraitsOf(k.From)
+	deriving, ok := k.Options.(sinks.Deriving)
+	switch {
+	case errors.As(err, new(*tables.TableError)): // reported at the table
+		return ""
+	case err != nil:
+		return err.Error()
+	case !ok:
+		return "a " + k.Kind + " sink writes records as they arrived, and cannot take a derived table"
+	case !k.Options.Typed():
+		return "a derived table requires rows: typed"
+	}
+	return deriving.CheckDerived(traits.Indexed)
+}
+
+// derivation is the derived tables of an open stream. It is nil if there are none.
+type derivation struct {
+	graph *tables.Graph
+	taps  map[string]*tables.Tap // of the typed sinks
+}
+
+func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly bool) (*derivation, error) {
+	if len(s.Tables) == 0 {
+		return nil, nil
+	}
+	d := &derivation{tables.New(s.Definitions(), bucket, readOnly), map[string]*tables.Tap{}}
+	for i := range s.Sinks {
+		k := &s.Sinks[i]
+		if !k.Options.Typed() {
+			continue
+		}
+		tap, err := d.graph.Tap(k.Name, s.TableOf(k), func(ctx context.Context, p record.Partition) (bool, error) {
+			state, err := store.SinkState(ctx, p, k.Name)
+			return state != "", err
+		})
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("sink %s: %w", k.Name, err), d.close())
+		}
+		d.taps[k.Name] = tap
+	}
+	return d, nil
+}
+
+func (d *derivation) tap(sink string) *tables.Tap {
+	if d == nil {
+		return nil
+	}
+	return d.taps[sink]
+}
+
+func (d *derivation) status() []tables.Status {
+	if d == nil {
+		return nil
+	}
+	return d.graph.Status()
+}
+
+func (d *derivation) close() error {
+	if d == nil {
+		return nil
+	}
+	return d.graph.Close()
+}
+
+// switchPlans returns the IntakeOptions.Started that makes edited queries take effect.
+func (s *Stream) switchPlans(o *openStream) func(context.Context, record.Partition, int64) error {
+	if o.tables == nil {
+		return nil
+	}
+	return func(ctx context.Context, p record.Partition, next int64) error {
+		for _, l := range o.lanes {
+			tap := o.tables.tap(l.Name())
+			if tap == nil {
+				continue
+			}
+			switched, err := tap.Begin(ctx, p, next, func() error {
+				if l.Ranges() == nil {
+					return nil
+				}
+				return l.Ranges().HandOver(ctx, p, next)
+			})
+			if err != nil {
+				return err
+			}
+			if switched {
+				s.log.Info("edited query takes effect; `twgd sink rebuild` applies it to earlier records", "sink", l.Name(), "partition", p.String(), "from", next, "event", true)
+			}
+		}
+		return nil
+	}
+}

@@ -1,0 +1,85 @@
+package lane
+
+import (
+	"context"
+
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// decoder turns records into the rows of a typed sink. It is nil for a sink that takes bytes.
+type decoder struct {
+	*schema.BatchDecoder
+	tap   *tables.Tap
+	table *tables.Worker // nil unless the stream has derived tables
+}
+
+func newDecoder(d *schema.BatchDecoder, tap *tables.Tap, live bool) *decoder {
+	switch {
+	case d == nil:
+		return nil
+	case tap == nil:
+		return &decoder{BatchDecoder: d}
+	}
+	return &decoder{d, tap, tap.Worker(live)}
+}
+
+func (d *decoder) fork() *decoder { return newDecoder(d.Fork(), d.tap, true) }
+
+// sift returns the first slice of a batch, or false if prepare must be called first.
+func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size int64) (sifted, bool) {
+	switch {
+	case d == nil:
+		return sift(nil, all, maxRecord, size)
+	case d.table == nil:
+		return sift(d.BatchDecoder, all, maxRecord, size)
+	}
+	s, ok := d.table.Derive(ctx, all, tables.Decoding{Reject: newReject, Variant: maxRecord, Decode: func(b *sinks.Batch) (tables.Slice, bool) {
+		s, ok := sift(d.BatchDecoder, b, maxRecord, size)
+		if !ok {
+			return tables.Slice{}, false
+		}
+		return tables.Slice{Rows: s.rows, Rejects: s.rejects, Misfits: d.Misfits()}, true
+	}})
+	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, tally: s.Tally}, ok
+}
+
+func (d *decoder) prepare(ctx context.Context) error {
+	if d.table != nil {
+		if needed, err := d.table.Prepare(ctx); needed {
+			return err
+		}
+	}
+	return d.Prepare(ctx)
+}
+
+// tableSlices is how many times the size of a slice the buffers of derived tables may keep.
+const tableSlices = 8
+
+func (d *decoder) trim(slice int64) (held int64) {
+	if d.table != nil {
+		held = d.table.Trim(tableSlices * slice)
+	}
+	return held + d.Trim(slice)
+}
+
+// Deriver computes the rows of a typed sink exactly as its lane does. It is not safe for concurrent use.
+type Deriver struct {
+	decoder   *decoder
+	maxRecord int64
+}
+
+// NewDeriver returns a deriver that uses the plans as they are recorded now. tap is nil for a stream
+// without derived tables. A maxRecord of 0 means no limit.
+func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Deriver {
+	return &Deriver{newDecoder(values.Decoder(false), tap, false), maxRecord}
+}
+
+// Derive calls f with consecutive slices of a batch, which are valid during the call. It fetches schemas
+// and plans as needed.
+func (d *Deriver) Derive(ctx context.Context, all *sinks.Batch, f func(tables.Slice) error) error {
+	return siftAll(ctx, d.decoder, all, d.maxRecord, maxSlice, func(s sifted) error {
+		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: s.misfits, Tally: s.tally})
+	})
+}

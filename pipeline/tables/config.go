@@ -1,0 +1,169 @@
+// Package tables derives tables from a stream's decoded values. Tables form a graph below the stream, and
+// each sink taps one of them.
+//
+// A plan is the chain of queries that leads to a sink. Plans are stored beside raw with the offsets that
+// they apply to, so a range has the same rows whenever and wherever it is written.
+package tables
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
+)
+
+// Config is one of a stream's tables.
+type Config struct {
+	Name   string            `yaml:"name" required:"set the table name" pattern:"^[a-z_][a-z0-9_]{0,62}$" form:"up to 63 of a-z, 0-9 and _, not starting with a digit" example:"clean" doc:"Table name, for a sink's from and for other queries."`
+	SQL    string            `yaml:"sql" required:"set the query" example:"select * from orders" doc:"A SELECT from the stream, by its name, or from another table."`
+	Expect map[string]string `yaml:"expect" example:"#{positive: amount > 0}" doc:"Conditions on the table's columns, by rule name. A record with a row for which one is false or null is rejected with reason dq."`
+}
+
+// Definitions are the tables and functions of a stream.
+type Definitions struct {
+	Stream    string
+	Tables    []Config
+	Functions []FunctionConfig
+}
+
+// Limits of a stream's graph.
+const (
+	MaxTables = 64
+	MaxDepth  = 16
+)
+
+// Names lists the tables in the order of the configuration.
+func (d Definitions) Names() (out []string) {
+	for _, t := range d.Tables {
+		out = append(out, t.Name)
+	}
+	return out
+}
+
+var ruleName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
+
+// Check reports the mistakes that show without the stream's columns. Keys are relative to the stream.
+func (d Definitions) Check(report config.Report) {
+	if len(d.Tables) > MaxTables {
+		report("tables", "", fmt.Sprintf("a stream may have %d tables, and has %d", MaxTables, len(d.Tables)))
+		return
+	}
+	d.checkFunctions(report)
+	for i, t := range d.Tables {
+		key := fmt.Sprintf("tables[%d].", i)
+		if t.Name != "" && (t.Name == d.Stream || slices.Index(d.Names(), t.Name) < i) {
+			report(key+"name", "", "the stream or another table already has this name")
+		}
+		for name := range t.Expect {
+			if !ruleName.MatchString(name) {
+				report(key+"expect", config.Quote(name), "a rule's name has up to 63 letters, digits, hyphens and underscores")
+			}
+		}
+		if t.SQL == "" {
+			continue
+		}
+		var mistake *TableError
+		if _, err := d.chain(t); errors.As(err, &mistake) && mistake.Table == t.Name {
+			report(key+mistake.key(), "", mistake.place())
+		}
+	}
+}
+
+// TableError is a mistake in the query or the rules of a table.
+type TableError struct {
+	Table string
+	cause *sql.Error
+}
+
+func tableError(table string, err error) error {
+	if e, ok := errors.AsType[*sql.Error](err); ok {
+		return &TableError{table, e}
+	}
+	return err
+}
+
+func (e *TableError) Error() string { return "table " + e.Table + ", " + e.cause.Error() }
+
+// UnknownColumn reports whether the mistake would go away if the input gained a column.
+func (e *TableError) UnknownColumn() bool { return strings.Contains(e.cause.Text, sql.UnknownColumn) }
+
+func (e *TableError) key() string {
+	if e.cause.Rule != "" {
+		return "expect"
+	}
+	return "sql"
+}
+
+func (e *TableError) place() string {
+	if e.cause.Rule != "" {
+		return e.cause.Error()
+	}
+	return fmt.Sprintf("line %d, column %d of the query: %s", e.cause.Line, e.cause.Column, e.cause.Text)
+}
+
+// step is a parsed table.
+type step struct {
+	Config
+	query *sql.Query
+}
+
+// chain returns the tables from the stream down to last.
+func (d Definitions) chain(last Config) (steps []step, err error) {
+	for t := last; ; {
+		q, err := sql.Parse(t.SQL, t.Expect)
+		if err != nil {
+			return nil, tableError(t.Name, err)
+		}
+		steps = slices.Insert(steps, 0, step{t, q})
+		i := slices.Index(d.Names(), q.From())
+		switch {
+		case q.From() == d.Stream:
+			return steps, nil
+		case i < 0:
+			return nil, &TableError{t.Name, q.FromError(d.unknown(q.From()))}
+		case slices.ContainsFunc(steps, func(s step) bool { return s.Name == q.From() }):
+			return nil, &TableError{t.Name, q.FromError("the tables read each other in a cycle; one of them must read " + d.Stream)}
+		case len(steps) == MaxDepth:
+			return nil, &TableError{last.Name, steps[MaxDepth-1].query.FromError(fmt.Sprintf("a table may be %d queries below the stream", MaxDepth))}
+		}
+		t = d.Tables[i]
+	}
+}
+
+func (d Definitions) unknown(table string) string {
+	all := append([]string{d.Stream}, d.Names()...)
+	if near := config.Near(table, all); near != "" {
+		return fmt.Sprintf("unknown table %s; did you mean %s?", config.Quote(table), near)
+	}
+	return fmt.Sprintf("unknown table %s; there are: %s", config.Quote(table), strings.Join(all, ", "))
+}
+
+func (d Definitions) chainTo(table string) ([]step, error) {
+	i := slices.Index(d.Names(), table)
+	if i < 0 {
+		return nil, errors.New(d.unknown(table))
+	}
+	return d.chain(d.Tables[i])
+}
+
+// Traits describe a table to the sinks that tap it.
+type Traits struct {
+	// Indexed tables have several rows for a record, which differ in the column _twg_index.
+	Indexed bool
+	// Volatile tables call a sidecar, whose answers may differ when a range is written again.
+	Volatile bool
+}
+
+// TraitsOf returns the traits of a table, or an error if there is no such table or it has a mistake.
+func (d Definitions) TraitsOf(table string) (t Traits, err error) {
+	steps, err := d.chainTo(table)
+	for _, s := range steps {
+		t.Indexed = t.Indexed || s.query.Unnests()
+		t.Volatile = t.Volatile || slices.ContainsFunc(d.Functions, func(f FunctionConfig) bool { return f.remote() && s.query.Calls(f.Name) })
+	}
+	return t, err
+}

@@ -1,0 +1,162 @@
+package tables
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// planVersion covers the format of a plan and the meaning of its queries. A change to the result of any
+// valid query needs a new one.
+const planVersion = 1
+
+// storedPlan is the content of _plans/<hash>.json.
+type storedPlan struct {
+	Version int           `json:"version"`
+	Tables  []storedTable `json:"tables"` // from the stream down
+}
+
+type storedTable struct {
+	Name      string            `json:"name"`
+	SQL       string            `json:"sql"`
+	Expect    map[string]string `json:"expect,omitempty"`
+	Functions []storedFunction  `json:"functions,omitempty"` // that it calls
+}
+
+func (p storedPlan) encode() (body []byte, hash string) {
+	body, err := json.Marshal(p)
+	if err != nil {
+		panic(err) // it has only strings and numbers
+	}
+	return body, hashOf(body)
+}
+
+func hashOf(body []byte) string {
+	sum := sha256.Sum256(body)
+	return hex.EncodeToString(sum[:16])
+}
+
+// plan is a parsed plan. It is immutable.
+type plan struct {
+	stored  storedPlan
+	hash    string
+	nodes   []node
+	indexed bool
+}
+
+// node is a table of a plan.
+type node struct {
+	storedTable
+	key     string // the hash of the plan that ends here; plans share nodes with equal keys
+	query   *sql.Query
+	indexed bool // its rows have an index
+}
+
+func newPlan(stored storedPlan) (*plan, error) {
+	p := &plan{stored: stored}
+	for i, t := range stored.Tables {
+		q, err := sql.Parse(t.SQL, t.Expect)
+		if err != nil {
+			return nil, tableError(t.Name, err)
+		}
+		_, p.hash = storedPlan{stored.Version, stored.Tables[:i+1]}.encode()
+		p.indexed = p.indexed || q.Unnests()
+		p.nodes = append(p.nodes, node{t, p.hash, q, p.indexed})
+	}
+	return p, nil
+}
+
+// planOf returns the plan for a chain of configured tables.
+func (g *Graph) planOf(steps []step) (*plan, error) {
+	stored := storedPlan{Version: planVersion}
+	for _, s := range steps {
+		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect}
+		for _, f := range g.Functions {
+			if !s.query.Calls(f.Name) {
+				continue
+			}
+			described, err := g.describe(f)
+			if err != nil {
+				return nil, fmt.Errorf("function %s: %w", f.Name, err)
+			}
+			t.Functions = append(t.Functions, described)
+		}
+		stored.Tables = append(stored.Tables, t)
+	}
+	p, err := newPlan(stored)
+	if err == nil {
+		g.plans.Store(p.hash, p)
+	}
+	return p, err
+}
+
+func (g *Graph) planKey(hash string) string { return g.Stream + "/_plans/" + hash + ".json" }
+
+// storePlan stores a plan, after its functions. It does so once in a process.
+func (g *Graph) storePlan(ctx context.Context, p *plan) error {
+	if _, done := g.storedPlans.Load(p.hash); done {
+		return nil
+	}
+	for _, n := range p.nodes {
+		for _, f := range n.Functions {
+			if err := g.storeFunction(ctx, f); err != nil {
+				return err
+			}
+		}
+	}
+	body, _ := p.stored.encode()
+	if _, _, err := objstore.Once(ctx, g.bucket, g.planKey(p.hash), body); err != nil {
+		return fmt.Errorf("storing a plan: %w", err)
+	}
+	g.storedPlans.Store(p.hash, true)
+	return nil
+}
+
+func blocked(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
+}
+
+// loadPlan returns a configured or a stored plan.
+func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
+	if p, ok := g.plans.Load(hash); ok {
+		return p.(*plan), nil
+	}
+	const advice = "; restore it, or apply the current queries to all records with `twgd sink rebuild`"
+	body, err := g.bucket.Read(ctx, g.planKey(hash))
+	var stored storedPlan
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, blocked("%s is missing"+advice, g.planKey(hash))
+	case err != nil:
+		return nil, fmt.Errorf("reading a plan: %w", err)
+	case hashOf(body) != hash || json.Unmarshal(body, &stored) != nil:
+		return nil, blocked("%s is corrupt"+advice, g.planKey(hash))
+	case stored.Version != planVersion || len(stored.Tables) == 0:
+		return nil, blocked("%s needs a newer version of twgd", g.planKey(hash))
+	}
+	p, err := newPlan(stored)
+	if err == nil {
+		g.plans.Store(hash, p)
+	}
+	return p, err
+}
+
+// functionsOf opens the functions that a node calls.
+func (g *Graph) functionsOf(ctx context.Context, n node) (out []sql.Function, err error) {
+	for _, f := range n.Functions {
+		fn, err := g.openFunction(ctx, f)
+		if err != nil {
+			return nil, fmt.Errorf("function %s: %w", f.Name, err)
+		}
+		out = append(out, fn)
+	}
+	return out, nil
+}

@@ -1,0 +1,134 @@
+package tables
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+)
+
+// Switch says that a plan applies from an offset up to the next switch.
+type Switch struct {
+	From int64  `json:"from"`
+	Plan string `json:"plan"`
+}
+
+// schedule is the plans of one sink for one partition. Each change is a new create-only object, so
+// writers that race agree on one.
+type schedule struct {
+	Version  int      `json:"version"`
+	Indexed  bool     `json:"indexed"`  // the sink's rows have _twg_index
+	Switches []Switch `json:"switches"` // ascending, from offset 0
+
+	number int64 // of its object; 0 if there is none
+}
+
+// at returns the plan of an offset, and the offset at which it ends.
+func (s *schedule) at(offset int64) (plan string, until int64) {
+	next := slices.IndexFunc(s.Switches, func(w Switch) bool { return w.From > offset })
+	if next < 0 {
+		return s.Switches[len(s.Switches)-1].Plan, math.MaxInt64
+	}
+	return s.Switches[next-1].Plan, s.Switches[next].From
+}
+
+// with returns the switches after a plan was assigned to a span.
+func (s *schedule) with(span record.Span, plan string) []Switch {
+	out := slices.DeleteFunc(slices.Clone(s.Switches), func(w Switch) bool { return w.From >= span.From })
+	out = append(out, Switch{span.From, plan})
+	if span.To < math.MaxInt64 {
+		after, _ := s.at(span.To)
+		out = append(append(out, Switch{span.To, after}), slices.DeleteFunc(slices.Clone(s.Switches), func(w Switch) bool { return w.From <= span.To })...)
+	}
+	return slices.CompactFunc(out, func(a, b Switch) bool { return a.Plan == b.Plan })
+}
+
+func (s *schedule) valid() bool {
+	return len(s.Switches) > 0 && s.Switches[0].From == 0 &&
+		slices.IsSortedFunc(s.Switches, func(a, b Switch) int { return int(min(max(a.From-b.From, -1), 1)) }) &&
+		!slices.ContainsFunc(s.Switches, func(w Switch) bool { return len(w.Plan) != 32 || strings.Trim(w.Plan, "0123456789abcdef") != "" })
+}
+
+func (t *Tap) folder(p record.Partition) string {
+	return t.graph.Stream + "/_plans/sinks/" + t.sink + "/" + p.Path() + "/"
+}
+
+// readSchedule returns the newest schedule, which is empty if there is none.
+func (t *Tap) readSchedule(ctx context.Context, p record.Partition) (*schedule, error) {
+	list, err := t.graph.bucket.List(ctx, t.folder(p), "", 0)
+	if err != nil || len(list) == 0 {
+		return new(schedule), err
+	}
+	key := list[len(list)-1].Key
+	body, err := t.graph.bucket.Read(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	s := new(schedule)
+	s.number, err = objstore.ParseNumber(strings.TrimSuffix(strings.TrimPrefix(key, t.folder(p)), ".json"))
+	if err != nil || json.Unmarshal(body, s) != nil || s.Version != planVersion || !s.valid() {
+		return nil, blocked("%s is corrupt or needs a newer version of twgd; restore it, or delete its folder and run `twgd sink rebuild`", key)
+	}
+	return s, nil
+}
+
+// errRaced means that another process has changed a schedule first.
+var errRaced = errors.New("the schedule was changed meanwhile")
+
+// assign stores a schedule that follows s, in which the tap's own plan applies to a span.
+func (t *Tap) assign(ctx context.Context, p record.Partition, s *schedule, span record.Span) (*schedule, error) {
+	if err := t.graph.storePlan(ctx, t.plan); err != nil {
+		return nil, err
+	}
+	next := &schedule{Version: planVersion, Indexed: t.plan.indexed, Switches: s.with(span, t.plan.hash), number: s.number + 1}
+	body, err := json.Marshal(next)
+	if err != nil {
+		return nil, err
+	}
+	_, ours, err := objstore.Once(ctx, t.graph.bucket, t.folder(p)+objstore.NumberName(next.number)+".json", body)
+	if err != nil {
+		return nil, fmt.Errorf("recording the plan of sink %s for %v: %w", t.sink, p, err)
+	}
+	if !ours {
+		return nil, errRaced
+	}
+	return next, nil
+}
+
+// everything is all offsets.
+var everything = record.Span{To: math.MaxInt64}
+
+// loadSchedule returns the schedule of a partition. The first one gives the tap's plan to all offsets.
+func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, error) {
+	const rename = "; give the sink a new name and a new destination"
+	s, err := t.readSchedule(ctx, p)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.number > 0 && s.Indexed != t.plan.indexed:
+		return nil, blocked("adding or removing unnest changes the key of the rows that sink %s has"+rename, t.sink)
+	case s.number > 0:
+		return s, nil
+	}
+	if written, err := t.written(ctx, p); err != nil {
+		return nil, err
+	} else if written {
+		if s, err = t.readSchedule(ctx, p); err != nil || s.number > 0 { // another node has just begun
+			return s, err
+		}
+		return nil, blocked("sink %s has rows that were written without from"+rename, t.sink)
+	}
+	if t.graph.readOnly {
+		return &schedule{Indexed: t.plan.indexed, Switches: []Switch{{0, t.plan.hash}}}, nil
+	}
+	if s, err = t.assign(ctx, p, s, everything); errors.Is(err, errRaced) {
+		return t.readSchedule(ctx, p)
+	}
+	return s, err
+}

@@ -1,0 +1,353 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Slice is what becomes of the first records of a batch.
+type Slice struct {
+	// Rows covers the span of these records. Below an unnest it repeats a record and its id for each row.
+	Rows    *sinks.Batch
+	Rejects []sinks.Reject
+	Rest    *sinks.Batch // the other records; nil if there are none
+	Misfits []sinks.Misfit
+	Tally   Tally
+}
+
+// Decoding connects a worker to the decoder of its goroutine.
+type Decoding struct {
+	// Decode decodes the first records of a batch, or returns false if the decoder must be prepared.
+	Decode func(*sinks.Batch) (Slice, bool)
+	// Reject describes record i of a batch as rejected.
+	Reject func(b *sinks.Batch, i int, reason, detail string) sinks.Reject
+	// Variant is equal for decoders that reject the same records.
+	Variant int64
+}
+
+// Worker derives the rows of a tap. It is not safe for concurrent use.
+type Worker struct {
+	tap       *Tap
+	live      bool
+	schedules map[record.Partition]*schedule // unless it is live
+	functions map[string][]sql.Function      // by node
+	programs  map[programKey]*compiled
+	canonical map[*column.Shape]*column.Shape
+
+	pending func(context.Context) error // what the last Derive needs
+	held    int64
+}
+
+type programKey struct {
+	node string
+	in   *column.Shape
+}
+
+type compiled struct {
+	*sql.Program
+	shape *column.Shape
+	out   *column.Batch // reused unless results are shared
+}
+
+// Worker returns a worker. A live one shares its results with those of other taps, and follows Forget. Any
+// other reads each schedule once, so it is made for one piece of work.
+func (t *Tap) Worker(live bool) *Worker {
+	return &Worker{tap: t, live: live, schedules: map[record.Partition]*schedule{}, functions: map[string][]sql.Function{},
+		programs: map[programKey]*compiled{}, canonical: map[*column.Shape]*column.Shape{}}
+}
+
+// errUnprepared ends a Derive that Prepare, or the decoder's, must precede.
+var errUnprepared = errors.New("not prepared")
+
+// Derive returns the first slice of a batch, which is valid until the next call. If ok is false, the
+// caller prepares the worker or, if that needs nothing, the decoder. Only a sidecar makes Derive wait.
+func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Slice, ok bool) {
+	w.pending = nil
+	p, until := w.planAt(all.Partition, all.Span.From)
+	if w.pending != nil {
+		return s, false
+	}
+	part := upTo(all, until)
+	s, err := w.derive(ctx, p, part, d)
+	for errors.Is(err, sql.ErrTooLarge) && len(s.Rows.Records) > 1 { // a single record is rejected instead
+		part = upTo(part, s.Rows.Records[len(s.Rows.Records)/2].Offset)
+		s, err = w.derive(ctx, p, part, d)
+	}
+	switch mistake := new(TableError); {
+	case err == nil:
+		s.Rest = from(all, s.Rows.Span.To)
+	case errors.As(err, &mistake):
+		w.pending = func(ctx context.Context) error {
+			return w.replace(ctx, p, all.Partition, record.Span{From: all.Span.From, To: until}, mistake)
+		}
+	case !errors.Is(err, errUnprepared):
+		w.pending = func(context.Context) error { return err }
+	}
+	return s, err == nil
+}
+
+// Prepare fetches what the last Derive lacked, or returns why that failed. needed is false if it lacked nothing.
+func (w *Worker) Prepare(ctx context.Context) (needed bool, err error) {
+	pending := w.pending
+	if w.pending = nil; pending == nil {
+		return false, nil
+	}
+	return true, pending(ctx)
+}
+
+// Trim frees the buffers if they exceed a size, and returns what they hold. The last slice becomes invalid.
+func (w *Worker) Trim(most int64) (held int64) {
+	for _, c := range w.programs {
+		_, bytes := c.out.Size()
+		held += bytes + c.Held()
+	}
+	if held > most || len(w.programs) > 4*MaxTables {
+		clear(w.programs)
+		clear(w.canonical)
+		return 0
+	}
+	return held
+}
+
+func firstAt(b *sinks.Batch, offset int64) int {
+	n, _ := slices.BinarySearchFunc(b.Records, offset, func(r record.Record, offset int64) int { return int(min(max(r.Offset-offset, -1), 1)) })
+	return n
+}
+
+func within(b *sinks.Batch, s record.Span) *sinks.Batch {
+	i, j := firstAt(b, s.From), firstAt(b, s.To)
+	part := &sinks.Batch{Partition: b.Partition, Span: s, Records: b.Records[i:j], IDs: b.IDs[i:j]}
+	part.Bytes = b.Bytes * int64(j-i) / int64(max(len(b.Records), 1))
+	return part
+}
+
+// upTo returns the part of a batch before an offset.
+func upTo(b *sinks.Batch, offset int64) *sinks.Batch {
+	if offset >= b.Span.To {
+		return b
+	}
+	return within(b, record.Span{From: b.Span.From, To: offset})
+}
+
+// from returns the part of a batch from an offset on, or nil.
+func from(b *sinks.Batch, offset int64) *sinks.Batch {
+	if offset >= b.Span.To {
+		return nil
+	}
+	return within(b, record.Span{From: offset, To: b.Span.To})
+}
+
+// planAt returns the plan of an offset and where it ends, unless it sets pending.
+func (w *Worker) planAt(p record.Partition, offset int64) (*plan, int64) {
+	t := w.tap
+	hash, until := "", int64(math.MaxInt64)
+	if t.plan == nil {
+		return nil, until
+	} else if t.pinned {
+		hash = t.plan.hash
+	} else if s := w.schedule(p); s != nil {
+		hash, until = s.at(offset)
+	} else {
+		w.pending = func(ctx context.Context) error { return w.reload(ctx, p) }
+		return nil, 0
+	}
+	found, known := t.graph.plans.Load(hash)
+	if !known || slices.ContainsFunc(found.(*plan).nodes, func(n node) bool { return len(w.functions[n.key]) < len(n.Functions) }) {
+		w.pending = func(ctx context.Context) error { return w.open(ctx, p, hash) }
+		return nil, 0
+	}
+	return found.(*plan), until
+}
+
+func (w *Worker) schedule(p record.Partition) *schedule {
+	if !w.live {
+		return w.schedules[p]
+	}
+	s, _ := w.tap.cached(p)
+	return s
+}
+
+func (w *Worker) reload(ctx context.Context, p record.Partition) error {
+	_, era := w.tap.cached(p)
+	s, err := w.tap.loadSchedule(ctx, p)
+	if err == nil && w.live {
+		w.tap.cache(p, s, era)
+	} else if err == nil {
+		w.schedules[p] = s
+	}
+	return err
+}
+
+func (w *Worker) forget(p record.Partition) {
+	if delete(w.schedules, p); w.live {
+		w.tap.Forget(p)
+	}
+}
+
+// open loads a plan and its functions.
+func (w *Worker) open(ctx context.Context, partition record.Partition, hash string) error {
+	p, err := w.tap.graph.loadPlan(ctx, hash)
+	for i := 0; err == nil && i < len(p.nodes); i++ {
+		w.functions[p.nodes[i].key], err = w.tap.graph.functionsOf(ctx, p.nodes[i])
+	}
+	if err != nil {
+		w.forget(partition) // a rebuild may replace the plan
+	}
+	return err
+}
+
+// replace handles a plan that does not fit the stream's columns. If the query has been edited since, the
+// new plan takes over the rest of the span, of which the old one cannot have produced any row.
+func (w *Worker) replace(ctx context.Context, p *plan, partition record.Partition, span record.Span, mistake *TableError) error {
+	t := w.tap
+	if p.hash == t.plan.hash || t.graph.readOnly {
+		advice := ""
+		if mistake.UnknownColumn() {
+			advice = " (if only some records have this field, declare it in decode.value.columns)"
+		}
+		return blocked("%w%s", mistake, advice)
+	}
+	defer w.forget(partition)
+	s := w.schedule(partition)
+	if s == nil {
+		return nil
+	}
+	if _, err := t.assign(ctx, partition, s, span); !errors.Is(err, errRaced) {
+		return err
+	}
+	return nil
+}
+
+// derived is the outcome of a node.
+type derived struct {
+	sql.Result
+	failures []failure // of the node and those above it
+}
+
+type failure struct {
+	table string
+	sql.Failure
+}
+
+// derive decodes a batch and runs a plan, which may be nil. With ErrTooLarge it returns the decoded slice.
+func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding) (s Slice, err error) {
+	g := w.tap.graph
+	var e *shared
+	if w.held = 0; w.live && len(g.taps) > 1 && len(b.IDs) > 0 {
+		e = g.shared.entry(b, d.Variant, len(g.taps))
+		defer func() { g.shared.leave(e, w.held, err == nil) }()
+		s, err = e.decoded.get(func() (Slice, error) { return w.decode(b, d, true) })
+	} else {
+		s, err = w.decode(b, d, w.live && len(g.taps) > 1)
+	}
+	if err != nil || p == nil {
+		return s, err
+	}
+	last := derived{Result: sql.Result{Rows: sql.Rows{Partition: b.Partition, Records: s.Rows.Records, Values: s.Rows.Values}}}
+	s.Tally = make(Tally, len(p.nodes))
+	for _, n := range p.nodes {
+		if above := last; e == nil {
+			last, err = w.run(ctx, n, above, false)
+		} else {
+			last, err = g.shared.node(e, n.key).get(func() (derived, error) { return w.run(ctx, n, above, true) })
+		}
+		if errors.As(err, new(*TableError)) && len(s.Rows.Records) == 0 { // later records may bring the columns
+			return derived{Result: sql.Result{Rows: sql.Rows{Values: column.NewBatch(g.shapeOf(nil, 0))}}}.into(s, d), nil
+		}
+		if err != nil {
+			return s, err
+		}
+		s.Tally[n.Name] = countsOf(last.Result)
+	}
+	return last.into(s, d), nil
+}
+
+// decode returns a slice. With own, its values are a copy that has the graph's shape.
+func (w *Worker) decode(b *sinks.Batch, d Decoding, own bool) (Slice, error) {
+	s, ok := d.Decode(b)
+	if !ok {
+		return s, errUnprepared
+	}
+	if !own {
+		return s, nil
+	}
+	rows, shape := *s.Rows, s.Rows.Values.Shape()
+	if w.canonical[shape] == nil {
+		w.canonical[shape] = w.tap.graph.shapeOf(shape.Fields, shape.Version)
+	}
+	rows.Values, rows.Records = column.NewBatch(w.canonical[shape]), slices.Clone(rows.Records)
+	err := rows.Values.Root().Join([]*column.Column{s.Rows.Values.Root()})
+	_, bytes := rows.Values.Size()
+	s.Rows, s.Misfits, w.held = &rows, slices.Clone(s.Misfits), w.held+bytes+rows.Bytes
+	return s, err
+}
+
+// run evaluates a node on the rows of the one above it. With own, its result has buffers of its own.
+func (w *Worker) run(ctx context.Context, n node, above derived, own bool) (out derived, err error) {
+	key := programKey{n.key, above.Values.Shape()}
+	c := w.programs[key]
+	if c == nil {
+		c = new(compiled)
+		if c.Program, c.shape, err = w.tap.graph.compile(n, key.in, above.Index != nil, w.functions[n.key]); err != nil {
+			return out, err
+		}
+		c.out, w.programs[key] = column.NewBatch(c.shape), c
+	}
+	values := c.out
+	if values.Truncate(0); own {
+		values = column.NewBatch(c.shape)
+	}
+	out.Result, err = c.Run(ctx, above.Rows, values)
+	if errors.Is(err, sql.ErrTooLarge) && len(above.Records) == 1 {
+		out.Result, err = c.Refuse(above.Rows, column.NewBatch(c.shape)), nil
+	}
+	if err != nil {
+		return out, fmt.Errorf("table %s: %w", n.Name, err)
+	}
+	out.failures = slices.Clip(above.failures)
+	for _, f := range out.Failures {
+		out.failures = append(out.failures, failure{n.Name, f})
+	}
+	_, bytes := out.Values.Size()
+	w.held += bytes
+	return out, nil
+}
+
+func countsOf(r sql.Result) Counts {
+	c := Counts{Written: int64(r.Values.Rows()), Filtered: int64(r.Filtered), Rejected: int64(len(r.Failures))}
+	for _, f := range r.Failures {
+		if f.Rule == "" {
+			continue
+		}
+		if c.Rules == nil {
+			c.Rules = map[string]int64{}
+		}
+		c.Rules[f.Rule]++
+	}
+	return c
+}
+
+// into returns the decoded slice with the rows and rejects of the last node.
+func (r derived) into(s Slice, d Decoding) Slice {
+	decoded, rows := s.Rows, *s.Rows
+	s.Rows, s.Rejects, rows.Values = &rows, slices.Clip(s.Rejects), r.Values
+	for _, f := range r.failures {
+		s.Rejects = append(s.Rejects, d.Reject(decoded, f.Record, sinks.ReasonQuality, "table "+f.table+", "+f.String()))
+	}
+	if len(r.Origin) == len(decoded.Records) && r.Index == nil {
+		return s
+	}
+	rows.Records, rows.IDs = make([]record.Record, len(r.Origin)), make([]record.ID, len(r.Origin))
+	for row, i := range r.Origin {
+		rows.Records[row], rows.IDs[row] = decoded.Records[i], decoded.IDs[i]
+	}
+	return s
+}
