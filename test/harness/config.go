@@ -16,15 +16,17 @@ type Stream struct {
 		Kafka Kafka          `yaml:"kafka,omitempty"`
 		Other map[string]any `yaml:",inline"` // instead of Kafka: the options of another kind, by its key
 	} `yaml:"source"`
-	Raw        Raw            `yaml:"raw,omitempty"`
-	State      map[string]any `yaml:"state,omitempty,flow"`
-	Budget     string         `yaml:"budget,omitempty"`
-	Contract   map[string]any `yaml:"contract,omitempty,flow"`
-	Decode     map[string]any `yaml:"decode,omitempty,flow"`
-	Dedup      *Dedup         `yaml:"dedup,omitempty,flow"`
-	Sinks      []Sink         `yaml:"sinks,omitempty"`
-	Quarantine map[string]any `yaml:"quarantine,omitempty"`
-	Recovery   map[string]any `yaml:"recovery,omitempty"`
+	Raw        Raw              `yaml:"raw,omitempty"`
+	State      map[string]any   `yaml:"state,omitempty,flow"`
+	Budget     string           `yaml:"budget,omitempty"`
+	Contract   map[string]any   `yaml:"contract,omitempty,flow"`
+	Decode     map[string]any   `yaml:"decode,omitempty,flow"`
+	Dedup      *Dedup           `yaml:"dedup,omitempty,flow"`
+	Functions  []map[string]any `yaml:"functions,omitempty"`
+	Tables     []Table          `yaml:"tables,omitempty"`
+	Sinks      []Sink           `yaml:"sinks,omitempty"`
+	Quarantine map[string]any   `yaml:"quarantine,omitempty"`
+	Recovery   map[string]any   `yaml:"recovery,omitempty"`
 }
 
 // Kafka is source.kafka.
@@ -76,9 +78,17 @@ func (c *Stream) Deduplicate(d Dedup) {
 	}
 }
 
+// Table is one of tables.
+type Table struct {
+	Name   string            `yaml:"name"`
+	SQL    string            `yaml:"sql"`
+	Expect map[string]string `yaml:"expect,omitempty,flow"`
+}
+
 // Sink is one of sinks.
 type Sink struct {
 	Name      string    `yaml:"name"`
+	From      string    `yaml:"from,omitempty"`
 	Parquet   *Parquet  `yaml:"parquet,omitempty,flow"`
 	Postgres  *Postgres `yaml:"postgres,omitempty,flow"`
 	Deadline  string    `yaml:"deadline,omitempty"`
