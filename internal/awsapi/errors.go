@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
+
+	"github.com/stream-arrow/twgd/internal/httpretry"
 )
 
 // ErrDenied reports that the AWS configuration is incomplete, or that credentials were rejected or
@@ -55,12 +57,8 @@ func Temporary(err error) bool {
 		return errors.As(err, new(outage))
 	}
 	_, throttled := retry.DefaultThrottleErrorCodes[e.Code]
-	return throttled || temporaryStatus(e.Status) || e.Code == "OperationTimeoutException" || e.Code == "InternalServiceException" ||
+	return throttled || httpretry.Temporary(e.Status) || e.Code == "OperationTimeoutException" || e.Code == "InternalServiceException" ||
 		e.Code == "" && !e.Is(ErrDenied)
-}
-
-func temporaryStatus(status int) bool {
-	return status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
 const maxMessage = 500

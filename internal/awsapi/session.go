@@ -16,6 +16,8 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	gcaws "gocloud.dev/aws"
+
+	"github.com/stream-arrow/twgd/internal/httpretry"
 )
 
 // session is a loaded AWS configuration.
@@ -51,7 +53,7 @@ func (s *sessions) get(ctx context.Context) (*session, aws.Credentials, error) {
 	var response interface{ HTTPStatusCode() int }
 	answered := errors.As(err, &response) && response.HTTPStatusCode() > 0
 	switch {
-	case ctx.Err() != nil, answered && temporaryStatus(response.HTTPStatusCode()), !answered && !unconfigured && errors.As(err, new(*url.Error)):
+	case ctx.Err() != nil, answered && httpretry.Temporary(response.HTTPStatusCode()), !answered && !unconfigured && errors.As(err, new(*url.Error)):
 		err = outage{fmt.Errorf("credential endpoint unavailable: %v", err)}
 	case unconfigured:
 		err = fmt.Errorf("%w: no credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use a profile or role", ErrDenied)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/stream-arrow/twgd/internal/httpretry"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
 )
 
@@ -152,7 +153,7 @@ func (s *Source) discover(ctx context.Context) (string, error) {
 		return "", classify(err)
 	}
 	defer response.Body.Close()
-	if temporary(response.StatusCode) {
+	if httpretry.Temporary(response.StatusCode) {
 		return "", fmt.Errorf("oauth2: the issuer returned HTTP %d", response.StatusCode)
 	}
 	var document struct {
@@ -171,7 +172,7 @@ var errorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", 
 func classify(err error) error {
 	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		answer := fmt.Sprintf("HTTP %d", e.Response.StatusCode)
-		if temporary(e.Response.StatusCode) {
+		if httpretry.Temporary(e.Response.StatusCode) {
 			return errors.New("oauth2: the token endpoint returned " + answer)
 		}
 		if slices.Contains(errorCodes, e.ErrorCode) {
@@ -186,8 +187,4 @@ func classify(err error) error {
 		return fmt.Errorf("oauth2: issuer unreachable: %w", e.Err)
 	}
 	return errors.New("oauth2: the response of the token endpoint has no access token")
-}
-
-func temporary(status int) bool {
-	return status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }

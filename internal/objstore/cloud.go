@@ -15,6 +15,8 @@ import (
 
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/driver"
+
+	"github.com/stream-arrow/twgd/internal/httpretry"
 )
 
 // service is the API of Google Cloud Storage or Azure Blob Storage. Keys include the location's
@@ -88,7 +90,7 @@ func (e *serviceError) Error() string {
 
 // transientStatus reports whether the same request may succeed later.
 func transientStatus(status int) bool {
-	return status >= 500 && status != http.StatusNotImplemented || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+	return httpretry.Temporary(status) && status != http.StatusNotImplemented
 }
 
 // statusKind classifies a response whose error code says nothing more specific. A 404 is about the

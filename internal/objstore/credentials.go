@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/smithy-go"
 	gcaws "gocloud.dev/aws"
+
+	"github.com/stream-arrow/twgd/internal/httpretry"
 )
 
 // credentialSource wraps the SDK's provider to tell an outage of a credential endpoint from missing
@@ -112,7 +113,7 @@ func classifyCredentials(err error, fallback bool) *credentialError {
 	code, _ := answer(err)
 	_, throttled := retry.DefaultThrottleErrorCodes[code]
 	switch {
-	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout, throttled, code == "IDPCommunicationError":
+	case httpretry.Temporary(status), throttled, code == "IDPCommunicationError":
 		return &credentialError{text: fmt.Sprintf("credential endpoint unavailable (HTTP %d)", status)}
 	case fallback:
 		return &credentialError{ErrPermission, "no credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use a profile or role: " + cause(err)}
