@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/discover"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
 const (
@@ -60,12 +61,9 @@ type scanStatus struct {
 
 func newOrigin(c *Config, f folder.Folder, deps sources.Deps) *origin {
 	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler))
-	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once), poll: c.poll(f), pieceRows: maxPieceRows,
+	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
 		folder: f, catalog: catalog.New(deps.Store), stop: func() {}, rescan: make(chan struct{}, 1),
 		marked: map[int]uint64{}, suspects: map[uint64]bool{}, stored: map[int]uint64{}}
-	if c.RateLimit > 0 {
-		o.pieceRows = min(max(c.RateLimit/10, 1), maxPieceRows)
-	}
 	o.status.changed = make(chan struct{})
 	return o
 }
@@ -209,7 +207,7 @@ func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (
 		return nil, err
 	}
 	o.noteStored(int(log.Number), at.part)
-	return &reader{origin: o, life: ctx, shard: int(log.Number), cursor: at, schemas: map[string]sources.Header{}}, nil
+	return &reader{origin: o, life: ctx, shard: int(log.Number), cursor: at, schemas: filerows.Schemas{}}, nil
 }
 
 // awaitCatalog waits until this node knows the parts that another one has read.

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
 	"github.com/stream-arrow/twgd/sources/files/internal/format"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
 // errReturned means that a part marks the loss of a file that has been found again.
@@ -120,21 +121,21 @@ func (o *origin) wasIncomplete(ctx context.Context, part catalog.Part, at text.P
 
 // fill adds rows until b is full, and returns the position after them. It returns io.EOF at the end
 // of the part. It adds nothing if the file changed meanwhile, since the rows may then be mixed.
-func (p *openPart) fill(b *batch) (at text.Position, err error) {
+func (p *openPart) fill(b *filerows.Batch) (at text.Position, err error) {
 	var row format.Row
-	had := len(b.records)
-	for !b.full() {
+	had := len(b.Records)
+	for !b.Full() {
 		if err = p.decoder.Next(&row); err != nil {
 			break
 		}
 		if p.part.Torn && row.Number == p.part.From.Line+1 {
 			row.Invalid = tornLine
 		}
-		b.add(p.file.Name, &row, p.schema)
+		b.Add(p.file.Name, &row, p.schema)
 		at = p.decoder.Position()
 	}
 	if err = p.explain(err); err != nil && err != io.EOF && !errors.As(err, new(contentError)) {
-		b.records = b.records[:had]
+		b.Records = b.Records[:had]
 	}
 	return at, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
 const (
@@ -28,7 +29,7 @@ type reader struct {
 	shard   int
 	cursor  cursor
 	open    *openPart // nil between parts
-	schemas map[string]sources.Header
+	schemas filerows.Schemas
 	ended   bool // the last piece had End
 
 	expected    int   // rows in the next piece
@@ -86,9 +87,9 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 // gather reads parts until the piece is full. If an error follows some progress, the progress is
 // returned, and the next call meets the error again.
 func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, error) {
-	b, before, start := newBatch(r.origin.pieceRows, r.expected), r.cursor, time.Now()
+	b, before, start := filerows.NewBatch(r.origin.pieceRows, r.expected), r.cursor, time.Now()
 	for _, part := range v.Parts {
-		if b.full() || r.cursor != before && time.Since(start) > gatherFor {
+		if b.Full() || r.cursor != before && time.Since(start) > gatherFor {
 			break
 		}
 		err := r.readPart(ctx, v.Catalog, part, b)
@@ -106,55 +107,39 @@ func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, erro
 		r.cursor = cursor{catalog: v.Catalog, part: part.Number + 1}
 		return r.piece(nil, gap), nil
 	}
-	if r.expected = 0; b.full() {
-		r.expected = len(b.records)
+	if r.expected = 0; b.Full() {
+		r.expected = len(b.Records)
 	} else {
-		b.records = slices.Clone(b.records) // frees the reserved room
+		b.Records = slices.Clone(b.Records) // frees the reserved room
 	}
-	return r.piece(b.records, ""), nil
+	return r.piece(b.Records, ""), nil
 }
 
 // readPart adds rows to b until it is full or the part ends, and advances the cursor past them.
-func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Part, b *batch) (err error) {
+func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Part, b *filerows.Batch) (err error) {
 	if r.open == nil {
 		if r.open, err = r.origin.openPart(r.life, part, r.cursor.at); err != nil {
 			return err
 		}
-		if r.open.schema, err = r.schemaHeader(ctx, r.open.decoder.Schema()); errors.Is(err, sources.ErrSchemaRefused) {
+		if r.open.schema, err = r.schemas.Header(ctx, r.origin.deps, r.open.decoder.Schema()); errors.Is(err, sources.ErrSchemaRefused) {
 			return contentError{err}
 		} else if err != nil {
 			return err
 		}
 	}
-	had := len(b.records)
+	had := len(b.Records)
 	at, err := r.open.fill(b)
-	r.rows += int64(len(b.records) - had)
+	r.rows += int64(len(b.Records) - had)
 	if err == io.EOF {
 		r.bytes += storedSize(part)
 		r.cursor = cursor{catalog: catalogID, part: part.Number + 1}
 		r.closePart()
 		return nil
 	}
-	if len(b.records) > had {
+	if len(b.Records) > had {
 		r.cursor = cursor{catalogID, part.Number, at}
 	}
 	return err
-}
-
-func (r *reader) schemaHeader(ctx context.Context, schema string) (h sources.Header, err error) {
-	const most = 100
-	h, ok := r.schemas[schema]
-	if ok || schema == "" {
-		return h, nil
-	}
-	if h, err = r.origin.deps.Schema(ctx, schema); err != nil {
-		return h, err
-	}
-	if len(r.schemas) >= most {
-		clear(r.schemas)
-	}
-	r.schemas[schema] = h
-	return h, nil
 }
 
 // resolve decides about a part that cannot be read. Without an error the part is passed, and gap

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/sources/files/internal/csv"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
 // Formats, as the configuration names them.
@@ -26,7 +27,7 @@ const SampleBytes = 64 << 10
 
 // maxBlock bounds what must be in memory at once: an Avro block, a buffer of a record batch, or a
 // decompressed Parquet or Arrow file.
-const maxBlock = 256 << 20
+const maxBlock = filerows.MaxBlock
 
 // Options apply to all files of a source.
 type Options struct {
@@ -46,12 +47,8 @@ type File struct {
 	Limit  int64 // where the text ends; 0 means with the file
 }
 
-// Row is one record. Its slices are valid until the next call of Next.
-type Row struct {
-	Value, Key []byte
-	Number     int64  // of its line or row, from 1
-	Invalid    string // why Value could not be parsed
-}
+// Row is one record.
+type Row = filerows.Row
 
 // Decoder reads rows. One goroutine uses it.
 type Decoder interface {
@@ -69,7 +66,7 @@ func IsText(format string) bool { return format == NDJSON || format == CSV }
 
 // Open returns a Decoder that starts at a position.
 func Open(f File, at text.Position, o Options) (d Decoder, err error) {
-	defer recoverCorrupt(&err)
+	defer filerows.Recover(&err)
 	c, err := inspect(f)
 	if err != nil {
 		return nil, err
@@ -98,13 +95,6 @@ func (c *content) open(at text.Position, o Options) (Decoder, error) {
 
 // ErrUnknown means that the format of a file is not known.
 var ErrUnknown = errors.New("unknown file extension; set format")
-
-// recoverCorrupt turns a panic into an error. The Parquet library panics on corrupt input.
-func recoverCorrupt(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("the file is corrupt: %v", p)
-	}
-}
 
 const arrowFileMagic = "ARROW1\x00\x00"
 

@@ -1,4 +1,4 @@
-package files
+package filerows
 
 import (
 	"slices"
@@ -6,7 +6,6 @@ import (
 
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
-	"github.com/stream-arrow/twgd/sources/files/internal/format"
 )
 
 const (
@@ -14,24 +13,33 @@ const (
 	maxSlab      = 128 << 10
 )
 
-// batch collects the records of a piece. Their bytes and headers share a few allocations.
-type batch struct {
-	records []sources.Record
+// PieceRows returns how many rows a piece may have at a limit of records per second, where 0 means none.
+func PieceRows(rate int) int {
+	if rate > 0 {
+		return min(max(rate/10, 1), maxPieceRows)
+	}
+	return maxPieceRows
+}
+
+// Batch collects the records of a piece. Their bytes and headers share a few allocations.
+type Batch struct {
+	Records []sources.Record
 	limit   int
 	size    int
 	slab    []byte
 	headers []sources.Header
 }
 
-// newBatch reserves room for the expected number of rows.
-func newBatch(limit, expected int) *batch {
-	return &batch{limit: limit, records: make([]sources.Record, 0, min(limit, expected+expected/16))}
+// NewBatch reserves room for the expected number of rows.
+func NewBatch(limit, expected int) *Batch {
+	return &Batch{limit: limit, Records: make([]sources.Record, 0, min(limit, expected+expected/16))}
 }
 
-func (b *batch) full() bool { return len(b.records) >= b.limit || b.size >= driver.PieceBytes }
+// Full reports whether the piece is large enough.
+func (b *Batch) Full() bool { return len(b.Records) >= b.limit || b.size >= driver.PieceBytes }
 
-// add copies a row. schema is empty for JSON.
-func (b *batch) add(file string, row *format.Row, schema sources.Header) {
+// Add copies a row. schema is empty for JSON.
+func (b *Batch) Add(file string, row *Row, schema sources.Header) {
 	const numberBytes, mostHeaders = 21, 2
 	need := len(row.Value) + len(row.Key) + len(file) + numberBytes
 	if b.size += need; cap(b.slab)-len(b.slab) < need {
@@ -53,11 +61,11 @@ func (b *batch) add(file string, row *format.Row, schema sources.Header) {
 		b.headers = append(b.headers, schema)
 	}
 	r.Headers = slices.Clip(b.headers[first:])
-	b.records = append(b.records, r)
+	b.Records = append(b.Records, r)
 }
 
 // keep returns what was appended to the slab.
-func (b *batch) keep(extended []byte) []byte {
+func (b *Batch) keep(extended []byte) []byte {
 	added := slices.Clip(extended[len(b.slab):])
 	b.slab = extended
 	return added
