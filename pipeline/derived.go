@@ -36,6 +36,9 @@ func (s *Config) traitsOf(k *SinkConfig) (t tables.Traits) {
 
 func (s *Config) checkTables(d *config.File, path string) {
 	s.Definitions().Check(d.Report(path))
+	for _, mistake := range s.Definitions().Mistakes() {
+		d.ProblemInside(s.Definitions().Locate(path, mistake))
+	}
 	if len(s.Tables) > 0 && !s.Decode.Value.Given() && !d.Noted(path+".decode.value") {
 		d.Problem(path+".tables", config.Problem{Text: "tables require decode.value in the stream, such as decode: {value: {format: json, others: infer}}"})
 	}

@@ -22,6 +22,7 @@ type File struct {
 	aliased  int                 // number of nodes visited below aliases
 	inAlias  int
 	warnings []string
+	source   *texts
 }
 
 // Given reports whether the file has the key.

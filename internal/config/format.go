@@ -79,6 +79,7 @@ type Loaded struct {
 	spec   *field
 	value  reflect.Value
 	hidden map[string]bool // paths with values from other files, which are secret
+	file   *File
 }
 
 // field describes one option, from its tags and its type. This package uses options only through a

@@ -30,6 +30,7 @@ func (f Format) Load(files []Text, env func(string) (string, bool), v any, compl
 		at: map[string]position{}, bad: map[string]bool{}, hidden: map[string]bool{}}
 	l := &Loaded{spec: f.spec(), hidden: d.hidden, value: reflect.ValueOf(v).Elem()}
 	all := texts{files: files}
+	d.source, l.file = &all, d
 	root, faults := all.parse()
 	d.problems = faults
 	if root != nil {

@@ -46,7 +46,7 @@ func (d Definitions) Names() (out []string) {
 
 var ruleName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
 
-// Check reports the mistakes that show without the stream's columns. Keys are relative to the stream.
+// Check reports the mistakes outside queries and rules, which Mistakes finds. Keys are relative to the stream.
 func (d Definitions) Check(report config.Report) {
 	if len(d.Tables) > MaxTables {
 		report("tables", "", fmt.Sprintf("a stream may have %d tables, and has %d", MaxTables, len(d.Tables)))
@@ -62,13 +62,6 @@ func (d Definitions) Check(report config.Report) {
 			if !ruleName.MatchString(name) {
 				report(key+"expect", config.Quote(name), "a rule's name has up to 63 letters, digits, hyphens and underscores")
 			}
-		}
-		if t.SQL == "" {
-			continue
-		}
-		var mistake *TableError
-		if _, err := d.chain(t); errors.As(err, &mistake) && mistake.Table == t.Name {
-			report(key+mistake.key(), "", mistake.place())
 		}
 	}
 }
@@ -90,20 +83,6 @@ func (e *TableError) Error() string { return "table " + e.Table + ", " + e.cause
 
 // UnknownColumn reports whether the mistake would go away if the input gained a column.
 func (e *TableError) UnknownColumn() bool { return strings.Contains(e.cause.Text, sql.UnknownColumn) }
-
-func (e *TableError) key() string {
-	if e.cause.Rule != "" {
-		return "expect"
-	}
-	return "sql"
-}
-
-func (e *TableError) place() string {
-	if e.cause.Rule != "" {
-		return e.cause.Error()
-	}
-	return fmt.Sprintf("line %d, column %d of the query: %s", e.cause.Line, e.cause.Column, e.cause.Text)
-}
 
 // step is a parsed table.
 type step struct {
