@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 // NodeStatus is what one node says of a stream.
@@ -44,6 +46,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		for j := range n.Sinks {
 			out.joinSink(&n.Sinks[j], n, len(all) > 1)
 		}
+		out.Tables = tables.Merge(out.Tables, n.Tables)
 	}
 	slices.SortFunc(out.Partitions, func(a, b PartitionStatus) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))

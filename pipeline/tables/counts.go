@@ -2,15 +2,27 @@ package tables
 
 import (
 	"maps"
+	"regexp"
 	"slices"
+
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Counts say what a table has made of some records.
 type Counts struct {
-	Written  int64            `json:"written"`  // rows
-	Filtered int64            `json:"filtered"` // rows that its where clause dropped
-	Rejected int64            `json:"rejected"` // records
-	Rules    map[string]int64 `json:"rules"`    // rejected records by rule; the others failed in the query
+	Written  int64            `json:"written"`         // rows
+	Filtered int64            `json:"filtered"`        // rows that its where clause dropped
+	Rejected int64            `json:"rejected"`        // records
+	Rules    map[string]int64 `json:"rules,omitempty"` // rejected records by rule; the others failed in the query
+}
+
+// Failed returns how many records were rejected by an expression of the query, and not by a rule.
+func (c Counts) Failed() int64 {
+	n := c.Rejected
+	for _, byRule := range c.Rules {
+		n -= byRule
+	}
+	return n
 }
 
 // Tally has counts by table.
@@ -47,44 +59,87 @@ type Status struct {
 	Name  string   `json:"name"`
 	From  string   `json:"from"`  // a table, or the stream
 	Sinks []string `json:"sinks"` // that tap it
+	// Counts are those of the sink in BySink that has committed the most.
 	Counts
+	// BySink has an entry for each sink that taps this table or one below it. Without any, the table is not computed.
+	BySink map[string]Counts `json:"by_sink"`
 }
 
-// Status lists the tables in the order of the configuration. A table's counts are those of the sink below
-// it that has committed the most. No sink below a table means that it is not computed.
-func (g *Graph) Status() []Status {
-	all := slices.Clone(g.outline())
-	for i := range all {
-		s := &all[i]
-		s.Rules = maps.Clone(s.Rules)
-		for _, t := range g.taps {
-			t.mu.Lock()
-			if c := t.totals[s.Name]; c.Written+c.Filtered+c.Rejected > s.Written+s.Filtered+s.Rejected {
-				s.Written, s.Filtered, s.Rejected = c.Written, c.Filtered, c.Rejected
-				maps.Copy(s.Rules, c.Rules)
-			}
-			t.mu.Unlock()
+// add adds what a sink has committed. It shares no map with more.
+func (s *Status) add(sink string, more Counts) {
+	s.BySink[sink] = Tally{sink: s.BySink[sink]}.Add(Tally{sink: more})[sink]
+	most := int64(-1)
+	for _, name := range slices.Sorted(maps.Keys(s.BySink)) {
+		if c := s.BySink[name]; c.Written+c.Filtered+c.Rejected > most {
+			s.Counts, most = c, c.Written+c.Filtered+c.Rejected
+		}
+	}
+}
+
+// Merge adds the tables of another node to all, which is nil or an earlier result.
+func Merge(all, node []Status) []Status {
+	for _, s := range node {
+		i := slices.IndexFunc(all, func(have Status) bool { return have.Name == s.Name })
+		if i < 0 {
+			i, all = len(all), append(all, Status{Name: s.Name, From: s.From, Sinks: s.Sinks, BySink: map[string]Counts{}})
+		}
+		for sink, c := range s.BySink {
+			all[i].add(sink, c)
 		}
 	}
 	return all
 }
 
-// describeTables returns the tables without counts.
+// Status lists the tables in the order of the configuration.
+func (g *Graph) Status() []Status {
+	all := Merge(nil, g.outline())
+	for _, t := range g.taps {
+		t.mu.Lock()
+		for i := range all {
+			if _, below := all[i].BySink[t.sink]; below {
+				all[i].add(t.sink, t.totals[all[i].Name])
+			}
+		}
+		t.mu.Unlock()
+	}
+	return all
+}
+
+// describeTables returns the tables with all counts at 0.
 func (g *Graph) describeTables() (out []Status) {
 	for _, table := range g.Tables {
-		s := Status{Name: table.Name, Sinks: []string{}, Counts: Counts{Rules: map[string]int64{}}}
+		s := Status{Name: table.Name, Sinks: []string{}, BySink: map[string]Counts{}}
 		if steps, err := g.chain(table); err == nil {
 			s.From = steps[len(steps)-1].query.From()
 		}
+		zero := Counts{Rules: map[string]int64{}}
 		for rule := range table.Expect {
-			s.Rules[rule] = 0
+			zero.Rules[rule] = 0
 		}
 		for _, t := range g.taps {
-			if t.plan != nil && t.plan.nodes[len(t.plan.nodes)-1].Name == table.Name {
+			if t.plan == nil {
+				continue
+			}
+			i := slices.IndexFunc(t.plan.nodes, func(n node) bool { return n.Name == table.Name })
+			if i >= 0 {
+				s.BySink[t.sink] = zero
+			}
+			if i == len(t.plan.nodes)-1 {
 				s.Sinks = append(s.Sinks, t.sink)
 			}
 		}
 		out = append(out, s)
 	}
 	return out
+}
+
+var rejectedBy = regexp.MustCompile(`^table ([a-z0-9_]+), (?:rule ([A-Za-z0-9_-]+): )?`)
+
+// RejectedBy returns the table and the rule that a reject names. The rule is empty if an expression of the
+// query failed, and both are empty for reasons other than dq.
+func RejectedBy(reason, detail string) (table, rule string) {
+	if m := rejectedBy.FindStringSubmatch(detail); m != nil && reason == sinks.ReasonQuality {
+		return m[1], m[2]
+	}
+	return "", ""
 }
