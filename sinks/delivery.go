@@ -23,7 +23,9 @@ type Relaxable interface {
 
 // Deriving is implemented by the options of sinks that can take the rows of a derived table. Such a
 // Batch has no row for a record that was filtered out. If the table is indexed, it repeats a record and
-// its id for each of the record's rows, and the last column of Values is column.RowIndex.
+// its id for each of the record's rows, and the last column of Values is column.RowIndex. The rows of a
+// record are adjacent and in one Batch. The sink stores all of them, or none and reports one Reject.
+// Record.Value is the original, and must not reach the destination.
 type Deriving interface {
 	// CheckDerived returns why these options cannot take such rows, or "".
 	CheckDerived(indexed bool) string

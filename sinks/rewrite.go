@@ -22,8 +22,9 @@ type FileRewriter interface {
 type TableRewriter interface {
 	Eraser
 
-	// Rewrite returns a Writer whose Commit updates existing rows and inserts missing ones. It deletes
-	// nothing, and does not change columns that the sink does not write.
+	// Rewrite returns a Writer whose Commit updates existing rows and inserts missing ones. It does not
+	// change the user's own columns. For a derived table, it replaces the rows of each record that it gets:
+	// it deletes those whose index is gone, and clears the columns that the query no longer has.
 	Rewrite() (Writer, error)
 
 	// WithRows returns the offsets of those records of one partition that have a row.

@@ -195,7 +195,7 @@ type Receipt struct {
 	Spans    map[record.Partition]record.SpanSet
 	Rows     int64
 	Bytes    int64 // written to the destination
-	Rejected int64
+	Rejected int64 // records, however many rows each had
 
 	// Holds is all that the destination covers of these partitions, Spans included, as read in the
 	// commit itself. It is nil if the sink would need another request for it.

@@ -15,6 +15,12 @@ func TestPyarrow(t *testing.T) {
 	valid := Config{To: server.URL, Path: flightlab.Path, Token: flightlab.Token, TLS: TLSConfig{CAFile: server.CAFile}, Confirm: "batch", MaxMessage: 16 << 20}
 	sinktest.Run(t, func(t *testing.T) sinktest.Fixture { return server.Fixture(t.Name(), &valid) })
 
+	typed := valid
+	typed.Rows, typed.MaxMessage = "typed", 64<<10
+	sinktest.RunDerived(t, func(t *testing.T) sinktest.DerivedFixture {
+		return server.DerivedFixture(t.Name(), &typed, int(typed.MaxMessage))
+	})
+
 	for want, change := range map[string]func(*Config){
 		"check the option token": func(c *Config) { c.Token = "wrong" },
 		"check the option path":  func(c *Config) { c.Path = "other" },

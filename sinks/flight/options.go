@@ -44,6 +44,7 @@ func (t TLSConfig) files() *tlsfiles.Files {
 var (
 	_ sinks.Config    = (*Config)(nil)
 	_ sinks.Completer = (*Config)(nil)
+	_ sinks.Deriving  = (*Config)(nil)
 )
 
 // Complete implements sinks.Completer.
@@ -55,6 +56,9 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 		c.Path = stream.Name
 	}
 }
+
+// CheckDerived implements sinks.Deriving.
+func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {

@@ -46,16 +46,20 @@ type SnapshotsConfig struct {
 var (
 	_ sinks.Config    = (*Config)(nil)
 	_ sinks.Completer = (*Config)(nil)
+	_ sinks.Deriving  = (*Config)(nil)
 )
 
 // Complete implements sinks.Completer.
 func (c *Config) Complete(stream sinks.StreamInfo, _ func(key string) bool) {
-	if c.Rows == "" && stream.Decodes {
+	if c.Rows == "" && (stream.Decodes || stream.Derived) {
 		c.Rows = "typed"
 	} else if c.Rows == "" {
 		c.Rows = "bytes"
 	}
 }
+
+// CheckDerived implements sinks.Deriving.
+func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {

@@ -44,6 +44,9 @@ func (l *load) Add(b *sinks.Batch) error {
 	case l.sink.config.Typed() && len(b.Records) > 0 && (b.Values == nil || b.Values.Rows() != len(b.Records)):
 		return fmt.Errorf("add %v of %v: the sink is typed, but the batch has no decoded values", b.Span, b.Partition)
 	}
+	if err := b.CheckIndex(l.sink.deps.Indexed); err != nil {
+		return err
+	}
 	if had := l.spans[b.Partition]; had.Overlaps(b.Span) {
 		b, _ = b.Filter(func(r *record.Record) bool { return had.Overlaps(record.Span{From: r.Offset, To: r.Offset + 1}) })
 	}
@@ -117,7 +120,7 @@ func (l *load) encode(f *openFile, b *sinks.Batch) {
 
 func (l *tableLoad) noteRows(b *sinks.Batch, rejected []sinks.Reject) {
 	set, run := l.rows[b.Partition], record.Span{}
-	for i := range b.Records {
+	for i := range b.EachRecord() {
 		if offset := b.Records[i].Offset; offset != run.To {
 			set.Add(run)
 			run = record.Span{From: offset, To: offset}

@@ -57,13 +57,21 @@ func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
 	return l, nil
 }
 
+// emptyShape returns the shape of rows that have only the columns of every table, or nil for bytes.
+func (s *Sink) emptyShape() *column.Shape {
+	if s.deps.Indexed {
+		return &column.Shape{Fields: []column.Field{{ID: 1, Name: column.RowIndex, Type: column.Type{Kind: column.Int32}}}}
+	}
+	return s.config.emptyShape()
+}
+
 // open checks that the table can take the sink's metadata columns.
 func (t *table) open(ctx context.Context) error {
 	v, err := t.loadOrCreate(ctx)
 	if err != nil {
 		return err
 	}
-	l, err := t.layout(t.sink.config.emptyShape())
+	l, err := t.layout(t.sink.emptyShape())
 	if err == nil {
 		_, err = v.fit(l, t.sink.config.Typed())
 	}
@@ -88,7 +96,7 @@ func (t *table) loadOrCreate(ctx context.Context) (*view, error) {
 
 // create creates the table with the metadata columns.
 func (t *table) create(ctx context.Context) (*view, error) {
-	l, err := t.layout(t.sink.config.emptyShape())
+	l, err := t.layout(t.sink.emptyShape())
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +128,10 @@ func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
 	if typed != bytes && typed != v.sink.config.Typed() {
 		return mapping.Fit{}, blocked("it was written with rows: %s, and the row format cannot be changed; restore the setting, or use another table",
 			map[bool]string{false: "bytes", true: "typed"}[typed])
+	}
+	if _, indexed := v.columns.Column(column.RowIndex); indexed != v.sink.deps.Indexed && (indexed || len(v.writers()) > 0) {
+		return mapping.Fit{}, blocked("its rows are identified by %s, not %s, and adding or removing unnest would change that; restore the query, or use another table",
+			sinks.RowKey(indexed), sinks.RowKey(!indexed))
 	}
 	fit, err := v.columns.Fit(l.Schema())
 	switch {

@@ -24,6 +24,8 @@ type Config struct {
 	Batch          BatchConfig      `yaml:"batch" doc:"Send thresholds; the first one reached applies."`
 	TLS            TLSConfig        `yaml:"tls" doc:"Encryption."`
 	SASL           SASLConfig       `yaml:"sasl" doc:"Authentication."`
+
+	derived bool // the sink takes a derived table
 }
 
 // BatchConfig limits how long records are collected before they are sent.
@@ -90,8 +92,8 @@ func (c *Config) CommitAt() sinks.Roll {
 	return sinks.Roll{Rows: int64(c.Batch.Rows), Bytes: 8 << 20, Age: time.Duration(c.Batch.Age)}
 }
 
-// Typed returns false: values are forwarded as they are.
-func (*Config) Typed() bool { return false }
+// Typed implements sinks.Config. Values are forwarded as they are, unless the sink takes a derived table.
+func (c *Config) Typed() bool { return c.derived }
 
 // New implements sinks.Config.
 func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -164,8 +165,8 @@ func (w *writer) conclude(h *shipment) error {
 	t := s.topics[h.to.topic]
 	switch _, refused := recordRefusals[h.err]; {
 	case h.err == nil, h.err == kerr.DuplicateSequenceNumber:
-		s.producer.settle(h.to, q.head.rows)
-		w.acked += int64(q.head.rows)
+		s.producer.settle(h.to, q.head.messages)
+		w.acked += int64(q.head.messages)
 		w.sent += int64(len(h.stamped))
 		q.rows, q.most = q.rows[q.head.rows:], min(2*q.most, len(q.rows))
 	case refused:
@@ -199,9 +200,13 @@ func (w *writer) isolate(h *shipment, t *topic) {
 	if n == 1 {
 		h.invalid = map[int]error{0: h.err}
 	}
-	kept := q.rows[:0]
+	kept, message := q.rows[:0], 0
 	for i, r := range q.rows {
-		if cause := h.invalid[i]; cause != nil && i < n {
+		var cause error
+		for end := message + r.messages(); i < n && message < end; message++ {
+			cause = cmp.Or(cause, h.invalid[message])
+		}
+		if cause != nil {
 			w.reject(r, recordRefusals[cause])
 		} else {
 			kept = append(kept, r)

@@ -48,7 +48,9 @@ func (r *row) original() *record.Record {
 	body := kbin.Reader{Src: r.body}
 	out := &record.Record{Key: body.VarintBytes(), Value: body.VarintBytes(), Timestamp: r.timestamp, Offset: r.offset, ProducerID: r.producerID,
 		LeaderEpoch: r.leaderEpoch, ProducerEpoch: r.producerEpoch, TimestampType: r.timestampType, Transactional: r.transactional}
-	body.Varint()
+	if body.Varint(); r.derived != nil {
+		out.Value = r.derived.value
+	}
 	for range r.headers {
 		out.Headers = append(out.Headers, record.Header{Key: body.VarintString(), Value: body.VarintBytes()})
 	}
@@ -57,7 +59,8 @@ func (r *row) original() *record.Record {
 
 // batch is a record batch without its producer and sequence number. It does not change.
 type batch struct {
-	rows                int
+	rows                int // of the queue
+	messages            int // more than rows if they were unnested
 	size                int // of the records before compression
 	codec               kgo.CompressionCodecType
 	firstTime, lastTime int64 // of the first record, and the greatest
@@ -82,13 +85,17 @@ func (e *encoder) encode(rows []*row, limit int, compressor kgo.Compressor) *bat
 	b := &batch{firstTime: rows[0].timestamp, lastTime: rows[0].timestamp}
 	plain := e.plain[:0]
 	for i, r := range rows {
-		if i > 0 && batchHeader+len(plain)+recordPrefix+len(r.body) > limit {
+		if i > 0 && batchHeader+len(plain)+recordPrefix+r.size() > limit {
 			break
 		}
 		delta := r.timestamp - b.firstTime
-		plain = kbin.AppendVarint(plain, int32(1+kbin.VarlongLen(delta)+kbin.VarintLen(int32(i))+len(r.body)))
-		plain = kbin.AppendVarint(kbin.AppendVarlong(append(plain, 0), delta), int32(i))
-		plain = append(plain, r.body...)
+		for k := range r.messages() {
+			body, at := r.message(k), int32(b.messages)
+			plain = kbin.AppendVarint(plain, int32(1+kbin.VarlongLen(delta)+kbin.VarintLen(at)+len(body)))
+			plain = kbin.AppendVarint(kbin.AppendVarlong(append(plain, 0), delta), at)
+			plain = append(plain, body...)
+			b.messages++
+		}
 		b.rows, b.lastTime = i+1, max(b.lastTime, r.timestamp)
 	}
 	b.size, b.records = len(plain), plain
@@ -111,8 +118,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (b *batch) stamped(producerID int64, epoch int16, sequence int32) []byte {
 	header := kmsg.RecordBatch{
 		Length: int32(batchHeader - 12 + len(b.records)), PartitionLeaderEpoch: -1, Magic: 2, Attributes: int16(b.codec),
-		LastOffsetDelta: int32(b.rows - 1), FirstTimestamp: b.firstTime, MaxTimestamp: b.lastTime,
-		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: sequence, NumRecords: int32(b.rows), Records: b.records,
+		LastOffsetDelta: int32(b.messages - 1), FirstTimestamp: b.firstTime, MaxTimestamp: b.lastTime,
+		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: sequence, NumRecords: int32(b.messages), Records: b.records,
 	}
 	out := header.AppendTo(make([]byte, 0, batchHeader+len(b.records)))
 	binary.BigEndian.PutUint32(out[crcAt:], crc32.Checksum(out[crcAt+4:], castagnoli))

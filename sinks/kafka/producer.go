@@ -29,7 +29,7 @@ type producer struct {
 // admits reports whether b may be sent under this identity.
 func (p *producer) admits(to destination, b *batch) bool {
 	unsettled := p.doubt[to]
-	return p.next != nil && (unsettled == nil || unsettled == b) && int(p.next[to]) <= math.MaxInt32-b.rows
+	return p.next != nil && (unsettled == nil || unsettled == b) && int(p.next[to]) <= math.MaxInt32-b.messages
 }
 
 // stamp returns b with its sequence numbers. repeated says that it may have been stored before.

@@ -21,7 +21,7 @@ type writer struct {
 	queues   map[destination]*queue
 	rejects  []sinks.Reject
 	reported int   // of rejects
-	acked    int64 // rows
+	acked    int64 // messages
 	sent     int64 // bytes of acknowledged batches
 }
 
@@ -34,6 +34,7 @@ type run struct {
 // row is one record. Only its body and timestamp are sent; the other fields are for a reject.
 type row struct {
 	body                          []byte
+	derived                       *derivation // nil unless body holds a row of a derived table
 	source                        *record.Partition
 	id                            record.ID
 	timestamp, offset, producerID int64
@@ -53,35 +54,59 @@ func (w *writer) Add(b *sinks.Batch) error {
 	if len(b.Records) == 0 {
 		return nil
 	}
+	added := &run{source: b.Partition, rows: make([]row, 0, len(b.Records))}
+	if w.sink.config.derived {
+		w.addDerived(added, b)
+	} else {
+		w.addOriginals(added, b)
+	}
+	w.unrouted = append(w.unrouted, added)
+	w.size.Held += int64(len(b.Records)) * int64(unsafe.Sizeof(row{})+8)
+	return nil
+}
+
+func (w *writer) addOriginals(to *run, b *sinks.Batch) {
 	bound := 0
 	for i := range b.Records {
 		bound += bodyBound(&b.Records[i])
 	}
 	bodies := make([]byte, 0, bound)
-	added := &run{source: b.Partition, rows: make([]row, 0, len(b.Records))}
 	for i := range b.Records {
-		r, from := &b.Records[i], len(bodies)
-		var id *record.ID
-		if w.sink.config.RecordIDHeader {
-			id = &b.IDs[i]
-		}
-		bodies = appendBody(bodies, r, id)
-		copied := row{body: bodies[from:], source: &added.source, id: b.IDs[i], timestamp: r.Timestamp, offset: r.Offset, producerID: r.ProducerID,
-			headers: int32(len(r.Headers)), leaderEpoch: r.LeaderEpoch, producerEpoch: r.ProducerEpoch, timestampType: r.TimestampType, transactional: r.Transactional}
-		switch {
-		case r.Timestamp < -1:
-			w.reject(&copied, "Kafka cannot store a timestamp before 1970")
-		case len(copied.body) > largestRecord:
-			w.reject(&copied, "the record exceeds 96 MiB, the limit of the Kafka sink")
-		default:
-			added.rows = append(added.rows, copied)
-		}
+		copied, from := newRow(to, b, i), len(bodies)
+		bodies = appendBody(bodies, &b.Records[i], w.headerID(b, i))
+		copied.body = bodies[from:]
+		w.accept(to, copied)
 	}
-	w.unrouted = append(w.unrouted, added)
-	w.size.Rows += int64(len(added.rows))
-	w.size.Out += int64(len(bodies))
-	w.size.Held += int64(bound) + int64(len(b.Records))*int64(unsafe.Sizeof(row{})+8)
+	w.size.Held += int64(bound)
+}
+
+// newRow returns record i of b without a body.
+func newRow(in *run, b *sinks.Batch, i int) row {
+	r := &b.Records[i]
+	return row{source: &in.source, id: b.IDs[i], timestamp: r.Timestamp, offset: r.Offset, producerID: r.ProducerID,
+		headers: int32(len(r.Headers)), leaderEpoch: r.LeaderEpoch, producerEpoch: r.ProducerEpoch, timestampType: r.TimestampType, transactional: r.Transactional}
+}
+
+// headerID returns the id of record i, or nil if it is not sent.
+func (w *writer) headerID(b *sinks.Batch, i int) *record.ID {
+	if w.sink.config.RecordIDHeader {
+		return &b.IDs[i]
+	}
 	return nil
+}
+
+// accept appends a row to a run, unless no broker would take it.
+func (w *writer) accept(to *run, r row) {
+	w.size.Out += int64(r.size())
+	switch {
+	case r.timestamp < -1:
+		w.reject(&r, "Kafka cannot store a timestamp before 1970")
+	case r.size() > largestRecord:
+		w.reject(&r, "the record exceeds 96 MiB, the limit of the Kafka sink")
+	default:
+		to.rows = append(to.rows, r)
+		w.size.Rows += int64(r.messages())
+	}
 }
 
 func (w *writer) reject(r *row, detail string) {

@@ -18,7 +18,7 @@ type Config struct {
 	Shared      bool            `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
 	Roll        RollConfig      `yaml:"roll" doc:"A file is closed when it reaches any of these limits."`
 	Compression string          `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec."`
-	Rows        string          `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field."`
+	Rows        string          `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. With from, the default is typed."`
 	Retain      config.Duration `yaml:"retain" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
 	Metadata    string          `yaml:"metadata" default:"all" enum:"all|key" doc:"Metadata columns in typed files. key writes only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
 	Types       string          `yaml:"types" default:"auto" enum:"auto|portable|native" doc:"Parquet column types. portable: readable by Spark, and unchanged when a field is widened. native: UUID, TIME, 32-bit numbers and exact decimal precision; not readable by Spark. auto: the types of the existing files, or portable for a new sink."`
@@ -32,6 +32,21 @@ type RollConfig struct {
 	Rows  int             `yaml:"rows" default:"1000000" min:"1" doc:"Number of rows."`
 	Age   config.Duration `yaml:"age" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
 }
+
+var (
+	_ sinks.Completer = (*Config)(nil)
+	_ sinks.Deriving  = (*Config)(nil)
+)
+
+// Complete implements sinks.Completer.
+func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) {
+	if stream.Derived && !given("rows") {
+		c.Rows = "typed"
+	}
+}
+
+// CheckDerived implements sinks.Deriving.
+func (*Config) CheckDerived(bool) string { return "" }
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
@@ -83,7 +98,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 		return nil, err
 	}
 	s, err := New(Options{Bucket: bucket, Stream: d.Stream, Compression: c.Compression, Target: string(c.To), RowGroup: rowGroup(d.Queue), Typed: c.Typed(), KeyOnly: c.Metadata == "key", Retain: time.Duration(c.Retain),
-		Types: c.Types, ReadOnly: d.ReadOnly, Log: d.Log, PartitionBy: c.PartitionBy, SpoolDir: d.SpoolDir})
+		Indexed: d.Indexed, Types: c.Types, ReadOnly: d.ReadOnly, Log: d.Log, PartitionBy: c.PartitionBy, SpoolDir: d.SpoolDir})
 	if err != nil {
 		return nil, errors.Join(err, bucket.Close())
 	}

@@ -36,8 +36,8 @@ type periodLoad struct {
 
 // Add implements sinks.Writer.
 func (l *periodLoad) Add(b *sinks.Batch) error {
-	if l.replaces != nil && l.layout == nil && b.Values != nil { // files without rows need columns too
-		if err := l.start(b.Values.Shape()); err != nil {
+	if l.replaces != nil {
+		if err := l.assume(b); err != nil {
 			return err
 		}
 	}

@@ -61,11 +61,9 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 type replacement struct{ *load }
 
 // Add implements sinks.Writer. A batch without rows also determines the columns.
-func (r *replacement) Add(b *sinks.Batch) (err error) {
-	if r.layout == nil && b.Values != nil {
-		if err = r.start(b.Values.Shape()); err != nil {
-			return err
-		}
+func (r *replacement) Add(b *sinks.Batch) error {
+	if err := r.assume(b); err != nil {
+		return err
 	}
 	return r.load.Add(b)
 }

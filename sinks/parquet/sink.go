@@ -40,6 +40,8 @@ type Options struct {
 	// KeyOnly leaves out of typed files what does not tell a record from others: the columns from
 	// __kafka_timestamp up to __kafka_key.
 	KeyOnly bool
+	// Indexed typed rows have the column _twg_index, and a record may have several.
+	Indexed bool
 	// Retain is how long files are kept; 0 means for ever.
 	Retain time.Duration
 	// Types is portable, native or auto (default). With auto, Open adopts the types of existing files,
@@ -159,7 +161,14 @@ func (s *Sink) compareForm(ctx context.Context) error {
 			return false, blocked(fmt.Sprintf("the existing files use rows: %s, not %s, and the row format cannot be changed: restore the setting, or add a sink with a new name and location",
 				forms[r.Typed()], forms[s.options.Typed]))
 		}
-		return false, nil
+		if err != nil || r.Indexed() == s.options.Indexed {
+			return false, nil
+		}
+		if r.footer.Rows == 0 { // it may have been written before the columns were known
+			return true, nil
+		}
+		return false, blocked(fmt.Sprintf("the rows of the existing files are identified by %s, not %s, and adding or removing unnest would change that: restore the query, or add a sink with a new name and location",
+			sinks.RowKey(r.Indexed()), sinks.RowKey(s.options.Indexed)))
 	}
 	if s.by != 0 { // manifests would fill the sample
 		return s.sampleTopics(ctx, compare)

@@ -25,6 +25,7 @@ type load struct {
 	writer    *parquetfile.Writer // nil while layout is
 	spool     *parquetfile.Spool
 	rejects   parquetfile.Rejects
+	fed       bool           // a batch had rows, so the columns are final
 	finished  bool           // the footer is in the spool
 	erased    int64          // for the footer
 	receipt   *sinks.Receipt // result of the successful commit
@@ -50,6 +51,14 @@ func (l *load) start(shape *column.Shape) (err error) {
 	return err
 }
 
+// assume gives a file that must exist even without rows the columns of b, until rows arrive.
+func (l *load) assume(b *sinks.Batch) error {
+	if l.fed || l.finished || b.Values == nil {
+		return nil
+	}
+	return l.start(b.Values.Shape())
+}
+
 // admit extends the span by b, if b follows it.
 func (l *load) admit(b *sinks.Batch) error {
 	switch {
@@ -64,10 +73,13 @@ func (l *load) admit(b *sinks.Batch) error {
 	case b.Span.From != l.span.To:
 		return fmt.Errorf("add %v of %v: expected offset %d", b.Span, b.Partition, l.span.To)
 	}
+	if err := b.CheckIndex(l.sink.options.Indexed); err != nil {
+		return err
+	}
 	if err := l.fit(b); err != nil {
 		return err
 	}
-	l.span.To = b.Span.To
+	l.span.To, l.fed = b.Span.To, l.fed || len(b.Records) > 0
 	return nil
 }
 
@@ -77,7 +89,7 @@ func (l *load) fit(b *sinks.Batch) (err error) {
 	case !l.sink.options.Typed || len(b.Records) == 0:
 	case b.Values == nil || b.Values.Rows() != len(b.Records):
 		return fmt.Errorf("add %v of %v: the sink is typed, and not every record has a row of decoded values", b.Span, b.Partition)
-	case l.layout == nil:
+	case !l.fed:
 		err = l.start(b.Values.Shape())
 	case b.Values.Shape() != l.layout.Shape():
 		return fmt.Errorf("add %v of %v: the batch's columns differ from the file's", b.Span, b.Partition)

@@ -88,7 +88,7 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	if err != nil {
 		return sinks.Receipt{}, err
 	}
-	receipt := sinks.Receipt{Spans: l.Spans(), Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: int64(len(l.refused)), Holds: w.holds}
+	receipt := sinks.Receipt{Spans: l.Spans(), Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
 	if p != nil {
 		receipt.Misfits = s.tellMisfits(t, w.survey.count())
 	}
@@ -158,6 +158,7 @@ type writer struct {
 	columns []target // of that group
 	text    []format // of the same columns if they need a text COPY, else nil
 	live    []int    // the rows to write
+	starts  []int    // of unnested rows: the first row of each record to write, then the number of rows
 	merge   bool     // through the temporary table
 	// next is put before the next statement. It ends the savepoint of the last try.
 	next  string
@@ -244,7 +245,9 @@ func (l *load) report(ctx context.Context, report sinks.Report) error {
 	}
 	slices.Sort(rows)
 	for _, i := range rows {
-		rejects = append(rejects, l.reject(i, l.refused[i]))
+		if !l.rows[i].sibling {
+			rejects = append(rejects, l.reject(i, l.refused[i]))
+		}
 	}
 	if err := report(ctx, rejects); err != nil {
 		return &sinks.Error{Kind: sinks.Retry, Reason: "postgres: report rejects", Err: err}
@@ -287,20 +290,35 @@ func (w *writer) writeRows(ctx context.Context, merge bool) error {
 	if merge {
 		w.startMerge()
 	}
+	if err := w.writeGroups(ctx); err != nil {
+		return err
+	}
+	return w.settle(ctx)
+}
+
+func (w *writer) writeGroups(ctx context.Context) error {
+	if w.table.indexed {
+		return w.writeRecords(ctx)
+	}
 	for _, g := range w.groups {
 		if err := w.writeGroup(ctx, g); err != nil {
 			return err
 		}
 	}
-	return w.settle(ctx)
+	return nil
 }
 
-func (w *writer) writeGroup(ctx context.Context, g rowGroup) error {
+// beginGroup selects the columns of the next COPY.
+func (w *writer) beginGroup(g rowGroup) {
 	if w.group = g; w.plan != nil {
 		if w.columns, w.text = w.targets(g.columns); !slices.ContainsFunc(w.text, format.textual) {
 			w.text = nil
 		}
 	}
+}
+
+func (w *writer) writeGroup(ctx context.Context, g rowGroup) error {
+	w.beginGroup(g)
 	h := newHunt(len(g.rows))
 	for s, more := h.next(); more; s, more = h.next() {
 		err := w.put(ctx, g.rows[s.from:s.to])
@@ -351,7 +369,9 @@ func (w *writer) judge(h *hunt, s stretch, err error) error {
 		if w.latest != nil { // it sends other rows than those of s
 			line = -1
 		}
-		if h.failed(s, line) {
+		if w.table.indexed {
+			w.blameRecord(h, s, line, f)
+		} else if h.failed(s, line) {
 			w.load.refuse(w.group.rows[s.from], f)
 		}
 	}
@@ -433,7 +453,7 @@ func (w *writer) mergeSQL() string {
 		insert = w.load.rewrite(w) + insert
 	}
 	if w.table.keyed {
-		insert += columns + " FROM " + staging + " ON CONFLICT (_twg_record_id) DO NOTHING"
+		insert += columns + " FROM " + staging + " ON CONFLICT " + sinks.RowKey(w.table.indexed) + " DO NOTHING"
 	} else {
 		insert += "DISTINCT ON (_twg_record_id) " + columns + " FROM " + staging + " l WHERE NOT EXISTS (SELECT FROM " +
 			w.table.name.sql() + " t WHERE t._twg_record_id = l._twg_record_id)"

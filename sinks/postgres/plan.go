@@ -142,7 +142,7 @@ func (t *table) planFor(shapes []*column.Shape, adds bool) *planner {
 func (p *planner) column(c found) {
 	switch fault := c.unwritable(); {
 	case c.name != column.Extra:
-		if fault == "" && !reservedColumn(c.name) {
+		if fault == "" && (!reservedColumn(c.name) || c.name == column.RowIndex && p.table.indexed) {
 			p.plan.index[c.name] = len(p.plan.columns)
 			p.plan.columns = append(p.plan.columns, c)
 		}
@@ -193,7 +193,7 @@ func (p *planner) shape(s *column.Shape) {
 func (p *planner) columnOf(field string) (int, bool) {
 	c, _ := p.table.find(field)
 	k, ok := p.plan.index[c.name]
-	return k, ok
+	return k, ok && (c.name != column.RowIndex || field == c.name)
 }
 
 // contend gives column k to field i unless an earlier field has it. The order of a shape's fields is
@@ -288,7 +288,10 @@ func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.planI
 func (s *Sink) planIn(t *table, shape *column.Shape) (out []sinks.Place, err error) {
 	if t == nil { // Open would create it
 		extra := found{name: column.Extra, sqlType: "jsonb", typ: valueType{format: formatJSONB}, insert: true}
-		t = &table{name: s.name, owned: true, latest: s.opts.Latest, others: map[string]found{column.Extra: extra}}
+		t = &table{name: s.name, owned: true, latest: s.opts.Latest, indexed: s.opts.Indexed, others: map[string]found{column.Extra: extra}}
+		if t.indexed {
+			t.others[column.RowIndex] = found{name: column.RowIndex, sqlType: "integer", typ: valueType{format: formatInt4}, insert: true}
+		}
 	}
 	p := t.planFor([]*column.Shape{shape}, s.opts.Create)
 	for i, f := range shape.Fields {
@@ -328,7 +331,11 @@ func (s *Sink) faulty(p *planner) error {
 	if len(p.faults) == 0 {
 		return nil
 	}
-	return s.blocks("table %s: %s; alter the column, or declare the field under decode.value.columns", p.table.name, strings.Join(p.faults, "; "))
+	remedy := "declare the field under decode.value.columns"
+	if s.opts.Derived {
+		remedy = "change the query"
+	}
+	return s.blocks("table %s: %s; alter the column, or %s", p.table.name, strings.Join(p.faults, "; "), remedy)
 }
 
 // find returns the column that takes a field: that of the same name, or of its name in lower case.
@@ -373,8 +380,11 @@ func (s *Sink) addColumns(ctx context.Context, t *table, columns []target) error
 		return s.notOwner(t, columns)
 	}
 	return s.session(ctx, "add columns to "+t.name.String(), func(ss *session) error {
-		steps := append(begin(ss.timeout), sql("SET LOCAL lock_timeout = '200ms'"), sql(addColumnsSQL(t, columns)), sql("COMMIT"))
-		_, err := ss.batch(ctx, steps...)
+		steps := append(begin(ss.timeout), sql("SET LOCAL lock_timeout = '200ms'"), sql(addColumnsSQL(t, columns)))
+		for _, c := range columns {
+			steps = append(steps, sql("COMMENT ON COLUMN "+t.name.sql()+"."+quote(c.name)+" IS "+literal(addedComment)))
+		}
+		_, err := ss.batch(ctx, append(steps, sql("COMMIT"))...)
 		return err
 	})
 }

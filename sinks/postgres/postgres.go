@@ -41,6 +41,8 @@ type Options struct {
 	ReadOnly bool    // make no table, and say with sinks.ErrNotCreated that Create would
 	ValueAs  ValueAs // the type of __kafka_value; Bytea by default
 	KeyOnly  bool    // typed rows have of a record's metadata only what tells it from others
+	Derived  bool    // typed rows come from a query
+	Indexed  bool    // typed rows have the key (_twg_record_id, _twg_index), and a record may have several
 	Stream   string  // with Sink the name under which coverage is kept
 	Sink     string
 	StreamID func(context.Context) (record.ID, error) // as in sinks.Deps; nil: always zero
@@ -98,6 +100,8 @@ type Sink struct {
 
 	topic   string // the only one that the table holds, if the sink has a table per topic
 	badName error  // why that topic cannot have a table
+
+	toldKept sync.Once // warns about columns that a rewrite leaves alone
 
 	mu struct {
 		sync.Mutex
@@ -232,7 +236,7 @@ type Config struct {
 	DSN      string      `yaml:"dsn" required:"set the database connection string" secret:"true" pattern:"^(postgres|postgresql)://|=" form:"postgres://user:password@host:5432/database or host=… dbname=…" example:"${PG_DSN:-postgres://localhost:5432/postgres}" doc:"Connection string, as a URL or key=value pairs."`
 	Table    string      `yaml:"table" required:"set the destination table" pattern:"." form:"a name, or schema.name" example:"orders" doc:"Destination table, optionally qualified with a schema. {topic} in the table's name gives each topic its own table. If it has rows but no unique index on _twg_record_id, only the sink that wrote them can use it, under the same name."`
 	Create   bool        `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
-	Rows     string      `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value."`
+	Rows     string      `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
 	Metadata string      `yaml:"metadata" default:"all" enum:"all|key" doc:"Metadata columns of typed rows: all, or only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
 	ValueAs  string      `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
 	Keep     string      `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
@@ -240,6 +244,8 @@ type Config struct {
 	KeyFrom  string      `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key and deletes: ignore."`
 	Deletes  string      `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	Batch    BatchConfig `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
+
+	derived bool // the sink takes a derived table
 }
 
 // BatchConfig says when a transaction is committed.
@@ -326,7 +332,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if c.KeepsLatest() {
 		latest = &Latest{Key: c.keyColumns(), FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 	}
-	s, err := New(Options{DSN: string(c.DSN), Table: c.Table, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, KeyOnly: c.Metadata == "key",
+	s, err := New(Options{DSN: string(c.DSN), Table: c.Table, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, KeyOnly: c.Metadata == "key", Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, StreamID: d.StreamID, Log: d.Log, Latest: latest, NotDurable: d.NotDurable})
 	if err != nil {
 		return nil, err

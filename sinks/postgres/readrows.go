@@ -125,8 +125,12 @@ func (r *rowScan) query() statement {
 	for _, s := range r.spans {
 		within = append(within, fmt.Sprintf("__kafka_offset >= %d AND __kafka_offset < %d", s.From, s.To))
 	}
+	order := "1"
+	if r.table.indexed {
+		order += ", r._twg_index"
+	}
 	return sql("SELECT "+strings.Join(selected, ", ")+" FROM "+r.table.name.sql()+" r WHERE __kafka_topic = $1 AND __kafka_partition = $2 AND ("+
-		strings.Join(within, " OR ")+") ORDER BY 1", r.partition.Topic, number(r.partition))
+		strings.Join(within, " OR ")+") ORDER BY "+order, r.partition.Topic, number(r.partition))
 }
 
 func (r *rowScan) stream(ctx context.Context, ss *session, yield func(sinks.StoredRow) bool) (err error) {

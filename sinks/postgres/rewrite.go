@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -31,17 +32,24 @@ func (s *Sink) Rewrite() (sinks.Writer, error) {
 func (w *writer) updateSQL() string {
 	var set, stored, staged []string
 	for _, c := range w.columns {
-		if c.name != names[colID] {
+		if c.name != names[colID] && c.name != column.RowIndex {
 			name := quote(c.name)
 			set, stored, staged = append(set, name+" = l."+name), append(stored, "t."+name), append(staged, "l."+name)
 		}
 	}
+	for _, name := range w.obsoleteColumns() {
+		set, stored, staged = append(set, quote(name)+" = NULL"), append(stored, "t."+quote(name)), append(staged, "NULL::text")
+	}
+	sameRow := "t._twg_record_id = l._twg_record_id"
+	if w.table.indexed {
+		sameRow += " AND t._twg_index = l._twg_index"
+	}
 	return fmt.Sprintf("SET LOCAL row_security = off; SET LOCAL extra_float_digits = 3; "+
-		"UPDATE %s t SET %s FROM %s l WHERE t._twg_record_id = l._twg_record_id AND ROW(%s)::text <> ROW(%s)::text; ",
-		w.table.name.sql(), strings.Join(set, ", "), staging, strings.Join(stored, ", "), strings.Join(staged, ", "))
+		"UPDATE %s t SET %s FROM %s l WHERE %s AND ROW(%s)::text <> ROW(%s)::text; ",
+		w.table.name.sql(), strings.Join(set, ", "), staging, sameRow, strings.Join(stored, ", "), strings.Join(staged, ", "))
 }
 
-const withRowsSQL = "SELECT e.at FROM unnest($1::uuid[], $2::bigint[]) e (id, at) JOIN %s r ON r._twg_record_id = e.id ORDER BY 1"
+const withRowsSQL = "SELECT DISTINCT e.at FROM unnest($1::uuid[], $2::bigint[]) e (id, at) JOIN %s r ON r._twg_record_id = e.id ORDER BY 1"
 
 // WithRows implements sinks.TableRewriter.
 func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, err error) {

@@ -28,8 +28,11 @@ func (l *load) surveyRows(rows []int, p *plan) *survey {
 	s := &survey{placer: newPlacer(l, p), used: slices.Clone(p.mapped), defaults: make([]byte, len(p.columns))}
 	groups := map[string]int{}
 	for _, i := range rows {
+		if l.rows[i].sibling && l.isRefused(i) {
+			continue
+		}
 		if k, m := s.check(i); m != exact {
-			l.refuse(i, m.in(p.columns[k].name))
+			l.refuseRecord(i, m.in(p.columns[k].name))
 			continue
 		}
 		g, ok := groups[string(s.defaults)]
@@ -47,6 +50,9 @@ func (l *load) surveyRows(rows []int, p *plan) *survey {
 		}
 	}
 	for defaults, g := range groups {
+		if len(l.refused) > 0 { // a later row may have rejected its record
+			s.groups[g].rows = slices.DeleteFunc(s.groups[g].rows, l.isRefused)
+		}
 		for k, used := range s.used {
 			if used && defaults[k] == 0 {
 				s.groups[g].columns = append(s.groups[g].columns, k)

@@ -22,7 +22,9 @@ type table struct {
 	others   map[string]found // by name
 	// keyed is true if there is a unique index on exactly _twg_record_id, which ON CONFLICT needs.
 	keyed bool
-	owned bool // the user may alter the table
+	// indexed is true for unnested rows. Then keyed refers to _twg_record_id and _twg_index.
+	indexed bool
+	owned   bool // the user may alter the table
 
 	readOnly bool     // Open must not create or alter it
 	latest   *Latest  // nil if it has a row for each record; otherwise the fields below apply
@@ -78,7 +80,7 @@ func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, er
 	if err != nil {
 		return nil, err
 	}
-	t := &table{name: n, coverage: name{n.schema, coverageTable}, readOnly: readOnly, latest: s.opts.Latest}
+	t := &table{name: n, coverage: name{n.schema, coverageTable}, readOnly: readOnly, latest: s.opts.Latest, indexed: s.opts.Indexed}
 	if t.stream, err = s.streamID(ctx); err != nil {
 		return nil, err
 	}
@@ -195,7 +197,7 @@ func (o Options) tableDDL(n name) string {
 	for i, c := range o.columns() {
 		line := "  " + c.name + " " + c.sqlType
 		switch {
-		case i == colID && o.Latest == nil:
+		case i == colID && o.Latest == nil && !o.Indexed:
 			line += " PRIMARY KEY"
 		case c.notNull:
 			line += " NOT NULL"
@@ -204,6 +206,9 @@ func (o Options) tableDDL(n name) string {
 	}
 	if o.ValueAs == Typed {
 		lines = append(lines, "  "+column.Extra+" jsonb")
+	}
+	if o.Indexed {
+		lines = append(lines, "  "+column.RowIndex+" integer NOT NULL", "  PRIMARY KEY "+sinks.RowKey(true))
 	}
 	return "CREATE TABLE " + n.sql() + " (\n" + strings.Join(lines, ",\n") + "\n);"
 }
@@ -226,7 +231,7 @@ func coverageDDL(n name) string {
 const columnsSQL = `SELECT a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod), coalesce(b.typreceive, t.typreceive)::text,
   a.attnotnull, a.atthasdef OR a.attidentity <> '', a.attgenerated <> '',
   has_column_privilege(a.attrelid, a.attnum, 'INSERT'), has_column_privilege(a.attrelid, a.attnum, 'SELECT'),
-  a.atttypid, a.atttypmod, t.typreceive::text
+  a.atttypid, a.atttypmod, t.typreceive::text, pg_catalog.col_description(a.attrelid, a.attnum) = '` + addedComment + `'
 FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid LEFT JOIN pg_catalog.pg_type b ON b.oid = t.typbasetype
 WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped`
 
@@ -259,6 +264,9 @@ func (s *Sink) inspect(ctx context.Context, ss *session, t *table) error {
 		return err
 	}
 	t.keyed, t.owned = len(results[0].Rows) > 0, len(results[1].Rows) > 0
+	if err := s.checkRowKey(ctx, ss, t, oid); err != nil {
+		return err
+	}
 	return ss.describe(ctx, t, columns)
 }
 
@@ -287,7 +295,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	for _, r := range rows {
 		yes := func(i int) bool { return string(r[i]) == "t" }
 		columns[string(r[0])] = found{name: string(r[0]), sqlType: string(r[1]), receive: receiver(string(r[2])),
-			notNull: yes(3), filled: yes(4), generated: yes(5), insert: yes(6), selects: yes(7)}
+			notNull: yes(3), filled: yes(4), generated: yes(5), insert: yes(6), selects: yes(7), added: yes(11)}
 	}
 	var problems []string
 	if t.latest != nil {
@@ -439,6 +447,7 @@ type found struct {
 	generated bool
 	insert    bool // we may insert into it
 	selects   bool // we may select it
+	added     bool // by the sink, for a field
 	inKey     bool // of a table of latest rows
 	typ       valueType
 }
@@ -473,7 +482,7 @@ func (o Options) fit(columns map[string]found) (l layout, problems []string) {
 		delete(columns, want.name)
 	}
 	for _, f := range columns {
-		fillable := o.ValueAs == Typed && f.insert && (f.name == column.Extra || !reservedColumn(f.name)) || f.name == versionColumn
+		fillable := o.ValueAs == Typed && f.insert && (f.name == column.Extra || !reservedColumn(f.name)) || f.name == versionColumn || f.name == column.RowIndex
 		if f.notNull && !f.filled && !fillable {
 			problems = append(problems, fmt.Sprintf("column %s is not null and has no default", f.name))
 		}

@@ -12,7 +12,8 @@ import (
 // load holds encoded rows in pooled chunks, with an index of them. It allocates nothing per row.
 // Rejected rows are encoded too, but not sent; the quarantine's records are decoded from them.
 //
-// Invariant: refused has only keys of existing rows, and every row with wild set is in refused.
+// Invariant: refused has only keys of existing rows, and every row with wild set is in refused. It has
+// all rows of a record or none.
 type load struct {
 	sink    *Sink
 	layout  layout
@@ -38,6 +39,7 @@ type place struct {
 	wild            bool   // PostgreSQL cannot hold the timestamp
 	transactional   bool
 	extraExpected   bool   // as in sinks.Batch
+	sibling         bool   // the previous row belongs to the same record
 	value           uint32 // bytes that the row's last column takes, which is the value
 	shape, at       uint32 // of a typed sink: values[shape] has the row's values at this place
 }
@@ -58,12 +60,16 @@ func newLoad(s *Sink, l layout) *load {
 
 // Add implements sinks.Writer.
 func (l *load) Add(b *sinks.Batch) error {
+	indexed := l.sink != nil && l.sink.opts.Indexed
+	if err := b.CheckIndex(indexed); err != nil {
+		return err
+	}
 	l.cover(b.Partition, b.Span)
 	part := l.part(b.Partition)
 	e := newEncoder(l.layout, b.Partition)
 	topic, first := textFault([]byte(b.Partition.Topic)), len(l.rows)
 	for i := range b.Records {
-		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i])
+		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i], indexed && i > 0 && b.IDs[i] == b.IDs[i-1])
 	}
 	if l.sink != nil && l.sink.KeepsLatest() {
 		partition := versionOf(b.Partition)
@@ -91,18 +97,27 @@ func (l *load) part(p record.Partition) uint32 {
 	return uint32(len(l.parts) - 1)
 }
 
-func (l *load) addRow(e *encoder, part uint32, topic string, id record.ID, r *record.Record) {
+func (l *load) addRow(e *encoder, part uint32, topic string, id record.ID, r *record.Record, sibling bool) {
+	if sibling {
+		r = l.sibling(r)
+	}
 	c := l.chunk(e.room(r))
 	from := len(*c)
 	b, wild := e.append(*c, id, r)
 	*c = b
-	if f := l.judge(topic, r, len(b)-from, wild); f.code != "" {
+	var f fault
+	if sibling {
+		f = l.refused[len(l.rows)-1]
+	} else {
+		f = l.judge(topic, r, len(b)-from, wild)
+	}
+	if f.code != "" {
 		l.refused[len(l.rows)] = f
 	} else {
 		l.sent += int64(len(b) - from)
 	}
 	l.rows = append(l.rows, place{chunk: uint32(len(l.chunks) - 1), from: uint32(from), to: uint32(len(b)),
-		part: part, wild: wild, transactional: r.Transactional, value: uint32(4 + len(r.Value))})
+		part: part, wild: wild, sibling: sibling, transactional: r.Transactional, value: uint32(4 + len(r.Value))})
 }
 
 // chunk returns the last chunk, with room for n more bytes.
@@ -239,7 +254,7 @@ func (l *load) refit(to layout) {
 		r, id := decode(old.layout, old.row(i), p.wild)
 		r.Transactional = p.transactional
 		e := newEncoder(to, l.parts[p.part])
-		l.addRow(&e, p.part, textFault([]byte(l.parts[p.part].Topic)), id, &r)
+		l.addRow(&e, p.part, textFault([]byte(l.parts[p.part].Topic)), id, &r, p.sibling)
 		l.rows[i].shape, l.rows[i].at, l.rows[i].extraExpected = p.shape, p.at, p.extraExpected
 	}
 	for i := range l.reported {

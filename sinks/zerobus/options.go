@@ -36,6 +36,7 @@ type Config struct {
 var (
 	_ sinks.Config    = (*Config)(nil)
 	_ sinks.Completer = (*Config)(nil)
+	_ sinks.Deriving  = (*Config)(nil)
 )
 
 // Complete implements sinks.Completer.
@@ -44,6 +45,9 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 		c.Rows = arrowput.DefaultRows(stream)
 	}
 }
+
+// CheckDerived implements sinks.Deriving.
+func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {

@@ -47,6 +47,15 @@ func TestConformance(t *testing.T) {
 	})
 }
 
+func TestDerivedTables(t *testing.T) {
+	sinktest.RunDerived(t, func(t *testing.T) sinktest.DerivedFixture {
+		z := flightlab.StartZerobus(t)
+		c := configFor(z)
+		c.Rows = "typed"
+		return z.DerivedFixture("orders", c, maxMessage)
+	})
+}
+
 func TestStreamAndTokenAreReusedUntilRevoked(t *testing.T) {
 	z, sink := start(t, flightlab.Quirks{})
 	must(t, sink.Open(t.Context()))

@@ -128,7 +128,7 @@ func (b BatchConfig) Roll() sinks.Roll {
 
 // DefaultRows is the value of the option rows if it is auto.
 func DefaultRows(stream sinks.StreamInfo) string {
-	if stream.Decodes {
+	if stream.Decodes || stream.Derived {
 		return "typed"
 	}
 	return "bytes"

@@ -52,8 +52,8 @@ func (w *writer) Add(b *sinks.Batch) error {
 			return errors.New("the batch does not have the row format of the sink")
 		}
 		g := w.groupOf(b)
-		for i := range b.Records {
-			if err := w.addRow(g, b, i); err != nil {
+		for from, to := range b.EachRecord() {
+			if err := w.addRecord(g, b, from, to); err != nil {
 				return err
 			}
 		}
@@ -80,19 +80,48 @@ func (w *writer) groupOf(b *sinks.Batch) *group {
 	return w.byKey[key]
 }
 
-func (w *writer) addRow(g *group, b *sinks.Batch, i int) error {
-	if detail := g.Layout.refusal(&b.Records[i]); detail != "" {
-		w.reject(b, i, sinks.ReasonSink, detail)
+// addRecord adds all rows of a record, or rejects it. They usually fit into the open message. Otherwise
+// they are only measured at first, because a sealed message cannot be taken back.
+func (w *writer) addRecord(g *group, b *sinks.Batch, from, to int) error {
+	if detail := g.Layout.refusal(&b.Records[from]); detail != "" {
+		w.reject(b, from, sinks.ReasonSink, detail)
 		return nil
 	}
-	limit := w.sink.options.MaxMessage
-	size := g.Layout.appendRow(g.open, b, i)
-	switch message := g.Layout.envelope + size; {
-	case message > limit:
-		g.open.Truncate(g.open.Rows())
-		w.reject(b, i, sinks.ReasonOversize, fmt.Sprintf("the row needs an Arrow message of about %d bytes, and the limit is %d", message, limit))
+	before, total, limit := g.open.Rows(), int64(0), w.sink.options.MaxMessage
+	for i := from; i < to; i++ {
+		size := g.Layout.appendRow(g.open, b, i)
+		if message := g.Layout.envelope + size; message > limit {
+			g.open.Truncate(before)
+			w.reject(b, i, sinks.ReasonOversize, fmt.Sprintf("the row needs an Arrow message of about %d bytes, and the limit is %d", message, limit))
+			return nil
+		}
+		if total += size; !w.hasRoom(g, total) {
+			g.open.Truncate(before)
+		} else if err := g.open.EndRow(); err != nil {
+			return err
+		}
+	}
+	if w.hasRoom(g, total) {
+		g.size, w.pending, w.rows = g.size+total, w.pending+total, w.rows+int64(to-from)
 		return nil
-	case g.size > 0 && (g.size+size > usualMessage || g.size+message > limit):
+	}
+	for i := from; i < to; i++ {
+		if err := w.addRow(g, b, i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasRoom reports whether the open message of g can grow by size.
+func (w *writer) hasRoom(g *group, size int64) bool {
+	return g.size+size <= min(usualMessage, w.sink.options.MaxMessage-g.Layout.envelope)
+}
+
+// addRow adds a row that fits into a message of its own.
+func (w *writer) addRow(g *group, b *sinks.Batch, i int) error {
+	size := g.Layout.appendRow(g.open, b, i)
+	if g.size > 0 && !w.hasRoom(g, size) {
 		g.open.Truncate(g.open.Rows())
 		if err := w.seal(g); err != nil {
 			return err

@@ -131,7 +131,9 @@ func (w *fileWriter) nullable(c *column.Column, p *plan, l levels) error {
 	if p.omit {
 		return nil
 	}
-	l = l.optional(c.Valid(), &w.levels)
+	if !p.required {
+		l = l.optional(c.Valid(), &w.levels)
+	}
 	switch c.Type().Kind {
 	case column.Struct:
 		if len(p.children) == 0 {

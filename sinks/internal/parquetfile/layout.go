@@ -62,6 +62,7 @@ type Layout struct {
 // plan is how a decoded field is written.
 type plan struct {
 	omit     bool
+	required bool // the column is column.RowIndex, which is never null
 	stored   column.Type
 	children []plan
 }

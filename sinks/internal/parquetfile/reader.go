@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -39,6 +40,9 @@ func (f *File) Key() string { return f.source.key }
 
 // Typed reports whether the file has a column for each field of its values.
 func (f *File) Typed() bool { return f.MetaData().Schema.ColumnIndexByName(Tombstone) >= 0 }
+
+// Indexed reports whether the file has the column column.RowIndex.
+func (f *File) Indexed() bool { return f.MetaData().Schema.ColumnIndexByName(column.RowIndex) >= 0 }
 
 // Damaged must be deferred. It turns an error or a panic of the decoder into a Blocked error.
 // Errors of the store stay as they are.

@@ -17,8 +17,11 @@ type Rejects struct {
 	reported int
 }
 
-// Add sets aside row i of b.
+// Add sets aside the record of row i of b, once for all of its rows.
 func (r *Rejects) Add(b *sinks.Batch, i int, reason, detail string) {
+	if n := len(r.List); n > 0 && r.List[n-1].ID == b.IDs[i] && r.List[n-1].Offset == b.Records[i].Offset {
+		return
+	}
 	c := clone(&b.Records[i])
 	r.List = append(r.List, sinks.Reject{Partition: b.Partition, Offset: c.Offset, ID: b.IDs[i], Reason: reason, Detail: detail, Record: c})
 	r.memory += c.Size()

@@ -154,13 +154,17 @@ func (b *builder) build(l *Layout) error {
 	return nil
 }
 
-// fields returns the nodes of decoded fields. All may be null.
+// fields returns the nodes of decoded fields. All but column.RowIndex may be null.
 func (b *builder) fields(parent []string, fields []column.Field) (nodes []schema.Node, plans []plan) {
 	for _, f := range fields {
 		path := append(slices.Clip(parent), f.Name)
 		t := b.resolve(path, b.name(f), f.ID)
 		if t.Omit {
 			plans = append(plans, plan{omit: true})
+			continue
+		}
+		if parent == nil && f.Name == column.RowIndex && f.Type.Kind == column.Int32 {
+			nodes, plans = append(nodes, b.scalar(t, required, f.Type)), append(plans, plan{required: true, stored: f.Type})
 			continue
 		}
 		n, p := b.field(path, t, f.Type, optional)

@@ -1,0 +1,63 @@
+package postgres
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+var (
+	_ sinks.Completer = (*Config)(nil)
+	_ sinks.Deriving  = (*Config)(nil)
+)
+
+// Complete implements sinks.Completer.
+func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) {
+	if c.derived = stream.Derived; c.derived && !given("rows") {
+		c.Rows = "typed"
+	}
+}
+
+// CheckDerived implements sinks.Deriving.
+func (c *Config) CheckDerived(indexed bool) string {
+	switch {
+	case !c.KeepsLatest():
+		return ""
+	case indexed:
+		return "keep: latest has one row per key, and cannot take a table with unnest; use keep: all"
+	}
+	return "keep: latest cannot take a derived table, because an update or delete that the query filters out or rejects would leave an outdated row; " +
+		"use keep: all, or remove from and define a view in PostgreSQL"
+}
+
+// addedComment is the comment of a column that the sink has added for a field.
+const addedComment = "added by twgd"
+
+// obsoleteColumns returns the columns that a rewrite of derived rows sets to null: those that the sink has
+// added for a field that the query no longer has. Other columns may hold the user's own data, so they
+// only cause a warning.
+func (w *writer) obsoleteColumns() (obsolete []string) {
+	s := w.load.sink
+	if !s.opts.Derived {
+		return nil
+	}
+	var kept []string
+	for _, name := range slices.Sorted(maps.Keys(w.table.others)) {
+		switch c := w.table.others[name]; {
+		case c.generated || reservedColumn(name) || slices.Contains(w.staged, target{c.name, c.sqlType}):
+		case c.added && !c.required() && !c.hasDefault():
+			obsolete = append(obsolete, name)
+		default:
+			kept = append(kept, name)
+		}
+	}
+	if len(kept) > 0 {
+		s.toldKept.Do(func() {
+			s.opts.Log.Warn("the query does not have these columns, and twgd does not manage them, so they keep their values; drop any that an earlier query filled",
+				"table", w.table.name.String(), "columns", strings.Join(kept, ", "))
+		})
+	}
+	return obsolete
+}
