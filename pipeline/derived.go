@@ -68,6 +68,20 @@ func (s *Config) refuseTable(k *SinkConfig) string {
 	return deriving.CheckDerived(traits.Indexed)
 }
 
+// checkFormerTables refuses a sink that has taken a derived table, and is now configured to take records.
+func (s *Config) checkFormerTables(ctx context.Context, bucket objstore.Bucket) error {
+	for i := range s.Sinks {
+		if k := &s.Sinks[i]; s.TableOf(k) == "" {
+			if had, err := tables.HasPlans(ctx, bucket, s.Name, k.Name); err != nil {
+				return err
+			} else if had {
+				return fmt.Errorf("stream %s %w to start: sink %s has rows of a derived table; restore its from, or give it a new name and a new destination", s.Name, ErrRefused, k.Name)
+			}
+		}
+	}
+	return nil
+}
+
 // derivation is the derived tables of an open stream. It is nil if there are none.
 type derivation struct {
 	graph *tables.Graph

@@ -16,13 +16,14 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // forgetter returns what carries out requests to forget records, for the partitions that this node owns.
 func (s *Stream) forgetter(o *openStream) *forget.Worker {
-	opt := s.cfg.forgetOptions(o.bucket, o.rejects.bucket, o.raw, o.sinks)
+	opt := s.cfg.forgetOptions(o.bucket, o.rejects.bucket, o.raw, o.sinks, o.tables)
 	opt.Owned, opt.Log = o.stillOwned, s.log
 	if o.relay != nil {
 		opt.Raw = relay.Empty{State: o.raw, End: o.relay.Head}
@@ -51,7 +52,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 
 // forgetOptions returns what the worker and a dry run have in common. all has the configured sinks
 // in their order; quarantined may be nil.
-func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.Store, all []sinks.Sink) forget.Options {
+func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.Store, all []sinks.Sink, derived *derivation) forget.Options {
 	opt := forget.Options{Stream: c.Name, Bucket: bucket, Raw: store, SinkNames: store.SinkNames, Unerasable: c.Quarantine.forwardNames()}
 	opt.Versioned = func(ctx context.Context) []string { return c.versioned(ctx, bucket, quarantined, all) }
 	if c.Decode.Value.Given() {
@@ -63,7 +64,7 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 	for i, sink := range all {
 		eraser, _ := sink.(sinks.Eraser)
 		name := c.Sinks[i].Name
-		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name)})
+		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.tap(name))})
 	}
 	return opt
 }
@@ -99,7 +100,7 @@ func (c *Config) unmaskedKeyDecoder(bucket objstore.Bucket) func(context.Context
 }
 
 // forgetFiles returns nil for a sink that writes no files.
-func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sinks.Sink, name string) *forget.Files {
+func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sinks.Sink, name string, tap *tables.Tap) *forget.Files {
 	ranges := c.ranges(bucket, store, sink, name)
 	if ranges == nil {
 		return nil
@@ -115,7 +116,9 @@ func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sink
 			if err == nil {
 				err = store.Duplicates().Each(ctx, p, within, func(d raw.Duplicate) { set.Add(record.Span{From: d.Offset, To: d.Offset + 1}) })
 			}
-			return set, err
+			empty, emptyErr := tap.Empty(ctx, p)
+			set.Union(record.NewSpanSet(empty...))
+			return set, errors.Join(err, emptyErr)
 		},
 	}
 }
@@ -151,7 +154,12 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 		}
 		defer quarantined.Close()
 	}
-	opt := s.Config.forgetOptions(s.Bucket, quarantined, s.Raw, all)
+	derived, err := s.Config.openTables(s.Bucket, s.Raw, true)
+	if err != nil {
+		return forget.Preview{}, err
+	}
+	defer derived.close()
+	opt := s.Config.forgetOptions(s.Bucket, quarantined, s.Raw, all, derived)
 	for i, sink := range all {
 		open := sync.OnceValue(func() error { return sink.Open(ctx) })
 		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe

@@ -300,6 +300,9 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		return nil, err
 	}
 	o.misfits = misfits.NewLedger(misfits.Store{Bucket: o.bucket, Stream: s.cfg.Name}, s.opt.client(), s.log)
+	if err := s.cfg.checkFormerTables(ctx, o.bucket); err != nil {
+		return nil, err
+	}
 	if o.tables, err = s.cfg.openTables(o.bucket, o.raw, false); err != nil {
 		return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
 	}

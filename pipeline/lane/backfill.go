@@ -85,7 +85,7 @@ func (c *carrier) add(ctx context.Context, b *record.Batch) error {
 }
 
 func (c *carrier) addSlice(ctx context.Context, s sifted) error {
-	rows, rejects := s.rows, s.rejects
+	rows := s.rows
 	if c.open != nil && !c.open.takes(c.p, rows.Values) {
 		if c.l.opt.Ranges != nil {
 			return errGrown
@@ -105,7 +105,7 @@ func (c *carrier) addSlice(ctx context.Context, s sifted) error {
 	if err := c.open.sink.Add(rows); err != nil {
 		return err
 	}
-	c.open.took(c.p, rows, rejects)
+	c.open.took(c.p, s)
 	c.l.noteDecoded(c.open, s, c.decoder)
 	held := c.open.sink.Size().Held + c.open.extra
 	c.l.charge(held - c.open.held)

@@ -144,6 +144,9 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	}
 	asked := l.askAll(ld.sink)
 	receipt, err := ld.sink.Commit(ctx, report)
+	if err == nil && l.opt.Ranges != nil && receipt.Rows == 0 {
+		err = l.opt.Table.MarkEmpty(ctx, ld.key, onlySpan(ld))
+	}
 	if err == nil && l.opt.Ranges != nil {
 		err = ofRanges(l.opt.Ranges.Written(ctx, ld.key, onlySpan(ld)))
 	}

@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -42,7 +43,15 @@ func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size in
 		}
 		return tables.Slice{Rows: s.rows, Rejects: s.rejects, Misfits: d.Misfits()}, true
 	}})
-	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, tally: s.Tally}, ok
+	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, tally: s.Tally, passed: s.Passed}, ok
+}
+
+// misfits returns those of the slice that was decoded last.
+func (d *decoder) misfits(s sifted) []sinks.Misfit {
+	if d == nil || d.table != nil {
+		return s.misfits
+	}
+	return d.Misfits()
 }
 
 func (d *decoder) prepare(ctx context.Context) error {
@@ -71,8 +80,11 @@ type Deriver struct {
 }
 
 // NewDeriver returns a deriver that uses the plans as they are recorded now. tap is nil for a stream
-// without derived tables. A maxRecord of 0 means no limit.
+// without derived tables, and values for a sink that takes bytes. A maxRecord of 0 means no limit.
 func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Deriver {
+	if values == nil {
+		return &Deriver{nil, maxRecord}
+	}
 	return &Deriver{newDecoder(values.Decoder(false), tap, false), maxRecord}
 }
 
@@ -80,6 +92,38 @@ func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Derive
 // and plans as needed.
 func (d *Deriver) Derive(ctx context.Context, all *sinks.Batch, f func(tables.Slice) error) error {
 	return siftAll(ctx, d.decoder, all, d.maxRecord, maxSlice, func(s sifted) error {
-		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: s.misfits, Tally: s.tally})
+		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: d.decoder.misfits(s), Tally: s.tally, Passed: s.passed})
 	})
+}
+
+// Derived is what becomes of one record. It was filtered out if it has neither rows nor a Reject.
+type Derived struct {
+	Record   *record.Record
+	ID       record.ID
+	Rows     *sinks.Batch // has the record's rows at From up to To, among others
+	From, To int
+	Reject   *sinks.Reject
+}
+
+// Each calls f with each record of a batch in order, and returns the counts of the tables.
+func (d *Deriver) Each(ctx context.Context, all *sinks.Batch, f func(Derived) error) (tally tables.Tally, err error) {
+	next := 0
+	err = d.Derive(ctx, all, func(s tables.Slice) error {
+		tally = tally.Add(s.Tally)
+		rejects := make(map[int64]*sinks.Reject, len(s.Rejects))
+		for i := range s.Rejects {
+			rejects[s.Rejects[i].Offset] = &s.Rejects[i]
+		}
+		for row := 0; next < len(all.Records) && all.Records[next].Offset < s.Rows.Span.To; next++ {
+			r, first := &all.Records[next], row
+			for row < len(s.Rows.Records) && s.Rows.Records[row].Offset == r.Offset {
+				row++
+			}
+			if err := f(Derived{r, all.IDs[next], s.Rows, first, row, rejects[r.Offset]}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return tally, err
 }

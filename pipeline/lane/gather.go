@@ -193,7 +193,7 @@ func (r *round) added(j *job) {
 		l.drop(e, true, r.now)
 		return
 	}
-	ld.took(e.Batch.Partition, j.rows, j.rejects)
+	ld.took(e.Batch.Partition, j.sifted)
 	l.noteDecoded(ld, j.sifted, j.decoder)
 	ld.next, e.from, e.rest = j.rows.Span.To, j.rows.Span.To, j.rest
 	ld.traced = append(ld.traced, l.opt.Traces.Find(e.Batch.Partition, j.rows.Records, e.Stored)...)

@@ -19,10 +19,7 @@ func (l *Lane) noteDecoded(ld *load, s sifted, d *decoder) {
 	if _, selective := l.opt.Sink.(sinks.Selective); selective || d == nil {
 		return
 	}
-	list := s.misfits
-	if d.table == nil {
-		list = d.Misfits()
-	}
+	list := d.misfits(s)
 	if ld.misfits == nil && len(list) > 0 {
 		ld.misfits = misfits.Counts{}
 	}

@@ -28,6 +28,7 @@ const refusedAgain = time.Minute
 type refusal struct {
 	known   bool      // the sink has taken a row of it
 	why     string    // of the last refused rows
+	bySink  bool      // see tally
 	rows    int       // refused in a row for that reason
 	blocked time.Time // since when the topic is blocked
 	tried   time.Time // when the sink refused it last
@@ -44,11 +45,27 @@ type tally struct {
 	why     string
 	cause   string // of the first one, for people
 	mixed   bool   // there are several reasons
+	bySink  bool   // the first one was decoded, and refused by the sink itself
+	passed  int    // other records, which a derived table has filtered out or rejected
+}
+
+func (t *tally) take(s sifted) {
+	t.passed += s.passed
+	for i := range s.rows.Records {
+		if i == 0 || s.rows.Records[i].Offset != s.rows.Records[i-1].Offset {
+			t.records++
+		}
+	}
+	for i := range s.rejects {
+		if s.rejects[i].Reason != sinks.ReasonQuality {
+			t.records++
+		}
+	}
 }
 
 func (t *tally) refuse(r *sinks.Reject) {
 	if t.refused == nil {
-		t.refused, t.why, t.cause = map[int32]record.SpanSet{}, r.Why(), r.Cause()
+		t.refused, t.why, t.cause, t.bySink = map[int32]record.SpanSet{}, r.Why(), r.Cause(), r.Reason == sinks.ReasonSink
 	}
 	t.mixed = t.mixed || r.Why() != t.why
 	set := t.refused[r.Partition.Number]
@@ -63,8 +80,11 @@ func (t *tally) rejects() (n int) {
 	return n
 }
 
-// whole reports whether all records of the topic were refused for one reason.
-func (t *tally) whole() bool { return t.records > 0 && t.rejects() == t.records && !t.mixed }
+// whole reports whether all records of the topic were refused for one reason. Records that a derived
+// table has passed over show that the topic can be decoded, but not that the sink takes its rows.
+func (t *tally) whole() bool {
+	return t.records > 0 && t.rejects() == t.records && !t.mixed && (t.passed == 0 || t.bySink)
+}
 
 // blocks decides whether a topic is blocked after the load with this tally.
 func (r *refusal) blocks(t *tally) bool {
@@ -85,7 +105,7 @@ func (r *refusal) blocks(t *tally) bool {
 func (r *refusal) note(t *tally) {
 	next := refusal{known: r.known || t.records > t.rejects(), accepted: r.accepted}
 	if t.whole() {
-		next.why, next.rows = t.why, t.records
+		next.why, next.bySink, next.rows = t.why, t.bySink, t.records
 		if r.why == t.why {
 			next.rows += r.rows
 		}
@@ -179,10 +199,10 @@ func (l *Lane) noteRefusals(ld *load) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for t, n := range ld.tallies {
-		if n.records == 0 { // a gap, or duplicates
+		r := l.refusal(t)
+		if n.records == 0 && (n.passed == 0 || r.bySink) { // a gap, duplicates, or filtered records
 			continue
 		}
-		r := l.refusal(t)
 		if !r.blocked.IsZero() {
 			l.opt.Log.Info("topic no longer blocked in sink", "sink", l.opt.Name, "topic", t.name, "event", true)
 		}

@@ -42,3 +42,26 @@ func TestFaultN3Refusal(t *testing.T) {
 	f("one was taken before", 2, load(1, 0, ""), load(999, 999, "a"), load(1, 1, "a"))
 	f("one was taken between", -1, load(99, 99, "a"), load(2, 1, "a"), load(99, 99, "a"))
 }
+
+func TestFilteredRecordsDecideWhetherATopicIsBlocked(t *testing.T) {
+	blocks := func(reason string, loads, refused, passed int) bool {
+		var r refusal
+		for range loads {
+			n := &tally{records: refused, passed: passed}
+			for i := range refused {
+				n.refuse(&sinks.Reject{Offset: int64(i), Reason: reason})
+			}
+			if r.blocks(n) {
+				return true
+			}
+			r.note(n)
+		}
+		return false
+	}
+	if blocks(sinks.ReasonDecode, 20, 100, 1) {
+		t.Error("undecodable records block a topic whose other records are filtered out")
+	}
+	if !blocks(sinks.ReasonSink, 2, 50, 1000) {
+		t.Error("a sink that refuses every row is not blocked, because other records are filtered out")
+	}
+}

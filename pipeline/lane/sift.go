@@ -95,6 +95,7 @@ type sifted struct {
 
 	misfits []sinks.Misfit // found by the decoder, if it was asked
 	tally   tables.Tally
+	passed  int // records that were decoded, and that a derived table has filtered out or rejected
 }
 
 // minExpansion is how many bytes a value may always gain by decoding. Only a larger max_record raises

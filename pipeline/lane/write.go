@@ -38,8 +38,9 @@ func (ld *load) partial() bool { return !ld.file.Empty() && ld.next < ld.file.To
 func (ld *load) hasFailed() bool { return !ld.failing.IsZero() }
 
 // took notes what was added to the load, and what was not because it is rejected.
-func (ld *load) took(p record.Partition, rows *sinks.Batch, rejects []sinks.Reject) {
-	ld.tally(topicOf(p)).records += len(rows.Records) + len(rejects)
+func (ld *load) took(p record.Partition, s sifted) {
+	ld.tally(topicOf(p)).take(s)
+	rejects := s.rejects
 	for i := range rejects {
 		if len(ld.rejects) >= manyRejects { // in a reserved file, which must be whole
 			r := rejects[i].Record

@@ -44,6 +44,9 @@ type storedFunction struct {
 	Returns string   `json:"returns"`
 }
 
+// remote reports whether a sidecar computes the function.
+func (storedFunction) remote() bool { return false }
+
 // describe returns a configured function for a plan.
 func (g *Graph) describe(f FunctionConfig) (storedFunction, error) {
 	return storedFunction{Name: f.Name, Takes: f.Takes, Returns: f.Returns}, nil

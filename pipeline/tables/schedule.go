@@ -55,8 +55,10 @@ func (s *schedule) valid() bool {
 		!slices.ContainsFunc(s.Switches, func(w Switch) bool { return len(w.Plan) != 32 || strings.Trim(w.Plan, "0123456789abcdef") != "" })
 }
 
+func sinkFolder(stream, sink string) string { return stream + "/_plans/sinks/" + sink + "/" }
+
 func (t *Tap) folder(p record.Partition) string {
-	return t.graph.Stream + "/_plans/sinks/" + t.sink + "/" + p.Path() + "/"
+	return sinkFolder(t.graph.Stream, t.sink) + p.Path() + "/"
 }
 
 // readSchedule returns the newest schedule, which is empty if there is none.
@@ -73,7 +75,7 @@ func (t *Tap) readSchedule(ctx context.Context, p record.Partition) (*schedule, 
 	s := new(schedule)
 	s.number, err = objstore.ParseNumber(strings.TrimSuffix(strings.TrimPrefix(key, t.folder(p)), ".json"))
 	if err != nil || json.Unmarshal(body, s) != nil || s.Version != planVersion || !s.valid() {
-		return nil, blocked("%s is corrupt or needs a newer version of twgd; restore it, or delete its folder and run `twgd sink rebuild`", key)
+		return nil, blocked("%s is corrupt or needs a newer version of twgd; restore it, or give the sink a new name and a new destination", key)
 	}
 	return s, nil
 }
@@ -131,4 +133,10 @@ func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, 
 		return t.readSchedule(ctx, p)
 	}
 	return s, err
+}
+
+// HasPlans reports whether a sink has ever taken a derived table.
+func HasPlans(ctx context.Context, bucket objstore.Bucket, stream, sink string) (bool, error) {
+	list, err := bucket.List(ctx, sinkFolder(stream, sink), "", 1)
+	return len(list) > 0, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -38,6 +39,9 @@ func (g *Graph) Tap(sink, table string, written func(context.Context, record.Par
 	}
 	return t, err
 }
+
+// Derives reports whether the sink takes a derived table. t may be nil.
+func (t *Tap) Derives() bool { return t != nil && t.plan != nil }
 
 // Try returns a tap that applies the configured plan of a table to all offsets, and stores nothing. The
 // table need not be one of the graph's, but it may read them.
@@ -81,10 +85,7 @@ func (t *Tap) Begin(ctx context.Context, p record.Partition, next int64, endFile
 func (t *Tap) Replan(ctx context.Context, p record.Partition) error {
 	defer t.Forget(p)
 	for t.plan != nil {
-		s, err := t.readSchedule(ctx, p)
-		if err == nil && s.number > 0 {
-			s, err = t.loadSchedule(ctx, p) // refuses another key
-		}
+		s, err := t.loadSchedule(ctx, p)
 		if err != nil || len(s.Switches) == 1 && s.Switches[0].Plan == t.plan.hash {
 			return err
 		}
@@ -105,6 +106,23 @@ func (t *Tap) Switches(ctx context.Context, p record.Partition) (all []Switch, c
 		return nil, "", err
 	}
 	return s.Switches, t.plan.hash, nil
+}
+
+// Volatile reports whether a recorded plan of a partition calls a sidecar.
+func (t *Tap) Volatile(ctx context.Context, p record.Partition) (bool, error) {
+	switches, _, err := t.Switches(ctx, p)
+	for _, s := range switches {
+		recorded, err := t.graph.loadPlan(ctx, s.Plan)
+		if err != nil {
+			return false, err
+		}
+		for _, n := range recorded.nodes {
+			if slices.ContainsFunc(n.Functions, func(f storedFunction) bool { return f.remote() }) {
+				return true, nil
+			}
+		}
+	}
+	return false, err
 }
 
 // Forget makes live workers read the schedule of a partition again, since another process may have changed it.

@@ -21,6 +21,8 @@ type Slice struct {
 	Rest    *sinks.Batch // the other records; nil if there are none
 	Misfits []sinks.Misfit
 	Tally   Tally
+	// Passed counts the records that were decoded and have no row: they were filtered out or rejected.
+	Passed int
 }
 
 // Decoding connects a worker to the decoder of its goroutine.
@@ -346,7 +348,11 @@ func (r derived) into(s Slice, d Decoding) Slice {
 		return s
 	}
 	rows.Records, rows.IDs = make([]record.Record, len(r.Origin)), make([]record.ID, len(r.Origin))
+	s.Passed = len(decoded.Records)
 	for row, i := range r.Origin {
+		if row == 0 || i != r.Origin[row-1] {
+			s.Passed--
+		}
 		rows.Records[row], rows.IDs[row] = decoded.Records[i], decoded.IDs[i]
 	}
 	return s
