@@ -76,15 +76,24 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	}
 	// A masked value may have been written to any column, so one mask hides all values.
 	o.HideValues = o.HideValues || len(s.Config.Decode.Value.Mask)+len(s.Config.Decode.Key.Mask) > 0
+	derived, err := s.Config.openTables(s.Bucket, s.Raw, true)
+	if err != nil {
+		return audit.Report{}, err
+	}
+	defer derived.close()
 	for i := range s.Config.Sinks {
 		c := &s.Config.Sinks[i]
+		var table *audit.Table
+		if tap := derived.tap(c.Name); tap.Derives() {
+			table = &audit.Table{Tap: tap, Values: s.Config.Decode.Values(s.Bucket, s.Config.Name), MaxRecord: int64(c.MaxRecord)}
+		}
 		sink, err := s.NewSink(ctx, i)
 		if err != nil {
 			return audit.Report{}, fmt.Errorf("sink %s: %w", c.Name, err)
 		}
 		defer sink.Close()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
-			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly})
+			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table})
 	}
 	return audit.Run(ctx, o)
 }

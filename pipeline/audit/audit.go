@@ -44,7 +44,8 @@ type Sink struct {
 	Sink     sinks.Sink
 	Ranges   sinks.FileRanges // nil if the sink writes no files
 
-	WriteOnly bool // see sinks.Traits
+	WriteOnly bool   // see sinks.Traits
+	Table     *Table // nil unless the sink takes a derived table
 }
 
 // Options configures the audit of one stream.
@@ -283,7 +284,7 @@ func (a *auditor) chainOf(ctx context.Context, p record.Partition) record.Partit
 func (a *auditor) askSinks(ctx context.Context) {
 	for _, s := range a.Sinks {
 		a.Progress("connecting to sink " + s.Name)
-		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly}
+		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil}
 		if !f.Files && !f.WriteOnly { // a file sink can be read without Open, which would write a probe
 			f.fault(s.Sink.Open(ctx))
 		}
@@ -423,13 +424,16 @@ func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 			a.findRepaired(ctx, f, i)
 		}
 		if s := &a.facts.Sinks[i]; s.Files && s.Away == "" && s.Refuse == "" {
+			if err := a.addEmpty(ctx, f, i); err != nil {
+				return err
+			}
 			if err := a.findWithoutRows(ctx, f, &f.Sinks[i]); err != nil {
 				return err
 			}
 		}
 	}
 	a.readNotes(ctx, f)
-	counters := a.counters(f)
+	counters := a.counters(ctx, f)
 	if !a.facts.Sole || counters != nil {
 		if err := a.readChain(ctx, f, counters); err != nil {
 			return err

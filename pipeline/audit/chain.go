@@ -117,7 +117,7 @@ func (r *reading) take(ctx context.Context, b *record.Batch) error {
 		sum.Gaps = append(sum.Gaps, Gap{record.Span{From: b.First, To: b.Next}, b.Gap})
 	}
 	for _, c := range r.counters {
-		c.take(b, dropped)
+		c.take(ctx, b, dropped)
 	}
 	if r.ids != nil {
 		r.a.originals.see(r.p, r.ids, b, dropped)

@@ -28,6 +28,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -78,6 +79,7 @@ type SinkFacts struct {
 
 	WriteOnly   bool // its coverage is what raw notes, and its rows cannot be read
 	Uncountable bool // it does not have a row for every record
+	Derived     bool // it takes a derived table
 }
 
 // PartitionFacts are the facts about one partition.
@@ -121,7 +123,9 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
-	values *valueFacts // nil if values were not compared
+	values      *valueFacts // nil if values were not compared
+	tables      tables.Tally
+	underivable error // why the rows of a derived table could not be computed for counting
 }
 
 // Never is a value of Young that is above every offset.
@@ -134,6 +138,10 @@ type Rows struct {
 	Rejected int64 `json:"rejected"` // of them, in the reject log
 	Dropped  int64 `json:"dropped"`  // of the others, in the duplicate log
 	Rows     int64 `json:"rows"`     // in the sink
+
+	// In a derived table a record has any number of rows.
+	Derived  int64 `json:"derived,omitempty"` // rows beyond one for each record that needs any; negative if there are fewer
+	Optional int64 `json:"-"`                 // the same for rejected and dropped records
 }
 
 // missing returns how many rows the sink lacks. A rejected record may have a row, if a later
@@ -141,10 +149,12 @@ type Rows struct {
 func (r Rows) missing() int64 { return max(0, r.needed()-r.Rows) }
 
 // needed returns how many rows the sink must have at least.
-func (r Rows) needed() int64 { return r.Records - r.Rejected - r.Dropped }
+func (r Rows) needed() int64 { return r.Records - r.Rejected - r.Dropped + r.Derived }
 
 // extra returns how many rows the sink has more than raw has records.
-func (r Rows) extra() int64 { return max(0, r.Rows-r.Records) }
+func (r Rows) extra() int64 { return max(0, r.Rows-r.most()) }
+
+func (r Rows) most() int64 { return r.Records + r.Derived + r.Optional }
 
 // WriteText writes the report for people.
 func (r *Report) WriteText(to io.Writer) error {
@@ -162,6 +172,7 @@ func (r *Report) WriteText(to io.Writer) error {
 		return err
 	}
 	r.writeSinks(w)
+	r.writeTables(w)
 	r.Values.writeFields(w)
 	if err := w.Flush(); err != nil {
 		return err
@@ -237,7 +248,7 @@ func (r *RowsReport) String() string {
 	if r == nil {
 		return "not counted"
 	}
-	return fmt.Sprintf("%d of %d", r.Rows, r.Records-r.Rejected-r.Dropped)
+	return fmt.Sprintf("%d of %d", r.Rows, r.Records-r.Rejected-r.Dropped+r.Derived)
 }
 
 func reasons(counts map[string]int64) string {

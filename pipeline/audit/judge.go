@@ -44,6 +44,7 @@ type Report struct {
 	SinksSkipped []string `json:"sinks_skipped,omitempty"`
 
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
+	Tables []TableReport `json:"tables,omitempty"` // with --rows, or --values without a sample
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.
@@ -105,6 +106,9 @@ type RowsReport struct {
 	Records  int64 `json:"records"`
 	Rejected int64 `json:"rejected"`
 	Dropped  int64 `json:"dropped"` // as duplicates
+
+	// Derived is how many more rows than records a derived table should have. It is negative if a query filters.
+	Derived int64 `json:"derived,omitempty"`
 }
 
 // Judge makes the report.
@@ -122,6 +126,7 @@ func Judge(f Facts, r Rules) Report {
 	j.erasedOrMissing()
 	j.rejected()
 	j.twice()
+	j.tables()
 	j.valueRemedies()
 	j.report.Verdict, j.report.Complete = j.verdict(), j.complete()
 	return j.report
@@ -438,6 +443,9 @@ func (j *judge) rows(p record.Partition, s SinkFacts, h *Holding, out *SinkRepor
 		j.found(p, "uncounted", s.Name, nil, "cannot count the rows of %v in sink %s: %s", p, s.Name, h.Uncount)
 		return
 	}
+	if h.underivable != nil {
+		j.unchecked(findingAt(p, "sink", s.Name), "the rows of %v in sink %s were not counted: %s", p, s.Name, reason(h.underivable))
+	}
 	if h.Rows == nil {
 		return
 	}
@@ -446,7 +454,11 @@ func (j *judge) rows(p record.Partition, s SinkFacts, h *Holding, out *SinkRepor
 	for _, r := range h.Rows {
 		out.Rows.add(r)
 		if r.Dropped > 0 {
-			present += max(0, min(r.Rows, r.Records)-r.needed())
+			present += max(0, min(r.Rows, r.most())-r.needed())
+		}
+		if s.Derived {
+			j.derivedRows(p, s.Name, r)
+			continue
 		}
 		if n := r.missing(); n > 0 {
 			j.found(p, "rows_missing", s.Name, &r.Span, "sink %s is missing %s in %v of %v: it has %d, and raw has %s, of which %d were rejected and %d dropped as duplicates; "+
@@ -463,6 +475,7 @@ func (j *judge) rows(p record.Partition, s SinkFacts, h *Holding, out *SinkRepor
 
 func (r *RowsReport) add(s Rows) {
 	r.Rows, r.Records, r.Rejected, r.Dropped = r.Rows+s.Rows, r.Records+s.Records, r.Rejected+s.Rejected, r.Dropped+s.Dropped
+	r.Derived += s.Derived
 }
 
 func (j *judge) verdict() Verdict {

@@ -93,7 +93,7 @@ func TestJudge(t *testing.T) {
 
 	rows := func(records, rejected, rows int64) func(*Facts, *PartitionFacts, *Holding) {
 		return func(_ *Facts, _ *PartitionFacts, h *Holding) {
-			h.Rows = []Rows{{*at(0, 100), records, rejected, 0, rows}}
+			h.Rows = []Rows{{Span: *at(0, 100), Records: records, Rejected: rejected, Dropped: 0, Rows: rows}}
 		}
 	}
 	f("every row is there", rows(90, 2, 88), "accounted")
@@ -110,7 +110,7 @@ func TestJudge(t *testing.T) {
 	f("a row is there twice", rows(90, 0, 91), "unaccounted; rows_extra [0, 100)")
 	dropped := func(dropped, rows int64) func(*Facts, *PartitionFacts, *Holding) {
 		return func(_ *Facts, p *PartitionFacts, h *Holding) {
-			p.Dropped, h.Rows = dropped, []Rows{{*at(0, 100), 90, 1, dropped, rows}}
+			p.Dropped, h.Rows = dropped, []Rows{{Span: *at(0, 100), Records: 90, Rejected: 1, Dropped: dropped, Rows: rows}}
 		}
 	}
 	f("D32 every record is a duplicate", dropped(89, 0), "accounted")
@@ -210,9 +210,9 @@ func TestRejectedOriginalsInTheText(t *testing.T) {
 
 func TestNotesOnRowsThatPassedWhole(t *testing.T) {
 	r := Judge(whole(func(_ *Facts, p *PartitionFacts, h *Holding) {
-		p.Dropped, h.Rows = 20, []Rows{{*at(0, 50), 45, 0, 10, 40}, {*at(50, 100), 45, 0, 10, 35}}
+		p.Dropped, h.Rows = 20, []Rows{{Span: *at(0, 50), Records: 45, Rejected: 0, Dropped: 10, Rows: 40}, {Span: *at(50, 100), Records: 45, Rejected: 0, Dropped: 10, Rows: 35}}
 	}), Rules{})
-	if len(r.Notes) != 1 || !strings.Contains(r.Notes[0], " 5 rows") || *r.Partitions[0].Sinks[0].Rows != (RowsReport{75, 90, 0, 20}) {
+	if len(r.Notes) != 1 || !strings.Contains(r.Notes[0], " 5 rows") || *r.Partitions[0].Sinks[0].Rows != (RowsReport{Rows: 75, Records: 90, Rejected: 0, Dropped: 20}) {
 		t.Errorf("%q, %+v", r.Notes, *r.Partitions[0].Sinks[0].Rows)
 	}
 }
@@ -221,7 +221,7 @@ func TestText(t *testing.T) {
 	var b strings.Builder
 	r := Judge(whole(func(_ *Facts, _ *PartitionFacts, h *Holding) {
 		h.Coverage = set(0, 40, 60, 100)
-		h.Rows = []Rows{{*at(0, 40), 40, 1, 0, 38}}
+		h.Rows = []Rows{{Span: *at(0, 40), Records: 40, Rejected: 1, Dropped: 0, Rows: 38}}
 	}), Rules{})
 	if err := r.WriteText(&b); err != nil {
 		t.Fatal(err)

@@ -196,6 +196,9 @@ type counter struct {
 	rejected record.SpanSet
 	at       int // the span with the last offset, or the next span
 	windows  map[place]*Rows
+
+	table *derivation // nil unless the sink takes a derived table
+	err   error       // why its rows cannot be computed
 }
 
 // place is a window of a span.
@@ -205,7 +208,7 @@ type place struct {
 }
 
 // counters returns a counter for each sink, or nil if rows are not counted.
-func (a *auditor) counters(f *PartitionFacts) []*counter {
+func (a *auditor) counters(ctx context.Context, f *PartitionFacts) []*counter {
 	if !a.Rows {
 		return nil
 	}
@@ -216,32 +219,41 @@ func (a *auditor) counters(f *PartitionFacts) []*counter {
 		for _, set := range h.Trail {
 			out[i].rejected.Union(set)
 		}
+		out[i].table, out[i].err = a.derivation(ctx, f.Partition, i)
 	}
 	return out
 }
 
 // take counts the records of a batch. Batches must come in order. dropped has the offsets of the
 // dropped records, ascending.
-func (c *counter) take(b *record.Batch, dropped []int64) {
-	for i := range b.Records {
-		o := b.Records[i].Offset
-		for c.at < len(c.spans) && c.spans[c.at].To <= o {
-			c.at++
-		}
-		if c.at == len(c.spans) {
-			return
-		}
-		if o < c.spans[c.at].From {
-			continue
-		}
-		r := c.in(o)
-		r.Records++
-		if c.rejected.Covers(record.Span{From: o, To: o + 1}) {
-			r.Rejected++
-		} else if _, found := slices.BinarySearch(dropped, o); found {
-			r.Dropped++
-		}
+func (c *counter) take(ctx context.Context, b *record.Batch, dropped []int64) {
+	if c.table != nil {
+		c.takeDerived(ctx, b, dropped)
+		return
 	}
+	for i := range b.Records {
+		c.count(b.Records[i].Offset, dropped)
+	}
+}
+
+// count counts a record if it is covered, and returns its window. needed is false if it may lack a row.
+func (c *counter) count(o int64, dropped []int64) (r *Rows, needed bool) {
+	for c.at < len(c.spans) && c.spans[c.at].To <= o {
+		c.at++
+	}
+	if c.at == len(c.spans) || o < c.spans[c.at].From {
+		return nil, false
+	}
+	r = c.in(o)
+	r.Records++
+	if c.rejected.Covers(record.Span{From: o, To: o + 1}) {
+		r.Rejected++
+	} else if _, found := slices.BinarySearch(dropped, o); found {
+		r.Dropped++
+	} else {
+		needed = true
+	}
+	return r, needed
 }
 
 // in returns the window with an offset of the span at c.at.
@@ -266,6 +278,8 @@ func (c *counter) whole() []Rows {
 		out[at.span].Records += r.Records
 		out[at.span].Rejected += r.Rejected
 		out[at.span].Dropped += r.Dropped
+		out[at.span].Derived += r.Derived
+		out[at.span].Optional += r.Optional
 	}
 	return out
 }
@@ -274,7 +288,13 @@ func (c *counter) whole() []Rows {
 // span's windows to locate the difference.
 func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *counter) {
 	s, h := &a.facts.Sinks[i], &f.Sinks[i]
+	if c.table != nil && c.err == nil {
+		h.tables = c.table.tally
+	}
 	if s.WriteOnly {
+		return
+	}
+	if h.underivable = c.err; c.err != nil {
 		return
 	}
 	if s.Away != "" || s.Refuse != "" {

@@ -27,7 +27,12 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 		}
 	}
 	rejected = intersect(rejected, h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
-	repaired, err := withRows(ctx, a.Sinks[i].Sink, f.Partition, rejected)
+	repaired, err := withRows(ctx, a.Sinks[i].Sink, f.Partition, rejected, a.Sinks[i].Table == nil)
+	if err == nil { // a rebuild with an edited query may have filtered them out
+		var filtered record.SpanSet
+		filtered, err = a.filtered(ctx, f.Partition, i, subtract(rejected, repaired))
+		repaired.Union(filtered)
+	}
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		h.RepairsUnknown = reason(err)
 	}
@@ -47,8 +52,8 @@ func isReject(reason string) bool {
 func (f *SinkFacts) readable() bool { return f.Away == "" && f.Refuse == "" && !f.WriteOnly }
 
 // withRows returns the offsets of set that have a row. It asks for single offsets only in spans
-// that are partly written.
-func withRows(ctx context.Context, s sinks.Sink, p record.Partition, set record.SpanSet) (found record.SpanSet, err error) {
+// that are partly written, or if a record may have several rows.
+func withRows(ctx context.Context, s sinks.Sink, p record.Partition, set record.SpanSet, oneEach bool) (found record.SpanSet, err error) {
 	var partly record.SpanSet
 	for spans := range slices.Chunk(set.Spans(), spansPerCount) {
 		counts, err := s.Count(ctx, p, spans)
@@ -56,7 +61,7 @@ func withRows(ctx context.Context, s sinks.Sink, p record.Partition, set record.
 			return found, err
 		}
 		for i, span := range spans {
-			if counts[i] == span.Len() {
+			if oneEach && counts[i] == span.Len() {
 				found.Add(span)
 			} else if counts[i] > 0 {
 				partly.Add(span)

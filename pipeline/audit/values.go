@@ -61,7 +61,7 @@ func (a *auditor) comparePartition(ctx context.Context, f *PartitionFacts, i int
 }
 
 func unpaired(t *compare.Tally) bool {
-	return t.Outcome == compare.NoRow || t.Outcome == compare.NoRecord || t.Outcome == compare.Superseded
+	return t.Outcome == compare.NoRow || t.Outcome == compare.NoRecord || t.Outcome == compare.Superseded || t.Outcome == compare.NotDerived
 }
 
 // firstRetained returns the first offset that neither raw nor sink i has deleted.
@@ -96,10 +96,16 @@ func (a *auditor) compareFrom(ctx context.Context, f *PartitionFacts, i int, c *
 	if f.Dropped > 0 {
 		j.duplicates = &dropping{notes: a.notes, p: p, ids: j.ids}
 	}
+	if j.table, v.err = a.derivation(ctx, p, i); v.err != nil {
+		return v
+	}
 	next, stop := iter.Pull2(reader.ReadRows(ctx, p, v.ranges))
 	defer stop()
 	j.next = next
 	v.err = a.join(ctx, &j, v.ranges, a.Sinks[i].Name)
+	if j.table != nil && v.err == nil && !v.sampled {
+		h.tables = j.table.tally
+	}
 	return v
 }
 

@@ -19,6 +19,7 @@ type rowJoin struct {
 	excused    map[string]record.SpanSet // records that need no row, by reason
 	duplicates *dropping                 // nil if none were dropped
 	latest     *latestPartition          // nil if the sink has a row for each record
+	table      *derivation               // nil unless the sink takes a derived table
 
 	next func() (sinks.StoredRow, error, bool)
 	row  sinks.StoredRow
@@ -37,6 +38,10 @@ func (j *rowJoin) batch(ctx context.Context, b *record.Batch) {
 	var dropped []int64
 	if j.duplicates != nil && j.err == nil {
 		dropped, j.err = j.duplicates.in(ctx, b)
+	}
+	if j.table != nil && j.err == nil {
+		j.derivedBatch(ctx, b, dropped)
+		return
 	}
 	for i := 0; i < len(b.Records) && j.err == nil; i++ {
 		r := &b.Records[i]

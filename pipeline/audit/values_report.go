@@ -101,6 +101,10 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		differs("rows_missing", "the record has no row")
 	case o == compare.Superseded:
 		differs("rows_extra", "a later record has replaced or deleted this row")
+	case o == compare.NotDerived:
+		differs("rows_extra", "the row is repeated, or the query of its range does not yield it")
+	case o == compare.Unlogged:
+		differs("rows_missing", "the record has no row; it is rejected now, but is not in the reject log")
 	case o == compare.NoRecord:
 		differs("rows_extra", "the row is repeated, or raw has no such record")
 	default:

@@ -24,6 +24,11 @@ func (p *pair) fields(ctx context.Context) (err error) {
 	}
 	p.expect("__kafka_tombstone", datum.OfBool(change.Deleted))
 	p.hoistKeyExtra()
+	return p.placeAll(ctx, fields)
+}
+
+// placeAll compares the columns and _extra with the fields.
+func (p *pair) placeAll(ctx context.Context, fields []field) error {
 	p.extra(fields)
 	// Fields such as t and T compete for a column. One that is in _extra has the weaker claim.
 	for _, pass := range [...]struct{ inExtra, exact bool }{{false, true}, {false, false}, {true, false}} {

@@ -26,6 +26,8 @@ const (
 	NoMetadata                     // the optional metadata columns are all null
 	Superseded                     // a table with one row per key has the row of a record that is not its key's latest
 	Unavailable                    // a record leaves a field unchanged, and no earlier record of its key has the value
+	NotDerived                     // a record has a row that its plan does not yield
+	Unlogged                       // a plan rejects a record that is not in the reject log
 )
 
 // Limits of a Result. Producers choose field names, so their number and length are unbounded.

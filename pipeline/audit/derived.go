@@ -1,0 +1,152 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Table says how to compute the rows of a sink that takes a derived table.
+type Table struct {
+	Tap       *tables.Tap
+	Values    *schema.Values
+	MaxRecord int64
+}
+
+// derivation runs the recorded plans of one sink over the records of one partition.
+type derivation struct {
+	deriver *lane.Deriver
+	ids     *record.Hasher
+	tally   tables.Tally // of the records that should have rows
+}
+
+var errVolatile = errors.New("its table calls a sidecar, whose answers cannot be repeated")
+
+// derivation returns nil if sink i has one row for each record.
+func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*derivation, error) {
+	t := a.Sinks[i].Table
+	if t == nil {
+		return nil, nil
+	}
+	if volatile, err := t.Tap.Volatile(ctx, p); err != nil {
+		return nil, err
+	} else if volatile {
+		return nil, errVolatile
+	}
+	return &derivation{deriver: lane.NewDeriver(t.Values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
+}
+
+// each calls f for the covered records of a batch in order. dropped has the offsets of duplicates, ascending.
+func (d *derivation) each(ctx context.Context, b *record.Batch, covered record.SpanSet, dropped []int64, f func(lane.Derived) error) error {
+	all, _ := sinks.FromRecords(b, d.ids.IDs(nil, b.Records)).Filter(func(r *record.Record) bool { return !covered.Overlaps(only(r.Offset)) })
+	tally, err := d.deriver.Each(ctx, all, f)
+	if err == nil && len(dropped) > 0 { // they may have rows, but do not count
+		all, _ = all.Filter(func(r *record.Record) bool { _, found := slices.BinarySearch(dropped, r.Offset); return found })
+		tally, err = d.deriver.Each(ctx, all, func(lane.Derived) error { return nil })
+	}
+	d.tally.Add(tally)
+	return err
+}
+
+// takeDerived is counter.take for a derived table. An error ends only this counter.
+func (c *counter) takeDerived(ctx context.Context, b *record.Batch, dropped []int64) {
+	if c.err != nil {
+		return
+	}
+	c.err = c.table.each(ctx, b, record.NewSpanSet(c.spans...), dropped, func(d lane.Derived) error {
+		r, needed := c.count(d.Record.Offset, dropped)
+		rows := int64(d.To - d.From)
+		if needed && d.Reject == nil { // a reject that is not in the log counts as a missing row
+			r.Derived += rows - 1
+		} else if !needed {
+			r.Optional += max(rows-1, 0)
+		}
+		return nil
+	})
+}
+
+// derivedBatch is rowJoin.batch for a derived table.
+func (j *rowJoin) derivedBatch(ctx context.Context, b *record.Batch, dropped []int64) {
+	err := j.table.each(ctx, b, j.covered, dropped, func(d lane.Derived) error {
+		offset := d.Record.Offset
+		j.rowsBefore(offset)
+		found := j.pairDerived(ctx, d)
+		_, duplicate := slices.BinarySearch(dropped, offset)
+		if j.err != nil || found == 0 && (duplicate || j.isExcused(offset)) {
+			return j.err
+		}
+		if d.Reject != nil && found == 0 {
+			j.result.Add(compare.Unlogged, "", offset)
+		}
+		for range d.To - d.From - found {
+			j.result.Add(compare.NoRow, "", offset)
+		}
+		return nil
+	})
+	if j.err == nil {
+		j.err = err
+	}
+}
+
+// pairDerived compares the stored rows of a record with those of its plan, and counts the pairs.
+func (j *rowJoin) pairDerived(ctx context.Context, d lane.Derived) (found int) {
+	seen := make([]bool, d.To-d.From)
+	for ; j.more && j.row.Offset == d.Record.Offset; j.advance() {
+		if j.row.Layout.Shared && !j.comparer.HasID(j.row, d.ID) {
+			continue
+		}
+		n, ok := 0, len(seen) == 1
+		if index := d.Rows.Index(); index != nil {
+			n, ok = slices.BinarySearch(index[d.From:d.To], j.comparer.IndexOf(j.row))
+		}
+		if !ok || seen[n] {
+			j.result.Add(compare.NotDerived, "", d.Record.Offset)
+			continue
+		}
+		seen[n], found = true, found+1
+		r := compare.Record{Record: &d.Rows.Records[d.From+n], Partition: j.partition, ID: d.ID}
+		j.err = j.comparer.CompareDerived(ctx, r, d.Rows.Values.Row(d.From+n), j.row, j.result)
+	}
+	return found
+}
+
+// addEmpty adds the ranges that a query has left without rows to the coverage of a file sink.
+func (a *auditor) addEmpty(ctx context.Context, f *PartitionFacts, i int) error {
+	if a.Sinks[i].Table == nil {
+		return nil
+	}
+	spans, err := a.Sinks[i].Table.Tap.Empty(ctx, f.Partition)
+	h := &f.Sinks[i]
+	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)))
+	return err
+}
+
+// filtered returns the offsets of a set whose records the recorded plans neither write nor reject.
+func (a *auditor) filtered(ctx context.Context, p record.Partition, i int, set record.SpanSet) (out record.SpanSet, err error) {
+	if set.Len() == 0 {
+		return out, nil
+	}
+	table, err := a.derivation(ctx, p, i)
+	if table == nil {
+		if errors.Is(err, errVolatile) {
+			return out, nil
+		}
+		return out, err
+	}
+	err = a.readAvailable(ctx, p, hull(set), func(b *record.Batch) error {
+		return table.each(ctx, b, set, nil, func(d lane.Derived) error {
+			if d.Reject == nil && d.From == d.To {
+				out.Add(only(d.Record.Offset))
+			}
+			return nil
+		})
+	}, func(record.Span) {})
+	return out, err
+}
