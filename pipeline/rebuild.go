@@ -25,6 +25,10 @@ type RebuildOptions struct {
 	// running nodes. Both may be nil.
 	Progress   func(step string)
 	SyncCounts func(context.Context)
+
+	// Reopen is like RetypeRequest.Reopen. Rebuild calls it after it has recorded the plan of a derived
+	// table. It may be nil if no node is running.
+	Reopen func(context.Context) error
 }
 
 // RebuiltSink describes the rebuild of one sink.
@@ -57,7 +61,17 @@ func (s *RawReader) Rebuild(ctx context.Context, sink string, o RebuildOptions) 
 	if err := r.check(ctx); err != nil {
 		return r.result, err
 	}
-	err = r.run(ctx)
+	j := r.jobs[0]
+	if !j.Table.Derives() {
+		err = r.run(ctx)
+		return r.result, err
+	}
+	if err = r.replan(ctx, j); err == nil {
+		err = r.run(ctx)
+	}
+	if err == nil {
+		err = r.confirmPlan(ctx, j)
+	}
 	return r.result, err
 }
 
@@ -68,6 +82,7 @@ type rebuilder struct {
 	partitions []record.Partition // of all topics
 	requests   int                // to forget records, before raw was first read
 	jobs       []*rebuild.Job
+	derived    *derivation
 	result     RebuildResult
 }
 
@@ -86,6 +101,9 @@ func (s *RawReader) newRebuilder(ctx context.Context, o RebuildOptions) (r *rebu
 	slices.SortFunc(r.partitions, record.Partition.Compare)
 	if err == nil && o.Topic != "" && len(r.selected()) == 0 {
 		err = &RequestError{Text: fmt.Sprintf("stream %s has no topic %q; `twgd raw ls` lists its topics", s.Config.Name, o.Topic)}
+	}
+	if err == nil {
+		r.derived, err = s.Config.openTables(s.Bucket, s.Raw, false)
 	}
 	return r, err
 }
@@ -109,7 +127,7 @@ func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 	stream := r.Config.Name
 	r.opt.Progress("opening sink " + c.Name)
 	sink, err := c.Options.New(ctx, sinks.Deps{Stream: stream, Name: c.Name, StreamID: streamID(r.Bucket, stream),
-		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: slog.New(slog.DiscardHandler)})
+		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: slog.New(slog.DiscardHandler), Indexed: r.Config.traitsOf(c).Indexed})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}
@@ -119,7 +137,7 @@ func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 			r.opt.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets", c.Name, done, total))
 		}}
 	if c.Options.Typed() {
-		job.Values = r.Config.Decode.Values(r.Bucket, stream)
+		job.Values, job.Table = r.Config.Decode.Values(r.Bucket, stream), r.derived.tap(c.Name)
 	}
 	r.jobs = append(r.jobs, job)
 	if err := sink.Open(ctx); err != nil {
@@ -132,14 +150,18 @@ func (r *rebuilder) close() {
 	for _, j := range r.jobs {
 		_ = j.Sink.Close() // everything is committed or discarded
 	}
+	_ = r.derived.close() // it only frees memory and connections
 }
 
 // check refuses a rebuild that is known to be incomplete, unless that is allowed.
 func (r *rebuilder) check(ctx context.Context) error {
-	if r.opt.Partial {
-		return nil
-	}
 	for _, j := range r.jobs {
+		if !j.Supported() {
+			return fmt.Errorf("sink %s: a %s sink cannot be rebuilt; a sink with a new name and a new destination is filled from all of raw", j.Name, j.Sink.Traits().Kind)
+		}
+		if r.opt.Partial {
+			continue
+		}
 		r.opt.Progress("comparing sink " + j.Name + " with raw")
 		obstacles, err := j.Obstacles(ctx)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -45,7 +46,7 @@ func (s *RawReader) Retype(ctx context.Context, q RetypeRequest, o RebuildOption
 	defer b.close()
 	r := &retyper{rebuilder: b, field: column.Field{Name: q.Column, Type: to}}
 	// Tables are altered first, because that is the step most likely to fail.
-	for _, step := range []func(context.Context) error{r.findColumn, r.openSinks, r.check, r.alterTables, r.storeType, q.Reopen, r.relist, r.run, r.confirm} {
+	for _, step := range []func(context.Context) error{r.findColumn, r.openSinks, r.check, r.alterTables, r.storeType, q.Reopen, r.relist, r.alterAllDerived, r.run, r.confirm} {
 		if err := step(ctx); err != nil {
 			r.result.Complete = false
 			return r.result, err
@@ -120,7 +121,7 @@ func (r *retyper) openSinks(ctx context.Context) error {
 		}
 	}
 	for _, j := range r.jobs {
-		tables, err := r.tables(ctx, j.Sink)
+		tables, err := r.tables(ctx, j)
 		if err != nil {
 			return fmt.Errorf("sink %s: %w", j.Name, err)
 		}
@@ -138,7 +139,7 @@ func (r *retyper) openSinks(ctx context.Context) error {
 
 func (r *retyper) alterTables(ctx context.Context) error {
 	for _, j := range r.jobs {
-		tables, err := r.tables(ctx, j.Sink)
+		tables, err := r.tables(ctx, j)
 		for i := 0; i < len(tables) && err == nil; i++ {
 			r.opt.Progress("altering the table of sink " + j.Name)
 			var statement string
@@ -153,10 +154,14 @@ func (r *retyper) alterTables(ctx context.Context) error {
 	return nil
 }
 
-// tables returns the tables of a sink that hold the topics with the column.
-func (r *retyper) tables(ctx context.Context, sink sinks.Sink) (out []sinks.TableRewriter, err error) {
+// tables returns the tables of a sink that hold the topics with the column. The columns of a derived
+// table follow from its query instead.
+func (r *retyper) tables(ctx context.Context, j *rebuild.Job) (out []sinks.TableRewriter, err error) {
+	if j.Table.Derives() {
+		return nil, nil
+	}
 	for _, c := range r.stored {
-		one, err := sinks.ForTopic(ctx, sink, c.topic.Topic)
+		one, err := sinks.ForTopic(ctx, j.Sink, c.topic.Topic)
 		if errors.Is(err, sinks.ErrNotCreated) {
 			continue
 		} else if err != nil {
@@ -167,6 +172,17 @@ func (r *retyper) tables(ctx context.Context, sink sinks.Sink) (out []sinks.Tabl
 		}
 	}
 	return out, nil
+}
+
+func (r *retyper) alterAllDerived(ctx context.Context) error {
+	for _, j := range r.jobs {
+		if j.Table.Derives() {
+			if err := r.alterDerived(ctx, j); err != nil {
+				return fmt.Errorf("sink %s: %w", j.Name, err)
+			}
+		}
+	}
+	return nil
 }
 
 func (r *retyper) storeType(ctx context.Context) error {

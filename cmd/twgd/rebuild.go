@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,8 @@ const rebuildHelp = "Files are replaced and rows are updated in place, while nod
 func sinkRebuild() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebuild -c FILE STREAM/SINK", Short: "Rewrite the rows of a sink from raw",
-		Long:    "Decodes raw again with the current configuration, corrects the stored values, and retries rejected records.\n" + rebuildHelp,
+		Long: "Decodes raw again with the current configuration, corrects the stored values, and retries rejected records.\n" +
+			"If the sink takes a derived table, the current queries apply to all records, and running nodes restart the stream.\n" + rebuildHelp,
 		Example: "  twgd sink rebuild -c twgd.yaml orders/db",
 		Args:    usage(cobra.ExactArgs(1)),
 	}
@@ -32,7 +34,13 @@ func sinkRebuild() *cobra.Command {
 		if !ok {
 			return fail(exitUsage, fmt.Errorf("expected STREAM/SINK, got %q; see `%s --help`", args[0], cmd.CommandPath()))
 		}
-		return c.run(stream, func(nodes *streamNodes) (pipeline.RebuildResult, error) {
+		return c.run(stream, func(nodes *streamNodes) (none pipeline.RebuildResult, err error) {
+			cfg := nodes.raw.Config
+			if i := slices.Index(cfg.SinkNames(), sink); i >= 0 && cfg.TableOf(&cfg.Sinks[i]) != "" {
+				if c.options.Reopen, err = c.reopener(nodes); err != nil {
+					return none, err
+				}
+			}
 			return nodes.raw.Rebuild(cmd.Context(), sink, c.options)
 		})
 	}
@@ -50,7 +58,6 @@ func columnsRetype() *cobra.Command {
 	var q pipeline.RetypeRequest
 	cmd.Flags().StringVar(&q.Column, "column", "", "the top-level column to change")
 	name := cmd.Flags().String("type", "", "the new type (default: the type in decode.value.columns)")
-	stopped := cmd.Flags().Bool("others-stopped", false, "confirm that all nodes this command cannot reach are stopped")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if q.Column == "" {
 			return fail(exitUsage, fmt.Errorf("--column is required; see `%s --help`", cmd.CommandPath()))
@@ -61,12 +68,8 @@ func columnsRetype() *cobra.Command {
 			}
 		}
 		return c.run(*stream, func(nodes *streamNodes) (pipeline.RebuildResult, error) {
-			if err := nodes.reachAll(cmd.Context(), actionPing, *stopped); err != nil {
+			if q.Reopen, err = c.reopener(nodes); err != nil {
 				return pipeline.RebuildResult{}, err
-			}
-			q.Reopen = func(ctx context.Context) error {
-				c.options.Progress("restarting the stream on running nodes")
-				return nodes.reachAll(ctx, actionReopen, *stopped)
 			}
 			return nodes.raw.Retype(cmd.Context(), q, c.options)
 		})
@@ -79,6 +82,7 @@ type rebuildCommand struct {
 	cmd     *cobra.Command
 	file    *string
 	options pipeline.RebuildOptions
+	stopped bool
 }
 
 func newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
@@ -87,7 +91,16 @@ func newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
 	f.StringVar(&c.options.Topic, "topic", "", "this topic only")
 	f.BoolVar(&c.options.Partial, "partial", false, "start even if some rows cannot be rebuilt, and keep those rows")
 	f.BoolVar(&c.options.AllowRejects, "allow-rejects", false, "remove existing rows whose records are now rejected; the records stay in raw")
+	f.BoolVar(&c.stopped, "others-stopped", false, "confirm that all nodes this command cannot reach are stopped")
 	return c
+}
+
+// reopener checks that all nodes can be reached, and returns a function that restarts the stream on them.
+func (c *rebuildCommand) reopener(nodes *streamNodes) (func(context.Context) error, error) {
+	return func(ctx context.Context) error {
+		c.options.Progress("restarting the stream on running nodes")
+		return nodes.reachAll(ctx, actionReopen, c.stopped)
+	}, nodes.reachAll(c.cmd.Context(), actionPing, c.stopped)
 }
 
 func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.RebuildResult, error)) (err error) {
@@ -148,6 +161,9 @@ func writeRebuild(to io.Writer, r pipeline.RebuildResult) error {
 	for _, s := range r.Sinks {
 		line("sink %s: %s rebuilt (%d previously rejected), %d rejected (%d removed), %s without a matching column",
 			s.Sink, plural.Count(s.Rows, "row"), s.Repaired, s.Rejected, s.Removed, plural.Count(s.Misfits, "value"))
+		if s.Filtered > 0 {
+			line("  %s filtered out by the query", plural.Count(s.Filtered, "record"))
+		}
 		for _, p := range s.Problems {
 			line("  not rebuilt: %s", p)
 		}

@@ -92,7 +92,7 @@ func (s *streamNodes) reachAll(ctx context.Context, action string, othersStopped
 	default:
 		return nil
 	}
-	return &pipeline.RequestError{Unsafe: true, Text: "a node could keep writing the old type: " + why}
+	return &pipeline.RequestError{Unsafe: true, Text: "a node could keep writing the old type or query: " + why}
 }
 
 // relayAction is the socket command. It returns when no node is busy with the action any more.

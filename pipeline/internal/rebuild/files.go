@@ -43,16 +43,24 @@ func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s r
 	}
 	l := newLoad(writer)
 	defer l.Discard()
-	err = w.read(ctx, s, duplicates.Difference(had), func(rows *sinks.Batch, refused []sinks.Reject) error {
-		if !l.takes(rows) {
+	err = w.read(ctx, s, duplicates.Difference(had), func(part slice) error {
+		if !l.takes(part.Rows) {
 			return errNewColumns
 		}
-		return w.add(l, rows, refused)
+		return w.add(l, part)
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = w.commitFile(ctx, l, had)
 	}
-	return w.commitFile(ctx, l, had)
+	switch {
+	case err != nil:
+		return err
+	case l.rows.Difference(l.rejected).Len() == 0:
+		return w.Table.MarkEmpty(ctx, w.p, s)
+	case w.empty.Overlaps(s):
+		return w.Table.UnmarkEmpty(ctx, w.p, s)
+	}
+	return nil
 }
 
 // commitFile replaces a file that had these rows. New rejects are logged before their rows disappear.
@@ -80,9 +88,9 @@ func (w *partitionRun) commitFile(ctx context.Context, l *load, had record.SpanS
 
 // checkFile returns an unsafeFile if committing the load would lose or duplicate rows.
 func (w *partitionRun) checkFile(l *load, had record.SpanSet) error {
-	records := l.rows.Clone()
+	records := l.settled()
 	records.Union(l.rejected)
-	if had.Len() == 0 && (records.Difference(w.logged).Len() > 0 || records.Intersection(w.repaired).Len() > 0) {
+	if stored := records.Difference(w.empty); had.Len() == 0 && (stored.Difference(w.logged).Len() > 0 || stored.Intersection(w.repaired).Len() > 0) {
 		return unsafeFile("it was merged, moved or deleted; if its rows exist nowhere else, `twgd recover` writes it again")
 	}
 	if lost := had.Difference(records); lost.Len() > 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
-	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -21,6 +21,7 @@ type partitionRun struct {
 	p                record.Partition
 	logged, repaired record.SpanSet // in the reject log, and written since, before this run
 	checked, written record.SpanSet // committed by this run, and those logged offsets that got a row
+	empty            record.SpanSet // files that a query has left without rows
 }
 
 // load is one file or transaction.
@@ -30,6 +31,7 @@ type load struct {
 	rows     record.SpanSet
 	rejected record.SpanSet
 	entries  []rejects.Entry // for the rejected offsets
+	filtered []sinks.Erased  // records for which a query yields no row
 	misfits  misfits.Counts
 }
 
@@ -37,13 +39,49 @@ func newLoad(w sinks.Writer) *load { return &load{Writer: w, misfits: misfits.Co
 
 func only(offset int64) record.Span { return record.Span{From: offset, To: offset + 1} }
 
+// slice is some decoded records.
+type slice struct {
+	tables.Slice
+	filtered []sinks.Erased
+}
+
+// filteredOf returns the records of a batch that a slice covers with neither a row nor a reject.
+func filteredOf(all *sinks.Batch, s tables.Slice) (out []sinks.Erased) {
+	if s.Passed == 0 {
+		return nil
+	}
+	known := make(map[int64]bool, len(s.Rows.Records)+len(s.Rejects))
+	for i := range s.Rows.Records {
+		known[s.Rows.Records[i].Offset] = true
+	}
+	for i := range s.Rejects {
+		known[s.Rejects[i].Offset] = true
+	}
+	for i := range all.Records {
+		if o := all.Records[i].Offset; s.Rows.Span.Overlaps(only(o)) && !known[o] {
+			out = append(out, sinks.Erased{Offset: o, ID: all.IDs[i]})
+		}
+	}
+	return out
+}
+
+// settled returns the offsets that have rows or were filtered out.
+func (l *load) settled() record.SpanSet {
+	var filtered record.SpanSet
+	for _, r := range l.filtered {
+		filtered.Add(only(r.Offset))
+	}
+	filtered.Union(l.rows.Difference(l.rejected))
+	return filtered
+}
+
 // takes reports whether rows have the same columns as the load.
 func (l *load) takes(rows *sinks.Batch) bool { return l.shape == nil || l.shape == rows.Values.Shape() }
 
 var errNotInRaw = errors.New("raw no longer has these offsets; retention may have deleted them during the rebuild")
 
 // read calls f with the decoded batches of all of s, without the skipped offsets.
-func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.SpanSet, f func(*sinks.Batch, []sinks.Reject) error) error {
+func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.SpanSet, f func(slice) error) error {
 	ids, at := record.NewHasher(w.p), s.From
 	err := w.Raw.Read(ctx, w.p, s, func(b *record.Batch) error {
 		if b.First != at {
@@ -51,12 +89,12 @@ func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.Span
 		}
 		at = b.Next
 		all, _ := sinks.FromRecords(b, ids.IDs(nil, b.Records)).Filter(func(r *record.Record) bool { return skip.Overlaps(only(r.Offset)) })
-		return lane.Sift(ctx, w.decoder, all, w.MaxRecord, func(rows *sinks.Batch, refused []sinks.Reject) error {
+		return w.deriver.Derive(ctx, all, func(part tables.Slice) error {
 			if err := w.lease.keep(ctx); err != nil {
 				return err
 			}
-			w.Progress(w.done+rows.Span.To-s.From, w.total)
-			return f(rows, refused)
+			w.Progress(w.done+part.Rows.Span.To-s.From, w.total)
+			return f(slice{part, filteredOf(all, part)})
 		})
 	})
 	if err == nil && at != s.To {
@@ -76,18 +114,20 @@ func (w *partitionRun) duplicates(ctx context.Context, s record.Span) (offsets r
 	return offsets, records, err
 }
 
-// add adds the batch that was decoded last to a load.
-func (w *partitionRun) add(l *load, rows *sinks.Batch, refused []sinks.Reject) error {
+// add adds a slice to a load.
+func (w *partitionRun) add(l *load, s slice) error {
+	rows := s.Rows
+	l.filtered = append(l.filtered, s.filtered...)
 	if rows.Values != nil {
 		l.shape = rows.Values.Shape()
 		if _, selective := w.Sink.(sinks.Selective); !selective {
-			l.misfits.Add(w.Name, w.decoder.Misfits())
+			l.misfits.Add(w.Name, s.Misfits)
 		}
 	}
 	for i := range rows.Records {
 		l.rows.Add(only(rows.Records[i].Offset))
 	}
-	w.reject(l, refused)
+	w.reject(l, s.Rejects)
 	return l.Add(rows)
 }
 
@@ -123,7 +163,8 @@ func (w *partitionRun) commit(ctx context.Context, l *load, report sinks.Report)
 	w.result.Rows += receipt.Rows
 	w.misfits.Add(w.Name, append(l.misfits.List(w.Name), receipt.Misfits...))
 	w.checked.Union(receipt.Spans[w.p])
-	w.written.Union(l.rows.Difference(l.rejected).Intersection(w.logged))
+	w.result.Filtered += int64(len(l.filtered))
+	w.written.Union(l.settled().Intersection(w.logged))
 	return nil
 }
 

@@ -14,7 +14,17 @@ import (
 type plan struct {
 	partition record.Partition
 	spans     []record.Span // one per file, or windows of a table
+	empty     []record.Span // files that a query has left without rows
 	obstacles []string
+}
+
+// Supported reports whether the kind of sink can be rebuilt.
+func (j *Job) Supported() bool {
+	switch j.Sink.(type) {
+	case sinks.FileRewriter, sinks.TableRewriter:
+		return true
+	}
+	return false
 }
 
 // Obstacles lists the stored rows that cannot be rebuilt. It reads no records and changes nothing.
@@ -35,8 +45,6 @@ func (j *Job) plan(ctx context.Context) ([]plan, error) {
 			plans[i], err = j.planFiles(ctx, sink, p)
 		case sinks.TableRewriter:
 			plans[i], err = j.planTable(ctx, p)
-		default:
-			return nil, fmt.Errorf("a %s sink cannot be rebuilt", sink.Traits().Kind)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
@@ -60,8 +68,11 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	if err != nil {
 		return plan{}, err
 	}
-	raw, err := j.inRaw(ctx, p)
 	out := plan{partition: p}
+	if out.empty, err = j.Table.Empty(ctx, p); err != nil {
+		return plan{}, err
+	}
+	raw, err := j.inRaw(ctx, p)
 	for _, f := range files {
 		if f.Intersect(raw) == f {
 			out.spans = append(out.spans, f)
@@ -75,6 +86,12 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	}
 	// A span whose records were all rejected is covered and has no file.
 	empty := state.Covered.Within(state.Reserved).Within(raw).Difference(record.NewSpanSet(files...))
+	for _, s := range out.empty { // each keeps its span, which names its marker
+		if empty.Covers(s) {
+			out.spans = append(out.spans, s)
+			empty.Remove(s)
+		}
+	}
 	out.spans = append(out.spans, recovery.Windows(empty.Spans(), j.Window)...)
 	return out, err
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -27,6 +29,7 @@ type Job struct {
 	Sink         sinks.Sink       // open; a FileRewriter or a TableRewriter
 	Ranges       sinks.FileRanges // nil for a table
 	Values       *schema.Values   // nil if the sink stores values as bytes
+	Table        *tables.Tap      // nil unless the stream has derived tables
 	MaxRecord    int64
 	Window       int64 // offsets that are read together
 
@@ -43,12 +46,13 @@ type Job struct {
 // Result describes what a Job did.
 type Result struct {
 	Sink     string   `json:"sink"`
-	Rows     int64    `json:"rows"`     // that now match raw
-	Repaired int64    `json:"repaired"` // of those, previously rejected
-	Rejected int64    `json:"rejected"` // records that have no row
-	Removed  int64    `json:"removed"`  // of those, records that had a row
-	Misfits  int64    `json:"misfits"`  // values that did not reach their column
-	Problems []string `json:"problems"` // what was not rebuilt; the first maxProblems
+	Rows     int64    `json:"rows"`               // that now match raw
+	Repaired int64    `json:"repaired"`           // of those, previously rejected
+	Rejected int64    `json:"rejected"`           // records that have no row
+	Removed  int64    `json:"removed"`            // of those, records that had a row
+	Filtered int64    `json:"filtered,omitempty"` // records for which a query yields no row
+	Misfits  int64    `json:"misfits"`            // values that did not reach their column
+	Problems []string `json:"problems"`           // what was not rebuilt; the first maxProblems
 }
 
 const maxProblems = 20
@@ -57,7 +61,7 @@ const maxProblems = 20
 type run struct {
 	*Job
 	lease       *Lease
-	decoder     *schema.BatchDecoder
+	deriver     *lane.Deriver
 	log         *rejects.Writer
 	repairs     rejects.Repairs
 	misfits     misfits.Counts
@@ -70,9 +74,7 @@ func (j *Job) Run(ctx context.Context, lease *Lease) (Result, error) {
 	r := &run{Job: j, lease: lease, misfits: misfits.Counts{}, result: Result{Sink: j.Name, Problems: []string{}},
 		repairs: rejects.Repairs{Bucket: j.Bucket, Stream: j.Stream},
 		log:     rejects.NewWriter(rejects.Options{Bucket: j.Bucket, Stream: j.Stream, Node: "rebuild", Instance: lease.holder})}
-	if j.Values != nil {
-		r.decoder = j.Values.Decoder(false)
-	}
+	r.deriver = lane.NewDeriver(j.Values, j.Table, j.MaxRecord)
 	store := misfits.Store{Bucket: j.Bucket, Stream: j.Stream}
 	old, err := store.Total(ctx)
 	if err == nil {
@@ -122,7 +124,7 @@ func (r *run) rewritePartition(ctx context.Context, plan plan, rejected rejects.
 	if err != nil {
 		return err
 	}
-	w := &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired}
+	w := &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...)}
 	for _, s := range plan.spans {
 		switch sink := r.Sink.(type) {
 		case sinks.FileRewriter:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
@@ -24,7 +25,7 @@ func (r *run) rewriteWithRecordTypes(ctx context.Context) error {
 	clear(r.misfits)
 	r.done, r.total = 0, 0
 	r.result.Rows, r.result.Rejected, r.result.Problems = 0, 0, []string{}
-	r.decoder = r.Values.Decoder(false)
+	r.result.Filtered, r.deriver = 0, lane.NewDeriver(r.Values, r.Table, r.MaxRecord)
 	return r.rewrite(ctx)
 }
 

@@ -26,9 +26,7 @@ func (w *partitionRun) rewriteRows(ctx context.Context, sink sinks.TableRewriter
 	}
 	t := &transactions{partitionRun: w, sink: sink}
 	defer t.discard()
-	err = w.read(ctx, s, duplicates.Difference(stored), func(rows *sinks.Batch, refused []sinks.Reject) error {
-		return t.write(ctx, rows, refused)
-	})
+	err = w.read(ctx, s, duplicates.Difference(stored), func(s slice) error { return t.write(ctx, s) })
 	if err != nil {
 		return err
 	}
@@ -42,8 +40,8 @@ type transactions struct {
 	open *load
 }
 
-func (t *transactions) write(ctx context.Context, rows *sinks.Batch, refused []sinks.Reject) error {
-	if l := t.open; l != nil && (!l.takes(rows) || l.Size().Rows+int64(len(l.entries)) >= transactionRows || l.Size().Held >= transactionBytes) {
+func (t *transactions) write(ctx context.Context, s slice) error {
+	if l := t.open; l != nil && (!l.takes(s.Rows) || l.Size().Rows+int64(len(l.entries)+len(l.filtered)) >= transactionRows || l.Size().Held >= transactionBytes) {
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
@@ -55,7 +53,7 @@ func (t *transactions) write(ctx context.Context, rows *sinks.Batch, refused []s
 		}
 		t.open = newLoad(writer)
 	}
-	return t.add(t.open, rows, refused)
+	return t.add(t.open, s)
 }
 
 // flush commits the open load. Its offsets are already covered, so rejects can be logged afterwards.
@@ -65,6 +63,9 @@ func (t *transactions) flush(ctx context.Context) error {
 		t.reject(t.open, refused)
 		return nil
 	})
+	if err == nil && len(t.open.filtered) > 0 {
+		_, err = t.sink.Erase(ctx, t.p, t.open.filtered)
+	}
 	if err != nil {
 		return err
 	}
@@ -91,10 +92,12 @@ func (t *transactions) settleRejects(ctx context.Context, l *load) error {
 	if err := t.logRejects(ctx, l.entries, record.SpanSet{}); err != nil || stale.Len() == 0 {
 		return err
 	}
-	erased, err := t.sink.Erase(ctx, t.p, records)
-	t.result.Rejected += erased.Rows
-	t.result.Removed += erased.Rows
-	return err
+	if _, err := t.sink.Erase(ctx, t.p, records); err != nil {
+		return err
+	}
+	t.result.Rejected += stale.Len()
+	t.result.Removed += stale.Len()
+	return nil
 }
 
 func (t *transactions) discard() {

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+)
+
+// derivedLake writes a configuration whose Parquet sink takes the table t.
+func (l *lab) derivedLake(table string) string {
+	l.Helper()
+	file := l.decoding("one", "{format: json, columns: {n: bigint, list: json}}", "")
+	l.edited(file, "    sinks: [{name: lake,", "    tables: [{name: elements, sql: 'select n, j::text::bigint as e from orders, unnest(json_elements(list)) as j'}, {name: t, "+table+"}]\n    sinks: [{name: lake, from: t,")
+	return file
+}
+
+// auditsAs checks that counting rows and comparing values both pass with these counts for the table.
+func (l *lab) auditsAs(file string, want tables.Counts) {
+	l.Helper()
+	for _, flag := range []string{"--rows", "--values"} {
+		r := decode[[]audit.Report](l, exitDone, "audit", "-c", file, flag)[0]
+		if len(r.Tables) == 0 || !reflect.DeepEqual(r.Tables[len(r.Tables)-1].Counts, want) || r.Values != nil && r.Values.Rows != want.Written {
+			l.Errorf("audit %s: got %+v and %+v, want %+v", flag, r.Tables, r.Values, want)
+		}
+	}
+}
+
+func (l *lab) produceNumbers(numbers ...int) {
+	l.Helper()
+	var values []string
+	for _, n := range numbers {
+		values = append(values, fmt.Sprintf(`{"n": %d, "list": [%[1]d, 10, 20]}`, n))
+	}
+	l.produce(values...)
+}
+
+func TestEditedQueryAppliesFromAnOffsetUntilRebuilt(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e from elements where n > 5", expect: {small: e < 100}`)
+	l.produceNumbers(1, 2)
+	stop := l.start(file)
+	l.covered(2)
+	if files := l.parquet(); len(files) != 0 {
+		t.Fatalf("got %q for records that are filtered out", files)
+	}
+	l.produceNumbers(6, 100)
+	l.covered(4)
+	l.wants(exitDone, []string{"use --rows"}, "audit", "-c", file)
+	l.auditsAs(file, tables.Counts{Written: 3, Filtered: 6, Rejected: 1, Rules: map[string]int64{"small": 1}})
+
+	l.edited(file, "n > 5", "n < 5 and e <> 10")
+	l.wants(exitAudit, []string{"applies another query", "from offset 4"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exitDone, nil, "reload", "-c", file)
+	l.produceNumbers(3, 7)
+	l.covered(6)
+	l.auditsAs(file, tables.Counts{Written: 6, Filtered: 12})
+	l.wants(exitDone, nil, "audit", "-c", file, "--strict")
+
+	l.edited(file, "select e from", "select e, n * 2 as twice from")
+	l.edited(file, "n < 5 and e <> 10", "n <> 100")
+	l.wants(exitDone, nil, "reload", "-c", file)
+	l.produceNumbers(8)
+	l.covered(7)
+	l.auditsAs(file, tables.Counts{Written: 9, Filtered: 12})
+	if r := decode[pipeline.RebuildResult](l, exitDone, "sink", "rebuild", "-c", file, "orders/lake"); r.Sinks[0].Rows != 18 || r.Sinks[0].Filtered != 1 {
+		t.Errorf("got %+v, want 18 rows and one filtered record", r.Sinks)
+	}
+	l.auditsAs(file, tables.Counts{Written: 18, Filtered: 3})
+	stop()
+
+	l.hidden(l.parquet()[0], func() { l.wants(exitAudit, []string{"has lost [0, "}, "audit", "-c", file) })
+	l.edited(file, "from: t,", "")
+	l.wants(exitRefused, []string{"has rows of a derived table"}, "run", "-c", file, "--once")
+}
+
+func TestAuditNoticesRowsOfAnotherPlan(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e + 1 as v from elements where e <> 10"`)
+	l.produceNumbers(1)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	old, err := os.ReadFile(l.parquet()[0])
+	l.must(err)
+	l.edited(file, "e + 1 as v from elements where e <> 10", "e + 2 as v from elements where e <> 20")
+	l.wants(exitDone, nil, "sink", "rebuild", "-c", file, "orders/lake")
+	l.must(os.WriteFile(l.parquet()[0], old, 0o644))
+	l.wants(exitAudit, []string{"column v: raw has 3, the sink has 2", "the query of its range does not yield it", "the record has no row"}, "audit", "-c", file, "--values")
+
+	plans, err := filepath.Glob(l.dir + "/raw/orders/_plans/*.json")
+	l.must(err)
+	l.edited(file, "e + 2", "e + 3")
+	for _, plan := range plans {
+		l.must(os.Remove(plan))
+	}
+	l.wants(exitIncomplete, []string{"were not counted", "is missing"}, "audit", "-c", file, "--rows")
+	l.wants(exitDone, []string{"2 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 1})
+}
+
+func TestCorrectedQueryTakesOverBlockedRecords(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select n, amuont from orders"`)
+	l.edited(file, "list: json}", "list: json}, others: infer")
+	l.produce(`{"n": 1, "amount": 2}`)
+	stop := l.start(file)
+	l.until("the sink is blocked", func() bool { return l.status().Sinks[0].State == "blocked" })
+	l.wants(exitDone, []string{`did you mean "amount"?`}, "status", "-c", file)
+	stop()
+	l.edited(file, "amuont", "amount")
+	l.start(file)
+	l.covered(1)
+	l.auditsAs(file, tables.Counts{Written: 1})
+}
+
+func TestForgetRemovesDerivedRows(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e from elements where n > 5"`)
+	l.produceNumbers(1)
+	l.start(file)
+	l.covered(1) // without a file, which is not a missing one
+	l.produceNumbers(6, 7)
+	l.covered(3)
+	l.wants(exitDone, []string{"2 records were removed from raw, and their rows from the sinks: lake 3"}, "forget", "-c", file, "--key", "k0", "--yes")
+	l.auditsAs(file, tables.Counts{Written: 3})
+}
