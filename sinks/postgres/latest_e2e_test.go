@@ -106,6 +106,29 @@ func put(offset, id int64, pairs ...string) event {
 
 func remove(offset, id int64) event { return event{offset: offset, time: offset, id: id, op: "d"} }
 
+func TestMistypedKeyBlocksInsteadOfRejecting(t *testing.T) {
+	for _, c := range []struct {
+		ddl    string
+		latest Latest
+		want   string
+	}{
+		{"", Latest{Key: []string{"idd"}}, "no record key has the fields (idd)"},
+		{"", Latest{Key: []string{"bdoy"}, FromValue: true, IgnoreDeletes: true}, "no record value has the fields (bdoy)"},
+		{"CREATE TABLE orders (id bigint PRIMARY KEY, body text UNIQUE)", Latest{Key: []string{"body"}}, "the record key has no field for key column body"},
+	} {
+		d := newDatabase(t, server)
+		if c.ddl != "" {
+			d.exec(c.ddl)
+		}
+		s := d.opened(func(o *Options) { o.ValueAs, o.Latest = Typed, &c.latest })
+		_, err := changeLoad(t, s, changeShape("body"), put(0, 1, "body", "a")).Commit(t.Context(), noReport(t))
+		fails(t, err, sinks.Blocked, c.want)
+
+		commits(t, changeLoad(t, d.opened(latestSink), changeShape("body"), put(0, 1, "body", "a")))
+		d.ask("SELECT id, body FROM orders", "1|a")
+	}
+}
+
 // The model applies the events in order. The sink gets them shuffled, repeated and from several writers.
 func TestLatestMatchesModelInAnyOrder(t *testing.T) {
 	fields := []string{"Body", "doc", "loose", "n"}

@@ -68,6 +68,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 		if from.field != noField {
 			t := members[from.field].Type
 			used[from.field], from.direct, from.document = true, c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
+		} else if len(members) > 0 && len(o.Key) > 0 {
+			p.faults = append(p.faults, fmt.Sprintf("the record key has no field for key column %s, so check the option key", c.name))
 		} else if len(members) > 0 {
 			p.doubts = append(p.doubts, fmt.Sprintf("the record key has no field for key column %s", c.name))
 		}

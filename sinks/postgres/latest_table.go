@@ -257,7 +257,8 @@ func (s *Sink) ensureKey(ctx context.Context, l *load) error {
 }
 
 // keyFields returns the fields that a new primary key consists of, or none if no record has them all.
-func (l *load) keyFields(t *table) ([]column.Field, error) {
+// If the option key names them, that is more likely its fault than the records', and blocks the sink.
+func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 	o := l.sink.opts
 	for i := range l.rows {
 		if l.rawKey(i) == nil && !o.Latest.FromValue {
@@ -274,8 +275,13 @@ func (l *load) keyFields(t *table) ([]column.Field, error) {
 		if len(fields) > 0 {
 			return fields, nil
 		}
+		if unmatched == nil && len(o.Latest.Key) > 0 && !l.isDelete(i) {
+			place := map[bool]string{false: "key", true: "value"}[o.Latest.FromValue]
+			unmatched = l.sink.blocks("table %s: no record %s has the fields (%s); correct the option key, or declare them under decode.%[2]s",
+				t.name, place, strings.Join(o.Latest.Key, ", "))
+		}
 	}
-	return nil, nil
+	return nil, unmatched
 }
 
 // keyFields returns the key's fields in a shape, which is nil for rows of bytes.
