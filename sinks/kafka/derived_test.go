@@ -28,6 +28,9 @@ func TestDerivedTables(t *testing.T) {
 						SKU, Label string
 						Index      json.Number `json:"_twg_index"`
 					}
+					if r.Value == nil {
+						r.Value = []byte("{}")
+					}
 					if must(0, json.Unmarshal(r.Value, &value)); string(r.Header(column.RowIndex)) != value.Index.String() {
 						t.Errorf("the value %s has the headers %q", r.Value, r.Headers)
 					}

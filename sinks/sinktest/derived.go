@@ -115,8 +115,14 @@ func (s *derivedSuite) batch(from, to int64, rows []derivedRow) *sinks.Batch {
 		if s.indexed {
 			values.Column(1).AppendInt32(r.index)
 		}
+		end := values.EndRow
+		if r.Value == nil {
+			end = values.EndNullRow
+		}
+		if err := end(); err != nil {
+			s.t.Fatal(err)
+		}
 	}
-	values.EndRows(len(rows))
 	b := batch(s.p, from, to, records...)
 	b.Values = values
 	return b
@@ -187,6 +193,11 @@ func (s *derivedSuite) testRows() {
 		many = append(many, fmt.Sprintf("%01000d", i))
 	}
 	rows := slices.Concat(s.rowsOf(3, "a", "", "c"), s.rowsOf(4, "d"), s.rowsOf(7, many...), s.rowsOf(8, "", "f"))
+	for i := range rows {
+		if rows[i].Offset == 8 { // a tombstone, for which a query can still compute columns
+			rows[i].Value = nil
+		}
+	}
 	batches := []*sinks.Batch{s.batch(0, 2, nil), s.batch(2, 9, rows), s.batch(9, 12, nil)}
 	s.write(s.base.sink, len(rows), batches...)
 	s.holds(rows...)
