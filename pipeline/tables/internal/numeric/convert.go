@@ -155,3 +155,11 @@ func (v Value) MaxLength() int {
 	}
 	return 22 + int(v.scale)
 }
+
+// Allocated returns the bytes that v refers to.
+func (v Value) Allocated() int64 {
+	if v.large == nil {
+		return 0
+	}
+	return 64 + int64(v.large.BitLen()/8)
+}

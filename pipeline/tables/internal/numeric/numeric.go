@@ -47,6 +47,7 @@ var powers = func() (p [19]int64) {
 	return p
 }()
 
+// power returns a new 10^n.
 func power(n int32) *big.Int {
 	if int(n) < len(powers) {
 		return big.NewInt(powers[n])

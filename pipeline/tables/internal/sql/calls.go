@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -81,6 +80,16 @@ func init() {
 // BuiltIn reports whether the dialect has a function of this name.
 func BuiltIn(name string) bool { return overloads[name] != nil || forms[name].build != nil }
 
+// isOperator reports whether a call is written without its name before parentheses.
+func isOperator(name string) bool {
+	return BuiltIn(name) && (strings.ContainsAny(name, " +-*/%<=>|~") || slices.Contains([]string{"and", "or", "not", "in", "between", "like", "ilike"}, name))
+}
+
+// functionNames lists the built-in functions.
+func functionNames() []string {
+	return slices.DeleteFunc(append(sortedKeys(overloads), sortedKeys(forms)...), isOperator)
+}
+
 const (
 	unrepeatable = "a replay would give another result; use __kafka_timestamp for the time of the record"
 	aggregate    = "a row must depend on its own record only; list_sum, list_min, list_max and list_length work on a record's lists"
@@ -89,7 +98,9 @@ const (
 // absent explains well-known functions that the dialect does not have.
 var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeatable, "random": "a replay would give another result; use md5 of a column",
 	"gen_random_uuid": "a replay would give another result; every row has _twg_record_id", "unnest": "it belongs after from: from orders, unnest(items) as i",
-	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate}
+	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate,
+	"cardinality": "use list_length", "array_length": "use list_length", "json_array_elements": "use unnest(json_elements(x))",
+	"date_part": "use extract(year from x)", "ifnull": "use coalesce", "nvl": "use coalesce", "if": "use case when"}
 
 func (c *compiler) call(name string, args []*expr) *expr {
 	if f, ok := forms[name]; ok {
@@ -101,7 +112,7 @@ func (c *compiler) call(name string, args []*expr) *expr {
 	if e := c.shifted(name, args); e != nil {
 		return e
 	}
-	candidates, known := overloads[name], slices.Sorted(maps.Keys(overloads))
+	candidates, known := overloads[name], []string(nil)
 	for _, f := range c.functions {
 		if known = append(known, f.Name); f.Name == name {
 			candidates = []overload{{f.Takes, f.compile}}
@@ -110,7 +121,7 @@ func (c *compiler) call(name string, args []*expr) *expr {
 	if why := absent[name]; candidates == nil && why != "" {
 		c.fail("%s is not available: %s", name, why)
 	} else if candidates == nil {
-		c.fail("unknown function %s%s", syntax.Quote(name), suggest(name, slices.AppendSeq(known, maps.Keys(forms))))
+		c.fail("unknown function %s%s", syntax.Quote(name), suggest(name, append(known, functionNames()...)))
 	}
 	for i := range args {
 		args[i] = c.value(args[i])

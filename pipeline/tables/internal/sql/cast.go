@@ -2,11 +2,11 @@ package sql
 
 import (
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +23,10 @@ var typeNames = map[string]column.Type{
 	"real": float32Type, "float4": float32Type, "double": double, "float8": double, "float": double, "numeric": anyNumeric, "decimal": anyNumeric,
 	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz, "json": jsonText,
 }
+
+// otherTypes has replacements for well-known types.
+var otherTypes = map[string]string{"smallint": "integer", "int2": "integer", "long": "bigint", "string": "text", "char": "text", "jsonb": "json",
+	"datetime": "timestamp", "interval": "a constant such as interval '1 day'"}
 
 var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
 	column.Float64: "double precision", column.Decimal: "numeric", column.Bytes: "bytea", column.LocalTimestamp: "timestamp", column.Timestamp: "timestamptz"}
@@ -51,6 +55,8 @@ func ParseType(name string) (t column.Type, err error) {
 func typeOf(n syntax.TypeName) column.Type {
 	t, ok := typeNames[n.Name]
 	switch {
+	case otherTypes[n.Name] != "":
+		syntax.Fail(n.Pos, "there is no type %s; use %s", n.Name, otherTypes[n.Name])
 	case !ok:
 		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
 	case len(n.Args) == 0:
@@ -230,9 +236,21 @@ func appendFloat(b []byte, x float64) []byte {
 	case math.IsInf(x, -1):
 		return append(b, "-Infinity"...)
 	case size != 0 && size < 1e-4 || size >= 1e15:
-		return strconv.AppendFloat(b, x, 'e', -1, 64)
+		s := strconv.FormatFloat(x, 'e', -1, 64)
+		for digits := 0; size >= 1<<53 && size < 1e41 && !nearestOnly(s, x); digits++ { // no tie is that short elsewhere
+			s = strconv.FormatFloat(x, 'e', digits, 64)
+		}
+		return append(b, s...)
 	}
 	return strconv.AppendFloat(b, x, 'f', -1, 64)
+}
+
+// nearestOnly reports whether a number is nearer to x than to any other float64. PostgreSQL does not
+// print one that is halfway, such as 1e23.
+func nearestOnly(number string, x float64) bool {
+	exact, _ := new(big.Rat).SetString(number)
+	nearest, same := exact.Float64()
+	return nearest == x && (same || new(big.Float).SetPrec(54).SetRat(exact).Acc() != big.Exact)
 }
 
 const spaces = " \t\n\r\v\f"
@@ -242,15 +260,15 @@ func (c *compiler) fromText(e *expr, to column.Type) *expr {
 	case column.Bool:
 		return parsing(c, e, to, parseBool)
 	case column.Int32:
-		return c.narrow(c.fromText(e, bigint))
+		return parsingNumber(c, e, to, func(s string) (int64, error) { return strconv.ParseInt(s, 10, 32) })
 	case column.Int64:
-		return parsing(c, e, to, func(s string) (int64, bool) { n, err := strconv.ParseInt(s, 10, 64); return n, err == nil })
+		return parsingNumber(c, e, to, func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) })
 	case column.Float32:
-		return c.convert(c.fromText(e, double), to)
+		return parsingNumber(c, e, to, func(s string) (float64, error) { return parseFloat(s, 32) })
 	case column.Float64:
-		return parsing(c, e, to, parseFloat)
+		return parsingNumber(c, e, to, func(s string) (float64, error) { return parseFloat(s, 64) })
 	case column.Decimal:
-		out := parsing(c, e, anyNumeric, func(s string) (numeric.Value, bool) { v, err := numeric.Parse(s); return v, err == nil })
+		out := parsingNumber(c, e, anyNumeric, numeric.Parse)
 		if out.constant != nil {
 			out.typ = scaled(out.constant.numbers[0].Scale())
 		}
@@ -261,7 +279,7 @@ func (c *compiler) fromText(e *expr, to column.Type) *expr {
 		return parsing(c, e, to, parseUUID)
 	case column.JSON:
 		return apply1(c, to, e, func(_ *frame, s string) (string, error) {
-			if !json.Valid(bytesOf(s)) {
+			if !validJSON(s) {
 				return "", errJSON
 			}
 			return s, nil
@@ -283,6 +301,21 @@ func parsing[R cell](c *compiler, e *expr, to column.Type, parse func(string) (R
 	})
 }
 
+// parsingNumber replaces the errors of parse, which may quote the value.
+func parsingNumber[R cell](c *compiler, e *expr, to column.Type, parse func(string) (R, error)) *expr {
+	invalid, tooLarge := errors.New("invalid input for type "+TypeName(to)), errors.New(TypeName(to)+" out of range")
+	return apply1(c, to, e, func(_ *frame, s string) (R, error) {
+		v, err := parse(strings.Trim(s, spaces))
+		switch {
+		case err == nil:
+			return v, nil
+		case errors.Is(err, strconv.ErrRange), errors.Is(err, numeric.ErrOverflow):
+			return v, tooLarge
+		}
+		return v, invalid
+	})
+}
+
 // parseBool accepts the unique prefixes of the words for true and false.
 func parseBool(s string) (int64, bool) {
 	if len(s) == 0 || len(s) > len("false") {
@@ -294,10 +327,18 @@ func parseBool(s string) (int64, bool) {
 	return fromBool(yes), yes != no
 }
 
-func parseFloat(s string) (float64, bool) {
-	x, err := strconv.ParseFloat(s, 64)
-	mantissa, _, _ := strings.Cut(strings.ToLower(s), "e")
-	return x, err == nil && !strings.ContainsAny(s, "_xX") && (x != 0 || !strings.ContainsAny(mantissa, "123456789"))
+// parseFloat refuses the forms that only Go has, and a number that is too small for the type.
+func parseFloat(s string, bits int) (float64, error) {
+	if strings.ContainsAny(s, "_xX") {
+		return 0, strconv.ErrSyntax
+	}
+	x, err := strconv.ParseFloat(s, bits)
+	if err == nil && x == 0 {
+		if mantissa, _, _ := strings.Cut(strings.ToLower(s), "e"); strings.ContainsAny(mantissa, "123456789") {
+			return 0, strconv.ErrRange
+		}
+	}
+	return x, err
 }
 
 func parseUUID(s string) (string, bool) {

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,6 +19,7 @@ type compiler struct {
 	functions []Function
 	pos       syntax.Pos // of the node that is being compiled
 	vectors   int        // made so far
+	folding   frame      // of one row, for constant expressions
 }
 
 func (c *compiler) fail(format string, args ...any) { syntax.Fail(c.pos, format, args...) }
@@ -37,16 +39,35 @@ func suggest(name string, candidates []string) string {
 	return fmt.Sprintf("; there are %.60q", candidates)
 }
 
+func newCompiler(s scope, functions []Function) *compiler {
+	return &compiler{scope: s, functions: functions, folding: frame{ctx: context.Background(), n: 1, origin: []int32{0}, failed: []bool{false}}}
+}
+
+// maxConstants limits the memory of a query's constant values and compiled patterns.
+const maxConstants = 16 << 20
+
+// reserve counts memory that the program keeps.
+func (c *compiler) reserve(bytes int64) {
+	if c.folding.spent += bytes; c.folding.spent > maxConstants {
+		c.fail("the constants and patterns of the query need more than %d MiB", maxConstants>>20)
+	}
+}
+
 // made returns an expression. If it has arguments and all are constant, it is evaluated now.
 func (c *compiler) made(t column.Type, eval func(*frame, []int32) *vector, args ...*expr) *expr {
-	c.vectors++
-	if len(args) == 0 || slices.ContainsFunc(args, func(a *expr) bool { return a.constant == nil }) {
+	constants := 0
+	for _, a := range args {
+		if a.constant != nil {
+			constants++
+		}
+	}
+	if len(args) == 0 || constants < len(args) {
+		c.vectors += 1 + constants
 		return &expr{typ: t, pos: c.pos, eval: eval}
 	}
-	f := &frame{n: 1, origin: []int32{0}, failed: []bool{false}, spent: c.constants}
-	v := eval(f, []int32{0})
-	if c.constants = f.spent; len(f.failures) > 0 {
-		c.fail("%s", f.failures[0].Cause)
+	v := eval(&c.folding, []int32{0})
+	if c.reserve(0); len(c.folding.failures) > 0 {
+		c.fail("%s", c.folding.failures[0].Cause)
 	}
 	one := new(vector)
 	copier(t)(one, v, 1, []int32{0})
@@ -54,7 +75,6 @@ func (c *compiler) made(t column.Type, eval func(*frame, []int32) *vector, args 
 }
 
 func (c *compiler) constant(t column.Type, v *vector) *expr {
-	c.vectors++
 	grow := byCell(t, repeat[int64], repeat[float64], repeat[numeric.Value], repeat[string])
 	return &expr{typ: t, pos: c.pos, constant: v, eval: func(f *frame, _ []int32) *vector {
 		grow(v, f.n)
@@ -86,15 +106,28 @@ func (c *compiler) number(digits string) *expr {
 }
 
 // compile returns an expression that may be a reference.
-func (c *compiler) compile(n *syntax.Node) *expr {
+func (c *compiler) compile(n *syntax.Node) *expr { return c.hoisted(n, c.term(n)) }
+
+// term compiles a node. If it depends on the elements of an unnest, the arguments that do not are hoisted.
+func (c *compiler) term(n *syntax.Node) *expr {
 	if e := c.qualified(n); e != nil {
 		return e
 	}
-	args := make([]*expr, len(n.Args))
+	args, ofElement := make([]*expr, len(n.Args)), false
 	for i, a := range n.Args {
-		args[i] = c.compile(a)
+		args[i] = c.term(a)
+		ofElement = ofElement || args[i].ofElement
+	}
+	for i := 0; i < len(args) && ofElement; i++ {
+		args[i] = c.hoisted(n.Args[i], args[i])
 	}
 	c.pos = n.Pos
+	e := c.operation(n, args)
+	e.ofElement = e.ofElement || ofElement
+	return e
+}
+
+func (c *compiler) operation(n *syntax.Node, args []*expr) *expr {
 	switch n.Kind {
 	case syntax.Null:
 		return c.null(column.Type{})

@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"encoding/json"
 	"errors"
 	"strings"
 
@@ -14,8 +13,16 @@ func jsonFunctions() map[string][]overload {
 		"->":            {fn2(jsonText, text, jsonText, member), fn2(jsonText, bigint, jsonText, item)},
 		"->>":           {fn2(jsonText, text, text, unquoted(member)), fn2(jsonText, bigint, text, unquoted(item))},
 		"json_elements": {with((*compiler).jsonElements, jsonText)},
-		"json_valid":    {fn1(text, boolean, func(_ *frame, s string) (int64, error) { return fromBool(json.Valid(bytesOf(s))), nil })},
+		"json_valid":    {fn1(text, boolean, func(_ *frame, s string) (int64, error) { return fromBool(validJSON(s)), nil })},
 	}
+}
+
+const jsonSpaces = " \t\n\r"
+
+// validJSON refuses what the decoder would repair, such as NaN.
+func validJSON(s string) bool {
+	value, err := jsoncodec.Check(bytesOf(s))
+	return err == nil && view(value) == strings.Trim(s, jsonSpaces)
 }
 
 // member returns the last member of an object with this name.
@@ -30,18 +37,21 @@ func member(_ *frame, object, name string) (found string, err error) {
 }
 
 // item returns an element of an array. The first has index 0, and the last -1.
-func item(f *frame, array string, index int64) (string, error) {
-	var items []json.RawMessage
-	if !strings.HasPrefix(strings.TrimLeft(array, spaces), "[") || json.Unmarshal(bytesOf(array), &items) != nil {
-		return "", errNull
-	}
+func item(_ *frame, array string, index int64) (string, error) {
 	if index < 0 {
-		index += int64(len(items))
+		for range jsoncodec.Elements(bytesOf(array)) {
+			index++
+		}
 	}
-	if index < 0 || index >= int64(len(items)) {
-		return "", errNull
+	for value := range jsoncodec.Elements(bytesOf(array)) {
+		if index == 0 {
+			return view(value), nil
+		} else if index < 0 {
+			break
+		}
+		index--
 	}
-	return view(items[index]), f.spend(int64(len(items[index])))
+	return "", errNull
 }
 
 var errNUL = errors.New(`\u0000 cannot be converted to text`)
@@ -60,32 +70,59 @@ func unquoted[K cell](extract func(*frame, string, K) (string, error)) func(*fra
 		case !strings.Contains(value, `\`):
 			return value[1 : len(value)-1], nil
 		}
-		var s string
-		if json.Unmarshal(bytesOf(value), &s) != nil {
-			return "", errJSON
-		}
+		s, err := f.build(len(value), func(b []byte) []byte {
+			b, _ = jsoncodec.AppendUnquoted(b, bytesOf(value)) // it is a string
+			return b
+		})
 		if strings.Contains(s, "\x00") {
 			return "", errNUL
 		}
-		return s, f.spend(int64(len(s)))
+		return s, err
 	}
 }
 
 // toJSON converts any value, including lists, maps and structs, as `twgd tap` prints it.
 func (c *compiler) toJSON(args []*expr) *expr {
+	if kindOf(args[0].typ) == column.Decimal { // a column might hold it as text, or not at all
+		return retyped(c.toText(c.value(args[0])), jsonText)
+	}
 	e := c.materialized(args[0])
 	return ofReference(c, jsonText, e, func(f *frame, v column.Value) (string, error) {
-		out := v.AppendJSON(nil)
-		if len(out) > MaxValue {
+		if leastJSON(v, MaxValue) > MaxValue {
 			return "", errTooLong
 		}
-		return view(out), f.spend(int64(cap(out)))
+		f.scratch = v.AppendJSON(f.scratch[:0])
+		return join(f, view(f.scratch), "")
 	})
+}
+
+// leastJSON returns a lower bound of the size of a value as JSON. It stops counting above limit.
+func leastJSON(v column.Value, limit int) (size int) {
+	t := v.Type()
+	switch {
+	case v.Null() || !nested(t) && t.Kind != column.Text && t.Kind != column.Bytes && t.Kind != column.JSON:
+		return 1
+	case !nested(t):
+		return len(v.Bytes())
+	}
+	for i := 0; i < v.Len() && size <= limit; i++ {
+		switch {
+		case t.Kind == column.Map:
+			size += len(v.Key(i))
+		case t.Kind == column.Struct && v.At(i).Null():
+			continue
+		case t.Kind == column.Struct:
+			size += len(t.Fields[i].Name)
+		}
+		size += 1 + leastJSON(v.At(i), limit-size)
+	}
+	return size
 }
 
 var errArray = errors.New("the JSON value is not an array")
 
 // jsonElements turns a JSON array into a list of JSON values, for unnest and the list functions.
+// A JSON null gives null.
 func (c *compiler) jsonElements(args []*expr) *expr {
 	t := column.ListOf(jsonText)
 	out := &vector{column: column.New(t)}
@@ -95,15 +132,16 @@ func (c *compiler) jsonElements(args []*expr) *expr {
 		out.rows = resize(out.rows, f.n)
 		for _, i := range rows {
 			out.rows[i] = -1
-			if v.null[i] || f.spend(listOverhead*int64(len(v.texts[i]))) != nil {
+			array := strings.Trim(v.textOrEmpty(i), jsonSpaces)
+			if array == "" || array == "null" {
 				continue
-			}
-			var items []json.RawMessage
-			if json.Unmarshal(bytesOf(v.texts[i]), &items) != nil {
+			} else if array[0] != '[' {
 				f.fail(i, errArray)
 				continue
+			} else if f.spend(listOverhead*int64(len(array))) != nil {
+				continue
 			}
-			for _, item := range items {
+			for item := range jsoncodec.Elements(bytesOf(array)) {
 				out.column.Child(0).AppendBytes(item)
 			}
 			out.rows[i] = int32(out.column.Rows())

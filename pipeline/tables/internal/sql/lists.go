@@ -2,6 +2,8 @@ package sql
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -16,7 +18,7 @@ func ofReference[R cell](c *compiler, t column.Type, e *expr, fn func(*frame, co
 		v, result := e.eval(f, rows), fill[R](out, f.n)
 		for _, i := range rows {
 			err := errNull
-			if value, ok := v.valueAt(i); ok && f.err == nil {
+			if value, ok := v.valueAt(i); ok && f.running() {
 				result[i], err = fn(f, value)
 			}
 			f.settle(out, i, err)
@@ -70,12 +72,19 @@ func (c *compiler) elementAt(args []*expr) *expr {
 		keyType = bigint
 	}
 	key, last, out := c.coerce(args[1], keyType), len(of.typ.Fields)-1, new(vector)
+	var present []int32
 	e := c.made(of.typ.Fields[last].Type, func(f *frame, rows []int32) *vector {
-		v, keys := of.eval(f, rows), key.eval(f, rows)
-		out.column, out.rows = v.column.Child(last), resize(out.rows, f.n)
+		v := of.eval(f, rows)
+		out.column, out.rows, present = v.column.Child(last), resize(out.rows, f.n), present[:0]
 		for _, i := range rows {
 			out.rows[i] = -1
-			if value, ok := v.valueAt(i); ok && !keys.null[i] {
+			if _, ok := v.valueAt(i); ok { // as in PostgreSQL, the subscript of a null is not evaluated
+				present = append(present, i)
+			}
+		}
+		keys := key.eval(f, present)
+		for _, i := range present {
+			if value, _ := v.valueAt(i); !keys.null[i] && f.running() {
 				if n := position(value, keys, i); n >= 0 {
 					out.rows[i] = v.column.Offsets()[v.rows[i]] + int32(n)
 				}
@@ -111,6 +120,9 @@ func (c *compiler) listLength(args []*expr) *expr {
 
 // pluck is list.field for a list of structs: the list of that field's values.
 func (c *compiler) pluck(list *expr, n *syntax.Node) *expr {
+	if c.list(list).Kind == column.List {
+		c.fail("a list of lists has no fields; unnest it first")
+	}
 	from := new(vector)
 	element := &expr{typ: c.list(list), name: list.name, reference: true, eval: func(*frame, []int32) *vector { return from }}
 	field := c.field(element, n)
@@ -124,8 +136,11 @@ func (c *compiler) pluck(list *expr, n *syntax.Node) *expr {
 		out.column.Truncate(0)
 		out.rows = resize(out.rows, f.n)
 		for _, i := range rows {
-			out.rows[i], elements = -1, appendElements(elements[:0], v, i)
-			if _, ok := v.valueAt(i); ok && f.err == nil && f.spend(values.SizeOf(elements)) == nil {
+			out.rows[i] = -1
+			if _, ok := v.valueAt(i); !ok || !f.running() {
+				continue
+			}
+			if elements = appendElements(elements[:0], v, i); f.spend(values.SizeOf(elements)) == nil {
 				out.rows[i] = int32(out.column.Rows())
 				out.column.Child(0).Take(values, elements)
 				out.column.End()
@@ -133,7 +148,7 @@ func (c *compiler) pluck(list *expr, n *syntax.Node) *expr {
 		}
 		return out
 	})
-	e.reference, e.name = true, field.name
+	e.reference, e.name, e.ofElement = true, field.name, list.ofElement
 	return e
 }
 
@@ -153,7 +168,46 @@ type elements struct {
 	list  *expr
 	value *expr
 	ref   *vector
+	frame frame // all of its rows belong to its record 0
 	all   []int32
+}
+
+// elementChunk is how many elements are evaluated at once.
+const elementChunk = 256
+
+var oneRecord [elementChunk]int32
+
+// reduce combines the elements of row i's list that are not null. Without any, it returns errNull.
+func reduce[T, R cell](f *frame, e *elements, lists *vector, i int32, step func(row int32, so R, begun bool, next T) (R, error)) (result R, err error) {
+	if _, ok := lists.valueAt(i); !ok || !f.running() {
+		return result, errNull
+	}
+	bounds, inner, begun := lists.column.Offsets()[lists.rows[i]:], &e.frame, false
+	for from := bounds[0]; from < bounds[1] && f.running(); from += elementChunk {
+		e.all = count(e.all, int(min(bounds[1]-from, elementChunk)))
+		e.ref.column, e.ref.rows = lists.column.Child(0), e.ref.rows[:0]
+		for _, n := range e.all {
+			e.ref.rows = append(e.ref.rows, from+n)
+		}
+		*inner = frame{ctx: context.Background(), n: len(e.all), origin: oneRecord[:], failed: append(inner.failed[:0], false)}
+		values := e.value.eval(inner, e.all)
+		if len(inner.failures) > 0 {
+			return result, errors.New(inner.failures[0].Cause)
+		}
+		for n, next := range (*cells[T](values))[:inner.n] {
+			if values.null[n] {
+				continue
+			}
+			if result, err = step(i, result, begun, next); err != nil {
+				return result, err
+			}
+			begun = true
+		}
+	}
+	if !begun {
+		return result, errNull
+	}
+	return result, nil
 }
 
 func (c *compiler) elementsOf(list *expr) *elements {
@@ -170,18 +224,8 @@ func fold[T, R cell](c *compiler, t column.Type, e *elements, before func(*frame
 		lists, result := e.list.eval(f, rows), fill[R](out, f.n)
 		before(f, rows)
 		for _, i := range rows {
-			e.ref.column, e.ref.rows = lists.column.Child(0), appendElements(e.ref.rows[:0], lists, i)
-			if f.spend(int64(len(e.ref.rows))) != nil { // bounds the work below an unnest
-				e.ref.rows = e.ref.rows[:0]
-			}
-			e.all = count(e.all, len(e.ref.rows))
-			inner := frame{n: len(e.all), origin: e.all, tolerant: true}
-			values, err := e.value.eval(&inner, e.all), errNull
-			for n, next := range (*cells[T](values))[:inner.n] {
-				if !values.null[n] && (err == nil || err == errNull) {
-					result[i], err = step(i, result[i], err == nil, next)
-				}
-			}
+			var err error
+			result[i], err = reduce(f, e, lists, i, step)
 			f.settle(out, i, err)
 		}
 		return out
@@ -228,6 +272,7 @@ func extremeOf[T cell](compare func(T, T) int) func(*compiler, int, *elements) *
 
 func (c *compiler) listExtreme(sign int, list *expr) *expr {
 	e := c.elementsOf(list)
+	c.comparable("list_min or list_max", e.value)
 	return byCell(e.value.typ, extremeOf(cmp.Compare[int64]), extremeOf(compareFloats), extremeOf(numeric.Compare), extremeOf(strings.Compare))(c, sign, e)
 }
 
@@ -243,7 +288,7 @@ func containing[T cell](compare func(T, T) int) func(*compiler, *elements, *expr
 // listContains is never null.
 func (c *compiler) listContains(args []*expr) *expr {
 	e := c.elementsOf(args[0])
-	both, t := c.unify("list_contains", e.value, args[1])
+	both, t := c.comparable("list_contains", e.value, args[1])
 	e.value = both[0]
 	return c.is(1, byCell(t, containing(cmp.Compare[int64]), containing(compareFloats), containing(numeric.Compare), containing(strings.Compare))(c, e, both[1]))
 }

@@ -74,11 +74,17 @@ func compareFloats(a, b float64) int {
 // outcomes has the result of each comparison for less, equal and greater.
 var outcomes = map[string][3]int64{"=": {0, 1, 0}, "<>": {1, 0, 1}, "<": {1, 0, 0}, "<=": {1, 1, 0}, ">": {0, 0, 1}, ">=": {0, 1, 1}}
 
-func (c *compiler) compare(operator string, a, b *expr) *expr {
-	args, t := c.unify(operator, a, b)
+// comparable is unify for types that have an order.
+func (c *compiler) comparable(what string, list ...*expr) ([]*expr, column.Type) {
+	list, t := c.unify(what, list...)
 	if t.Kind == column.JSON {
 		c.fail("JSON values cannot be compared; extract text with ->>")
 	}
+	return list, t
+}
+
+func (c *compiler) compare(operator string, a, b *expr) *expr {
+	args, t := c.comparable(operator, a, b)
 	return byCell(t, comparer(cmp.Compare[int64]), comparer(compareFloats), comparer(numeric.Compare), comparer(strings.Compare))(c, outcomes[operator], args)
 }
 
@@ -101,6 +107,10 @@ func (c *compiler) between(args []*expr) *expr {
 }
 
 func (c *compiler) in(args []*expr) *expr {
+	if !slices.ContainsFunc(args[1:], func(e *expr) bool { return e.constant == nil }) {
+		args, t := c.comparable("in", args...)
+		return byCell(t, inSet(cmp.Compare[int64]), inSet(compareFloats), inSet(numeric.Compare), inSet(strings.Compare))(c, args[0], args[1:])
+	}
 	return c.share(args[0], func(x *expr) *expr {
 		found := c.compare("=", x, args[1])
 		for _, other := range args[2:] {
@@ -108,6 +118,28 @@ func (c *compiler) in(args []*expr) *expr {
 		}
 		return found
 	})
+}
+
+// inSet is "in" with a list of constants.
+func inSet[T cell](compare func(T, T) int) func(*compiler, *expr, []*expr) *expr {
+	return func(c *compiler, x *expr, constants []*expr) *expr {
+		var set []T
+		var missing error
+		for _, e := range constants {
+			if e.constant.null[0] {
+				missing = errNull
+			} else {
+				set = append(set, (*cells[T](e.constant))[0])
+			}
+		}
+		slices.SortFunc(set, compare)
+		return apply1(c, boolean, x, func(_ *frame, v T) (int64, error) {
+			if _, found := slices.BinarySearchFunc(set, v, compare); found {
+				return 1, nil
+			}
+			return 0, missing
+		})
+	}
 }
 
 func (c *compiler) nullif(args []*expr) *expr {

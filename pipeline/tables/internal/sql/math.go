@@ -87,7 +87,11 @@ func inRange(result, a, b float64, zero bool) (float64, error) {
 }
 
 func addFloats(_ *frame, a, b float64) (float64, error) { return inRange(a+b, a, b, true) }
-func mulFloats(_ *frame, a, b float64) (float64, error) { return inRange(a*b, a, b, a == 0 || b == 0) }
+
+// mulFloats converts the product explicitly, which forbids the compiler to fuse it with a later addition.
+func mulFloats(_ *frame, a, b float64) (float64, error) {
+	return inRange(float64(a*b), a, b, a == 0 || b == 0)
+}
 
 func divFloats(_ *frame, a, b float64) (float64, error) {
 	if b == 0 && !math.IsNaN(a) {

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	resyntax "regexp/syntax"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
@@ -13,9 +15,12 @@ import (
 
 // Patterns are constants and run on RE2, so matching takes time linear in the text.
 
-const maxPattern = 4096
+const (
+	maxPattern = 4096 // bytes
+	maxGroups  = 20
+)
 
-var errPatternLength = fmt.Errorf("a pattern or a set of characters may have %d bytes", maxPattern)
+var errPatternLength = fmt.Errorf("a pattern, a replacement or a set of characters may have %d bytes", maxPattern)
 
 func patternFunctions() map[string][]overload {
 	matches := func(flags string, want bool) []overload {
@@ -37,6 +42,7 @@ func (c *compiler) lower(e *expr) *expr {
 	return apply1(c, text, e, changeCase('A', 'Z', unicode.ToLower))
 }
 
+// pattern returns a constant of limited length.
 func (c *compiler) pattern(e *expr) string {
 	pattern := c.fixed(e, "a pattern")
 	if len(pattern) > maxPattern {
@@ -50,14 +56,33 @@ var lazyQuantifier = regexp.MustCompile(`[^\\][*+?}]\?`)
 // regexp compiles a pattern. As in PostgreSQL, a dot matches a newline and the longest match wins.
 func (c *compiler) regexp(e *expr, flags string) *regexp.Regexp {
 	pattern := c.pattern(e)
-	re, err := regexp.Compile("(?s" + flags + ")" + pattern)
-	if err != nil {
-		syntax.Fail(e.pos, "%s; patterns have RE2 syntax, without backreferences or lookaround", syntax.Quote(strings.TrimPrefix(err.Error(), "error parsing regexp: ")))
+	tree, err := resyntax.Parse("(?s"+flags+")"+pattern, resyntax.Perl)
+	if mistake, ok := errors.AsType[*resyntax.Error](err); ok {
+		syntax.Fail(e.pos, "invalid pattern: %s; patterns have RE2 syntax, without backreferences or lookaround", mistake.Code)
 	}
+	if tree.MaxCap() > maxGroups {
+		syntax.Fail(e.pos, "a pattern may have %d groups; write the others as (?:...)", maxGroups)
+	}
+	c.reserve(instructionSize * instructions(tree))
+	re := regexp.MustCompile("(?s" + flags + ")" + pattern)
 	if !lazyQuantifier.MatchString(pattern) {
 		re.Longest()
 	}
 	return re
+}
+
+// instructionSize estimates the memory that an instruction of a pattern takes, with its matchers.
+const instructionSize = 256
+
+func instructions(re *resyntax.Regexp) int64 {
+	n := int64(1)
+	if re.Op == resyntax.OpLiteral {
+		n = int64(len(re.Rune))
+	}
+	for _, sub := range re.Sub {
+		n += instructions(sub)
+	}
+	return n * int64(max(re.Min, re.Max, 1))
 }
 
 // flags returns the optional last argument of a function: i for RE2, and whether g is set.
@@ -127,14 +152,18 @@ func (c *compiler) regexpMatch(args []*expr) *expr {
 		out.rows = resize(out.rows, f.n)
 		for _, i := range rows {
 			out.rows[i] = -1
-			if v.null[i] {
+			if v.null[i] || !f.running() {
 				continue
 			}
 			found := re.FindStringSubmatchIndex(v.texts[i])
 			if len(found) > 2 {
 				found = found[2:]
 			}
-			if found == nil || f.spend(int64(len(found)/2*(len(v.texts[i])+8))) != nil {
+			size := 0
+			for n := 0; n < len(found); n += 2 {
+				size += cellSize + found[n+1] - found[n]
+			}
+			if found == nil || f.spend(int64(size)) != nil {
 				continue
 			}
 			for ; len(found) > 0; found = found[2:] {
@@ -160,26 +189,52 @@ var errMatches = errors.New("the pattern matches more than 100,000 times")
 
 func (c *compiler) regexpReplace(args []*expr) *expr {
 	flags, global := c.flags(args, 3, "gi")
-	re, most := c.regexp(args[1], flags), 1
+	re := c.regexp(args[1], flags)
+	find := func(s string) [][]int { return re.FindAllStringSubmatchIndex(s, 1) }
 	if global {
-		most = maxMatches + 1
+		find = c.allMatches(re)
 	}
 	return apply2(c, text, args[0], args[2], func(f *frame, s, template string) (string, error) {
-		matches := re.FindAllStringSubmatchIndex(s, most)
-		if len(matches) > maxMatches {
+		matches, at := find(s), 0
+		switch f.scratch = f.scratch[:0]; {
+		case len(matches) == 0:
+			return s, nil
+		case len(matches) > maxMatches:
 			return "", errMatches
+		case len(template) > maxPattern:
+			return "", errPatternLength
 		}
-		var out []byte
-		at := 0
 		for _, m := range matches {
-			if out = expand(append(out, s[at:m[0]]...), template, s, m); len(out) > MaxValue {
+			if f.scratch = expand(append(f.scratch, s[at:m[0]]...), template, s, m); len(f.scratch) > MaxValue {
 				return "", errTooLong
 			}
 			at = m[1]
 		}
-		out = append(out, s[at:]...)
-		return view(out), f.spend(int64(len(out)))
+		return join(f, view(f.scratch), s[at:])
 	})
+}
+
+// allMatches returns a function that finds the matches as PostgreSQL does. Unlike package regexp, that
+// includes an empty match directly after another match. It stops after more than maxMatches.
+func (c *compiler) allMatches(re *regexp.Regexp) func(string) [][]int {
+	tree, _ := resyntax.Parse(re.String(), resyntax.Perl) // it has been compiled
+	afterOne, err := regexp.Compile(`^(?s:.)(?:` + tree.String() + `)`)
+	if err != nil {
+		c.fail("the pattern is nested too deeply")
+	}
+	return func(s string) (all [][]int) {
+		found := re.FindAllStringSubmatchIndex(s, maxMatches+1)
+		for n, m := range found {
+			all = append(all, m)
+			if m[0] == m[1] || n+1 < len(found) && found[n+1][0] == m[1] {
+				continue
+			}
+			if _, size := utf8.DecodeLastRuneInString(s[:m[1]]); afterOne.MatchString(s[m[1]-size:]) {
+				all = append(all, []int{m[1], m[1]})
+			}
+		}
+		return all
+	}
 }
 
 // expand appends a replacement, in which \1 to \9 stand for groups and \& for the whole match.

@@ -77,7 +77,7 @@ type Result struct {
 const cellSize = 16
 
 // Run evaluates the program and appends its rows to out, which is empty and has the program's fields.
-// An error is ErrTooLarge or comes from a Function.
+// An error is ErrTooLarge, or comes from the context or from a Function.
 func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
 	f := p.begin(ctx, in)
 	defer func() { p.held = max(p.held, f.spent) }()
@@ -117,60 +117,20 @@ func (p *Program) read(in Rows) {
 	_ = f.spend(int64(f.n) * int64(p.vectors) * cellSize) // sets f.err
 }
 
-var errElements = fmt.Errorf("the record has more than %d elements", MaxElements)
-
-// unnest replaces each row by one for each element of its list.
-func (p *Program) unnest(list *expr) {
-	f := &p.frame
-	f.place = Failure{Part: "unnest"}
-	p.kept = count(p.kept, f.n)
-	v := list.eval(f, p.kept)
-	sizes, total := make([]int, len(f.failed)), int64(0)
-	for _, i := range p.kept {
-		if value, ok := v.valueAt(i); ok {
-			if sizes[f.origin[i]] += value.Len(); sizes[f.origin[i]] > MaxElements {
-				f.fail(i, errElements)
-			}
-		}
-	}
-	for record, size := range sizes {
-		if !f.failed[record] {
-			total += int64(size)
-		}
-	}
-	if f.spend(total*int64(p.vectors)*cellSize) != nil {
-		return
-	}
-	elements, parents := source{column: v.column.Child(0)}, make([]int32, 0, total)
-	for _, i := range p.kept {
-		if !f.failed[f.origin[i]] {
-			elements.rows = appendElements(elements.rows, v, i)
-			for n := int32(1); len(parents) < len(elements.rows); n++ {
-				parents, elements.ordinals = append(parents, i), append(elements.ordinals, n)
-			}
-		}
-	}
-	for i, s := range f.sources {
-		f.sources[i].rows, f.sources[i].ordinals = at(s.rows, parents), at(s.ordinals, parents)
-	}
-	f.n, f.sources, f.origin, f.index = len(parents), append(f.sources, elements), at(f.origin, parents), make([]int32, len(parents))
-	for i := 1; i < f.n; i++ {
-		if f.origin[i] == f.origin[i-1] {
-			f.index[i] = f.index[i-1] + 1
-		}
-	}
-}
-
 // at returns the values at these rows, or nil if values is nil.
 func at(values, rows []int32) []int32 {
 	if values == nil {
 		return nil
 	}
-	out := make([]int32, len(rows))
-	for n, i := range rows {
-		out[n] = values[i]
+	return appendAt([]int32{}, values, rows)
+}
+
+func appendAt(to, values, rows []int32) []int32 {
+	to = slices.Grow(to, len(rows))
+	for _, i := range rows {
+		to = append(to, values[i])
 	}
-	return out
+	return to
 }
 
 func (p *Program) filter() (rows []int32, filtered int) {
@@ -202,28 +162,43 @@ func (p *Program) project(rows []int32, out *column.Batch) Rows {
 		f.place = Failure{Part: "column " + p.fields[n].Name}
 		values[n] = e.eval(f, rows)
 	}
-	rows = f.withoutFailed(rows)
+	if rows = f.withoutFailed(rows); p.indexed {
+		_ = f.spend(f.repeatedMetadata(rows)) // sets f.err
+	}
 	for n, v := range values {
+		if f.err != nil {
+			return Rows{}
+		}
 		if !p.outputs[n].reference {
 			if f.spend(sizeOfValues(p.fields[n].Type, v, rows)) == nil {
 				appendValues(out.Column(n), v, rows)
 			}
 			continue
 		}
-		p.take = p.take[:0]
-		for _, i := range rows {
-			p.take = append(p.take, v.rows[i])
-		}
-		if f.spend(v.column.SizeOf(p.take)) == nil {
+		if p.take = appendAt(p.take[:0], v.rows, rows); f.spend(v.column.SizeOf(p.take)) == nil {
 			out.Column(n).Take(v.column, p.take)
 		}
 	}
-	out.EndRows(len(rows))
-	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: append([]int32{}, at(f.origin, rows)...)}
+	p.take = appendAt(p.take[:0], f.sources[0].rows, rows)
+	out.EndRowsLike(f.in.Values, p.take)
+	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: appendAt([]int32{}, f.origin, rows)}
 	if p.indexed {
-		result.Index = append([]int32{}, at(f.index, rows)...)
+		result.Index = appendAt([]int32{}, f.index, rows)
 	}
 	return result
+}
+
+// repeatedMetadata returns the size of the keys and headers that sinks write with these rows.
+func (f *frame) repeatedMetadata(rows []int32) (bytes int64) {
+	size, last := int64(0), int32(-1)
+	for _, i := range rows {
+		if f.origin[i] != last {
+			last = f.origin[i]
+			size = f.in.Records[last].Payload() - int64(len(f.in.Records[last].Value))
+		}
+		bytes += size
+	}
+	return bytes
 }
 
 var (
@@ -231,14 +206,14 @@ var (
 	errNullRule = errors.New("is null")
 )
 
-// expect removes the records with a row for which a rule is not true.
+// expect removes the records with a row for which a rule is not true. A tombstone has no value to check.
 func (p *Program) expect(rows *Rows) {
 	f := &p.frame
 	before := len(f.failures)
 	if p.read(*rows); f.err != nil {
 		return
 	}
-	p.kept = count(p.kept, f.n)
+	p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })
 	for _, r := range p.rules {
 		f.place, p.kept = Failure{Rule: r.name}, f.withoutFailed(p.kept)
 		v := r.eval(f, p.kept)
@@ -259,7 +234,7 @@ func (p *Program) expect(rows *Rows) {
 			failed = append(failed, i)
 		}
 	}
-	p.kept = f.withoutFailed(p.kept)
+	p.kept = f.withoutFailed(count(p.kept, f.n))
 	rows.Values, rows.Origin, rows.Index = rows.Values.Without(failed), at(rows.Origin, p.kept), at(rows.Index, p.kept)
 }
 

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
@@ -57,6 +56,9 @@ func within(rule string, step func() error) error {
 func Parse(query string, rules map[string]string) (*Query, error) {
 	q := new(Query)
 	err := within("", func() (err error) { q.tree, err = syntax.Parse(query); return err })
+	if err == nil && len(rules) > maxRules {
+		return nil, q.FromError(fmt.Sprintf("the table has %d rules, and the limit is %d", len(rules), maxRules))
+	}
 	for _, name := range sortedKeys(rules) {
 		r := rule{name: name}
 		err = cmp.Or(err, within(name, func() (err error) { r.tree, err = syntax.ParseExpression(rules[name]); return err }))
@@ -91,8 +93,11 @@ func (q *Query) Calls(function string) bool {
 		slices.ContainsFunc(q.rules, func(r rule) bool { return calls(r.tree) })
 }
 
-// maxColumns limits the columns of a table, nested ones included.
-const maxColumns = 4096
+// Limits of a table.
+const (
+	maxColumns = 4096 // nested ones included
+	maxRules   = 256
+)
 
 // Compile checks the query against the columns of its input, whose rows have an index if indexed is set.
 // Such rows have it in their last column too. Compile returns an *Error.
@@ -100,13 +105,11 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 	if indexed {
 		in = in[:len(in)-1] // so that * leaves it out
 	}
-	c := &compiler{scope: scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions: functions}
+	c := newCompiler(scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions)
 	p := &Program{indexed: indexed || q.Unnests()}
 	err := within("", func() error {
 		for _, u := range q.tree.Unnests {
-			list := c.compile(u.List)
-			c.unnests, p.lists = append(c.unnests, unnested{u, c.list(list)}), append(p.lists, list)
-			c.indexed = true
+			p.lists = append(p.lists, c.unnest(u))
 		}
 		if q.tree.Where != nil {
 			p.where = c.condition(q.tree.Where)
@@ -116,15 +119,18 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 		}
 		return nil
 	})
-	c.columns, c.unnests = p.fields, nil
-	for _, r := range q.rules {
-		err = cmp.Or(err, within(r.name, func() error {
-			p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
-			return nil
-		}))
-	}
 	if err != nil {
 		return nil, err
+	}
+	c.columns, c.unnests, c.inRule = p.fields, nil, true
+	for _, r := range q.rules {
+		err := within(r.name, func() error {
+			p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	if p.indexed {
 		p.fields = append(slices.Clip(p.fields), numbered(column.Field{Name: column.RowIndex, Type: integer}, &p.columns))
@@ -138,7 +144,7 @@ func (p *Program) addItem(c *compiler, item syntax.Item) {
 	if item.Kind != syntax.Star {
 		e := c.compile(item.Node)
 		name := cmp.Or(item.Alias, e.name)
-		if name == "" && item.Kind == syntax.Call && item.Text[0] >= 'a' && item.Text[0] <= 'z' && !strings.Contains(item.Text, " ") {
+		if name == "" && item.Kind == syntax.Call && !isOperator(item.Text) {
 			name = item.Text
 		}
 		c.pos = item.Pos
@@ -169,24 +175,28 @@ func (c *compiler) children(e *expr) (out []*expr) {
 	if e.typ.Kind != column.Struct {
 		return []*expr{e}
 	}
-	for i := range e.typ.Fields {
-		out = append(out, c.child(e, i))
+	var current *vector // the first field evaluates e for all of them
+	first, later := *e, *e
+	first.eval = func(f *frame, rows []int32) *vector { current = e.eval(f, rows); return current }
+	later.eval = func(*frame, []int32) *vector { return current }
+	for i, parent := 0, &first; i < len(e.typ.Fields); i, parent = i+1, &later {
+		out = append(out, c.child(parent, i))
 	}
 	return out
 }
 
 // special are the columns to which sinks attach a meaning. A query can pass them on, but not compute them.
-var special = []string{column.Extra, "_key", "_op", "_unchanged"}
+var special = []string{column.Extra, column.Key, column.Operation, column.Unchanged}
 
 func (p *Program) addColumn(c *compiler, name string, e *expr) {
 	switch {
 	case name == "":
 		c.fail("this column needs a name; add: as NAME")
-	case strings.HasPrefix(name, "__kafka_") || strings.HasPrefix(name, "_twg_"):
+	case isMetadata(name):
 		c.fail("sinks add the column %s themselves; remove it, or give it another name with as", syntax.Quote(name))
 	case slices.Contains(special, name) && (!e.reference || e.name != name):
 		c.fail("the name %s is reserved", name)
-	case slices.Contains(names(p.fields), name):
+	case slices.ContainsFunc(p.fields, func(f column.Field) bool { return f.Name == name }):
 		c.fail("two columns are named %s; rename one with as, or list the columns instead of *", syntax.Quote(name))
 	}
 	t := e.typ

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -13,11 +12,11 @@ import (
 // scope is the names that an expression may use. Source 0 of a frame is the table, and source i+1 is
 // the elements of unnests[i].
 type scope struct {
-	table     string
-	columns   []column.Field
-	unnests   []unnested
-	indexed   bool
-	constants int64 // bytes that constant expressions have taken
+	table   string
+	columns []column.Field
+	unnests []unnested
+	indexed bool
+	inRule  bool // the columns are those of the query's result
 }
 
 type unnested struct {
@@ -62,7 +61,7 @@ func (c *compiler) row() *expr {
 
 func (c *compiler) child(parent *expr, i int) *expr {
 	out, field := new(vector), parent.typ.Fields[i]
-	return &expr{typ: field.Type, pos: c.pos, name: field.Name, reference: true, eval: func(f *frame, rows []int32) *vector {
+	return &expr{typ: field.Type, pos: c.pos, name: field.Name, reference: true, ofElement: parent.ofElement, eval: func(f *frame, rows []int32) *vector {
 		v := parent.eval(f, rows)
 		out.column, out.rows = v.column.Child(i), v.rows
 		return out
@@ -76,6 +75,8 @@ func (c *compiler) field(parent *expr, n *syntax.Node) *expr {
 		c.fail("a JSON value has no fields; use ->> '%.60s'", n.Text)
 	case column.List:
 		return c.pluck(parent, n)
+	case column.Map:
+		c.fail("a map has no fields; use ['%.60s']", n.Text)
 	default:
 		c.fail("a value of type %s has no fields", TypeName(parent.typ))
 	}
@@ -108,7 +109,7 @@ func (c *compiler) qualified(n *syntax.Node) *expr {
 
 func (c *compiler) element(i int) *expr {
 	e := c.source(i+1, c.unnests[i].element)
-	e.name = c.unnests[i].Element
+	e.name, e.ofElement = c.unnests[i].Element, i == len(c.unnests)-1
 	return e
 }
 
@@ -118,7 +119,7 @@ func (c *compiler) ofUnnest(i int, n *syntax.Node) *expr {
 		return c.element(i)
 	case u.Ordinal:
 		e := perRow(c, bigint, func(f *frame, row int32) (int64, bool) { return int64(f.sources[i+1].ordinals[row]), true })
-		e.name = u.Ordinal
+		e.name, e.ofElement = u.Ordinal, i == len(c.unnests)-1
 		return e
 	}
 	return nil
@@ -148,69 +149,15 @@ func (c *compiler) ofTable(n *syntax.Node) *expr {
 		return c.child(c.row(), i)
 	}
 	if e := c.metadata(n.Text); e != nil {
-		e.name = n.Text
 		return e
 	}
 	advice := suggest(n.Text, names(c.columns))
 	if n.Quoted && !strings.Contains(advice, "did you mean") {
 		advice = "; strings take single quotes" + advice
 	}
+	if c.inRule {
+		c.fail("a rule sees only the selected columns, and the result %s %s%s", UnknownColumn, syntax.Quote(n.Text), advice)
+	}
 	c.fail("table %s %s %s%s", c.table, UnknownColumn, syntax.Quote(n.Text), advice)
 	return nil
-}
-
-// perRow makes an expression from a function that returns a row's value, or false for null.
-func perRow[T cell](c *compiler, t column.Type, at func(f *frame, row int32) (T, bool)) *expr {
-	out := new(vector)
-	return c.made(t, func(f *frame, rows []int32) *vector {
-		values := fill[T](out, f.n)
-		for _, i := range rows {
-			var ok bool
-			values[i], ok = at(f, i)
-			out.null[i] = !ok
-		}
-		return out
-	})
-}
-
-func perRecord[T cell](c *compiler, t column.Type, at func(*record.Record) (T, bool)) *expr {
-	return perRow(c, t, func(f *frame, row int32) (T, bool) { return at(&f.in.Records[f.origin[row]]) })
-}
-
-// metadata returns a column that comes from the record and not from its value, or nil.
-func (c *compiler) metadata(name string) *expr {
-	switch name {
-	case "__kafka_topic":
-		return perRow(c, text, func(f *frame, _ int32) (string, bool) { return f.in.Partition.Topic, true })
-	case "__kafka_partition":
-		return perRow(c, integer, func(f *frame, _ int32) (int64, bool) { return int64(f.in.Partition.Number), true })
-	case "__kafka_offset":
-		return perRecord(c, bigint, func(r *record.Record) (int64, bool) { return r.Offset, true })
-	case "__kafka_timestamp":
-		return perRecord(c, timestamptz, func(r *record.Record) (int64, bool) {
-			return 1000 * r.Timestamp, r.Timestamp != -1 && r.Timestamp >= firstInstant/1000 && r.Timestamp <= lastInstant/1000
-		})
-	case "__kafka_key":
-		return perRecord(c, bytea, func(r *record.Record) (string, bool) { return view(r.Key), r.Key != nil })
-	case "__kafka_tombstone":
-		return perRecord(c, boolean, func(r *record.Record) (int64, bool) { return fromBool(r.Value == nil), true })
-	case column.RowIndex:
-		if c.indexed {
-			return perRow(c, integer, func(f *frame, row int32) (int64, bool) { return int64(f.index[row]), true })
-		}
-	}
-	return nil
-}
-
-// header returns the value of the last header with a name.
-func (c *compiler) header(args []*expr) *expr {
-	name := c.fixed(args[0], "the name of a header")
-	return perRecord(c, bytea, func(r *record.Record) (string, bool) {
-		for _, h := range slices.Backward(r.Headers) {
-			if h.Key == name {
-				return view(h.Value), h.Value != nil
-			}
-		}
-		return "", false
-	})
 }

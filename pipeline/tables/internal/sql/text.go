@@ -1,12 +1,14 @@
 package sql
 
 import (
+	"bytes"
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -52,7 +54,8 @@ func changeCase(from, to byte, change func(rune) rune) func(*frame, string) (str
 		for i := 0; i < len(s) && err == nil; i++ {
 			switch c := s[i]; {
 			case c >= utf8.RuneSelf:
-				return strings.Map(change, s), nil
+				mapped := strings.Map(change, s)
+				return f.build(len(mapped), func(b []byte) []byte { return append(b, mapped...) })
 			case from <= c && c <= to:
 				b = append(b, c^0x20)
 			default:
@@ -152,8 +155,9 @@ func strpos(_ *frame, s, part string) (int64, error) {
 
 // appendRepeated appends s until b has size bytes.
 func appendRepeated(b []byte, s string, size int) []byte {
-	for len(b) < size {
-		b = append(b, s[:min(len(s), size-len(b))]...)
+	start := len(b)
+	for b = append(b, s[:min(len(s), size-start)]...); len(b) < size; {
+		b = append(b, b[start:min(len(b), start+size-len(b))]...)
 	}
 	return b
 }
@@ -274,19 +278,31 @@ func encodeBase64(f *frame, s string) (string, error) {
 }
 
 var (
-	decodeHex    = decoding(errors.New("invalid hexadecimal data"), hex.AppendDecode)
-	decodeBase64 = decoding(errors.New("invalid base64 data"), base64.StdEncoding.AppendDecode)
-	errUTF8      = errors.New("invalid byte sequence for UTF8")
+	decodeHex    = decoding(errors.New("invalid hexadecimal data"), appendUnhexed)
+	decodeBase64 = decoding(errors.New("invalid base64 data"), func(dst, src []byte) ([]byte, error) {
+		if bytes.ContainsAny(src, " \t") { // package base64 skips only line breaks
+			src = slices.DeleteFunc(slices.Clone(src), func(c byte) bool { return c == ' ' || c == '\t' })
+		}
+		return base64.StdEncoding.AppendDecode(dst, src)
+	})
+	errUTF8 = errors.New("invalid byte sequence for UTF8")
 )
+
+// appendUnhexed allows white space between pairs of digits.
+func appendUnhexed(dst, src []byte) (_ []byte, err error) {
+	for pairs := range bytes.FieldsFuncSeq(src, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' || r == '\r' }) {
+		if dst, err = hex.AppendDecode(dst, pairs); err != nil {
+			break
+		}
+	}
+	return dst, err
+}
 
 func decoding(invalid error, decode func(dst, src []byte) ([]byte, error)) func(*frame, string) (string, error) {
 	return func(f *frame, s string) (string, error) {
 		b, err := f.buffer(int64(len(s)))
 		if err != nil {
 			return "", err
-		}
-		if strings.ContainsAny(s, spaces) {
-			s = strings.Join(strings.Fields(s), "")
 		}
 		if b, err = decode(b, bytesOf(s)); err != nil {
 			return "", invalid

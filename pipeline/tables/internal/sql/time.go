@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -8,11 +9,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // the container image has no zone files
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/zones"
 )
 
 // Times are microseconds and dates are days since 1970. The session's time zone is always UTC.
@@ -74,8 +75,9 @@ func timeFunctions() map[string][]overload {
 			with(func(c *compiler, args []*expr) *expr {
 				return c.truncate([]*expr{args[0], c.convert(args[1], timestamptz)})
 			}, text, date)},
-		"extract":      {with(extract, text, timestamptz), with(extract, text, timestamp)},
-		"to_timestamp": {fn1(double, timestamptz, fromEpoch)},
+		"extract":      {with(extract, text, timestamptz), with(extract, text, timestamp), with((*compiler).extractFromDate, text, date)},
+		"to_timestamp": {fn1(double, timestamptz, fromEpoch), with((*compiler).toTimestamp, text, text)},
+		"to_date":      {with((*compiler).toDate, text, text)},
 		"to_char":      {with((*compiler).toChar, timestamptz, text), with((*compiler).toChar, timestamp, text)},
 		"at time zone": {with((*compiler).toLocal, timestamptz, text), with((*compiler).fromLocal, timestamp, text),
 			with(func(c *compiler, args []*expr) *expr {
@@ -169,35 +171,57 @@ func (c *compiler) extract(args []*expr) *expr {
 	})
 }
 
-// zone returns the offset from UTC that a named zone has at an instant.
-func (c *compiler) zone(e *expr) func(int64) int64 {
-	name := c.fixed(e, "the time zone")
-	if strings.EqualFold(name, "utc") {
-		name = "UTC"
+func (c *compiler) extractFromDate(args []*expr) *expr {
+	e := c.extract([]*expr{args[0], c.convert(args[1], timestamp)})
+	switch field := strings.TrimSuffix(strings.ToLower(c.fixed(args[0], "the field")), "s"); {
+	case field == "epoch":
+		return c.call("trunc", []*expr{e})
+	case unitLengths[field] > 0 && unitLengths[field] < day:
+		syntax.Fail(args[0].pos, "a date has no %s; convert it with ::timestamp", field)
 	}
-	location, err := time.LoadLocation(name)
-	if err != nil || name != "UTC" && !strings.Contains(name, "/") { // Local and abbreviations mean something else in PostgreSQL
-		syntax.Fail(e.pos, "unknown time zone %s; use UTC or a name such as Europe/Berlin", syntax.Quote(name))
+	return e
+}
+
+var errZone = errors.New("unknown time zone")
+
+// inZone makes an expression from a function of a time and a zone.
+func (c *compiler) inZone(t column.Type, args []*expr, fn func(int64, *time.Location) int64) *expr {
+	if v := args[1].constant; v != nil && !v.null[0] && zones.Find(v.texts[0]) == nil {
+		syntax.Fail(args[1].pos, "unknown time zone %s%s", syntax.Quote(v.texts[0]),
+			cmp.Or(suggest(v.texts[0], zones.Names()), "; use UTC or a name such as Europe/Berlin"))
 	}
-	return func(t int64) int64 {
-		_, offset := time.UnixMicro(t).In(location).Zone()
-		return int64(offset) * second
-	}
+	var last string
+	var zone *time.Location
+	return apply2(c, t, args[0], args[1], func(_ *frame, micros int64, name string) (int64, error) {
+		if zone == nil || name != last {
+			if zone = zones.Find(name); zone == nil {
+				return 0, errZone
+			}
+			last = strings.Clone(name)
+		}
+		if _, err := instant(micros); err != nil {
+			return 0, err
+		}
+		return instant(fn(micros, zone))
+	})
+}
+
+func offsetAt(t int64, zone *time.Location) int64 {
+	_, offset := time.UnixMicro(t).In(zone).Zone()
+	return int64(offset) * second
 }
 
 func (c *compiler) toLocal(args []*expr) *expr {
-	offset := c.zone(args[1])
-	return ofTime(c, timestamp, args[0], func(_ *frame, t int64) (int64, error) { return instant(t + offset(t)) })
+	return c.inZone(timestamp, args, func(t int64, zone *time.Location) int64 { return t + offsetAt(t, zone) })
 }
 
 // fromLocal reads a skipped time with the offset before the change, and a repeated one with the offset after it.
 func (c *compiler) fromLocal(args []*expr) *expr {
-	offset := c.zone(args[1])
-	return ofTime(c, timestamptz, args[0], func(_ *frame, local int64) (int64, error) {
-		if after := offset(local + day); offset(local-after) == after {
-			return instant(local - after)
+	return c.inZone(timestamptz, args, func(local int64, zone *time.Location) int64 {
+		if after := offsetAt(local+day, zone); offsetAt(local-after, zone) == after {
+			return local - after
 		}
-		return instant(local - offset(local-day))
+		return local - offsetAt(local-day, zone)
 	})
 }
 

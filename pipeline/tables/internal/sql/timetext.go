@@ -27,7 +27,7 @@ func (c *compiler) timeToText(e *expr) *expr {
 	})
 }
 
-var isoTime = regexp.MustCompile(`^(?:(\d{4})-(\d\d?)-(\d\d?)(?:[ T]|$))?(?:(\d\d?):(\d\d)(?::(\d\d)(\.\d{1,30})?)? ?(?:Z|z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$`)
+var isoTime = regexp.MustCompile(`^(?:(\d{4})-(\d\d?)-(\d\d?)(?:[ Tt]|$))?(?:(\d\d?):(\d\d)(?::(\d\d)(\.\d{1,30})?)? ?(?:Z|z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$`)
 
 // parseTime reads ISO 8601. As in PostgreSQL, only timestamptz applies an offset.
 func parseTime(s string, kind column.Kind) (int64, bool) {
@@ -80,6 +80,7 @@ var timePatterns = func() map[string]appendTime {
 		"YYYY": digits(4, time.Time.Year), "YY": digits(2, func(t time.Time) int { return t.Year() % 100 }), "IYYY": digits(4, parts["isoyear"].of),
 		"Q": digits(1, parts["quarter"].of), "MM": digits(2, parts["month"].of), "IW": digits(2, parts["week"].of),
 		"DDD": digits(3, time.Time.YearDay), "DD": digits(2, time.Time.Day), "ID": digits(1, parts["isodow"].of),
+		"IDDD": digits(3, func(t time.Time) int { return 7*(parts["week"].of(t)-1) + parts["isodow"].of(t) }),
 		"HH24": digits(2, time.Time.Hour), "HH12": digits(2, hour12), "HH": digits(2, hour12), "MI": digits(2, time.Time.Minute), "SS": digits(2, time.Time.Second),
 		"SSSS": digits(1, func(t time.Time) int { return t.Hour()*3600 + t.Minute()*60 + t.Second() }),
 		"MS":   digits(3, func(t time.Time) int { return t.Nanosecond() / 1e6 }), "US": digits(6, func(t time.Time) int { return t.Nanosecond() / 1e3 }),
@@ -120,18 +121,26 @@ func (c *compiler) toChar(args []*expr) *expr {
 
 // nextPattern returns the first step of a format and its length, or nil.
 func nextPattern(format string) (appendTime, int) {
-	constant := func(s string) appendTime { return func(b []byte, _ time.Time) []byte { return append(b, s...) } }
 	for n := min(len(format), longestPattern); n > 0; n-- {
 		if step := timePatterns[format[:n]]; step != nil {
 			return step, n
 		}
 	}
+	if text, n := separator(format); n > 0 {
+		return func(b []byte, _ time.Time) []byte { return append(b, text...) }, n
+	}
+	return nil, 0
+}
+
+// separator returns the quoted text or the character other than a letter that a format begins with, and
+// its length in the format. That is 0 if there is none.
+func separator(format string) (string, int) {
 	r, n := utf8.DecodeRuneInString(format)
-	if quoted, _, closed := strings.Cut(format[n:], `"`); r == '"' && closed {
-		return constant(quoted), len(quoted) + 2
+	if quoted, _, closed := strings.Cut(format[n:], `"`); r == '"' && closed && !strings.Contains(quoted, `\`) {
+		return quoted, len(quoted) + 2
 	}
 	if r == '"' || r == '\\' || r < utf8.RuneSelf && unicode.IsLetter(r) {
-		return nil, 0
+		return "", 0
 	}
-	return constant(format[:n]), n
+	return format[:n], n
 }

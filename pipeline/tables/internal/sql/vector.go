@@ -59,6 +59,7 @@ type expr struct {
 	reference bool    // its vector points into a column
 	constant  *vector // its value, if that is the same for all rows
 	interval  *interval
+	ofElement bool // it may differ between the elements of the last unnest
 }
 
 // frame is the rows that expressions are evaluated on.
@@ -69,14 +70,31 @@ type frame struct {
 	sources []source
 	origin  []int32 // each row's record
 	index   []int32 // each row's _twg_index
+	parents []int32 // each row's row before the last unnest
 
 	place    Failure // what is being evaluated
 	failed   []bool  // by record
 	failures []Failure
 	tolerant bool // failures only yield null
 	arena    []byte
+	scratch  []byte // for a value whose size is not known in advance
 	spent    int64
+	steps    uint8
 	err      error // ends the run
+}
+
+// running reports whether another value should be computed. Every 256th call checks the context.
+func (f *frame) running() bool {
+	if f.steps++; f.steps == 0 {
+		f.poll()
+	}
+	return f.err == nil
+}
+
+func (f *frame) poll() {
+	if f.err == nil {
+		f.err = f.ctx.Err()
+	}
 }
 
 // source is a table or an unnested list, with its row for each row of the frame.
@@ -106,7 +124,7 @@ const (
 )
 
 // ErrTooLarge means that a run needs more than MaxMemory. The caller retries with fewer records.
-var ErrTooLarge = fmt.Errorf("the rows need more than %d MiB", MaxMemory>>20)
+var ErrTooLarge = fmt.Errorf("computing the rows needs more than %d MiB", MaxMemory>>20)
 
 var errTooLong = fmt.Errorf("a value would exceed %d MiB", MaxValue>>20)
 
@@ -118,7 +136,11 @@ func (f *frame) spend(bytes int64) error {
 	return f.err
 }
 
-const arenaChunk = 64 << 10
+// The arena's chunks grow, so that the last one, which the next run reuses, soon holds all values of a run.
+const (
+	firstChunk   = 4 << 10
+	largestChunk = 1 << 20
+)
 
 // buffer returns an empty slice with room for a value of size bytes.
 func (f *frame) buffer(size int64) ([]byte, error) {
@@ -129,7 +151,7 @@ func (f *frame) buffer(size int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(cap(f.arena)-len(f.arena)) < size {
-		f.arena = make([]byte, 0, max(size, arenaChunk))
+		f.arena = make([]byte, 0, max(size, firstChunk, min(2*int64(cap(f.arena)), largestChunk)))
 	}
 	n := len(f.arena)
 	f.arena = f.arena[:n+int(size)]
@@ -158,6 +180,8 @@ var errNull = errors.New("null")
 func (f *frame) settle(out *vector, row int32, err error) {
 	if out.null[row] = err != nil; err != nil && err != errNull {
 		f.fail(row, err)
+	} else if out.numbers != nil && err == nil {
+		_ = f.spend(out.numbers[row].Allocated()) // sets f.err
 	}
 }
 
@@ -169,7 +193,7 @@ func apply1[A, R cell](c *compiler, t column.Type, a *expr, fn func(*frame, A) (
 		xs := *cells[A](x)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] {
+			if !x.null[i] && f.running() {
 				result[i], err = fn(f, xs[i])
 			}
 			f.settle(out, i, err)
@@ -185,7 +209,7 @@ func apply2[A, B, R cell](c *compiler, t column.Type, a, b *expr, fn func(*frame
 		xs, ys := *cells[A](x), *cells[B](y)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] && !y.null[i] {
+			if !x.null[i] && !y.null[i] && f.running() {
 				result[i], err = fn(f, xs[i], ys[i])
 			}
 			f.settle(out, i, err)
@@ -201,7 +225,7 @@ func apply3[A, B, C, R cell](c *compiler, t column.Type, args []*expr, fn func(*
 		xs, ys, zs := *cells[A](x), *cells[B](y), *cells[C](z)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] && !y.null[i] && !z.null[i] {
+			if !x.null[i] && !y.null[i] && !z.null[i] && f.running() {
 				result[i], err = fn(f, xs[i], ys[i], zs[i])
 			}
 			f.settle(out, i, err)

@@ -186,6 +186,9 @@ func (p *parser) typedString() *Node {
 	if kind.text == "interval" {
 		return p.node(Interval, kind.pos, value.text)
 	}
+	if kind.text == "e" {
+		Fail(kind.pos, "escape strings are not supported; write the characters themselves")
+	}
 	n := p.node(Cast, kind.pos, "cast", p.node(String, value.pos, value.text))
 	n.Type = TypeName{Name: kind.text, Pos: kind.pos}
 	return n

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -22,6 +23,9 @@ type token struct {
 	text string // lower case for a word, without quotes for a string or a quoted name
 	pos  Pos
 }
+
+// is reports whether t is a keyword or a symbol.
+func (t token) is(text string) bool { return t.text == text && (t.kind == word || t.kind == symbol) }
 
 func (t token) String() string {
 	switch t.kind {
@@ -51,12 +55,33 @@ func lex(source string) (tokens []token) {
 	}
 	for {
 		l.skipSpace()
-		t := l.next()
+		t := l.next(beforeTable(tokens))
 		if tokens = append(tokens, t); t.kind == end {
 			return tokens
 		}
 	}
 }
+
+// beforeTable reports whether the tokens end with the from of a query, as opposed to that of extract,
+// substring, trim or is distinct from.
+func beforeTable(tokens []token) bool {
+	n := len(tokens)
+	if n < 2 || !tokens[n-1].is("from") || tokens[n-2].is("distinct") || tokens[n-2].is("as") || tokens[n-2].is(".") {
+		return false
+	}
+	depth := 0
+	for _, t := range tokens {
+		if t.is("(") {
+			depth++
+		} else if t.is(")") {
+			depth--
+		}
+	}
+	return depth == 0
+}
+
+// streamName matches a name with hyphens, or with a digit first. Two hyphens begin a comment.
+var streamName = regexp.MustCompile(`^(?:\w+(?:-\w+)+|\d\w*)`)
 
 func (l *lexer) take(n int) (taken string) {
 	taken, l.rest = l.rest[:n], l.rest[n:]
@@ -84,6 +109,9 @@ func (l *lexer) skipSpace() {
 			if n < 0 {
 				Fail(l.pos, "the comment has no closing */")
 			}
+			if strings.Contains(l.rest[2:n+2], "/*") {
+				Fail(l.pos, "comments cannot be nested")
+			}
 			l.take(n + 4)
 		default:
 			return
@@ -94,12 +122,14 @@ func (l *lexer) skipSpace() {
 func isDigit(r rune) bool  { return r >= '0' && r <= '9' }
 func isLetter(r rune) bool { return r == '_' || unicode.IsLetter(r) }
 
-func (l *lexer) next() token {
+func (l *lexer) next(table bool) token {
 	pos := l.pos
 	r, _ := utf8.DecodeRuneInString(l.rest)
 	switch {
 	case l.rest == "":
 		return token{end, "", pos}
+	case table && streamName.MatchString(l.rest):
+		return token{quotedName, strings.ToLower(l.take(len(streamName.FindString(l.rest)))), pos}
 	case isLetter(r):
 		return token{word, strings.ToLower(l.take(l.span(0, func(r rune) bool { return isLetter(r) || isDigit(r) || r == '$' }))), pos}
 	case isDigit(r) || r == '.' && l.span(1, isDigit) > 1:

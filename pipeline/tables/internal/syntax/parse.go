@@ -54,7 +54,7 @@ func (p *parser) next() token {
 func (p *parser) at(words string) bool {
 	i := 0
 	for w := range strings.SplitSeq(words, " ") {
-		if t := p.tokens[i]; t.kind != word && t.kind != symbol || t.text != w {
+		if !p.tokens[i].is(w) {
 			return false
 		}
 		i++
@@ -85,6 +85,7 @@ var unsupported = map[string]string{
 	"over": "a window function " + acrossRecords, "window": "window " + acrossRecords,
 	"join": joins, "left": joins, "right": joins, "inner": joins, "full": joins, "cross": joins,
 	"union": "union is not supported; give each query a table", "with": subqueries, "select": subqueries,
+	"isnull": "write is null", "notnull": "write is not null", "escape": "the escape character is always a backslash",
 }
 
 const (
@@ -109,8 +110,8 @@ func (p *parser) finish() {
 	}
 }
 
-var reserved = strings.Fields(`and as between case cast cross distinct else end false from full group having ilike in inner is join
-	left like limit not null offset or order over right select then true union when where window with`)
+var reserved = strings.Fields(`and as between case cast cross distinct else end false from full group having ilike in inner is isnull join
+	left like limit not notnull null offset or order over right select then true union when where window with`)
 
 func (p *parser) atName() bool {
 	t := p.peek()
@@ -168,9 +169,8 @@ func (p *parser) query() *Select {
 	if p.at("(") {
 		Fail(p.peek().pos, subqueries)
 	}
-	s.From, s.Alias = p.name(), ""
-	if p.at("-") {
-		Fail(s.From.Pos, "a table name with a hyphen needs double quotes")
+	if s.From = p.name(); p.at("-") {
+		Fail(s.From.Pos, "this table name needs double quotes")
 	}
 	s.Alias = p.alias()
 	for p.accept(",") || p.accept("cross join") {
