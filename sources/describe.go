@@ -14,6 +14,8 @@ type Description struct {
 	// Identity names what recognizes a repeated delivery if the source is not replayable, such as
 	// "an Idempotency-Key". It may be empty.
 	Identity string
+	// Endless says that the source cannot tell when it has read everything, as with a live feed.
+	Endless bool
 }
 
 // PositionKeeper is who knows which records have been stored.

@@ -1,0 +1,140 @@
+// Package rest is the source rest. It polls a JSON API and follows its pages.
+//
+// Each page is one piece of package driver. page.go parses a response, and position.go decides which of
+// its records are new and what to request next. cursor.go stores that position.
+package rest
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/oauth"
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/internal/jsonpath"
+	"github.com/stream-arrow/twgd/sources/internal/webclient"
+)
+
+// Config is the section source.rest of a stream's configuration. Package config explains the tags.
+type Config struct {
+	URL         string          `yaml:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size."`
+	Records     string          `yaml:"records" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
+	OmitsEmpty  bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty. Otherwise such a response is an error."`
+	Pages       string          `yaml:"pages" default:"link" enum:"link|cursor|offset|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, or the highest watermark."`
+	Next        string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
+	Param       string          `yaml:"param" default:"" doc:"Query parameter for the token or the offset. If empty, cursor or offset is used."`
+	More        string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
+	Watermark   WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
+	ID          string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
+	OnExpired   string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410: block, or restart at the first page and store records again."`
+	Poll        config.Duration `yaml:"poll" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
+	Timeout     config.Duration `yaml:"timeout" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
+	MaxResponse config.Size     `yaml:"max_response" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
+	Topic       string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the records. If empty, the stream's name is used."`
+	Key         string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
+	RateLimit   float64         `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
+
+	Token    string             `yaml:"token" default:"" secret:"true" doc:"Bearer token."`
+	User     string             `yaml:"user" default:"" doc:"User for basic authentication."`
+	Password string             `yaml:"password" default:"" secret:"true" doc:"Password for basic authentication."`
+	OAuth2   oauth.Config       `yaml:"oauth2" doc:"The OAuth 2.0 client credentials flow."`
+	Headers  []webclient.Header `yaml:"headers" doc:"Additional request headers, such as an API key."`
+	TLS      webclient.TLS      `yaml:"tls" doc:"Certificates for an https URL."`
+}
+
+// WatermarkConfig configures incremental polling.
+type WatermarkConfig struct {
+	Field    string          `yaml:"field" default:"" doc:"Path of a timestamp or a number in each record, such as updated_at."`
+	Param    string          `yaml:"param" default:"" doc:"Query parameter that selects records at or after a value, such as since."`
+	Overlap  config.Duration `yaml:"overlap" default:"0s" min:"0s" max:"720h" doc:"How far before the highest timestamp each poll starts, to find records that appear late. Repeats are not stored."`
+	PageSize int             `yaml:"page_size" default:"0" min:"0" doc:"With pages: watermark, the number of records in a full page. A full page of equal values is an error, because it hides later records."`
+}
+
+func (c *Config) client() webclient.Options {
+	return webclient.Options{Scheme: "http", URL: c.URL, Token: c.Token, User: c.User, Password: c.Password, OAuth2: c.OAuth2, Headers: c.Headers, TLS: c.TLS}
+}
+
+// paths are the parsed options that name fields.
+type paths struct{ records, next, more, id, watermark jsonpath.Path }
+
+func (c *Config) paths(report sources.Report) paths {
+	return paths{
+		records:   jsonpath.Option("records", cmp.Or(c.Records, "."), report),
+		next:      jsonpath.Option("next", c.Next, report),
+		more:      jsonpath.Option("more", c.More, report),
+		id:        jsonpath.Option("id", c.ID, report),
+		watermark: jsonpath.Option("watermark.field", c.Watermark.Field, report),
+	}
+}
+
+// Check implements sources.Config.
+func (c *Config) Check(report sources.Report) {
+	c.client().Check(report)
+	c.paths(report)
+	w, byWatermark := c.Watermark, c.Pages == "watermark"
+	incremental := byWatermark || w != WatermarkConfig{}
+	for _, rule := range []struct {
+		broken       bool
+		key, problem string
+	}{
+		{c.Pages == "cursor" && c.Next == "", "next", "missing required key: pages: cursor needs the path of the token in a response"},
+		{c.Next != "" && (byWatermark || c.Pages == "offset"), "next", "applies only to pages: link and pages: cursor"},
+		{c.Param != "" && (byWatermark || c.Pages == "link"), "param", "applies only to pages: cursor and pages: offset"},
+		{incremental && w.Field == "", "watermark.field", "missing required key: set the field that has a record's timestamp"},
+		{incremental && w.Param == "", "watermark.param", "missing required key: set the query parameter that takes the timestamp"},
+		{byWatermark && w.PageSize == 0 && c.More == "", "watermark.page_size", "missing required key: without page_size or more, a full page of ties would look like the end"},
+		{!byWatermark && w.PageSize != 0, "watermark.page_size", "applies only to pages: watermark"},
+		{byWatermark && w.Overlap != 0, "watermark.overlap", "needs pages: link, cursor or offset, because the overlap may fill more than one page"},
+	} {
+		if rule.broken {
+			report(rule.key, "", rule.problem)
+		}
+	}
+}
+
+// Describe implements sources.Described.
+func (c *Config) Describe() sources.Description {
+	return sources.Description{Traits: sources.Traits{Kind: "rest", Replayable: true}, Position: sources.PositionInRaw}
+}
+
+// New implements sources.Config.
+func (c *Config) New(deps sources.Deps) (sources.Source, error) {
+	o, err := newOrigin(c, deps)
+	if err != nil {
+		return nil, err
+	}
+	return o.source(deps), nil
+}
+
+func (o *origin) source(deps sources.Deps) sources.Source {
+	// The server may move and a key in the query may change, but a position applies to only one list.
+	id := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.client.URL.Path, o.Pages, o.Watermark.Field))
+	return driver.New(o, driver.Options{Traits: o.Describe().Traits, ID: fmt.Sprintf("%x", id[:8]), Leased: true, Rate: o.RateLimit}, deps)
+}
+
+// Probe implements sources.Config. It reads the first page.
+func (c *Config) Probe(ctx context.Context) error {
+	o, err := newOrigin(c, sources.Deps{})
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+	first, err := o.fetch(ctx, position{})
+	if err == nil {
+		_, err = c.advance(position{}, first, time.Now())
+	}
+	return err
+}
+
+// Reads implements sources.Config. Streams that poll one API do not affect each other.
+func (c *Config) Reads() ([]string, string, []string, string) { return nil, "", nil, "" }
+
+// Ranges implements sources.Config.
+func (c *Config) Ranges(context.Context) (map[sources.Partition]sources.Span, error) {
+	return nil, errors.ErrUnsupported
+}

@@ -1,0 +1,116 @@
+package rest
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	maxMarkLength = 64
+	// maxAhead is how far a timestamp may be ahead of the clock and still move the watermark. One
+	// wrong date must not hide all records before it.
+	maxAhead = 24 * time.Hour
+)
+
+// layouts are the accepted timestamps. Without a zone they are compared as UTC.
+var layouts = []string{
+	"2006-01-02T15:04:05.999999999Z07:00", "2006-01-02T15:04:05.999999999Z0700", "2006-01-02T15:04:05.999999999",
+	"2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999", time.DateOnly,
+}
+
+// mark is a parsed watermark. Rounding to a float64 keeps the order, and only turns close values into ties.
+type mark struct {
+	valid  bool
+	value  float64 // a number, or seconds since 1970
+	layout string  // empty for a number
+}
+
+func parseMark(text string) mark {
+	if text == "" || len(text) > maxMarkLength {
+		return mark{}
+	}
+	if len(text) < len(time.DateOnly) || text[4] != '-' {
+		if n, err := strconv.ParseFloat(text, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) {
+			return mark{true, n, ""}
+		}
+		return mark{}
+	}
+	for _, layout := range layouts {
+		if t, err := time.Parse(layout, text); err == nil {
+			return mark{true, seconds(t), layout}
+		}
+	}
+	return mark{}
+}
+
+func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
+
+// lowest returns the watermark to request after the given one was reached.
+func (w WatermarkConfig) lowest(reached string) string {
+	layout := parseMark(reached).layout
+	if w.Overlap == 0 || layout == "" {
+		return reached
+	}
+	t, _ := time.Parse(layout, reached)
+	return t.Add(-time.Duration(w.Overlap)).Format(layout)
+}
+
+// floor returns lowest as a number.
+func (w WatermarkConfig) floor(reached string) float64 {
+	if m := parseMark(w.lowest(reached)); m.valid {
+		return m.value
+	}
+	return math.Inf(-1)
+}
+
+// passWatermark selects the new records of a page, and notes those that the next pass will return
+// again. A record without a valid watermark is treated as later than all others.
+func (c *Config) passWatermark(s *step, items []item, now time.Time) error {
+	p, w := &s.next, c.Watermark
+	floor, high, anyValid := w.floor(p.Since), parseMark(p.High), false
+	ties, candidates := slices.Clone(p.Ties), make([]item, 0, len(items))
+	for _, it := range items {
+		m := parseMark(it.watermark)
+		switch anyValid = anyValid || m.valid; {
+		case !m.valid, high.valid && (m.layout == "") != (high.layout == ""):
+			m.value = math.Inf(1)
+		case m.layout == "" && w.Overlap != 0:
+			return fmt.Errorf("has a number in %s, but watermark.overlap needs timestamps; remove it", w.Field)
+		case m.value < floor: // an earlier pass has covered it
+			continue
+		case m.layout != "" && m.value > seconds(now.Add(maxAhead)):
+		case !high.valid || m.value > high.value:
+			high, p.High = m, it.watermark
+		}
+		ties, candidates = append(ties, memory{it.hash, m.value}), append(candidates, it)
+	}
+	if len(items) > 0 && !anyValid && !high.valid {
+		return fmt.Errorf("has no record with an RFC 3339 timestamp or a number at %q; check watermark.field", w.Field)
+	}
+	floor = w.floor(p.High)
+	s.fresh, p.Seen = unseen(candidates, p.Seen)
+	if p.Ties = slices.DeleteFunc(ties, func(m memory) bool { return m.mark < floor }); len(p.Ties) > maxRecords {
+		return errTooManyTies
+	}
+	return nil
+}
+
+var errTooManyTies = errors.New("brings the records at the highest watermark, or within watermark.overlap of it, to more than " +
+	strconv.Itoa(maxRecords) + "; shorten the overlap, or use a finer field in a new stream")
+
+// nextPass returns the position after a complete pass. Records that it did not return stay remembered
+// until the watermark passes them, in case a lagging replica has answered.
+func (c *Config) nextPass(p position) position {
+	floor, seen := c.Watermark.floor(p.High), slices.Clone(p.Ties)
+	for _, m := range p.Seen {
+		if m.mark >= floor && (!math.IsInf(m.mark, 1) || p.High == p.Since) && len(seen) < maxRecords {
+			seen = append(seen, m)
+		}
+	}
+	slices.SortFunc(seen, memory.compare) // so that an idle poll does not change the cursor
+	return position{Since: p.High, High: p.High, Seen: seen}
+}
