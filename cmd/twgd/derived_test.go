@@ -132,3 +132,33 @@ func TestForgetRemovesDerivedRows(t *testing.T) {
 	l.wants(exitDone, []string{"2 records were removed from raw, and their rows from the sinks: lake 3"}, "forget", "-c", file, "--key", "k0", "--yes")
 	l.auditsAs(file, tables.Counts{Written: 3})
 }
+
+func TestDuplicatesOfARecordThatFailsARuleAreNoFinding(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e from elements", expect: {small: e < 100}`)
+	file = l.clustered(l.deduped(file, "    contract: {unique: true}\n    dedup: {mode: drop, on: value}\n"))
+	l.start(file)
+	l.leads()
+	l.produceNumbers(1, 100, 1, 100)
+	l.covered(4)
+	l.wants(exitDone, []string{"dq 1, duplicate 2"}, "audit", "-c", file)
+	l.auditsAs(file, tables.Counts{Written: 3, Rejected: 1, Rules: map[string]int64{"small": 1}})
+}
+
+func TestDerivedTableWithoutRaw(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.soleConfig("state", "", "1s")
+	l.edited(file, "    sinks: [{name: lake,", `    decode: {value: {format: json, columns: {n: bigint}}}
+    tables: [{name: t, sql: "select n from orders where n > 5"}]
+    sinks: [{name: lake, from: t,`)
+	l.produceNumbers(1, 2)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.produceNumbers(3, 6)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.edited(file, "n > 5", "n < 5")
+	l.produceNumbers(4, 7, 8)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 5})
+}

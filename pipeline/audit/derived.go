@@ -128,8 +128,15 @@ func (a *auditor) addEmpty(ctx context.Context, f *PartitionFacts, i int) error 
 	return err
 }
 
-// filtered returns the offsets of a set whose records the recorded plans neither write nor reject.
-func (a *auditor) filtered(ctx context.Context, p record.Partition, i int, set record.SpanSet) (out record.SpanSet, err error) {
+func filtered(d lane.Derived) bool { return d.From == d.To && d.Reject == nil }
+
+func filteredOrFailsRule(d lane.Derived) bool {
+	return filtered(d) || d.Reject != nil && d.Reject.Reason == sinks.ReasonQuality
+}
+
+// derivedWhere returns the offsets of a set whose outcome in a derived table meets a condition. It returns
+// none if sink i takes no such table, or its rows cannot be computed again.
+func (a *auditor) derivedWhere(ctx context.Context, p record.Partition, i int, set record.SpanSet, condition func(lane.Derived) bool) (out record.SpanSet, err error) {
 	if set.Len() == 0 {
 		return out, nil
 	}
@@ -142,7 +149,7 @@ func (a *auditor) filtered(ctx context.Context, p record.Partition, i int, set r
 	}
 	err = a.readAvailable(ctx, p, hull(set), func(b *record.Batch) error {
 		return table.each(ctx, b, set, nil, func(d lane.Derived) error {
-			if d.Reject == nil && d.From == d.To {
+			if condition(d) {
 				out.Add(only(d.Record.Offset))
 			}
 			return nil

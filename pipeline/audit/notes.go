@@ -115,7 +115,8 @@ func (a *auditor) lackingContent(ctx context.Context, p record.Partition, i int,
 	for _, of := range pairs {
 		dropped.Add(only(of.dropped))
 	}
-	if len(pairs) == 0 || !s.readable() {
+	needless, _ := a.derivedWhere(ctx, p, i, dropped, filteredOrFailsRule) // after an error, the rest stay findings
+	if dropped = dropped.Difference(needless); dropped.Len() == 0 || !s.readable() {
 		return dropped
 	}
 	for _, had := range a.there(ctx, i, p, dropped).Spans() {

@@ -29,9 +29,9 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	rejected = intersect(rejected, h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
 	repaired, err := withRows(ctx, a.Sinks[i].Sink, f.Partition, rejected, a.Sinks[i].Table == nil)
 	if err == nil { // a rebuild with an edited query may have filtered them out
-		var filtered record.SpanSet
-		filtered, err = a.filtered(ctx, f.Partition, i, subtract(rejected, repaired))
-		repaired.Union(filtered)
+		var more record.SpanSet
+		more, err = a.derivedWhere(ctx, f.Partition, i, subtract(rejected, repaired), filtered)
+		repaired.Union(more)
 	}
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		h.RepairsUnknown = reason(err)
