@@ -28,6 +28,7 @@ import (
 	filesource "github.com/stream-arrow/twgd/sources/files"
 	"github.com/stream-arrow/twgd/sources/flight"
 	"github.com/stream-arrow/twgd/sources/httppush"
+	icebergsource "github.com/stream-arrow/twgd/sources/iceberg"
 	"github.com/stream-arrow/twgd/sources/kafka"
 	"github.com/stream-arrow/twgd/sources/pulsar"
 )
@@ -105,6 +106,7 @@ var fileFormat = config.Format{
 			{Name: "flight", Doc: "Arrow Flight uploads, or a download from a Flight server.", New: func() any { return new(flight.Config) }},
 			{Name: "files", Doc: "NDJSON, CSV, Parquet, Avro or Arrow files in a directory or a bucket.", New: func() any { return new(filesource.Config) }},
 			{Name: "pulsar", Doc: "Apache Pulsar.", New: func() any { return new(pulsar.Config) }},
+			{Name: "iceberg", Doc: "An Apache Iceberg table in a REST catalog.", New: func() any { return new(icebergsource.Config) }},
 		},
 		"sink": {
 			{Name: "parquet", Doc: "Parquet files in a directory or a bucket.", New: func() any { return new(parquet.Config) }},

@@ -99,6 +99,16 @@ func (t Tree) Manifests(ctx context.Context, s *catalog.Snapshot) ([]iceberg.Man
 
 // each decodes the live entries of a manifest one at a time.
 func (t Tree) each(ctx context.Context, m iceberg.ManifestFile, visit func(iceberg.ManifestEntry) error) error {
+	return t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
+		if e.Status() == iceberg.EntryStatusDELETED {
+			return nil
+		}
+		return visit(e)
+	})
+}
+
+// Walk decodes all entries of a manifest one at a time, including those of removed files.
+func (t Tree) Walk(ctx context.Context, m iceberg.ManifestFile, visit func(iceberg.ManifestEntry) error) error {
 	data, err := t.Store.Read(ctx, m.FilePath())
 	if err != nil {
 		return err
@@ -107,10 +117,8 @@ func (t Tree) each(ctx context.Context, m iceberg.ManifestFile, visit func(icebe
 		if err != nil {
 			return fmt.Errorf("manifest %s is %w: %v", m.FilePath(), ErrCorrupt, err)
 		}
-		if entry.Status() != iceberg.EntryStatusDELETED {
-			if err := visit(entry); err != nil {
-				return err
-			}
+		if err := visit(entry); err != nil {
+			return err
 		}
 	}
 	return nil

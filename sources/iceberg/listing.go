@@ -1,0 +1,204 @@
+package iceberg
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	ice "github.com/apache/iceberg-go"
+
+	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/iceberg/internal/history"
+	"github.com/stream-arrow/twgd/sources/iceberg/internal/project"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
+	"github.com/stream-arrow/twgd/sources/internal/tablefeed"
+)
+
+// changeDetail is stored with the files of a snapshot.
+type changeDetail struct {
+	Table    string          `json:"table"`
+	Snapshot int64           `json:"snapshot,string"`
+	Schema   *ice.Schema     `json:"schema"`
+	Mapping  ice.NameMapping `json:"name_mapping,omitempty"`
+	Deletes  []deleteFile    `json:"deletes,omitempty"`
+}
+
+// fileDetail is stored for each data file and delete file.
+type fileDetail struct {
+	Location  string          `json:"location"`
+	Format    string          `json:"format"`
+	Sequence  int64           `json:"sequence"`
+	Partition string          `json:"partition,omitempty"` // equal for the files of a partition; empty if there are none
+	Identity  map[int]*string `json:"identity,omitempty"`  // see project.Target
+}
+
+// listing is the selected files of a snapshot.
+type listing struct {
+	position history.Position
+	detail   changeDetail
+	files    []tablefeed.File
+
+	rows      int64 // in files
+	removed   int64 // rows in the data files that the snapshot itself removes
+	olderRows int64 // in the data files that selection.after leaves out
+}
+
+// selection says which files of a snapshot are listed.
+type selection struct {
+	own   bool  // only those that the snapshot itself adds
+	after int64 // only those that were added after this sequence number, unless it is negative
+}
+
+var allFiles, ownFiles = selection{after: -1}, selection{own: true, after: -1}
+
+func (t *table) manifests(ctx context.Context, s *catalog.Snapshot) (_ []ice.ManifestFile, err error) {
+	defer filerows.Recover(&err)
+	return t.tree().Manifests(ctx, s)
+}
+
+func (t *table) walk(ctx context.Context, m ice.ManifestFile, visit func(ice.ManifestEntry) error) (err error) {
+	defer filerows.Recover(&err)
+	return t.tree().Walk(ctx, m, visit)
+}
+
+// positionOf returns the position of a snapshot, which may be nil.
+func (v *view) positionOf(ctx context.Context, s *catalog.Snapshot) (history.Position, error) {
+	manifests, err := v.manifests(ctx, s)
+	return v.position(s, manifests), err
+}
+
+func (v *view) position(s *catalog.Snapshot, manifests []ice.ManifestFile) history.Position {
+	if s == nil {
+		return history.Position{Table: v.meta.UUID, Sequence: v.meta.LastSequenceNumber}
+	}
+	p := history.Position{Table: v.meta.UUID, Snapshot: s.ID, Sequence: s.SequenceNumber, Timestamp: s.Timestamp}
+	for _, m := range manifests {
+		switch {
+		case m.ManifestContent() == ice.ManifestContentDeletes:
+			p.Deletes = p.Deletes || m.HasAddedFiles() || m.HasExistingFiles()
+		case p.Rows == history.UnknownRows || min(m.AddedRows(), m.ExistingRows(), int64(m.AddedDataFiles()), int64(m.ExistingDataFiles())) < 0:
+			p.Rows = history.UnknownRows
+		default:
+			p.Rows += m.AddedRows() + m.ExistingRows()
+		}
+	}
+	return p
+}
+
+// schemaOf returns the schema that a snapshot was written with, so that the result does not depend on when it is read.
+func (v *view) schemaOf(s *catalog.Snapshot) *ice.Schema {
+	if i := slices.IndexFunc(v.meta.Schemas, func(schema *ice.Schema) bool { return s.SchemaID != nil && schema.ID == *s.SchemaID }); i >= 0 {
+		return v.meta.Schemas[i]
+	}
+	return v.meta.Schema()
+}
+
+// list returns files of a snapshot, which may be nil, oldest first.
+func (v *view) list(ctx context.Context, s *catalog.Snapshot, schema *ice.Schema, which selection) (*listing, error) {
+	manifests, err := v.manifests(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	l := &listing{position: v.position(s, manifests)}
+	l.detail = changeDetail{Table: v.meta.UUID, Snapshot: l.position.Snapshot, Schema: schema}
+	if text := v.meta.Properties["schema.name-mapping.default"]; text != "" {
+		if err := json.Unmarshal([]byte(text), &l.detail.Mapping); err != nil {
+			return nil, fmt.Errorf("the table's property schema.name-mapping.default is %w: %v", snapshots.ErrCorrupt, err)
+		}
+	}
+	sequences := map[string]int64{}
+	for _, m := range slices.Backward(manifests) { // writers put new manifests first
+		if which.own && m.SnapshotID() != s.ID {
+			continue
+		}
+		if err := v.walk(ctx, m, func(e ice.ManifestEntry) error {
+			if !l.selects(s, e, which) {
+				return nil
+			}
+			sequences[v.shortName(e.DataFile().FilePath())] = e.SequenceNum()
+			return v.add(l, e)
+		}); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(l.files, func(a, b tablefeed.File) int { return cmp.Compare(sequences[a.Name], sequences[b.Name]) })
+	return l, nil
+}
+
+// selects reports whether an entry is listed, and otherwise counts its rows.
+func (l *listing) selects(s *catalog.Snapshot, e ice.ManifestEntry, which selection) bool {
+	rows := e.DataFile().Count()
+	if e.DataFile().ContentType() != ice.EntryContentData {
+		rows = 0
+	}
+	added := e.SequenceNum()
+	if n := e.FileSequenceNum(); n != nil {
+		added = *n
+	}
+	switch {
+	case e.Status() == ice.EntryStatusDELETED:
+		// pyiceberg marks a removed file with the snapshot that added it.
+		if e.SnapshotID() == s.ID || s.Summary["operation"] != "append" {
+			l.removed += rows
+		}
+		return false
+	case which.after >= 0 && added <= which.after:
+		l.olderRows += rows
+		return false
+	}
+	return !which.own || e.Status() == ice.EntryStatusADDED && e.SnapshotID() == s.ID
+}
+
+func (v *view) shortName(location string) string {
+	return strings.TrimPrefix(location, strings.TrimRight(v.meta.Location, "/")+"/")
+}
+
+func (v *view) add(l *listing, e ice.ManifestEntry) error {
+	f := e.DataFile()
+	if len(l.files)+len(l.detail.Deletes) >= tablefeed.MaxFiles {
+		return driver.Blocked(fmt.Errorf("%s of table %s has more than %d files to read; compact the table", describe(l.position), v.name, tablefeed.MaxFiles))
+	}
+	detail, err := v.detailOf(e)
+	if err != nil {
+		return driver.Blocked(fmt.Errorf("the manifest entry of %s: %w", f.FilePath(), err))
+	}
+	if f.ContentType() != ice.EntryContentData {
+		d, err := v.deleteFileOf(f, detail, l.detail.Schema)
+		l.detail.Deletes = append(l.detail.Deletes, d)
+		return err
+	}
+	encoded, err := json.Marshal(detail)
+	l.files, l.rows = append(l.files, tablefeed.File{Name: v.shortName(f.FilePath()), Size: f.FileSizeBytes(), Rows: f.Count(), Detail: encoded}), l.rows+f.Count()
+	return err
+}
+
+func (v *view) detailOf(e ice.ManifestEntry) (fileDetail, error) {
+	f := e.DataFile()
+	d := fileDetail{Location: f.FilePath(), Format: strings.ToLower(string(f.FileFormat())), Sequence: e.SequenceNum(), Identity: map[int]*string{}}
+	spec, ok := v.meta.Spec(int(f.SpecID()))
+	if !ok {
+		return d, fmt.Errorf("the table has no partition spec %d", f.SpecID())
+	}
+	values := f.Partition()
+	for _, field := range spec.Fields() {
+		if _, void := field.Transform.(ice.VoidTransform); void {
+			continue
+		}
+		text, err := project.Text(values[field.FieldID])
+		if err != nil {
+			return d, fmt.Errorf("partition field %s: %w", field.Name, err)
+		}
+		if _, identity := field.Transform.(ice.IdentityTransform); identity {
+			d.Identity[field.SourceID()] = text
+		}
+		if d.Partition = cmp.Or(d.Partition, fmt.Sprint(spec.ID())) + "/"; text != nil {
+			d.Partition += fmt.Sprintf("%q", *text)
+		}
+	}
+	return d, nil
+}

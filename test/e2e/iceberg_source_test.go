@@ -1,0 +1,169 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/servers"
+)
+
+//go:embed iceberg_source.py
+var icebergSourceScript string
+
+// icebergFeed is a catalog whose table sales.orders is read by a stream with a typed lake.
+type icebergFeed struct {
+	*lakehouse
+	options map[string]any
+	node    *harness.Node
+	lake    string
+}
+
+func newIcebergFeed(t *testing.T, options servers.IcebergOptions) *icebergFeed {
+	f := &icebergFeed{lakehouse: newLakehouse(t, options)}
+	f.newStream()
+	return f
+}
+
+func (f *icebergFeed) newStream() {
+	f.options, f.lake = map[string]any{"catalog": map[string]any{"uri": f.catalog.URL}, "table": "sales.orders"}, harness.Dir(f.t)
+	sink := harness.ToParquet("lake", "file://"+f.lake)
+	sink.Parquet.Rows = "typed"
+	c := harness.Stream{Name: "s", Raw: harness.Raw{To: "file://" + harness.Dir(f.t)}, Sinks: []harness.Sink{sink}}
+	c.Source.Other = map[string]any{"iceberg": f.options}
+	f.node = suite.Node(f.t, "n0", c)
+}
+
+// python evaluates calls of the script's functions, and returns the last result.
+func (f *icebergFeed) python(calls ...string) string {
+	f.t.Helper()
+	var out any
+	harness.Must(f.t, f.catalog.Python(f.t.Context(), icebergSourceScript, nil, &out, calls...))
+	return fmt.Sprint(out)
+}
+
+// once runs twgd run --once, and checks its output.
+func (f *icebergFeed) once(succeeds bool, want ...string) {
+	f.t.Helper()
+	out, err := f.node.Command("run", "--once", "-c", f.node.Config()).CombinedOutput()
+	if (err == nil) != succeeds || slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(string(out), s) }) {
+		f.t.Fatalf("want %q: %v\n%s", want, err, out)
+	}
+}
+
+func (f *icebergFeed) equalsTable(rows int) {
+	f.t.Helper()
+	if got := f.python(fmt.Sprintf("same(%q)", f.lake)); got != fmt.Sprint(rows) {
+		f.t.Fatalf("the table has %s rows, want %d", got, rows)
+	}
+}
+
+func (f *icebergFeed) hasIDs(want string) {
+	f.t.Helper()
+	if got := f.python(fmt.Sprintf("ids(%q)", f.lake)); got != "["+want+"]" {
+		f.t.Fatalf("the lake has the ids %s, want %s", got, want)
+	}
+}
+
+func icebergRig(t *testing.T, options servers.IcebergOptions) *sourceRig {
+	f := newIcebergFeed(t, options)
+	f.python("create()")
+	f.options["topic"], f.options["key"], f.options["poll"] = "orders", "id", "200ms"
+	return &sourceRig{t: t,
+		source: func(int) map[string]any { return map[string]any{"iceberg": f.options} },
+		send: func(ctx context.Context, _, from, to int) error {
+			return f.catalog.Python(ctx, icebergSourceScript, nil, new(any), fmt.Sprintf("rows(%d, %d)", from, to))
+		},
+	}
+}
+
+func TestIcebergSource(t *testing.T) {
+	t.Parallel()
+	f := newIcebergFeed(t, servers.IcebergOptions{})
+	f.python("evolved()")
+	f.once(true, "loaded 4 new records")
+	f.python("without_partition_columns()")
+	f.once(true, "loaded 2 new records")
+	f.equalsTable(6)
+}
+
+func TestIcebergSourceFeatures_Long(t *testing.T) {
+	t.Parallel()
+	icebergRig(t, servers.IcebergOptions{}).works()
+}
+
+func TestIcebergSourceSurvivesKills_Long(t *testing.T) {
+	t.Parallel()
+	rig := icebergRig(t, servers.IcebergOptions{})
+	rig.source(0)["iceberg"].(map[string]any)["rate_limit"] = 3000 // so that the kills interrupt files
+	rig.survivesKills(60_000)
+}
+
+func TestIcebergSourceOnThreeNodes_Long(t *testing.T) {
+	t.Parallel()
+	icebergRig(t, servers.IcebergOptions{S3: suite.S3}).runsOnThreeNodes(30_000)
+}
+
+func TestIcebergSourceHistory_Long(t *testing.T) {
+	t.Parallel()
+	f := newIcebergFeed(t, servers.IcebergOptions{})
+	f.once(false, "table sales.orders does not exist")
+	f.python("create()", "rows(0, 4)")
+	f.once(true, "loaded 4 new records")
+	f.python("rows(4, 6)", "expire()")
+	f.once(true, "loaded 2 new records", "expired before they were read")
+	f.equalsTable(6)
+
+	for _, step := range []struct {
+		calls         []string
+		event, loaded string
+	}{
+		{[]string{"delete('id == 1')", "rows(6, 7)"}, "deletes or updates rows", "loaded 1 new"},
+		{[]string{"roll_back()", "rows(7, 8)"}, "was rolled back", "loaded 1 new"},
+		{[]string{"in_duckdb('delete from lake.sales.orders where id = 2')", "rows(8, 9)"}, "adds 1 delete files", "loaded 1 new"},
+		{[]string{"drop()", "create('1')", "rows(9, 11)"}, "dropped and recreated", "loaded 2 new"},
+	} {
+		f.python(step.calls...)
+		f.options["on_delete"] = "stop"
+		f.once(false, step.event, "set on_delete")
+		f.options["on_delete"] = "skip"
+		f.once(true, step.event, step.loaded)
+	}
+	f.python("rows(11, 15)")
+	f.once(true, "loaded 4 new records")
+	f.hasIDs("0 1 2 3 4 5 6 7 8 9 10 11 12 13 14")
+	if code, report := f.node.Audit(); code == 0 {
+		t.Errorf("the audit passes despite the gaps: %+v", report)
+	}
+}
+
+// Spark compacts the table, and then deletes rows with position deletes and with deletion vectors.
+func TestSparkWritesIcebergSource(t *testing.T) {
+	f := newIcebergFeed(t, servers.IcebergOptions{})
+	f.python("create()", "rows(0, 100)")
+	f.once(true, "loaded 100 new records")
+	harness.Must(t, f.catalog.Spark(t.Context(), `
+assert spark.sql("call system.rewrite_data_files(table => 'sales.orders', options => map('rewrite-all', 'true'))").first()[0] > 1
+spark.sql("insert into sales.orders values (100, 'row-100')")
+spark.sql("call system.rewrite_manifests('sales.orders')").collect()
+`))
+	f.once(true, "loaded 1 new record")
+	f.equalsTable(101)
+	harness.Must(t, f.catalog.Spark(t.Context(), `
+spark.sql("alter table sales.orders set tblproperties ('write.delete.mode' = 'merge-on-read', 'write.update.mode' = 'merge-on-read')")
+spark.sql("delete from sales.orders where id % 10 = 0")
+spark.sql("alter table sales.orders set tblproperties ('format-version' = '3')")
+spark.sql("update sales.orders set name = 'changed' where id = 7")
+assert {r[0] for r in spark.sql("select file_format from sales.orders.delete_files").collect()} == {"PARQUET", "PUFFIN"}
+`))
+	f.once(false, "deletes or updates rows")
+	f.newStream()
+	f.once(true, "loaded 90 new records")
+	f.equalsTable(90)
+}
