@@ -108,6 +108,10 @@ func checkTopics(d *config.File, streams []Config, i, j int) {
 		return
 	}
 	first, second := fmt.Sprintf("streams[%d].source.%s", i, a.Kind), fmt.Sprintf("streams[%d].source.%s", j, b.Kind)
+	if sources.Describe(b.Options).Position == sources.PositionInSender {
+		d.Problem(second, config.Problem{Text: fmt.Sprintf("%s on line %d consumes the same queue, so each would get only some messages; use one stream with several sinks", first, d.Line(first))})
+		return
+	}
 	if d.Hidden(first) || d.Hidden(second) {
 		topic = "both read the same topics"
 	}

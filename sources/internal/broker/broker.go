@@ -1,0 +1,201 @@
+// Package broker is the part that the message queue sources share. It groups messages into pieces,
+// acknowledges them when raw is durable, drops redeliveries, and bounds the memory of prefetched
+// messages. A protocol supplies a Consumer.
+//
+// A queue is one leased log. Whichever node consumes it next therefore finds all recently stored
+// messages at the end of that log, and needs no other shared state to recognize them.
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+)
+
+const (
+	// IdleTimeout is how long a connection may be silent before it counts as lost.
+	IdleTimeout = 30 * time.Second
+
+	connectTimeout = 30 * time.Second
+	closeTimeout   = 5 * time.Second
+)
+
+// Consumer receives the messages of one queue over one connection. Closing that connection ends
+// every call. Receive and Acknowledge are each called by one goroutine.
+type Consumer interface {
+	// Receive returns the next message, or ctx.Err() if ctx ends first.
+	Receive(ctx context.Context) (sources.Record, error)
+	// Acknowledge settles the n oldest messages that were received and are not settled yet.
+	Acknowledge(n int) error
+	// Backlog estimates the messages that the broker has not sent yet. It is 0 if that is unknown.
+	Backlog() int64
+	// Close makes the broker requeue all messages that are not settled.
+	Close()
+}
+
+// Options describe a queue.
+type Options struct {
+	Kind     string
+	Queue    string
+	Endpoint Endpoint
+
+	Topic      string // empty means the queue's name
+	Key        string // field of the value
+	KeyHeader  string
+	Prefetch   int
+	Buffer     int64
+	MaxMessage int64
+	Window     int64
+	Rate       float64
+
+	dial func(context.Context) (net.Conn, error) // replaces the network in tests
+}
+
+// Consume logs in and starts consuming. If opt.Prefetch is 0, it only checks that it could, and takes
+// no message. client is the name that the broker shows. ctx lasts until the Consumer is closed.
+type Consume func(ctx context.Context, conn net.Conn, opt Options, client string) (Consumer, error)
+
+// Ignore is the Report for options that have been checked.
+func Ignore(_, _, _ string) {}
+
+// Describe returns the description of a queue source.
+func Describe(kind string) sources.Description {
+	return sources.Description{Traits: sources.Traits{Kind: kind, Prompt: true}, Position: sources.PositionInSender, Identity: "a message id"}
+}
+
+// Check reports options that contradict each other.
+func (o Options) Check(report sources.Report) {
+	if o.Key != "" && o.KeyHeader != "" {
+		report("key_header", o.KeyHeader, "key and key_header are mutually exclusive")
+	}
+	if o.Window < 2*int64(o.Prefetch) {
+		report("window", fmt.Sprint(o.Window), "must be at least twice prefetch, to cover all unacknowledged messages")
+	}
+}
+
+// Reads implements that method of sources.Config. All consumers of a queue compete, like one group.
+func (o Options) Reads() (servers []string, group string, topics []string, pattern string) {
+	return []string{o.Endpoint.Address + "/" + strings.TrimPrefix(o.Endpoint.Path, "/")}, "queue", []string{o.Queue}, ""
+}
+
+// New returns the source. It does not connect.
+func New(opt Options, consume Consume, deps sources.Deps) sources.Source {
+	o := &origin{opt: opt, consume: consume, client: deps.Client, log: cmp.Or(deps.Log, slog.New(slog.DiscardHandler))}
+	// The broker's address may change during the life of a stream, and no cursor depends on it.
+	return driver.New(o, driver.Options{Traits: Describe(opt.Kind).Traits, ID: "default", Leased: true, Rate: opt.Rate}, deps)
+}
+
+// Probe checks the connection, the credentials and the queue.
+func Probe(ctx context.Context, opt Options, consume Consume) error {
+	opt.Prefetch = 0
+	s, err := connect(ctx, opt, consume, "twgd-validate")
+	if err == nil {
+		s.close(func() {})
+	}
+	return err
+}
+
+// Unreadable marks an error that is caused by a message, which stays in the queue. The source does not
+// connect again: brokers count deliveries, and drop a message that has had too many.
+func Unreadable(err error) error { return driver.Blocked(unreadableError{err}) }
+
+type unreadableError struct{ error }
+
+// origin implements driver.Origin.
+type origin struct {
+	opt        Options
+	consume    Consume
+	client     string
+	log        *slog.Logger
+	unreadable atomic.Pointer[error]
+}
+
+var notInTopic = regexp.MustCompile(`^[.-]|[^A-Za-z0-9._-]`)
+
+func (o *origin) Logs(context.Context) ([]driver.Log, error) {
+	name := notInTopic.ReplaceAllString(o.opt.Queue, "_")
+	return []driver.Log{{Topic: cmp.Or(o.opt.Topic, name[:min(len(name), 249)])}}, nil
+}
+
+func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (driver.Reader, error) {
+	if err := o.unreadable.Load(); err != nil {
+		return nil, *err
+	}
+	s, err := connect(ctx, o.opt, o.consume, o.client)
+	if err != nil {
+		return nil, err
+	}
+	seen, err := loadWindow(ctx, o.opt.Window, 2*int64(o.opt.Prefetch), start)
+	if err != nil {
+		s.close(func() {})
+		return nil, fmt.Errorf("reading recent message ids from raw: %w", err)
+	}
+	o.log.Info("consuming a queue", "queue", o.opt.Queue, "broker", o.opt.Endpoint.Address, "tls", o.opt.Endpoint.Secure)
+	return newReader(ctx, o, s, seen), nil
+}
+
+// failed names the queue in an error of a Reader, and remembers one that reconnecting would repeat.
+func (o *origin) failed(err error) error {
+	err = o.opt.place(err)
+	if errors.As(err, new(unreadableError)) {
+		o.unreadable.Store(&err)
+	}
+	return err
+}
+
+func (o *origin) Close() error { return nil }
+
+func (o Options) place(err error) error {
+	return fmt.Errorf("queue %q at %s: %w", o.Queue, o.Endpoint.Address, err)
+}
+
+// session is a Consumer with its connection.
+type session struct {
+	Consumer
+	conn *valve
+}
+
+func connect(ctx context.Context, opt Options, consume Consume, client string) (session, error) {
+	setup, cancel := context.WithTimeoutCause(ctx, connectTimeout, fmt.Errorf("the broker did not respond within %v", connectTimeout))
+	defer cancel()
+	if opt.dial == nil {
+		opt.dial = opt.Endpoint.dial
+	}
+	conn, err := opt.dial(setup)
+	if err != nil {
+		return session{}, opt.place(err)
+	}
+	s := session{conn: newValve(conn, opt.Buffer)}
+	stop := context.AfterFunc(setup, func() { s.conn.Close() })
+	s.Consumer, err = consume(ctx, s.conn, opt, client)
+	if !stop() {
+		if err == nil {
+			s.Close()
+		}
+		err = context.Cause(setup)
+	}
+	if err != nil {
+		s.conn.Close()
+		return session{}, opt.place(err)
+	}
+	return s, nil
+}
+
+// close calls flush and then closes the Consumer. It drops the connection if they take too long.
+func (s session) close(flush func()) {
+	timer := time.AfterFunc(closeTimeout, func() { s.conn.Close() })
+	defer timer.Stop()
+	flush()
+	s.Close()
+	s.conn.Close()
+}

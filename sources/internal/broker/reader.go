@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/internal/keyfield"
+)
+
+const (
+	linger      = 2 * time.Millisecond // how long a piece waits for further messages
+	quietAfter  = time.Second          // without a message, after which the backlog is reported again
+	reportEvery = 10 * time.Second     // between log lines about dropped redeliveries
+)
+
+// reader implements driver.Reader.
+type reader struct {
+	origin  *origin
+	session session
+	seen    *window
+
+	idle     bool  // the previous piece had End
+	last     int   // records in the previous piece
+	err      error // ends the reader after the previous piece
+	dropped  int   // redeliveries that are not logged yet
+	reported time.Time
+
+	stored        atomic.Int64 // messages to acknowledge
+	wake          chan struct{}
+	acknowledging sync.WaitGroup
+}
+
+func newReader(ctx context.Context, o *origin, s session, seen *window) *reader {
+	r := &reader{origin: o, session: s, seen: seen, wake: make(chan struct{}, 1)}
+	guard.Go(ctx, &r.acknowledging, r.acknowledge)
+	return r
+}
+
+// acknowledge settles stored messages until wake is closed.
+func (r *reader) acknowledge() {
+	for range r.wake {
+		if n := r.stored.Swap(0); n > 0 && r.session.Acknowledge(int(n)) != nil {
+			r.session.conn.Close() // Receive reports the cause, and the broker delivers the messages again
+			return
+		}
+	}
+}
+
+func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
+	for r.err == nil {
+		piece, err := r.collect(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return driver.Piece{}, ctx.Err()
+		case err != nil:
+			r.err = r.origin.failed(err)
+		}
+		// Messages from a lost connection cannot be acknowledged, so storing them would repeat them.
+		if !r.session.conn.broken.Load() && (err == nil || piece.Done != nil) {
+			r.idle, r.last = piece.End, len(piece.Records)
+			r.report(reportEvery)
+			return piece, nil
+		}
+	}
+	return driver.Piece{}, r.err
+}
+
+// collect waits for a message, and adds those that follow at once. Beside an error, it returns the
+// messages before it.
+func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
+	wait, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(quietAfter, cancel)
+	defer timer.Stop()
+	if r.idle {
+		timer.Stop()
+	}
+	// Several pieces fit into the prefetch, so that the broker keeps sending during a write.
+	most := max(r.origin.opt.Prefetch/4, 1)
+	piece.Records = make([]sources.Record, 0, r.last)
+	var messages int
+	var bytes int64
+	for messages < most && bytes < driver.PieceBytes {
+		var message sources.Record
+		if message, err = r.receive(wait); err != nil {
+			break
+		}
+		if messages++; messages == 1 {
+			timer.Reset(linger)
+		}
+		bytes += message.Size()
+		if r.seen.admit(&message) {
+			piece.Records = append(piece.Records, message)
+		} else {
+			r.dropped++
+		}
+	}
+	piece.Pending = r.session.Backlog()
+	if err != nil && err == wait.Err() {
+		piece.End, err = piece.Pending == 0, nil
+	}
+	if len(piece.Records) > 0 {
+		piece.Cursor = r.seen.cursor()
+	}
+	if messages > 0 {
+		// Done follows that of all earlier pieces, so a redelivery is settled only once its first copy is durable.
+		piece.Done = func(stored bool) { r.done(messages, stored) }
+	}
+	return piece, err
+}
+
+func (r *reader) receive(ctx context.Context) (sources.Record, error) {
+	opt := &r.origin.opt
+	r.session.conn.wait()
+	message, err := r.session.Receive(ctx)
+	if err != nil {
+		r.session.conn.took(0)
+		return message, err
+	}
+	r.session.conn.took(message.Size())
+	if size := message.Payload(); size > opt.MaxMessage {
+		name := "a message"
+		if id := message.Header(HeaderID); id != nil {
+			name = fmt.Sprintf("message %.80q", id)
+		}
+		return message, Unreadable(fmt.Errorf("%s has %d bytes, and max_message is %d; it stays in the queue: "+
+			"raise max_message and reload, or move the message and restart the node", name, size, opt.MaxMessage))
+	}
+	if message.Key = keyfield.Of(message.Value, opt.Key); opt.KeyHeader != "" {
+		message.Key = message.Header(opt.KeyHeader)
+	}
+	return message, nil
+}
+
+func (r *reader) done(messages int, stored bool) {
+	if !stored {
+		return
+	}
+	r.stored.Add(int64(messages))
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// report logs the dropped redeliveries, unless it has done so within the interval.
+func (r *reader) report(interval time.Duration) {
+	if r.dropped > 0 && time.Since(r.reported) >= interval {
+		r.origin.log.Info("dropped repeated messages that raw already has", "queue", r.origin.opt.Queue, "messages", r.dropped)
+		r.dropped, r.reported = 0, time.Now()
+	}
+}
+
+func (r *reader) Close() error {
+	r.report(0)
+	close(r.wake)
+	r.session.close(r.acknowledging.Wait)
+	return nil
+}

@@ -1,0 +1,175 @@
+package rabbitmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/internal/broker"
+)
+
+// countEvery is the interval between requests for the queue's length.
+const countEvery = time.Second
+
+// consumer implements broker.Consumer.
+type consumer struct {
+	conn       *amqp091.Connection
+	channel    *amqp091.Channel
+	deliveries <-chan amqp091.Delivery
+	closed     chan *amqp091.Error // of the channel
+	settled    uint64              // a channel numbers its deliveries from 1
+
+	backlog  atomic.Int64
+	counting sync.WaitGroup
+}
+
+func consume(ctx context.Context, conn net.Conn, opt broker.Options, client string) (broker.Consumer, error) {
+	var login amqp091.Authentication = &amqp091.PlainAuth{Username: opt.Endpoint.User, Password: opt.Endpoint.Password}
+	if opt.Endpoint.External() {
+		login = &amqp091.ExternalAuth{}
+	} else if opt.Endpoint.User == "" {
+		login = &amqp091.PlainAuth{Username: "guest", Password: "guest"}
+	}
+	// The client gives up after one and a half heartbeat timeouts.
+	connection, err := amqp091.Open(conn, amqp091.Config{SASL: []amqp091.Authentication{login}, Vhost: cmp.Or(opt.Endpoint.Path, "/"),
+		Heartbeat: broker.IdleTimeout * 2 / 3, FrameSize: 128 << 10, Locale: "en_US", Properties: amqp091.Table{"product": "twgd", "connection_name": client}})
+	if err != nil {
+		return nil, explainLogin(err)
+	}
+	c := &consumer{conn: connection}
+	if err := c.subscribe(ctx, opt); err != nil {
+		return nil, explain(err)
+	}
+	return c, nil
+}
+
+func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error) {
+	if c.channel, err = c.conn.Channel(); err != nil {
+		return err
+	}
+	if opt.Prefetch == 0 {
+		return c.probe(opt.Queue)
+	}
+	c.closed = c.channel.NotifyClose(make(chan *amqp091.Error, 1))
+	// A refused request closes its channel, so the queue's length is asked for on another one.
+	side, err := c.conn.Channel()
+	if err != nil {
+		return err
+	}
+	if err := c.channel.Qos(opt.Prefetch, 0, false); err != nil {
+		return err
+	}
+	// A stream would deliver only what is published from now on. It refuses the default priority as an argument.
+	if c.deliveries, err = c.channel.Consume(opt.Queue, "twgd", false, false, false, false, amqp091.Table{"x-priority": int32(0)}); err != nil {
+		return err
+	}
+	closed := side.NotifyClose(make(chan *amqp091.Error, 1))
+	guard.Go(ctx, &c.counting, func() { c.count(side, opt.Queue, closed) })
+	return nil
+}
+
+// probe checks that the queue exists and may be read. The broker checks the permission before the
+// arguments, so a consumer with an invalid one shows the permission and takes no message.
+func (c *consumer) probe(queue string) error {
+	_, err := c.channel.Consume(queue, "twgd", false, false, false, false, amqp091.Table{"x-priority": "probe"})
+	if refusal, ok := errors.AsType[*amqp091.Error](err); ok && refusal.Code == amqp091.PreconditionFailed && !isStream(refusal) {
+		return nil
+	}
+	return err
+}
+
+// count keeps the backlog current until the channel closes.
+func (c *consumer) count(side *amqp091.Channel, queue string, closed <-chan *amqp091.Error) {
+	defer c.backlog.Store(0)
+	for {
+		state, err := side.QueueDeclarePassive(queue, false, false, false, false, nil)
+		if err != nil {
+			return
+		}
+		c.backlog.Store(int64(state.Messages))
+		select {
+		case <-closed:
+			return
+		case <-time.After(countEvery):
+		}
+	}
+}
+
+func (c *consumer) Receive(ctx context.Context) (sources.Record, error) {
+	select {
+	case delivery, ok := <-c.deliveries:
+		if ok {
+			return toRecord(&delivery), nil
+		}
+	case <-ctx.Done():
+		return sources.Record{}, ctx.Err()
+	}
+	select {
+	case err := <-c.closed:
+		if err != nil {
+			return sources.Record{}, explain(err)
+		}
+		return sources.Record{}, errors.New("the connection was closed")
+	default:
+		return sources.Record{}, errors.New("the broker cancelled the consumer, because the queue was deleted or its node is down")
+	}
+}
+
+func (c *consumer) Acknowledge(n int) error {
+	c.settled += uint64(n)
+	return c.channel.Ack(c.settled, true)
+}
+
+func (c *consumer) Backlog() int64 { return c.backlog.Load() }
+
+// Close closes the channel first, because the broker confirms that only after its acknowledgements.
+// After an error, the broker requeues the messages when it notices that the connection is gone.
+func (c *consumer) Close() {
+	_ = c.channel.Close()
+	_ = c.conn.Close()
+	c.counting.Wait()
+}
+
+func explainLogin(err error) error {
+	switch refusal, ok := errors.AsType[*amqp091.Error](err); {
+	case errors.Is(err, amqp091.ErrCredentials):
+		return driver.Blocked(errors.New("the broker refused the login; check user and password (guest works only on localhost)"))
+	case errors.Is(err, amqp091.ErrSASL):
+		return driver.Blocked(errors.New("the broker does not offer the login mechanism; set user and password, or enable rabbitmq_auth_mechanism_ssl for certificates"))
+	case errors.Is(err, amqp091.ErrVhost) || ok && refusal.Code == amqp091.NotAllowed:
+		return driver.Blocked(errors.New("the virtual host does not exist, or the user has no access to it; check the path of url"))
+	}
+	return fmt.Errorf("AMQP 0.9.1 handshake: %w; check the port, and whether it needs amqps:// or a client certificate", explain(err))
+}
+
+func explain(err error) error {
+	refusal, ok := errors.AsType[*amqp091.Error](err)
+	switch {
+	case !ok:
+		return err
+	case !refusal.Server:
+		return fmt.Errorf("the connection was lost: %s", refusal.Reason)
+	case isStream(refusal):
+		return driver.Blocked(errors.New("the queue is a stream, which is not supported; bind a classic or quorum queue to its exchange"))
+	case refusal.Code == amqp091.NotFound:
+		return driver.Blocked(fmt.Errorf("%s; declare the queue, or correct queue or the virtual host in url", refusal.Reason))
+	case refusal.Code == amqp091.AccessRefused || refusal.Code == amqp091.ResourceLocked:
+		return driver.Blocked(fmt.Errorf("%s; the user needs the read permission, and the queue must not be in exclusive use", refusal.Reason))
+	}
+	return fmt.Errorf("the broker closed the channel: %s", refusal.Reason)
+}
+
+func isStream(refusal *amqp091.Error) bool {
+	return refusal.Code == amqp091.PreconditionFailed && strings.Contains(refusal.Reason, "rabbit_stream_queue")
+}
