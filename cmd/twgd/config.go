@@ -25,12 +25,14 @@ import (
 	"github.com/stream-arrow/twgd/sinks/parquet"
 	"github.com/stream-arrow/twgd/sinks/postgres"
 	"github.com/stream-arrow/twgd/sinks/zerobus"
+	"github.com/stream-arrow/twgd/sources/amqp"
 	filesource "github.com/stream-arrow/twgd/sources/files"
 	"github.com/stream-arrow/twgd/sources/flight"
 	"github.com/stream-arrow/twgd/sources/httppush"
 	icebergsource "github.com/stream-arrow/twgd/sources/iceberg"
 	"github.com/stream-arrow/twgd/sources/kafka"
 	"github.com/stream-arrow/twgd/sources/pulsar"
+	"github.com/stream-arrow/twgd/sources/rabbitmq"
 )
 
 // Config is a whole configuration file, checked and with every default filled in. It does not
@@ -106,6 +108,8 @@ var fileFormat = config.Format{
 			{Name: "flight", Doc: "Arrow Flight uploads, or a download from a Flight server.", New: func() any { return new(flight.Config) }},
 			{Name: "files", Doc: "NDJSON, CSV, Parquet, Avro or Arrow files in a directory or a bucket.", New: func() any { return new(filesource.Config) }},
 			{Name: "pulsar", Doc: "Apache Pulsar.", New: func() any { return new(pulsar.Config) }},
+			{Name: "rabbitmq", Doc: "A RabbitMQ queue (AMQP 0.9.1).", New: func() any { return new(rabbitmq.Config) }},
+			{Name: "amqp", Doc: "A queue of an AMQP 1.0 broker, such as ActiveMQ Artemis.", New: func() any { return new(amqp.Config) }},
 			{Name: "iceberg", Doc: "An Apache Iceberg table in a REST catalog.", New: func() any { return new(icebergsource.Config) }},
 		},
 		"sink": {

@@ -80,7 +80,7 @@ func RabbitMQ(ctx context.Context) (_ *RabbitMQServer, err error) {
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+s.dir+"/plugins",
 		"RABBITMQ_ALLOW_INPUT=1", // makes the script replace itself with Erlang, which then gets the signals
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}")
-	s.process = &process{name: "RabbitMQ", death: syscall.SIGKILL, log: filepath.Join(s.dir, "broker.log"), ready: accepting(s.TLSAddress), limit: 5 * time.Minute,
+	s.process = &process{name: "RabbitMQ", death: syscall.SIGKILL, log: filepath.Join(s.dir, "broker.log"), ready: accepting(s.TLSAddress), limit: 10 * time.Minute,
 		command: func() *exec.Cmd {
 			cmd := exec.Command(rabbitMQProgram)
 			cmd.Dir, cmd.Env = s.dir, env
