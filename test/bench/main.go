@@ -51,10 +51,10 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}},
 	clusterSections, aloneSections)
 
-// peers is the section that only -only selects: Bento takes minutes to build.
+// peers is the section that only -only selects: its programs take minutes to install and to run.
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
@@ -115,7 +115,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.StringVar(&o.queue, "queue", "", "what a lane may hold, as in the configuration; empty for its default")
 	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, and for CPU, mutex and allocation profiles of the cluster's commits")
 	only := f.String("only", "", "sections, separated by commas: "+strings.Join(names(sections), ",")+"; cluster stands for commits,gaps,start,rest")
-	selected := f.String("peers", strings.Join(peerNames, ","), "programs that the section peers compares twgd with, separated by commas")
+	selected := f.String("peers", strings.Join(peerNames, ","), "programs that the sections peers and tables compare twgd with, separated by commas")
 	quick := f.Bool("quick", false, "small and short: shows that the bench works, its figures mean little")
 	f.BoolVar(&o.json, "json", false, "print JSON instead of a table")
 	if err := f.Parse(args); err != nil {
