@@ -131,7 +131,7 @@ func TestOnlyLooking(t *testing.T) {
 
 func TestPageLoadsNothingFromElsewhere(t *testing.T) {
 	h := (&Server{options: options(t)}).webHandler()
-	for _, path := range []string{"/", "/page.css", "/page.js", "/parts.js", "/verdict.js"} {
+	for _, path := range []string{"/", "/page.css", "/page.js", "/parts.js", "/tables.js", "/verdict.js"} {
 		_, body, header := get(t, h, path)
 		for _, word := range []string{"http://", "https://", "innerHTML", "onclick=", "style=\"", "eval("} {
 			if strings.Contains(body, word) {
@@ -178,7 +178,7 @@ func TestVerdict(t *testing.T) {
 // TestScriptsShareNoName: the page's scripts have one scope, in which the last function of a name wins.
 func TestScriptsShareNoName(t *testing.T) {
 	files := map[string]string{}
-	for _, file := range []string{"page/verdict.js", "page/parts.js", "page/page.js"} {
+	for _, file := range []string{"page/verdict.js", "page/parts.js", "page/tables.js", "page/page.js"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
@@ -74,6 +75,18 @@ var scenes = []scene{
 		sentence: "orders: 2,606 values did not fit a column in sink db (field <b>discount); keeping up with the source at 48,201 records/s.",
 		stream: func(s *pipeline.Status) {
 			s.Sinks[1].Misfits = []pipeline.MisfitStatus{{Topic: "orders", Field: "<b>discount", Values: 2606, Outcome: "extra"}}
+		}},
+	{name: "tables", parts: 24, nodes: 3, young: true, sentence: "orders: keeping up with the source at 48,201 records/s.",
+		shows: []string{"<b>clean</b><span>3,000,000 written, 12,000 filtered</span><span>rule &lt;i&gt;positive: 27 rejected</span><span>failed expressions: 3 rejected</span>",
+			`</div><ul><li><div class="box good leaf"><b>sink db</b>`, "<b>unused</b><span>not computed: no sink reads it</span>", "rule or expression of a table"},
+		stream: func(s *pipeline.Status) {
+			s.Sinks = append(s.Sinks, s.Sinks[0])
+			s.Sinks[2].Name, s.Quarantine.Rejects[1].Reason = "archive", "dq"
+			clean := tables.Counts{Written: 1e6, Filtered: 4000, Rejected: 10, Rules: map[string]int64{"<i>positive": 9}}
+			s.Tables = []tables.Status{
+				{Name: "clean", From: "orders", Sinks: []string{"lake"}, BySink: map[string]tables.Counts{"lake": clean, "db": clean}},
+				{Name: "items", From: "clean", Sinks: []string{"db"}, BySink: map[string]tables.Counts{"db": {Written: 2_400_000}}},
+				{Name: "unused", From: "orders", Sinks: []string{}}}
 		}},
 	{name: "node-lost", parts: 24, nodes: 3, level: "warn", lost: "node-3", sentence: "orders: 8 partitions are not assigned to a reachable node, including orders/2."},
 }

@@ -53,7 +53,9 @@ function showStreams(streams) {
     if (d.open !== open) d.open = open;
     d.querySelector("summary").replaceChildren(element("b", s.name), ...(streams.length > 1 ? [element("span", s.verdict.text, s.verdict.level)] : [])); // a single one is told above
     if (!open) return;
-    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s.flow), ...misfits(s));
+    const scrolled = d.querySelector(".tables .scroll")?.scrollLeft;
+    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s.flow), ...tableGraph(s), ...misfits(s));
+    if (scrolled) d.querySelector(".tables .scroll")?.scrollTo(scrolled, 0);
     d.querySelector(".detail").replaceChildren(partitions(s), aside(s));
   });
   gone.forEach(e => e.remove());

@@ -113,7 +113,7 @@ function misfits(s) {
 }
 
 // reasons of rejects, in words.
-const reasons = {decode: "decoding failed", contract: "value does not fit its column", sink: "refused by the destination", oversize: "larger than max_record"};
+const reasons = {decode: "decoding failed", contract: "value does not fit its column", sink: "refused by the destination", oversize: "larger than max_record", dq: "rule or expression of a table"};
 
 // aside says what did not reach the sinks, and how to look at it.
 function aside(s) {
