@@ -124,7 +124,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 	}
 	*versioned = err == nil && sinkVersioned(ctx, sink)
 	if err == nil && c.Options.Typed() {
-		places, err = s.places(ctx, sink, raw)
+		places, err = s.places(ctx, sink, s.TableOf(c), raw)
 	} else if tables, ok := sink.(sinks.PerTopic); ok && err == nil {
 		err = s.probeTables(ctx, tables)
 	}
@@ -137,18 +137,20 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 	return places, err
 }
 
-// places finds out which columns the values of each topic will have in a sink.
-func (s *Config) places(ctx context.Context, sink sinks.Sink, raw objstore.Bucket) (out []TopicPlace, err error) {
+// places finds out which columns the values of each topic will have in a sink. derived names its table, if any.
+func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, raw objstore.Bucket) (out []TopicPlace, err error) {
 	partitions, _ := s.Source.Options.Ranges(ctx) // a fault is that of the source, which has its own probe
-	topics := map[record.Partition]bool{}
-	for p := range partitions {
-		p.Number, p.Generation = 0, 0
-		topics[p] = true
-	}
-	for _, p := range slices.SortedFunc(maps.Keys(topics), record.Partition.Compare) {
-		shape, err := s.Decode.Preview(ctx, raw, s.Name, p)
+	for _, p := range topicsOf(slices.Collect(maps.Keys(partitions))) {
+		var shape *column.Shape
+		if derived != "" {
+			shape, err = s.tableShape(ctx, derived, p)
+		} else if shape, err = s.Decode.Preview(ctx, raw, s.Name, p); err != nil {
+			err = fmt.Errorf("columns of topic %s: %w", p.Topic, err)
+		}
 		if err != nil {
-			return out, fmt.Errorf("columns of topic %s: %w", p.Topic, err)
+			return out, err
+		} else if shape == nil {
+			continue
 		}
 		table, err := sinks.ForTopic(ctx, sink, p.Topic)
 		if err != nil && !errors.Is(err, sinks.ErrNotCreated) {

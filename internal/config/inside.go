@@ -23,14 +23,11 @@ func (d *File) ProblemInside(in Inside) {
 	}
 }
 
-// Problems returns problems that were found after loading, with their positions in the files.
-func (l *Loaded) Problems(found []Inside) Problems {
+// Problem returns a problem that was found after loading, with its position in the files.
+func (l *Loaded) Problem(in Inside) Problem {
 	d := *l.file
-	d.problems = nil
-	for _, in := range found {
-		d.problems = append(d.problems, d.inside(in))
-	}
-	return d.finish(d.source)
+	d.problems = Problems{d.inside(in)}
+	return d.finish(d.source)[0]
 }
 
 // inside finds the place in the file. If the value is not written there as it is, because of an alias, a

@@ -43,7 +43,7 @@ func TestProblemInsideAValue(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := loaded.Problems([]Inside{inside()}).Error(); got != want {
+		if got := loaded.Problem(inside()).String(); got != want {
 			t.Errorf("%q after loading: got %v, want %s", text, got, want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -68,3 +69,20 @@ func (g *Graph) Curable(ctx context.Context, e *TableError, stream *column.Shape
 	seen, err := g.Shape(ctx, Config{Name: steps[last].Name, SQL: steps[last].SQL}, wider)
 	return err == nil && seen.Index(added) >= 0
 }
+
+// Table returns a table by its name, or an error with a suggestion.
+func (d Definitions) Table(name string) (Config, error) {
+	if i := slices.Index(d.Names(), name); i >= 0 {
+		return d.Tables[i], nil
+	}
+	if len(d.Tables) == 0 {
+		return Config{}, fmt.Errorf("stream %s has no tables", d.Stream)
+	}
+	if near := config.Near(name, d.Names()); near != "" {
+		return Config{}, fmt.Errorf("stream %s has no table %s; did you mean %s?", d.Stream, config.Quote(name), near)
+	}
+	return Config{}, fmt.Errorf("stream %s has no table %s; it has %s", d.Stream, config.Quote(name), strings.Join(d.Names(), ", "))
+}
+
+// IsRuleName reports whether a rule may have this name.
+func IsRuleName(name string) bool { return ruleName.MatchString(name) }
