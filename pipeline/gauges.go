@@ -39,7 +39,7 @@ var (
 // Describe implements prometheus.Collector.
 func (g *Gauges) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descStream, descLag, descLagTime, descHeld, descBuffered, descBudget, descQueue, descState, descBackoff, descBehind, descDelay, descMisfits, descRejected, descShed, descDrops,
-		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias} {
+		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias, descTableWritten, descTableFiltered, descTableRejected} {
 		to <- d
 	}
 	for _, a := range aliases {
@@ -98,6 +98,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 	}
 	o.rejects.collect(send)
 	s.collectFlow(o, send)
+	collectTables(o.tables.status(), send)
 }
 
 func (r *rejectLog) collect(send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {

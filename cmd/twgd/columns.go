@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,12 +11,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 func columnsCommand() *cobra.Command {
@@ -85,9 +88,13 @@ func columnsOf(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Pa
 }
 
 func columnsShow() *cobra.Command {
-	return reading(&cobra.Command{Use: "show -c FILE", Short: "List the columns of each topic", Example: "  twgd columns show -c twgd.yaml --topic orders"},
-		func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
+	var table *string
+	cmd := readingWith(&cobra.Command{Use: "show -c FILE", Short: "List the columns of each topic", Example: "  twgd columns show -c twgd.yaml --topic orders"},
+		func(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader, partitions []record.Partition) error {
 			list, err := columnsOf(cmd, s, partitions)
+			if err == nil && *table != "" {
+				err = deriveColumns(cmd.Context(), cfg, s, *table, list)
+			}
 			if err != nil {
 				return err
 			}
@@ -105,6 +112,28 @@ func columnsShow() *cobra.Command {
 				return w.Flush()
 			})
 		})
+	table = cmd.Flags().String("table", "", "the columns that this derived table has for each topic")
+	return cmd
+}
+
+// deriveColumns replaces the columns of each topic with those of a derived table.
+func deriveColumns(ctx context.Context, cfg *Config, s *pipeline.RawReader, name string, list []topicColumns) (err error) {
+	table, err := s.Config.Definitions().Table(name)
+	if err != nil {
+		return fail(exitUsage, err)
+	}
+	trial := s.Config.NewTrial(s)
+	defer func() { err = errors.Join(err, trial.Close()) }()
+	for i := range list {
+		shape, err := trial.Columns(ctx, table, list[i].partition, false)
+		if mistake, ok := errors.AsType[*tables.TableError](err); ok {
+			return config.Problems{cfg.problemOf(s.Config, mistake)}
+		} else if err != nil {
+			return err
+		}
+		list[i].Columns, list[i].Proposed = shownColumns(shape), []shownColumn{}
+	}
+	return nil
 }
 
 func columnsAccept() *cobra.Command {

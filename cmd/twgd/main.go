@@ -151,7 +151,7 @@ func root() *cobra.Command {
 		return nil
 	}
 	cmd.AddCommand(runCommand(), joinCommand(), stopCommand(), reloadCommand(), leaveCommand(), statusCommand(), topCommand(), membersCommand(), tuneCommand(), backupCommand(), restoreCommand(), validateCommand(), testCommand(), configCommand(), auditCommand(), rawCommand(), recoverCommand(),
-		migrateCommand(), columnsCommand(), sinkCommand(), forgetCommand(), quarantineCommand(), tapCommand(), demoCommand(), versionCommand())
+		migrateCommand(), columnsCommand(), sinkCommand(), forgetCommand(), quarantineCommand(), tapCommand(), sqlCommand(), demoCommand(), versionCommand())
 	return cmd
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 func quarantineCommand() *cobra.Command {
@@ -110,6 +113,8 @@ type shownReject struct {
 	Sink      string         `json:"sink"`
 	Reason    string         `json:"reason"`
 	Detail    string         `json:"detail"`
+	Table     string         `json:"table,omitempty"` // for reason dq
+	Rule      string         `json:"rule,omitempty"`  // empty if an expression of the query failed
 	At        string         `json:"at"`
 	KeySize   pipeline.Count `json:"key_size"`
 	ValueSize pipeline.Count `json:"value_size"`
@@ -117,11 +122,12 @@ type shownReject struct {
 }
 
 func quarantineCat() *cobra.Command {
-	return rejected(&cobra.Command{
+	var only rejectFilter
+	cmd := rejected(&cobra.Command{
 		Use: "cat -c FILE", Short: "Print rejected records, one JSON object per line",
 		Long: "Prints one JSON object per rejected record, with the reason. Keys and values may be truncated; their sizes are\n" +
-			"the original ones. `twgd raw cat` prints the whole record.",
-		Example: "  twgd quarantine cat -c twgd.yaml --sink db --since 1h",
+			"the original ones. `twgd raw cat` prints the whole record. A reject with reason dq also names its table and rule.",
+		Example: "  twgd quarantine cat -c twgd.yaml --sink db --since 1h\n  twgd quarantine cat -c twgd.yaml --table clean --rule positive",
 	}, func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error {
 		if len(files) == 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no rejected records; new ones appear after a few seconds, and erased ones are removed")
@@ -129,17 +135,41 @@ func quarantineCat() *cobra.Command {
 		out := bufio.NewWriter(cmd.OutOrStdout())
 		lines := json.NewEncoder(out)
 		for _, f := range files {
-			err := quarantine.Cat(cmd.Context(), b, f.Key, func(r *quarantine.Row) error { return lines.Encode(newShownReject(r)) })
+			err := quarantine.Cat(cmd.Context(), b, f.Key, func(r *quarantine.Row) error {
+				if shown := newShownReject(r); only.matches(&shown) {
+					return lines.Encode(shown)
+				}
+				return nil
+			})
 			if err != nil {
 				return errors.Join(damagedExit(err), out.Flush())
 			}
 		}
 		return out.Flush()
 	})
+	reasons := []string{sinks.ReasonDecode, sinks.ReasonContract, sinks.ReasonQuality, sinks.ReasonOversize, sinks.ReasonSink}
+	cmd.Flags().StringVar(&only.reason, "reason", "", "this reason only: "+strings.Join(reasons, ", "))
+	cmd.Flags().StringVar(&only.table, "table", "", "only records that this derived table rejected")
+	cmd.Flags().StringVar(&only.rule, "rule", "", "only records that this expect rule rejected")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if only.reason != "" && !slices.Contains(reasons, only.reason) {
+			return fail(exitUsage, fmt.Errorf("--reason %s: expected one of %s", only.reason, strings.Join(reasons, ", ")))
+		}
+		return nil
+	}
+	return cmd
+}
+
+// rejectFilter selects rejects. An empty field matches all.
+type rejectFilter struct{ reason, table, rule string }
+
+func (f rejectFilter) matches(r *shownReject) bool {
+	return cmp.Or(f.reason, r.Reason) == r.Reason && cmp.Or(f.table, r.Table) == r.Table && cmp.Or(f.rule, r.Rule) == r.Rule
 }
 
 func newShownReject(r *quarantine.Row) shownReject {
 	out := shownReject{Sink: r.Sink, Reason: r.Reason, Detail: r.Detail, At: r.At.Format(time.RFC3339Nano), shown: newShown(r.Partition, &r.Record, r.ID)}
+	out.Table, out.Rule = tables.RejectedBy(r.Reason, r.Detail)
 	out.KeySize, out.ValueSize = pipeline.Count(r.KeySize), pipeline.Count(r.ValueSize)
 	return out
 }

@@ -33,6 +33,13 @@ func rawCommand() *cobra.Command {
 
 // reading makes a command that reads the raw store of one stream.
 func reading(cmd *cobra.Command, f func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error) *cobra.Command {
+	return readingWith(cmd, func(cmd *cobra.Command, _ *Config, s *pipeline.RawReader, partitions []record.Partition) error {
+		return f(cmd, s, partitions)
+	})
+}
+
+// readingWith is reading for a command that also needs the whole configuration.
+func readingWith(cmd *cobra.Command, f func(*cobra.Command, *Config, *pipeline.RawReader, []record.Partition) error) *cobra.Command {
 	var topic string
 	var partition int32
 	cmd.Args = usage(cobra.NoArgs)
@@ -57,7 +64,7 @@ func reading(cmd *cobra.Command, f func(cmd *cobra.Command, s *pipeline.RawReade
 		if err != nil {
 			return err
 		}
-		return f(cmd, s, partitions)
+		return f(cmd, cfg, s, partitions)
 	}
 	return cmd
 }

@@ -21,7 +21,7 @@ func credentialsOf(cmd *cobra.Command) credentials {
 		return credentials{}
 	case "raw cat":
 		return credentials{registry: cmd.Flags().Changed("decode")}
-	case "tap":
+	case "tap", "sql":
 		return credentials{registry: true}
 	case "audit":
 		return credentials{source: cmd.Flag("skip-source").Value.String() != "true", sinks: true, registry: cmd.Flags().Changed("values") || cmd.Flags().Changed("sample")}

@@ -105,6 +105,9 @@ func writeStatus(to io.Writer, st *overview, happened []events.Event) error {
 		if err := writeSinkStates(to, s); err != nil {
 			return err
 		}
+		if err := writeTableCounts(to, s.Tables); err != nil {
+			return err
+		}
 		fmt.Fprintf(to, "  rejected rows: %s", s.Quarantine.Records)
 		if s.Quarantine.Shed > 0 {
 			fmt.Fprintf(to, ", %s of them omitted from the quarantine", s.Quarantine.Shed)

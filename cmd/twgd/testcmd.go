@@ -17,8 +17,8 @@ import (
 func testCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test FILE...", Short: "Test a configuration against fixtures",
-		Long: "Decodes and deduplicates each test's records as the stream would, and compares the rows. Opens no connections\n" +
-			"and stores nothing. A record without an expectation fails and prints its row.",
+		Long: "Decodes, deduplicates and derives each test's records as the stream would, and compares the rows. Stores nothing,\n" +
+			"and connects only to the sidecars of tested tables. A record without an expectation fails and prints its rows.",
 		Example: "  twgd test orders_test.yaml\n  twgd test -c twgd.yaml tests/*.yaml",
 		Args:    usage(cobra.MinimumNArgs(1)),
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"text/tabwriter"
 	"time"
@@ -22,6 +23,8 @@ import (
 func validateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate -c FILE [--connect]", Short: "Check a configuration and, with --connect, its connections",
+		Long: "Lists all mistakes with their positions, and type-checks the queries and rules of tables. It exits with code 6 if a\n" +
+			"query names columns that are not known yet. Without --connect it reads only local files.",
 		Example: "  twgd validate -c twgd.yaml --connect",
 		Args:    usage(cobra.NoArgs),
 	}
@@ -36,6 +39,10 @@ func validateCommand() *cobra.Command {
 			return err
 		}
 		out := validation{Problems: config.Problems{}, Notes: []string{}, Connections: []connection{}}
+		var mistakes config.Problems
+		if out.Tables, mistakes = checkTables(cmd.Context(), cfg, *connect); len(mistakes) > 0 {
+			return invalid(cmd, mistakes, mistakes)
+		}
 		out.Notes = append(out.Notes, cfg.Node.notes()...)
 		if warning := cfg.demand().Fit(int64(cfg.Node.MemoryLimit)).Warning(); warning != "" {
 			out.Notes = append(out.Notes, warning)
@@ -62,6 +69,9 @@ func validateCommand() *cobra.Command {
 		} else if n > 0 {
 			return fail(exitFailed, fmt.Errorf("%s is well formed, but %d of %d connections failed", *file, n, len(out.Connections)))
 		}
+		if streams := out.unchecked(); len(streams) > 0 {
+			return fail(exitIncomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))
+		}
 		return nil
 	}
 	return cmd
@@ -84,6 +94,7 @@ type validation struct {
 	Notes       []string        `json:"notes"` // advice on a valid configuration
 	Connections []connection    `json:"connections"`
 	Guarantees  []guarantee     `json:"guarantees,omitempty"`
+	Tables      []checkedTable  `json:"tables,omitempty"`
 }
 
 // guarantee says how often the records of a stream's source reach raw.
@@ -157,13 +168,14 @@ func (v *validation) text(to io.Writer, file string) error {
 			return err
 		}
 	}
+	writeCheckedTables(to, v.Tables)
 	for _, g := range v.Guarantees {
 		fmt.Fprintf(to, "%s: source %s: %s\n", g.Stream, g.Source, g.Delivery)
 	}
 	for _, n := range v.Notes {
 		fmt.Fprintln(to, n)
 	}
-	if v.failed() > 0 { // the error that follows is the verdict
+	if v.failed() > 0 || len(v.unchecked()) > 0 { // the error that follows is the verdict
 		return nil
 	}
 	_, err := fmt.Fprintf(to, "%s is a valid configuration\n", file)

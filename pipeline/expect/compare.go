@@ -18,6 +18,7 @@ func (r *Record) Compare(got Outcome) (faults []string) {
 		say("%s", map[bool]string{true: "unexpected duplicate; to expect it, add duplicate: true", false: "expected a duplicate, but no earlier record matches"}[got.Duplicate])
 	}
 	switch {
+	case len(r.Tables) > 0 && !r.expectsOfStream():
 	case got.Rejected != "" && r.Rejected != "" && strings.HasPrefix(got.Rejected, r.Rejected), got.Blocked != "" && r.Blocked != "" && strings.Contains(got.Blocked, r.Blocked):
 	case got.Rejected != "":
 		say("record rejected: %s", got.Rejected)
@@ -32,7 +33,7 @@ func (r *Record) Compare(got Outcome) (faults []string) {
 	case got.Row != nil:
 		faults = append(faults, differences(r.Row, got.Row)...)
 	}
-	return faults
+	return append(faults, r.compareTables(got)...)
 }
 
 // becomes says what became of a record, in the words of the file.

@@ -34,9 +34,11 @@ type Record struct {
 	KeySchema string      `yaml:"key_schema" doc:"Like schema, for the key."`
 
 	Row       config.JSON `yaml:"row" doc:"Expected typed row, without metadata columns. Null columns may be omitted."`
-	Rejected  string      `yaml:"rejected" doc:"Expected prefix of the reject reason, such as decode or contract."`
+	Rejected  string      `yaml:"rejected" doc:"Expected prefix of the reject reason, such as decode or contract. For dq, use tables."`
 	Blocked   string      `yaml:"blocked" doc:"Expected substring of the reason for which typed sinks block."`
 	Duplicate bool        `yaml:"duplicate" default:"false" doc:"Expect a duplicate of an earlier record. With mode: drop it has no row."`
+
+	Tables map[string]Table `yaml:"tables" doc:"Expected outcomes in derived tables, by table name. Other tables are not checked, and row becomes optional."`
 
 	Line int // in the file
 }
@@ -60,6 +62,7 @@ func Read(name string, data []byte, env func(string) (string, bool)) (*File, err
 }
 
 func (r *Record) check(d *config.File, path string) {
+	r.checkTables(d, path)
 	if d.Noted(path+".value") || d.Noted(path+".value_b64") {
 		return
 	}

@@ -21,7 +21,9 @@ import (
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -31,6 +33,8 @@ type Outcome struct {
 	Rejected  string          `json:"rejected,omitempty"`
 	Blocked   string          `json:"blocked,omitempty"`
 	Duplicate bool            `json:"duplicate,omitempty"`
+
+	Tables map[string]TableOutcome `json:"tables,omitempty"` // that the record names; all if it has no expectation
 }
 
 // runner gives the records of one test to one stream.
@@ -44,6 +48,7 @@ type runner struct {
 	values  *schema.Values
 	decoder *schema.BatchDecoder
 	schemas schemas
+	tables  map[string]*lane.Deriver // that the test needs
 }
 
 // places makes the name of a bucket in memory that no other test has.
@@ -67,6 +72,11 @@ func (t *Test) Run(ctx context.Context, stream *pipeline.Config, dir string) (ou
 		key.Source = r.schemas
 	}
 	r.decoder = r.values.Decoder(false)
+	graph := tables.New(stream.Definitions(), nil, true)
+	defer func() { err = errors.Join(err, graph.Close()) }()
+	if err := r.tapTables(graph, t.Records); err != nil {
+		return nil, err
+	}
 	if stream.Dedup.Active() {
 		if r.checker, err = stream.Checker(claims{}, nil); err != nil {
 			return nil, err
@@ -102,9 +112,13 @@ func (r *runner) take(ctx context.Context, given *Record) (o Outcome, err error)
 		o.Duplicate = len(v.Duplicates) > 0
 	}
 	if !r.stream.Decode.Value.Given() || o.Duplicate && r.stream.Dedup.Mode == "drop" {
-		return o, nil
+		o.Tables, err = r.derive(ctx, given, b.Without([]int{0}))
+		return o, err
 	}
-	return o, r.decode(ctx, b, &o)
+	if err = r.decode(ctx, b, &o); err == nil {
+		o.Tables, err = r.derive(ctx, given, b)
+	}
+	return o, err
 }
 
 // decode finds out which row the value becomes, as the lane of a sink does.

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+func TestValidateTypeChecksTables(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	const declared = "{format: json, columns: {id: bigint, city: text}}"
+	inferred := strings.Replace(declared, "json,", "json, others: infer,", 1)
+	schema := filepath.Join(l.dir, "visit.avsc")
+	l.must(os.WriteFile(schema, []byte(visitSchema), 0o644))
+	for _, c := range []struct {
+		value, tables string
+		code          int
+		want          string
+	}{
+		{declared, `{name: a, sql: "select id + 1 as n, city from orders"}`, exitDone, "orders: table a: ok: n bigint, city text\n"},
+		{inferred, `{name: a, sql: select id from orders}`, exitDone, "is a valid configuration"},
+		{declared, "name: a\n        sql: |\n          select id\n          form orders", exitUsage, "one.yaml:13:"},
+		{declared, "name: a\n        sql: >\n          select id,\n          ctiy from orders", exitUsage,
+			`one.yaml:13:11: streams[0].tables[0].sql: table orders has no column "ctiy"; did you mean "city"? (if only some`},
+		{declared, `{name: a, sql: select id from orders, expect: {big: city > 0}}`, exitUsage, `one.yaml:10:61: streams[0].tables[0].expect.big: `},
+		{"{format: avro, schema: file://" + schema + "}", `{name: a, sql: select ctiy from orders}`, exitUsage, "did you mean \"city\"?\n"},
+		{inferred, `{name: a, sql: select upper(id) as u from orders}`, exitUsage, "one.yaml:10:31: "},
+		{inferred, `{name: a, sql: select zip from orders}`, exitIncomplete, "orders: table a: not type-checked: the columns depend on the records, and none is stored yet"},
+		{inferred, "{name: a, sql: select * from orders}\n      - {name: b, sql: select zip from a}", exitIncomplete, "  so far: " + l.dir + "/one.yaml:11:31: "},
+		{inferred, "{name: a, sql: select id from orders}\n      - {name: b, sql: select zip from a}", exitUsage, `one.yaml:11:31: streams[0].tables[1].sql: table a has no column "zip"`},
+	} {
+		file := l.deriving(c.value, "    tables:\n      - "+c.tables+"\n", "a")
+		if out := l.wants(c.code, []string{c.want}, "validate", "-c", file); c.code != exitDone && strings.Contains(out, "is a valid configuration") {
+			t.Errorf("%s passes:\n%s", c.tables, out)
+		}
+		if got := decode[validation](l, c.code, "validate", "-c", file); (len(got.Problems) == 1) != (c.code == exitUsage) || (len(got.unchecked()) == 1) != (c.code == exitIncomplete) {
+			t.Errorf("%s: %+v", c.tables, got)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(l.dir, "raw")); err == nil {
+		t.Error("validate has created raw")
+	}
+}
+
+func TestValidateLearnsColumnsFromTheRegistry(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	var requests atomic.Int64
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		w.Header().Set("Connection", "close")
+		_ = json.NewEncoder(w).Encode(map[string]any{"id": 1, "version": 1, "schema": visitSchema})
+	}))
+	defer registry.Close()
+	file := l.deriving("{registry: main}", "    tables: [{name: towns, sql: select upper(city) as town from orders}]\n", "towns")
+	l.edited(file, "streams:", fmt.Sprintf("registries: [{name: main, confluent: {urls: [%q]}}]\nstreams:", registry.URL))
+	l.wants(exitIncomplete, []string{"the columns come from a registry; use --connect", "not all queries of orders were type-checked"}, "validate", "-c", file)
+	if n := requests.Load(); n > 0 {
+		t.Errorf("%d requests without --connect", n)
+	}
+	l.wants(exitDone, []string{"orders: sink lake: ok\n  orders  town text  → town\norders: table towns: ok: town text\n"}, "validate", "-c", file, "--connect")
+	l.edited(file, "(city)", "(ctiy)")
+	l.wants(exitUsage, []string{`did you mean "city"?`}, "validate", "-c", file, "--connect")
+}
