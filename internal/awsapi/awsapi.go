@@ -5,8 +5,6 @@ package awsapi
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,8 +12,6 @@ import (
 	"net/url"
 	"strings"
 	"time"
-
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
 // Config selects the account and region. Package config explains the tags.
@@ -87,8 +83,7 @@ func (c *Client) call(ctx context.Context, operation string, in, out any) error 
 	request.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	request.Header.Set("X-Amz-Target", c.service.Target+"."+operation)
 	request.Header.Set("User-Agent", "twgd")
-	sum := sha256.Sum256(body)
-	if err := v4.NewSigner().SignHTTP(ctx, credentials, request, hex.EncodeToString(sum[:]), c.service.Name, s.region, time.Now()); err != nil {
+	if err := c.sessions.sign(ctx, s, credentials, request, body); err != nil {
 		return err
 	}
 	response, err := s.http.Do(request)

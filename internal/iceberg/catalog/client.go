@@ -17,6 +17,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/awsapi"
 	"github.com/stream-arrow/twgd/internal/oauth"
 )
 
@@ -29,8 +30,8 @@ const (
 type Client struct {
 	config Config
 	http   *http.Client
-	tokens *oauth.Source // nil without oauth2
-	signer *signer       // nil without sigv4
+	tokens *oauth.Source  // nil without oauth2
+	signer *awsapi.Signer // nil without sigv4
 
 	settings atomic.Pointer[map[string]string] // from /v1/config; nil before the first response
 }
@@ -54,7 +55,7 @@ func New(config Config) (_ *Client, err error) {
 		}
 	}
 	if config.SigV4.Service != "" {
-		c.signer = &signer{config: config.SigV4}
+		c.signer = config.SigV4.signer()
 	}
 	return c, nil
 }
@@ -189,7 +190,7 @@ func (c *Client) call(ctx context.Context, method, path string, request, reply a
 		return transportError(err)
 	case r.status/100 != 2:
 		if c.signer != nil && r.status == http.StatusForbidden {
-			c.signer.forget()
+			c.signer.Forget()
 		}
 		return responseError(r.status, r.body, r.secret)
 	case len(r.body) > maxResponse:
@@ -238,7 +239,7 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte) (ou
 
 func (c *Client) authorize(ctx context.Context, r *http.Request, body []byte) (secret string, err error) {
 	if c.signer != nil {
-		return c.signer.sign(ctx, r, body)
+		return c.sign(ctx, r, body)
 	}
 	if secret = strings.TrimSpace(c.config.Token); c.tokens != nil {
 		secret, err = c.tokens.Token(ctx)
