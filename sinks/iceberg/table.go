@@ -16,25 +16,24 @@ import (
 
 // table is the sink's connection to one table.
 type table struct {
-	sink  *Sink
-	name  catalog.Name
-	files *storage.Files
-	turn  chan struct{} // held during a transaction, so that the sink does not conflict with itself
+	sink   *Sink
+	name   catalog.Name
+	access *catalog.Access
+	files  *storage.Files
+	turn   chan struct{} // held during a transaction, so that the sink does not conflict with itself
 
 	specCheck sync.Once // compares the table's partitioning with partition_by
 
 	mu      sync.Mutex
-	access  *catalog.Table // the latest response with storage settings
-	renewed time.Time      // when access was last requested
-	latest  *view          // nil until the table has been seen
-	commits int64          // that were sent
+	latest  *view // nil until the table has been seen
+	commits int64 // that were sent
 	sweep   *sweep
 	upkeep  tableUpkeep
 }
 
 func newTable(s *Sink, name catalog.Name) *table {
-	t := &table{sink: s, name: name, turn: make(chan struct{}, 1), access: &catalog.Table{}}
-	t.files = storage.New(storage.Options{Properties: t.storageProperties, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
+	t := &table{sink: s, name: name, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
+	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
 	return t
 }
 
@@ -66,9 +65,7 @@ func (t *table) loaded(response *catalog.Table, err error) (*view, error) {
 		return nil, blocked("it has format version %d, and only version %d is supported; upgrade a version 1 table by setting its property format-version to 2",
 			v, snapshots.FormatVersion)
 	}
-	t.mu.Lock()
-	t.access, t.renewed = response, time.Now()
-	t.mu.Unlock()
+	t.access.Keep(response)
 	return t.see(response.Metadata), nil
 }
 
@@ -93,25 +90,6 @@ func (t *table) see(m *catalog.Metadata) *view {
 	}
 	t.latest = v
 	return v
-}
-
-// credentialAge is the age at which vended credentials are requested again. They are valid for at least
-// 15 minutes.
-const credentialAge = 5 * time.Minute
-
-func (t *table) storageProperties(ctx context.Context, location string) map[string]string {
-	t.mu.Lock()
-	stale := time.Since(t.renewed) > credentialAge
-	if stale {
-		t.renewed = time.Now().Add(10*time.Second - credentialAge) // paces the attempts during an outage
-	}
-	t.mu.Unlock()
-	if stale {
-		_, _ = t.load(ctx) // the previous credentials may still work
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.access.StorageProperties(location)
 }
 
 // maxSteps bounds the commits of one transaction, including those that lose to other writers.
