@@ -26,6 +26,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/postgres"
 	"github.com/stream-arrow/twgd/sinks/zerobus"
 	"github.com/stream-arrow/twgd/sources/amqp"
+	"github.com/stream-arrow/twgd/sources/deltasharing"
 	filesource "github.com/stream-arrow/twgd/sources/files"
 	"github.com/stream-arrow/twgd/sources/flight"
 	"github.com/stream-arrow/twgd/sources/httppush"
@@ -111,6 +112,7 @@ var fileFormat = config.Format{
 			{Name: "rabbitmq", Doc: "A RabbitMQ queue (AMQP 0.9.1).", New: func() any { return new(rabbitmq.Config) }},
 			{Name: "amqp", Doc: "A queue of an AMQP 1.0 broker, such as ActiveMQ Artemis.", New: func() any { return new(amqp.Config) }},
 			{Name: "iceberg", Doc: "An Apache Iceberg table in a REST catalog.", New: func() any { return new(icebergsource.Config) }},
+			{Name: "delta_sharing", Doc: "A table on a Delta Sharing server.", New: func() any { return new(deltasharing.Config) }},
 		},
 		"sink": {
 			{Name: "parquet", Doc: "Parquet files in a directory or a bucket.", New: func() any { return new(parquet.Config) }},

@@ -33,6 +33,7 @@ func Install(ctx context.Context, out io.Writer) error {
 		{"Qpid Proton", installProton},
 		{"moto " + motoVersion, installMoto},
 		{"Debezium " + debeziumVersion, installDebezium},
+		{"delta-sharing " + deltaSharingVersion, installDeltaSharing},
 		{"protoc", installProtobuf},
 		{"rpm", func(ctx context.Context) (string, error) { return Program(ctx, "rpm", "rpm") }},
 	}
