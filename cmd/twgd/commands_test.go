@@ -45,7 +45,7 @@ func TestUsage(t *testing.T) {
 	f(exitFailed, "nothing was stored yet", "audit", "-c", file)
 	f(exitFailed, "twgd: no node is running on "+l.dir+"/one; start one: `twgd run -c "+file+"`\n", "status", "-c", file)
 	f(exitDone, "twgd audit -c twgd.yaml", "audit", "--help")
-	f(exitDone, "sources: [kafka http flight files pulsar rabbitmq amqp iceberg delta_sharing]", "version")
+	f(exitDone, "sources: [kafka http flight files pulsar rabbitmq amqp iceberg delta_sharing rest websocket]", "version")
 }
 
 func TestEveryCommandHasAnExample(t *testing.T) {

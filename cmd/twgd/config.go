@@ -34,6 +34,8 @@ import (
 	"github.com/stream-arrow/twgd/sources/kafka"
 	"github.com/stream-arrow/twgd/sources/pulsar"
 	"github.com/stream-arrow/twgd/sources/rabbitmq"
+	"github.com/stream-arrow/twgd/sources/rest"
+	"github.com/stream-arrow/twgd/sources/websocket"
 )
 
 // Config is a whole configuration file, checked and with every default filled in. It does not
@@ -113,6 +115,8 @@ var fileFormat = config.Format{
 			{Name: "amqp", Doc: "A queue of an AMQP 1.0 broker, such as ActiveMQ Artemis.", New: func() any { return new(amqp.Config) }},
 			{Name: "iceberg", Doc: "An Apache Iceberg table in a REST catalog.", New: func() any { return new(icebergsource.Config) }},
 			{Name: "delta_sharing", Doc: "A table on a Delta Sharing server.", New: func() any { return new(deltasharing.Config) }},
+			{Name: "rest", Doc: "Pages of a JSON API, by polling.", New: func() any { return new(rest.Config) }},
+			{Name: "websocket", Doc: "A WebSocket feed.", New: func() any { return new(websocket.Config) }},
 		},
 		"sink": {
 			{Name: "parquet", Doc: "Parquet files in a directory or a bucket.", New: func() any { return new(parquet.Config) }},

@@ -43,6 +43,8 @@ func checkOnce(cfg *Config) error {
 	for i := range cfg.Streams {
 		if s := &cfg.Streams[i]; sources.Describe(s.Source.Options).Position == sources.PositionInSender {
 			return fmt.Errorf("the %s source of stream %s waits for senders and has no end; run without --once", s.Source.Kind, s.Name)
+		} else if sources.Describe(s.Source.Options).Endless {
+			return fmt.Errorf("the %s source of stream %s is a live feed and has no end; run without --once", s.Source.Kind, s.Name)
 		}
 	}
 	return nil

@@ -35,6 +35,7 @@ func Install(ctx context.Context, out io.Writer) error {
 		{"Debezium " + debeziumVersion, installDebezium},
 		{"delta-sharing " + deltaSharingVersion, installDeltaSharing},
 		{"protoc", installProtobuf},
+		{"websockets " + websocketsVersion, WebSockets},
 		{"rpm", func(ctx context.Context) (string, error) { return Program(ctx, "rpm", "rpm") }},
 	}
 	var errs []error
