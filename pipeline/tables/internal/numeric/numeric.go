@@ -127,6 +127,9 @@ func (v Value) Abs() Value {
 
 // Compare returns -1, 0 or 1.
 func Compare(a, b Value) int {
+	if a.point == b.point && a.large == nil && b.large == nil {
+		return cmp.Compare(a.small, b.small)
+	}
 	point := max(a.point, b.point)
 	if x, ok := a.smallAt(point); ok {
 		if y, ok := b.smallAt(point); ok {

@@ -348,6 +348,11 @@ func parseUUID(s string) (string, bool) {
 	if len(s) > shortText {
 		return "", false
 	}
+	for group := range strings.SplitSeq(s, "-") {
+		if group == "" || len(group)%4 != 0 {
+			return "", false
+		}
+	}
 	id, err := hex.DecodeString(strings.ReplaceAll(s, "-", ""))
 	return view(id), err == nil && len(id) == 16
 }

@@ -106,15 +106,21 @@ func (c *compiler) between(args []*expr) *expr {
 	return c.share(args[0], func(x *expr) *expr { return c.connect(0, c.compare(">=", x, args[1]), c.compare("<=", x, args[2])) })
 }
 
+// in looks for several constants at once and, as PostgreSQL does, before it evaluates any other element.
 func (c *compiler) in(args []*expr) *expr {
-	if !slices.ContainsFunc(args[1:], func(e *expr) bool { return e.constant == nil }) {
-		args, t := c.comparable("in", args...)
-		return byCell(t, inSet(cmp.Compare[int64]), inSet(compareFloats), inSet(numeric.Compare), inSet(strings.Compare))(c, args[0], args[1:])
-	}
-	return c.share(args[0], func(x *expr) *expr {
-		found := c.compare("=", x, args[1])
-		for _, other := range args[2:] {
-			found = c.connect(1, found, c.compare("=", x, other))
+	return c.share(args[0], func(x *expr) (found *expr) {
+		isConstant, others := func(e *expr) bool { return e.constant != nil }, args[1:]
+		if constants := slices.DeleteFunc(slices.Clone(others), func(e *expr) bool { return !isConstant(e) }); len(constants) > 1 {
+			all, t := c.comparable("in", append(constants, x)...)
+			found = byCell(t, inSet(cmp.Compare[int64]), inSet(compareFloats), inSet(numeric.Compare), inSet(strings.Compare))(c, all[len(constants)], all[:len(constants)])
+			others = slices.DeleteFunc(others, isConstant)
+		}
+		for _, other := range others {
+			if equal := c.compare("=", x, other); found == nil {
+				found = equal
+			} else {
+				found = c.connect(1, found, equal)
+			}
 		}
 		return found
 	})

@@ -28,7 +28,7 @@ set timezone = 'UTC'; set jit = off;
 create function finite(x anyelement) returns anyelement language plpgsql strict as $$ begin
   if x::text ~* '^\s*[+-]?(nan|inf|infinity)\s*$' then raise 'not finite'; end if; return x; end $$;
 create function iso(x text) returns text language plpgsql strict as $$ begin
-  if x !~ '^\s*\d{4}-\d\d?-\d\d?([ T]\d\d:\d\d(:\d\d(\.\d+)?)?([+-]\d\d(:?\d\d)?)?)?\s*$' then raise 'not ISO 8601'; end if; return x; end $$;
+  if x !~ '^\s*\d{4}-\d\d?-\d\d?([ Tt]\d\d:\d\d(:\d\d(\.\d+)?)?([+-]\d\d(:?\d\d)?)?)?\s*$' then raise 'not ISO 8601'; end if; return x; end $$;
 create function try_bigint(x text) returns bigint language plpgsql strict as $$ begin
   return x::bigint; exception when others then return null; end $$;
 create function try_decimal(x numeric) returns numeric language plpgsql strict as $$ begin

@@ -43,7 +43,13 @@ func calendarDay(days int64) (int64, error) {
 	return days, nil
 }
 
-func floorTo(n, unit int64) int64 { return n - (n%unit+unit)%unit }
+func floorTo(n, unit int64) int64 {
+	rest := n % unit
+	if rest < 0 {
+		rest += unit
+	}
+	return n - rest
+}
 
 func utc(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 

@@ -1,0 +1,78 @@
+package sql
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+// FuzzQuery checks that a query is refused with its place, or gives the same for each record alone.
+func FuzzQuery(f *testing.F) {
+	g := newGenerator(6)
+	for range 60 {
+		f.Add(g.query().String(), "v is not null")
+	}
+	f.Add("select *, items.tags as v, to_json(addr) as j2, header('h') as h from orders o, unnest(ns) n2", "list_length(v) > _twg_index")
+	f.Add("select items[1].*, addr.*, o.labels from orders as o where not __kafka_tombstone", "true")
+	rows := newTable(6, 6)
+	f.Fuzz(func(t *testing.T, query, rule string) {
+		p, err := compileFor(rows.Rows, query, map[string]string{"r": rule})
+		if e, ok := errors.AsType[*Error](err); ok && e.Line > 0 && e.Column > 0 && len(e.Text) < 4000 {
+			return
+		} else if err != nil {
+			t.Fatalf("%#v", err)
+		}
+		together, _ := chain{p}.derive(t, rows.Rows)
+		for i := range together {
+			if alone, _ := (chain{p}).derive(t, rows.part(i, i+1)); alone[0] != together[i] {
+				t.Errorf("record %d gives %.200s alone, and %.200s in a batch", i, alone[0], together[i])
+			}
+		}
+	})
+}
+
+// FuzzValue feeds text to everything that parses it. Each result must be well-formed.
+func FuzzValue(f *testing.F) {
+	for _, s := range samples {
+		for _, value := range s.values {
+			f.Add(value, int64(len(value)-3))
+		}
+	}
+	fields := []column.Field{field("s", text), field("n", bigint)}
+	expressions := []string{"s::json ->> 'a'", "s::json -> n", "json_elements(s::json)", "decode(s, 'base64')", "decode(s, 'hex')", "upper(s)", "substr(s, n, n)",
+		"right(s, n)", "lpad(s, n % 100, s)", "split_part(s, ',', n)", "round(s::numeric, n)", "s::numeric / n", "s::float8::text", "to_timestamp(n) at time zone s",
+		"to_timestamp(s, 'DD Mon YYYY HH24:MI:SS.US TZH:TZM')", `regexp_replace(s, '\b|(a*)', s, 'g')`, "s::date - n"}
+	for _, name := range sortedKeys(typeNames) {
+		expressions = append(expressions, "s::"+name)
+	}
+	var programs []*Program
+	for _, e := range expressions {
+		programs = append(programs, must(compileFor(newRows(fields, 0, nil), "select "+e+" as v from t", nil)))
+	}
+	f.Fuzz(func(t *testing.T, s string, n int64) {
+		if !utf8.ValidString(s) {
+			return // the decoders reject it
+		}
+		in := newRows(fields, 1, func(c *column.Column, _, i int) {
+			if i == 0 {
+				c.AppendBytes([]byte(s))
+			} else {
+				c.AppendInt64(n)
+			}
+		})
+		for i, p := range programs {
+			r := run(t, p, in)
+			if r.Values.Rows()+len(r.Failures) != 1 {
+				t.Fatalf("%s gives %d rows and %v", expressions[i], r.Values.Rows(), r.Failures)
+			}
+			c := r.Values.Column(0)
+			if kind := c.Type().Kind; slices.Contains([]column.Kind{column.Text, column.JSON}, kind) && !utf8.Valid(c.Data()) ||
+				kind == column.JSON && len(c.Data()) > 0 && !validJSON(string(c.Data())) {
+				t.Errorf("%s gives %q", expressions[i], c.Data())
+			}
+		}
+	})
+}

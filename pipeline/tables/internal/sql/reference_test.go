@@ -1,0 +1,43 @@
+package sql
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestReferenceListsEveryFunction(t *testing.T) {
+	page := string(must(os.ReadFile("../../../../docs/guide/sql.md")))
+	_, section, _ := strings.Cut(page, "\n## Functions\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var listed []string
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| `).FindAllStringSubmatch(section, -1) {
+		for _, call := range regexp.MustCompile("`(\\w+)\\(").FindAllStringSubmatch(row[1], -1) {
+			listed = append(listed, call[1])
+		}
+	}
+	slices.Sort(listed)
+	if want := slices.Sorted(slices.Values(append(functionNames(), "position"))); !slices.Equal(slices.Compact(listed), want) {
+		t.Errorf("the page lists\n%v\nand the dialect has\n%v", listed, want)
+	}
+	for name := range typeNames {
+		if !strings.Contains(page, "`"+name) {
+			t.Errorf("the page does not list the type %s", name)
+		}
+	}
+}
+
+func TestGeneratorUsesEveryFunction(t *testing.T) {
+	g := newGenerator(1)
+	var queries []*Query
+	for range 3000 {
+		queries = append(queries, must(Parse(g.query().String(), nil)))
+	}
+	for _, name := range append(sortedKeys(overloads), sortedKeys(forms)...) {
+		if name != "header" && !slices.ContainsFunc(queries, func(q *Query) bool { return q.Calls(name) }) { // PostgreSQL has no headers
+			t.Errorf("no generated query uses %s", name)
+		}
+	}
+}
