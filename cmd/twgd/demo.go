@@ -26,7 +26,8 @@ func demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Try twgd with an in-memory broker and generated orders",
 		Long: "Starts an in-memory broker, a generator that produces orders, and a node that stores them in raw and in Parquet\n" +
-			"files under one directory. On Ctrl-C, or after --seconds, it stops and audits the result. It listens on loopback only.\n" +
+			"files under one directory, along with a table that SQL derives from them. On Ctrl-C, or after --seconds, it stops and\n" +
+			"audits the result. It listens on loopback only.\n" +
 			"With --nodes it runs a cluster, and shows how to stop a node and watch the others take over.",
 		Example: "  twgd demo\n  twgd demo --seconds 20 --dir /tmp/twgd-demo\n  twgd demo --nodes 3",
 		Args:    usage(cobra.NoArgs),
@@ -96,10 +97,13 @@ func ordersProgress(st *nodeStatus) (p demoProgress) {
 		for _, partition := range s.Partitions {
 			p.taken, p.partitions = p.taken+int64(partition.RawNext), append(p.partitions, partition.Number)
 		}
+		covered := map[string]int64{}
 		for _, k := range s.Sinks {
-			if k.Name == "lake" {
-				p.covered = max(0, int64(k.Covered))
-			}
+			covered[k.Name] = max(0, int64(k.Covered))
+		}
+		p.covered = covered["lake"]
+		if sales, ok := covered["sales"]; ok {
+			p.covered = min(p.covered, sales)
 		}
 	}
 	return p
@@ -183,9 +187,18 @@ streams:
         format: json
         columns: {total: "decimal(10,2)", changed: timestamp}
         others: infer
+    tables:
+      - name: sales
+        sql: |
+          select country, item ->> 'article' as article,
+                 ((item ->> 'count')::integer * (item ->> 'price')::numeric)::numeric(10,2) as revenue
+          from orders, unnest(json_elements(items)) as item
+          where state = 'delivered'
+        expect: {plausible: revenue < 295}
     sinks:
       - {name: lake, parquet: {to: %[7]q%[8]s, rows: typed, roll: {age: 3s}}}
-`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared) + more
+      - {name: sales, from: sales, parquet: {to: %[9]q%[8]s, roll: {age: 3s}}}
+`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared, location("sales")) + more
 }
 
 // work runs the generator until ctx ends or the time is up, and prints the summary.
@@ -224,6 +237,7 @@ func (d *demo) introduce() {
 		program = os.Args[0]
 	}
 	fmt.Fprintf(d.out, `Producing %d records per second to an in-memory broker, and storing them in raw and Parquet.
+A query derives the table sales from them, with a row for each delivered item, and a rule rejects implausible revenues.
 
 status page   http://%s/
 directory     %s
@@ -290,6 +304,7 @@ type demoSummary struct {
 	Raw        int64        `json:"raw"`
 	Rows       int64        `json:"parquet_rows"`
 	Files      int          `json:"parquet_files"`
+	Sales      int64        `json:"sales_rows"` // of the derived table
 	Audit      audit.Report `json:"audit"`
 	Directory  string       `json:"directory"`
 }
@@ -311,10 +326,16 @@ func (d *demo) conclude(cmd *cobra.Command) error {
 			sum.Raw += p.Raw.Records
 		}
 		for _, k := range p.Sinks {
-			if k.Rows != nil {
+			switch {
+			case k.Rows == nil:
+			case k.Name == "sales":
+				sum.Sales += k.Rows.Rows
+			case k.Name == "lake":
 				sum.Rows += k.Rows.Rows
 			}
-			sum.Dropped += k.LeftOut[pipeline.ReasonDuplicate]
+			if k.Name == "lake" {
+				sum.Dropped += k.LeftOut[pipeline.ReasonDuplicate]
+			}
 		}
 	}
 	if sum.Files, err = parquetFiles(filepath.Join(d.dir, "lake")); err != nil {
@@ -334,7 +355,7 @@ func (s demoSummary) text(to io.Writer) error {
 	if s.Repeated > 0 {
 		fmt.Fprintf(to, "repeated  %d of them, %d dropped\n", s.Repeated, s.Dropped)
 	}
-	fmt.Fprintf(to, "raw       %d records\nParquet   %d rows in %s\n\n", s.Raw, s.Rows, plural.Count(s.Files, "file"))
+	fmt.Fprintf(to, "raw       %d records\nParquet   %d rows in %s\nsales     %s\n\n", s.Raw, s.Rows, plural.Count(s.Files, "file"), plural.Count(s.Sales, "row"))
 	return s.Audit.WriteText(to)
 }
 

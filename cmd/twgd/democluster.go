@@ -128,6 +128,7 @@ Start it again. It rejoins and gets partitions back, and it ends with the demo:
 Check the result at any time:
 
   %[1]s status -c %[3]s
+  %[1]s sql -c %[3]s --table sales
   %[1]s audit -c %[3]s --rows
 `, program, shellWord(c.members[0].file), shellWord(c.members[1].file))
 }

@@ -190,8 +190,12 @@ func TestDemo(t *testing.T) {
 	if sum.Produced < 1000 || sum.Raw != sum.Produced || sum.Rows != sum.Produced || sum.Files < 3 || sum.Audit.Verdict != "accounted" {
 		t.Errorf("%+v", fmt.Sprint(sum.Produced, sum.Raw, sum.Rows, sum.Files, sum.Audit))
 	}
+	sales := decode[sqlResult](l, exitDone, "sql", "-c", filepath.Join(dir, "twgd.yaml"), "--table", "sales", "--last", "100000")
+	if sum.Sales < 100 || sum.Sales != sales.Tables[0].Written || sales.Records != sum.Produced {
+		t.Errorf("the files of sales have %d rows, and its query makes %+v of %d records", sum.Sales, sales.Tables, sales.Records)
+	}
 	l.wants(exitIncomplete, []string{"INCOMPLETE", "not checked: the source"}, "audit", "-c", filepath.Join(dir, "twgd.yaml"), "--rows") // the broker has stopped
-	l.wants(exitDone, []string{"accounted for (source skipped)"}, "audit", "-c", filepath.Join(dir, "twgd.yaml"), "--rows", "--skip-source")
+	l.wants(exitDone, []string{"every offset is accounted for", "(source skipped)"}, "audit", "-c", filepath.Join(dir, "twgd.yaml"), "--rows", "--skip-source")
 	l.wants(exitRefused, []string{"is not empty"}, "demo", "--seconds", "1", "--dir", dir)
 }
 
