@@ -83,6 +83,9 @@ func (o *sqlOptions) query(d tables.Definitions, args []string) (t tables.Config
 		if t.SQL, err = config.ReadText(o.file); err != nil {
 			return t, fmt.Errorf("reading the query: %w", err)
 		}
+		if !strings.Contains(t.SQL, "\n") { // lines may end in CR alone
+			t.SQL = strings.ReplaceAll(t.SQL, "\r", "\n")
+		}
 	}
 	for _, rule := range o.rules {
 		name, condition, ok := strings.Cut(rule, "=")
@@ -121,6 +124,9 @@ func (o *sqlOptions) run(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader,
 	// A query can compute any column from a masked field, so one mask hides all values.
 	out := newSQLResult(table.Name, !o.unmask && len(decode.Value.Mask)+len(decode.Key.Mask) > 0)
 	if out.Seen, err = trial.Run(cmd.Context(), table, recent, out.add); err != nil {
+		if errors.As(err, new(*tables.TableError)) && recent[0].Partition.Topic != recent[len(recent)-1].Partition.Topic {
+			fmt.Fprintln(cmd.ErrOrStderr(), "twgd: the query must fit the columns of every topic; --topic selects one")
+		}
 		return o.explain(cfg, s.Config, table, err)
 	}
 	out.order(s.Config.Definitions().Names())

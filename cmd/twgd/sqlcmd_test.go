@@ -85,6 +85,8 @@ func TestSQL(t *testing.T) {
 	}
 
 	saved := filepath.Join(t.TempDir(), "q.sql")
+	l.must(os.WriteFile(saved, []byte("select id from orders -- a comment\rwhere id = 1\r"), 0o644))
+	l.wants(exitDone, []string{"query: 1 row, 5 filtered"}, "sql", "-c", file, "--file", saved)
 	l.must(os.WriteFile(saved, []byte("\ufeff-- a comment\r\nselect id,\r\n\tcuontry\r\nfrom orders;\r\n"), 0o644))
 	for want, args := range map[string][]string{
 		`q.sql, line 3, column 2: table orders has no column "cuontry"; did you mean "country"?` + "\n   cuontry\n   ^\n": {"--file", saved},

@@ -43,7 +43,7 @@ func validateCommand() *cobra.Command {
 		if out.Tables, mistakes = checkTables(cmd.Context(), cfg, *connect); len(mistakes) > 0 {
 			return invalid(cmd, mistakes, mistakes)
 		}
-		out.Notes = append(out.Notes, cfg.Node.notes()...)
+		out.Notes = append(append(out.Notes, cfg.foldedComments()...), cfg.Node.notes()...)
 		if warning := cfg.demand().Fit(int64(cfg.Node.MemoryLimit)).Warning(); warning != "" {
 			out.Notes = append(out.Notes, warning)
 		}

@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -61,6 +64,31 @@ func checkTables(ctx context.Context, cfg *Config, connect bool) (out []checkedT
 func (c *Config) problemOf(s *pipeline.Config, mistake *tables.TableError) config.Problem {
 	i := slices.IndexFunc(c.Streams, func(other pipeline.Config) bool { return other.Name == s.Name })
 	return c.loaded.Problem(s.Definitions().Locate(fmt.Sprintf("streams[%d]", i), mistake))
+}
+
+// sqlComment matches a line of a query up to its comment.
+var sqlComment = regexp.MustCompile(`^(?:[^'"]|'[^']*'|"[^"]*")*?--`)
+
+// foldedComments warns of comments that hide the next lines of a query, because YAML has joined these to theirs.
+func (c *Config) foldedComments() (notes []string) {
+	for i := range c.Streams {
+		for j, t := range c.Streams[i].Tables {
+			for n, line := range strings.Split(t.SQL, "\n") {
+				before := sqlComment.FindString(line)
+				if before == "" {
+					continue
+				}
+				at := func(end string) config.Problem {
+					return c.loaded.Problem(config.Inside{Path: fmt.Sprintf("streams[%d].tables[%d].sql", i, j), Value: t.SQL, Line: n + 1, Column: utf8.RuneCountInString(end),
+						Text: "this comment also hides the next line, because YAML joins the lines; begin the query with sql: |"})
+				}
+				if first := at(before[:len(before)-1]); first.Line < at(strings.TrimRightFunc(line, unicode.IsSpace)).Line {
+					notes = append(notes, first.String())
+				}
+			}
+		}
+	}
+	return notes
 }
 
 func writeCheckedTables(to io.Writer, all []checkedTable) {

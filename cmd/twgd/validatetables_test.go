@@ -69,3 +69,14 @@ func TestValidateLearnsColumnsFromTheRegistry(t *testing.T) {
 	l.edited(file, "(city)", "(ctiy)")
 	l.wants(exitUsage, []string{`did you mean "city"?`}, "validate", "-c", file, "--connect")
 }
+
+func TestValidateWarnsOfFoldedComments(t *testing.T) {
+	l := newLab(t)
+	for style, want := range map[string]int{">": 1, "": 1, "|": 0} {
+		file := l.deriving(inferredOrders, "    tables:\n      - name: a\n        sql: "+style+"\n          select '--' as dashes,\n          total from orders -- all\n          where total > 0\n", "a")
+		out := l.wants(exitDone, nil, "validate", "-c", file)
+		if strings.Count(out, "this comment") != want || strings.Count(out, "one.yaml:13:29: ") != want {
+			t.Errorf("style %q: want %d warnings:\n%s", style, want, out)
+		}
+	}
+}

@@ -48,3 +48,23 @@ func TestProblemInsideAValue(t *testing.T) {
 		}
 	}
 }
+
+// FuzzProblemInside checks that any place in a value maps to a position in the file.
+func FuzzProblemInside(f *testing.F) {
+	for _, seed := range []string{"sql: |\n  a\n  b", "sql: 'a''b\n  c'", `sql: "a\n\"b"`, "sql: >+2\r\n   é b\r\n"} {
+		f.Add(seed, 1, 2)
+	}
+	f.Fuzz(func(t *testing.T, text string, line, column int) {
+		var file struct {
+			SQL string `yaml:"sql" default:"" doc:"Query."`
+		}
+		loaded, err := Format{File: &file, ReadFile: func(string) ([]byte, error) { return nil, nil }}.Load([]Text{{"f", []byte(text)}}, func(string) (string, bool) { return "", false }, &file, func(*File) {})
+		if err != nil {
+			return
+		}
+		lines := split([]byte(text))
+		if p := loaded.Problem(Inside{"sql", file.SQL, line, column, "wrong"}); p.Line < 1 || p.Line > len(lines) || p.Column < 1 || p.Column > 1+utf8.RuneCount(lines[p.Line-1]) {
+			t.Errorf("%v is outside the file", p)
+		}
+	})
+}
