@@ -43,6 +43,9 @@ const (
 	smallBatch  = 16 << 10 // bytes
 )
 
+// roundTime ends a round whose slices take long, as with a slow function.
+const roundTime = time.Second
+
 // gather runs a round. It adds rows without the mutex, so that Offer never waits for a sink.
 func (l *Lane) gather(ctx context.Context, now time.Time) {
 	r := round{l: l, now: now, workers: l.workers(), ready: len(l.ready)}
@@ -59,7 +62,7 @@ func (l *Lane) gather(ctx context.Context, now time.Time) {
 	}
 	poke(l.wake)
 	if r.lacking != nil {
-		defer l.prepare(ctx, r.lacking.decoder)
+		defer l.prepare(ctx, r.lacking.decoder, r.lacking.entry.Batch.Partition)
 	}
 	l.trimDecoders()
 }
@@ -86,6 +89,9 @@ func (r *round) start(ctx context.Context) {
 // continues reports whether another job may start. A round ends as soon as a load can be committed.
 func (r *round) continues() bool {
 	l := r.l
+	if r.started > 0 && time.Since(r.now) > roundTime {
+		return false
+	}
 	return !r.ending && r.started < roundSlices*r.workers && len(l.ready) == r.ready && r.writable() && !l.crowded() && l.values.ready(r.now)
 }
 
@@ -195,6 +201,7 @@ func (r *round) added(j *job) {
 	}
 	ld.took(e.Batch.Partition, j.sifted)
 	l.noteDecoded(ld, j.sifted, j.decoder)
+	l.decoded(e.Batch.Partition, r.now)
 	ld.next, e.from, e.rest = j.rows.Span.To, j.rows.Span.To, j.rest
 	ld.traced = append(ld.traced, l.opt.Traces.Find(e.Batch.Partition, j.rows.Records, e.Stored)...)
 	l.reweigh(ld)

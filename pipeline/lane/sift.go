@@ -15,11 +15,12 @@ import (
 // decoding is how the lane gets values as columns. The schemas for that are fetched beside the
 // lane's goroutine, while the first batch stays in the queue.
 type decoding struct {
-	decoders  []*decoder // idle ones; none if the sink takes values as bytes
-	first     *decoder   // the others are its forks
-	held      int64      // memory of the decoders, counted against the queue
-	preparing bool       // then nothing else uses the decoders
-	failed    bool       // the last preparation
+	decoders  []*decoder       // idle ones; none if the sink takes values as bytes
+	first     *decoder         // the others are its forks
+	held      int64            // memory of the decoders, counted against the queue
+	preparing bool             // then nothing else uses the decoders
+	failed    bool             // the last preparation
+	failedAt  record.Partition // of the batch that was last prepared for
 	again     pause
 }
 
@@ -58,15 +59,22 @@ func (v *decoding) ready(now time.Time) bool { return !v.preparing && v.again.ov
 const prepareTime = 10 * time.Second
 
 // prepare gets what the decoder needs for the batch that it has seen last.
-func (l *Lane) prepare(ctx context.Context, d *decoder) {
+func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 	v := &l.values
-	v.preparing = true
+	v.preparing, v.failedAt = true, p
 	o := &prepareOutcome{errFault}
 	l.beside(ctx, o, func() {
 		ctx, cancel := context.WithTimeout(ctx, prepareTime)
 		defer cancel()
 		o.err = d.prepare(ctx)
 	})
+}
+
+// decoded ends a fault that no successful preparation will: that of a sidecar, which the next attempt calls again.
+func (l *Lane) decoded(p record.Partition, now time.Time) {
+	if l.values.failed && p == l.values.failedAt {
+		prepareOutcome{}.apply(l, now)
+	}
 }
 
 type prepareOutcome struct{ err error }
