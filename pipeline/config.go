@@ -138,7 +138,7 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 		k, at := &s.Sinks[j], fmt.Sprintf("%s.sinks[%d].", path, j)
 		k.relaxed = !k.Durable && d.Given(at+"durable")
 		if c, ok := k.Options.(sinks.Completer); ok {
-			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given(), Derived: s.TableOf(k) != ""}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
+			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given(), Derived: s.TableOf(k) != "", Volatile: s.traitsOf(k).Volatile}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
 		}
 		if k.Options != nil && !d.Given(at+"deadline") {
 			k.Deadline = deadline(k.Options.RollAge())

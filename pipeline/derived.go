@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,19 @@ func (s *Config) refuseTable(k *SinkConfig) string {
 	case !k.Options.Typed():
 		return "a derived table requires rows: typed"
 	}
-	return deriving.CheckDerived(traits.Indexed)
+	return cmp.Or(deriving.CheckDerived(traits.Indexed), refuseVolatile(k, traits))
+}
+
+// refuseVolatile returns why a sink cannot take a table that calls a sidecar, or "".
+func refuseVolatile(k *SinkConfig, traits tables.Traits) string {
+	switch checker, ok := k.Options.(sinks.VolatileChecker); {
+	case traits.Volatile && ok:
+		return checker.CheckVolatile()
+	case traits.Volatile && traits.Indexed:
+		return "a " + k.Kind + " sink cannot take a table with both unnest and a sidecar, because a record that is written again could get rows " +
+			"from two different answers; use an iceberg or parquet sink, or keep the list in one row"
+	}
+	return ""
 }
 
 // checkFormerTables refuses a sink that has taken a derived table, and is now configured to take records.

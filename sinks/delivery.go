@@ -7,6 +7,8 @@ type StreamInfo struct {
 	Decodes bool
 	// Derived is true if the sink takes a derived table. Its rows are then typed by default.
 	Derived bool
+	// Volatile is true if that table calls a sidecar, so that a record may have other rows when it is written again.
+	Volatile bool
 }
 
 // Completer is implemented by options with defaults that depend on the stream. Complete is called

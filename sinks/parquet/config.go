@@ -24,6 +24,8 @@ type Config struct {
 	Types       string          `yaml:"types" default:"auto" enum:"auto|portable|native" doc:"Parquet column types. portable: readable by Spark, and unchanged when a field is widened. native: UUID, TIME, 32-bit numbers and exact decimal precision; not readable by Spark. auto: the types of the existing files, or portable for a new sink."`
 	PartitionBy string          `yaml:"partition_by" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. Cannot be changed for an existing sink."`
 	Glue        glue.Config     `yaml:"glue" doc:"AWS Glue Data Catalog with a table for each topic. Needs an s3:// location."`
+
+	volatile bool
 }
 
 // RollConfig says when a file is closed.
@@ -40,6 +42,7 @@ var (
 
 // Complete implements sinks.Completer.
 func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) {
+	c.volatile = stream.Volatile
 	if stream.Derived && !given("rows") {
 		c.Rows = "typed"
 	}
@@ -47,6 +50,15 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 
 // CheckDerived implements sinks.Deriving.
 func (*Config) CheckDerived(bool) string { return "" }
+
+// CheckVolatile implements sinks.VolatileChecker. Without partition_by a range is one file, and the first one stays.
+func (c *Config) CheckVolatile() string {
+	if partitionings[c.PartitionBy] == 0 {
+		return ""
+	}
+	return "partition_by cannot be used with a table that calls a sidecar, because a range that is written again could need other files; " +
+		"remove partition_by, or use an iceberg sink"
+}
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
@@ -98,7 +110,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 		return nil, err
 	}
 	s, err := New(Options{Bucket: bucket, Stream: d.Stream, Compression: c.Compression, Target: string(c.To), RowGroup: rowGroup(d.Queue), Typed: c.Typed(), KeyOnly: c.Metadata == "key", Retain: time.Duration(c.Retain),
-		Indexed: d.Indexed, Types: c.Types, ReadOnly: d.ReadOnly, Log: d.Log, PartitionBy: c.PartitionBy, SpoolDir: d.SpoolDir})
+		Indexed: d.Indexed, Volatile: c.volatile, Types: c.Types, ReadOnly: d.ReadOnly, Log: d.Log, PartitionBy: c.PartitionBy, SpoolDir: d.SpoolDir})
 	if err != nil {
 		return nil, errors.Join(err, bucket.Close())
 	}

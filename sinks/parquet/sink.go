@@ -42,6 +42,8 @@ type Options struct {
 	KeyOnly bool
 	// Indexed typed rows have the column _twg_index, and a record may have several.
 	Indexed bool
+	// Volatile rows may differ each time a range is written. An existing file then stays, whatever rows it has.
+	Volatile bool
 	// Retain is how long files are kept; 0 means for ever.
 	Retain time.Duration
 	// Types is portable, native or auto (default). With auto, Open adopts the types of existing files,
@@ -508,6 +510,9 @@ func (s *Sink) check(ctx context.Context, key string, want Footer) (int64, error
 	if s.by != 0 && r.footer.Rows > want.Rows {
 		// An interrupted writer stored this file before records were erased from raw. Forget removes their
 		// rows only after the range is complete.
+		want.Rows = r.footer.Rows
+	}
+	if s.options.Volatile {
 		want.Rows = r.footer.Rows
 	}
 	if !r.footer.standsFor(want) {
