@@ -75,7 +75,7 @@ func completeExample(text string) string {
 }
 
 func TestManualExamplesAreValid(t *testing.T) {
-	for name, text := range repositoryFiles(t, "docs/examples/*") {
+	for name, text := range repositoryFiles(t, "docs/examples/*.yaml") {
 		if err := validateExample(name, text); err != nil {
 			t.Error(err)
 		}

@@ -23,6 +23,7 @@ type Graph struct {
 	plans       sync.Map // hash → *plan
 	storedPlans sync.Map // hash → true
 	shared      sharing
+	functions   functions
 
 	mu      sync.Mutex
 	shapes  map[string]*column.Shape // by their fields
