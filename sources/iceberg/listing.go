@@ -189,7 +189,11 @@ func (v *view) detailOf(e ice.ManifestEntry) (fileDetail, error) {
 		if _, void := field.Transform.(ice.VoidTransform); void {
 			continue
 		}
-		text, err := project.Text(values[field.FieldID])
+		value, ok := values[field.FieldID]
+		if !ok {
+			return d, fmt.Errorf("it has no value for partition field %s", field.Name)
+		}
+		text, err := project.Text(value)
 		if err != nil {
 			return d, fmt.Errorf("partition field %s: %w", field.Name, err)
 		}

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"reflect"
 	"strconv"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/iceberg-go"
 
@@ -31,7 +33,7 @@ func Text(value any) (*string, error) {
 	case float64:
 		return new(strconv.FormatFloat(v, 'f', -1, 64)), nil
 	case iceberg.DecimalLiteral:
-		return new(v.Val.ToString(int32(v.Scale))), nil
+		return new(new(big.Rat).SetFrac(v.Val.BigInt(), powerOfTen(v.Scale)).FloatString(v.Scale)), nil
 	case iceberg.Date:
 		return new(arrow.Date32(v).FormattedString()), nil
 	case iceberg.Time:
@@ -111,6 +113,8 @@ func appendText(b array.Builder, text string) error {
 		value, err := hex.DecodeString(text)
 		b.Append(value)
 		return err
+	case *array.Decimal128Builder:
+		return appendDecimal(b, text)
 	case *array.TimestampBuilder:
 		at, err := time.Parse(time.RFC3339Nano, text)
 		if err != nil {
@@ -127,3 +131,18 @@ func appendText(b array.Builder, text string) error {
 	}
 	return nil
 }
+
+// appendDecimal avoids Arrow's parser, which rounds.
+func appendDecimal(b *array.Decimal128Builder, text string) error {
+	n, ok := new(big.Rat).SetString(text)
+	if ok {
+		n.Mul(n, new(big.Rat).SetInt(powerOfTen(int(b.Type().(*arrow.Decimal128Type).Scale))))
+	}
+	if !ok || !n.IsInt() || n.Num().BitLen() > 127 {
+		return strconv.ErrRange
+	}
+	b.Append(decimal128.FromBigInt(n.Num()))
+	return nil
+}
+
+func powerOfTen(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }

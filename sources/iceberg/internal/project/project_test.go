@@ -130,6 +130,15 @@ func TestConstants(t *testing.T) {
 	yields(t, Target{Fields: []iceberg.NestedField{fieldOf(t, point+`,"initial-default":{}`)}}, other, `{"z":5},{"z":5}`)
 }
 
+func TestDecimalsKeepAllDigits(t *testing.T) {
+	want := decimal128.GetMaxValue(38).Sub(decimal128.FromI64(2)).Negate()
+	text, _ := Text(iceberg.DecimalLiteral{Val: want, Scale: 9})
+	_, column, err := constant(iceberg.DecimalTypeOf(38, 9), text)
+	if err != nil || *text != "-99999999999999999999999999999.999999997" || column(1).(*array.Dictionary).Dictionary().(*array.Decimal128).Value(0) != want {
+		t.Errorf("%s: %v", *text, err)
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	for want, c := range map[string]struct {
 		table  string
@@ -148,4 +157,18 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func FuzzConstant(f *testing.F) {
+	types := []string{"boolean", "int", "long", "float", "double", "decimal(38,2)", "date", "time", "timestamp", "timestamptz_ns", "string", "uuid", "binary", "unknown"}
+	for i, seed := range []string{"true", "1", "-1", "NaN", "0.5", "-1.25", "2026-01-31", "01:02:03.000004", "2026-01-31T01:02:03", "2026-01-31T01:02:03+01:00", "x", "00000000-0000-0000-0000-000000000001", "00ff", ""} {
+		f.Add(uint(i), seed)
+	}
+	f.Fuzz(func(t *testing.T, kind uint, text string) {
+		target := Target{Fields: []iceberg.NestedField{fieldOf(t, strconv.Quote(types[kind%uint(len(types))]))}, Partition: map[int]*string{1: &text}}
+		_, err := encode(&target, batchOf(t, withID(9, arrow.PrimitiveTypes.Int32), "1"))
+		if err != nil && !strings.Contains(err.Error(), "is not a valid") {
+			t.Fatal(err)
+		}
+	})
 }
