@@ -6,6 +6,7 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -166,4 +167,35 @@ assert {r[0] for r in spark.sql("select file_format from sales.orders.delete_fil
 	f.newStream()
 	f.once(true, "loaded 90 new records")
 	f.equalsTable(90)
+}
+
+// The Iceberg sink compacts its files and merges its manifests while the source follows the table.
+func TestIcebergSourceFollowsTheSink_Long(t *testing.T) {
+	t.Parallel()
+	f, in := newIcebergFeed(t, servers.IcebergOptions{}), harness.Dir(t)
+	c := harness.Stream{Name: "w", Raw: harness.Raw{To: "file://" + harness.Dir(t)},
+		Sinks: f.sink(map[string]any{"roll": map[string]any{"rows": 1}, "snapshots": map[string]any{"keep": 0}})}
+	c.Source.Other = filesSource("file://" + in)
+	writer, rows := suite.Node(t, "writer", c).Start(), 0
+	write := func() {
+		harness.Must(t, os.WriteFile(fmt.Sprintf("%s/%d.ndjson", in, rows), fmt.Appendf(nil, "{\"id\":%d}\n", rows), 0o644))
+		rows++
+		writer.WaitUntil("a commit", icebergPatience, func(s harness.StreamStatus) bool { return s.Raw() >= int64(rows) && s.Complete(s.Raw()) })
+	}
+	write()
+	f.once(true, "loaded 1 new record")
+	harness.Await(t, "a compaction", icebergPatience, func() (string, bool) {
+		for range 20 {
+			write()
+		}
+		operations := f.python("[s.summary.operation.value for s in load().snapshots()]")
+		return operations, strings.Contains(operations, "replace")
+	})
+	f.once(true, fmt.Sprintf("loaded %d new records", rows-1))
+	if f.python(fmt.Sprintf("ids(%q) == list(range(%d))", f.lake, rows)) != "true" {
+		t.Errorf("the lake does not have the ids 0 to %d once", rows-1)
+	}
+	if code, report := f.node.Audit("--values"); code != 0 {
+		t.Errorf("audit exits with code %d: %+v", code, report.Findings)
+	}
 }
