@@ -39,7 +39,7 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, server: sharinglab.New(t), gate: sourcetest.NewGate()}
+	f := &fixture{t: t, server: sharinglab.New(t.TempDir(), t.Error), gate: sourcetest.NewGate()}
 	f.config = Config{Profile: f.server.Profile(), Table: sharinglab.Table, Shards: 1, Poll: config.Duration(5 * time.Second), transport: f.server}
 	f.commit(sharinglab.Action{Protocol: &sharinglab.Protocol{MinReaderVersion: 1}}, metadata("n:long"))
 	return f

@@ -47,8 +47,8 @@ type Counts struct{ Queries, Truncated, Downloads, Expired, Tokens int }
 
 // Server is safe for concurrent use.
 type Server struct {
-	Dir string // of the table
-	t   testing.TB
+	Dir  string // of the table
+	fail func(...any)
 
 	apiURL, filesURL string
 
@@ -59,20 +59,23 @@ type Server struct {
 	token    string // the valid one
 }
 
-// New returns a server that is reached only through its RoundTrip method.
-func New(t testing.TB) *Server {
-	return &Server{Dir: t.TempDir(), t: t, apiURL: "http://sharing.invalid", filesURL: "http://files.invalid", token: Token}
+// New returns a server that is reached only through its RoundTrip method. It calls fail if a client
+// sends credentials to the file host, or a profile cannot be written.
+func New(dir string, fail func(...any)) *Server {
+	return &Server{Dir: dir, fail: fail, apiURL: "http://sharing.invalid", filesURL: "http://files.invalid", token: Token}
 }
 
-// Start returns a server that listens on two loopback ports until the test ends.
-func Start(t testing.TB) *Server {
-	s := New(t)
+// Listen serves on two loopback ports. Call it before anything else.
+func (s *Server) Listen() (stop func()) {
 	api, files := httptest.NewServer(s.handler(s.serveAPI)), httptest.NewServer(s.handler(s.serveFile))
-	t.Cleanup(api.Close)
-	t.Cleanup(files.Close)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.apiURL, s.filesURL = api.URL, files.URL
+	s.locked(func() { s.apiURL, s.filesURL = api.URL, files.URL })
+	return func() { api.Close(); files.Close() }
+}
+
+// Start returns a server that listens until the test ends.
+func Start(t testing.TB) *Server {
+	s := New(t.TempDir(), t.Error)
+	t.Cleanup(s.Listen())
 	return s
 }
 
@@ -135,9 +138,9 @@ func (s *Server) OAuthProfile() string {
 }
 
 func (s *Server) writeProfile(text string) string {
-	path := filepath.Join(s.t.TempDir(), "open.share")
+	path := filepath.Join(s.Dir, "_open.share")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
+		s.fail(err)
 	}
 	return path
 }
@@ -189,7 +192,7 @@ func (s *Server) sign(f *File) string {
 
 func (s *Server) serveFile(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") != "" || strings.Contains(fmt.Sprint(r.Header), Secret) {
-		s.t.Errorf("the file host received credentials: %v", r.Header)
+		s.fail("the file host received credentials:", r.Header)
 	}
 	s.mu.Lock()
 	valid := r.URL.Query().Get("X-Amz-Signature") == s.signature()

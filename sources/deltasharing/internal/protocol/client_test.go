@@ -152,7 +152,7 @@ func TestDownloads(t *testing.T) {
 
 func TestSilentHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := sharinglab.New(t)
+		s := sharinglab.New(t.TempDir(), t.Error)
 		s.Set(sharinglab.Behavior{Intercept: func(_ http.ResponseWriter, r *http.Request) bool { <-r.Context().Done(); return true }})
 		_, err := New(s.Profile(), sharinglab.Table, s).Download(t.Context(), "http://files.invalid/a?sig=s3cr3t", 1, 0, 1)
 		expectError(t, err, "no data for 1m0s", false)
