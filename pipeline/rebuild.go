@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ type RebuildOptions struct {
 	// running nodes. Both may be nil.
 	Progress   func(step string)
 	SyncCounts func(context.Context)
+
+	// Log gets the warnings of sinks. It may be nil.
+	Log *slog.Logger
 
 	// Reopen is like RetypeRequest.Reopen. Rebuild calls it after it has recorded the plan of a derived
 	// table. It may be nil if no node is running.
@@ -127,7 +131,7 @@ func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 	stream := r.Config.Name
 	r.opt.Progress("opening sink " + c.Name)
 	sink, err := c.Options.New(ctx, sinks.Deps{Stream: stream, Name: c.Name, StreamID: streamID(r.Bucket, stream),
-		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: slog.New(slog.DiscardHandler), Indexed: r.Config.traitsOf(c).Indexed})
+		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: cmp.Or(r.opt.Log, slog.New(slog.DiscardHandler)).With("sink", c.Name), Indexed: r.Config.traitsOf(c).Indexed})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}

@@ -38,6 +38,22 @@ type TableRewriter interface {
 	Retype(ctx context.Context, f column.Field) (statement string, err error)
 }
 
+// BulkRewriter is a TableRewriter whose commits copy whole files, so a rebuild should make few of them.
+type BulkRewriter interface {
+	TableRewriter
+
+	// Replace returns the same Writer as Rewrite, with its further method.
+	Replace() (Replacement, error)
+}
+
+// Replacement is the Writer of a BulkRewriter.
+type Replacement interface {
+	Writer
+
+	// Remove makes Commit delete the rows of these records. Unlike Erase, it keeps the table's history.
+	Remove(p record.Partition, records []Erased)
+}
+
 // Alteration is a change to a table. The zero value means that none is needed.
 type Alteration struct {
 	Statement string

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -122,6 +123,7 @@ func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.Re
 	defer func() { err = errors.Join(err, raw.Close()) }()
 	p, nodes := newProgress(c.cmd), &streamNodes{cfg.Node.DataDir, raw}
 	c.options.Progress, c.options.SyncCounts = p.tell, nodes.syncCounts
+	c.options.Log = slog.New(slog.NewTextHandler(c.cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	result, err := work(nodes)
 	p.done()
 	return errors.Join(rebuildExit(result, err), show(c.cmd, result, func(to io.Writer) error { return writeRebuild(to, result) }))

@@ -28,17 +28,22 @@ type tableLoad struct {
 // commit reads the table again even if an earlier call has succeeded: the load may have been waiting for
 // another table, and its receipt must be current.
 func (l *tableLoad) commit(ctx context.Context) error {
-	l.files = slices.DeleteFunc(l.files, func(f *openFile) bool { return f.writer.Rows() == 0 && f.writer.Err() == nil })
-	for _, f := range l.files {
-		if _, err := f.writer.Finish(nil); err != nil {
-			return blocked("encode the file: %v", err)
-		}
-	}
-	key, err := l.table.sink.coverageKey(ctx)
+	key, err := l.finish(ctx)
 	if err != nil {
 		return err
 	}
 	return l.table.transact(ctx, l.table.loadOrCreate, func(v *view) (*catalog.Change, error) { return l.next(ctx, v, key) })
+}
+
+// finish completes the files, and returns the key of the sink's coverage.
+func (l *tableLoad) finish(ctx context.Context) (key string, err error) {
+	l.files = slices.DeleteFunc(l.files, func(f *openFile) bool { return f.writer.Rows() == 0 && f.writer.Err() == nil })
+	for _, f := range l.files {
+		if _, err := f.writer.Finish(nil); err != nil {
+			return "", blocked("encode the file: %v", err)
+		}
+	}
+	return l.table.sink.coverageKey(ctx)
 }
 
 // next returns the change that brings the load closer to being covered, or nil if it is.
@@ -131,7 +136,7 @@ func (l *tableLoad) store(ctx context.Context, v *view, f *openFile, wanted span
 		return err
 	}
 	add := func(i int, s *datafile.Spool) error {
-		return l.upload.add(ctx, s, datafile.Placement{Spec: spec, Partition: partitions[i]})
+		return l.upload.add(ctx, filePrefix, s, datafile.Placement{Spec: spec, Partition: partitions[i]})
 	}
 	if len(partitions) == 1 && !slices.Contains(route, datafile.Drop) {
 		return add(0, &f.spool)

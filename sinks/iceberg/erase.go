@@ -37,12 +37,7 @@ func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Er
 		ids[r.ID] = true
 		e.offsets.Add(record.Span{From: r.Offset, To: r.Offset + 1})
 	}
-	e.test = func(v *view) rowTest {
-		return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
-			stored, err := v.recordIDs(g)
-			return func(row parquetfile.RowAt) bool { return ids[stored[row.Index]] }, err
-		}
-	}
+	e.test = func(v *view) rowTest { return v.hasID(ids) }
 	err := e.run(ctx)
 	return e.result, e.table.failure("erase rows from", err)
 }

@@ -164,13 +164,17 @@ func (l *load) Spans() map[record.Partition]record.SpanSet { return maps.Clone(l
 
 // Commit implements sinks.Writer. Each table is committed on its own, with its own coverage.
 func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
+	return l.commit(ctx, report, func(ctx context.Context, t *tableLoad) error { return t.commit(ctx) })
+}
+
+func (l *load) commit(ctx context.Context, report sinks.Report, commit func(context.Context, *tableLoad) error) (sinks.Receipt, error) {
 	l.sealed = true
 	if err := l.rejects.Report(ctx, report); err != nil {
 		return sinks.Receipt{}, err
 	}
 	receipt := sinks.Receipt{Spans: l.Spans(), Holds: spans{}, Rejected: int64(len(l.rejects.List))}
 	for _, t := range l.tables {
-		if err := t.commit(ctx); err != nil {
+		if err := commit(ctx, t); err != nil {
 			return sinks.Receipt{}, t.failure(err)
 		}
 		maps.Copy(receipt.Holds, t.holds)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -17,10 +16,7 @@ import (
 
 // Versioned reports whether the bucket of a table that the sink has seen keeps deleted files.
 func (s *Sink) Versioned(ctx context.Context) bool {
-	s.mu.Lock()
-	tables := slices.Collect(maps.Values(s.tables))
-	s.mu.Unlock()
-	return slices.ContainsFunc(tables, func(t *table) bool {
+	return slices.ContainsFunc(s.seenTables(), func(t *table) bool {
 		v := t.known()
 		return v != nil && t.files.Versioned(ctx, v.meta.DataPath())
 	})

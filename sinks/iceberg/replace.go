@@ -36,8 +36,12 @@ func (v *view) download(ctx context.Context, e snapshots.Entry, to *datafile.Spo
 // addRewritten stores the rows of the inputs as one file, in the table partition of like.
 func (u *upload) addRewritten(ctx context.Context, inputs []datafile.Input, like snapshots.Entry) error {
 	spec, _ := u.view.meta.Spec(like.SpecID)
+	prefix := filePrefix
+	if slices.ContainsFunc(inputs, func(in datafile.Input) bool { return foreignRows(in.File.Key()) }) {
+		prefix = copyPrefix
+	}
 	return u.view.sink.rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error {
-		return u.add(ctx, s, datafile.Placement{Spec: spec, Partition: like.Partition})
+		return u.add(ctx, prefix, s, datafile.Placement{Spec: spec, Partition: like.Partition})
 	})
 }
 

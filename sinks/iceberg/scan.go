@@ -42,6 +42,12 @@ func (v *view) openFile(ctx context.Context, e snapshots.Entry) (*parquetfile.Fi
 
 // runs returns the rows of a data file with these offsets, including those that delete files hide.
 func (v *view) runs(ctx context.Context, e snapshots.Entry, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
+	index, err := v.index(ctx, e, offsets)
+	return datafile.Within(index[o], offsets), err
+}
+
+// index returns the index of a data file, or nil if its bounds exclude the offsets.
+func (v *view) index(ctx context.Context, e snapshots.Entry, offsets record.SpanSet) (datafile.Index, error) {
 	if !offsets.Overlaps(record.Span{From: max(e.Least, 0), To: min(e.Most, allOffsets.To-1) + 1}) {
 		return nil, nil
 	}
@@ -56,7 +62,7 @@ func (v *view) runs(ctx context.Context, e snapshots.Entry, o datafile.Origin, o
 		}
 		v.sink.indexes.put(e.Location, index)
 	}
-	return datafile.Within(index[o], offsets), nil
+	return index, nil
 }
 
 // visible is runs without the deleted rows.

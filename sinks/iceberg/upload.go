@@ -3,7 +3,9 @@ package iceberg
 import (
 	"context"
 	"io"
+	"path"
 	"slices"
+	"strings"
 
 	ice "github.com/apache/iceberg-go"
 
@@ -14,6 +16,14 @@ import (
 
 // filePrefix starts the names of the data files that twgd writes.
 const filePrefix = "twgd-"
+
+// copyPrefix starts the names of those that have rows from another engine's file.
+const copyPrefix = filePrefix + "copy-"
+
+// foreignRows reports whether another engine may have written the rows of a data file.
+func foreignRows(location string) bool {
+	return !ours(location) || strings.HasPrefix(path.Base(location), copyPrefix)
+}
 
 // upload is data files on their way into a snapshot. It tracks the commits that have named them, to
 // know when they may be deleted or named again. All methods but add and propose accept a nil upload.
@@ -27,8 +37,8 @@ type upload struct {
 }
 
 // add stores the Parquet file in a spool.
-func (u *upload) add(ctx context.Context, s *datafile.Spool, at datafile.Placement) error {
-	location := u.view.meta.DataPath() + filePrefix + snapshots.UniqueName() + ".parquet"
+func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at datafile.Placement) error {
+	location := u.view.meta.DataPath() + prefix + snapshots.UniqueName() + ".parquet"
 	file, err := s.Open(ctx, "the temporary file")
 	if err != nil {
 		return err

@@ -18,11 +18,16 @@ import (
 //go:embed derived_sinks.py
 var derivedSinksScript string
 
-// basketTables hide the email address, and drop test orders and items without a quantity.
-func basketTables(more string) []harness.Table {
+// basketTables hide the email address, and drop test orders and items without a quantity. The edited queries
+// have another column, and also drop every third order and single items.
+func basketTables(edited bool) []harness.Table {
+	more, where, least := "", "status <> 'test'", "1"
+	if edited {
+		more, where, least = ", upper(status) as added", where+" and id % 3 <> 0", "2"
+	}
 	return []harness.Table{
-		{Name: "baskets", SQL: "select id, split_part(email, '@', 1) as label" + more + " from s where status <> 'test' or __kafka_tombstone"},
-		{Name: "items", SQL: "select id, i ->> 'sku' as label" + more + " from s, unnest(json_elements(items)) as i where status <> 'test' and (i ->> 'qty')::integer > 0"},
+		{Name: "baskets", SQL: "select id, split_part(email, '@', 1) as label" + more + " from s where " + where + " or __kafka_tombstone"},
+		{Name: "items", SQL: "select id, i ->> 'sku' as label" + more + " from s, unnest(json_elements(items)) as i where " + where + " and (i ->> 'qty')::integer >= " + least},
 	}
 }
 
@@ -51,16 +56,16 @@ type basketSink struct {
 // basketBed is a stream with sinks for both tables.
 type basketBed struct {
 	*bed
-	sinks []basketSink
-	added string // the value of the column that an edit has added
-	want  map[string][]string
+	sinks  []basketSink
+	edited bool
+	want   map[string][]string
 }
 
 func layBaskets(t *testing.T, kinds ...func(t *testing.T, table string) basketSink) *basketBed {
 	b := &basketBed{want: map[string][]string{}}
 	b.bed = layOn(t, suite.Topic(t, 2, map[string]string{"retention.ms": "-1"}), func(s *harness.Stream) {
 		s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": map[string]string{"id": "bigint", "email": "text", "status": "text", "items": "json"}}}
-		s.Tables = basketTables("")
+		s.Tables = basketTables(false)
 		for _, table := range s.Tables {
 			for _, kind := range kinds {
 				k := kind(t, table.Name)
@@ -73,8 +78,15 @@ func layBaskets(t *testing.T, kinds ...func(t *testing.T, table string) basketSi
 }
 
 // send produces n records, of which every fifth is a test order. With onlyTests, all are.
-func (b *basketBed) send(n int64, onlyTests bool) {
-	for _, r := range b.Send(b.orders(n, onlyTests)...) {
+func (b *basketBed) send(n int64, onlyTests bool) { b.expect(b.Send(b.orders(n, onlyTests)...)) }
+
+// expect adds the rows that the current queries make of these records.
+func (b *basketBed) expect(records []harness.Record) {
+	added, least := "", 1
+	if b.edited {
+		added, least = "OPEN", 2
+	}
+	for _, r := range records {
 		var order struct {
 			ID     int64
 			Status string
@@ -86,16 +98,16 @@ func (b *basketBed) send(n int64, onlyTests bool) {
 		if r.Value != nil {
 			harness.Must(b, json.Unmarshal(r.Value, &order))
 		}
-		if order.Status == "test" {
+		if order.Status == "test" || b.edited && r.Value != nil && order.ID%3 == 0 {
 			continue
 		}
 		row := basketRow{RecordID: suite.IDs(b.topic, []harness.Record{r})[0], Key: string(r.Key), Tombstone: r.Value == nil, ID: order.ID}
 		if !row.Tombstone {
-			row.Label, row.Added = fmt.Sprint("user", order.ID), b.added
+			row.Label, row.Added = fmt.Sprint("user", order.ID), added
 		}
 		b.want["baskets"] = append(b.want["baskets"], row.String())
 		for i, item := range order.Items {
-			if row.Index, row.Label = &i, item.SKU; item.Qty > 0 {
+			if row.Index, row.Label = &i, item.SKU; item.Qty >= least {
 				b.want["items"] = append(b.want["items"], row.String())
 			}
 		}
@@ -121,11 +133,11 @@ func (b *basketBed) orders(n int64, onlyTests bool) (records []harness.Record) {
 	return records
 }
 
-// edit adds a column to both queries while the node is stopped.
+// edit changes both queries while the node is stopped.
 func (b *basketBed) edit() {
 	b.committed()
 	b.stop()
-	b.node.Streams[0].Tables, b.added = basketTables(", upper(status) as added"), "OPEN"
+	b.node.Streams[0].Tables, b.edited = basketTables(true), true
 	b.node.Start()
 }
 
@@ -241,6 +253,27 @@ func TestDerivedSinksSurviveKills_Long(t *testing.T) {
 	b.edit()
 	b.send(200, false)
 	b.compare(true)
+	b.audit()
+}
+
+func TestIcebergRebuildAppliesAnEditedQuery_Long(t *testing.T) {
+	t.Parallel()
+	b := layBaskets(t, newLakehouse(t, servers.IcebergOptions{}).baskets)
+	b.node.Start()
+	for range 3 {
+		b.send(300, false)
+		b.committed()
+	}
+	b.edit()
+	for _, k := range b.sinks {
+		b.send(300, false) // the node commits these beside the rebuild
+		if code, out := b.node.Ask("sink", "rebuild", "s/"+k.Name); code != 0 || !strings.Contains(out, "filtered out") {
+			t.Fatalf("the rebuild of %s exits with code %d:\n%s", k.Name, code, out)
+		}
+	}
+	clear(b.want)
+	b.expect(b.Acked())
+	b.compare(false)
 	b.audit()
 }
 

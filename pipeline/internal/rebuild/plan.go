@@ -105,7 +105,11 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	out := plan{partition: p, spans: recovery.Windows(covered.Within(raw).Spans(), j.Window)}
+	window := j.Window
+	if _, bulk := j.Sink.(sinks.BulkRewriter); bulk {
+		window = bulkRows
+	}
+	out := plan{partition: p, spans: recovery.Windows(covered.Within(raw).Spans(), window)}
 	counts, err := j.count(ctx, p, covered.Difference(record.NewSpanSet(raw)))
 	rows := int64(0)
 	for _, n := range counts {

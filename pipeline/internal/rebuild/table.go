@@ -14,6 +14,13 @@ const (
 	transactionBytes = 16 << 20
 )
 
+// Limits of a commit to a sinks.BulkRewriter. Larger ones copy each file less often, but must end within
+// commitTime.
+const (
+	bulkRows  = 500_000
+	bulkBytes = 128 << 20
+)
+
 // rewriteRows updates the rows of s.
 func (w *partitionRun) rewriteRows(ctx context.Context, sink sinks.TableRewriter, s record.Span) error {
 	duplicates, records, err := w.duplicates(ctx, s)
@@ -41,7 +48,7 @@ type transactions struct {
 }
 
 func (t *transactions) write(ctx context.Context, s slice) error {
-	if l := t.open; l != nil && (!l.takes(s.Rows) || l.Size().Rows+int64(len(l.entries)+len(l.filtered)) >= transactionRows || l.Size().Held >= transactionBytes) {
+	if l := t.open; l != nil && (!l.takes(s.Rows) || l.full()) {
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
@@ -56,15 +63,45 @@ func (t *transactions) write(ctx context.Context, s slice) error {
 	return t.add(t.open, s)
 }
 
+// full reports whether the load has reached the limits of a transaction.
+func (l *load) full() bool {
+	size := l.Size()
+	rows := size.Rows + int64(len(l.entries)+len(l.filtered))
+	if _, bulk := l.Writer.(sinks.Replacement); bulk {
+		return rows >= bulkRows || max(size.Held, size.Out) >= bulkBytes
+	}
+	return rows >= transactionRows || size.Held >= transactionBytes
+}
+
+// remove deletes the rows of some records. A table that has a history keeps it.
+func (t *transactions) remove(ctx context.Context, records []sinks.Erased) error {
+	bulk, ok := t.sink.(sinks.BulkRewriter)
+	if !ok {
+		_, err := t.sink.Erase(ctx, t.p, records)
+		return err
+	}
+	w, err := bulk.Replace()
+	if err != nil {
+		return err
+	}
+	defer w.Discard()
+	w.Remove(t.p, records)
+	return t.commit(ctx, newLoad(w), nil)
+}
+
 // flush commits the open load. Its offsets are already covered, so rejects can be logged afterwards.
 func (t *transactions) flush(ctx context.Context) error {
 	defer t.discard()
+	replacement, bulk := t.open.Writer.(sinks.Replacement)
+	if bulk {
+		replacement.Remove(t.p, t.open.filtered)
+	}
 	err := t.commit(ctx, t.open, func(_ context.Context, refused []sinks.Reject) error {
 		t.reject(t.open, refused)
 		return nil
 	})
-	if err == nil && len(t.open.filtered) > 0 {
-		_, err = t.sink.Erase(ctx, t.p, t.open.filtered)
+	if err == nil && !bulk && len(t.open.filtered) > 0 {
+		err = t.remove(ctx, t.open.filtered)
 	}
 	if err != nil {
 		return err
@@ -92,7 +129,7 @@ func (t *transactions) settleRejects(ctx context.Context, l *load) error {
 	if err := t.logRejects(ctx, l.entries, record.SpanSet{}); err != nil || stale.Len() == 0 {
 		return err
 	}
-	if _, err := t.sink.Erase(ctx, t.p, records); err != nil {
+	if err := t.remove(ctx, records); err != nil {
 		return err
 	}
 	t.result.Rejected += stale.Len()

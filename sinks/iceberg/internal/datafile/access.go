@@ -14,7 +14,7 @@ import (
 
 // access has the operations that depend on a column's physical type.
 type access interface {
-	levels(g *file.RowGroupReader, leaf int) ([]int16, error)
+	levels(g *file.RowGroupReader, leaf int) (defs, reps []int16, err error)
 	// plain calls visit for each row with the value as statistics encode it, or nil for null.
 	plain(g *file.RowGroupReader, leaf int, visit func(row int, value []byte)) error
 	// scatter writes each row to the column that its route selects.
@@ -44,9 +44,9 @@ func accessTo(g *file.RowGroupReader, leaf int) access {
 	return accesses[g.MetaData().Schema.Column(leaf).PhysicalType()]
 }
 
-func (physical[T]) levels(g *file.RowGroupReader, leaf int) ([]int16, error) {
+func (physical[T]) levels(g *file.RowGroupReader, leaf int) (defs, reps []int16, err error) {
 	c, _, err := readChunk[T](g, leaf)
-	return c.Defs, err
+	return c.Defs, c.Reps, err
 }
 
 func (encode physical[T]) plain(g *file.RowGroupReader, leaf int, visit func(int, []byte)) error {

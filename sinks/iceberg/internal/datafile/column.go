@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
@@ -58,6 +59,28 @@ func Cells[T any](g *file.RowGroupReader, leaf int) ([]*T, error) {
 
 var errRows = errors.New("the number of rows does not match the footer")
 
+// HasValue reports whether the top-level column with this leaf is not null in one of the rows at these
+// positions, which must ascend.
+func HasValue(f *parquetfile.File, leaf int, positions []int64) (found bool, err error) {
+	if f.MetaData().Schema.ColumnRoot(leaf).RepetitionType() == parquet.Repetitions.Required {
+		return len(positions) > 0, nil
+	}
+	row := int64(-1)
+	err = f.Groups(func(g *file.RowGroupReader) error {
+		defs, reps, err := accessTo(g, leaf).levels(g, leaf)
+		for i, def := range defs {
+			if reps[i] == 0 {
+				row++
+			}
+			if def > 0 && !found {
+				_, found = slices.BinarySearch(positions, row)
+			}
+		}
+		return err
+	})
+	return found, err
+}
+
 // FirstNull returns the path of the first of these columns that has a null, or "".
 func FirstNull(f *parquetfile.File, columns []mapping.NotNull) (path string, err error) {
 	err = f.Groups(func(g *file.RowGroupReader) error {
@@ -65,7 +88,7 @@ func FirstNull(f *parquetfile.File, columns []mapping.NotNull) (path string, err
 			if stats := statisticsOf(g.MetaData(), c.Leaf); path != "" || stats.nulls == 0 {
 				continue
 			}
-			defs, err := accessTo(g, c.Leaf).levels(g, c.Leaf)
+			defs, _, err := accessTo(g, c.Leaf).levels(g, c.Leaf)
 			if err != nil {
 				return err
 			}
