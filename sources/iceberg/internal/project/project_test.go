@@ -22,7 +22,7 @@ func withID(id int, typ arrow.DataType) arrow.Field {
 }
 
 func batchOf(t *testing.T, f arrow.Field, values string) arrow.RecordBatch {
-	a, _, err := array.FromJSON(memory.DefaultAllocator, f.Type, strings.NewReader("["+values+"]"), array.WithUseNumber())
+	a, _, err := array.FromJSON(memory.DefaultAllocator, f.Type, strings.NewReader("["+values+"]"))
 	if err != nil {
 		t.Fatal(err)
 	}
