@@ -151,7 +151,7 @@ func TestFailuresQuoteNoValue(t *testing.T) {
 		allowed["invalid input for type "+TypeName(t)] = true
 	}
 	g, rows, seen := newGenerator(3), newTable(3, 50), map[string]bool{}
-	for range 2000 {
+	for range cases(1000) {
 		q := g.query()
 		p := compileChain(t, rows.Rows, nil, q.String())[0]
 		misfit := "the value does not fit " + TypeName(p.Fields()[0].Type) + "; round it, or convert it to another type"

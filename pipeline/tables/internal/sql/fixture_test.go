@@ -147,6 +147,14 @@ func rowsOf(t column.Type, values ...string) Rows {
 	return newRows([]column.Field{field("x", t)}, len(values), func(c *column.Column, row, _ int) { appendSample(c, values[row]) })
 }
 
+// cases returns how many cases a property test tries.
+func cases(short int) int {
+	if testing.Short() {
+		return short
+	}
+	return 20 * short
+}
+
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

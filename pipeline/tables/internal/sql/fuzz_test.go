@@ -3,13 +3,13 @@ package sql
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
-// FuzzQuery checks that a query is refused with its place, or gives the same for each record alone.
 func FuzzQuery(f *testing.F) {
 	g := newGenerator(6)
 	for range 60 {
@@ -19,19 +19,59 @@ func FuzzQuery(f *testing.F) {
 	f.Add("select items[1].*, addr.*, o.labels from orders as o where not __kafka_tombstone", "true")
 	rows := newTable(6, 6)
 	f.Fuzz(func(t *testing.T, query, rule string) {
-		p, err := compileFor(rows.Rows, query, map[string]string{"r": rule})
-		if e, ok := errors.AsType[*Error](err); ok && e.Line > 0 && e.Column > 0 && len(e.Text) < 4000 {
-			return
-		} else if err != nil {
-			t.Fatalf("%#v", err)
-		}
-		together, _ := chain{p}.derive(t, rows.Rows)
-		for i := range together {
-			if alone, _ := (chain{p}).derive(t, rows.part(i, i+1)); alone[0] != together[i] {
-				t.Errorf("record %d gives %.200s alone, and %.200s in a batch", i, alone[0], together[i])
-			}
-		}
+		refusedOrRepeatable(t, rows.Rows, query, rule)
 	})
+}
+
+// refusedOrRepeatable checks that a query is refused with its place, or gives the same for each record alone.
+func refusedOrRepeatable(t *testing.T, in Rows, query, rule string) (ran bool) {
+	p, err := compileFor(in, query, map[string]string{"r": rule})
+	if e, ok := errors.AsType[*Error](err); ok && e.Line > 0 && e.Column > 0 && len(e.Text) < 4000 {
+		return false
+	} else if err != nil {
+		t.Fatalf("%s: %#v", query, err)
+	}
+	together, _ := chain{p}.derive(t, in)
+	for i := range together {
+		if alone, _ := (chain{p}).derive(t, in.part(i, i+1)); alone[0] != together[i] {
+			t.Errorf("%s: record %d gives %.200s alone, and %.200s in a batch", query, i, alone[0], together[i])
+		}
+	}
+	return true
+}
+
+// The generator writes only valid queries, and the fuzzer rarely gets past the parser. This test passes
+// operands of any type to everything.
+func TestAnyOperands(t *testing.T) {
+	operands := append(names(newTable(7, 0).Values.Shape().Fields), "null", "null::date", "''", "'day'", "'hex'", "'UTC'", "'YYYY'", "'1'", "0", "-1", "1.5", "true",
+		"interval '1 day'", "t::time", "e", "e.tags", "items.price", "items.tags", "items[1]", "json_elements(doc)", "regexp_match(s, 'a')", "d / 3", "__kafka_key", "_twg_index")
+	templates := []string{"#[#]", "(#).sku", "(#).*", "- #", "not #", "# is null", "# is distinct from #", "# between # and #", "# in (#, #)", "extract(day from #)",
+		"case # when # then # end", "case when # then # else # end"}
+	for _, name := range sortedKeys(typeNames) {
+		templates = append(templates, "(#)::"+name, "try_cast(# as "+name+")")
+	}
+	for _, name := range append(sortedKeys(overloads), sortedKeys(forms)...) {
+		if isOperator(name) {
+			templates = append(templates, "# "+name+" #")
+		} else {
+			templates = append(templates, name+"(#)", name+"(#, #)", name+"(#, #, #)")
+		}
+	}
+	g, rows, ran := newGenerator(7), newTable(7, 5), 0
+	for range cases(5000) {
+		expression := g.one(templates)
+		for strings.Contains(expression, "#") {
+			expression = strings.Replace(expression, "#", g.one(operands), 1)
+		}
+		query := g.one([]string{"select % as v from t, unnest(items) e", "select % as v from t, unnest(items) e", "select to_json(%) as v from t, unnest(items) e",
+			"select % from t, unnest(items) e", "select v from t, unnest(items) e, unnest(%) v"})
+		if refusedOrRepeatable(t, rows.Rows, strings.Replace(query, "%", expression, 1), "true") {
+			ran++
+		}
+	}
+	if ran < 250 {
+		t.Errorf("only %d queries were valid", ran)
+	}
 }
 
 // FuzzValue feeds text to everything that parses it. Each result must be well-formed.

@@ -188,13 +188,13 @@ func (p *Program) project(rows []int32, out *column.Batch) Rows {
 	return result
 }
 
-// repeatedMetadata returns the size of the keys and headers that sinks write with these rows.
+// repeatedMetadata returns the size of the records, without their values, that sinks get with these rows.
 func (f *frame) repeatedMetadata(rows []int32) (bytes int64) {
 	size, last := int64(0), int32(-1)
 	for _, i := range rows {
 		if f.origin[i] != last {
 			last = f.origin[i]
-			size = f.in.Records[last].Payload() - int64(len(f.in.Records[last].Value))
+			size = f.in.Records[last].Size() - int64(len(f.in.Records[last].Value))
 		}
 		bytes += size
 	}

@@ -21,7 +21,7 @@ func inBatches(t testing.TB, c chain, in Rows, g generator) (outcomes []string, 
 
 func TestBatchBoundariesChangeNothing(t *testing.T) {
 	g, kinds := newGenerator(4), map[string]int{}
-	for n := range 300 {
+	for n := range cases(150) {
 		rows, first, second := newTable(g.Uint64(), 30), g.query(), g.query()
 		c := compileChain(t, rows.Rows, nil, forTwgd("select orders.*, "+first.value+" as first from orders"+first.text+" where "+first.where))
 		query := forTwgd("select first, b, j, items, labels, " + second.value + " as v from orders" + second.text + " where " + second.where)
@@ -41,7 +41,7 @@ func TestBatchBoundariesChangeNothing(t *testing.T) {
 		}
 	}
 	for kind, n := range kinds {
-		if n < 10 {
+		if n < 3 {
 			t.Errorf("%s occurred only %d times", kind, n)
 		}
 	}

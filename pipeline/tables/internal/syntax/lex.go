@@ -103,7 +103,7 @@ func (l *lexer) skipSpace() {
 		l.take(l.span(0, unicode.IsSpace))
 		switch {
 		case strings.HasPrefix(l.rest, "--"):
-			l.take(l.span(0, func(r rune) bool { return r != '\n' }))
+			l.take(l.span(0, func(r rune) bool { return r != '\n' && r != '\r' }))
 		case strings.HasPrefix(l.rest, "/*"):
 			n := strings.Index(l.rest[2:], "*/")
 			if n < 0 {

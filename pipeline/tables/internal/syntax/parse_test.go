@@ -36,6 +36,7 @@ func TestPrecedence(t *testing.T) {
 	f("-1::text", "(- (cast text 1))")
 	f("- a.b[1] at time zone z", "(at time zone (- (element_at (b a) 1)) z)")
 	f("a/* c */+.5e1 -- d", "(+ a .5e1)")
+	f("a -- c\r+ b", "(+ a b)")
 	f("trim(leading 'x' from a)", "(ltrim a x)")
 	f("a::timestamp with time zone", "(cast timestamptz a)")
 }
