@@ -32,7 +32,7 @@ var steps = []step{
 		"sinks/raw.parse", "sinks/raw.readCommit", "sinks/raw.(*logReader).", "sinks/raw.(*history).", "internal/avrofile.(*Header).", "internal/avrofile.(*Decoder)."}},
 	{"id", []string{"internal/record.(*Hasher)."}},
 	{"decode values", []string{"pipeline/codec/avro.", "pipeline/codec/json.", "pipeline/schema."}}, // columns are used by sinks as well
-	{"derive tables", []string{"pipeline/tables.", "pipeline/tables/internal/"}},
+	{"derive tables", []string{"pipeline/tables.", "pipeline/tables/internal/sql."}},
 	{"gather and encode Parquet", []string{"sinks/parquet.", "sinks/internal/parquetfile."}},
 	{"Parquet's compression", []string{"sinks/internal/parquetfile.(*Layout).compress", "sinks/internal/parquetfile.(*zstdEncoder).", "github.com/apache/arrow-go/v18/parquet/compress."}},
 	{"write and sync Parquet", []string{"sinks/internal/parquetfile.(*Spool).", "sinks/parquet.(*load).publish", "sinks/fileranges."}},
