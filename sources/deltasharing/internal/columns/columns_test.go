@@ -33,7 +33,7 @@ func project(t *testing.T, kind string, have arrow.DataType, values string, part
 	if err != nil {
 		return err.Error()
 	}
-	in, _, err := array.FromJSON(memory.DefaultAllocator, have, strings.NewReader(values), array.WithUseNumber())
+	in, _, err := array.FromJSON(memory.DefaultAllocator, have, strings.NewReader(values))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,6 +108,13 @@ func TestFilesGetTheTablesTypes(t *testing.T) {
 func TestColumnMappingIsRefused(t *testing.T) {
 	_, err := Parse(structOf("s", `{"type":"struct","fields":[{"name":"a","type":"long","metadata":{"delta.columnMapping.physicalName":"col-1"}}]}`), nil)
 	if err == nil || err.Error() != `column "s": column "a": column mapping is not supported` {
+		t.Fatal(err)
+	}
+}
+
+func TestDeepSchemaIsRefused(t *testing.T) {
+	deep := strings.Repeat(`{"type":"array","elementType":`, 5000) + `"long"` + strings.Repeat("}", 5000)
+	if _, err := Parse(structOf("a", deep), nil); err == nil || err.Error() != `column "a": types are nested more than 32 deep` {
 		t.Fatal(err)
 	}
 }

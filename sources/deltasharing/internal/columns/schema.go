@@ -21,29 +21,17 @@ type Table struct {
 	partition map[string]bool // by the name of a field
 }
 
-// deltaType is a type in Spark's JSON form: a name, or an object for a nested type.
-type deltaType struct {
-	name  string
-	parts deltaParts
-}
-
-type deltaParts struct {
+// nestedType is a struct, array or map in Spark's JSON form. Other types are strings.
+type nestedType struct {
 	Type                            string
-	ElementType, KeyType, ValueType *deltaType
+	ElementType, KeyType, ValueType json.RawMessage
 	Fields                          []struct {
 		Name     string
-		Type     *deltaType
+		Type     json.RawMessage
 		Metadata struct {
 			PhysicalName string `json:"delta.columnMapping.physicalName"`
 		}
 	}
-}
-
-func (t *deltaType) UnmarshalJSON(text []byte) error {
-	if text[0] == '"' {
-		return json.Unmarshal(text, &t.name)
-	}
-	return json.Unmarshal(text, &t.parts)
 }
 
 var primitives = map[string]arrow.DataType{
@@ -58,17 +46,13 @@ var primitives = map[string]arrow.DataType{
 
 // Parse reads a table's schemaString. An error names the column that is not supported.
 func Parse(schema string, partitionColumns []string) (*Table, error) {
-	var root deltaType
-	if json.Unmarshal([]byte(schema), &root) != nil || root.parts.Type != "struct" {
-		return nil, errors.New("the schema is not a valid Delta schema")
-	}
-	row, err := root.arrow(0)
+	row, err := parseType(json.RawMessage(schema), 0)
 	if err != nil {
 		return nil, err
 	}
 	s, ok := row.(*arrow.StructType)
 	if !ok {
-		return nil, errors.New("the schema is not a valid Delta schema")
+		return nil, errors.New("the schema is not a struct")
 	}
 	t := &Table{fields: s.Fields(), partition: map[string]bool{}}
 	for _, name := range partitionColumns {
@@ -96,45 +80,54 @@ func find(fields []arrow.Field, name string) int {
 	return slices.IndexFunc(fields, func(f arrow.Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
-func (t *deltaType) arrow(depth int) (arrow.DataType, error) {
+func parseType(text json.RawMessage, depth int) (arrow.DataType, error) {
+	var name string
+	var t nestedType
 	switch {
-	case t == nil:
-		return nil, errors.New("the type is missing")
 	case depth > maxDepth:
 		return nil, fmt.Errorf("types are nested more than %d deep", maxDepth)
-	case primitives[t.name] != nil:
-		return primitives[t.name], nil
-	case t.parts.Type == "struct":
-		return t.parts.structure(depth)
-	case t.parts.Type == "array":
-		element, err := t.parts.ElementType.arrow(depth + 1)
+	case json.Unmarshal(text, &name) == nil:
+		return parsePrimitive(name)
+	case json.Unmarshal(text, &t) != nil:
+		return nil, errors.New("the schema is malformed")
+	case t.Type == "struct":
+		return t.structure(depth)
+	case t.Type == "array":
+		element, err := parseType(t.ElementType, depth+1)
 		if err != nil {
 			return nil, err
 		}
 		return arrow.ListOf(element), nil
-	case t.parts.Type == "map":
-		key, keyErr := t.parts.KeyType.arrow(depth + 1)
-		value, err := t.parts.ValueType.arrow(depth + 1)
+	case t.Type == "map":
+		key, keyErr := parseType(t.KeyType, depth+1)
+		value, err := parseType(t.ValueType, depth+1)
 		if err = cmp.Or(keyErr, err); err != nil {
 			return nil, err
 		}
 		return arrow.MapOf(key, value), nil
 	}
+	return nil, fmt.Errorf("the type %.100q is not supported", t.Type)
+}
+
+func parsePrimitive(name string) (arrow.DataType, error) {
+	if t, ok := primitives[name]; ok {
+		return t, nil
+	}
 	var d arrow.Decimal128Type
-	_, err := fmt.Sscanf(strings.ReplaceAll(t.name, " ", ""), "decimal(%d,%d)", &d.Precision, &d.Scale)
+	_, err := fmt.Sscanf(strings.ReplaceAll(name, " ", ""), "decimal(%d,%d)", &d.Precision, &d.Scale)
 	if err != nil || d.Precision < 1 || d.Precision > 38 || d.Scale < 0 || d.Scale > d.Precision {
-		return nil, fmt.Errorf("the type %.100q is not supported", t.name+t.parts.Type)
+		return nil, fmt.Errorf("the type %.100q is not supported", name)
 	}
 	return &d, nil
 }
 
-func (p *deltaParts) structure(depth int) (arrow.DataType, error) {
-	fields := make([]arrow.Field, len(p.Fields))
-	for i, f := range p.Fields {
+func (n *nestedType) structure(depth int) (arrow.DataType, error) {
+	fields := make([]arrow.Field, len(n.Fields))
+	for i, f := range n.Fields {
 		if physical := f.Metadata.PhysicalName; physical != "" && physical != f.Name {
 			return nil, fmt.Errorf("column %.100q: column mapping is not supported", f.Name)
 		}
-		t, err := f.Type.arrow(depth + 1)
+		t, err := parseType(f.Type, depth+1)
 		if err != nil {
 			return nil, fmt.Errorf("column %.100q: %w", f.Name, err)
 		}
