@@ -28,6 +28,8 @@ type TableCheck struct {
 	// Undeclared is set if the mistake is a column that the stream lacks.
 	Undeclared bool
 	Unchecked  error
+	// Unusable is set if Unchecked is the error of a function that cannot be loaded.
+	Unusable bool
 }
 
 // CheckTables type-checks the stream's queries and rules, and stores nothing. Unless online is set, it uses
@@ -105,6 +107,7 @@ func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) 
 		c := TableCheck{Table: table.Name, Topic: topic.Topic, Unchecked: err}
 		if err == nil {
 			c.Shape, c.Unchecked = t.graph.Shape(ctx, table, shape)
+			c.Unusable = c.Unchecked != nil && !errors.As(c.Unchecked, new(*tables.TableError))
 		}
 		if errors.As(c.Unchecked, &c.Mistake) {
 			c.Undeclared, c.Unchecked = t.graph.Curable(ctx, c.Mistake, shape), nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -68,6 +69,9 @@ func validateCommand() *cobra.Command {
 			return fail(exitFailed, fmt.Errorf("%s names a schema file that cannot be used", *file))
 		} else if n > 0 {
 			return fail(exitFailed, fmt.Errorf("%s is well formed, but %d of %d connections failed", *file, n, len(out.Connections)))
+		}
+		if i := slices.IndexFunc(out.Tables, func(t checkedTable) bool { return t.unusable }); i >= 0 {
+			return fail(exitFailed, fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", *file, out.Tables[i].Table))
 		}
 		if streams := out.unchecked(); len(streams) > 0 {
 			return fail(exitIncomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))

@@ -26,6 +26,8 @@ type checkedTable struct {
 	Columns []shownColumn `json:"columns,omitempty"`
 	// Suspect is the first column that the table names and that is not known yet.
 	Suspect *config.Problem `json:"suspect,omitempty"`
+
+	unusable bool // a function cannot be loaded
 }
 
 const declareAdvice = " (if only some records have this field, declare it in decode.value.columns)"
@@ -38,7 +40,7 @@ func checkTables(ctx context.Context, cfg *Config, connect bool) (out []checkedT
 		checks := s.CheckTables(ctx, connect)
 		cancel()
 		for _, c := range checks {
-			t := checkedTable{Stream: s.Name, Table: c.Table, Topic: c.Topic, Checked: c.Unchecked == nil, Columns: sqlColumns(c.Shape)}
+			t := checkedTable{Stream: s.Name, Table: c.Table, Topic: c.Topic, Checked: c.Unchecked == nil, Columns: sqlColumns(c.Shape), unusable: c.Unusable}
 			switch {
 			case c.Unchecked != nil:
 				if t.Reason = inOneLine(c.Unchecked); c.Mistake != nil && c.Mistake.Table == c.Table {

@@ -80,3 +80,12 @@ func TestValidateWarnsOfFoldedComments(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateLoadsFunctions(t *testing.T) {
+	l := newLab(t)
+	module := filepath.Join(l.dir, "f.wasm")
+	file := l.deriving(inferredOrders, "    functions: [{name: f, wasm: "+module+", takes: [text], returns: text}]\n    tables: [{name: a, sql: select f(total::text) from orders}]\n", "a")
+	l.wants(exitFailed, []string{"no such file", "table a needs a function that cannot be loaded"}, "validate", "-c", file)
+	l.must(os.WriteFile(module, []byte("not a module"), 0o644))
+	l.wants(exitFailed, []string{"cannot be loaded"}, "validate", "-c", file)
+}

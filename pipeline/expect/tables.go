@@ -96,7 +96,7 @@ func (r *runner) derive(ctx context.Context, given *Record, b *sinks.Batch) (map
 			if err := deriver.Derive(ctx, b, o.add); sinks.KindOf(err) == sinks.Blocked {
 				o.Blocked = err.Error()
 			} else if err != nil {
-				return nil, fmt.Errorf("table %s: %w", name, err)
+				return nil, err
 			}
 		}
 		if slices.Contains(r.tablesOf(given), name) {
