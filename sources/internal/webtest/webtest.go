@@ -11,18 +11,66 @@ import (
 	"sync"
 	"testing"
 
-	"google.golang.org/grpc/test/bufconn"
-
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/sourcetest"
 )
 
 // Serve runs a handler in memory until the test ends. The result connects to it, whatever the address.
 func Serve(t *testing.T, handler http.Handler) func(ctx context.Context, network, address string) (net.Conn, error) {
-	listener, server := bufconn.Listen(64<<10), &http.Server{Handler: handler}
-	go server.Serve(listener)
+	l, server := &listener{conns: make(chan net.Conn), closed: make(chan struct{})}, &http.Server{Handler: handler}
+	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
-	return func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+	return l.dial
+}
+
+type listener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+}
+
+func (l *listener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *listener) Close() error   { close(l.closed); return nil }
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// dial joins two pipes, so that a write can complete before the other side reads, as with TCP.
+func (l *listener) dial(context.Context, string, string) (net.Conn, error) {
+	client, near := net.Pipe()
+	server, far := net.Pipe()
+	select {
+	case l.conns <- server:
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+	go forward(far, near)
+	go forward(near, far)
+	return client, nil
+}
+
+// forward copies with a buffer of 64 writes.
+func forward(to, from net.Conn) {
+	chunks := make(chan []byte, 64)
+	go func() {
+		defer to.Close()
+		for chunk := range chunks {
+			_, _ = to.Write(chunk)
+		}
+	}()
+	defer close(chunks)
+	for buffer := make([]byte, 32<<10); ; {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		chunks <- slices.Clone(buffer[:n])
+	}
 }
 
 // Log collects log lines. It is safe for concurrent use.
