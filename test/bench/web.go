@@ -6,12 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/coder/websocket"
 )
@@ -20,9 +19,11 @@ const webPage = 1000 // records
 
 // measureWeb is a REST API and a WebSocket feed into a local raw, each beside a client that discards.
 func measureWeb(ctx context.Context, b *bench) error {
-	var values [][]byte
-	for _, r := range slices.Concat(newWorkload(b.records, b.valueSize, 1, time.Now())...) {
-		values = append(values, r.Value)
+	values, random := make([][]byte, b.records), rand.NewChaCha8([32]byte{})
+	text := make([]byte, max(b.valueSize-24, 0)/2)
+	for i := range values {
+		random.Read(text)
+		values[i] = fmt.Appendf(nil, `{"id":%7d,"text":"%x"}`, i, text)
 	}
 	server := httptest.NewServer(webHandler(values))
 	defer server.Close()

@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -59,6 +60,11 @@ func (w *webServers) words(file string) []string {
 	return strings.Fields(string(text))
 }
 
+// endFaults stops the API's occasional throttling and truncated responses.
+func (w *webServers) endFaults() error {
+	return os.WriteFile(filepath.Join(w.dir, "steady"), nil, 0o600)
+}
+
 // publish makes the records below to available.
 func (w *webServers) publish(_ context.Context, _, _, to int) error {
 	name := filepath.Join(w.dir, "count")
@@ -108,7 +114,7 @@ func (r *sourceRig) expectNoSecrets() {
 func TestRESTSource(t *testing.T) {
 	t.Parallel()
 	w := startWebServers(t)
-	harness.Must(t, os.WriteFile(filepath.Join(w.dir, "steady"), nil, 0o600)) // audit does not retry its request
+	harness.Must(t, w.endFaults()) // audit does not retry its request
 	r := w.rest(map[string]any{"token": "s3cret-token"})
 	r.works()
 	r.expectNoSecrets()
@@ -131,7 +137,7 @@ func TestRESTSourceSurvivesKills_Long(t *testing.T) {
 			const records = 60_000
 			r.send = func(ctx context.Context, node, from, to int) error {
 				if to == records { // audit does not retry its request
-					harness.Must(t, os.WriteFile(filepath.Join(w.dir, "steady"), nil, 0o600))
+					return errors.Join(w.endFaults(), w.publish(ctx, node, from, to))
 				}
 				return w.publish(ctx, node, from, to)
 			}
@@ -144,7 +150,7 @@ func TestRESTSourceSurvivesKills_Long(t *testing.T) {
 func TestRESTSourceOnThreeNodes_Long(t *testing.T) {
 	t.Parallel()
 	w := startWebServers(t)
-	harness.Must(t, os.WriteFile(filepath.Join(w.dir, "steady"), nil, 0o600))
+	harness.Must(t, w.endFaults())
 	w.rest(map[string]any{"token": "s3cret-token"}).runsOnThreeNodes(9000)
 }
 
