@@ -170,6 +170,28 @@ func (s *Stream) finishFiles() {
 	}
 }
 
+// resumes returns the sinks.Deps.Resumes of a sink. It is nil without Options.Once: a node may move on to
+// another location, but a load must not call that location up to date.
+func (s *Stream) resumes(o *openStream, sink string) func(context.Context) (bool, error) {
+	if !s.opt.Once {
+		return nil
+	}
+	return func(ctx context.Context) (bool, error) {
+		partitions, err := o.raw.Chains(ctx)
+		for _, l := range o.lanes {
+			if l.Name() != sink || l.Ranges() == nil {
+				continue
+			}
+			for _, p := range partitions {
+				if state, err := l.Ranges().State(ctx, p); err != nil || state.Covered.Overlaps(state.Reserved) {
+					return err == nil, err
+				}
+			}
+		}
+		return false, err
+	}
+}
+
 // stallWatch decides when a load that makes no progress has failed.
 type stallWatch struct {
 	mark    [2]int64 // records stored, and offsets pending in sinks

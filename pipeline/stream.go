@@ -378,7 +378,7 @@ func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[reco
 // else.
 func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
 	sink, err := c.Options.New(ctx, sinks.Deps{Stream: s.cfg.Name, Name: c.Name, StreamID: streamID(o.bucket, s.cfg.Name), SpoolDir: s.opt.SpoolDir, Queue: s.scaled(c.Queue), Log: s.log.With("sink", c.Name),
-		NotDurable: c.relaxed, Indexed: s.cfg.traitsOf(c).Indexed})
+		NotDurable: c.relaxed, Resumes: s.resumes(o, c.Name), Indexed: s.cfg.traitsOf(c).Indexed})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}

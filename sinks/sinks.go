@@ -294,6 +294,9 @@ type Deps struct {
 	NotDurable bool
 	// Indexed says that the sink gets several rows for a record; see Deriving.
 	Indexed bool
+	// Resumes, if not nil, reports whether the stream remembers earlier writes of the sink. A file sink
+	// must then refuse a location that it has never used, because those rows would not be written again.
+	Resumes func(context.Context) (bool, error)
 }
 
 // ErrNotCreated is what Open of a read-only sink wraps if the destination is not there yet and the

@@ -114,6 +114,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if err != nil {
 		return nil, errors.Join(err, bucket.Close())
 	}
+	s.resumes = d.Resumes
 	if c.Glue.Database != "" {
 		s.useGlue(c.Glue, to)
 	}

@@ -33,6 +33,9 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 	if err == nil && marked == 0 {
 		existing, err = s.typesOfFiles(ctx)
 	}
+	if err == nil && existing == 0 {
+		err = s.checkNewLocation(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -51,6 +54,20 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 	}
 	s.selected.Store(int32(selected))
 	return nil
+}
+
+// checkNewLocation refuses a folder without a marker or files if the sink has written elsewhere before.
+func (s *Sink) checkNewLocation(ctx context.Context) error {
+	if s.resumes == nil {
+		return nil
+	}
+	if resumes, err := s.resumes(ctx); err != nil {
+		return classify("look up the sink's earlier files", err)
+	} else if !resumes {
+		return nil
+	}
+	return blocked(fmt.Sprintf("the sink has run before, but its location has nothing in the folder %s/, and earlier files are not written again: "+
+		"restore the option to, copy that folder from the previous location, or rename the sink to load it again", s.options.Stream))
 }
 
 // needsPortable reports whether the files are meant for readers in the Hive tradition.

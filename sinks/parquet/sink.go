@@ -67,6 +67,8 @@ type Sink struct {
 	pageSize int               // 0 except in tests
 	ratio    parquetfile.Ratio // compressed to raw bytes, from the last row group of any load
 
+	resumes func(context.Context) (bool, error) // as in sinks.Deps
+
 	mu     sync.Mutex
 	probed bool
 
