@@ -50,7 +50,7 @@ E2E = TWGD_E2E_PROGRAM="$(or $(TWGD_E2E_PROGRAM),$(CURDIR)/bin/twgd)" $(GOTEST) 
 ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/binenc ./internal/record ./internal/avrofile ./sinks/raw
 
 # Packages that compute and decide without goroutines, and so have no races.
-PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/
+PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/internal/(sql|syntax|numeric|zones)$$
 # Test support, and slow packages that start no goroutines. The tests of pipeline and cmd/twgd call the latter concurrently.
 PASSIVE := /test/|/internal/avrofile$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
