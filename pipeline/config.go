@@ -24,8 +24,8 @@ type Config struct {
 	Contract   ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
 	Dedup      DedupConfig             `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
 	Decode     schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
-	Functions  []tables.FunctionConfig `yaml:"functions" doc:"WebAssembly or sidecar functions for the queries of tables."`
-	Tables     []tables.Config         `yaml:"tables" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
+	Functions  []tables.FunctionConfig `yaml:"functions" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
+	Tables     []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
 	Sinks      []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
 	Quarantine QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
 	Recovery   RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`

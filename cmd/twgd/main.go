@@ -124,8 +124,9 @@ func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "twgd", Version: fmt.Sprintf("%s (%s)", version, commit),
 		Short: "Archive streams in a durable raw store and load them into Parquet and Postgres",
-		Long: "twgd archives records from Kafka, Pulsar, files, HTTP and Arrow Flight in a durable raw store, then loads them into\n" +
-			"Parquet files and Postgres tables. A slow or unavailable sink does not delay the others, and catches up from raw.\n\n" +
+		Long: "twgd archives records from Kafka, Pulsar, queues, files, tables and web APIs in a durable raw store. It then loads them,\n" +
+			"or tables that SQL derives from them, into Parquet, Iceberg, Postgres and other sinks. A slow or unavailable sink does not\n" +
+			"delay the others, and catches up from raw.\n\n" +
 			"Run `twgd demo` to try it, or `twgd config example` to start a configuration.",
 		SilenceUsage: true, SilenceErrors: true, Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -162,6 +162,9 @@ func (w *exampler) field(f *field, first, indent string) {
 	case f.shape == mapping:
 		w.line(first+f.name+":", f.doc)
 		w.keys(f, indent+"  ", indent+"  ")
+	case f.shape == list && f.elem.shape == mapping && f.example == "#":
+		w.line(indent+"# "+f.name+":", f.doc)
+		w.items(f.elem, indent+"#   ")
 	case f.shape == list && f.elem.shape == mapping:
 		w.line(first+f.name+":", f.doc)
 		w.items(f.elem, indent+"  ")
