@@ -58,6 +58,9 @@ func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error
 	if c.channel, err = c.conn.Channel(); err != nil {
 		return err
 	}
+	if err := c.channel.Qos(max(opt.Prefetch, 1), 0, false); err != nil {
+		return err
+	}
 	if opt.Prefetch == 0 {
 		return c.probe(opt.Queue)
 	}
@@ -65,9 +68,6 @@ func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error
 	// A refused request closes its channel, so the queue's length is asked for on another one.
 	side, err := c.conn.Channel()
 	if err != nil {
-		return err
-	}
-	if err := c.channel.Qos(opt.Prefetch, 0, false); err != nil {
 		return err
 	}
 	// A stream would deliver only what is published from now on. It refuses the default priority as an argument.

@@ -23,8 +23,8 @@ import (
 
 // memoryQueue is a Consumer that never redelivers, and a sourcetest.Log.
 type memoryQueue struct {
-	messages           chan sources.Record
-	connections, acked atomic.Int64
+	messages                    chan sources.Record
+	connections, acked, backlog atomic.Int64
 }
 
 func newMemoryQueue() *memoryQueue { return &memoryQueue{messages: make(chan sources.Record, 1000)} }
@@ -39,7 +39,7 @@ func (q *memoryQueue) Receive(ctx context.Context) (sources.Record, error) {
 }
 
 func (q *memoryQueue) Acknowledge(n int) error { q.acked.Add(int64(n)); return nil }
-func (q *memoryQueue) Backlog() int64          { return 0 }
+func (q *memoryQueue) Backlog() int64          { return q.backlog.Load() }
 func (q *memoryQueue) Close()                  {}
 
 func (q *memoryQueue) Append(_ *testing.T, records ...sources.Record) {
@@ -101,6 +101,21 @@ func TestOversizedMessageIsNotRequestedAgain(t *testing.T) {
 		r.For(time.Hour)
 		if q.acked.Load() != 1 || r.Total() != 1 || q.connections.Load() != 1 || !strings.Contains(r.Held[p], "raise max_message") {
 			t.Errorf("acknowledged %d, stored %d, connected %d times, held: %s", q.acked.Load(), r.Total(), q.connections.Load(), r.Held[p])
+		}
+	})
+}
+
+func TestBacklogIsReportedWhileNoMessageArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newMemoryQueue()
+		r := sourcetest.Read(t, q.New(t), sourcetest.NewGate())
+		defer r.Close()
+		p := r.Only()
+		for _, backlog := range []int64{0, 400, 0} {
+			q.backlog.Store(backlog)
+			if r.For(time.Minute); r.Ends[p] != backlog {
+				t.Errorf("the end is %d with a backlog of %d", r.Ends[p], backlog)
+			}
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	linger      = 2 * time.Millisecond // how long a piece waits for further messages
-	quietAfter  = time.Second          // without a message, after which the backlog is reported again
+	quietAfter  = time.Second          // without a message, after which the backlog is checked again
 	reportEvery = 10 * time.Second     // between log lines about dropped redeliveries
 )
 
@@ -61,8 +61,9 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		case err != nil:
 			r.err = r.origin.failed(err)
 		}
+		news := piece.Done != nil || err == nil && !(r.idle && piece.End)
 		// Messages from a lost connection cannot be acknowledged, so storing them would repeat them.
-		if !r.session.conn.broken.Load() && (err == nil || piece.Done != nil) {
+		if news && !r.session.conn.broken.Load() {
 			r.idle, r.last = piece.End, len(piece.Records)
 			r.report(reportEvery)
 			return piece, nil
@@ -78,12 +79,7 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
 	defer cancel()
 	timer := time.AfterFunc(quietAfter, cancel)
 	defer timer.Stop()
-	if r.idle {
-		timer.Stop()
-	}
-	// Several pieces fit into the prefetch, so that the broker keeps sending during a write.
-	most := max(r.origin.opt.Prefetch/4, 1)
-	piece.Records = make([]sources.Record, 0, r.last)
+	most := r.origin.opt.pieceMessages()
 	var messages int
 	var bytes int64
 	for messages < most && bytes < driver.PieceBytes {
@@ -93,6 +89,7 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
 		}
 		if messages++; messages == 1 {
 			timer.Reset(linger)
+			piece.Records = make([]sources.Record, 0, r.last)
 		}
 		bytes += message.Size()
 		if r.seen.admit(&message) {
@@ -113,6 +110,16 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
 		piece.Done = func(stored bool) { r.done(messages, stored) }
 	}
 	return piece, err
+}
+
+// pieceMessages lets several pieces fit into the prefetch, so that the broker keeps sending during a
+// write. The driver applies the rate between pieces, so one holds at most a tenth of a second's worth.
+func (o *Options) pieceMessages() int {
+	most := float64(o.Prefetch / 4)
+	if o.Rate > 0 {
+		most = min(most, o.Rate/10)
+	}
+	return max(int(most), 1)
 }
 
 func (r *reader) receive(ctx context.Context) (sources.Record, error) {
