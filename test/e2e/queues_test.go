@@ -75,6 +75,22 @@ func TestQueuesSurviveKills_Long(t *testing.T) {
 	})
 }
 
+func TestQueuesStopWithoutRepeats_Long(t *testing.T) {
+	onQueues(t, func(t *testing.T, r queueRig) {
+		r.options["rate_limit"] = 3000
+		harness.Must(t, r.server.Python(t.Context(), "orders", `send((json.dumps({"id": i, "name": f"row-{i}"}), {}) for i in range(15000))`))
+		r.start(1)
+		n := r.nodes[0]
+		for _, records := range []int64{1000, 5000, 9000} {
+			n.WaitUntil(fmt.Sprint(records, " records"), sourcePatience, func(s harness.StreamStatus) bool { return s.Raw() >= records })
+			n.Stop()
+			n.Start()
+		}
+		r.expect(15_000)
+		r.expectEmpty()
+	})
+}
+
 func TestQueuesSurviveBrokerKill_Long(t *testing.T) {
 	onQueues(t, func(t *testing.T, r queueRig) {
 		r.options["rate_limit"], r.options["url"] = 2000, "amqp://reader:"+servers.BrokerPassword+"@"+r.server.Info().Address

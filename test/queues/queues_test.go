@@ -5,8 +5,10 @@ package queues
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/sources/rabbitmq"
@@ -86,6 +88,49 @@ func TestReconnects_Long(t *testing.T) {
 		r.Until("the hold to end", func() bool { return len(r.Held) == 0 })
 		b.expectNumbers(3001)
 	})
+}
+
+// The pause outlasts the idle timeout. The test is not parallel, because it measures the heap.
+func TestPauseBoundsMemory_Long(t *testing.T) {
+	const messages, size = 100, 1 << 20
+	beds := []*bed{newBed(t, rabbitMQ(t)), newBed(t, artemis(t))}
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before := heap()
+	var readers []*sourcetest.Reader
+	for _, b := range beds {
+		for i := range messages {
+			must(t, b.server.Send(t.Context(), b.options.Queue, servers.Message{ID: fmt.Sprint(i), Body: bytes.Repeat([]byte{byte(i)}, size)}))
+		}
+		r := b.read()
+		r.Source.Pause()
+		readers = append(readers, r)
+	}
+	readers[0].For(40 * time.Second)
+	// Each source holds 16 MiB of read-ahead, and 1 MiB of its buffer.
+	if grown := heap() - before; grown > messages*size*3/4 {
+		t.Errorf("the heap has grown by %d bytes", grown)
+	} else {
+		t.Logf("the heap has grown by %d bytes", grown)
+	}
+	for i, b := range beds {
+		readers[i].Source.Resume()
+		b.receive(readers[i], messages)
+		seen := map[byte]bool{}
+		for _, r := range b.stored {
+			seen[r.Value[0]] = true
+			if bytes.Count(r.Value, r.Value[:1]) != size {
+				t.Fatalf("message %d has changed", r.Value[0])
+			}
+		}
+		if len(seen) != messages {
+			t.Errorf("%d different messages are stored", len(seen))
+		}
+	}
 }
 
 func TestLogins(t *testing.T) {
