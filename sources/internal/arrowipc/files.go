@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/arrowmsg"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/internal/arrowrows"
 )
@@ -72,42 +73,23 @@ func OpenFile(data *io.SectionReader, limit int64, key string) (_ *FileReader, e
 		return nil, cmp.Or(err, errors.New("the footer is missing"))
 	}
 	size := int64(le.Uint32(trailer))
-	if size > min(end, maxMetadataBytes) {
+	if size > min(end, arrowmsg.MaxMetadataBytes) {
 		return nil, fmt.Errorf("the footer claims %d bytes", size)
 	}
 	raw, err := readBytes(io.NewSectionReader(data, end-size, size), size)
 	if err != nil {
 		return nil, err
 	}
-	footer := root(raw)
-	dictionaries, _ := footer.vector(2, blockSize)
-	batches, _ := footer.vector(3, blockSize)
-	blocks := slices.Concat(dictionaries, batches)
-	return newFileReader(limit, key, schemaMessageOf(footer), func() (metadata, body []byte, err error) {
+	schema, blocks := arrowmsg.Footer(raw)
+	return newFileReader(limit, key, schema, func() (metadata, body []byte, err error) {
 		if len(blocks) == 0 {
 			return nil, nil, io.EOF
 		}
 		offset := int64(min(le.Uint64(blocks), uint64(end)))
-		blocks = blocks[blockSize:]
+		blocks = blocks[arrowmsg.BlockSize:]
 		metadata, body, err = readMessage(io.NewSectionReader(data, offset, end-offset), limit)
 		return metadata, body, truncated(err)
 	})
-}
-
-// blockSize is the size of a Block in File.fbs, which begins with the offset of a message.
-const blockSize = 24
-
-// schemaMessageOf puts a Message table in front of a footer, and points it at the footer's schema.
-func schemaMessageOf(footer table) []byte {
-	const headerField = 24
-	prefix := []byte{
-		16, 0, 0, 0, // offset of the table
-		10, 0, 12, 0, 4, 0, 6, 0, 8, 0, 0, 0, // its vtable: version, header type, header
-		12, 0, 0, 0, footer.byte(0), 0, schemaMessage, 0,
-		0, 0, 0, 0, 0, 0, 0, 0,
-	}
-	le.PutUint32(prefix[headerField:], uint32(len(prefix)+footer.table(1).at-headerField))
-	return append(prefix, footer.b...)
 }
 
 // readMessage returns io.EOF at the end marker, or if the input ends before a message.
@@ -123,14 +105,14 @@ func readMessage(r io.Reader, limit int64) (metadata, body []byte, err error) {
 		return nil, nil, err
 	case size == 0:
 		return nil, nil, io.EOF
-	case size > maxMetadataBytes:
+	case size > arrowmsg.MaxMetadataBytes:
 		return nil, nil, errTruncated
 	default:
 		if metadata, err = readBytes(r, size); err != nil {
 			return nil, nil, err
 		}
 	}
-	size := root(metadata).int64(3)
+	size := arrowmsg.BodySize(metadata)
 	if size < 0 || size > limit {
 		return nil, nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d; write smaller batches", ErrTooLarge, size, limit)
 	}

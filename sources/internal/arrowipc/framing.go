@@ -3,11 +3,15 @@ package arrowipc
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/arrowmsg"
 	"github.com/stream-arrow/twgd/sources"
 )
+
+var le = binary.LittleEndian
 
 const continuation = 0xFFFFFFFF
 
@@ -56,6 +60,6 @@ func cutMessage(data []byte) (metadata, body, rest []byte, err error) {
 	if metadata, rest = data[4:end], data[end:]; len(metadata) == 0 {
 		return nil, nil, rest, nil
 	}
-	size := root(metadata).int64(3)
+	size := arrowmsg.BodySize(metadata)
 	return metadata, rest[:size:size], rest[size:], nil
 }

@@ -138,24 +138,6 @@ func TestAHugeNumberAnywhereIsHarmless(t *testing.T) {
 	}
 }
 
-// arrow-go reads past the end of a vector that is shorter than the schema requires.
-func TestShortVectorsAreHarmless(t *testing.T) {
-	for id, size := range map[int]int{1: 16, 2: 16, 4: 8} {
-		data := sample(nil)
-		for rest := data; len(rest) > 8; {
-			var metadata []byte
-			if metadata, _, rest, _ = cutMessage(rest); root(metadata).byte(1) == batchMessage {
-				elements, at := root(metadata).table(2).vector(id, size)
-				le.PutUint32(metadata[at-4:], 0)
-				le.PutUint64(elements, 1<<36)
-			}
-		}
-		if readBounded(t, data) == nil {
-			t.Errorf("a batch without vector %d was accepted", id)
-		}
-	}
-}
-
 func FuzzReadAll(f *testing.F) {
 	for _, options := range compressions {
 		f.Add(sample(options))

@@ -3,15 +3,13 @@ package sidecar
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
-	"github.com/apache/arrow-go/v18/arrow/ipc"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/stream-arrow/twgd/internal/arrowmsg"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/result"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
@@ -31,50 +29,37 @@ type answer struct {
 	bytes    int // of the values
 }
 
-// allowance limits what the decompression of a call's messages allocates.
-type allowance struct {
-	memory.GoAllocator
-	used int
-}
-
-func (m *allowance) Allocate(size int) []byte {
-	if m.used += min(size, maxAnswer+1); m.used > maxAnswer {
-		panic(sql.ErrTooLarge)
-	}
-	return m.GoAllocator.Allocate(size)
-}
-
-func (m *allowance) Reallocate(size int, b []byte) []byte {
-	return append(m.Allocate(size)[:0], b[:min(size, len(b))]...)[:size]
-}
-
-// read takes the answer to a request of some rows. An error is sql.ErrTooLarge, or says what is wrong.
-func (a *answer) read(in *receiver, rows int) (err error) {
-	var allocator allowance
+// read takes the answer to a request of some rows, until the call ends. An error is sql.ErrTooLarge, or says
+// what is wrong with the answer.
+func (a *answer) read(next func() (*flight.FlightData, bool), rows int) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // Arrow does not check offsets
+		if p := recover(); p != nil { // Arrow does not check every offset and index
 			err = fmt.Errorf("malformed Arrow data: %v", p)
 		}
-		if allocator.used > maxAnswer || in.bytes > maxAnswer {
-			err = sql.ErrTooLarge
-		}
 	}()
-	r, err := flight.NewRecordReader(in, ipc.WithAllocator(&allocator))
-	if err == nil {
-		for err == nil && r.Next() {
-			if n := r.RecordBatch().NumRows(); n > int64(a.expected-a.to.Rows()) {
-				return fmt.Errorf("it has more rows than the %d that were sent", rows)
-			}
-			err = a.add(r.RecordBatch())
+	messages := arrowmsg.Decoder{Limit: maxAnswer}
+	for data, ok := next(); ok; data, ok = next() {
+		if len(data.DataHeader) == 0 { // only application metadata
+			continue
 		}
-		err = errors.Join(err, r.Err())
+		switch batch, err := messages.Decode(data.DataHeader, data.DataBody); {
+		case errors.Is(err, arrowmsg.ErrTooLarge):
+			return sql.ErrTooLarge
+		case err != nil:
+			return err
+		case batch == nil:
+		case batch.NumRows() > int64(a.expected-a.to.Rows()):
+			return fmt.Errorf("it has more rows than the %d that were sent", rows)
+		default:
+			if err := a.add(batch); err != nil {
+				return err
+			}
+		}
 	}
-	if missing := a.expected - a.to.Rows(); in.err == io.EOF && missing > 0 {
-		return fmt.Errorf("it has %d rows, but %d were sent", rows-missing, rows)
-	} else if err == nil && in.err == nil {
-		return errors.New("its Arrow stream ends before the call does")
+	if missing := a.expected - a.to.Rows(); missing > 0 {
+		return fmt.Errorf("expected %d rows, got %d", rows, rows-missing)
 	}
-	return err
+	return nil
 }
 
 func (a *answer) add(batch arrow.RecordBatch) error {
@@ -91,6 +76,7 @@ func (a *answer) add(batch arrow.RecordBatch) error {
 		var cause error
 		if message := messages(i); message != nil {
 			cause = errors.New(result.Message(message))
+			a.bytes += len(cause.Error())
 		} else {
 			cause = appendResult(i)
 		}

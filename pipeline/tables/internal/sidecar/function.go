@@ -59,21 +59,24 @@ func (f *Function) exchange(parent context.Context, request arrow.RecordBatch, a
 	if f.config.Token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+string(f.config.Token))
 	}
-	in := &receiver{}
-	if in.stream, in.err = flight.NewClientFromConn(conn, nil).DoExchange(ctx); in.err == nil {
+	stream, ended := flight.NewClientFromConn(conn, nil).DoExchange(ctx) // ended is io.EOF after a successful call
+	if ended == nil {
 		sent := make(chan struct{})
 		go func() { // a server may answer before it has read everything
 			defer close(sent)
-			f.send(in.stream, request)
+			f.send(stream, request)
 		}()
 		defer func() { cancel(); <-sent }()
-		err = a.read(in, int(request.NumRows()))
+		err = a.read(func() (data *flight.FlightData, ok bool) {
+			data, ended = stream.Recv()
+			return data, ended == nil
+		}, int(request.NumRows()))
 	}
 	switch {
 	case parent.Err() != nil:
 		return parent.Err()
-	case in.err != nil && in.err != io.EOF:
-		s := status.Convert(in.err)
+	case ended != nil && ended != io.EOF:
+		s := status.Convert(ended)
 		if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) { // the server may have ended the call first, with any code
 			s = status.FromContextError(context.DeadlineExceeded)
 		}
@@ -89,25 +92,4 @@ func (f *Function) send(stream flight.FlightService_DoExchangeClient, request ar
 	w := flight.NewRecordWriter(stream, ipc.WithSchema(request.Schema()))
 	w.SetFlightDescriptor(&flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{f.path}})
 	_, _, _ = w.Write(request), w.Close(), stream.CloseSend()
-}
-
-// receiver keeps the status of a call, which Arrow's reader would only wrap or drop.
-type receiver struct {
-	stream flight.FlightService_DoExchangeClient
-	err    error // io.EOF after a successful call
-	bytes  int
-}
-
-func (r *receiver) Recv() (*flight.FlightData, error) {
-	for r.err == nil {
-		var data *flight.FlightData
-		if data, r.err = r.stream.Recv(); r.err != nil || len(data.DataHeader) == 0 { // only metadata
-			continue
-		}
-		if r.bytes += len(data.DataHeader) + len(data.DataBody); r.bytes > maxAnswer {
-			return nil, sql.ErrTooLarge
-		}
-		return data, nil
-	}
-	return nil, r.err
 }

@@ -184,9 +184,9 @@ func TestFailuresRejectNothing(t *testing.T) {
 		kind   sinks.Kind
 		want   string
 	}{
-		{answers("result", values(int64s, "[1]")), sinks.Blocked, "wrong answer: it has 1 rows, but 2 were sent"},
+		{answers("result", values(int64s, "[1]")), sinks.Blocked, "wrong answer: expected 2 rows, got 1"},
 		{answers("result", values(int64s, "[1, 2, 3]")), sinks.Blocked, "more rows than the 2 that were sent"},
-		{func(exchange, arrow.RecordBatch) error { return nil }, sinks.Blocked, "it has 0 rows, but 2 were sent"},
+		{func(exchange, arrow.RecordBatch) error { return nil }, sinks.Blocked, "expected 2 rows, got 0"},
 		{answers("result", values(utf8, `["1", "2"]`)), sinks.Blocked, "result has the Arrow type utf8, but the function returns bigint"},
 		{answers("result errors", two, two), sinks.Blocked, `it has the columns ["result" "errors"]`},
 		{answers("result error", two, two), sinks.Blocked, "column error has the type int64"},

@@ -1,4 +1,4 @@
-package arrowipc
+package arrowmsg
 
 import (
 	"encoding/binary"
@@ -8,11 +8,11 @@ import (
 
 // arrow-go allocates whatever the counts in a message's metadata say, and a failed allocation cannot
 // be recovered. This file reads those counts first. The numbers of fields are from Message.fbs and
-// Schema.fbs in the Arrow specification. An offset outside the metadata panics; see Stream.Decode.
+// Schema.fbs in the Arrow specification. An offset outside the metadata panics; see Decoder.Decode.
 
 // Limits of one message's metadata.
 const (
-	maxMetadataBytes = 4 << 20
+	MaxMetadataBytes = 4 << 20
 	maxFields        = 10_000
 	maxDepth         = 64
 )
@@ -108,8 +108,8 @@ type census struct {
 }
 
 func (c *census) charge(n int) error {
-	if c.bytes += n; c.bytes > maxMetadataBytes {
-		return fmt.Errorf("%w: its metadata exceeds %d bytes", ErrTooLarge, maxMetadataBytes)
+	if c.bytes += n; c.bytes > MaxMetadataBytes {
+		return fmt.Errorf("%w: its metadata exceeds %d bytes", ErrTooLarge, MaxMetadataBytes)
 	}
 	return nil
 }

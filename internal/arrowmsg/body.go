@@ -1,4 +1,4 @@
-package arrowipc
+package arrowmsg
 
 import (
 	"errors"
