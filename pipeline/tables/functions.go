@@ -116,7 +116,7 @@ func (g *Graph) describe(f FunctionConfig) (storedFunction, error) {
 	}
 	s.Module, s.Fuel, s.Memory = hash.(string), f.Fuel, int64(f.Memory)
 	if _, err := g.openFunction(context.Background(), s); err != nil {
-		return s, fmt.Errorf("%s: %w", f.Wasm, err)
+		return s, fmt.Errorf("%s: %v", f.Wasm, err) // it concerns the configuration, and blocks no sink
 	}
 	return s, nil
 }
@@ -189,7 +189,7 @@ func (g *Graph) openFunction(ctx context.Context, f storedFunction) (out sql.Fun
 func (g *Graph) openSidecar(f storedFunction) (sql.Caller, error) {
 	i := slices.IndexFunc(g.Functions, func(c FunctionConfig) bool { return c.Name == f.Name && c.remote() })
 	if i < 0 {
-		return nil, blocked("earlier records need its sidecar; configure the function again, %s", rebuildAdvice)
+		return nil, blocked("earlier records need the sidecar of %s; configure that function again, %s", f.Name, rebuildAdvice)
 	}
 	caller := sidecar.New(g.Functions[i].Flight, f.Export)
 	g.closeLater(caller)

@@ -150,7 +150,7 @@ func TestAHangingSidecarDelaysOnlyItsOwnTables(t *testing.T) {
 
 	b.function = newFunctionBed(t).function
 	b.compile("local.get 0")
-	b.expect(b.start(2).Worker(false), batch, "blocked true: function f: earlier records need its sidecar")
+	b.expect(b.start(2).Worker(false), batch, "blocked true: function f: earlier records need the sidecar of f")
 }
 
 func TestFunctionMistakes(t *testing.T) {

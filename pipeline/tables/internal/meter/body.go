@@ -28,6 +28,7 @@ type function struct {
 
 func (w *rewriter) body(r *reader, signature Signature) (out code) {
 	f := &function{rewriter: w, in: r, locals: len(signature.Params)}
+	frame := frameCost + (len(r.data)-r.at)/frameBytes
 	groups := r.count()
 	out.uint(uint32(groups + 5))
 	for range groups {
@@ -44,7 +45,7 @@ func (w *rewriter) body(r *reader, signature Signature) (out code) {
 	}
 	r.end()
 	if f.calls {
-		out.op(opGlobalGet, w.addedGlobal(stackGlobal)).i32(int32(frameCost+f.locals)).raw(opI32Add).op(opLocalTee, f.added(stackLocal))
+		out.op(opGlobalGet, w.addedGlobal(stackGlobal)).i32(int32(frame+f.locals)).raw(opI32Add).op(opLocalTee, f.added(stackLocal))
 		out.i32(maxStack).raw(opI32GtU, opIf, emptyBlock).i32(StackOverflow).op(opGlobalSet, w.addedGlobal(statusGlobal)).raw(opUnreachable, opEnd)
 	}
 	return *out.raw(f.out...)

@@ -30,8 +30,12 @@ const (
 
 	maxLocals   = 50_000
 	maxElements = 1 << 20 // of the table
-	maxStack    = 1 << 18 // a call takes frameCost and one for each local
-	frameCost   = 16
+
+	// A call takes frameCost of the stack, one for each local, and one for frameBytes of its code, since
+	// native frames grow with both. The runtime's own limit, which varies by processor, is then further away.
+	maxStack   = 1 << 18
+	frameCost  = 16
+	frameBytes = 16
 )
 
 // The rewritten module imports one function, of type (i64) -> i64. It passes its fuel when that is negative,

@@ -134,7 +134,7 @@ func (f *Function) Call(ctx context.Context, args *column.Batch, to *column.Colu
 	}
 	in.caller = ctx
 	failed, err = in.callRows(args, to)
-	if in.written > maxKept || err != nil && !errors.Is(err, sql.ErrTooLarge) {
+	if in.bloated || err != nil && !errors.Is(err, sql.ErrTooLarge) {
 		err, in = errors.Join(err, in.close()), nil
 	}
 	return failed, err

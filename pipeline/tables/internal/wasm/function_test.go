@@ -106,8 +106,8 @@ var unaryCases = []struct {
 	// An iteration has 6 instructions, and the rest of the function 3.
 	{"exact fuel", "loop local.get 0 i32.const 1 i32.sub local.tee 0 br_if 0 end i32.const 7", []int32{166666, 166667, 166666}, []string{"7", noFuel, "7"}},
 	{"exponential recursion", "local.get 0 if local.get 0 i32.const 1 i32.sub local.tee 0 call 0 local.get 0 call 0 drop drop end i32.const 7", []int32{10, 60}, []string{"7", noFuel}},
-	// A call takes 18 of 262144 units of stack.
-	{"depth", "local.get 0 if local.get 0 i32.const 1 i32.sub call 0 drop end i32.const 7", []int32{14562, 14563, 14562}, []string{"7", tooDeep, "7"}},
+	// A call takes 19 of 262144 units of stack.
+	{"depth", "local.get 0 if local.get 0 i32.const 1 i32.sub call 0 drop end i32.const 7", []int32{13796, 13797, 13796}, []string{"7", tooDeep, "7"}},
 	{"indirect depth", "local.get 0 if local.get 0 i32.const 0 call_indirect 0 0 drop end i32.const 7", []int32{1, 0}, []string{tooDeep, "7"}},
 	{"many shallow calls", "local.get 0 if loop i32.const 0 call 0 drop local.get 0 i32.const 1 i32.sub local.tee 0 br_if 0 end end i32.const 7", []int32{20000}, []string{"7"}},
 	{"division", "i32.const 12 local.get 0 i32.div_s", []int32{3, 0, -4}, []string{"4", "it trapped: integer divide by zero", "-3"}},

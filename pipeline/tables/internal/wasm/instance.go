@@ -24,7 +24,7 @@ type instance struct {
 	mapping mapping
 	marks   []byte // for each block of memory, 1 if it has been written
 	memory  []byte // as the module addresses it
-	written int    // the most bytes that a call has marked
+	bloated bool   // a call has left much memory or stack resident
 
 	globals             []api.MutableGlobal
 	fuel, limit, status api.MutableGlobal
@@ -125,7 +125,7 @@ func (in *instance) restore() {
 		clear(part[copy(part, initial[min(from, len(initial)):]):])
 		written += len(part)
 	}
-	in.written = max(in.written, written)
+	in.bloated = in.bloated || written > maxKept
 	for i, g := range in.globals {
 		g.Set(in.initial.globals[i])
 	}
@@ -179,6 +179,7 @@ func (in *instance) run(function api.Function, stack []uint64, fuel int64) (caus
 	case in.stopped != nil:
 		return nil, in.stopped
 	case status == meter.StackOverflow || first == "stack overflow":
+		in.bloated = true
 		return errors.New("its calls are nested too deeply"), nil
 	case !trapped:
 		return nil, err
