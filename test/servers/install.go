@@ -35,6 +35,8 @@ func Install(ctx context.Context, out io.Writer) error {
 		{"Debezium " + debeziumVersion, installDebezium},
 		{"delta-sharing " + deltaSharingVersion, installDeltaSharing},
 		{"protoc", installProtobuf},
+		{"clang", installClang},
+		{"lxml " + lxmlVersion, installLxml},
 		{"websockets " + websocketsVersion, WebSockets},
 		{"rpm", func(ctx context.Context) (string, error) { return Program(ctx, "rpm", "rpm") }},
 	}

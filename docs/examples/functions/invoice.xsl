@@ -3,7 +3,7 @@
 <xsl:stylesheet version="1.0" xmlns:xsl="http://www.w3.org/1999/XSL/Transform">
   <xsl:output method="xml" encoding="UTF-8" omit-xml-declaration="yes"/>
 
-  <xsl:template match="/order[item]">
+  <xsl:template match="/order[item]" priority="1">
     <invoice order="{id}" to="{customer}" total="{format-number(sum(item/@price), '0.00')}">
       <xsl:for-each select="item">
         <xsl:sort select="@price" data-type="number" order="descending"/>
