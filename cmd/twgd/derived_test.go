@@ -162,3 +162,17 @@ func TestDerivedTableWithoutRaw(t *testing.T) {
 	l.wants(exitDone, nil, "run", "-c", file, "--once")
 	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 5})
 }
+
+func TestQueryIsUnblockedWhenItsFieldAppears(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select n, coupon from orders"`)
+	l.edited(file, "list: json}", "list: json}, others: infer")
+	l.edited(file, "sinks: [", "sinks: [{name: all, parquet: {to: 'file://"+l.dir+"/all', rows: typed, roll: {age: 1s}}}, ")
+	l.produce(`{"n": 1}`)
+	l.start(file)
+	l.until("the sink is blocked", func() bool { return l.status().Sinks[1].State == "blocked" })
+	l.produce(`{"n": 2, "coupon": "SPRING"}`)
+	l.until("the sink has both rows", func() bool { return l.status().Tables[1].Written == 2 })
+	l.wants(exitDone, []string{"0 differences"}, "audit", "-c", file, "--values")
+}

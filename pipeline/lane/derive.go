@@ -36,7 +36,7 @@ func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size in
 	case d.table == nil:
 		return sift(d.BatchDecoder, all, maxRecord, size)
 	}
-	s, ok := d.table.Derive(ctx, all, tables.Decoding{Reject: newReject, Variant: maxRecord, Decode: func(b *sinks.Batch) (tables.Slice, bool) {
+	s, ok := d.table.Derive(ctx, all, tables.Decoding{Reject: newReject, Refresh: d.Refresh, Variant: maxRecord, Decode: func(b *sinks.Batch) (tables.Slice, bool) {
 		s, ok := sift(d.BatchDecoder, b, maxRecord, size)
 		if !ok {
 			return tables.Slice{}, false

@@ -29,6 +29,8 @@ type Slice struct {
 type Decoding struct {
 	// Decode decodes the first records of a batch, or returns false if the decoder must be prepared.
 	Decode func(*sinks.Batch) (Slice, bool)
+	// Refresh adopts the columns that other decoders have added, and reports whether there are any.
+	Refresh func(context.Context) (grown bool, err error)
 	// Reject describes record i of a batch as rejected.
 	Reject func(b *sinks.Batch, i int, reason, detail string) sinks.Reject
 	// Variant is equal for decoders that reject the same records.
@@ -78,16 +80,24 @@ func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Sl
 		return s, false
 	}
 	part := upTo(all, until)
-	s, err := w.derive(ctx, p, part, d)
+	share := w.live && len(w.tap.graph.taps) > 1
+	s, err := w.derive(ctx, p, part, d, share)
+	if share && errors.As(err, new(*TableError)) { // another sink may have decoded it with fewer columns
+		share = false
+		s, err = w.derive(ctx, p, part, d, share)
+	}
 	for errors.Is(err, sql.ErrTooLarge) && len(s.Rows.Records) > 1 { // a single record is rejected instead
 		part = upTo(part, s.Rows.Records[len(s.Rows.Records)/2].Offset)
-		s, err = w.derive(ctx, p, part, d)
+		s, err = w.derive(ctx, p, part, d, share)
 	}
 	switch mistake := new(TableError); {
 	case err == nil:
 		s.Rest = from(all, s.Rows.Span.To)
 	case errors.As(err, &mistake):
 		w.pending = func(ctx context.Context) error {
+			if grown, err := d.Refresh(ctx); grown || err != nil {
+				return err
+			}
 			return w.replace(ctx, p, all.Partition, record.Span{From: all.Span.From, To: until}, mistake)
 		}
 	case !errors.Is(err, errUnprepared):
@@ -240,10 +250,10 @@ type failure struct {
 }
 
 // derive decodes a batch and runs a plan, which may be nil. With ErrTooLarge it returns the decoded slice.
-func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding) (s Slice, err error) {
+func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding, share bool) (s Slice, err error) {
 	g := w.tap.graph
 	var e *shared
-	if w.held = 0; w.live && len(g.taps) > 1 && len(b.IDs) > 0 {
+	if w.held = 0; share && len(b.IDs) > 0 {
 		e = g.shared.entry(b, d.Variant, len(g.taps))
 		defer func() { g.shared.leave(e, w.held, err == nil) }()
 		s, err = e.decoded.get(func() (Slice, error) { return w.decode(b, d, true) })
