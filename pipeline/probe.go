@@ -139,8 +139,11 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 
 // places finds out which columns the values of each topic will have in a sink. derived names its table, if any.
 func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, raw objstore.Bucket) (out []TopicPlace, err error) {
-	partitions, _ := s.Source.Options.Ranges(ctx) // a fault is that of the source, which has its own probe
-	for _, p := range topicsOf(slices.Collect(maps.Keys(partitions))) {
+	topics, err := s.probedTopics(ctx, sink)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range topics {
 		var shape *column.Shape
 		if derived != "" {
 			shape, err = s.tableShape(ctx, derived, p)
@@ -165,6 +168,26 @@ func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, ra
 		}
 	}
 	return out, nil
+}
+
+// probedTopics returns the topics whose columns are compared with a sink. If the source cannot list them,
+// they are those in raw. Before the first record, the stream's name stands in where the name has no effect.
+func (s *Config) probedTopics(ctx context.Context, sink sinks.Sink) (topics []record.Partition, err error) {
+	ranges, err := s.Source.Options.Ranges(ctx)
+	if !errors.Is(err, errors.ErrUnsupported) { // a fault is that of the source, which has its own probe
+		return topicsOf(slices.Collect(maps.Keys(ranges))), nil
+	}
+	err = s.withTrial(ctx, true, func(t *Trial) (err error) {
+		topics, err = t.topics(ctx, true)
+		return err
+	})
+	if err != nil || topics[0].Topic != "" {
+		return topics, err
+	}
+	if _, perTopic := sink.(sinks.PerTopic); perTopic || s.Decode.NeedsRegistry() {
+		return nil, nil
+	}
+	return []record.Partition{{Topic: s.Name}}, nil
 }
 
 // probeTables checks the table of each topic.

@@ -45,6 +45,17 @@ func TestAuditNeedsReadableFiles(t *testing.T) {
 	l.wants(exitDone, []string{"(source skipped)"}, "audit", "--skip-source", "-c", file)
 }
 
+func TestValidateComparesColumnsIfTheSourceListsNoTopics(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	_, file := l.csvStream("id,mail\n1,a@example.com\n")
+	l.wants(exitDone, []string{"sink lake: ok"}, "validate", "--connect", "-c", file)
+	l.edited(file, "    sinks:", "    decode: {value: {columns: {id: bigint}}}\n    sinks:")
+	l.wants(exitDone, []string{"→ id"}, "validate", "--connect", "-c", file)
+	l.wants(exitDone, nil, "run", "--once", "-c", file)
+	l.wants(exitDone, []string{"→ id", "→ mail"}, "validate", "--connect", "-c", file)
+}
+
 func TestMistypedTokenIsNotPrinted(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "twgd.yaml")
 	text := `streams: [{name: s, source: {http: {listen: "127.0.0.1:0", token:"hunter2"}}, raw: {to: "file:///tmp/raw"}}]`
