@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/pipeline"
@@ -175,4 +176,17 @@ func TestQueryIsUnblockedWhenItsFieldAppears(t *testing.T) {
 	l.produce(`{"n": 2, "coupon": "SPRING"}`)
 	l.until("the sink has both rows", func() bool { return l.status().Tables[1].Written == 2 })
 	l.wants(exitDone, []string{"0 differences"}, "audit", "-c", file, "--values")
+}
+
+func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e from elements"`)
+	l.start(file)
+	l.edited(file, "select e from", "select e + 1 as v from")
+	if out := l.wants(exitDone, []string{"in effect"}, "reload", "-c", file); strings.Contains(out, "warning") {
+		t.Errorf("got %q for a valid query", out)
+	}
+	l.edited(file, "e + 1", "ee + 1")
+	l.wants(exitDone, []string{"warning: ", `has no column "ee"`, "will block"}, "reload", "-c", file)
 }

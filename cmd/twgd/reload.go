@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -125,8 +126,18 @@ func (n *node) reload() (*reloaded, error) {
 	n.mu.Unlock()
 	out := &reloaded{Changes: changes, Waiting: waiting}
 	out.verify(n.streams.ctx, n.streams.all(), to.Streams, stopped)
+	out.Warnings = append(out.Warnings, queryWarnings(n.streams.ctx, to)...)
 	n.logReload(out)
 	return out, nil
+}
+
+// queryWarnings describes the queries that do not fit their columns, as far as local files tell.
+func queryWarnings(ctx context.Context, cfg *Config) (warnings []string) {
+	_, problems := checkTables(ctx, cfg, false)
+	for _, p := range problems {
+		warnings = append(warnings, p.String()+"; the sinks below this table will block")
+	}
+	return warnings
 }
 
 // logReload logs the result of a reload. Streams that fail to start log that themselves.
