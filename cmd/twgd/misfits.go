@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 // shownMisfits is how many fields per sink status and top list.
@@ -32,6 +34,11 @@ func misfitLines(s *pipeline.Status) (lines []string) {
 	}
 	if len(lines) == 0 || s.Sole { // the remedies need raw
 		return lines
+	}
+	for _, k := range s.Sinks {
+		if len(k.Misfits) > 0 && slices.ContainsFunc(s.Tables, func(t tables.Status) bool { return slices.Contains(t.Sinks, k.Name) }) {
+			lines = append(lines, "if an edited query has changed the type: twgd sink rebuild -c FILE "+s.Name+"/"+k.Name)
+		}
 	}
 	return append(lines,
 		"to change a column's type: twgd columns retype -c FILE --stream "+s.Name+" --column NAME --type TYPE",

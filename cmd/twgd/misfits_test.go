@@ -8,6 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 func TestStatusAndTopShowMisfitsAndEscapeFieldNames(t *testing.T) {
@@ -38,6 +39,15 @@ func TestMisfitsWithoutRawAreNotCalledStored(t *testing.T) {
 		Misfits: []pipeline.MisfitStatus{{Field: "paid", Values: 2, Outcome: "dropped"}}}}})
 	if want := "db: misfits in field paid: 2, not stored"; len(got) != 1 || got[0] != want {
 		t.Errorf("got %q, want only %q", got, want)
+	}
+}
+
+func TestMisfitsOfADerivedTableSuggestARebuild(t *testing.T) {
+	misfits := []pipeline.MisfitStatus{{Field: "qty", Values: 2, Outcome: "extra"}}
+	got := strings.Join(misfitLines(&pipeline.Status{Name: "orders", Tables: []tables.Status{{Name: "t", Sinks: []string{"items"}}},
+		Sinks: []pipeline.SinkStatus{{Name: "db", Misfits: misfits}, {Name: "items", Misfits: misfits}}}), "\n")
+	if !strings.Contains(got, "twgd sink rebuild -c FILE orders/items") || strings.Contains(got, "orders/db") {
+		t.Errorf("got %q, want a rebuild of the sink items only", got)
 	}
 }
 

@@ -154,6 +154,11 @@ func (j *judge) valueRemedies() {
 			cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream)
 	}
 	for _, s := range j.facts.Sinks {
+		misfit := func(f FieldReport) bool { return f.Sink == s.Name && f.Status == "misfit" }
+		if v := j.report.Values; s.Derived && !j.facts.Sole && v != nil && slices.ContainsFunc(v.Fields, misfit) {
+			j.note("if an edited query has changed the type of the column in sink %s, run this instead:\n  %s sink rebuild -c %s %s/%s",
+				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
+		}
 		if !j.facts.Sole && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil }) {
 			j.note("to rewrite sink %s from raw, fix the cause and run:\n  %s sink rebuild -c %s %s/%s",
 				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)

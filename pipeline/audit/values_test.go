@@ -184,4 +184,6 @@ func TestMisfitsSuggestARetype(t *testing.T) {
 		h.values.Add(compare.Misfit, "total", 7)
 	})
 	prints(t, Judge(facts, Rules{}), "twgd columns retype -c FILE --stream orders")
+	facts.Sinks[0].Derived = true
+	prints(t, Judge(facts, Rules{}), "twgd sink rebuild -c FILE orders/"+facts.Sinks[0].Name)
 }
