@@ -29,6 +29,7 @@ type Config struct {
 	Next        string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
 	Param       string          `yaml:"param" default:"" doc:"Query parameter for the token or the offset. If empty, cursor or offset is used."`
 	More        string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
+	TrustPaging bool            `yaml:"trust_paging" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
 	Watermark   WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
 	ID          string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
 	OnExpired   string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410: block, or restart at the first page and store records again."`

@@ -93,6 +93,7 @@ func FuzzPage(f *testing.F) {
 		if (err == nil) != (wantErr == nil) {
 			t.Fatalf("got %v, encoding/json has %v", err, wantErr)
 		}
+		_ = c.checkEnd(position{}, page{items: make([]item, 1)}, nil, body, c.paths(nil))
 		first, err := c.advance(position{}, pg, time.Unix(1e9, 0))
 		if err != nil || wantErr != nil {
 			return

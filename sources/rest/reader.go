@@ -103,6 +103,9 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 	if err == nil && o.Pages == "link" && o.Next == "" {
 		pg.next, err = nextLink(response.Header.Values("Link"))
 	}
+	if err == nil {
+		err = o.checkEnd(p, pg, response.Header, body, o.paths)
+	}
 	if err == nil && len(pg.next) > maxNext {
 		err = fmt.Errorf("has a link or token of %d bytes; the limit is %d", len(pg.next), maxNext)
 	}

@@ -1,0 +1,59 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+)
+
+func TestWrongPagingIsNotACompleteList(t *testing.T) {
+	for response, want := range map[string]string{
+		`{"data":[1,2],"has_more":true}`:                   `has true at "has_more", but pages: link finds no page after record 2`,
+		`{"data":[1,2],"pageInfo":{"hasNextPage":true}}`:   `has true at "pageInfo.hasNextPage"`,
+		`{"next":"/orders?page=2","data":[1,2]}`:           `has a next page at "next"`,
+		`{"data":[1,2],"@odata.nextLink":"/orders?s=2"}`:   `has a next page at "@odata.nextLink"`,
+		`{"data":[1,2],"_links":{"next":{"href":"/2"}}}`:   `has a next page at "_links.next"`,
+		`{"data":[1,2],"meta":{"pagination":{"total":3}}}`: `has a total of 3 at "meta.pagination.total"`,
+	} {
+		bubble(t, response, "link", func(t *testing.T, a *api) {
+			a.answer(body(response))
+			r := a.start()
+			r.ExpectHeld(want)
+			r.Expect()
+			r.Close()
+			a.TrustPaging = true
+			a.visit("1", "2")
+		})
+	}
+	bubble(t, "a misspelled next", "cursor", func(t *testing.T, a *api) {
+		a.Next = "meta.nxt"
+		a.add(numbers(0, 10)...)
+		a.start().ExpectHeld("has a Link header with a next page, but pages: cursor")
+	})
+	bubble(t, "an offset that the API takes as a page number", "offset", func(t *testing.T, a *api) {
+		a.answer(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintf(w, `{"data":[%s],"total":4}`, map[string]string{"0": "1,2", "1": "3,4"}[r.FormValue("offset")])
+		})
+		a.start().ExpectHeld(`has a total of 4 at "total", but pages: offset finds no page after record 2`)
+	})
+	bubble(t, "beside nested records", "link", func(t *testing.T, a *api) {
+		a.Records = "result.items"
+		a.answer(body(`{"result":{"items":[1],"next_cursor":"x"}}`))
+		a.start().ExpectHeld(`has a next page at "result.next_cursor"`)
+	})
+}
+
+func TestOnePageIsACompleteList(t *testing.T) {
+	for response, style := range map[string]string{
+		`{"data":[1,2],"has_more":false,"next":null,"next_cursor":"","total":2}`: "link",
+		`{"data":[1,2],"next_cursor":0,"links":{"next":{}}}`:                     "link",
+		`{"data":[1,2],"cart":{"total":99}}`:                                     "link",
+		`{"data":[1,2],"meta":{"next":null},"next_token":"for the next poll"}`:   "cursor",
+		`{"data":[1,2],"meta":{"more":false},"total":99}`:                        "cursor with more",
+	} {
+		bubble(t, response, style, func(t *testing.T, a *api) {
+			a.answer(body(response))
+			a.visit("1", "2")
+		})
+	}
+}
