@@ -7,9 +7,7 @@ package rest
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
@@ -113,9 +111,8 @@ func (c *Config) New(deps sources.Deps) (sources.Source, error) {
 }
 
 func (o *origin) source(deps sources.Deps) sources.Source {
-	// The server may move and a key in the query may change, but a position applies to only one list.
-	id := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.client.URL.Path, o.Pages, o.Watermark.Field))
-	return driver.New(o, driver.Options{Traits: o.Describe().Traits, ID: fmt.Sprintf("%x", id[:8]), Leased: true, Rate: o.RateLimit}, deps)
+	// The cursor identifies the list, so that a mistake in the options can be corrected until a page is stored.
+	return driver.New(o, driver.Options{Traits: o.Describe().Traits, ID: "default", Leased: true, Rate: o.RateLimit}, deps)
 }
 
 // Probe implements sources.Config. It reads the first page.

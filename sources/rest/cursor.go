@@ -28,6 +28,8 @@ const (
 // cursor is stored in raw. It has the position, or else names the object that has it.
 type cursor struct {
 	Version  int             `json:"v"`
+	List     string          `json:"list,omitempty"`   // identifies the list that the position applies to
+	Pages    string          `json:"pages,omitempty"`  // the kind of pages, unless the position is the first page
 	Spills   uint64          `json:"spills,omitempty"` // objects written so far
 	Digest   string          `json:"digest,omitempty"` // of the last object, if it has the position
 	Position json.RawMessage `json:"at,omitempty"`
@@ -41,9 +43,16 @@ func spillDigest(body []byte) string {
 
 // ledger turns positions into cursors. One goroutine uses it.
 type ledger struct {
-	store  sources.Store
-	spills uint64
-	last   string // the latest position, as JSON
+	store       sources.Store
+	list, pages string // as configured; see cursor
+	spills      uint64
+	last        string // the latest position, as JSON
+}
+
+// newLedger identifies the list by its path, because the server may move and a key in the query may change.
+func (o *origin) newLedger() ledger {
+	id := sha256.Sum256(fmt.Appendf(nil, "%q %q", o.client.URL.Path, o.Watermark.Field))
+	return ledger{store: o.store, list: fmt.Sprintf("%x", id[:8]), pages: o.Pages}
 }
 
 func (l *ledger) load(ctx context.Context, text string) (p position, err error) {
@@ -53,6 +62,12 @@ func (l *ledger) load(ctx context.Context, text string) (p position, err error) 
 	var c cursor
 	if json.Unmarshal([]byte(text), &c) != nil || c.Version != cursorVersion {
 		return p, driver.Blocked(errors.New("the cursor in raw is corrupt or from a later release; upgrade twgd"))
+	}
+	if c.List != l.list {
+		return p, driver.Blocked(errors.New("the position in raw is for another path in url or another watermark.field; restore them, or use a new stream name"))
+	}
+	if c.Pages != "" && c.Pages != l.pages {
+		return p, driver.Blocked(fmt.Errorf("the position in raw is for pages: %s; restore that, or use a new stream name", c.Pages))
 	}
 	if c.Digest != "" {
 		name := spillPrefix(c.Spills) + c.Digest
@@ -77,9 +92,12 @@ func (l *ledger) save(ctx context.Context, p position) (string, error) {
 	if err != nil || string(body) == l.last {
 		return "", err
 	}
-	c := cursor{Version: cursorVersion, Spills: l.spills, Position: body}
-	if len(body) > driver.MaxCursor-64 {
-		c = cursor{Version: cursorVersion, Spills: l.spills + 1, Digest: spillDigest(body)}
+	c := cursor{Version: cursorVersion, List: l.list, Spills: l.spills, Position: body}
+	if p.Page != "" {
+		c.Pages = l.pages
+	}
+	if len(body) > driver.MaxCursor-96 {
+		c.Spills, c.Digest, c.Position = l.spills+1, spillDigest(body), nil
 		if err := l.store.Create(ctx, spillPrefix(c.Spills)+c.Digest, body); err != nil && !errors.Is(err, fs.ErrExist) {
 			return "", fmt.Errorf("store the position: %w", err)
 		}

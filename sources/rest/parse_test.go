@@ -114,8 +114,8 @@ func FuzzPage(f *testing.F) {
 }
 
 func TestCursorFormat(t *testing.T) {
-	const stored = `{"v":1,"spills":3,"at":{"page":"7","previous":9,"seen":"AAAAAAAAAAFAAAAAAAAAAA==","since":"2","high":"5"}}`
-	var l ledger
+	const stored = `{"v":1,"list":"ab","pages":"offset","spills":3,"at":{"page":"7","previous":9,"seen":"AAAAAAAAAAFAAAAAAAAAAA==","since":"2","high":"5"}}`
+	l := ledger{list: "ab", pages: "offset"}
 	got, err := l.load(t.Context(), stored)
 	if want := (position{Page: "7", Previous: 9, Seen: memories{{1, 2}}, Since: "2", High: "5"}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)

@@ -48,7 +48,7 @@ func (o *origin) Logs(context.Context) ([]driver.Log, error) {
 func (o *origin) Close() error { return o.client.Close() }
 
 func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (_ driver.Reader, err error) {
-	r := &reader{origin: o, ledger: ledger{store: o.store}}
+	r := &reader{origin: o, ledger: o.newLedger()}
 	if r.at, err = r.ledger.load(ctx, start.Cursor); err != nil {
 		return nil, err
 	}

@@ -429,6 +429,43 @@ func TestExpiredPage(t *testing.T) {
 	})
 }
 
+func TestChangedOptions(t *testing.T) {
+	bubble(t, "before a page is stored", "link", func(t *testing.T, a *api) {
+		a.answer(http.NotFound)
+		r := a.start()
+		r.ExpectHeld("HTTP 404")
+		r.Close()
+		a.URL, a.Pages = "http://api.example.com/corrected", "offset"
+		a.answer(nil)
+		a.add("1")
+		corrected := a.start()
+		if corrected.Expect("1"); corrected.Partition != r.Partition {
+			t.Fatalf("raw would refuse %#v after %#v", corrected.Partition, r.Partition)
+		}
+	})
+	bubble(t, "pages, at the first page", "cursor", func(t *testing.T, a *api) {
+		a.Next, a.TrustPaging = "meta.nxt", true
+		a.add(numbers(0, 10)...)
+		a.visit(numbers(0, 7)...)
+		a.Pages, a.Next = "offset", ""
+		a.visit(numbers(7, 10)...)
+	})
+	for want, change := range map[string]func(*Config){
+		"is for pages: link":      styles["offset"],
+		"another path in url":     func(c *Config) { c.URL += "/archived" },
+		"another watermark.field": styles["watermark, link"],
+	} {
+		bubble(t, want, "link", func(t *testing.T, a *api) {
+			a.add(numbers(0, 10)...)
+			a.visit(numbers(0, 10)...)
+			change(&a.Config)
+			r := a.start()
+			r.ExpectHeld(want)
+			r.Expect()
+		})
+	}
+}
+
 func TestCursorHasNoCredentials(t *testing.T) {
 	bubble(t, "from the URL", "link", func(t *testing.T, a *api) {
 		a.URL = "http://api.example.com/s3cret-path/orders?key=s3cret"
