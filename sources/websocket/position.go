@@ -75,6 +75,13 @@ func (t *tracker) skips(token []byte) bool {
 	return lastErr != nil || nextErr != nil || next != last+1
 }
 
+// precedes reports whether a token is a lower integer than the current one.
+func (t *tracker) precedes(token []byte) bool {
+	last, lastErr := strconv.ParseUint(jsonpath.Text(t.Token), 10, 64)
+	next, nextErr := strconv.ParseUint(jsonpath.Text(token), 10, 64)
+	return lastErr == nil && nextErr == nil && next < last
+}
+
 // admit notes a message, and reports whether it is new.
 func (t *tracker) admit(data, token []byte) bool {
 	if token == nil {

@@ -35,6 +35,8 @@ const (
 	stableAfter = 10 * time.Second
 	// idleAfter is the silence after which the feed counts as caught up.
 	idleAfter = 500 * time.Millisecond
+	// tokenWithin is the number of messages after which a feed without any token is reported.
+	tokenWithin = 100
 )
 
 // origin implements driver.Origin. The feed is one log, which one node reads.
@@ -99,6 +101,7 @@ type reader struct {
 	failure   error    // to return after the gap that it caused
 	ended     bool     // the last piece had End
 	warned    bool
+	tokenless int // messages before the first token
 }
 
 func (r *reader) Read(ctx context.Context) (piece driver.Piece, err error) {
@@ -215,6 +218,7 @@ func (r *reader) drain() (piece driver.Piece, err error) {
 			r.warned = true
 			r.client.Log.Warn("ignoring resume tokens that are too long; check resume.field", "limit", maxToken)
 		}
+		r.checkResume(token)
 		if t.admit(data, token) {
 			size += len(data) + messageOverhead
 			piece.Records = append(piece.Records, sources.Record{Key: keyfield.Of(data, r.Key), Value: data})
@@ -222,6 +226,19 @@ func (r *reader) drain() (piece driver.Piece, err error) {
 	}
 	piece.Cursor, piece.End = t.cursor(), len(r.backlog) == 0 && size < driver.PieceBytes
 	return piece, nil
+}
+
+// checkResume warns if a message's token, or the lack of one, suggests a mistake in the resume options.
+func (r *reader) checkResume(token []byte) {
+	switch t := &r.tracker; {
+	case t.field == nil:
+	case token == nil && t.Token == nil:
+		if r.tokenless++; r.tokenless == tokenWithin {
+			r.client.Log.Warn("no message has a resume token, so a disconnect would lose messages; check resume.field", "field", r.Resume.Field)
+		}
+	case r.resumed == string(t.Token) && t.precedes(token):
+		r.client.Log.Warn("the feed resumed before the token, so messages may be stored again; check resume.param or resume.message")
+	}
 }
 
 // lost handles the end of a connection. Read reconnects at once if it was in good order, since the driver

@@ -265,6 +265,42 @@ func TestResume(t *testing.T) {
 	}
 }
 
+func TestMistakesInResumeAreReported(t *testing.T) {
+	const noToken, ignored = "no message has a resume token", "resumed before the token"
+	expectWarnings := func(f *feed, text string, want int) {
+		if got := strings.Count(f.log.String(), text); got != want {
+			f.t.Fatalf("%d warnings, want %d: %s", got, want, &f.log)
+		}
+	}
+	bubble(t, "a wrong field, before any disconnect", bySeq, func(t *testing.T, f *feed) {
+		all := slices.Repeat([]string{`{"sequence":1}`}, 3*tokenWithin)
+		f.serve(func(p *peer) { p.send(all...); p.stay() })
+		f.start().Expect(all...)
+		expectWarnings(f, noToken, 1)
+	})
+	bubble(t, "an ignored parameter", bySeq, func(t *testing.T, f *feed) {
+		f.serve(func(p *peer) {
+			if p.send(seq(8, 9, 10)...); p.number > 1 {
+				p.stay()
+			}
+		})
+		f.start().Expect(seq(8, 9, 10, 8, 9, 10)...)
+		expectWarnings(f, ignored, 1)
+	})
+	bubble(t, "none for a feed that resumes at the token", bySeq, func(t *testing.T, f *feed) {
+		beats := slices.Repeat([]string{"{}"}, tokenWithin)
+		f.serve(func(p *peer) {
+			if p.send(seq(p.number, p.number+1)...); p.number > 1 {
+				p.send(beats...)
+				p.stay()
+			}
+		})
+		f.start().Expect(append(seq(1, 2, 3), beats...)...)
+		expectWarnings(f, noToken, 0)
+		expectWarnings(f, ignored, 0)
+	})
+}
+
 func TestOversizedMessage(t *testing.T) {
 	limit, large := strings.Repeat("x", 1<<10), `{"seq":2,"text":"`+strings.Repeat("x", 1<<10)+`"}`
 	bubble(t, "blocks a feed that can resume", bySeq, func(t *testing.T, f *feed) {
