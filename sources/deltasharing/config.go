@@ -79,6 +79,9 @@ func (c *Config) Probe(ctx context.Context) error {
 	if err == nil {
 		err = t.checkSchema(latest.Metadata, latest.Version)
 	}
+	if err == nil {
+		_, err = t.jump(latest.Metadata.ID, latest.Version, "") // fails if from_version is too high
+	}
 	if err != nil {
 		return err
 	}

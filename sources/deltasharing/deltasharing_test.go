@@ -192,7 +192,11 @@ func TestFromVersion(t *testing.T) {
 		f.commit(f.add(2))
 		f.config.FromVersion = 4
 		f.expect(outcome{held: "the next version of share.sales.orders is 3"})
+		if err := f.config.Probe(f.t.Context()); err == nil || !strings.Contains(err.Error(), "from_version is 4") {
+			f.t.Errorf("Probe returned %v", err)
+		}
 		f.config.FromVersion = 2
+		f.must(f.config.Probe(f.t.Context()))
 		f.expect(outcome{rows: "2"})
 		for n := range int64(3) {
 			f.commit(f.add(3 + n))
