@@ -166,7 +166,7 @@ type session struct {
 }
 
 func connect(ctx context.Context, opt Options, consume Consume, client string) (session, error) {
-	setup, cancel := context.WithTimeoutCause(ctx, connectTimeout, fmt.Errorf("the broker did not respond within %v", connectTimeout))
+	setup, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if opt.dial == nil {
 		opt.dial = opt.Endpoint.dial
@@ -182,7 +182,9 @@ func connect(ctx context.Context, opt Options, consume Consume, client string) (
 		if err == nil {
 			s.Close()
 		}
-		err = context.Cause(setup)
+		if err = setup.Err(); errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("the broker did not respond in time; check that url has its AMQP port")
+		}
 	}
 	if err != nil {
 		s.conn.Close()

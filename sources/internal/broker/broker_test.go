@@ -123,12 +123,16 @@ func TestBacklogIsReportedWhileNoMessageArrives(t *testing.T) {
 func TestSilentBrokerTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opt := Options{dial: func(context.Context) (net.Conn, error) { conn, _ := net.Pipe(); return conn, nil }}
-		err := Probe(t.Context(), opt, func(_ context.Context, conn net.Conn, _ Options, _ string) (Consumer, error) {
-			_, err := conn.Read(make([]byte, 1))
-			return nil, err
-		})
-		if !strings.Contains(fmt.Sprint(err), "did not respond within 30s") {
-			t.Error(err)
+		for _, limit := range []time.Duration{time.Second, time.Hour} {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			start := time.Now()
+			err := Probe(ctx, opt, func(_ context.Context, conn net.Conn, _ Options, _ string) (Consumer, error) {
+				_, err := conn.Read(make([]byte, 1))
+				return nil, err
+			})
+			if cancel(); !strings.Contains(fmt.Sprint(err), "check that url has its AMQP port") || time.Since(start) != min(limit, connectTimeout) {
+				t.Errorf("after %v: %v", time.Since(start), err)
+			}
 		}
 	})
 }
