@@ -137,7 +137,7 @@ func (c *ingest) afterStored(p *partition, a admitted, stored time.Time) admitte
 
 func (c *ingest) reportGap(p *partition, b *record.Batch) {
 	if b.Gap != "" {
-		c.opt.Log.Error("records lost: the source deleted them before they were read", "partition", p.id.String(), "from", b.First, "to", b.Next, "records", b.Next-b.First, "reason", b.Gap)
+		c.opt.Log.Error("records lost: the source reported a gap", "partition", p.id.String(), "from", b.First, "to", b.Next, "records", b.Next-b.First, "reason", b.Gap)
 		c.opt.Metrics.gap(c.opt.Stream, b)
 	}
 }
