@@ -57,9 +57,9 @@ func (r root) inside(args ...string) string {
 	return r.must(append([]string{"chroot", r.path()}, args...)...)
 }
 
-// ownedByTools are files that dpkg, rpm, useradd and userdel write for themselves.
+// ownedByTools are files that dpkg, rpm, useradd, userdel and systemd-analyze write for themselves.
 var ownedByTools = []string{"/var/lib/dpkg", "/var/lib/rpm", "/root/.rpmdb", "/usr/lib/sysimage/rpm", "/var/log", "/var/cache/ldconfig",
-	"/etc/passwd-", "/etc/group-", "/etc/shadow-", "/etc/gshadow-", "/etc/subuid-", "/etc/subgid-", "/etc/.pwd.lock"}
+	"/etc/passwd-", "/etc/group-", "/etc/shadow-", "/etc/gshadow-", "/etc/subuid-", "/etc/subgid-", "/etc/.pwd.lock", "/run/systemd/systemd-units-load"}
 
 // left lists what differs from this machine's file system in content or existence.
 func (r root) left() (names []string) {
