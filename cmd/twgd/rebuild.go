@@ -164,7 +164,7 @@ func writeRebuild(to io.Writer, r pipeline.RebuildResult) error {
 		line("sink %s: %s rebuilt (%d previously rejected), %d rejected (%d removed), %s without a matching column",
 			s.Sink, plural.Count(s.Rows, "row"), s.Repaired, s.Rejected, s.Removed, plural.Count(s.Misfits, "value"))
 		if s.Filtered > 0 {
-			line("  %s filtered out by the query", plural.Count(s.Filtered, "record"))
+			line("  the query yields no row for %s", plural.Count(s.Filtered, "record"))
 		}
 		for _, p := range s.Problems {
 			line("  not rebuilt: %s", p)
