@@ -75,9 +75,11 @@ func (f *Function) exchange(parent context.Context, request arrow.RecordBatch, a
 	switch {
 	case parent.Err() != nil:
 		return parent.Err()
+	case ended != nil && ended != io.EOF && expired(parent):
+		return context.DeadlineExceeded
 	case ended != nil && ended != io.EOF:
 		s := status.Convert(ended)
-		if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) { // the server may have ended the call first, with any code
+		if expired(ctx) { // the server may have ended the call first, with any code
 			s = status.FromContextError(context.DeadlineExceeded)
 		}
 		return f.failed(conn, s)
@@ -85,6 +87,12 @@ func (f *Function) exchange(parent context.Context, request arrow.RecordBatch, a
 		return err
 	}
 	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf("sidecar %s gave a wrong answer: %.400s", f.config.To, err.Error())}
+}
+
+// expired reports whether the deadline of ctx has passed. gRPC may notice that before ctx does.
+func expired(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && !time.Now().Before(deadline)
 }
 
 // send ignores errors, since gRPC reports their cause to the receiver.

@@ -206,6 +206,11 @@ func TestFailuresRejectNothing(t *testing.T) {
 	}
 }
 
+// lateTimer is a context whose deadline has passed, but whose timer has not fired yet.
+type lateTimer struct{ context.Context }
+
+func (lateTimer) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
 func TestHangingAndUnreachableSidecar(t *testing.T) {
 	var hangs atomic.Bool
 	f, stop := serve(t, func(s exchange, request arrow.RecordBatch) error {
@@ -226,6 +231,7 @@ func TestHangingAndUnreachableSidecar(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	expect(short, "[] context deadline exceeded")
+	expect(lateTimer{t.Context()}, "[] context deadline exceeded")
 	patient := f.config.Timeout
 	f.config.Timeout = config.Duration(10 * time.Millisecond)
 	expect(t.Context(), "did not answer within 10ms")
