@@ -77,6 +77,29 @@ func TestRewriteKeepsTheUsersColumns(t *testing.T) {
 	d.ask("SELECT _twg_index, qty, note FROM orders", "0|3|checked")
 }
 
+func TestOnlyDerivedColumnsGetAComment(t *testing.T) {
+	const comment = "SELECT col_description(attrelid, attnum) FROM pg_attribute WHERE attrelid = 'orders'::regclass AND attname = 'qty'"
+	d := newDatabase(t, server)
+	commits(t, quantities(t, d.opened(unnested), []int64{1}))
+	d.ask(comment, addedComment)
+
+	d = newDatabase(t, server)
+	s := d.opened(func(o *Options) { o.ValueAs = Typed })
+	d.exec("ALTER TABLE orders ADD qty bigint; COMMENT ON COLUMN orders.qty IS 'pieces'")
+	b := batchOf(orders0, 0, 1, []record.Record{{Value: []byte("v")}})
+	b.Values = column.NewBatch(&column.Shape{Fields: []column.Field{{Name: "qty", Type: column.Type{Kind: column.Int64}}}})
+	b.Values.Column(0).AppendInt64(5)
+	b.Values.EndRows(1)
+	l := newLoad(s, s.table().layout)
+	t.Cleanup(l.Discard)
+	if err := l.Add(b); err != nil {
+		t.Fatal(err)
+	}
+	commits(t, l)
+	d.ask("SELECT qty FROM orders", "5")
+	d.ask(comment, "pieces")
+}
+
 func TestUnnestedRowsNeedTheirKey(t *testing.T) {
 	d := newDatabase(t, server)
 	const noIndex = "no unique index on exactly (_twg_record_id, _twg_index)"

@@ -381,8 +381,10 @@ func (s *Sink) addColumns(ctx context.Context, t *table, columns []target) error
 	}
 	return s.session(ctx, "add columns to "+t.name.String(), func(ss *session) error {
 		steps := append(begin(ss.timeout), sql("SET LOCAL lock_timeout = '200ms'"), sql(addColumnsSQL(t, columns)))
-		for _, c := range columns {
-			steps = append(steps, sql("COMMENT ON COLUMN "+t.name.sql()+"."+quote(c.name)+" IS "+literal(addedComment)))
+		if s.opts.Derived { // see obsoleteColumns
+			for _, c := range columns {
+				steps = append(steps, sql("COMMENT ON COLUMN "+t.name.sql()+"."+quote(c.name)+" IS "+literal(addedComment)))
+			}
 		}
 		_, err := ss.batch(ctx, append(steps, sql("COMMIT"))...)
 		return err
