@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/stream-arrow/twgd/internal/httpretry"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/pulsar/internal/control"
 )
@@ -115,7 +116,7 @@ func (o *oauthTokens) endpoint(ctx context.Context) (string, error) {
 
 // httpError marks err as blocked unless the failure may be temporary.
 func httpError(response *http.Response, err error) error {
-	if response.StatusCode >= 500 || response.StatusCode == http.StatusTooManyRequests {
+	if httpretry.Temporary(response.StatusCode) {
 		return err
 	}
 	return driver.Blocked(err)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/stream-arrow/twgd/internal/httpretry"
 	"github.com/stream-arrow/twgd/internal/oauth"
 )
 
@@ -67,7 +68,7 @@ func responseError(status int, body []byte, secrets ...string) error {
 		f.kind, f.text = ErrRefused, f.text+"; check catalog.token, catalog.oauth2 or catalog.sigv4"
 	case status == http.StatusForbidden:
 		f.kind, f.text = ErrRefused, f.text+"; check the credentials and their privileges"
-	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
+	case !httpretry.Temporary(status):
 		f.kind = ErrRefused
 	}
 	return f
