@@ -13,13 +13,13 @@ import (
 
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/internal/marks"
 )
 
 const (
 	version    = 1
 	stepFolder = "plan/"
-	markFolder = "stored/"
-	markName   = markFolder + "%03d-%020d"
+	markFolder = marks.Folder("stored/")
 	maxStep    = 256 << 20 // bytes of JSON
 
 	// keep is the number of steps that are never deleted. Raw can lose its last write in a power failure.
@@ -144,27 +144,9 @@ func (st planStore) add(ctx context.Context, s *step) error {
 	return nil
 }
 
-// marks returns each shard's first item that raw may lack, and the names of outdated marks.
-func (st planStore) marks(ctx context.Context) (stored map[int]uint64, outdated []string, err error) {
-	names, err := st.List(ctx, markFolder)
-	stored = map[int]uint64{}
-	for _, name := range names {
-		var shard int
-		var item uint64
-		if _, err := fmt.Sscanf(name, markFolder+"%d-%d", &shard, &item); err != nil {
-			continue
-		}
-		if earlier, ok := stored[shard]; ok {
-			outdated = append(outdated, fmt.Sprintf(markName, shard, earlier))
-		}
-		stored[shard] = item
-	}
-	return stored, outdated, err
-}
-
 // checkPruned returns an error unless the marks show that raw has everything before a plan.
 func (st planStore) checkPruned(ctx context.Context, p plan) error {
-	stored, _, err := st.marks(ctx)
+	stored, _, err := markFolder.List(ctx, st)
 	for shard, start := range p[0].Before {
 		if err == nil && stored[shard] < start {
 			err = corrupt("%s is missing", stepName(p[0].Sequence-1))
@@ -175,13 +157,13 @@ func (st planStore) checkPruned(ctx context.Context, p plan) error {
 
 // prune publishes this node's progress, deletes the steps that all shards have passed, and returns the rest.
 func (st planStore) prune(ctx context.Context, p plan, progress map[int]uint64) (plan, error) {
-	stored, obsolete, err := st.marks(ctx)
+	stored, obsolete, err := markFolder.List(ctx, st)
 	if err != nil {
 		return nil, err
 	}
 	for shard, item := range progress {
 		if item > stored[shard] {
-			if err := st.Create(ctx, fmt.Sprintf(markName, shard, item), []byte{version}); err != nil && !errors.Is(err, fs.ErrExist) {
+			if err := markFolder.Add(ctx, st, shard, item); err != nil {
 				return nil, err
 			}
 			stored[shard] = item

@@ -161,7 +161,7 @@ func (c *Catalog) Commit(ctx context.Context, change Change) error {
 
 // makeSnapshot adds the compacted state to an object.
 func (c *Catalog) makeSnapshot(ctx context.Context, o *object) error {
-	read, _, err := c.marks(ctx)
+	read, _, err := markFolder.List(ctx, c.store)
 	if err != nil {
 		return err
 	}
