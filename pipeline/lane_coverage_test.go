@@ -103,3 +103,13 @@ func TestFaultN5BehindWhileAway(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleSinkThatIsNotDurableIsRefilledSoon(t *testing.T) {
+	withLane(t, false, lane.Options{NotDurable: true}, pipeline.IntakeOptions{}, func(h *fixture) {
+		h.src.Poll(orders, h.assign(orders), 0, 10)
+		time.Sleep(5 * time.Second)
+		h.table.Forget(orders, sp(5, 10))
+		time.Sleep(90 * time.Second)
+		rows(t, h.table, orders, 0, 10)
+	})
+}

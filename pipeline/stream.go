@@ -407,7 +407,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      o.noted(c.Name),
 		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
-		Values:     values, Table: o.tables.tap(c.Name), Misfits: o.misfits, Traces: s.opt.Traces,
+		Values:     values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if o.relay != nil {

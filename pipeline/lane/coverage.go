@@ -76,7 +76,7 @@ func (l *Lane) unknown() (out []record.Partition) {
 		case !c.known && c.live:
 			out = append(out, p)
 		case g == nil || len(again) == manyAgain:
-		case c.doubtful(links, now), c.othersFill(record.Span{From: g.raw.From, To: g.from}, now):
+		case c.doubtful(links, now), l.opt.NotDurable && c.known && now.Sub(c.asked) >= askAgainIfNotDurable, c.othersFill(record.Span{From: g.raw.From, To: g.from}, now):
 			again = append(again, p)
 		}
 	}
@@ -252,6 +252,10 @@ type question struct {
 
 // askAgain is how long the coverage of a table is believed while no new connection to it is made.
 const askAgain = 10 * time.Minute
+
+// askAgainIfNotDurable applies where any crash of the destination can lose rows. An idle sink opens no
+// new connection, so nothing else would reveal that.
+const askAgainIfNotDurable = 30 * time.Second
 
 // doubtful reports whether a table has to be asked again. If rows are written, their receipts
 // answer. Partitions that another process fills are for that process to ask about.

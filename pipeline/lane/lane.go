@@ -56,6 +56,9 @@ type Options struct {
 	// Moved is nil unless the stream has no raw. It is called after the known coverage may have changed.
 	Moved func()
 
+	// NotDurable means that a crash of the destination can lose committed rows.
+	NotDurable bool
+
 	// Table is nil unless the stream has derived tables and the sink is typed.
 	Table *tables.Tap
 
