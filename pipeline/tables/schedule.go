@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,7 +52,7 @@ func (s *schedule) with(span record.Span, plan string) []Switch {
 
 func (s *schedule) valid() bool {
 	return len(s.Switches) > 0 && s.Switches[0].From == 0 &&
-		slices.IsSortedFunc(s.Switches, func(a, b Switch) int { return int(min(max(a.From-b.From, -1), 1)) }) &&
+		slices.IsSortedFunc(s.Switches, func(a, b Switch) int { return cmp.Compare(a.From, b.From) }) &&
 		!slices.ContainsFunc(s.Switches, func(w Switch) bool { return len(w.Plan) != 32 || strings.Trim(w.Plan, "0123456789abcdef") != "" })
 }
 

@@ -30,7 +30,7 @@ func (d *offsetDecoder) decode(b *sinks.Batch) (Slice, bool) {
 func (d *offsetDecoder) derive(t *testing.T, w *Worker, b *sinks.Batch) Slice {
 	t.Helper()
 	for {
-		if s, ok := w.Derive(t.Context(), b, Decoding{Decode: d.decode}); ok {
+		if s, ok := w.Derive(t.Context(), b, Decoding{Decode: d.decode, Refresh: func(context.Context) (bool, error) { return false, nil }}); ok {
 			return s
 		}
 		if needed, err := w.Prepare(t.Context()); !needed || err != nil {

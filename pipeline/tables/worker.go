@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,6 +87,18 @@ func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Sl
 		share = false
 		s, err = w.derive(ctx, p, part, d, share)
 	}
+	// Without records a mistake blocks nothing, since later ones may bring the columns. If another plan takes
+	// over instead, it may do so inside a file, whose slices must all have that plan's columns.
+	for next := until; errors.As(err, new(*TableError)) && len(s.Rows.Records) == 0; {
+		if next == math.MaxInt64 {
+			none := sql.Rows{Values: column.NewBatch(w.tap.graph.shapeOf(nil, 0))}
+			s, err = derived{Result: sql.Result{Rows: none}}.into(s, d), nil
+		} else if p, next = w.planAt(all.Partition, next); w.pending != nil {
+			return s, false
+		} else {
+			s, err = w.derive(ctx, p, part, d, false)
+		}
+	}
 	for errors.Is(err, sql.ErrTooLarge) && len(s.Rows.Records) > 1 { // a single record is rejected instead
 		part = upTo(part, s.Rows.Records[len(s.Rows.Records)/2].Offset)
 		s, err = w.derive(ctx, p, part, d, share)
@@ -130,7 +143,7 @@ func (w *Worker) Trim(most int64) (held int64) {
 }
 
 func firstAt(b *sinks.Batch, offset int64) int {
-	n, _ := slices.BinarySearchFunc(b.Records, offset, func(r record.Record, offset int64) int { return int(min(max(r.Offset-offset, -1), 1)) })
+	n, _ := slices.BinarySearchFunc(b.Records, offset, func(r record.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
 	return n
 }
 
@@ -270,9 +283,6 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 			last, err = w.run(ctx, n, above, false)
 		} else {
 			last, err = g.shared.node(e, n.key).get(func() (derived, error) { return w.run(ctx, n, above, true) })
-		}
-		if errors.As(err, new(*TableError)) && len(s.Rows.Records) == 0 { // later records may bring the columns
-			return derived{Result: sql.Result{Rows: sql.Rows{Values: column.NewBatch(g.shapeOf(nil, 0))}}}.into(s, d), nil
 		}
 		if err != nil {
 			return s, err
