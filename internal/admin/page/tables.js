@@ -23,5 +23,5 @@ function tableGraph(s) {
   tree.tabIndex = 0;
   tree.setAttribute("role", "region");
   tree.setAttribute("aria-label", "Tables of " + s.name);
-  return [element("div", undefined, "tables", element("h2", "Tables, with counts since the nodes started"), tree)];
+  return [element("div", undefined, "tables", element("h2", "Tables, with counts since the stream started"), tree)];
 }
