@@ -84,15 +84,24 @@ func refuseVolatile(k *SinkConfig, traits tables.Traits) string {
 // checkFormerTables refuses a sink that has taken a derived table, and is now configured to take records.
 func (s *Config) checkFormerTables(ctx context.Context, bucket objstore.Bucket) error {
 	for i := range s.Sinks {
-		if k := &s.Sinks[i]; s.TableOf(k) == "" {
-			if had, err := tables.HasPlans(ctx, bucket, s.Name, k.Name); err != nil {
-				return err
-			} else if had {
-				return fmt.Errorf("stream %s %w to start: sink %s has rows of a derived table; restore its from, or give it a new name and a new destination", s.Name, ErrRefused, k.Name)
-			}
+		if why, err := s.refuseFormerTable(ctx, bucket, &s.Sinks[i]); err != nil {
+			return err
+		} else if why != "" {
+			return fmt.Errorf("stream %s %w to start: %s", s.Name, ErrRefused, why)
 		}
 	}
 	return nil
+}
+
+// refuseFormerTable returns why a sink cannot take the stream's records, or "".
+func (s *Config) refuseFormerTable(ctx context.Context, bucket objstore.Bucket, k *SinkConfig) (string, error) {
+	if s.TableOf(k) != "" {
+		return "", nil
+	}
+	if had, err := tables.HasPlans(ctx, bucket, s.Name, k.Name); err != nil || !had {
+		return "", err
+	}
+	return "sink " + k.Name + " has rows of a derived table; restore its from, or give it a new name and a new destination", nil
 }
 
 // derivation is the derived tables of an open stream. It is nil if there are none.

@@ -129,6 +129,11 @@ func (r *rebuilder) selected() []record.Partition {
 // open connects to a sink and adds its job.
 func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 	stream := r.Config.Name
+	if why, err := r.Config.refuseFormerTable(ctx, r.Bucket, c); err != nil {
+		return err
+	} else if why != "" {
+		return &RequestError{Unsafe: true, Text: why}
+	}
 	r.opt.Progress("opening sink " + c.Name)
 	sink, err := c.Options.New(ctx, sinks.Deps{Stream: stream, Name: c.Name, StreamID: streamID(r.Bucket, stream),
 		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: cmp.Or(r.opt.Log, slog.New(slog.DiscardHandler)).With("sink", c.Name), Indexed: r.Config.traitsOf(c).Indexed})

@@ -190,3 +190,16 @@ func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
 	l.edited(file, "e + 1", "ee + 1")
 	l.wants(exitDone, []string{"warning: ", `has no column "ee"`, "will block"}, "reload", "-c", file)
 }
+
+func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select n from orders where n > 5"`)
+	l.edited(file, "from: t, parquet: {", "from: t, parquet: {rows: typed, ")
+	l.produceNumbers(1, 6)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.edited(file, "{name: lake, from: t,", "{name: lake,")
+	l.wants(exitRefused, []string{"has rows of a derived table"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.edited(file, "{name: lake,", "{name: lake, from: t,")
+	l.auditsAs(file, tables.Counts{Written: 1, Filtered: 1})
+}
