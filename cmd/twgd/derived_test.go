@@ -57,8 +57,10 @@ func TestEditedQueryAppliesFromAnOffsetUntilRebuilt(t *testing.T) {
 	l.auditsAs(file, tables.Counts{Written: 3, Filtered: 6, Rejected: 1, Rules: map[string]int64{"small": 1}})
 
 	l.edited(file, "n > 5", "n < 5 and e <> 10")
-	l.wants(exitAudit, []string{"applies another query", "from offset 4"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exitRefused, []string{"applies other queries", "twgd reload"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.auditsAs(file, tables.Counts{Written: 3, Filtered: 6, Rejected: 1, Rules: map[string]int64{"small": 1}})
 	l.wants(exitDone, nil, "reload", "-c", file)
+	l.wants(exitDone, []string{"4 rows rebuilt (1 previously rejected)"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.produceNumbers(3, 7)
 	l.covered(6)
 	l.auditsAs(file, tables.Counts{Written: 6, Filtered: 12})

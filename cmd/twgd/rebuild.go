@@ -41,6 +41,9 @@ func sinkRebuild() *cobra.Command {
 				if c.options.Reopen, err = c.reopener(nodes); err != nil {
 					return none, err
 				}
+				if err := nodes.checkQueries(cmd.Context()); err != nil {
+					return none, err
+				}
 			}
 			return nodes.raw.Rebuild(cmd.Context(), sink, c.options)
 		})

@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +38,8 @@ type streamAction struct {
 type streamAnswer struct {
 	Runs bool `json:"runs"` // the stream is configured on the node
 	Busy bool `json:"busy"` // ask again with the same token
+
+	Queries string `json:"queries,omitempty"` // see queriesOf
 }
 
 // streamReport sums up the answers of all nodes.
@@ -43,6 +47,8 @@ type streamReport struct {
 	Cluster     bool     `json:"cluster"`
 	Runs        bool     `json:"runs"` // on at least one node
 	Unreachable []string `json:"unreachable"`
+
+	Queries map[string]string `json:"queries,omitempty"` // by node that runs the stream
 }
 
 // streamNodes gives a command access to the nodes that run a stream.
@@ -95,6 +101,29 @@ func (s *streamNodes) reachAll(ctx context.Context, action string, othersStopped
 	return &pipeline.RequestError{Unsafe: true, Text: "a node could keep writing the old type or query: " + why}
 }
 
+// queriesOf returns a digest of a stream's tables and of the sinks that take them.
+func queriesOf(s *pipeline.Config) string {
+	from := map[string]string{}
+	for i := range s.Sinks {
+		if table := s.TableOf(&s.Sinks[i]); table != "" {
+			from[s.Sinks[i].Name] = table
+		}
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", s.Tables, from)))
+}
+
+// checkQueries fails if a node would put other queries into effect. A node records its plan only once it is
+// assigned a partition, which may be after a rebuild has ended.
+func (s *streamNodes) checkQueries(ctx context.Context) error {
+	r, err := s.send(ctx, actionPing)
+	for _, node := range slices.Sorted(maps.Keys(r.Queries)) {
+		if r.Queries[node] != queriesOf(s.raw.Config) {
+			return &pipeline.RequestError{Unsafe: true, Text: "node " + node + " applies other queries than this configuration; run `twgd reload` on every node, and rebuild again"}
+		}
+	}
+	return err
+}
+
 // relayAction is the socket command. It returns when no node is busy with the action any more.
 func (n *node) relayAction(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
 	var a streamAction
@@ -103,10 +132,13 @@ func (n *node) relayAction(ctx context.Context, args json.RawMessage, _ func(any
 	}
 	question := strings.Join([]string{askStream, a.Action, rand.Text(), a.Stream}, " ")
 	for {
-		report, busy := streamReport{Cluster: n.part != nil}, false
+		report, busy := streamReport{Cluster: n.part != nil, Queries: map[string]string{}}, false
 		askAll(ctx, n, question, func(node string, answer streamAnswer, err error) {
 			if err != nil {
 				report.Unreachable = append(report.Unreachable, fmt.Sprintf("node %s: %v", node, err))
+			}
+			if answer.Runs {
+				report.Queries[node] = answer.Queries
 			}
 			report.Runs, busy = report.Runs || answer.Runs, busy || answer.Busy
 		})
@@ -127,7 +159,14 @@ func (n *node) answerAction(ctx context.Context, action, token, name string) ([]
 	i := slices.IndexFunc(all, func(s *pipeline.Stream) bool { return s.Name() == name })
 	answer := streamAnswer{Runs: i >= 0}
 	switch {
-	case i < 0 || action == actionPing:
+	case i < 0:
+	case action == actionPing:
+		n.mu.Lock()
+		streams := n.current.Streams
+		n.mu.Unlock()
+		if j := slices.IndexFunc(streams, func(s pipeline.Config) bool { return s.Name == name }); j >= 0 {
+			answer.Queries = queriesOf(&streams[j])
+		}
 	case action == actionSync:
 		if err := all[i].SyncCounts(ctx); err != nil {
 			return nil, err
@@ -160,6 +199,6 @@ func (n *node) reopen(name string) bool {
 		return ctx == nil // no stream has started yet
 	}
 	n.streams.replace(n.current.Streams, func(other string) bool { return other != name })
-	n.log.Info("stream restarted to apply a new column type", "stream", name, "event", true)
+	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)
 	return true
 }
