@@ -203,10 +203,17 @@ func FuzzApply(f *testing.F) {
 	for _, log := range filled(f).log[:4] {
 		f.Add(log.Data)
 	}
+	f.Add([]byte("0"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := filled(t)
 		s.apply(data)
 		s.apply(data)
+		if s.f.mu.halted != nil {
+			if _, err := s.f.Snapshot(); !errors.Is(err, ErrHalted) {
+				t.Errorf("a halted state machine answers a snapshot request with %v", err)
+			}
+			return
+		}
 		if err := restore(New(), snapshotOf(t, s.f)); err != nil {
 			t.Error(err)
 		}
