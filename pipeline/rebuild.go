@@ -65,16 +65,9 @@ func (s *RawReader) Rebuild(ctx context.Context, sink string, o RebuildOptions) 
 	if err := r.check(ctx); err != nil {
 		return r.result, err
 	}
-	j := r.jobs[0]
-	if !j.Table.Derives() {
-		err = r.run(ctx)
-		return r.result, err
-	}
-	if err = r.replan(ctx, j); err == nil {
-		err = r.run(ctx)
-	}
-	if err == nil {
-		err = r.confirmPlan(ctx, j)
+	r.replans = r.jobs[0].Table.Derives()
+	if err = r.run(ctx); err == nil && r.replans {
+		err = r.confirmPlan(ctx, r.jobs[0])
 	}
 	return r.result, err
 }
@@ -87,6 +80,7 @@ type rebuilder struct {
 	requests   int                // to forget records, before raw was first read
 	jobs       []*rebuild.Job
 	derived    *derivation
+	replans    bool // the configured plans replace the recorded ones
 	result     RebuildResult
 }
 
@@ -200,6 +194,11 @@ func (r *rebuilder) run(ctx context.Context) (err error) {
 	defer r.opt.SyncCounts(ctx)
 	complete := len(r.result.Problems) == 0
 	for _, j := range r.jobs {
+		if r.replans {
+			if err := r.replan(ctx, j); err != nil {
+				return err
+			}
+		}
 		r.opt.SyncCounts(ctx)
 		done, err := j.Run(ctx, lease)
 		r.result.Sinks = append(r.result.Sinks, done)

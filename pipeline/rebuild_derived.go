@@ -17,6 +17,11 @@ import (
 // replan gives the configured plan to all records of a job. Nodes then restart the stream, so that none
 // writes rows of an earlier plan behind the rebuild.
 func (r *rebuilder) replan(ctx context.Context, j *rebuild.Job) error {
+	for _, p := range j.Partitions { // fails if the sink's rows have another key, or come from no table
+		if _, _, err := j.Table.Switches(ctx, p); err != nil {
+			return err
+		}
+	}
 	if err := r.alterDerived(ctx, j); err != nil {
 		return err
 	}

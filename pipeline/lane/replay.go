@@ -3,7 +3,6 @@ package lane
 import (
 	"context"
 
-	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -22,11 +21,4 @@ func noteReplay(ctx context.Context, r sinks.Receipt) (replayed bool) {
 		committed(r)
 	}
 	return replayed
-}
-
-// Sift splits a batch into rows and rejects exactly as a lane does, and fetches schemas as needed. It
-// calls f with consecutive slices of bounded size, which are valid during the call. d is nil for a sink
-// that stores values as bytes. A maxRecord of 0 means no limit.
-func Sift(ctx context.Context, d *schema.BatchDecoder, all *sinks.Batch, maxRecord int64, f func(*sinks.Batch, []sinks.Reject) error) error {
-	return siftAll(ctx, newDecoder(d, nil, false), all, maxRecord, maxSlice, func(s sifted) error { return f(s.rows, s.rejects) })
 }

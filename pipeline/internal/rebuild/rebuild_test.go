@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/parquet"
@@ -86,7 +87,7 @@ func (f *fixture) add(first int64, inRaw, inFile string) {
 	if f.Values == nil {
 		must(f.t, w.Add(rows))
 	} else {
-		must(f.t, lane.Sift(ctx, f.Values.Decoder(false), rows, 0, func(slice *sinks.Batch, _ []sinks.Reject) error { return w.Add(slice) }))
+		must(f.t, lane.NewDeriver(f.Values, nil, 0).Derive(ctx, rows, func(s tables.Slice) error { return w.Add(s.Rows) }))
 	}
 	_, err = w.Commit(ctx, nil)
 	must(f.t, err)
