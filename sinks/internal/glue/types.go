@@ -52,7 +52,7 @@ func parseType(text string) (Type, error) {
 	return t, err
 }
 
-var typeName = regexp.MustCompile(`^ *([A-Za-z]+ *(?:\([0-9, ]+\))?) *`)
+var typeName = regexp.MustCompile(`^ *([A-Za-z]+ *(?:\( *[0-9][0-9, ]*\))?) *`)
 
 // cutType parses the type at the start of text.
 func cutType(text string) (t Type, rest string, err error) {

@@ -52,6 +52,7 @@ func TestInvalidTypes(t *testing.T) {
 
 func FuzzParseType(f *testing.F) {
 	f.Add("struct<a:array<decimal(3, 1)>, b:map<string,uniontype<int,date>>>")
+	f.Add("array<a( )>")
 	f.Fuzz(func(t *testing.T, text string) {
 		parsed, err := parseType(text)
 		if err != nil {
