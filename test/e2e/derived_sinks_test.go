@@ -267,7 +267,7 @@ func TestIcebergRebuildAppliesAnEditedQuery_Long(t *testing.T) {
 	b.edit()
 	for _, k := range b.sinks {
 		b.send(300, false) // the node commits these beside the rebuild
-		if code, out := b.node.Ask("sink", "rebuild", "s/"+k.Name); code != 0 || !strings.Contains(out, "filtered out") {
+		if code, out := b.node.Ask("sink", "rebuild", "s/"+k.Name); code != 0 || !strings.Contains(out, "yields no row") {
 			t.Fatalf("the rebuild of %s exits with code %d:\n%s", k.Name, code, out)
 		}
 	}

@@ -62,7 +62,8 @@ func TestOneNodeGrowsIntoThree_Long(t *testing.T) {
 	if code := single.Run(20 * time.Second); code != 5 || !strings.Contains(single.Log(), "moved this data") {
 		t.Errorf("a node with the old locations exits with code %d", code)
 	}
-	if left := slices.Sorted(maps.Keys(harness.Digests(t, suite.Local(t, oldRaw)))); !slices.Equal(left, []string{"/s/_layout", "/s/_migration", "/s/lock"}) {
+	isProbe := func(name string) bool { return strings.HasPrefix(name, "/_probe") } // a kill can leave one behind
+	if left := slices.DeleteFunc(slices.Sorted(maps.Keys(harness.Digests(t, suite.Local(t, oldRaw)))), isProbe); !slices.Equal(left, []string{"/s/_layout", "/s/_migration", "/s/lock"}) {
 		t.Errorf("the old raw has %q", left)
 	}
 	if left := harness.Digests(t, suite.Local(t, oldLake)); len(left) != 1 {
