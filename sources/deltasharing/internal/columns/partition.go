@@ -2,15 +2,14 @@ package columns
 
 import (
 	"errors"
-	"math/big"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
 var errValue = errors.New("invalid value")
@@ -37,7 +36,7 @@ func parsePartition(t arrow.DataType, text string) (_ arrow.Array, err error) {
 	case *array.TimestampBuilder:
 		err = appendTimestamp(b, text)
 	case *array.Decimal128Builder:
-		err = appendDecimal(b, t.(*arrow.Decimal128Type), text)
+		err = filerows.AppendDecimal(b, text)
 	default:
 		if err = errValue; text != array.NullValueStr && t.ID() != arrow.NULL {
 			err = b.AppendValueFromString(text)
@@ -55,20 +54,4 @@ func appendTimestamp(b *array.TimestampBuilder, text string) error {
 		}
 	}
 	return errValue
-}
-
-var decimalText = regexp.MustCompile(`^[+-]?\d{0,80}\.?\d{0,80}([eE][+-]?\d{1,2})?$`)
-
-// appendDecimal does not round, unlike Arrow's parser.
-func appendDecimal(b *array.Decimal128Builder, t *arrow.Decimal128Type, text string) error {
-	if !decimalText.MatchString(text) {
-		return errValue
-	}
-	power := func(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
-	v, ok := new(big.Rat).SetString(text)
-	if !ok || !v.Mul(v, new(big.Rat).SetInt(power(t.Scale))).IsInt() || v.Num().CmpAbs(power(t.Precision)) >= 0 {
-		return errValue
-	}
-	b.Append(decimal128.FromBigInt(v.Num()))
-	return nil
 }

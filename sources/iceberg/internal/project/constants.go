@@ -12,7 +12,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/iceberg-go"
 
@@ -114,7 +113,7 @@ func appendText(b array.Builder, text string) error {
 		b.Append(value)
 		return err
 	case *array.Decimal128Builder:
-		return appendDecimal(b, text)
+		return filerows.AppendDecimal(b, text)
 	case *array.TimestampBuilder:
 		at, err := time.Parse(time.RFC3339Nano, text)
 		if err != nil {
@@ -129,19 +128,6 @@ func appendText(b array.Builder, text string) error {
 	default:
 		return b.AppendValueFromString(text)
 	}
-	return nil
-}
-
-// appendDecimal avoids Arrow's parser, which rounds.
-func appendDecimal(b *array.Decimal128Builder, text string) error {
-	n, ok := new(big.Rat).SetString(text)
-	if ok {
-		n.Mul(n, new(big.Rat).SetInt(powerOfTen(int(b.Type().(*arrow.Decimal128Type).Scale))))
-	}
-	if !ok || !n.IsInt() || n.Num().BitLen() > 127 {
-		return strconv.ErrRange
-	}
-	b.Append(decimal128.FromBigInt(n.Num()))
 	return nil
 }
 
