@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -38,12 +37,9 @@ func (r *rebuilder) replan(ctx context.Context, j *rebuild.Job) error {
 
 // alterDerived type-checks the configured plan, and gives the columns of a database table its types.
 func (r *rebuilder) alterDerived(ctx context.Context, j *rebuild.Job) error {
-	var topics []record.Partition
+	topics := topicsOf(j.Partitions)
 	var shapes []*column.Shape
-	for _, p := range j.Partitions {
-		if p.Number, p.Generation = 0, 0; slices.Contains(topics, p) {
-			continue
-		}
+	for _, p := range topics {
 		shape, _, err := schema.TopicColumns(ctx, r.Bucket, r.Config.Name, p)
 		if err == nil && len(shape.Fields) > 0 {
 			shape, err = j.Table.Shape(ctx, shape)
@@ -53,7 +49,7 @@ func (r *rebuilder) alterDerived(ctx context.Context, j *rebuild.Job) error {
 		} else if err != nil {
 			return err
 		}
-		topics, shapes = append(topics, p), append(shapes, shape)
+		shapes = append(shapes, shape)
 	}
 	for i, p := range topics {
 		sink, err := sinks.ForTopic(ctx, j.Sink, p.Topic)

@@ -51,8 +51,10 @@ type tally struct {
 
 func (t *tally) take(s sifted) {
 	t.passed += s.passed
-	for i := range s.rows.Records {
-		if i == 0 || s.rows.Records[i].Offset != s.rows.Records[i-1].Offset {
+	if s.rows.Index() == nil {
+		t.records += len(s.rows.Records)
+	} else {
+		for range s.rows.EachRecord() {
 			t.records++
 		}
 	}
