@@ -205,3 +205,46 @@ func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
 	l.edited(file, "{name: lake,", "{name: lake, from: t,")
 	l.auditsAs(file, tables.Counts{Written: 1, Filtered: 1})
 }
+
+func TestRebuildIsRefusedWhileANodeHasOtherFunctions(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select e from elements"`)
+	l.edited(file, "    tables:", `    functions: [{name: f, takes: [bigint], returns: bigint, flight: {to: "grpc://127.0.0.1:1"}}]`+"\n    tables:") // never called
+	l.produceNumbers(1)
+	l.start(file)
+	l.covered(1)
+	l.wants(exitDone, []string{"3 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.edited(file, "returns: bigint", "returns: text")
+	l.wants(exitRefused, []string{"applies other queries"}, "sink", "rebuild", "-c", file, "orders/lake")
+}
+
+func TestRetypeRebuildsADerivedTable(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.derivedLake(`sql: "select v from orders"`)
+	l.edited(file, "list: json}", "list: json}, others: infer")
+	l.produce(`{"v": 1}`, `{"v": "x"}`)
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exitDone, []string{"2 rows rebuilt"}, "columns", "retype", "-c", file, "--column", "v", "--type", "text")
+	l.auditsAs(file, tables.Counts{Written: 2})
+}
+
+func TestAuditComparesNestedDerivedValues(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	schema := filepath.Join(l.dir, "order.avsc")
+	l.must(os.WriteFile(schema, []byte(`{"type": "record", "name": "O", "fields": [{"name": "m", "type": {"type": "map", "values": "long"}},
+		{"name": "l", "type": {"type": "array", "items": {"type": "record", "name": "I", "fields": [{"name": "f", "type": "float"}, {"name": "s", "type": "string"}]}}}]}`), 0o644))
+	file := l.decoding("one", `{format: avro, schema: "file://`+schema+`"}`, "")
+	l.edited(file, "    sinks: [{name: lake,", "    tables: [{name: t, sql: 'select m, l, l[1] as v from orders'}]\n    sinks: [{name: lake, from: t,")
+	l.produce("\x02\x02k\x0e\x00" + "\x04\xcd\xcc\xcc\x3d\x02a\xcd\xcc\xcc\x3d\x02b\x00") // {k: 7}, [{0.1, a}, {0.1, b}]
+	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.auditsAs(file, tables.Counts{Written: 1})
+	old, err := os.ReadFile(l.parquet()[0])
+	l.must(err)
+	l.edited(file, "l[1]", "l[2]")
+	l.wants(exitDone, nil, "sink", "rebuild", "-c", file, "orders/lake")
+	l.must(os.WriteFile(l.parquet()[0], old, 0o644))
+	l.wants(exitAudit, []string{`column v: at .s raw has "b", the sink has "a"`}, "audit", "-c", file, "--values")
+}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -101,7 +102,7 @@ func (s *streamNodes) reachAll(ctx context.Context, action string, othersStopped
 	return &pipeline.RequestError{Unsafe: true, Text: "a node could keep writing the old type or query: " + why}
 }
 
-// queriesOf returns a digest of a stream's tables and of the sinks that take them.
+// queriesOf returns a digest of a stream's tables, their functions, and the sinks that take them.
 func queriesOf(s *pipeline.Config) string {
 	from := map[string]string{}
 	for i := range s.Sinks {
@@ -109,7 +110,11 @@ func queriesOf(s *pipeline.Config) string {
 			from[s.Sinks[i].Name] = table
 		}
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", s.Tables, from)))
+	text := fmt.Appendf(nil, "%q %q", s.Tables, from)
+	for _, f := range s.Functions { // a module's folder and a sidecar's address may differ between nodes
+		text = fmt.Appendf(text, " %q %q %q %q %q %d %d", f.Name, f.Takes, f.Returns, filepath.Base(f.Wasm), f.Export, f.Fuel, f.Memory)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
 // checkQueries fails if a node would put other queries into effect. A node records its plan only once it is
