@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// MaxDelay is the longest delay that After returns, so that one wrong header cannot stop a client for good.
+// MaxDelay is the longest delay that After returns, so that one wrong header cannot stop a client permanently.
 const MaxDelay = time.Hour
 
 // Temporary reports whether a request that got this status may succeed later.
