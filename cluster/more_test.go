@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,29 +47,40 @@ func TestTuneSizeDownAndUp(t *testing.T) {
 
 func TestSubscribersHearOfTheRoleAndTheBudget(t *testing.T) {
 	bubble(t, func(l *lab) {
-		type told struct {
-			voter  bool
-			budget float64
+		var last atomic.Pointer[announced]
+		p := l.run("n1") // cannot found a cluster of three without its peers
+		p.n.Subscribe(func(voter bool, budget float64) { last.Store(&announced{voter, budget}) })
+		if first := last.Load(); first == nil || first.voter {
+			t.Fatalf("before the founding: %+v", first)
 		}
-		news := make(chan told, 10)
-		p := l.run("n1", alone)
-		p.n.Subscribe(func(voter bool, budget float64) { news <- told{voter, budget} })
-		if first := <-news; first.voter {
-			t.Errorf("before the founding: %+v", first)
-		}
-		f := func(want told) {
-			t.Helper()
-			for got := range news {
-				if got == want {
-					return
-				}
-			}
-		}
-		f(told{true, 0.5})
+		l.run("n2")
+		l.run("n3")
+		l.until(30*time.Second, "a voter's budget", func() bool { return *last.Load() == announced{true, 0.5} })
 		if err := p.n.Tune(l.ctx, settings.VoterBudget, "0.25"); err != nil {
 			t.Fatal(err)
 		}
-		f(told{true, 0.25})
+		l.until(5*time.Second, "the tuned budget", func() bool { return *last.Load() == announced{true, 0.25} })
+	})
+}
+
+func TestChangeDuringTheFirstCallReachesTheSubscriberLast(t *testing.T) {
+	bubble(t, func(l *lab) {
+		p := l.run("n1", alone)
+		l.until(5*time.Second, "serving", func() bool { return p.state() == "ok" })
+		var called atomic.Bool
+		var last atomic.Pointer[announced]
+		p.n.Subscribe(func(voter bool, budget float64) {
+			if !called.Swap(true) {
+				if err := p.n.Tune(l.ctx, settings.VoterBudget, "0.25"); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(5 * time.Second)
+			}
+			last.Store(&announced{voter, budget})
+		})
+		if got, want := *last.Load(), (announced{true, 0.25}); got != want {
+			t.Errorf("last call: got %+v, want %+v", got, want)
+		}
 	})
 }
 

@@ -143,10 +143,16 @@ func (n *Node) Starting() bool {
 // of its byte budget it may use. The calls come one after the other; f must return soon.
 func (n *Node) Subscribe(f func(voter bool, budget float64)) {
 	n.mu.Lock()
+	// f is registered only once it has the current values, so an older call cannot follow a newer one.
+	for current := false; !current; {
+		t := n.mu.told
+		n.mu.Unlock()
+		f(t.voter, t.budget)
+		n.mu.Lock()
+		current = n.mu.told == t
+	}
 	n.mu.subs = append(n.mu.subs, f)
-	t := n.mu.told
 	n.mu.Unlock()
-	f(t.voter, t.budget)
 }
 
 // notifySubscribers calls the subscribers if the role or the budget has changed.
