@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -156,9 +157,16 @@ func TestCaseK02LongerLogOfAnEarlierTerm(t *testing.T) {
 		}
 		all.Wait()
 		l := leaderOf(t, others(nodes, old)...)
-		for i := range 100 {
+		for i := range 99 {
 			l.mustSet("kept", fmt.Sprint(i))
 		}
+		// Automatic snapshots end at any index. This one is followed by exactly one entry, which
+		// replaces the rest of the old leader's log.
+		synctest.Wait()
+		if err := l.q.compact(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		l.mustSet("kept", "99")
 		within(t, 10*time.Second, "a snapshot behind which the log is gone", func() bool {
 			first, err := l.q.logs.FirstIndex()
 			return err == nil && first > 60
