@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"compress/zlib"
 	"context"
+	"encoding/json"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -65,10 +67,16 @@ func (r readers) read(t *testing.T, value string, headers ...record.Header) stri
 		return refused[0].Detail
 	}
 	s, _, errAudit := r.unframer.SchemaOf(t.Context(), visits.Topic, &b.Records[0])
-	if row := rows.Row(0).AppendJSON(nil); !bytes.Equal(row, shown) || errAudit != nil {
+	if row := rows.Row(0).AppendJSON(nil); !sameMembers(row, shown) || errAudit != nil {
 		t.Errorf("%q has the row %s; commands show %s, %v; the audit gets %v", value, row, shown, err, errAudit)
 	}
 	return s.Message + " " + string(shown)
+}
+
+// sameMembers reports whether two JSON objects differ at most in the order of their members.
+func sameMembers(a, b []byte) bool {
+	var x, y map[string]json.RawMessage
+	return json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
 }
 
 func deflate(value string) string {
@@ -98,6 +106,15 @@ func TestConfluentMessageIndexes(t *testing.T) {
 		newReaders(t, Frame{UnsignedIndexes: true}).read(t, id7+"\x01\x01"),
 	}, `p.Z {"z":1}`, `p.Z {"z":0}`, `p.A {"a":2}`, `p.A.B {"b":{"t":"x"}}`, `p.A {"a":3}`, "schema 7: message type not found",
 		"schema 7: invalid Protobuf message indexes; check the registry's confluent.indexes", `p.A {"a":0}`)
+}
+
+// A batch keeps its columns in the order in which they first appeared.
+func TestReadersAgreeAfterAnotherMessageType(t *testing.T) {
+	r := newReaders(t, Frame{})
+	same(t, []string{
+		r.read(t, id7+"\x02\x02\x30\x01"),
+		r.read(t, id7+"\x00\x30\x01"),
+	}, `p.A {"a":0,"_extra":{"@unknown":["p.A:6"]}}`, `p.Z {"z":0,"_extra":{"@unknown":["p.Z:6"]}}`)
 }
 
 func TestGlueFrame(t *testing.T) {
