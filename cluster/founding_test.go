@@ -69,10 +69,17 @@ func TestDeprecatedNames(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		l.until(5*time.Second, "a leader", func() bool { return p.state() == "ok" })
+		l.until(5*time.Second, "the settings", func() bool { return p.n.Settings()[settings.ReplaceAfter] != "" })
+		if s := p.n.Status().Settings; s[settings.Settle] != s[settings.ReplaceAfter] {
+			t.Errorf("the status of a new cluster has the settings %v", s)
+		}
 		if err := p.n.Tune(l.ctx, settings.Settle, "7m"); err != nil {
 			t.Fatal(err)
 		}
 		l.until(5*time.Second, "the alias sets its successor", func() bool { return p.n.Settings()[settings.ReplaceAfter] == "7m" })
+		if s := p.n.Status().Settings; s[settings.Settle] != "7m" {
+			t.Errorf("the status of a tuned cluster has the settings %v", s)
+		}
 		if s := p.n.Status(); s.Founding != s.ClusterID || s.Seats == nil || *s.Seats != 1 {
 			t.Errorf("founding %q, seats %v", s.Founding, s.Seats)
 		}

@@ -185,6 +185,9 @@ func (n *Node) Status() Status {
 	n.mu.Unlock()
 	s := Status{Name: n.o.Name, Size: n.size(), Incarnation: v.Facts.Incarnation, ClusterID: v.Facts.ClusterID.String(), ID: v.Me,
 		Members: n.Members(), Alarms: n.alarms.texts(), Settings: n.Settings(), Backup: n.backupState.status(), Dedup: n.claimsHeld()}
+	if value, ok := s.Settings[settings.ReplaceAfter]; ok {
+		s.Settings[settings.Settle] = value // its deprecated name
+	}
 	if a != nil {
 		s.FeatureLevel = new(settings.LevelOf(a.Settings))
 	}
