@@ -17,7 +17,7 @@ import (
 
 const (
 	currentChart  = "../chart"
-	releasedChart = "testdata/twgd-6662315.tgz" // "helm package" of that commit's chart
+	releasedChart = "testdata/twgd-0.1.0.tgz" // "helm package" of that release's chart
 
 	// The server lacks the custom resources of KEDA and the Prometheus operator.
 	builtInKinds = " --set podMonitor.enabled=false,recovery.keda.enabled=false"

@@ -15,9 +15,6 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// previousRelease is the commit of the last release, which has feature level 0.
-const previousRelease = "6662315"
-
 // rollout is a cluster under load whose nodes change their version.
 type rollout struct {
 	*fleet.Fleet
@@ -27,9 +24,9 @@ type rollout struct {
 	checks  int
 }
 
-func TestRollingUpgradeAndRollback(t *testing.T) {
-	t.Parallel()
-	old, err := servers.Release(t.Context(), previousRelease)
+// startRollout forms a cluster of a release, and returns it with that release's program.
+func startRollout(t *testing.T, release string) (_ *rollout, old string) {
+	old, err := servers.Release(t.Context(), release)
 	harness.Must(t, err)
 	stream := fleet.NewStream(t, suite, 3)
 	o := fleet.Options{Program: old, Nodes: 3, Backup: map[string]any{"to": suite.Bucket(t, "backups")}}
@@ -39,7 +36,25 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	stream.Produce(50)
 	r := &rollout{Fleet: f, t: t, stream: stream, traffic: f.Tenancy().Traffic(1, 10*time.Second)}
 	r.check("before the upgrade")
+	return r, old
+}
 
+func TestRollingUpgradeAndRollback(t *testing.T) {
+	t.Parallel()
+	r, old := startRollout(t, "0.2.0")
+	for _, program := range []string{suite.Program, old, suite.Program} {
+		r.mix(program)
+		r.finish(program)
+		r.levels(1, 1)
+	}
+	r.Judge(r.traffic, 50)
+	r.stream.Verify(r.Fleet)
+}
+
+// Release 0.1.0 has feature level 0.
+func TestRollingUpgradeAcrossFeatureLevels(t *testing.T) {
+	t.Parallel()
+	r, old := startRollout(t, "0.1.0")
 	r.mix(suite.Program)
 	r.refusesLevel()
 	r.finish(suite.Program)
@@ -55,8 +70,8 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	r.levels(1, 1)
 	r.refusesOldNode(old)
 
-	f.Judge(r.traffic, 50)
-	stream.Verify(f)
+	r.Judge(r.traffic, 50)
+	r.stream.Verify(r.Fleet)
 }
 
 // mix moves both followers to a program and kills the leader, so that leadership passes from one

@@ -104,7 +104,7 @@ func readAPI(t *testing.T, release string) (out []*types.Package) {
 }
 
 func TestRemovedGoNameIsReported(t *testing.T) {
-	release := filepath.Join(releases, "6662315")
+	release := filepath.Join(releases, "0.1.0")
 	with, without := readAPI(t, release), readAPI(t, release)
 	with[0].Scope().Insert(types.NewVar(token.NoPos, with[0], "Legacy", types.Typ[types.Int]))
 	if got := incompatible(with, without); len(got) != 1 || !strings.HasSuffix(got[0], "Legacy: removed") {

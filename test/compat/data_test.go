@@ -72,7 +72,7 @@ func continueStreams(d *deployment) {
 
 	d.compareStores(endAt, "typed", "added")
 	d.compareAudit("audit --rows --full", endAt)
-	if *recordAs == "" { // the first release has no --values
+	if *recordAs == "" { // release 0.1.0 has no --values
 		d.twgd("audit --values")
 	}
 	for _, s := range streams {
