@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	_ "embed"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -31,17 +32,18 @@ type IcebergOptions struct {
 	S3 *S3Server
 }
 
-// IcebergServer is Apache Iceberg's reference REST catalog. It needs no authentication.
+// IcebergServer is a REST catalog from [Iceberg] or [Nessie]. It needs no authentication.
 type IcebergServer struct {
 	URL       string
 	Warehouse string // file:// or s3:// URL under which the tables are stored
 
+	fileIO  map[string]string // pyiceberg's storage settings, if the catalog's do not suffice
 	dir     string
 	ports   *ports
 	process *process
 }
 
-// Iceberg starts a catalog without namespaces. Close it.
+// Iceberg starts Apache Iceberg's reference catalog, without namespaces. Close it.
 func Iceberg(ctx context.Context, options IcebergOptions) (_ *IcebergServer, err error) {
 	classPath, err := installIceberg(ctx)
 	if err != nil {
@@ -159,7 +161,11 @@ const icebergPrelude = `import glob, json
 sys.path.append(%[1]q)
 def catalog():
     from pyiceberg.catalog import load_catalog
-    return load_catalog("lake", type="rest", uri=%[2]q)
+    from pyiceberg.io.pyarrow import PyArrowFileIO
+    lake, storage = load_catalog("lake", type="rest", uri=%[2]q), json.loads(%[3]q)
+    if storage:
+        lake._load_file_io = lambda *_, **__: PyArrowFileIO(storage)
+    return lake
 def duck():
     import duckdb
     db = duckdb.connect(config={"autoinstall_known_extensions": False, "threads": 1})
@@ -178,5 +184,6 @@ func (s *IcebergServer) Python(ctx context.Context, script string, in, out any, 
 	if err != nil {
 		return err
 	}
-	return PythonJSON(ctx, fmt.Sprintf(icebergPrelude, dir, s.URL)+script, in, out, args...)
+	storage, _ := json.Marshal(s.fileIO) // cannot fail
+	return PythonJSON(ctx, fmt.Sprintf(icebergPrelude, dir, s.URL, storage)+script, in, out, args...)
 }
