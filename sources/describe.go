@@ -16,6 +16,9 @@ type Description struct {
 	Identity string
 	// Endless says that the source cannot tell when it has read everything, as with a live feed.
 	Endless bool
+	// Condition is what the origin must do for a replayable source to read every record, such as
+	// "the list grows only at its end". It may be empty.
+	Condition string
 }
 
 // PositionKeeper is who knows which records have been stored.
@@ -41,6 +44,8 @@ func Describe(c Config) Description {
 // Guarantee states how often a record reaches raw.
 func (d Description) Guarantee() string {
 	switch {
+	case d.Position == PositionInRaw && d.Traits.Replayable && d.Condition != "":
+		return "exactly once if " + d.Condition + ": the position is stored with the records"
 	case d.Position == PositionInRaw && d.Traits.Replayable:
 		return "exactly once: the position is stored with the records"
 	case d.Position == PositionInRaw:

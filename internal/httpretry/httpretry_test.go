@@ -1,6 +1,7 @@
 package httpretry
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 	"time"
@@ -37,11 +38,34 @@ func TestAfter(t *testing.T) {
 	}
 }
 
+func TestAfterWaitsForTheQuota(t *testing.T) {
+	for _, c := range []struct {
+		prefix, remaining, reset string
+		want                     time.Duration
+	}{
+		{"X-RateLimit-", "0", fmt.Sprint(now.Unix() + 90), 90 * time.Second},
+		{"X-RateLimit-", "1", fmt.Sprint(now.Unix() + 90), 0},
+		{"X-RateLimit-", "0", fmt.Sprint(now.Unix() - 5), time.Second},
+		{"X-RateLimit-", "0", "2026-03-02T12:01:00Z", time.Minute},
+		{"X-RateLimit-", "0", "NaN", 0},
+		{"X-Rate-Limit-", "0", fmt.Sprint(now.UnixMilli() + 2500), 3 * time.Second},
+		{"RateLimit-", "0", "30", 30 * time.Second},
+		{"RateLimit-", "0", "1e300", MaxDelay},
+	} {
+		h := http.Header{}
+		h.Set(c.prefix+"Remaining", c.remaining)
+		h.Set(c.prefix+"Reset", c.reset)
+		if got := After(h, now); got != c.want {
+			t.Errorf("%v: got %v, want %v", h, got, c.want)
+		}
+	}
+}
+
 func FuzzAfter(f *testing.F) {
 	f.Add("4294967295", "")
 	f.Add("Mon, 02 Mar 2026 11:00:30 GMT", "Mon, 02 Mar 0001 11:00:20 GMT")
 	f.Fuzz(func(t *testing.T, after, date string) {
-		if got := After(http.Header{"Retry-After": {after}, "Date": {date}}, now); got < 0 || got > MaxDelay {
+		if got := After(http.Header{"Retry-After": {after}, "Date": {date}, "Ratelimit-Remaining": {"0"}, "Ratelimit-Reset": {after}}, now); got < 0 || got > MaxDelay {
 			t.Fatalf("got %v", got)
 		}
 	})

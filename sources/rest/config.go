@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/oauth"
@@ -20,23 +19,26 @@ import (
 
 // Config is the section source.rest of a stream's configuration. Package config explains the tags.
 type Config struct {
-	URL         string          `yaml:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size."`
-	Records     string          `yaml:"records" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
-	OmitsEmpty  bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty. Otherwise such a response is an error."`
-	Pages       string          `yaml:"pages" default:"link" enum:"link|cursor|offset|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, or the highest watermark."`
-	Next        string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
-	Param       string          `yaml:"param" default:"" doc:"Query parameter for the token or the offset. If empty, cursor or offset is used."`
-	More        string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
-	TrustPaging bool            `yaml:"trust_paging" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
-	Watermark   WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
-	ID          string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
-	OnExpired   string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410: block, or restart at the first page and store records again."`
-	Poll        config.Duration `yaml:"poll" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
-	Timeout     config.Duration `yaml:"timeout" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
-	MaxResponse config.Size     `yaml:"max_response" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
-	Topic       string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the records. If empty, the stream's name is used."`
-	Key         string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
-	RateLimit   float64         `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
+	URL          string          `yaml:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size."`
+	Records      string          `yaml:"records" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
+	OmitsEmpty   bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty. Otherwise such a response is an error."`
+	Pages        string          `yaml:"pages" default:"link" enum:"link|cursor|offset|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, or the highest watermark."`
+	Next         string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
+	Param        string          `yaml:"param" default:"" doc:"Query parameter for the token or the offset. If empty, cursor or offset is used."`
+	More         string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
+	TrustPaging  bool            `yaml:"trust_paging" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
+	TrustOrder   bool            `yaml:"trust_order" default:"false" doc:"Set to true to poll only the last page, without checking that the list grows there. Otherwise new records on the first page block a stream without watermark or delta."`
+	IgnoreErrors bool            `yaml:"ignore_errors" default:"false" doc:"Set to true to accept a page that reports a failure in ok, success, status, error or errors. Otherwise it is requested again."`
+	Delta        DeltaConfig     `yaml:"delta" doc:"Makes each poll continue with a link or token from the last page of the previous one."`
+	Watermark    WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
+	ID           string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
+	OnExpired    string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410: block, or restart at the first page and store records again."`
+	Poll         config.Duration `yaml:"poll" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
+	Timeout      config.Duration `yaml:"timeout" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
+	MaxResponse  config.Size     `yaml:"max_response" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
+	Topic        string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the records. If empty, the stream's name is used."`
+	Key          string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
+	RateLimit    float64         `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
 
 	Token    string             `yaml:"token" default:"" secret:"true" doc:"Bearer token."`
 	User     string             `yaml:"user" default:"" doc:"User for basic authentication."`
@@ -54,12 +56,18 @@ type WatermarkConfig struct {
 	PageSize int             `yaml:"page_size" default:"0" min:"0" doc:"With pages: watermark, the number of records in a full page. A full page of equal values is an error, because it hides later records."`
 }
 
+// DeltaConfig configures polling by a delta link or a sync token.
+type DeltaConfig struct {
+	Field string `yaml:"field" default:"" doc:"Path of the link or token in the last page, such as /@odata.deltaLink or nextSyncToken."`
+	Param string `yaml:"param" default:"" doc:"Query parameter for the token, such as syncToken. If empty, the field is used like next."`
+}
+
 func (c *Config) client() webclient.Options {
 	return webclient.Options{Scheme: "http", URL: c.URL, Token: c.Token, User: c.User, Password: c.Password, OAuth2: c.OAuth2, Headers: c.Headers, TLS: c.TLS}
 }
 
 // paths are the parsed options that name fields.
-type paths struct{ records, next, more, id, watermark jsonpath.Path }
+type paths struct{ records, next, more, id, watermark, delta jsonpath.Path }
 
 func (c *Config) paths(report sources.Report) paths {
 	return paths{
@@ -68,6 +76,7 @@ func (c *Config) paths(report sources.Report) paths {
 		more:      jsonpath.Option("more", c.More, report),
 		id:        jsonpath.Option("id", c.ID, report),
 		watermark: jsonpath.Option("watermark.field", c.Watermark.Field, report),
+		delta:     jsonpath.Option("delta.field", c.Delta.Field, report),
 	}
 }
 
@@ -89,6 +98,9 @@ func (c *Config) Check(report sources.Report) {
 		{byWatermark && w.PageSize == 0 && c.More == "", "watermark.page_size", "missing required key: without page_size or more, a full page of ties would look like the end"},
 		{!byWatermark && w.PageSize != 0, "watermark.page_size", "applies only to pages: watermark"},
 		{byWatermark && w.Overlap != 0, "watermark.overlap", "needs pages: link, cursor or offset, because the overlap may fill more than one page"},
+		{c.Delta.Param != "" && c.Delta.Field == "", "delta.field", "missing required key: set the path of the token in the last page"},
+		{c.Delta.Field != "" && (incremental || c.Pages == "offset"), "delta.field", "applies only to pages: link and pages: cursor, without watermark"},
+		{c.TrustOrder && !c.followsEnd(), "trust_order", "applies only without watermark and delta"},
 	} {
 		if rule.broken {
 			report(rule.key, "", rule.problem)
@@ -98,7 +110,16 @@ func (c *Config) Check(report sources.Report) {
 
 // Describe implements sources.Described.
 func (c *Config) Describe() sources.Description {
-	return sources.Description{Traits: sources.Traits{Kind: "rest", Replayable: true}, Position: sources.PositionInRaw}
+	d := sources.Description{Traits: sources.Traits{Kind: "rest", Replayable: true}, Position: sources.PositionInRaw}
+	switch {
+	case c.Watermark.Field != "":
+		d.Condition = "no record appears below the watermark"
+	case c.Delta.Field != "":
+		d.Condition = "the API's delta has each change once"
+	default:
+		d.Condition = "the list grows only at its end"
+	}
+	return d
 }
 
 // New implements sources.Config.
@@ -124,7 +145,7 @@ func (c *Config) Probe(ctx context.Context) error {
 	defer o.Close()
 	first, err := o.fetch(ctx, position{})
 	if err == nil {
-		_, err = c.advance(position{}, first, time.Now())
+		_, err = c.advance(position{}, first)
 	}
 	return err
 }

@@ -19,7 +19,7 @@ import (
 
 // The format is described in docs/formats/web-cursors.md.
 const (
-	cursorVersion = 1
+	cursorVersion = 2
 	spillFolder   = "rest/"
 	// keepSpills is the number of objects that are kept, so that raw can fall back to an earlier commit.
 	keepSpills = 16
@@ -60,7 +60,7 @@ func (l *ledger) load(ctx context.Context, text string) (p position, err error) 
 		return p, nil
 	}
 	var c cursor
-	if json.Unmarshal([]byte(text), &c) != nil || c.Version != cursorVersion {
+	if json.Unmarshal([]byte(text), &c) != nil || c.Version < 1 || c.Version > cursorVersion {
 		return p, driver.Blocked(errors.New("the cursor in raw is corrupt or from a later release; upgrade twgd"))
 	}
 	if c.List != l.list {

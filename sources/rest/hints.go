@@ -3,84 +3,151 @@ package rest
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/stream-arrow/twgd/sources/internal/jsonpath"
 )
 
-// Names that APIs commonly use for paging, in lower case and without punctuation.
+// Words that APIs commonly use in the names of paging fields.
 var (
-	envelopeNames = strings.Fields("meta metadata responsemetadata page pages paging pagination pageinfo links")
-	moreNames     = strings.Fields("more hasmore hasnext hasnextpage")
-	nextNames     = strings.Fields("next nextcursor nexttoken nextpage nextpagetoken nextpageurl nexturl nextlink odatanextlink nextoffset continuationtoken")
-	totalNames    = strings.Fields("total totalcount totalitems totalelements totalresults totalrecords count odatacount")
-
-	punctuation = strings.NewReplacer("_", "", "-", "", ".", "", "@", "")
+	moreWords  = vocabulary("more next truncated")
+	endWords   = vocabulary("done last end finished final")
+	tokenWords = vocabulary("after cursor offset token marker bookmark continuation continue scroll")
+	nextWords  = vocabulary("next nextlink nextpage nextcursor nexttoken continuation")
+	deltaWords = vocabulary("delta deltalink sync synctoken")
+	countWords = vocabulary("total totalcount count found")
+	// unitWords are the other words of a field that counts records, unlike those of total_amount.
+	unitWords = vocabulary("size num number of odata item items element elements result results record records entry entries row rows hits")
+	// otherWords show that a field does not lead to the next page, as in prev_cursor, csrf_token or next_update.
+	otherWords = vocabulary("prev previous before current self first csrf xsrf access refresh auth session request " +
+		"utc gmt tz timezone zone retry update billing date at expires reset")
 )
 
+// signs are what a response says about the rest of its list, whatever the options are. Each text is
+// the path of the first field with that meaning, or empty.
+type signs struct {
+	more, notLast string // a flag that is true or false, respectively, if records follow
+	last          string // a flag that marks the last page
+	next          string // a link or token for the next page
+	token         string // a token that some APIs also send with the last page
+	delta         string // a link or token for later changes
+	pages, total  count
+}
+
+// count is the highest number of a kind in a response.
+type count struct {
+	path string
+	n    int
+}
+
+// readSigns interprets the fields around the records. A value that the request has is only an echo.
+func readSigns(fields []field, request url.Values) (s signs) {
+	for _, f := range fields {
+		kind, text := f.value.Kind(), jsonpath.Text(f.value)
+		n, _ := strconv.Atoi(text)
+		set := text != "" && text != "0" && text != "-1" && !slices.Contains(request[f.name], text)
+		var sign *string
+		switch flag := kind == 't' || kind == 'f'; {
+		case f.has(otherWords):
+		case flag && f.has(moreWords) && kind == 't':
+			sign = &s.more
+		case flag && f.has(moreWords), kind == 't' && f.has(endWords):
+			sign = &s.last
+		case kind == 'f' && f.has(endWords):
+			sign = &s.notLast
+		case set && f.has(deltaWords) && (f.has(tokenWords) || f.has(vocabulary("link url deltalink synctoken"))):
+			sign = &s.delta
+		case f.has(nextWords) && (set || kind == '{' && !isEmpty(f.value)):
+			sign = &s.next
+		case set && f.has(tokenWords):
+			sign = &s.token
+		case f.has(vocabulary("pages")), f.has(vocabulary("page")) && f.has(vocabulary("count total last max")) && len(f.words) == 2:
+			if n > s.pages.n {
+				s.pages = count{f.path, n}
+			}
+		case f.has(countWords) && f.hasOnly(countWords, unitWords) && n > s.total.n:
+			s.total = count{f.path, n}
+		}
+		if sign != nil && *sign == "" {
+			*sign = f.path
+		}
+	}
+	return s
+}
+
 // checkEnd fails if a response ends the list for the configured paging, but shows that the API has more.
-// With the wrong kind of pages, the first page looks like a complete list. Later pages are not checked,
-// because reaching them proves the configuration, except that any offset gets an empty page if the API
+// With the wrong kind of pages, the first page looks like a complete list. Reaching a later page proves
+// the configuration, so only its flags are checked, except that any offset gets an empty page if the API
 // takes it as a page number.
-func (c *Config) checkEnd(p position, pg page, header http.Header, body []byte, paths paths) error {
-	byOffset := c.Pages == "offset"
-	onlyPage := (c.Pages == "link" || c.Pages == "cursor") && p.Page == "" && pg.next == "" && len(pg.items) > 0
-	if c.TrustPaging || pg.more != nil || !onlyPage && !(byOffset && len(pg.items) == 0) {
+func (c *Config) checkEnd(p position, pg page, header http.Header) error {
+	lastPage := (c.Pages == "link" || c.Pages == "cursor") && pg.next == ""
+	s, onlyPage := pg.signs, lastPage && p.Page == "" && len(pg.items) > 0
+	if lastPage && p.Page != "" && s.delta != "" && c.followsEnd() && !c.TrustOrder {
+		return fmt.Errorf("is a last page with a link or token for later changes at %q, so new records will not appear on it; "+
+			"set delta.field to follow that, or trust_order if they do", s.delta)
+	}
+	if c.TrustPaging || pg.more != nil {
 		return nil
 	}
 	offset, _ := strconv.Atoi(p.Page)
-	read := offset + len(pg.items)
-	unusedNext := onlyPage && new(jsonpath.Finder).Find(body, paths.next) == nil
+	read, unusedNext := offset+len(pg.items), onlyPage && !pg.hasNext && pg.delta == ""
+	link, _ := nextLink(header.Values("Link"))
 
 	var hint string
-	if link, _ := nextLink(header.Values("Link")); link != "" && unusedNext {
+	switch whole := p.Since == "" && p.Sync == ""; {
+	case unusedNext && link != "":
 		hint = "has a Link header with a next page"
-	}
-	eachEnvelopeField(body, "", paths.records, func(path, name string, value jsontext.Value) {
-		text := jsonpath.Text(value)
-		total, _ := strconv.Atoi(text)
-		switch {
-		case hint != "":
-		case onlyPage && slices.Contains(moreNames, name) && value.Kind() == 't':
-			hint = fmt.Sprintf("has true at %q", path)
-		case unusedNext && slices.Contains(nextNames, name) && (text != "" && text != "0" || value.Kind() == '{' && strings.Contains(string(value), ":")):
-			hint = fmt.Sprintf("has a next page at %q", path)
-		case p.Since == "" && slices.Contains(totalNames, name) && total > read:
-			hint = fmt.Sprintf("has a total of %d at %q", total, path)
-		}
-	})
-	if hint == "" {
+	case lastPage && len(pg.items) > 0 && s.more != "":
+		hint = fmt.Sprintf("has true at %q", s.more)
+	case lastPage && len(pg.items) > 0 && s.notLast != "":
+		hint = fmt.Sprintf("has false at %q", s.notLast)
+	case unusedNext && s.next != "":
+		hint = fmt.Sprintf("has a next page at %q", s.next)
+	case unusedNext && s.token != "" && s.last == "":
+		hint = fmt.Sprintf("has a page token at %q", s.token)
+	case onlyPage && s.pages.n > 1:
+		hint = fmt.Sprintf("has %d pages at %q", s.pages.n, s.pages.path)
+	case (onlyPage || c.Pages == "offset" && len(pg.items) == 0) && whole && s.total.n > read:
+		hint = fmt.Sprintf("has a total of %d at %q", s.total.n, s.total.path)
+	default:
 		return nil
 	}
-	return fmt.Errorf("%s, but pages: %s finds no page after record %d; check the options pages, next and param, or set trust_paging if nothing is missing",
-		hint, c.Pages, read)
+	place := fmt.Sprint("record ", read)
+	if lastPage && !onlyPage {
+		place = "this one"
+	}
+	return fmt.Errorf("%s, but pages: %s finds no page after %s; check the options pages, next and param, or set trust_paging if nothing is missing",
+		hint, c.Pages, place)
 }
 
-// eachEnvelopeField calls f with the fields of an object, and those of nested objects that commonly describe
-// paging or that contain the records. name is in lower case and without punctuation.
-func eachEnvelopeField(object []byte, prefix string, records jsonpath.Path, f func(path, name string, value jsontext.Value)) {
-	const maxDepth = 4
-	d := new(jsonpath.Finder).Decoder(object)
-	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
-		return
-	}
-	for d.PeekKind() == '"' {
-		quoted, _ := d.ReadValue() // an error is repeated by the next read
-		field := jsonpath.Text(quoted)
-		value, err := d.ReadValue()
-		if err != nil {
-			return
+// reportedError is a failure that a response with a successful status reports in its body.
+type reportedError struct{ path string }
+
+func (e reportedError) Error() string {
+	return fmt.Sprintf("reports a failure at %q; retrying; if the API sends that with complete pages, set ignore_errors", e.path)
+}
+
+// checkSuccess returns a reportedError if a field beside the records, or beside an object that contains them, says so.
+func checkSuccess(fields []field) error {
+	for _, f := range fields {
+		if !f.beside || len(f.words) != 1 {
+			continue
 		}
-		name := punctuation.Replace(strings.ToLower(field))
-		f(prefix+field, name, value)
-		if len(records) > 1 && field == records[0] {
-			eachEnvelopeField(value, prefix+field+".", records[1:], f)
-		} else if slices.Contains(envelopeNames, name) && strings.Count(prefix, ".") < maxDepth {
-			eachEnvelopeField(value, prefix+field+".", nil, f)
+		var failed bool
+		switch f.words[0] {
+		case "ok", "success":
+			failed = f.value.Kind() == 'f'
+		case "error", "errors":
+			failed = !isEmpty(f.value)
+		case "status":
+			failed = slices.Contains([]string{"error", "fail", "failed", "failure"}, strings.ToLower(jsonpath.Text(f.value)))
+		}
+		if failed {
+			return reportedError{f.path}
 		}
 	}
+	return nil
 }

@@ -14,6 +14,17 @@ func TestWrongPagingIsNotACompleteList(t *testing.T) {
 		`{"data":[1,2],"@odata.nextLink":"/orders?s=2"}`:   `has a next page at "@odata.nextLink"`,
 		`{"data":[1,2],"_links":{"next":{"href":"/2"}}}`:   `has a next page at "_links.next"`,
 		`{"data":[1,2],"meta":{"pagination":{"total":3}}}`: `has a total of 3 at "meta.pagination.total"`,
+
+		`{"done":false,"nextRecordsUrl":"/query/01g-5","data":[1,2]}`: `has false at "done"`,
+		`{"nextRecordsUrl":"/query/01g-5","data":[1,2]}`:              `has a next page at "nextRecordsUrl"`,
+		`{"data":[1,2],"after_cursor":"MTU","end_of_stream":false}`:   `has false at "end_of_stream"`,
+		`{"data":[1,2],"after_cursor":"MTU"}`:                         `has a page token at "after_cursor"`,
+		`{"data":[1,2],"offset":"itrX/recY"}`:                         `has a page token at "offset"`,
+		`{"data":[1,2],"page":1,"total_pages":3}`:                     `has 3 pages at "total_pages"`,
+		`{"data":[1,2],"meta":{"last_page":2}}`:                       `has 2 pages at "meta.last_page"`,
+		`{"data":[1,2],"isLast":false}`:                               `has false at "isLast"`,
+		`{"data":[1,2],"IsTruncated":true}`:                           `has true at "IsTruncated"`,
+		`{"data":[1,2],"totalSize":12}`:                               `has a total of 12 at "totalSize"`,
 	} {
 		bubble(t, response, "link", func(t *testing.T, a *api) {
 			a.answer(body(response))
@@ -50,6 +61,13 @@ func TestOnePageIsACompleteList(t *testing.T) {
 		`{"data":[1,2],"cart":{"total":99}}`:                                     "link",
 		`{"data":[1,2],"meta":{"next":null},"next_token":"for the next poll"}`:   "cursor",
 		`{"data":[1,2],"meta":{"more":false},"total":99}`:                        "cursor with more",
+
+		`{"data":[1,2],"after_cursor":"MTU","end_of_stream":true}`:                              "link",
+		`{"data":[1,2],"done":true,"totalSize":2,"total_pages":1,"offset":0,"per_page":50}`:     "link",
+		`{"data":[1,2],"prev_cursor":"a","csrf_token":"b","utc_offset":2,"next_update":"1999"}`: "link",
+		`{"data":[1,2],"total_amount":99,"cursor":{"next":null}}`:                               "link",
+		`{"data":[1,2],"ok":true,"error":null,"errors":[],"status":"ok","meta":{"errors":3}}`:   "link",
+		`{"data":[1,2],"error":{"code":0,"message":""}}`:                                        "link",
 	} {
 		bubble(t, response, style, func(t *testing.T, a *api) {
 			a.answer(body(response))

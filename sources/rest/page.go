@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -22,6 +24,12 @@ type page struct {
 	items []item
 	next  string // the token or link of the next page; empty if there is none
 	more  *bool  // nil unless the option more is set
+
+	hasNext bool   // the response has the field that the option next names, even if it is null
+	delta   string // the token or link for the next poll; empty if there is none
+	signs   signs
+	// The API's clock was at least asked when the request began, and at most answered when it ended.
+	asked, answered time.Time
 }
 
 // item is one record of a page.
@@ -31,8 +39,8 @@ type item struct {
 	watermark string // as written; empty if it has none
 }
 
-// parsePage reads a response body. Its errors quote nothing of it.
-func (c *Config) parsePage(body []byte, paths paths) (p page, err error) {
+// parsePage reads the body of a response to a request with a query. Its errors quote nothing of it.
+func (c *Config) parsePage(body []byte, paths paths, query url.Values) (p page, err error) {
 	var f jsonpath.Finder
 	body = bytes.TrimPrefix(body, []byte("\xef\xbb\xbf"))
 	d := f.Decoder(body)
@@ -46,6 +54,11 @@ func (c *Config) parsePage(body []byte, paths paths) (p page, err error) {
 	if len(bytes.TrimLeft(body[d.InputOffset():], " \t\r\n")) > 0 {
 		return p, fmt.Errorf("has data after the JSON value that ends at byte %d; a page must be one JSON value", d.InputOffset())
 	}
+	envelope := appendEnvelope(nil, body, "", paths.records)
+	if err := checkSuccess(envelope); err != nil && !c.IgnoreErrors {
+		return p, err
+	}
+	p.signs, p.delta = readSigns(envelope, query), jsonpath.Text(f.Find(body, paths.delta))
 	if paths.more != nil {
 		kind := f.Find(body, paths.more).Kind()
 		if kind != 't' && kind != 'f' {
@@ -57,7 +70,7 @@ func (c *Config) parsePage(body []byte, paths paths) (p page, err error) {
 	case '{', '[', 't':
 		return p, fmt.Errorf("has neither a string nor a number at %q; check the option next", c.Next)
 	default:
-		p.next = jsonpath.Text(next)
+		p.next, p.hasNext = jsonpath.Text(next), next != nil
 	}
 	switch array := f.Find(body, paths.records); {
 	case array.Kind() == '[':

@@ -81,20 +81,22 @@ func FuzzMaskLink(f *testing.F) {
 func FuzzPage(f *testing.F) {
 	f.Add([]byte(`[{"id":1,"at":"1999-01-01T00:00:00.5Z"}, {"at":"1999-01-01 00:00:01"},{"at":3}, null,"x"]`), true)
 	f.Add([]byte(`[{"at":"12.5"},{"at":1e400},{"at":"NaN"}]`), true)
+	f.Add([]byte(`{"ok":true,"errors":[{"a":null}],"meta":{"nextURL":{"a":1},"total_pages":2}}`), false)
 	f.Add([]byte(`[1,1,{"id":"\ud800"}] `), false)
 	f.Fuzz(func(t *testing.T, body []byte, watermark bool) {
 		c := Config{Pages: "link", ID: "id"}
 		if watermark {
 			c.Watermark.Field = "at"
 		}
-		pg, err := c.parsePage(body, c.paths(nil))
+		pg, err := c.parsePage(body, c.paths(nil), nil)
 		var want []json.RawMessage
 		wantErr := json.Unmarshal(bytes.TrimPrefix(body, []byte("\ufeff")), &want)
 		if (err == nil) != (wantErr == nil) {
 			t.Fatalf("got %v, encoding/json has %v", err, wantErr)
 		}
-		_ = c.checkEnd(position{}, page{items: make([]item, 1)}, nil, body, c.paths(nil))
-		first, err := c.advance(position{}, pg, time.Unix(1e9, 0))
+		_ = c.checkEnd(position{}, pg, nil)
+		pg.asked, pg.answered = time.Unix(1e9, 0), time.Unix(1e9, 0)
+		first, err := c.advance(position{}, pg)
 		if err != nil || wantErr != nil {
 			return
 		}
@@ -107,7 +109,7 @@ func FuzzPage(f *testing.F) {
 			t.Fatal(cursor, err)
 		}
 		stored, err := l.load(t.Context(), cursor)
-		if again, _ := c.advance(stored, pg, time.Unix(1e9, 0)); err != nil || len(again.fresh) > 0 {
+		if again, _ := c.advance(stored, pg); err != nil || len(again.fresh) > 0 {
 			t.Fatalf("read %q again, %v", again.fresh, err)
 		}
 	})
@@ -120,7 +122,7 @@ func TestCursorFormat(t *testing.T) {
 	if want := (position{Page: "7", Previous: 9, Seen: memories{{1, 2}}, Since: "2", High: "5"}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
-	if _, err := l.load(t.Context(), `{"v":2,"at":{}}`); err == nil {
-		t.Fatal("version 2 was accepted")
+	if _, err := l.load(t.Context(), `{"v":3,"list":"ab","at":{}}`); err == nil {
+		t.Fatal("version 3 was accepted")
 	}
 }

@@ -7,20 +7,27 @@ import (
 	"math/bits"
 	"slices"
 	"strconv"
-	"time"
 )
 
 // position says what to request next, and which records of the response are already stored. A pass
-// reads pages until the last one. Without a watermark, the next pass starts at that page; with one, it
-// starts at the first page of the records since then.
+// reads pages until the last one. Without a watermark, the next pass starts at that page or at its delta
+// link; with one, it starts at the first page of the records since then.
 type position struct {
 	Page     string   `json:"page,omitempty"`     // a link, token or offset; empty for the first page
 	Previous uint64   `json:"previous,omitempty"` // digest of the preceding page in this pass
 	Seen     memories `json:"seen,omitempty"`     // stored records that this pass may return again
+	Head     head     `json:"head,omitzero"`
+	Sync     string   `json:"sync,omitempty"` // the token for delta.param
 
 	Since string   `json:"since,omitempty"` // the highest watermark of earlier passes
 	High  string   `json:"high,omitempty"`  // the highest one so far
 	Ties  memories `json:"ties,omitempty"`  // records of this pass that the next one will return again
+
+	// A record may change after its page was read, so a pass must not raise High above a value that the
+	// API had reached when the pass began. It leaves records with later values to the next pass.
+	Started  int64  `json:"started,omitempty"`  // the API's clock at the first page, in seconds since 1970
+	Ceiling  string `json:"ceiling,omitempty"`  // Deferred of the previous pass
+	Deferred string `json:"deferred,omitempty"` // the highest watermark that this pass has left
 }
 
 // memory identifies a stored record.
@@ -40,14 +47,14 @@ type step struct {
 }
 
 // advance applies a page that was requested at p. It does not modify p.
-func (c *Config) advance(p position, pg page, now time.Time) (s step, err error) {
+func (c *Config) advance(p position, pg page) (s step, err error) {
 	digest := digestOf(pg.items)
 	if digest != 0 && digest == p.Previous {
 		return s, errors.New("repeats the previous page; check that the API accepts the paging parameter (option param)")
 	}
 	s.next = p
 	if c.Watermark.Field != "" {
-		err = c.passWatermark(&s, pg.items, now)
+		err = c.passWatermark(&s, pg)
 	} else {
 		s.fresh, _ = unseen(pg.items, p.Seen)
 	}
@@ -70,6 +77,18 @@ func (c *Config) advance(p position, pg page, now time.Time) (s step, err error)
 	s.end = !moves || pg.more != nil && !*pg.more
 	if s.next.Previous = digest; s.end {
 		s.next.Previous = 0
+	}
+	if c.Delta.Field != "" && s.end {
+		if pg.delta == "" {
+			return s, fmt.Errorf("is a last page without a link or token at %q; check delta.field", c.Delta.Field)
+		}
+		if following = pg.delta; c.Delta.Param != "" {
+			following, s.next.Sync = "", pg.delta
+		}
+		moves = following != p.Page || s.next.Sync != p.Sync
+	}
+	if c.followsEnd() && (moves || p.Page != "") {
+		s.next.Head = c.nextHead(p, pg, s, moves)
 	}
 	switch {
 	case c.Watermark.Field != "" && s.end:

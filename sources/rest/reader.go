@@ -65,6 +65,9 @@ func (o *origin) target(p position) (*url.URL, error) {
 	if p.Since != "" {
 		u = webclient.WithParam(u, o.Watermark.Param, o.Watermark.lowest(p.Since))
 	}
+	if p.Sync != "" && o.Delta.Param != "" {
+		u = webclient.WithParam(u, o.Delta.Param, p.Sync)
+	}
 	if p.Page != "" || o.Pages == "offset" {
 		u = webclient.WithParam(u, cmp.Or(o.Param, o.Pages), cmp.Or(p.Page, "0"))
 	}
@@ -85,6 +88,7 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 		return page{}, driver.Blocked(err)
 	}
 	request := &http.Request{Method: http.MethodGet, URL: target, Header: http.Header{"Accept": {"application/json"}}}
+	began := time.Now()
 	response, err := o.client.RoundTrip(request.WithContext(ctx))
 	if err != nil {
 		return page{}, err
@@ -98,33 +102,53 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 	if len(body) > int(o.MaxResponse) {
 		err = fmt.Errorf("exceeds max_response (%v); raise it, or ask for smaller pages in url", o.MaxResponse)
 	} else if response.StatusCode != http.StatusNoContent {
-		pg, err = o.parsePage(body, o.paths)
+		pg, err = o.parsePage(body, o.paths, target.Query())
+	}
+	if errors.As(err, new(reportedError)) {
+		return page{}, fmt.Errorf("the response from %s %w", o.client.URL.Host, err)
+	}
+	pg.asked, pg.answered = began, time.Now()
+	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil { // it is rounded down
+		pg.asked, pg.answered = date.Add(-time.Since(began)), date.Add(time.Second)
 	}
 	if err == nil && o.Pages == "link" && o.Next == "" {
 		pg.next, err = nextLink(response.Header.Values("Link"))
 	}
 	if err == nil {
-		err = o.checkEnd(p, pg, response.Header, body, o.paths)
+		err = o.checkEnd(p, pg, response.Header)
 	}
-	if err == nil && len(pg.next) > maxNext {
-		err = fmt.Errorf("has a link or token of %d bytes; the limit is %d", len(pg.next), maxNext)
+	if size := max(len(pg.next), len(pg.delta)); err == nil && size > maxNext {
+		err = fmt.Errorf("has a link or token of %d bytes; the limit is %d", size, maxNext)
 	}
 	if err != nil {
 		return page{}, o.invalid(err)
 	}
 	if o.Pages == "link" && pg.next != "" {
-		link, err := o.client.Follow(response.Request.URL, pg.next)
-		if err != nil {
+		if pg.next, err = o.storedLink(response, pg.next); err != nil {
 			return page{}, err
 		}
-		if pg.next = maskLink(link, o.client.URL, o.client.Secrets()); pg.next == maskLink(target, o.client.URL, o.client.Secrets()) {
+		if pg.next == maskLink(target, o.client.URL, o.client.Secrets()) {
 			pg.next = ""
 		}
 	}
-	if o.client.Reveals(pg.next) {
+	if o.Pages == "link" && o.Delta.Param == "" && pg.delta != "" {
+		if pg.delta, err = o.storedLink(response, pg.delta); err != nil {
+			return page{}, err
+		}
+	}
+	if o.client.Reveals(pg.next) || o.client.Reveals(pg.delta) {
 		return page{}, o.invalid(errors.New("has the token or password inside its link or page token, which would be stored in raw; use another kind of pages"))
 	}
 	return pg, nil
+}
+
+// storedLink returns a link of a response as a position has it.
+func (o *origin) storedLink(response *http.Response, text string) (string, error) {
+	link, err := o.client.Follow(response.Request.URL, text)
+	if err != nil {
+		return "", err
+	}
+	return maskLink(link, o.client.URL, o.client.Secrets()), nil
 }
 
 // reader implements driver.Reader.
@@ -138,6 +162,10 @@ type reader struct {
 	visited []string // the latest pages of this pass
 	warned  bool
 
+	repeated bool // this pass follows one that left records to it, without a pause
+	listed   int  // the length of the list, if the last page is being read again because it ended before that
+	countIn  int  // polls until countList reads the list again
+
 	durable atomic.Uint64 // Spills of the last stored cursor
 	pruned  uint64        // durable at the last pruning
 }
@@ -148,7 +176,7 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		if err != nil {
 			return driver.Piece{}, err
 		}
-		if r.Watermark.Field != "" && !s.end && len(s.fresh) == 0 {
+		if r.Watermark.Field != "" && !s.end && len(s.fresh) == 0 && s.next.Deferred == "" {
 			r.at = s.next // each poll repeats such pages, so storing them would make an idle stream write
 			continue
 		}
@@ -175,7 +203,7 @@ func (r *reader) turn(ctx context.Context) (step, error) {
 		return step{}, err
 	}
 	pg, err := r.fetch(ctx, r.at)
-	if r.at.Page != "" && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, webclient.Status(err)) {
+	if (r.at.Page != "" || r.at.Sync != "") && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, webclient.Status(err)) {
 		if r.OnExpired != "restart" {
 			return step{}, fmt.Errorf("%w; if the page has expired, on_expired: restart reads the list again", err)
 		}
@@ -187,21 +215,37 @@ func (r *reader) turn(ctx context.Context) (step, error) {
 	if err != nil {
 		return step{}, err
 	}
-	s, err := r.advance(r.at, pg, time.Now())
+	s, err := r.apply(pg)
+	if err == nil && r.followsEnd() && !r.TrustOrder && r.at.Page != "" && (s.end || r.at.Head.Ended) {
+		err = r.checkHead(ctx, &s)
+	}
+	if err != nil {
+		return step{}, err
+	}
+	r.checkOrder(pg, s)
+	if s.end {
+		r.repeated = s.next.Ceiling != "" && !r.repeated
+		s.end = !r.repeated
+	}
+	if s.end {
+		r.client.Delay(time.Duration(r.Poll))
+	} else if r.empty > emptyBurst {
+		r.client.Delay(min(time.Duration(r.empty-emptyBurst)*100*time.Millisecond, time.Duration(r.Poll)))
+	}
+	return s, nil
+}
+
+// apply returns the step that a page at the reader's position leads to.
+func (r *reader) apply(pg page) (step, error) {
+	s, err := r.advance(r.at, pg)
 	if err == nil {
 		err = r.visit(s)
 	}
 	if err != nil {
 		return step{}, r.invalid(err)
 	}
-	r.checkOrder(pg, s)
 	if r.empty++; len(pg.items) > 0 || s.end {
 		r.empty = 0
-	}
-	if s.end {
-		r.client.Delay(time.Duration(r.Poll))
-	} else if r.empty > emptyBurst {
-		r.client.Delay(min(time.Duration(r.empty-emptyBurst)*100*time.Millisecond, time.Duration(r.Poll)))
 	}
 	return s, nil
 }

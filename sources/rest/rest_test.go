@@ -70,12 +70,18 @@ func bubble(t *testing.T, name, style string, f func(*testing.T, *api)) {
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
 	a.requests = append(a.requests, time.Now())
-	records, override, size, exclusive := slices.Clone(a.records), a.override, a.size, a.exclusive
+	override := a.override
 	a.mu.Unlock()
-	if override != nil {
-		override(w, r)
-		return
+	if override == nil {
+		override = a.serveList
 	}
+	override(w, r)
+}
+
+func (a *api) serveList(w http.ResponseWriter, r *http.Request) {
+	a.mu.Lock()
+	records, size, exclusive := slices.Clone(a.records), a.size, a.exclusive
+	a.mu.Unlock()
 	query := r.URL.Query()
 	if since := parseMark(query.Get("since")); since.valid {
 		records = slices.DeleteFunc(records, func(record string) bool {
@@ -110,18 +116,25 @@ func (a *api) Append(_ *testing.T, records ...sources.Record) {
 	}
 }
 
-func (a *api) New(t *testing.T) sources.Source {
-	c, deps := a.Config, a.services.Deps()
+func (a *api) New(t *testing.T) sources.Source { return a.origin(t).source(a.deps()) }
+
+func (a *api) deps() sources.Deps {
+	deps := a.services.Deps()
+	deps.Log = a.log.Logger()
+	return deps
+}
+
+func (a *api) origin(t *testing.T) *origin {
+	c := a.Config
 	if problems := webtest.Problems(&c); problems != "" {
 		t.Fatal(problems)
 	}
-	deps.Log = a.log.Logger()
-	o, err := newOrigin(&c, deps)
+	o, err := newOrigin(&c, a.deps())
 	if err != nil {
 		t.Fatal(err)
 	}
 	o.client.Dial = a.dial
-	return o.source(deps)
+	return o
 }
 
 func (a *api) start() webtest.Run { return webtest.Start(a.t, a.New(a.t), a.gate) }
@@ -337,7 +350,7 @@ func TestBadResponsesLoseNothing(t *testing.T) {
 		"malformed or incomplete JSON at byte 0":  body(`<html>`),
 		"malformed or incomplete JSON at byte 12": body(`{"data":[-1,`),
 		"data after the JSON value":               body(`{"data":[-1]} {}`),
-		`has no field "data"`:                     body(`{"error":"busy"}`),
+		`has no field "data"`:                     body(`{"message":"busy"}`),
 		`has no array at "data"`:                  body(`{"data":{}}`),
 		"more than 100000 records":                body(`{"data":[` + strings.Repeat("1,", maxRecords) + `1]}`),
 		"malformed Link header":                   linked(`/orders?offset=9; rel=next`),
@@ -473,7 +486,7 @@ func TestCursorHasNoCredentials(t *testing.T) {
 		if cursor := a.visit(numbers(0, 10)...); strings.Contains(cursor, "s3cret") {
 			t.Fatal(cursor)
 		}
-		a.URL = "http://moved.example.com/s3cret-path/orders?key=rotated"
+		a.URL, a.TrustOrder = "http://moved.example.com/s3cret-path/orders?key=rotated", true
 		a.answer(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"data":["%s"]}`, r.Host+r.RequestURI) })
 		a.visit(`"moved.example.com/s3cret-path/orders?key=rotated&offset=7"`)
 	})
@@ -501,6 +514,9 @@ func TestCheck(t *testing.T) {
 		"next: missing":                {Pages: "cursor"},
 		"next: applies":                {Pages: "offset", Next: "next"},
 		"param: applies":               {Pages: "link", Param: "page"},
+		"delta.field: missing":         {Pages: "link", Delta: DeltaConfig{Param: "sync"}},
+		"delta.field: applies":         {Pages: "offset", Delta: DeltaConfig{Field: "sync"}},
+		"trust_order: applies":         {Pages: "link", TrustOrder: true, Delta: DeltaConfig{Field: "sync"}},
 		"records: must be":             {Pages: "link", Records: "$.data"},
 		"watermark.param: missing":     {Pages: "link", Watermark: WatermarkConfig{Field: "at"}},
 		"watermark.page_size: missing": {Pages: "watermark", Watermark: WatermarkConfig{Field: "at", Param: "since"}},

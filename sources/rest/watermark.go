@@ -6,14 +6,15 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
 const (
 	maxMarkLength = 64
-	// maxAhead is how far a timestamp may be ahead of the clock and still move the watermark. One
-	// wrong date must not hide all records before it.
-	maxAhead = 24 * time.Hour
+	// A timestamp without a zone may be this far behind or ahead of UTC.
+	maxBehind = 12 * time.Hour
+	maxAhead  = 14 * time.Hour
 )
 
 // layouts are the accepted timestamps. Without a zone they are compared as UTC.
@@ -47,6 +48,25 @@ func parseMark(text string) mark {
 	return mark{}
 }
 
+// above reports whether m is higher than another mark, which may be invalid.
+func (m mark) above(other mark) bool { return !other.valid || m.value > other.value }
+
+// before reports whether m is a timestamp that is certainly not later than t.
+func (m mark) before(t time.Time) bool {
+	if !strings.Contains(m.layout, "Z") {
+		t = t.Add(-maxBehind)
+	}
+	return m.layout != "" && m.value <= seconds(t)
+}
+
+// after reports whether m is a timestamp that is certainly later than t.
+func (m mark) after(t time.Time) bool {
+	if !strings.Contains(m.layout, "Z") {
+		t = t.Add(maxAhead)
+	}
+	return m.layout != "" && m.value > seconds(t)
+}
+
 func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
 
 // lowest returns the watermark to request after the given one was reached.
@@ -69,8 +89,12 @@ func (w WatermarkConfig) floor(reached string) float64 {
 
 // passWatermark selects the new records of a page, and notes those that the next pass will return
 // again. A record without a valid watermark is treated as later than all others.
-func (c *Config) passWatermark(s *step, items []item, now time.Time) error {
-	p, w := &s.next, c.Watermark
+func (c *Config) passWatermark(s *step, pg page) error {
+	p, w, items := &s.next, c.Watermark, pg.items
+	if p.Page == "" {
+		p.Started = pg.asked.Unix()
+	}
+	ceiling, deferred := parseMark(p.Ceiling), parseMark(p.Deferred)
 	floor, high, anyValid := w.floor(p.Since), parseMark(p.High), false
 	ties, candidates := slices.Clone(p.Ties), make([]item, 0, len(items))
 	for _, it := range items {
@@ -82,9 +106,15 @@ func (c *Config) passWatermark(s *step, items []item, now time.Time) error {
 			return fmt.Errorf("has a number in %s, but watermark.overlap needs timestamps; remove it", w.Field)
 		case m.value < floor: // an earlier pass has covered it
 			continue
-		case m.layout != "" && m.value > seconds(now.Add(maxAhead)):
-		case !high.valid || m.value > high.value:
+		case m.after(pg.answered): // one wrong date must not hide all records before it
+		case !m.above(high):
+		case p.Page == "" || !m.above(ceiling) || m.before(time.Unix(p.Started, 0)):
 			high, p.High = m, it.watermark
+		default:
+			if m.above(deferred) {
+				deferred, p.Deferred = m, it.watermark
+			}
+			continue
 		}
 		ties, candidates = append(ties, memory{it.hash, m.value}), append(candidates, it)
 	}
@@ -112,5 +142,5 @@ func (c *Config) nextPass(p position) position {
 		}
 	}
 	slices.SortFunc(seen, memory.compare) // so that an idle poll does not change the cursor
-	return position{Since: p.High, High: p.High, Seen: seen}
+	return position{Since: p.High, High: p.High, Seen: seen, Ceiling: p.Deferred}
 }

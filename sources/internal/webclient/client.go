@@ -77,6 +77,9 @@ func (c *Client) Delay(d time.Duration) {
 	}
 }
 
+// Delayed reports whether Wait would block.
+func (c *Client) Delayed() bool { return time.Now().Before(c.notBefore) }
+
 // Wait blocks until Retry-After and Delay allow the next request.
 func (c *Client) Wait(ctx context.Context) error {
 	if d := time.Until(c.notBefore); d > 0 {
