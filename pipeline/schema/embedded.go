@@ -27,16 +27,62 @@ func (e RefusedError) Unwrap() error { return e.Cause }
 // Embed stores the Avro schema of a source's values, and returns the header that names it. The name
 // is derived from the text, so repeating the call is harmless.
 func Embed(ctx context.Context, raw objstore.Bucket, stream, text string) (record.Header, error) {
-	s := Schema{Avro, codec.Schema{Text: text}}
-	if p := compile(s); p.refused != nil {
-		return record.Header{}, RefusedError{p.refused}
+	s, ref, err := nameEmbedded(text)
+	if err != nil {
+		return record.Header{}, err
 	}
-	sum := sha256.Sum256([]byte(text))
-	ref, kept := Ref{GUID: [16]byte(sum[:])}, Kept{Bucket: raw, Stream: stream, Registry: embeddedRegistry}
+	kept := newEmbedded(raw, stream).kept
 	if err := kept.store(ctx, kept.key(ref), ref, s); err != nil {
 		return record.Header{}, fmt.Errorf("storing a schema in raw: %w", err)
 	}
-	return record.Header{Key: header, Value: append([]byte{1}, ref.GUID[:]...)}, nil
+	return embeddedHeader(ref), nil
+}
+
+func nameEmbedded(text string) (Schema, Ref, error) {
+	s := Schema{Avro, codec.Schema{Text: text}}
+	if p := compile(s); p.refused != nil {
+		return s, Ref{}, RefusedError{p.refused}
+	}
+	sum := sha256.Sum256([]byte(text))
+	return s, Ref{GUID: [16]byte(sum[:])}, nil
+}
+
+func embeddedHeader(ref Ref) record.Header {
+	return record.Header{Key: header, Value: append([]byte{1}, ref.GUID[:]...)}
+}
+
+// Embedded names and finds the schemas of a source's values without writing to raw. One goroutine uses it.
+type Embedded struct {
+	stored embedded
+	texts  map[Ref]string
+}
+
+// NewEmbedded returns an Embedded for the schemas of a stream.
+func NewEmbedded(raw objstore.Bucket, stream string) *Embedded {
+	return &Embedded{newEmbedded(raw, stream), map[Ref]string{}}
+}
+
+// Header is like Embed, but keeps the schema in memory.
+func (e *Embedded) Header(text string) (record.Header, error) {
+	_, ref, err := nameEmbedded(text)
+	if err != nil {
+		return record.Header{}, err
+	}
+	e.texts[ref] = text
+	return embeddedHeader(ref), nil
+}
+
+// AvroOf returns the schema that a record's header names, or an empty string if it names none.
+func (e *Embedded) AvroOf(ctx context.Context, r *record.Record) (string, error) {
+	ref, _, _ := openEmbedded(r)
+	if text, known := e.texts[ref]; known || ref == (Ref{}) {
+		return text, nil
+	}
+	s, err := e.stored.Schema(ctx, ref)
+	if err == nil {
+		e.texts[ref] = s.Text
+	}
+	return s.Text, err
 }
 
 // CompleteEmbedded sets the defaults for a source that describes its values. It is called before
