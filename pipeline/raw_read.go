@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/url"
 	"os"
@@ -11,10 +12,12 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // RawReader gives commands read access to the raw store of one stream. It takes no lock and writes
@@ -66,11 +69,29 @@ func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 		StreamID: streamID(s.Bucket, s.Config.Name), Log: slog.New(slog.DiscardHandler)})
 }
 
+// auditedSource returns how an end-to-end audit reads the source again.
+func (s *RawReader) auditedSource() audit.Source {
+	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{sourceStore{s.Bucket, s.Config.Name + "/_source/"}}}
+	out.Review, _ = s.Config.Source.Options.(sources.Reviewable)
+	if source, ok := s.Config.Source.Options.(sources.Rereadable); ok {
+		r := relay.Reader{Source: source, Client: "twgd-audit", Lost: func(context.Context, *record.Batch) error { return nil }}
+		out.Read = r.Read
+	}
+	return out
+}
+
+// readOnlyStore refuses changes to a source's state.
+type readOnlyStore struct{ sources.Store }
+
+func (readOnlyStore) Create(context.Context, string, []byte) error { return fs.ErrPermission }
+func (readOnlyStore) Delete(context.Context, string) error         { return fs.ErrPermission }
+
 // Audit compares the source, raw and the sinks. The caller sets the switches in o; Audit fills in
 // the rest.
 func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report, err error) {
 	o.Stream, o.Raw, o.Bucket, o.Window, o.Broker = s.Config.Name, s.Raw, s.Bucket, int64(s.Config.Recovery.Window), s.Config.Source.Options
 	o.Retains, o.Reread = s.Config.Raw.Retains(), s.Config.reread()
+	o.Source = s.auditedSource()
 	if decode := &s.Config.Decode; o.Values && decode.Value.Given() {
 		o.Decode = decode.Values(s.Bucket, s.Config.Name)
 	}

@@ -18,10 +18,11 @@ func auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "audit -c FILE", Short: "Check that every record is accounted for",
 		Long: "Compare the source, raw, each sink's coverage and the reject log, for every partition. With --values, also\n" +
-			"compare every stored value with raw. An audit changes no records, and works with or without a running node.\n\n" +
+			"compare every stored value with raw. With --end-to-end, also read the source again and compare its records with raw.\n" +
+			"An audit changes no records, and works with or without a running node.\n\n" +
 			"Exit codes:\n  0  all checks passed\n  3  records are missing or values differ\n  4  raw is corrupt\n" +
 			"  6  incomplete: no findings, but some checks could not run",
-		Example: "  twgd audit -c twgd.yaml\n  twgd audit -c twgd.yaml --stream orders --rows -o json\n  twgd audit -c twgd.yaml --values --sample 1%",
+		Example: "  twgd audit -c twgd.yaml\n  twgd audit -c twgd.yaml --stream orders --rows -o json\n  twgd audit -c twgd.yaml --values --sample 1%\n  twgd audit -c twgd.yaml --end-to-end",
 		Args:    usage(cobra.NoArgs),
 	}
 	file, stream := configFlag(cmd), streamFlag(cmd)
@@ -34,12 +35,17 @@ func auditCommand() *cobra.Command {
 	f.BoolVar(&o.SkipSource, "skip-source", false, "compare only raw and the sinks, without connecting to the source")
 	f.StringArrayVar(&o.SkipSinks, "skip-sink", nil, "do not audit the sink with this `NAME`; may be repeated")
 	f.BoolVar(&o.Values, "values", false, "decode raw and compare it with the values stored in each sink")
+	f.BoolVar(&o.EndToEnd, "end-to-end", false, "read the source again, as far as it still has the records, and compare them with raw; implies --values")
 	f.Func("sample", "compare the values of a random sample: `N` offsets per partition, or N%; implies --values", func(text string) (err error) {
 		o.Values = true
 		o.Sample, err = audit.ParseSample(text)
 		return err
 	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if o.EndToEnd && o.SkipSource {
+			return fail(exitUsage, errors.New("--end-to-end reads the source, so it cannot be combined with --skip-source"))
+		}
+		o.Values = o.Values || o.EndToEnd
 		cfg, err := loadFor(cmd, *file)
 		if err != nil {
 			return err

@@ -76,6 +76,9 @@ type Options struct {
 	Decode     *schema.Values // how to decode records for typed rows
 	HideValues bool           // keep values out of the report
 
+	EndToEnd bool   // also compare the source's records with raw; Sample limits that too
+	Source   Source // how to read them
+
 	Now      func() time.Time
 	Progress func(what string) // called with the current step
 }
@@ -150,6 +153,9 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		}
 	}
 	a.findOrphans()
+	if a.EndToEnd && !a.facts.Sole { // without raw, the values are compared with the source
+		a.compareSource(ctx)
+	}
 	if a.Values {
 		a.compareValues(ctx)
 	}

@@ -56,6 +56,8 @@ type Facts struct {
 	Topics               []*sources.TopicError // configured topics that are missing or unauthorized
 	Archived             []ArchivedRange
 	ForgetLog            string // why the forget requests could not be read; empty if they could
+
+	source *sourceFacts // nil if the source's records were not compared
 }
 
 // Forgotten is a request to remove a person's records.
@@ -159,6 +161,9 @@ func (r Rows) most() int64 { return r.Records + r.Derived + r.Optional }
 // WriteText writes the report for people.
 func (r *Report) WriteText(to io.Writer) error {
 	fmt.Fprintf(to, "stream %s: %s\n", r.Stream, r.headline())
+	if r.Source != nil {
+		fmt.Fprintln(to, r.Source.summary())
+	}
 	if r.Values != nil {
 		fmt.Fprintln(to, r.Values.summary(r.Sole))
 	}

@@ -30,7 +30,7 @@ func (j *judge) complete() bool {
 }
 
 func (j *judge) source() {
-	j.report.SourceSkipped = j.facts.SourceSkipped
+	j.report.SourceSkipped = j.facts.SourceSkipped && j.facts.source == nil
 	j.report.SourceWithoutOffsets = j.facts.SourceWithoutOffsets
 	for _, t := range j.facts.Topics {
 		j.report.Findings = append(j.report.Findings, Finding{Kind: "topic", Topic: t.Topic, Text: t.Error()})
@@ -84,6 +84,9 @@ func (r *Report) headline() string {
 	if n := r.rejected(); n > 0 && r.Verdict == Accounted {
 		text += fmt.Sprintf(", %d as rejected", n)
 	}
+	if r.Source != nil && r.Source.Differences > 0 {
+		text += "; RAW DIFFERS from the source"
+	}
 	if r.Values != nil && r.Values.Differences > 0 {
 		text += "; VALUES DIFFER"
 		if !r.Sole {
@@ -102,8 +105,8 @@ func (r *Report) headline() string {
 	if len(r.SinksSkipped) > 0 {
 		text += " (skipped: " + strings.Join(r.SinksSkipped, ", ") + ")"
 	}
-	if r.SourceWithoutOffsets {
-		text += " (raw and sinks only: this kind of source cannot be compared with raw)"
+	if r.SourceWithoutOffsets && r.Source == nil {
+		text += " (raw and sinks only: this kind of source has no offsets to compare)"
 	} else if r.SourceSkipped {
 		text += " (source skipped)"
 	}

@@ -43,6 +43,7 @@ type Report struct {
 	Sole         bool     `json:"sole_sink,omitempty"`  // no raw store: the figures of raw are the range that was compared with the source
 	SinksSkipped []string `json:"sinks_skipped,omitempty"`
 
+	Source *SourceReport `json:"source,omitempty"` // nil if the source's records were not compared
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
 	Tables []TableReport `json:"tables,omitempty"` // with --rows, or --values without a sample
 }
@@ -50,7 +51,7 @@ type Report struct {
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
-	// original_missing, sink, reject_log, duplicate_log, topic, value, misfit or unreadable
+	// original_missing, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing or source_changed
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -62,6 +63,9 @@ type Finding struct {
 	Offset *int64 `json:"offset,omitempty"`
 	Column string `json:"column,omitempty"`
 	Count  int64  `json:"count,omitempty"`
+
+	// Place names a record in a source without offsets, such as a file and line.
+	Place string `json:"place,omitempty"`
 }
 
 // PartitionReport has the numbers of one partition. Unknown ones are null.
@@ -123,6 +127,7 @@ func Judge(f Facts, r Rules) Report {
 	for i := range f.Partitions {
 		j.partition(&f.Partitions[i])
 	}
+	j.endToEnd()
 	j.erasedOrMissing()
 	j.rejected()
 	j.twice()

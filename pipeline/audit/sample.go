@@ -53,6 +53,17 @@ func (s Sample) choose(set record.SpanSet, random *rand.Rand) (out record.SpanSe
 	return out
 }
 
+// share returns the fraction of records that the sample selects, where they cannot be read by offset.
+func (s Sample) share(partitions, offsets int64) float64 {
+	switch {
+	case s.Percent > 0:
+		return s.Percent / 100
+	case s.Offsets > 0 && s.Offsets < offsets:
+		return min(float64(s.Offsets)*float64(partitions)/float64(offsets), 1)
+	}
+	return 1
+}
+
 // nth returns offset number n of a set.
 func nth(set record.SpanSet, n int64) int64 {
 	spans := set.Spans()
