@@ -1,0 +1,202 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
+	"github.com/stream-arrow/twgd/sources/files/internal/discover"
+	"github.com/stream-arrow/twgd/sources/files/internal/folder"
+	"github.com/stream-arrow/twgd/sources/files/internal/format"
+	"github.com/stream-arrow/twgd/sources/files/internal/text"
+	"github.com/stream-arrow/twgd/sources/internal/filerows"
+)
+
+// discoveryMargin is how long a node may need to notice a file, beyond its configured delays.
+const discoveryMargin = time.Minute
+
+// review reads the files of a folder again. The listing decides which files, and the catalog only
+// how far the stream has read each of them.
+type review struct {
+	sources.Review
+	folder  folder.Folder
+	opt     discover.Options
+	schemas filerows.Schemas
+
+	byName  map[string]*catalog.File
+	byInode map[uint64]*catalog.File
+	unread  map[uint64]catalog.Part // the first part of each file that raw may lack, from the cursor on
+	overdue time.Time               // an unknown file that is older should have been loaded
+	pending []string                // files with rows that are yet to be loaded
+}
+
+// Review implements sources.Reviewable.
+func (c *Config) Review(ctx context.Context, r sources.Review) error {
+	f, err := folder.Open(ctx, string(c.From))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	v := &review{Review: r, folder: f, opt: c.discovery(false), schemas: filerows.Schemas{}}
+	if err := v.learnProgress(ctx, v.opt.Settle+v.opt.LastLine+c.poll(f)+discoveryMargin); err != nil {
+		return fmt.Errorf("reading the list of discovered files: %w", err)
+	}
+	listing, err := f.List(ctx)
+	if err != nil {
+		return fmt.Errorf("listing the files: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(listing.Unreadable)) {
+		if !v.opt.Excludes(name) {
+			r.Unchecked(fmt.Sprintf("%s: %v", name, listing.Unreadable[name]))
+		}
+	}
+	for _, e := range listing.Entries {
+		var stopped stoppedError
+		if err := v.file(ctx, e); errors.As(err, &stopped) || ctx.Err() != nil {
+			return cmp.Or(stopped.error, ctx.Err())
+		} else if err != nil {
+			r.Unchecked(fmt.Sprintf("%s: %v", e.Name, err))
+		}
+	}
+	if n := len(v.pending); n > 0 {
+		r.Note(fmt.Sprintf("%s rows that are not loaded yet and were not compared, such as %s", plural.Phrase(int64(n), "file has", "files have"), v.pending[0]))
+	}
+	return nil
+}
+
+// stoppedError is an error of Review.Found.
+type stoppedError struct{ error }
+
+// learnProgress reads the catalog. A file is overdue if raw was written more than delay after it.
+func (v *review) learnProgress(ctx context.Context, delay time.Duration) error {
+	known := catalog.New(v.Store)
+	if err := known.Sync(ctx); err != nil {
+		return err
+	}
+	cursors := map[int]cursor{}
+	for _, l := range v.Logs {
+		at, err := parseCursor(l.Cursor)
+		if err != nil {
+			return err
+		}
+		if cursors[int(l.Partition.Number)] = at; l.Written.Add(-delay).After(v.overdue) {
+			v.overdue = l.Written.Add(-delay)
+		}
+	}
+	v.byName, v.byInode, v.unread = map[string]*catalog.File{}, map[uint64]*catalog.File{}, map[uint64]catalog.Part{}
+	files, _ := known.Files()
+	for _, f := range files {
+		if f.Gone == 0 {
+			v.byName[f.Name], v.byInode[f.Inode] = f, f
+		}
+	}
+	for shard := range known.View(0, 0).Shards {
+		at := cursors[shard]
+		for i, part := range known.View(shard, at.part).Parts {
+			if i == 0 && at.at.Offset > 0 {
+				part.From, part.After = at.at, 0
+			}
+			if _, earlier := v.unread[part.File]; !earlier {
+				v.unread[part.File] = part
+			}
+		}
+	}
+	return nil
+}
+
+// known returns what the catalog has for an entry, also if it was renamed after the last scan.
+func (v *review) known(e folder.Entry) *catalog.File {
+	if f := v.byInode[e.Inode]; f != nil && e.Inode != 0 && f.Stat == e.Stat {
+		return f
+	}
+	return v.byName[e.Name]
+}
+
+// file passes on the rows of a file that raw should have.
+func (v *review) file(ctx context.Context, e folder.Entry) error {
+	f := v.known(e)
+	switch {
+	case e.Size == 0 || v.opt.Excludes(e.Name):
+		return nil
+	case f != nil:
+	case !v.opt.Matches(e) || v.opt.FormatOf(e.Name) == "":
+		return nil
+	case time.Unix(0, e.Modified).Before(v.overdue):
+		v.Note(e.Name + " has never been loaded, although it is older than the last load")
+		f = &catalog.File{Stat: e.Stat, End: e.Size, Format: v.opt.FormatOf(e.Name), Whole: true}
+	default:
+		v.pending = append(v.pending, e.Name)
+		return nil
+	}
+	data, err := v.folder.Open(ctx, e.Name, e.Stat)
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	tracked := &trackedFile{File: data}
+	content, until := v.extent(e, f, tracked)
+	if content.Size > 0 && until > 0 {
+		err = v.rows(ctx, e, content, until)
+	}
+	return cmp.Or(tracked.failure(), err)
+}
+
+// extent returns the content that the stream has read of a file, and the position after its last row.
+func (v *review) extent(e folder.Entry, f *catalog.File, data folder.File) (content format.File, until int64) {
+	content = format.File{Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(v.opt.Format, f.Format), Sample: f.Sample}
+	unchanged := e.Stat == f.Stat
+	if !unchanged && v.folder.Local() && e.Size >= f.End {
+		sum, err := folder.Checksum(0, io.NewSectionReader(data, 0, f.End), f.End)
+		unchanged = err == nil && sum == f.Sum
+	}
+	if until = math.MaxInt64; unchanged {
+		content.Size = f.End
+	} else {
+		v.Note(e.Name + " was changed or replaced after it was loaded")
+	}
+	part, unread := v.unread[f.ID]
+	switch {
+	case unread && part.After > 0:
+		content.Size = min(content.Size, part.After)
+	case unread:
+		until = part.From.Offset
+	}
+	if unread || unchanged && e.Size > f.End {
+		v.pending = append(v.pending, e.Name)
+	}
+	return content, until
+}
+
+func (v *review) rows(ctx context.Context, e folder.Entry, content format.File, until int64) error {
+	decoder, err := format.Open(content, text.Position{}, v.opt.Text)
+	if err != nil {
+		return err
+	}
+	defer decoder.Close()
+	schema, err := v.schemas.Header(ctx, sources.Deps{Schema: v.Schema}, decoder.Schema())
+	if err != nil {
+		return err
+	}
+	var row format.Row
+	for b := filerows.NewBatch(1, 1); decoder.Position().Offset < until; b.Records = b.Records[:0] {
+		if err := decoder.Next(&row); err == io.EOF || err == nil && decoder.Position().Offset > until {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		b.Add(e.Name, &row, schema)
+		if err := v.Found(&sources.Original{Record: b.Records[0], Arrived: time.Unix(0, e.Modified)}); err != nil {
+			return stoppedError{err}
+		}
+	}
+	return nil
+}
