@@ -34,6 +34,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"ExistingTable":          testExistingTable,
 	"Upkeep":                 testUpkeep,
 	"UpkeepOff":              testUpkeepOff,
+	"TableRetention":         testTableRetention,
 	"InterruptedExpiry":      testInterruptedExpiry,
 	"EraseLeavesNoCopy":      testEraseLeavesNoCopy,
 	"EraseReportsSnapshots":  testEraseReportsSnapshots,

@@ -40,7 +40,7 @@ type RollConfig struct {
 
 // SnapshotsConfig configures expiry.
 type SnapshotsConfig struct {
-	Keep int `yaml:"keep" default:"100" min:"0" max:"100000" doc:"Number of snapshots to keep. Older ones expire, including those of other writers, and their files are deleted. 0 leaves expiry to other tools."`
+	Keep int `yaml:"keep" default:"100" min:"0" max:"100000" doc:"Number of snapshots to keep. Older ones expire, including those of other writers, unless the retention policy of the table or its main branch keeps them. Their files are deleted. 0 leaves expiry to other tools."`
 }
 
 var (

@@ -183,7 +183,7 @@ func (e *erasure) eraseHistory(ctx context.Context, v *view) error {
 		return err
 	}
 	if len(left) > 0 && v.mayExpire() {
-		if err := v.expire(ctx, 1); err != nil {
+		if err := v.expire(ctx, (*view).superseded); err != nil {
 			return err
 		}
 		if v, err = v.load(ctx); err != nil {

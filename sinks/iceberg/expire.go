@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
@@ -31,8 +32,22 @@ func (v *view) mayExpire() bool {
 	return v.sink.config.Snapshots.Keep > 0 && !strings.EqualFold(v.meta.Properties["gc.enabled"], "false")
 }
 
-// expire removes all but the newest snapshots. purge deletes their files.
-func (t *table) expire(ctx context.Context, keep int) error {
+// outdated returns the snapshots that neither snapshots.keep nor the table's retention policy keeps.
+func (v *view) outdated() ([]int64, error) {
+	retention, err := snapshots.RetentionOf(v.meta, v.sink.config.Snapshots.Keep)
+	if err != nil {
+		return nil, err
+	}
+	return retention.Expirable(v.meta, time.Now()), nil
+}
+
+// superseded returns the snapshots that an erasure expires. It overrides the retention policy.
+func (v *view) superseded() ([]int64, error) {
+	return snapshots.Retention{Count: 1}.Expirable(v.meta, time.Now()), nil
+}
+
+// expire removes the snapshots that choose returns. purge deletes their files.
+func (t *table) expire(ctx context.Context, choose func(*view) ([]int64, error)) error {
 	var key, list string
 	return t.transact(ctx, t.load, func(v *view) (*catalog.Change, error) {
 		if list != "" && v.meta.Properties[key] != "" {
@@ -41,9 +56,9 @@ func (t *table) expire(ctx context.Context, keep int) error {
 		if list != "" { // if the commit was applied after all, another process has used the list already
 			t.remove(ctx, []string{list})
 		}
-		ids := snapshots.Expirable(v.meta, keep)
+		ids, err := choose(v)
 		if len(ids) == 0 || !v.mayExpire() {
-			return nil, nil
+			return nil, err
 		}
 		files, err := v.unreferenced(ctx, ids)
 		if err != nil {

@@ -56,6 +56,7 @@ type fakeUpdate struct {
 	Snapshot     catalog.Snapshot
 	ID           int64   `json:"snapshot-id"`
 	IDs          []int64 `json:"snapshot-ids"`
+	Age          *int64  `json:"max-snapshot-age-ms"`
 	Schema       *ice.Schema
 	Spec         ice.PartitionSpec
 	Updates      map[string]string
@@ -111,7 +112,7 @@ func (u fakeUpdate) apply(m *catalog.Metadata) {
 	case "add-snapshot":
 		m.Snapshots, m.LastSequenceNumber = append(m.Snapshots, u.Snapshot), u.Snapshot.SequenceNumber
 	case "set-snapshot-ref":
-		m.Refs[u.Ref] = catalog.Ref{SnapshotID: u.ID, Type: u.Type}
+		m.Refs[u.Ref] = catalog.Ref{SnapshotID: u.ID, Type: u.Type, MaxSnapshotAge: u.Age}
 	case "remove-snapshots":
 		m.Snapshots = slices.DeleteFunc(m.Snapshots, func(s catalog.Snapshot) bool { return slices.Contains(u.IDs, s.ID) })
 	case "add-schema":

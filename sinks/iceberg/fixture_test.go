@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	ice "github.com/apache/iceberg-go"
 
@@ -137,7 +138,7 @@ func (l *lake) expireHistory() {
 	m := l.meta()
 	draft := must(l.tree().Write(l.t.Context(), m, snapshots.Edit{Operation: "replace"}))
 	m = must(l.client.Commit(l.t.Context(), l.name, m.Change().AddSnapshot(draft.Snapshot)))
-	must(l.client.Commit(l.t.Context(), l.name, m.Change().RemoveSnapshots(snapshots.Expirable(m, 1))))
+	must(l.client.Commit(l.t.Context(), l.name, m.Change().RemoveSnapshots(snapshots.Retention{Count: 1}.Expirable(m, time.Now()))))
 }
 
 func (l *lake) files() *storage.Files {

@@ -80,8 +80,14 @@ func (u *upkeep) schedule(v *view) {
 
 // expiryDue lets a tenth more snapshots accumulate than are kept, since expiry takes two commits of its own.
 func (v *view) expiryDue() bool {
-	keep := v.sink.config.Snapshots.Keep
-	return v.mayExpire() && len(snapshots.Expirable(v.meta, keep)) >= max(1, keep/10)
+	if !v.mayExpire() {
+		return false
+	}
+	ids, err := v.outdated()
+	if err != nil {
+		v.warn("cannot expire Iceberg snapshots", err)
+	}
+	return len(ids) >= max(1, v.sink.config.Snapshots.Keep/10)
 }
 
 func (v *view) purgeDue() bool {
@@ -95,7 +101,7 @@ func (v *view) purgeDue() bool {
 
 func (v *view) maintain(ctx context.Context, compact bool) (err error) {
 	if v.expiryDue() {
-		err = v.expire(ctx, v.sink.config.Snapshots.Keep)
+		err = v.expire(ctx, (*view).outdated)
 	}
 	if v.expiryDue() || v.purgeDue() {
 		err = errors.Join(err, v.purge(ctx))

@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"net/http"
 	"os"
@@ -93,12 +94,41 @@ func testUpkeepOff(t *testing.T, l *lake) {
 	l.holds(rows(p0, 0, 18))
 }
 
+func testTableRetention(t *testing.T, l *lake) {
+	l.config.Snapshots.Keep = 2
+	s, next := l.sink(), int64(0)
+	f := func(loads, want int) {
+		t.Helper()
+		for range loads {
+			l.write(s, rows(p0, next, next+1))
+			next++
+		}
+		if got := len(l.meta().Snapshots); got != want {
+			t.Fatalf("%d loads have left %d snapshots, want %d", next, got, want)
+		}
+	}
+	const count, age, month = "history.expire.min-snapshots-to-keep", "history.expire.max-snapshot-age-ms", 30 * 24 * hour
+	l.alter(object{"action": "set-properties", "updates": object{count: "4"}})
+	f(6, 4)
+	l.alter(object{"action": "set-properties", "updates": object{age: fmt.Sprint(month)}})
+	f(2, 6)
+	l.alter(object{"action": "remove-properties", "removals": []string{count, age}},
+		object{"action": "set-snapshot-ref", "ref-name": catalog.Main, "type": "branch", "snapshot-id": l.meta().CurrentSnapshotID, "max-snapshot-age-ms": month})
+	f(2, 8)
+	if got := must(s.Erase(t.Context(), p0, erased(rows(p0, 0, 1)))); len(got.Others) > 0 {
+		t.Errorf("the retention policy has limited an erasure: %+v", got)
+	}
+	f(0, 1)
+	l.holds(rows(p0, 1, next))
+	l.tidy()
+}
+
 func testInterruptedExpiry(t *testing.T, l *lake) {
 	s := l.sink()
 	l.write(s, rows(p0, 0, 5))
 	l.write(s, rows(p0, 5, 9))
 	l.once(func(forward func() int) int { forward(); return http.StatusGatewayTimeout })
-	if err := s.tableOf("").expire(t.Context(), 1); err == nil || len(l.meta().Snapshots) != 1 {
+	if err := s.tableOf("").expire(t.Context(), (*view).superseded); err == nil || len(l.meta().Snapshots) != 1 {
 		t.Fatalf("expiry returned %v", err)
 	}
 	l.write(l.sink(), rows(p0, 9, 10))

@@ -11,32 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
-// Expirable returns the snapshots that are older than the newest keep ancestors of the main branch.
-// Tags, and other branches with their history, are never expired.
-func Expirable(m *catalog.Metadata, keep int) (ids []int64) {
-	kept, oldest := map[int64]bool{}, int64(-1)
-	for s := range m.History(m.CurrentSnapshotID) {
-		if len(kept) == keep {
-			break
-		}
-		kept[s.ID], oldest = true, s.SequenceNumber
-	}
-	for name, ref := range m.Refs {
-		kept[ref.SnapshotID] = true
-		if name != catalog.Main && ref.Type == "branch" {
-			for s := range m.History(ref.SnapshotID) {
-				kept[s.ID] = true
-			}
-		}
-	}
-	for _, s := range m.Snapshots {
-		if !kept[s.ID] && s.SequenceNumber <= oldest {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
-}
-
 // Exclusive is the files that only some snapshots reference.
 type Exclusive struct {
 	Metadata []string // manifest lists and manifests
