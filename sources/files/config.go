@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"time"
@@ -29,14 +28,14 @@ import (
 type Config struct {
 	From      config.Location `yaml:"from" required:"name the directory, file or bucket to read" example:"file:///data/in" doc:"Directory, bucket prefix or single file. Subdirectories are read too. Nothing is written there."`
 	Format    string          `yaml:"format" default:"" enum:"|ndjson|csv|parquet|avro|arrow" doc:"Format of all files. If empty, each file's extension decides. gzip and zstd are always detected."`
-	Include   []string        `yaml:"include" example:"#['*.csv']" doc:"Read only files whose name, path or directory matches one of these patterns."`
+	Include   []string        `yaml:"include" example:"#['*.csv']" doc:"Read only files whose name, path or directory matches one of these patterns. ** stands for any number of directories."`
 	Exclude   []string        `yaml:"exclude" example:"#[archive]" doc:"Ignore files whose name, path or directory matches one of these patterns."`
 	Topic     string          `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
 	Key       string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, for twgd forget --key."`
 	RateLimit int             `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
 	Shards    int             `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. With 1, files are read strictly in the order of their discovery."`
 	Poll      config.Duration `yaml:"poll" default:"0s" max:"24h" doc:"Interval between listings. 0s means 1s for a directory and 10s for a bucket."`
-	Settle    config.Duration `yaml:"settle" default:"5s" max:"24h" doc:"How long a binary or compressed file must be unchanged before it is read, and how long a new CSV file is given to show its layout."`
+	Settle    config.Duration `yaml:"settle" default:"5s" max:"24h" doc:"How long a binary or compressed file must be unchanged before it is read, and how long a new CSV file is given to show its layout. With --once, it is the wait for a last line without a newline, and other waits last at most 1s."`
 	LastLine  config.Duration `yaml:"last_line" default:"1m" max:"720h" doc:"How long a text file must be unchanged before a last line without a newline is read. A complete JSON object waits only for settle."`
 	OnError   string          `yaml:"on_error" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt or ambiguous file: report its shard as blocked until the cause is fixed, or record a gap and continue."`
 	Encoding  string          `yaml:"encoding" default:"utf-8" enum:"utf-8|windows-1250|windows-1251|windows-1252|iso-8859-1|iso-8859-2|iso-8859-15|macintosh" doc:"Encoding of text files that are not recognizably UTF-8 or UTF-16."`
@@ -64,8 +63,8 @@ func (c *Config) Check(report sources.Report) {
 
 func checkPatterns(report sources.Report, key string, patterns []string) {
 	for i, p := range patterns {
-		if _, err := path.Match(p, ""); err != nil || p == "" {
-			report(fmt.Sprintf("%s[%d]", key, i), p, "not a valid pattern; use *, ? and [a-z]")
+		if err := discover.CheckPattern(p); err != nil {
+			report(fmt.Sprintf("%s[%d]", key, i), p, err.Error())
 		}
 	}
 }
@@ -95,14 +94,21 @@ func (c *Config) New(deps sources.Deps) (sources.Source, error) {
 	return driver.New(newOrigin(c, f, deps), opt, deps), nil
 }
 
-func (c *Config) discovery(once bool) discover.Options {
+// onceSettle replaces a longer Config.Settle in a single pass.
+const onceSettle = time.Second
+
+func (c *Config) discovery(once, local bool) discover.Options {
 	o := discover.Options{
 		Selection: discover.Selection{Format: c.Format, Include: c.Include, Exclude: c.Exclude},
-		Shards:    c.Shards, Skip: c.OnError == "skip",
+		Shards:    c.Shards, Skip: c.OnError == "skip", Once: once,
 		Text: format.Options{Key: c.Key, CodePage: c.Encoding, MaxLine: int(c.MaxLine), CSV: c.CSV},
 	}
-	if !once {
-		o.Settle, o.LastLine = time.Duration(c.Settle), time.Duration(c.LastLine)
+	settle, lastLine := time.Duration(c.Settle), time.Duration(c.LastLine)
+	switch {
+	case !once:
+		o.Settle, o.LastLine = settle, lastLine
+	case local: // an object in a bucket is complete when it appears
+		o.Settle, o.LastLine = min(settle, onceSettle), min(settle, lastLine)
 	}
 	return o
 }
@@ -125,23 +131,21 @@ func (c *Config) Probe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing the files: %w", err)
 	}
-	selection := c.discovery(false).Selection
+	selection := c.discovery(false, f.Local()).Selection
 	for _, name := range slices.Sorted(maps.Keys(listing.Unreadable)) {
 		if !selection.Excludes(name) {
 			return fmt.Errorf("%s: %w", name, listing.Unreadable[name])
 		}
 	}
-	var unknown error
 	for _, e := range listing.Entries {
-		switch {
-		case !selection.Matches(e) || e.Size == 0:
-		case selection.FormatOf(e.Name) == "":
-			unknown = fmt.Errorf("%s: %w", e.Name, format.ErrUnknown)
-		default:
+		if selection.Matches(e) && e.Size > 0 && selection.FormatOf(e.Name) != "" {
 			return readByte(ctx, f, e)
 		}
 	}
-	return unknown
+	if census := selection.Count(listing, nil); census.Selected == 0 && census.Ignored > 0 {
+		return fmt.Errorf("%w (%s)", sources.ErrNothingSelected, census.Example)
+	}
+	return nil
 }
 
 func readByte(ctx context.Context, f folder.Folder, e folder.Entry) error {

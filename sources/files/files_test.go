@@ -239,7 +239,7 @@ func TestOnceReadsWhatExistsAndEnds(t *testing.T) {
 		f.write("a.csv", "n\n1\n2")
 		f.write("b.ndjson.gz", gzipped("3"))
 		f.start()
-		f.expect(time.Millisecond, `a.csv:2 {"n":1}`, `a.csv:3 {"n":2}`, "b.ndjson.gz:1 3")
+		f.expect(settled, "b.ndjson.gz:1 3", `a.csv:2 {"n":1}`, `a.csv:3 {"n":2}`)
 		if _, finished := f.reader.Source.(sources.Finite).Finished(); !finished {
 			f.Error("not finished")
 		}

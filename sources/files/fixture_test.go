@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -33,6 +34,7 @@ type fixture struct {
 	reader   *sourcetest.Reader
 	seen     map[sources.Partition]int
 	writes   int64
+	log      bytes.Buffer // warnings; read it after stop
 }
 
 func inBubble(t *testing.T, test func(*fixture)) {
@@ -54,7 +56,7 @@ func (f *fixture) must(err error) {
 
 func (f *fixture) source() sources.Source {
 	deps, c := f.services.Deps(), f.config
-	deps.Once = f.once
+	deps.Once, deps.Log = f.once, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	s, err := c.New(deps)
 	f.must(err)
 	return s

@@ -25,6 +25,8 @@ const (
 	markEvery = 256
 	// listingShare keeps the listing of a large folder to a fraction of the time.
 	listingShare = 5
+	// settlePoll is the interval between scans while a single pass waits for a file.
+	settlePoll = 100 * time.Millisecond
 )
 
 // origin implements driver.Origin. One goroutine scans the folder, and the readers follow the catalog.
@@ -36,6 +38,8 @@ type origin struct {
 	pieceRows int
 	folder    folder.Folder
 	catalog   *catalog.Catalog
+	finder    *discover.Finder
+	tally     *tally // nil without Deps.Once
 
 	start   sync.Once
 	stop    context.CancelFunc
@@ -56,15 +60,19 @@ type scanStatus struct {
 	completed  time.Time // start of the last complete scan
 	err        error     // of the last scan
 	unreadable map[string]error
+	census     discover.Census
 	changed    chan struct{} // closed when this status or the catalog changes
 }
 
 func newOrigin(c *Config, f folder.Folder, deps sources.Deps) *origin {
 	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler))
-	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
+	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once, f.Local()), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
 		folder: f, catalog: catalog.New(deps.Store), stop: func() {}, rescan: make(chan struct{}, 1),
 		marked: map[int]uint64{}, suspects: map[uint64]bool{}, stored: map[int]uint64{}}
-	o.status.changed = make(chan struct{})
+	o.finder, o.status.changed = discover.New(f, o.catalog, o.opt, deps.Log), make(chan struct{})
+	if deps.Once {
+		o.tally = newTally()
+	}
 	return o
 }
 
@@ -111,40 +119,54 @@ func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
 	return logs, nil
 }
 
-// scanLoop scans until ctx ends. With Deps.Once it scans again only to resolve a problem.
+// scanLoop scans until ctx ends. With Deps.Once it scans again only to resolve a problem, or until
+// the files have settled.
 func (o *origin) scanLoop(ctx context.Context) {
-	finder := discover.New(o.folder, o.catalog, o.opt, o.deps.Log)
+	var deadline time.Time // after which a single pass no longer waits for writers
 	for ctx.Err() == nil {
-		result, err := o.scan(ctx, finder)
+		result, complete, err := o.scan(ctx, deadline.IsZero() || time.Now().Before(deadline))
 		o.mark(ctx)
-		if o.deps.Once && err == nil && len(result.Unreadable) == 0 && !result.Raced {
+		if deadline.IsZero() && err == nil {
+			deadline = time.Now().Add(2 * max(o.opt.Settle, o.opt.LastLine))
+		}
+		pause := o.poll
+		if err == nil && !complete {
+			pause = min(pause, settlePoll)
+		}
+		if o.deps.Once && complete && len(result.Unreadable) == 0 {
 			select {
 			case <-o.rescan:
 			case <-ctx.Done():
 			}
 		}
 		select {
-		case <-time.After(max(o.poll, listingShare*result.Listing)):
+		case <-time.After(max(pause, listingShare*result.Listing)):
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (o *origin) scan(ctx context.Context, finder *discover.Finder) (discover.Result, error) {
+// scan examines the folder. A single pass must repeat a scan that is not complete; while it is
+// patient, that includes one that found files that are still changing.
+func (o *origin) scan(ctx context.Context, patient bool) (result discover.Result, complete bool, err error) {
 	start := time.Now()
 	o.mu.Lock()
 	suspects := o.suspects
 	o.suspects = map[uint64]bool{}
 	o.mu.Unlock()
-	result, err := finder.Scan(ctx, suspects, func() {
+	result, err = o.finder.Scan(ctx, suspects, func() {
 		o.update(func(s *scanStatus) { s.loaded, s.synced = true, start })
 	})
+	complete = err == nil && !(o.deps.Once && (result.Raced || patient && len(result.Settling) > 0))
+	if complete && o.deps.Once && len(result.Settling) > 0 {
+		o.deps.Log.Warn("files are still being written; the next run reads the rest", "files", len(result.Settling), "example", result.Settling[0])
+	}
 	o.update(func(s *scanStatus) {
-		if s.err = classify(err); err == nil && !(result.Raced && o.deps.Once) {
-			s.completed, s.unreadable = start, result.Unreadable
+		if s.err = classify(err); complete {
+			s.completed, s.unreadable, s.census = start, result.Unreadable, result.Census
 		}
 	})
-	return result, err
+	return result, complete, err
 }
 
 // suspect asks for a scan that checks a file's content.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/sources"
@@ -104,6 +105,9 @@ func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, erro
 		if err != nil {
 			return driver.Piece{}, err
 		}
+		if gap != "" {
+			r.origin.tally.noteSkipped(part.File, strings.TrimPrefix(gap, "skipped "))
+		}
 		r.cursor = cursor{catalog: v.Catalog, part: part.Number + 1}
 		return r.piece(nil, gap), nil
 	}
@@ -129,7 +133,9 @@ func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Pa
 	}
 	had := len(b.Records)
 	at, err := r.open.fill(b)
-	r.rows += int64(len(b.Records) - had)
+	if r.rows += int64(len(b.Records) - had); len(b.Records) > had {
+		r.origin.tally.noteRead(part.File)
+	}
 	if err == io.EOF {
 		r.bytes += storedSize(part)
 		r.cursor = cursor{catalog: catalogID, part: part.Number + 1}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
@@ -23,13 +24,14 @@ type Options struct {
 	Selection
 	Shards int
 	Skip   bool // files with bad content get parts too, and are not reported as unreadable
+	Once   bool // a single pass, which waits only for files that may be incomplete
 	// Settle is how long a file must be unchanged before it counts as completely written, and
 	// LastLine the same for a last line without a terminator.
 	Settle, LastLine time.Duration
 	Text             format.Options
 }
 
-// Finder scans one folder. One goroutine uses it.
+// Finder scans one folder. One goroutine calls Scan.
 type Finder struct {
 	folder  folder.Folder
 	catalog *catalog.Catalog
@@ -37,7 +39,9 @@ type Finder struct {
 	log     *slog.Logger
 
 	watched map[string]observation // files that are not completely assigned to parts
+	checks  map[uint64]check       // files that have changed since this process started
 	warned  bool
+	repeats atomic.Int64
 }
 
 // observation is what earlier scans saw of a file.
@@ -48,13 +52,15 @@ type observation struct {
 
 // New returns a Finder.
 func New(f folder.Folder, c *catalog.Catalog, opt Options, log *slog.Logger) *Finder {
-	return &Finder{folder: f, catalog: c, opt: opt, log: log}
+	return &Finder{folder: f, catalog: c, opt: opt, log: log, checks: map[uint64]check{}}
 }
 
 // Result describes a finished scan.
 type Result struct {
 	Unreadable map[string]error // by name; they are tried again in the next scan
 	Listing    time.Duration    // how long the listing took
+	Settling   []string         // files with content that may be incomplete, and is left to a later scan
+	Census     Census           // only with Options.Once
 	Raced      bool             // a file was renamed or truncated during the scan, and is left to the next one
 }
 
@@ -74,7 +80,10 @@ func (f *Finder) Scan(ctx context.Context, suspects map[uint64]bool, committed f
 		s := newScan(ctx, f, listing, suspects, committed)
 		result := Result{Unreadable: s.unreadable, Listing: time.Since(start)}
 		if err = s.run(); err == nil {
-			f.watched, result.Raced = s.watched, s.raced
+			f.watched, result.Raced, result.Settling = s.watched, s.raced, s.settling
+			if f.opt.Once {
+				result.Census = f.opt.Count(listing, f.followed())
+			}
 			return result, nil
 		}
 		maps.Copy(s.watched, f.watched)
@@ -83,4 +92,16 @@ func (f *Finder) Scan(ctx context.Context, suspects map[uint64]bool, committed f
 			return Result{}, fmt.Errorf("storing the list of discovered files: %w", err)
 		}
 	}
+}
+
+// followed returns the names of the known files that exist.
+func (f *Finder) followed() map[string]bool {
+	names := map[string]bool{}
+	files, _ := f.catalog.Files()
+	for _, file := range files {
+		if file.Gone == 0 {
+			names[file.Name] = true
+		}
+	}
+	return names
 }

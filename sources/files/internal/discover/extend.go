@@ -47,7 +47,7 @@ func (s *scan) extend(f catalog.File, e folder.Entry) error {
 
 // extendWhole waits also in a bucket, where two uploads in one second can have the same Stat.
 func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) error {
-	if quiet, _ := s.observe(e); quiet < s.opt.Settle {
+	if s.unsettled(e) {
 		return s.record(f, e, nil, f.End, nil)
 	}
 	if data != nil && f.End == 0 && !s.opt.Skip { // a file without a part does not hold up its shard
@@ -63,8 +63,9 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) error {
 	quiet, waiting := s.observe(e)
 	file := format.File{Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format), Sample: f.Sample}
-	if f.End == 0 && file.Format == format.CSV && e.Size < format.SampleBytes && waiting < s.opt.Settle {
-		return nil // more rows show the layout better
+	smallCSV := f.End == 0 && file.Format == format.CSV && e.Size < format.SampleBytes // more rows show the layout better
+	if smallCSV && !s.opt.Once && waiting < s.opt.Settle {
+		return nil
 	}
 	boundary := format.Terminated
 	if quiet >= max(s.opt.LastLine, s.opt.Settle) {
@@ -78,6 +79,12 @@ func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) erro
 	}
 	if waiting < s.opt.Settle {
 		problem = nil // it may be half-written
+	}
+	if problem == nil && end.Offset < e.Size {
+		s.settling = append(s.settling, e.Name)
+		if smallCSV && s.opt.Once && waiting < s.opt.LastLine {
+			return nil
+		}
 	}
 	if end.Offset == f.End {
 		return cmp.Or(s.record(f, e, nil, f.End, nil), problem)

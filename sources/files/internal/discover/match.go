@@ -12,7 +12,7 @@ import (
 
 func (s *scan) unchanged(e folder.Entry) (bool, error) {
 	f := s.byName[e.Name]
-	if f == nil || f.Stat != e.Stat || f.Replaced || s.suspects[f.ID] && s.folder.Local() {
+	if f == nil || f.Stat != e.Stat || f.Replaced || s.suspects[f.ID] && s.folder.Local() || s.checks[f.ID].overdue(s.now) {
 		return false, nil
 	}
 	s.claimed[f.ID] = true
@@ -40,9 +40,29 @@ func (s *scan) byInode() func(folder.Entry) (bool, error) {
 		if !grown && (moved || f.Gone != 0) && e.Modified != f.Modified {
 			return false, nil
 		}
-		return s.claim(f, e, !grown && e.Modified != f.Modified)
+		changed, c := grown || e.Modified != f.Modified, s.checks[f.ID]
+		thorough := changed && (!grown || !s.now.Before(c.next)) || c.overdue(s.now)
+		matched, err := s.claim(f, e, thorough)
+		switch {
+		case thorough && matched:
+			s.checks[f.ID] = check{next: s.now.Add(time.Duration(f.End/checkRate) * time.Second)}
+		case changed:
+			s.checks[f.ID] = check{next: c.next, owed: true}
+		}
+		return matched, err
 	}
 }
+
+// checkRate limits the bytes per second that are read to compare one growing file with its checksum.
+const checkRate = 4 << 20
+
+// check schedules the comparison of all known bytes of a file, which finds edits in its middle.
+type check struct {
+	next time.Time // the earliest time for it
+	owed bool      // the file has grown since the last one
+}
+
+func (c check) overdue(now time.Time) bool { return c.owed && !now.Before(c.next) }
 
 // bySameName finds files that were rewritten with the same beginning, as rsync does, or restored.
 func (s *scan) bySameName(e folder.Entry) (bool, error) {
@@ -142,22 +162,28 @@ func (s *scan) claimCopy(f *catalog.File, e folder.Entry) (matched bool, err err
 
 // claimCompressed continues a text file in its compressed copy.
 func (s *scan) claimCompressed(f *catalog.File, e folder.Entry, data folder.File) (bool, error) {
-	if quiet, _ := s.observe(e); quiet < s.opt.Settle {
+	if s.unsettled(e) {
 		s.claimed[f.ID] = true // decided when the copy is complete
 		return true, nil
 	}
-	plain, err := format.Plain(data, e.Size)
-	if err != nil {
-		return false, nil // reading it as a new file reports the error
-	}
-	defer plain.Close()
-	if sum, err := folder.Checksum(0, plain, f.End); err != nil || sum != f.Sum {
+	if !unpacksTo(f, data, e.Size) {
 		return false, nil
 	}
 	s.claimed[f.ID] = true
 	next := *f
 	next.Whole, next.End, next.Sum = true, 0, 0
 	return true, s.record(next, e, data, e.Size, &catalog.Part{From: endOf(f), To: e.Size, Whole: true, Torn: f.Torn})
+}
+
+// unpacksTo reports whether the text in a compressed file begins with the known bytes of f.
+func unpacksTo(f *catalog.File, data folder.File, size int64) bool {
+	plain, err := format.Plain(data, size)
+	if err != nil {
+		return false // reading it as a new file reports the error
+	}
+	defer plain.Close()
+	sum, err := folder.Checksum(0, plain, f.End)
+	return err == nil && sum == f.Sum
 }
 
 // claimShortCopy recognizes a copy that lacks the lines written between copying and truncating. All

@@ -37,7 +37,10 @@ type scan struct {
 
 	watched    map[string]observation
 	unreadable map[string]error
+	settling   []string
 	raced      bool
+	contents   map[content]string // a name for each known content; built on first use
+	repeats    []repeat           // among the files of change
 	change     catalog.Change
 	lastCommit time.Time
 	err        error // ends the scan
@@ -72,9 +75,8 @@ func (s *scan) run() error {
 	return s.err
 }
 
-// pass returns the entries that match has not dealt with. It reuses the slice.
-func (s *scan) pass(entries []folder.Entry, match func(folder.Entry) (bool, error)) []folder.Entry {
-	rest := entries[:0]
+// pass returns the entries that match has not dealt with.
+func (s *scan) pass(entries []folder.Entry, match func(folder.Entry) (bool, error)) (rest []folder.Entry) {
 	for _, e := range entries {
 		if s.err != nil {
 			return nil
@@ -104,10 +106,12 @@ func (s *scan) commit() {
 		s.err = s.ctx.Err()
 	}
 	if s.err == nil && len(s.change.Files) > 0 {
-		s.err = s.catalog.Commit(s.ctx, s.change)
+		if s.err = s.catalog.Commit(s.ctx, s.change); s.err == nil {
+			s.reportRepeats()
+		}
 		s.committed()
 	}
-	s.change, s.lastCommit = catalog.Change{}, time.Now()
+	s.change, s.repeats, s.lastCommit = catalog.Change{}, nil, time.Now()
 }
 
 // observe returns how long a file has been unchanged, and how long it has been waiting to be read.
@@ -119,11 +123,24 @@ func (s *scan) observe(e folder.Entry) (quiet, waiting time.Duration) {
 	if !ok || o.stat != e.Stat {
 		o.stat, o.since = e.Stat, s.now
 	}
-	quiet = max(s.now.Sub(o.since), s.now.Sub(time.Unix(0, e.Modified))-maxClockSkew)
+	age := s.now.Sub(time.Unix(0, e.Modified))
+	if !s.opt.Once { // a single pass would wait for every file of the last minute
+		age -= maxClockSkew
+	}
+	quiet = max(s.now.Sub(o.since), age)
 	if quiet < max(s.opt.Settle, s.opt.LastLine) {
 		s.watched[e.Name] = o
 	}
 	return quiet, max(quiet, s.now.Sub(o.first))
+}
+
+// unsettled reports whether a file has changed too recently to be taken as complete.
+func (s *scan) unsettled(e folder.Entry) bool {
+	quiet, _ := s.observe(e)
+	if quiet < s.opt.Settle {
+		s.settling = append(s.settling, e.Name)
+	}
+	return quiet < s.opt.Settle
 }
 
 // markGone records the known files that were not found. rest has the entries that matched none.
@@ -138,6 +155,7 @@ func (s *scan) markGone(rest []folder.Entry) {
 		if s.claimed[f.ID] || f.Gone != 0 && (f.Replaced || !replaced[f.ID]) || s.hiddenByError(f.Name) {
 			continue
 		}
+		delete(s.checks, f.ID)
 		gone := *f
 		gone.Replaced = replaced[f.ID]
 		if f.Gone == 0 {
@@ -174,11 +192,14 @@ func (s *scan) addNew(e folder.Entry) (bool, error) {
 		return true, nil
 	}
 	// A rotated or compressed copy can be recognized only when the original has been removed.
-	if original := s.byName[folder.Family(e.Name)]; original != nil && original.Name != e.Name && s.claimed[original.ID] {
-		if quiet, _ := s.observe(e); quiet < s.opt.Settle {
-			return true, nil
-		}
+	if original := s.byName[folder.Family(e.Name)]; original != nil && original.Name != e.Name && s.claimed[original.ID] && s.unsettled(e) {
+		return true, nil
 	}
 	s.nextID++
-	return true, s.extend(catalog.File{ID: s.nextID - 1, Shard: ShardOf(e.Name, s.opt.Shards), Format: formatByName(e.Name)}, e)
+	had := len(s.change.Files)
+	err := s.extend(catalog.File{ID: s.nextID - 1, Shard: ShardOf(e.Name, s.opt.Shards), Format: formatByName(e.Name)}, e)
+	if len(s.change.Files) > had {
+		s.noteRepeat(s.change.Files[had], e)
+	}
+	return true, err
 }

@@ -59,6 +59,8 @@ func (b *bucket) List(ctx context.Context) (l Listing, err error) {
 		for _, e := range page {
 			if name := strings.TrimPrefix(e.Key, prefix); !slices.ContainsFunc(strings.Split(name, "/"), hidden) {
 				l.Entries = append(l.Entries, Entry{Name: name, Stat: statOfObject(e)})
+			} else if e.Size > 0 {
+				l.Hidden = append(l.Hidden, name)
 			}
 		}
 		if len(page) < listPage {
@@ -69,7 +71,7 @@ func (b *bucket) List(ctx context.Context) (l Listing, err error) {
 	if len(l.Entries) == 0 && b.key != "" {
 		stat, err := b.stat(ctx, b.key)
 		if err == nil {
-			l.Entries, l.Single = []Entry{{Name: path.Base(b.key), Stat: stat}}, true
+			l = Listing{Entries: []Entry{{Name: path.Base(b.key), Stat: stat}}, Single: true}
 		} else if err != ErrChanged && !errors.Is(err, objstore.ErrPermission) { // a policy may allow only the prefix
 			return l, err
 		}

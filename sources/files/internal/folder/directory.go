@@ -72,7 +72,10 @@ func (w *walk) read(ctx context.Context, prefix string) error {
 			return nil
 		case name == w.only:
 			err = w.add(name, e)
-		case hidden(e.Name()) || w.Single && (e.IsDir() || !strings.HasPrefix(name, strings.TrimSuffix(w.only, filepath.Ext(w.only)))):
+		case hidden(e.Name()):
+			w.addHidden(name, e)
+			continue
+		case w.Single && (e.IsDir() || !strings.HasPrefix(name, strings.TrimSuffix(w.only, filepath.Ext(w.only)))):
 			continue
 		case e.IsDir():
 			err = w.read(ctx, name+"/")
@@ -103,6 +106,17 @@ func (w *walk) add(name string, e fs.DirEntry) error {
 		w.Entries = append(w.Entries, entry)
 	}
 	return nil
+}
+
+func (w *walk) addHidden(name string, e fs.DirEntry) {
+	if w.Single {
+		return
+	}
+	if e.IsDir() {
+		w.Hidden = append(w.Hidden, name+"/")
+	} else if info, err := e.Info(); err == nil && info.Size() > 0 {
+		w.Hidden = append(w.Hidden, name)
+	}
 }
 
 // addLinks adds the symbolic links whose targets are not listed already.

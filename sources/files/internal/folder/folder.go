@@ -32,6 +32,7 @@ type Entry struct {
 // Listing is the content of a Folder.
 type Listing struct {
 	Entries    []Entry          // ordered by name
+	Hidden     []string         // files that are not empty; a local directory ends with a slash and is not entered
 	Unreadable map[string]error // files and directories, by name
 	Single     bool             // the location names one file
 }
