@@ -12,6 +12,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
@@ -97,7 +98,7 @@ func (c *Config) New(deps sources.Deps) (sources.Source, error) {
 // onceSettle replaces a longer Config.Settle in a single pass.
 const onceSettle = time.Second
 
-func (c *Config) discovery(once, local bool) discover.Options {
+func (c *Config) discovery(once bool) discover.Options {
 	o := discover.Options{
 		Selection: discover.Selection{Format: c.Format, Include: c.Include, Exclude: c.Exclude},
 		Shards:    c.Shards, Skip: c.OnError == "skip", Once: once,
@@ -107,7 +108,7 @@ func (c *Config) discovery(once, local bool) discover.Options {
 	switch {
 	case !once:
 		o.Settle, o.LastLine = settle, lastLine
-	case local: // an object in a bucket is complete when it appears
+	case strings.HasPrefix(string(c.From), "file:"): // an object in a bucket is complete when it appears
 		o.Settle, o.LastLine = min(settle, onceSettle), min(settle, lastLine)
 	}
 	return o
@@ -131,7 +132,7 @@ func (c *Config) Probe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing the files: %w", err)
 	}
-	selection := c.discovery(false, f.Local()).Selection
+	selection := c.discovery(false).Selection
 	for _, name := range slices.Sorted(maps.Keys(listing.Unreadable)) {
 		if !selection.Excludes(name) {
 			return fmt.Errorf("%s: %w", name, listing.Unreadable[name])

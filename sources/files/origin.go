@@ -66,7 +66,7 @@ type scanStatus struct {
 
 func newOrigin(c *Config, f folder.Folder, deps sources.Deps) *origin {
 	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler))
-	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once, f.Local()), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
+	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
 		folder: f, catalog: catalog.New(deps.Store), stop: func() {}, rescan: make(chan struct{}, 1),
 		marked: map[int]uint64{}, suspects: map[uint64]bool{}, stored: map[int]uint64{}}
 	o.finder, o.status.changed = discover.New(f, o.catalog, o.opt, deps.Log), make(chan struct{})
