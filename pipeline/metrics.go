@@ -20,6 +20,7 @@ type Metrics struct {
 	Recovery *recovery.Metrics
 
 	sourceRecords, sourceBytes, sourceGaps, sourceNotices *prometheus.CounterVec
+	sourceRepeats, sourceRefusals                         *prometheus.CounterVec
 	sourcePosition, sourcePaused, rawHeldBack             *prometheus.GaugeVec
 	forgetOldest                                          *prometheus.GaugeVec
 	rawRecords, rawBytes, rawFailures, rawFenced          *prometheus.CounterVec
@@ -54,6 +55,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		sourceBytes:    counter("source_bytes_total", "In-memory size of the records read from the source."),
 		sourceGaps:     counter("source_gap_records_total", "Offsets that the source had deleted before they were read.", "topic", "partition", "reason"),
 		sourceNotices:  counter("source_notices_total", "Source events that need attention.", "reason"),
+		sourceRepeats:  counter("source_repeats_total", "Redelivered messages and retried records that were acknowledged but not stored again."),
+		sourceRefusals: counter("source_refused_requests_total", "Requests that a listener answered with an error, by HTTP status or gRPC code.", "status"),
 		sourcePosition: gauge("source_position", "Committed source offset. All earlier offsets are in raw.", "topic", "partition"),
 		sourcePaused:   gauge("source_paused", "1 while the source is paused by the memory budget."),
 		rawRecords:     counter("raw_records_total", "Records stored in raw."),
@@ -82,7 +85,7 @@ func (m *Metrics) Begin(stream string, sinks ...string) {
 	for _, sink := range sinks {
 		m.Lanes.Begin(stream, sink)
 	}
-	for _, c := range []*prometheus.CounterVec{m.sourceRecords, m.sourceBytes, m.rawRecords, m.rawBytes, m.rawFailures, m.rawFenced} {
+	for _, c := range []*prometheus.CounterVec{m.sourceRecords, m.sourceBytes, m.sourceRepeats, m.rawRecords, m.rawBytes, m.rawFailures, m.rawFenced} {
 		c.WithLabelValues(stream)
 	}
 	m.sourcePaused.WithLabelValues(stream)
@@ -146,6 +149,17 @@ func (m *Metrics) gap(stream string, b *record.Batch) {
 func (m *Metrics) notice(stream, kind string) {
 	if m != nil {
 		m.sourceNotices.WithLabelValues(stream, kind).Inc()
+	}
+}
+
+// counted implements sources.Deps.Counters.
+func (m *Metrics) counted(stream string, c sources.Counter, label string, n int) {
+	switch {
+	case m == nil:
+	case c == sources.CountRepeats:
+		m.sourceRepeats.WithLabelValues(stream).Add(float64(n))
+	case c == sources.CountRefusals:
+		m.sourceRefusals.WithLabelValues(stream, label).Add(float64(n))
 	}
 }
 

@@ -24,6 +24,7 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load,
 		Alone: exclusive, FirstStart: s.firstStart(o.raw), Stream: name, Once: s.opt.Once,
 		Store: sourceStore{o.bucket, name + "/_source/"}, Recent: recentIn(o.raw),
+		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
 		Schema: func(ctx context.Context, avro string) (record.Header, error) {
 			h, err := schema.Embed(ctx, o.bucket, name, avro)
 			if refused := (schema.RefusedError{}); errors.As(err, &refused) {

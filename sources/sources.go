@@ -242,6 +242,9 @@ type Deps struct {
 	// Recent calls f with the records among the last n offsets of a partition in raw, oldest first.
 	Recent func(ctx context.Context, p Partition, n int64, f func(*Record)) error
 
+	// Counters receives the calls of Count. nil discards them.
+	Counters func(c Counter, label string, n int)
+
 	// Once asks the source to read only what exists now; see Finite.
 	Once bool
 }
