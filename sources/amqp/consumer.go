@@ -10,7 +10,6 @@ import (
 
 	goamqp "github.com/Azure/go-amqp"
 
-	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/internal/broker"
 )
@@ -19,6 +18,7 @@ import (
 type consumer struct {
 	conn     *goamqp.Conn
 	receiver *goamqp.Receiver
+	rabbitMQ bool
 
 	mu        sync.Mutex
 	unsettled []*goamqp.Message // oldest first
@@ -37,10 +37,14 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	if err != nil {
 		return nil, explainLogin(err)
 	}
-	c := &consumer{conn: connection}
+	c := &consumer{conn: connection, rabbitMQ: connection.Properties()["product"] == "RabbitMQ"}
+	if c.rabbitMQ && (strings.HasPrefix(opt.Queue, "/exchange/") || strings.HasPrefix(opt.Queue, "/topic/")) {
+		connection.Close()
+		return nil, driver.Blocked(errors.New("RabbitMQ would create a new queue for each connection; bind a queue to the exchange, and set address to /queues/NAME"))
+	}
 	session, err := connection.NewSession(ctx, nil)
 	if err == nil {
-		c.receiver, err = session.NewReceiver(ctx, opt.Queue, linkOptions(opt))
+		c.receiver, err = session.NewReceiver(ctx, opt.Queue, c.linkOptions(opt))
 	}
 	if err != nil {
 		connection.Close()
@@ -49,7 +53,7 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	return c, nil
 }
 
-func linkOptions(opt broker.Options) *goamqp.ReceiverOptions {
+func (c *consumer) linkOptions(opt broker.Options) *goamqp.ReceiverOptions {
 	link := &goamqp.ReceiverOptions{Credit: int32(opt.Prefetch), RequestedSenderSettleMode: goamqp.SenderSettleModeUnsettled.Ptr()}
 	if opt.Prefetch == 0 {
 		link.Credit = -1 // none is issued
@@ -59,23 +63,41 @@ func linkOptions(opt broker.Options) *goamqp.ReceiverOptions {
 	if !strings.Contains(opt.Queue, "::") {
 		link.SourceCapabilities = []string{"queue"}
 	}
+	// A stream would deliver only what is published from now on. It refuses this offset, which queues ignore.
+	if c.rabbitMQ {
+		link.Filters = []goamqp.LinkFilter{goamqp.NewLinkFilter("rabbitmq:stream-offset-spec", 0, "0s")}
+	}
 	return link
 }
 
-func (c *consumer) Receive(ctx context.Context) (sources.Record, error) {
+func (c *consumer) Receive(ctx context.Context) (broker.Message, error) {
 	message, err := c.receiver.Receive(ctx, nil)
 	if err != nil {
 		if err != ctx.Err() {
 			err = explain(err)
 		}
-		return sources.Record{}, err
+		return broker.Message{}, err
 	}
-	r := toRecord(message)
+	r := broker.Message{Record: toRecord(message), Delivery: c.delivery(message.Header)}
 	message.Data, message.Value, message.Sequence = nil, nil, nil // settling does not need the body
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unsettled = append(c.unsettled, message)
 	return r, nil
+}
+
+// delivery interprets a message's header. RabbitMQ maintains first-acquirer. Artemis leaves it as the
+// producer has set it, and does not count the deliveries of a lost connection.
+func (c *consumer) delivery(h *goamqp.MessageHeader) broker.Delivery {
+	switch {
+	case h != nil && h.DeliveryCount > 0:
+		return broker.Redelivered
+	case h == nil || !c.rabbitMQ:
+		return broker.Unmarked
+	case h.FirstAcquirer:
+		return broker.First
+	}
+	return broker.Redelivered
 }
 
 // Acknowledge accepts each message, since the client cannot settle a range.
@@ -115,6 +137,9 @@ func explainLogin(err error) error {
 
 func explain(err error) error {
 	if refusal, ok := errors.AsType[*goamqp.Error](err); ok {
+		if strings.Contains(refusal.Description, "invalid_max_age") { // see linkOptions
+			return driver.Blocked(errors.New("the queue is a stream, which is not supported; bind a classic or quorum queue to its exchange"))
+		}
 		err = fmt.Errorf("%s: %s", refusal.Condition, refusal.Description)
 		switch refusal.Condition {
 		case goamqp.ErrCondNotFound, goamqp.ErrCondResourceDeleted:
@@ -123,6 +148,8 @@ func explain(err error) error {
 			return driver.Blocked(fmt.Errorf("%w; set a user that may consume from the queue", err))
 		case goamqp.ErrCondIllegalState, goamqp.ErrCondNotAllowed, goamqp.ErrCondNotImplemented, goamqp.ErrCondInvalidField:
 			return driver.Blocked(fmt.Errorf("%w; address must name a queue or an existing durable subscription", err))
+		case goamqp.ErrCondInternalError:
+			return broker.Suspect(err)
 		}
 		return err
 	}

@@ -25,8 +25,10 @@ func toRecord(m *goamqp.Message) sources.Record {
 	}
 	if p := m.Properties; p != nil {
 		addProperties(&h, p)
-		if p.CreationTime != nil {
-			r.Timestamp = p.CreationTime.UnixMilli()
+		if created := p.CreationTime; created != nil && broker.Plausible(created.Unix()) {
+			r.Timestamp = created.UnixMilli()
+		} else if created != nil && created.UnixMilli() != 0 {
+			h.Add("__amqp_creation_time", strconv.FormatInt(created.UnixMilli(), 10))
 		}
 	}
 	r.Headers = h

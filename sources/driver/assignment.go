@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -48,7 +49,10 @@ func (a *assignment) read(ctx context.Context) *openReader {
 		if ctx.Err() != nil {
 			return reader
 		}
-		pause := hold.set(err)
+		var pause time.Duration
+		if !errors.Is(err, ErrReopen) {
+			pause = hold.set(err)
+		}
 		if a.acks.drained(ctx) != nil { // so that Start describes everything that was delivered
 			return reader
 		}

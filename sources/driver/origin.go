@@ -101,6 +101,10 @@ type Options struct {
 	Rate     float64       // records per second on this node; 0 means no limit
 }
 
+// ErrReopen is returned by Read to get a new Reader once the earlier pieces are stored. It is not
+// reported, and causes no pause.
+var ErrReopen = errors.New("the reader must be reopened")
+
 // Blocked marks an error that needs an operator, such as refused credentials. The status shows the
 // log or the source as blocked rather than waiting. The driver still retries.
 func Blocked(err error) error {

@@ -14,7 +14,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/stream-arrow/twgd/internal/guard"
-	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/internal/broker"
 )
@@ -26,12 +25,17 @@ const countEvery = time.Second
 type consumer struct {
 	conn       *amqp091.Connection
 	channel    *amqp091.Channel
-	deliveries <-chan amqp091.Delivery
+	prefetched chan broker.Message
 	closed     chan *amqp091.Error // of the channel
 	settled    uint64              // a channel numbers its deliveries from 1
 
-	backlog  atomic.Int64
-	counting sync.WaitGroup
+	// Messages are counted from the start of the connection.
+	arrived  atomic.Int64 // from the broker
+	received atomic.Int64 // returned by Receive
+	expected atomic.Int64 // arrived, or waiting in the queue when it was last asked
+
+	stop    chan struct{} // closed by Close
+	running sync.WaitGroup
 }
 
 func consume(ctx context.Context, conn net.Conn, opt broker.Options, client string) (broker.Consumer, error) {
@@ -47,7 +51,7 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	if err != nil {
 		return nil, explainLogin(err)
 	}
-	c := &consumer{conn: connection}
+	c := &consumer{conn: connection, stop: make(chan struct{})}
 	if err := c.subscribe(ctx, opt); err != nil {
 		return nil, explain(err)
 	}
@@ -70,12 +74,16 @@ func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error
 	if err != nil {
 		return err
 	}
+	// The reply to a later request may wait behind prefetched messages.
+	c.count(side, opt.Queue)
 	// A stream would deliver only what is published from now on. It refuses the default priority as an argument.
-	if c.deliveries, err = c.channel.Consume(opt.Queue, "twgd", false, false, false, false, amqp091.Table{"x-priority": int32(0)}); err != nil {
+	deliveries, err := c.channel.Consume(opt.Queue, "twgd", false, false, false, false, amqp091.Table{"x-priority": int32(0)})
+	if err != nil {
 		return err
 	}
-	closed := side.NotifyClose(make(chan *amqp091.Error, 1))
-	guard.Go(ctx, &c.counting, func() { c.count(side, opt.Queue, closed) })
+	c.prefetched = make(chan broker.Message, opt.Prefetch)
+	guard.Go(ctx, &c.running, func() { c.prefetch(deliveries) })
+	guard.Go(ctx, &c.running, func() { c.keepCounting(side, opt.Queue) })
 	return nil
 }
 
@@ -89,41 +97,57 @@ func (c *consumer) probe(queue string) error {
 	return err
 }
 
-// count keeps the backlog current until the channel closes.
-func (c *consumer) count(side *amqp091.Channel, queue string, closed <-chan *amqp091.Error) {
-	defer c.backlog.Store(0)
-	for {
-		state, err := side.QueueDeclarePassive(queue, false, false, false, false, nil)
-		if err != nil {
-			return
+// prefetch takes the deliveries from the client, which does not say how many it buffers.
+func (c *consumer) prefetch(deliveries <-chan amqp091.Delivery) {
+	defer close(c.prefetched)
+	for delivery := range deliveries {
+		c.arrived.Add(1)
+		message := broker.Message{Record: toRecord(&delivery)}
+		if delivery.Redelivered {
+			message.Delivery = broker.Redelivered
 		}
-		c.backlog.Store(int64(state.Messages))
 		select {
-		case <-closed:
+		case c.prefetched <- message:
+		case <-c.stop:
 			return
-		case <-time.After(countEvery):
 		}
 	}
 }
 
-func (c *consumer) Receive(ctx context.Context) (sources.Record, error) {
+// count asks for the queue's length, which excludes delivered messages. After a failure it is unknown.
+func (c *consumer) count(side *amqp091.Channel, queue string) {
+	state, _ := side.QueueDeclarePassive(queue, false, false, false, false, nil)
+	c.expected.Store(c.arrived.Load() + int64(state.Messages))
+}
+
+func (c *consumer) keepCounting(side *amqp091.Channel, queue string) {
+	for !side.IsClosed() {
+		select {
+		case <-c.stop:
+			return
+		case <-time.After(countEvery):
+			c.count(side, queue)
+		}
+	}
+}
+
+func (c *consumer) Receive(ctx context.Context) (broker.Message, error) {
 	select {
-	case delivery, ok := <-c.deliveries:
-		if ok {
-			return toRecord(&delivery), nil
+	case message, ok := <-c.prefetched:
+		if ok && !c.channel.IsClosed() { // otherwise it could not be acknowledged
+			c.received.Add(1)
+			return message, nil
 		}
 	case <-ctx.Done():
-		return sources.Record{}, ctx.Err()
+		return broker.Message{}, ctx.Err()
 	}
-	select {
-	case err := <-c.closed:
-		if err != nil {
-			return sources.Record{}, explain(err)
-		}
-		return sources.Record{}, errors.New("the connection was closed")
-	default:
-		return sources.Record{}, errors.New("the broker cancelled the consumer, because the queue was deleted or its node is down")
+	if !c.channel.IsClosed() {
+		return broker.Message{}, errors.New("the broker cancelled the consumer, because the queue was deleted or its node is down")
 	}
+	if err := <-c.closed; err != nil {
+		return broker.Message{}, explain(err)
+	}
+	return broker.Message{}, errors.New("the connection was closed")
 }
 
 func (c *consumer) Acknowledge(n int) error {
@@ -131,14 +155,17 @@ func (c *consumer) Acknowledge(n int) error {
 	return c.channel.Ack(c.settled, true)
 }
 
-func (c *consumer) Backlog() int64 { return c.backlog.Load() }
+func (c *consumer) Backlog() int64 {
+	return max(max(c.expected.Load(), c.arrived.Load())-c.received.Load(), 0)
+}
 
 // Close closes the channel first, because the broker confirms that only after its acknowledgements.
 // After an error, the broker requeues the messages when it notices that the connection is gone.
 func (c *consumer) Close() {
 	_ = c.channel.Close()
 	_ = c.conn.Close()
-	c.counting.Wait()
+	close(c.stop)
+	c.running.Wait()
 }
 
 func explainLogin(err error) error {
@@ -158,6 +185,8 @@ func explain(err error) error {
 	switch {
 	case !ok:
 		return err
+	case refusal.Code == amqp091.FrameError && strings.Contains(refusal.Reason, amqp091.ErrFrameTooLarge.Reason):
+		return broker.Suspect(errors.New("the properties of a message exceed the frame size of AMQP 0.9.1; the amqp source can read it"))
 	case !refusal.Server:
 		return fmt.Errorf("the connection was lost: %s", refusal.Reason)
 	case isStream(refusal):
@@ -166,6 +195,9 @@ func explain(err error) error {
 		return driver.Blocked(fmt.Errorf("%s; declare the queue, or correct queue or the virtual host in url", refusal.Reason))
 	case refusal.Code == amqp091.AccessRefused || refusal.Code == amqp091.ResourceLocked:
 		return driver.Blocked(fmt.Errorf("%s; the user needs the read permission, and the queue must not be in exclusive use", refusal.Reason))
+	}
+	if refusal.Code == amqp091.InternalError { // as for a message that it cannot convert from another protocol
+		return broker.Suspect(fmt.Errorf("the broker closed the connection: %s", refusal.Reason))
 	}
 	return fmt.Errorf("the broker closed the channel: %s", refusal.Reason)
 }

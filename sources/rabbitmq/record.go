@@ -28,13 +28,16 @@ func toRecord(d *amqp091.Delivery) sources.Record {
 	if d.Priority != 0 {
 		h.Add("__amqp_priority", strconv.Itoa(int(d.Priority)))
 	}
+	var timestamp int64
+	if seconds := d.Timestamp.Unix(); broker.Plausible(seconds) {
+		timestamp = seconds * 1000
+	} else if seconds != 0 && !d.Timestamp.IsZero() {
+		h.Add("__amqp_timestamp", strconv.FormatInt(seconds, 10))
+	}
 	h.Add(broker.HeaderID, d.MessageId)
-	r := sources.Record{Value: d.Body, Headers: h}
+	r := sources.Record{Value: d.Body, Headers: h, Timestamp: timestamp}
 	if r.Value == nil {
 		r.Value = []byte{}
-	}
-	if !d.Timestamp.IsZero() {
-		r.Timestamp = d.Timestamp.UnixMilli()
 	}
 	return r
 }

@@ -55,6 +55,14 @@ __amqp_message_id=a`,
 	}
 }
 
+func TestAMQPImplausibleCreationTimes(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, artemis(t))
+	must(t, b.server.Python(t.Context(), b.options.Queue, `send(("x", dict(creation_time=t)) for t in (1700000, 1700000000123))`))
+	b.expect("null x\n__amqp_creation_time=1700000000", "null x\n__amqp_creation_time=1700000000123000")
+	b.expectArrivalTimes()
+}
+
 func TestAMQPUndecodableMessageStaysInTheQueue(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, artemis(t))

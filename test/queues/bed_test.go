@@ -11,10 +11,12 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/amqp"
 	"github.com/stream-arrow/twgd/sources/rabbitmq"
@@ -26,9 +28,10 @@ const patience = 5 * time.Minute
 
 // The brokers start when a test first needs them.
 var (
-	started  sync.Map // of servers.Queues
-	rabbitMQ = shared(servers.RabbitMQ)
-	artemis  = shared(servers.Artemis)
+	started   sync.Map // of servers.Queues
+	rabbitMQ  = shared(servers.RabbitMQ)
+	rabbitMQ4 = shared(servers.RabbitMQ4)
+	artemis   = shared(servers.Artemis)
 )
 
 func shared[S servers.Queues](start func(context.Context) (S, error)) func(*testing.T) S {
@@ -64,7 +67,9 @@ type bed struct {
 	t       *testing.T
 	server  servers.Queues
 	options rabbitmq.Config // the source amqp gets the same values
+	address string          // selects the source amqp for RabbitMQ
 	gate    *sourcetest.Gate
+	repeats atomic.Int64
 
 	mu     sync.Mutex
 	stored []sources.Record
@@ -85,16 +90,17 @@ func newBed(t *testing.T, server servers.Queues) *bed {
 }
 
 func (b *bed) config(c rabbitmq.Config) sources.Config {
-	if _, ok := b.server.(*servers.RabbitMQServer); ok {
+	if _, ok := b.server.(*servers.RabbitMQServer); ok && b.address == "" {
 		return &c
 	}
-	return &amqp.Config{URL: c.URL, Address: c.Queue, User: c.User, Password: c.Password, TLS: c.TLS, Key: c.Key, KeyHeader: c.KeyHeader,
-		Prefetch: c.Prefetch, Buffer: c.Buffer, MaxMessage: c.MaxMessage, Window: c.Window}
+	return &amqp.Config{URL: c.URL, Address: cmp.Or(b.address, c.Queue), User: c.User, Password: c.Password, TLS: c.TLS, Key: c.Key, KeyHeader: c.KeyHeader,
+		Prefetch: c.Prefetch, Buffer: c.Buffer, MaxMessage: c.MaxMessage, Window: c.Window, DropRepeats: c.DropRepeats, RateLimit: c.RateLimit}
 }
 
 func (b *bed) New(t *testing.T) sources.Source {
 	deps := new(sourcetest.Services).Deps()
 	deps.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
+	deps.Counters = func(_ sources.Counter, _ string, n int) { b.repeats.Add(int64(n)) }
 	deps.Recent = func(_ context.Context, _ sources.Partition, n int64, f func(*sources.Record)) error {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -175,6 +181,15 @@ func (b *bed) expectNumbers(n int) {
 	}
 	if len(b.stored) != n {
 		b.t.Fatalf("%d records are stored, want %d", len(b.stored), n)
+	}
+}
+
+func (b *bed) expectArrivalTimes() {
+	b.t.Helper()
+	for i, r := range b.stored {
+		if r.TimestampType != record.TimestampLogAppend || time.Since(time.UnixMilli(r.Timestamp)).Abs() > time.Hour {
+			b.t.Errorf("record %d has the timestamp %d of type %d", i, r.Timestamp, r.TimestampType)
+		}
 	}
 }
 

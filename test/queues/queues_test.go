@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,32 @@ func acknowledgesOnlyWhatIsStored(t *testing.T, b *bed) {
 	r.Close()
 	b.expectNumbers(501)
 	b.awaitLength(0)
+	if n := b.repeats.Load(); n != int64(b.options.Prefetch) {
+		t.Errorf("%d repeats are counted", n)
+	}
+}
+
+func TestKeepsRepeatsThatAreNotRedelivered(t *testing.T) {
+	onBoth(t, keepsRepeatsThatAreNotRedelivered)
+}
+
+func keepsRepeatsThatAreNotRedelivered(t *testing.T, b *bed) {
+	for _, c := range []struct{ drop, want string }{{"redelivered", "open closed open open end"}, {"all", "open closed open end"}} {
+		b.options.DropRepeats = c.drop
+		for state := range strings.FieldsSeq("open closed open open end") {
+			must(t, b.server.Send(t.Context(), b.options.Queue, servers.Message{ID: "door-7", Body: []byte(state)}))
+		}
+		r := b.read()
+		p := r.Only()
+		r.Until("the last message", func() bool { return slices.Contains(r.Values[p], "end") })
+		r.Close()
+		if got := strings.Join(r.Values[p], " "); got != c.want {
+			t.Errorf("drop_repeats: %s stores %q", c.drop, got)
+		}
+	}
+	if n := b.repeats.Load(); n != 1 {
+		t.Errorf("%d repeats are counted", n)
+	}
 }
 
 func TestOversizedMessage(t *testing.T) {

@@ -58,6 +58,34 @@ __amqp_message_id=a`,
 	}
 }
 
+func TestRabbitMQImplausibleTimestamps(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, rabbitMQ(t))
+	must(t, b.server.Python(t.Context(), b.options.Queue, `send(("x", dict(timestamp=t)) for t in (1700000000123, 1700000000123456789, 5, 0))`))
+	const record = "null x\n__amqp_routing_key=QUEUE"
+	b.expect(record+"\n__amqp_timestamp=1700000000123", record+"\n__amqp_timestamp=1700000000123456789", record+"\n__amqp_timestamp=5", record)
+	b.expectArrivalTimes()
+}
+
+func TestRabbitMQLagIncludesPrefetchedMessages(t *testing.T) {
+	t.Parallel()
+	lagIncludesPrefetchedMessages(t, newBed(t, rabbitMQ(t)))
+}
+
+func lagIncludesPrefetchedMessages(t *testing.T, b *bed) {
+	b.options.Prefetch, b.options.RateLimit = 400, 1
+	b.send(0, 300)
+	r := b.read()
+	p := r.Only()
+	for _, end := range []int64{300, 500} { // all are prefetched; some are still in the queue
+		r.Until(fmt.Sprint("the end ", end), func() bool { return r.Ends[p] == end })
+		if r.Next[p] > 200 {
+			t.Fatalf("the end %d was reported only after %d records", end, r.Next[p])
+		}
+		b.send(int(end), int(end)+200)
+	}
+}
+
 func TestRabbitMQQuorumQueue(t *testing.T) {
 	t.Parallel()
 	server := rabbitMQ(t)

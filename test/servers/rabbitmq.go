@@ -14,7 +14,10 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-const rabbitMQProgram = "/usr/lib/rabbitmq/bin/rabbitmq-server"
+const (
+	rabbitMQProgram  = "/usr/lib/rabbitmq/bin/rabbitmq-server"
+	rabbitMQ4Version = "4.2.5"
+)
 
 const rabbitMQConfig = `listeners.tcp.default = %[1]s
 listeners.ssl.default = %[2]s
@@ -42,17 +45,33 @@ const rabbitMQDefinitions = `{"vhosts": [{"name": "/"}],
   {"user": "reader", "vhost": "/", "configure": "", "write": "", "read": ".*"},
   {"user": "writer", "vhost": "/", "configure": "", "write": ".*", "read": ""}]}`
 
-// RabbitMQServer is one node of Debian's RabbitMQ. It also accepts guest and the client certificate.
+// RabbitMQServer is one node of RabbitMQ. It also accepts guest and the client certificate.
 type RabbitMQServer struct {
 	Broker
 	epmd *process
 }
 
-// RabbitMQ starts a broker without queues. Close it.
-func RabbitMQ(ctx context.Context) (_ *RabbitMQServer, err error) {
-	if _, err := installRabbitMQ(ctx); err != nil {
+// RabbitMQ starts Debian's broker, without queues. Close it.
+func RabbitMQ(ctx context.Context) (*RabbitMQServer, error) {
+	program, err := installRabbitMQ(ctx)
+	if err != nil {
 		return nil, err
 	}
+	return startRabbitMQ(ctx, program, "/usr/bin")
+}
+
+// RabbitMQ4 starts version 4, which also speaks AMQP 1.0, and deletes a message from a quorum queue
+// after 20 returns. It is installed on first use. Close it.
+func RabbitMQ4(ctx context.Context) (*RabbitMQServer, error) {
+	prefix, err := installRabbitMQ4(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return startRabbitMQ(ctx, filepath.Join(prefix, "lib/rabbitmq/sbin/rabbitmq-server"), filepath.Join(prefix, "bin"))
+}
+
+// startRabbitMQ runs program with the Erlang in the given folder.
+func startRabbitMQ(ctx context.Context, program, erlang string) (_ *RabbitMQServer, err error) {
 	s := &RabbitMQServer{}
 	defer func() {
 		if err != nil {
@@ -72,9 +91,11 @@ func RabbitMQ(ctx context.Context) (_ *RabbitMQServer, err error) {
 	}
 	// Erlang would start its port mapper as a daemon, which outlives the test.
 	mapper := strconv.Itoa(s.ports.numbers[2])
-	s.epmd = &process{name: "epmd", command: func() *exec.Cmd { return exec.Command("epmd", "-address", "127.0.0.1", "-port", mapper) },
+	s.epmd = &process{name: "epmd", command: func() *exec.Cmd {
+		return exec.Command(filepath.Join(erlang, "epmd"), "-address", "127.0.0.1", "-port", mapper)
+	},
 		death: syscall.SIGKILL, log: filepath.Join(s.dir, "epmd.log"), ready: accepting("127.0.0.1:" + mapper), limit: time.Minute}
-	env := append(os.Environ(), "HOME="+s.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+mapper, "ERL_CRASH_DUMP_SECONDS=0",
+	env := append(os.Environ(), "PATH="+erlang+":"+os.Getenv("PATH"), "HOME="+s.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+mapper, "ERL_CRASH_DUMP_SECONDS=0",
 		"RABBITMQ_NODENAME=test@localhost", "RABBITMQ_DIST_PORT="+strconv.Itoa(s.ports.numbers[3]), "RABBITMQ_CONF_ENV_FILE=/dev/null",
 		"RABBITMQ_MNESIA_BASE="+s.dir+"/data", "RABBITMQ_LOG_BASE="+s.dir, "RABBITMQ_CONFIG_FILE="+s.dir+"/rabbitmq.conf",
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+s.dir+"/plugins",
@@ -82,7 +103,7 @@ func RabbitMQ(ctx context.Context) (_ *RabbitMQServer, err error) {
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}")
 	s.process = &process{name: "RabbitMQ", death: syscall.SIGKILL, log: filepath.Join(s.dir, "broker.log"), ready: accepting(s.TLSAddress), limit: 10 * time.Minute,
 		command: func() *exec.Cmd {
-			cmd := exec.Command(rabbitMQProgram)
+			cmd := exec.Command(program)
 			cmd.Dir, cmd.Env = s.dir, env
 			return cmd
 		}}
@@ -187,6 +208,18 @@ func (s *RabbitMQServer) Python(ctx context.Context, queue, script string) error
 
 func installRabbitMQ(ctx context.Context) (string, error) {
 	return debianFile(ctx, rabbitMQProgram, "rabbitmq-server")
+}
+
+func installRabbitMQ4(ctx context.Context) (string, error) {
+	dir, err := installed(ctx, "rabbitmq-"+rabbitMQ4Version, func(ctx context.Context, dir string) error {
+		micromamba, err := need("RabbitMQ 4", "micromamba", "see https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html")
+		if err != nil {
+			return err
+		}
+		return runTool(ctx, nil, micromamba, "create", "--yes", "--quiet", "--prefix", filepath.Join(dir, "env"), "--override-channels", "--channel", "conda-forge",
+			"rabbitmq-server="+rabbitMQ4Version)
+	})
+	return filepath.Join(dir, "env"), err
 }
 
 func installPika(ctx context.Context) (string, error) {

@@ -15,7 +15,6 @@ import (
 	"net"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/sources"
@@ -30,14 +29,31 @@ const (
 	closeTimeout   = 5 * time.Second
 )
 
+// Message is one delivery of a message.
+type Message struct {
+	sources.Record
+	Delivery Delivery
+}
+
+// Delivery is what the broker says about earlier deliveries of a message.
+type Delivery int
+
+// Kinds of delivery.
+const (
+	First    Delivery = iota
+	Unmarked          // the broker does not mark every redelivery
+	Redelivered
+)
+
 // Consumer receives the messages of one queue over one connection. Closing that connection ends
 // every call. Receive and Acknowledge are each called by one goroutine.
 type Consumer interface {
 	// Receive returns the next message, or ctx.Err() if ctx ends first.
-	Receive(ctx context.Context) (sources.Record, error)
+	Receive(ctx context.Context) (Message, error)
 	// Acknowledge settles the n oldest messages that were received and are not settled yet.
 	Acknowledge(n int) error
-	// Backlog estimates the messages that the broker has not sent yet. It is 0 if that is unknown.
+	// Backlog estimates the messages that Receive has not returned yet, including prefetched ones.
+	// It is 0 if that is unknown.
 	Backlog() int64
 	// Close makes the broker requeue all messages that are not settled.
 	Close()
@@ -57,6 +73,7 @@ type Options struct {
 	MaxMessage int64
 	Window     int64
 	Rate       float64
+	Repeats    string // "all" also drops repeats that are not marked as redelivered
 
 	dial func(context.Context) (net.Conn, error) // replaces the network in tests
 }
@@ -90,34 +107,33 @@ func (o Options) Reads() (servers []string, group string, topics []string, patte
 
 // New returns the source. It does not connect.
 func New(opt Options, consume Consume, deps sources.Deps) sources.Source {
-	o := &origin{opt: opt, consume: consume, client: deps.Client, log: cmp.Or(deps.Log, slog.New(slog.DiscardHandler))}
+	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler))
+	o := &origin{opt: opt, consume: consume, deps: deps}
 	// The broker's address may change during the life of a stream, and no cursor depends on it.
 	return driver.New(o, driver.Options{Traits: Describe(opt.Kind).Traits, ID: "default", Leased: true, Rate: opt.Rate}, deps)
 }
 
 // Probe checks the connection, the credentials and the queue.
 func Probe(ctx context.Context, opt Options, consume Consume) error {
+	return probe(ctx, opt, consume, "twgd-validate")
+}
+
+func probe(ctx context.Context, opt Options, consume Consume, client string) error {
 	opt.Prefetch = 0
-	s, err := connect(ctx, opt, consume, "twgd-validate")
+	s, err := connect(ctx, opt, consume, client)
 	if err == nil {
 		s.close(func() {})
 	}
 	return err
 }
 
-// Unreadable marks an error that is caused by a message, which stays in the queue. The source does not
-// connect again: brokers count deliveries, and drop a message that has had too many.
-func Unreadable(err error) error { return driver.Blocked(unreadableError{err}) }
-
-type unreadableError struct{ error }
-
-// origin implements driver.Origin.
+// origin implements driver.Origin. It has one log, so one goroutine calls Open and uses the Readers.
 type origin struct {
-	opt        Options
-	consume    Consume
-	client     string
-	log        *slog.Logger
-	unreadable atomic.Pointer[error]
+	opt      Options
+	consume  Consume
+	deps     sources.Deps
+	failures failures
+	refused  bool // the last attempt to connect failed
 }
 
 var notInTopic = regexp.MustCompile(`^[.-]|[^A-Za-z0-9._-]`)
@@ -127,30 +143,35 @@ func (o *origin) Logs(context.Context) ([]driver.Log, error) {
 	return []driver.Log{{Topic: cmp.Or(o.opt.Topic, name[:min(len(name), 249)])}}, nil
 }
 
+// Open reads raw before it takes a message. Otherwise each attempt during an outage of raw would cost
+// the prefetched messages a delivery.
 func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (driver.Reader, error) {
-	if err := o.unreadable.Load(); err != nil {
-		return nil, *err
-	}
-	s, err := connect(ctx, o.opt, o.consume, o.client)
-	if err != nil {
+	if err := o.failures.block(time.Now()); err != nil {
 		return nil, err
+	}
+	if o.refused { // do not read raw again and again while the broker is unreachable
+		if err := probe(ctx, o.opt, o.consume, o.deps.Client); err != nil {
+			return nil, err
+		}
+		o.refused = false
 	}
 	seen, err := loadWindow(ctx, o.opt.Window, 2*int64(o.opt.Prefetch), start)
 	if err != nil {
-		s.close(func() {})
 		return nil, fmt.Errorf("reading recent message ids from raw: %w", err)
 	}
-	o.log.Info("consuming a queue", "queue", o.opt.Queue, "broker", o.opt.Endpoint.Address, "tls", o.opt.Endpoint.Secure)
-	return newReader(ctx, o, s, seen), nil
-}
-
-// failed names the queue in an error of a Reader, and remembers one that reconnecting would repeat.
-func (o *origin) failed(err error) error {
-	err = o.opt.place(err)
-	if errors.As(err, new(unreadableError)) {
-		o.unreadable.Store(&err)
+	opt, singly := o.opt, o.failures.singly()
+	if singly {
+		opt.Prefetch = 1
 	}
-	return err
+	s, err := connect(ctx, opt, o.consume, o.deps.Client)
+	if o.refused = err != nil; o.refused {
+		if isSuspect(err) { // the first deliveries overtook the confirmation
+			err = o.failures.failed(err, false, time.Now())
+		}
+		return nil, err
+	}
+	o.deps.Log.Info("consuming a queue", "queue", opt.Queue, "broker", opt.Endpoint.Address, "tls", opt.Endpoint.Secure, "prefetch", opt.Prefetch)
+	return newReader(ctx, o, opt, s, seen), nil
 }
 
 func (o *origin) Close() error { return nil }

@@ -21,7 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/sourcetest"
 )
 
-// memoryQueue is a Consumer that never redelivers, and a sourcetest.Log.
+// memoryQueue is a Consumer that marks every message as redelivered, and a sourcetest.Log.
 type memoryQueue struct {
 	messages                    chan sources.Record
 	connections, acked, backlog atomic.Int64
@@ -29,12 +29,12 @@ type memoryQueue struct {
 
 func newMemoryQueue() *memoryQueue { return &memoryQueue{messages: make(chan sources.Record, 1000)} }
 
-func (q *memoryQueue) Receive(ctx context.Context) (sources.Record, error) {
+func (q *memoryQueue) Receive(ctx context.Context) (Message, error) {
 	select {
 	case r := <-q.messages:
-		return r, nil
+		return Message{r, Redelivered}, nil
 	case <-ctx.Done():
-		return sources.Record{}, ctx.Err()
+		return Message{}, ctx.Err()
 	}
 }
 
@@ -165,17 +165,35 @@ func TestWindowComparesIDAndContents(t *testing.T) {
 		fresh bool
 	}{
 		{message("a", "1"), false}, {with("x-delivery-count"), false}, {with(AnnotationPrefix + "x-opt-locked-until"), false},
-		{message("b", "1"), true}, {message("b", "1"), false}, {message("a", "2"), true}, {with("region"), true}, {later, true}, {message("", "2"), true},
+		{message("b", "1"), true}, {message("b", "1"), false}, {message("a", "2"), true}, {message("a", "1"), true}, {with("region"), true}, {later, true}, {message("", "2"), true},
 	} {
-		if w.admit(&c.Record) != c.fresh {
+		if w.admit(&c.Record, Redelivered) != c.fresh {
 			t.Errorf("case %d: want new = %v", i, c.fresh)
 		}
 	}
 }
 
+func TestWindowKeepsRepeatsThatAreNotRedelivered(t *testing.T) {
+	r := message("a", "1")
+	w := newWindow(t, 2, r)
+	for range 3 { // the earlier copies expire
+		if !w.admit(&r, First) || w.admit(&r, Redelivered) {
+			t.Fatal("only the redelivery must be dropped")
+		}
+	}
+}
+
+func TestUnmarkedDeliveryRepeatsOnlyAnEarlierConnection(t *testing.T) {
+	r := message("a", "1")
+	w := newWindow(t, 100, r)
+	if w.admit(&r, Unmarked) || !w.admit(&r, Unmarked) || !w.admit(&r, Unmarked) {
+		t.Error("only the first copy must be dropped")
+	}
+}
+
 func TestWindowExpires(t *testing.T) {
 	w := newWindow(t, 4, message("too old", ""), message("inherited", ""), message("", ""), message("", ""), message("", ""))
-	admit := func(id, body string) bool { r := message(id, body); return w.admit(&r) }
+	admit := func(id, body string) bool { r := message(id, body); return w.admit(&r, Redelivered) }
 	for i := range 10 {
 		admit(fmt.Sprint(i), "")
 	}

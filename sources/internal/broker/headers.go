@@ -51,6 +51,11 @@ func (h *Headers) AddApplication(properties map[string]any) {
 	h.SortFrom(first)
 }
 
+// Plausible reports whether a producer's time, in seconds since 1970, is within the years 1971 to 2099.
+// Other values are usually in the wrong unit. The limits do not depend on the clock, so that all
+// deliveries of a message are equal.
+func Plausible(seconds int64) bool { return seconds >= 31_536_000 && seconds < 4_102_444_800 }
+
 // SortFrom sorts the headers from an index on, so that all deliveries of a message are equal.
 func (h Headers) SortFrom(first int) {
 	slices.SortFunc(h[first:], func(a, b sources.Header) int { return strings.Compare(a.Key, b.Key) })

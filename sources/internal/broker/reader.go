@@ -22,22 +22,24 @@ const (
 // reader implements driver.Reader.
 type reader struct {
 	origin  *origin
+	opt     Options // with the prefetch of this connection
 	session session
 	seen    *window
 
+	quiet    bool  // the connection has lasted quietAfter without a message
 	idle     bool  // the previous piece had End
 	last     int   // records in the previous piece
 	err      error // ends the reader after the previous piece
-	dropped  int   // redeliveries that are not logged yet
 	reported time.Time
 
+	dropped       atomic.Int64 // redeliveries that are not logged yet
 	stored        atomic.Int64 // messages to acknowledge
 	wake          chan struct{}
 	acknowledging sync.WaitGroup
 }
 
-func newReader(ctx context.Context, o *origin, s session, seen *window) *reader {
-	r := &reader{origin: o, session: s, seen: seen, wake: make(chan struct{}, 1)}
+func newReader(ctx context.Context, o *origin, opt Options, s session, seen *window) *reader {
+	r := &reader{origin: o, opt: opt, session: s, seen: seen, wake: make(chan struct{}, 1)}
 	guard.Go(ctx, &r.acknowledging, r.acknowledge)
 	return r
 }
@@ -54,36 +56,43 @@ func (r *reader) acknowledge() {
 
 func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 	for r.err == nil {
-		piece, err := r.collect(ctx)
-		switch {
-		case ctx.Err() != nil:
+		piece, redelivered, err := r.collect(ctx)
+		if ctx.Err() != nil {
 			return driver.Piece{}, ctx.Err()
-		case err != nil:
-			r.err = r.origin.failed(err)
 		}
+		r.report(reportEvery)
 		news := piece.Done != nil || err == nil && !(r.idle && piece.End)
 		// Messages from a lost connection cannot be acknowledged, so storing them would repeat them.
-		if news && !r.session.conn.broken.Load() {
+		news = news && !r.session.conn.broken.Load()
+		failures := &r.origin.failures
+		if news && piece.Done != nil {
+			failures.received(redelivered)
+		}
+		if err != nil {
+			r.err = failures.failed(r.opt.place(err), isSuspect(err) || !r.quiet, time.Now())
+		} else if r.opt.Prefetch < r.origin.opt.Prefetch && !failures.singly() {
+			r.err = driver.ErrReopen // with the full prefetch
+		}
+		if news {
 			r.idle, r.last = piece.End, len(piece.Records)
-			r.report(reportEvery)
 			return piece, nil
 		}
 	}
 	return driver.Piece{}, r.err
 }
 
-// collect waits for a message, and adds those that follow at once. Beside an error, it returns the
-// messages before it.
-func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
+// collect waits for a message, and adds those that follow at once. redelivered describes the last one.
+// Beside an error, it returns the messages before it.
+func (r *reader) collect(ctx context.Context) (piece driver.Piece, redelivered bool, err error) {
 	wait, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer := time.AfterFunc(quietAfter, cancel)
 	defer timer.Stop()
-	most := r.origin.opt.pieceMessages()
+	most := r.opt.pieceMessages()
 	var messages int
 	var bytes int64
 	for messages < most && bytes < driver.PieceBytes {
-		var message sources.Record
+		var message Message
 		if message, err = r.receive(wait); err != nil {
 			break
 		}
@@ -91,25 +100,27 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, err error) {
 			timer.Reset(linger)
 			piece.Records = make([]sources.Record, 0, r.last)
 		}
-		bytes += message.Size()
-		if r.seen.admit(&message) {
-			piece.Records = append(piece.Records, message)
-		} else {
-			r.dropped++
+		bytes, redelivered = bytes+message.Size(), message.Delivery == Redelivered
+		if r.opt.Repeats == "all" {
+			message.Delivery = Redelivered
+		}
+		if r.seen.admit(&message.Record, message.Delivery) {
+			piece.Records = append(piece.Records, message.Record)
 		}
 	}
 	piece.Pending = r.session.Backlog()
 	if err != nil && err == wait.Err() {
 		piece.End, err = piece.Pending == 0, nil
+		r.quiet = r.quiet || messages == 0
 	}
 	if len(piece.Records) > 0 {
 		piece.Cursor = r.seen.cursor()
 	}
-	if messages > 0 {
+	if repeats := messages - len(piece.Records); messages > 0 {
 		// Done follows that of all earlier pieces, so a redelivery is settled only once its first copy is durable.
-		piece.Done = func(stored bool) { r.done(messages, stored) }
+		piece.Done = func(stored bool) { r.done(messages, repeats, stored) }
 	}
-	return piece, err
+	return piece, redelivered, err
 }
 
 // pieceMessages lets several pieces fit into the prefetch, so that the broker keeps sending during a
@@ -122,8 +133,8 @@ func (o *Options) pieceMessages() int {
 	return max(int(most), 1)
 }
 
-func (r *reader) receive(ctx context.Context) (sources.Record, error) {
-	opt := &r.origin.opt
+func (r *reader) receive(ctx context.Context) (Message, error) {
+	opt := &r.opt
 	r.session.conn.wait()
 	message, err := r.session.Receive(ctx)
 	if err != nil {
@@ -145,9 +156,13 @@ func (r *reader) receive(ctx context.Context) (sources.Record, error) {
 	return message, nil
 }
 
-func (r *reader) done(messages int, stored bool) {
+func (r *reader) done(messages, repeats int, stored bool) {
 	if !stored {
 		return
+	}
+	if repeats > 0 {
+		r.dropped.Add(int64(repeats))
+		r.origin.deps.Count(sources.CountRepeats, "", repeats)
 	}
 	r.stored.Add(int64(messages))
 	select {
@@ -158,9 +173,9 @@ func (r *reader) done(messages int, stored bool) {
 
 // report logs the dropped redeliveries, unless it has done so within the interval.
 func (r *reader) report(interval time.Duration) {
-	if r.dropped > 0 && time.Since(r.reported) >= interval {
-		r.origin.log.Info("dropped repeated messages that raw already has", "queue", r.origin.opt.Queue, "messages", r.dropped)
-		r.dropped, r.reported = 0, time.Now()
+	if r.dropped.Load() > 0 && time.Since(r.reported) >= interval {
+		r.origin.deps.Log.Info("dropped repeated messages that raw already has", "queue", r.opt.Queue, "messages", r.dropped.Swap(0))
+		r.reported = time.Now()
 	}
 }
 

@@ -25,30 +25,36 @@ type window struct {
 	seeds       [2]maphash.Seed
 	scratch     []byte
 
-	known map[identity]struct{}
-	order []remembered // oldest first
-	end   extent       // of all records so far
+	known map[uint64]latest // by the hash of a message id
+	order []remembered      // oldest first
+	end   extent            // of all records so far
 
 	// inherited is the window at the time of connecting, and does not expire. An unresponsive node keeps
 	// its messages until the broker drops it, and this one may store any number of others meanwhile.
-	inherited map[identity]struct{}
+	inherited map[uint64]latest
 }
 
 type extent struct{ records, bytes int64 }
 
-type remembered struct {
+// latest is the last record with some message id.
+type latest struct {
 	identity identity
-	start    extent
+	number   int64 // of records before it
+}
+
+type remembered struct {
+	id    uint64
+	start extent
 }
 
 // loadWindow reads as many records from raw as the cursor says.
 func loadWindow(ctx context.Context, most, least int64, start driver.Start) (*window, error) {
-	w := &window{most: most, least: least, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, known: map[identity]struct{}{}}
+	w := &window{most: most, least: least, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, known: map[uint64]latest{}}
 	n, _ := strconv.ParseInt(start.Cursor, 10, 64) // a new log has no cursor
 	if n <= 0 {
 		return w, nil
 	}
-	err := start.Recent(ctx, min(n, most), func(r *sources.Record) { w.admit(r) })
+	err := start.Recent(ctx, min(n, most), func(r *sources.Record) { w.admit(r, First) })
 	w.inherited = maps.Clone(w.known)
 	return w, err
 }
@@ -62,20 +68,32 @@ func (w *window) cursor() string {
 	return strconv.FormatInt(w.end.records-w.order[0].start.records, 10)
 }
 
-// admit reports whether a record is new, and then counts it as the next one of the log.
-func (w *window) admit(r *sources.Record) bool {
-	if len(r.Header(HeaderID)) > 0 {
-		id := w.identify(r)
-		_, known := w.known[id]
-		if _, inherited := w.inherited[id]; known || inherited {
+// admit reports whether a record is new, and then counts it as the next one of the log. A redelivery
+// is a repeat if it equals the latest record with its id. An earlier one does not count: a producer that
+// uses the id of an entity may well return to an earlier state. An unmarked delivery can repeat only a
+// record from before this connection, and only once.
+func (w *window) admit(r *sources.Record, delivery Delivery) bool {
+	if text := r.Header(HeaderID); len(text) > 0 {
+		id, identity := maphash.Bytes(w.seeds[0], text), w.identify(r)
+		last, ok := w.inherited[id]
+		if !ok && delivery == Redelivered {
+			last, ok = w.known[id]
+		}
+		repeat := ok && delivery != First && last.identity == identity
+		if !repeat || delivery == Unmarked {
+			delete(w.inherited, id)
+		}
+		if repeat {
 			return false
 		}
-		w.known[id], w.order = struct{}{}, append(w.order, remembered{id, w.end})
+		w.known[id], w.order = latest{identity, w.end.records}, append(w.order, remembered{id, w.end})
 	}
 	w.end.records++
 	w.end.bytes += r.Payload()
 	for len(w.order) > 0 && w.expired(w.order[0].start) {
-		delete(w.known, w.order[0].identity)
+		if oldest := w.order[0]; w.known[oldest.id].number == oldest.start.records {
+			delete(w.known, oldest.id)
+		}
 		w.order = w.order[1:]
 	}
 	return true
