@@ -28,6 +28,7 @@ type page struct {
 	hasNext bool   // the response has the field that the option next names, even if it is null
 	delta   string // the token or link for the next poll; empty if there is none
 	signs   signs
+	size    int // of the response, in bytes
 	// The API's clock was at least asked when the request began, and at most answered when it ended.
 	asked, answered time.Time
 }

@@ -100,8 +100,8 @@ func FuzzPage(f *testing.F) {
 		if err != nil || wantErr != nil {
 			return
 		}
-		if !slices.EqualFunc(first.fresh, want, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
-			t.Fatalf("got %q, want %q", first.fresh, want)
+		if !slices.EqualFunc(first.fresh, want, func(a item, b json.RawMessage) bool { return bytes.Equal(a.value, b) }) {
+			t.Fatalf("got %v, want %q", first.fresh, want)
 		}
 		l := ledger{store: new(sourcetest.Services)}
 		cursor, err := l.save(t.Context(), first.next)
@@ -110,7 +110,7 @@ func FuzzPage(f *testing.F) {
 		}
 		stored, err := l.load(t.Context(), cursor)
 		if again, _ := c.advance(stored, pg); err != nil || len(again.fresh) > 0 {
-			t.Fatalf("read %q again, %v", again.fresh, err)
+			t.Fatalf("read %v again, %v", again.fresh, err)
 		}
 	})
 }

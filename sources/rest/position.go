@@ -41,7 +41,7 @@ type memories []memory
 
 // step is the outcome of a page.
 type step struct {
-	fresh [][]byte // the records to store
+	fresh []item // the records to store
 	next  position
 	end   bool // the pass is complete
 }
@@ -109,8 +109,8 @@ func (c *Config) advance(p position, pg page) (s step, err error) {
 // restart returns the start of p's pass.
 func (p position) restart() position { return position{Since: p.Since, High: p.Since, Seen: p.Seen} }
 
-// unseen returns the values of the items that are not in seen, and what remains of seen.
-func unseen(items []item, seen memories) (fresh [][]byte, rest memories) {
+// unseen returns the items that are not in seen, and what remains of seen.
+func unseen(items []item, seen memories) (fresh []item, rest memories) {
 	count := make(map[uint64]int, len(seen))
 	for _, m := range seen {
 		count[m.hash]++
@@ -119,7 +119,7 @@ func unseen(items []item, seen memories) (fresh [][]byte, rest memories) {
 		if count[it.hash] > 0 {
 			count[it.hash]--
 		} else {
-			fresh = append(fresh, it.value)
+			fresh = append(fresh, it)
 		}
 	}
 	for _, m := range seen {

@@ -107,7 +107,7 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 	if errors.As(err, new(reportedError)) {
 		return page{}, fmt.Errorf("the response from %s %w", o.client.URL.Host, err)
 	}
-	pg.asked, pg.answered = began, time.Now()
+	pg.size, pg.asked, pg.answered = len(body), began, time.Now()
 	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil { // it is rounded down
 		pg.asked, pg.answered = date.Add(-time.Since(began)), date.Add(time.Second)
 	}
@@ -184,8 +184,8 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		if piece.Cursor, err = r.ledger.save(ctx, s.next); err != nil {
 			return driver.Piece{}, err
 		}
-		for i, value := range s.fresh {
-			value = bytes.Clone(value) // the budget counts the record, not its page
+		for i, it := range s.fresh {
+			value := bytes.Clone(it.value) // the budget counts the record, not its page
 			piece.Records[i] = sources.Record{Key: keyfield.Of(value, r.Key), Value: value}
 		}
 		r.at = s.next
