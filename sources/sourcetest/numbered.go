@@ -40,7 +40,10 @@ func rewinds(t *testing.T, log Log) {
 	start, epoch := r.Gate.start(p), r.Assigned[p].Epoch
 	want := appendNumbers(t, log, 10, 20)
 	r.Until("the later records", func() bool { return r.Total() == 20 })
-	r.Gate.Store(p, start)
+	r.Revoked = func(e sources.Revoked) { // no earlier, because a batch with only a cursor may still be queued
+		r.Gate.Store(p, start)
+		e.Done()
+	}
 	r.Source.Seek(p, start.Next)
 	r.Until("the later records again", func() bool { return r.Total() == 30 })
 	if now := r.Assigned[p]; now.Epoch <= epoch || now.Next != start.Next || !slices.Equal(r.Values[p][20:], want) {
