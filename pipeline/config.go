@@ -15,20 +15,21 @@ import (
 
 // Config is the configuration of one stream. Package config explains the tags.
 type Config struct {
-	Name       string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in paths and metrics. Renaming creates a new stream."`
-	Source     SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
-	Raw        RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
-	State      StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
-	Ack        string                  `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
-	Budget     config.Size             `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
-	Contract   ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
-	Dedup      DedupConfig             `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
-	Decode     schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
-	Functions  []tables.FunctionConfig `yaml:"functions" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
-	Tables     []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
-	Sinks      []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
-	Quarantine QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
-	Recovery   RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
+	Name         string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in paths and metrics. Renaming creates a new stream."`
+	Source       SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
+	Raw          RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
+	State        StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
+	Ack          string                  `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
+	Budget       config.Size             `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
+	Contract     ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
+	Dedup        DedupConfig             `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
+	Decode       schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
+	Functions    []tables.FunctionConfig `yaml:"functions" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
+	Tables       []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
+	TableMisfits string                  `yaml:"table_misfits" default:"count" enum:"count|reject" doc:"What happens if a query or a rule reads a value that does not fit its column. count reads it as null and counts it; reject also rejects the record."`
+	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
+	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
+	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
 }
 
 // SourceConfig is one of the kinds of sources.

@@ -16,7 +16,7 @@ import (
 
 // Definitions returns the stream's derived tables and their functions.
 func (s *Config) Definitions() tables.Definitions {
-	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions}
+	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Misfits: s.TableMisfits}
 }
 
 // TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.
@@ -151,6 +151,16 @@ func (d *derivation) close() error {
 		return nil
 	}
 	return d.graph.Close()
+}
+
+// ofTables is the verdict if a table has been computing the same records for long.
+func (st *Status) ofTables() (Verdict, bool) {
+	for _, t := range st.Tables {
+		if c := t.Computing; c != nil {
+			return Verdict{warn, lasting(c.String(), &c.For) + "; the sinks below it wait"}, true
+		}
+	}
+	return Verdict{}, false
 }
 
 // switchPlans returns the IntakeOptions.Started that makes edited queries take effect.

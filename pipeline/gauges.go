@@ -30,7 +30,7 @@ var (
 	descBackoff  = describe("sink_backoff_seconds", "Delay before the next retry.", "sink")
 	descBehind   = describe("sink_behind_records", "Offsets in raw that are not yet in the sink.", "sink")
 	descDelay    = describe("sink_behind_seconds", "Time since the oldest record not yet in the sink was stored in raw; 0 if caught up.", "sink")
-	descMisfits  = describe("sink_misfit_values", "Values that did not fit a column, over all nodes. Outcome extra: stored in _extra; dropped: stored in raw only. A rebuild recounts them.", "sink", "topic", "field", "outcome")
+	descMisfits  = describe("sink_misfit_values", "Values that did not fit a column, over all nodes. Outcome extra: stored in _extra; dropped: stored in raw only; null: read as null by a query; rejected: read by a query, and the record was rejected. A rebuild recounts them.", "sink", "topic", "field", "outcome")
 	descRejected = describe("quarantine_records_total", "Records that a sink has rejected since the stream's first start.", "sink", "reason")
 	descShed     = describe("quarantine_shed_total", "Rejected records omitted from the quarantine because its buffer was full or its store failed.", "sink", "reason")
 	descDrops    = describe("drops_total", "Records omitted from a sink for reasons other than rejection, since the stream's first start.", "sink", "reason")

@@ -11,10 +11,12 @@ import (
 
 // MisfitStatus counts the values of one field that did not reach a column of their own in a sink.
 type MisfitStatus struct {
-	Topic   string `json:"topic"`
-	Field   string `json:"field"`
-	Values  int64  `json:"values"`
-	Outcome string `json:"outcome"` // extra: stored in the column _extra; dropped: stored in raw only
+	Topic  string `json:"topic"`
+	Field  string `json:"field"`
+	Values int64  `json:"values"`
+	// Outcome is extra (stored in the column _extra), dropped (stored in raw only), null (read as null by a
+	// query) or rejected (read by a query, and the record was rejected).
+	Outcome string `json:"outcome"`
 }
 
 func misfitStatuses(all []sinks.Misfit) (out []MisfitStatus) {
@@ -23,7 +25,7 @@ func misfitStatuses(all []sinks.Misfit) (out []MisfitStatus) {
 		if m.Dropped {
 			outcome = "dropped"
 		}
-		out = append(out, MisfitStatus{m.Topic, m.Field, m.Values, outcome})
+		out = append(out, MisfitStatus{m.Topic, m.Field, m.Values, cmp.Or(string(m.Query), outcome)})
 	}
 	return out
 }

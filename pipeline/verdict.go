@@ -58,6 +58,9 @@ func (st *Status) ofFlow() Verdict {
 	if v, ok := st.ofSinks("waiting", warn, "unavailable; retrying"); ok {
 		return v
 	}
+	if v, ok := st.ofTables(); ok {
+		return v
+	}
 	if st.fills {
 		return Verdict{good, "recovery node: backfills sinks from raw"}
 	}

@@ -12,7 +12,8 @@ import (
 // shownMisfits is how many fields per sink status and top list.
 const shownMisfits = 5
 
-var misfitOutcomes = map[string]string{"extra": "stored in _extra", "dropped": "stored in raw only"}
+var misfitOutcomes = map[string]string{"extra": "stored in _extra", "dropped": "stored in raw only",
+	"null": "read as null by a query", "rejected": "read by a query, which rejected the records"}
 
 // misfitLines lists the fields whose values did not fit a column, followed by the remedies.
 func misfitLines(s *pipeline.Status) (lines []string) {
@@ -36,7 +37,8 @@ func misfitLines(s *pipeline.Status) (lines []string) {
 		return lines
 	}
 	for _, k := range s.Sinks {
-		if len(k.Misfits) > 0 && slices.ContainsFunc(s.Tables, func(t tables.Status) bool { return slices.Contains(t.Sinks, k.Name) }) {
+		ofSink := slices.ContainsFunc(k.Misfits, func(m pipeline.MisfitStatus) bool { return m.Outcome == "extra" || m.Outcome == "dropped" })
+		if ofSink && slices.ContainsFunc(s.Tables, func(t tables.Status) bool { return slices.Contains(t.Sinks, k.Name) }) {
 			lines = append(lines, "if an edited query has changed the type: twgd sink rebuild -c FILE "+s.Name+"/"+k.Name)
 		}
 	}

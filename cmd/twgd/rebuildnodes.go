@@ -15,6 +15,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 // A rebuild runs in the command's process. It reaches the running nodes through the socket of the local
@@ -111,6 +112,9 @@ func queriesOf(s *pipeline.Config) string {
 		}
 	}
 	text := fmt.Appendf(nil, "%q %q", s.Tables, from)
+	if s.TableMisfits == tables.RejectMisfits { // otherwise the digest is that of nodes without this option
+		text = append(text, " reject"...)
+	}
 	for _, f := range s.Functions { // a module's folder and a sidecar's address may differ between nodes
 		text = fmt.Appendf(text, " %q %q %q %q %q %d %d", f.Name, f.Takes, f.Returns, filepath.Base(f.Wasm), f.Export, f.Fuel, f.Memory)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -24,6 +25,8 @@ type sqlResult struct {
 	Results []sqlRows   `json:"results"` // several if topics have different columns
 	Rejects []sqlReject `json:"rejects"`
 	Tables  []sqlCounts `json:"tables"` // the table and those above it
+	// Misfits counts, by field, the values that did not fit their column and that a query has read.
+	Misfits map[string]int64 `json:"misfits,omitempty"`
 
 	tally tables.Tally
 	bytes int
@@ -76,7 +79,7 @@ type sqlCounts struct {
 }
 
 func newSQLResult(table string, masked bool) *sqlResult {
-	return &sqlResult{Table: table, Masked: masked, Results: []sqlRows{}, Rejects: []sqlReject{}, Tables: []sqlCounts{}}
+	return &sqlResult{Table: table, Masked: masked, Results: []sqlRows{}, Rejects: []sqlReject{}, Tables: []sqlCounts{}, Misfits: map[string]int64{}}
 }
 
 // maxSQLResult limits the memory of a result, which is printed once it is complete.
@@ -85,6 +88,11 @@ const maxSQLResult = 256 << 20
 func (r *sqlResult) add(s tables.Slice) error {
 	const overhead = 128 // of a row or a reject
 	r.tally = r.tally.Add(s.Tally)
+	for _, m := range s.Misreads {
+		for _, field := range m.Fields {
+			r.Misfits[field]++
+		}
+	}
 	for _, reject := range s.Rejects {
 		table, rule := tables.RejectedBy(reject.Reason, reject.Detail)
 		r.Rejects = append(r.Rejects, sqlReject{originOf(reject.Partition, reject.Offset), reject.Reason, reject.Detail, table, rule})
@@ -161,6 +169,10 @@ func (r *sqlResult) text(to io.Writer) error {
 	fmt.Fprintln(w)
 	for _, t := range r.Tables {
 		fmt.Fprintf(w, "%s: %s, %d filtered, %d rejected%s\n", t.Name, plural.Count(t.Written, "row"), t.Filtered, t.Rejected, because(byRule(t.Counts)))
+	}
+	for _, field := range slices.Sorted(maps.Keys(r.Misfits)) {
+		fmt.Fprintf(w, "warning: the query cannot see %s of field %s that did not fit its column; see `twgd columns retype --help`\n",
+			plural.Count(r.Misfits[field], "value"), termtext.Quote(field))
 	}
 	if r.Masked {
 		fmt.Fprintln(w, "values are hidden because the stream has masked fields; --unmask prints them")

@@ -43,7 +43,7 @@ func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size in
 		}
 		return tables.Slice{Rows: s.rows, Rejects: s.rejects, Misfits: d.Misfits()}, true
 	}})
-	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, tally: s.Tally, passed: s.Passed}, ok
+	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, misreads: s.Misreads, tally: s.Tally, passed: s.Passed}, ok
 }
 
 // misfits returns those of the slice that was decoded last.
@@ -92,7 +92,7 @@ func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Derive
 // and plans as needed.
 func (d *Deriver) Derive(ctx context.Context, all *sinks.Batch, f func(tables.Slice) error) error {
 	return siftAll(ctx, d.decoder, all, d.maxRecord, maxSlice, func(s sifted) error {
-		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: d.decoder.misfits(s), Tally: s.tally, Passed: s.passed})
+		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: d.decoder.misfits(s), Misreads: s.misreads, Tally: s.tally, Passed: s.passed})
 	})
 }
 
@@ -103,6 +103,7 @@ type Derived struct {
 	Rows     *sinks.Batch // has the record's rows at From up to To, among others
 	From, To int
 	Reject   *sinks.Reject
+	Misread  *tables.Misread // nil unless a query has read a misfit of the record
 }
 
 // Each calls f with each record of a batch in order, and returns the counts of the tables.
@@ -119,7 +120,11 @@ func (d *Deriver) Each(ctx context.Context, all *sinks.Batch, f func(Derived) er
 			for row < len(s.Rows.Records) && s.Rows.Records[row].Offset == r.Offset {
 				row++
 			}
-			if err := f(Derived{r, all.IDs[next], s.Rows, first, row, rejects[r.Offset]}); err != nil {
+			var misread *tables.Misread
+			if len(s.Misreads) > 0 && s.Misreads[0].Offset == r.Offset {
+				misread, s.Misreads = &s.Misreads[0], s.Misreads[1:]
+			}
+			if err := f(Derived{r, all.IDs[next], s.Rows, first, row, rejects[r.Offset], misread}); err != nil {
 				return err
 			}
 		}

@@ -22,6 +22,7 @@ type round struct {
 	ready   int  // closed loads at the start
 	ending  bool // no more jobs are started
 	lacking *job // the first one in the queue whose decoder must be prepared
+	givenUp *job // one that was interrupted because the lane is draining
 }
 
 // job takes one slice of a queued batch through two steps: decoding, then adding to a load.
@@ -31,10 +32,11 @@ type job struct {
 	inline  bool // a goroutine would gain nothing
 
 	sifted
-	decoded  bool
-	load     *load // set for the second step
-	err      error // of adding
-	panicked bool
+	decoded     bool
+	interrupted bool
+	load        *load // set for the second step
+	err         error // of adding
+	panicked    bool
 }
 
 const (
@@ -61,7 +63,9 @@ func (l *Lane) gather(ctx context.Context, now time.Time) {
 		return
 	}
 	poke(l.wake)
-	if r.lacking != nil {
+	if r.givenUp != nil {
+		l.leaveQueue(r.givenUp.entry)
+	} else if r.lacking != nil {
 		defer l.prepare(ctx, r.lacking.decoder, r.lacking.entry.Batch.Partition)
 	}
 	l.trimDecoders()
@@ -81,7 +85,10 @@ func (r *round) start(ctx context.Context) {
 		r.jobs = append(r.jobs, j)
 		r.started++
 		r.run(ctx, j, func() {
+			ctx, release := l.interruptible(ctx)
+			defer release()
 			j.sifted, j.decoded = j.decoder.sift(ctx, e.remaining(), l.limits.Load().MaxRecord, l.sliceSize())
+			j.interrupted = !j.decoded && context.Cause(ctx) == errInterrupted
 		})
 	}
 }
@@ -150,6 +157,8 @@ func (r *round) advance(ctx context.Context, j *job) {
 		panic(errFault)
 	case j.load != nil:
 		r.added(j)
+	case j.interrupted:
+		r.ending, r.givenUp = true, j
 	case !j.decoded:
 		if r.ending = true; r.lacking == nil || j.entry.number < r.lacking.entry.number {
 			r.lacking = j

@@ -93,7 +93,8 @@ type Lane struct {
 	opt     Options
 	limits  atomic.Pointer[Limits]
 	wake    chan struct{}
-	reads   signal // the reader may have something to do
+	reads   signal        // the reader may have something to do
+	ending  chan struct{} // closed by Drain
 	drained chan struct{}
 	results chan outcome
 
@@ -187,7 +188,7 @@ func New(opt Options) *Lane {
 	if opt.Covered == nil || opt.Ranges != nil { // raw knows what files have
 		opt.Covered = func(record.Partition, record.SpanSet) {}
 	}
-	l := &Lane{opt: opt, wake: make(chan struct{}, 1), drained: make(chan struct{}), results: make(chan outcome),
+	l := &Lane{opt: opt, wake: make(chan struct{}, 1), ending: make(chan struct{}), drained: make(chan struct{}), results: make(chan outcome),
 		loads: map[record.Partition]*load{}, inflight: map[record.Partition]bool{}, backoff: retry.Backoff{Base: firstPause, Max: longestPause},
 		asking: newPause(), beginning: newPause(), slow: map[record.Partition]int{}}
 	l.limits.Store(&Limits{opt.Roll, opt.Queue, opt.MaxRecord, opt.Deadline})
@@ -340,6 +341,9 @@ func (l *Lane) Revoked(p record.Partition) {
 func (l *Lane) Drain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.mu.draining {
+		close(l.ending)
+	}
 	l.mu.draining = true
 	poke(l.wake)
 	l.reads.notify()

@@ -13,13 +13,13 @@ type MisfitCounter interface {
 	List(sink string) []sinks.Misfit
 }
 
-// noteDecoded adds the counts and misfits of a slice to a load. A Selective sink reports its own misfits.
+// noteDecoded adds the counts and misfits of a slice to a load.
 func (l *Lane) noteDecoded(ld *load, s sifted, d *decoder) {
 	ld.derived = ld.derived.Add(s.tally)
-	if _, selective := l.opt.Sink.(sinks.Selective); selective || d == nil {
+	if _, selective := l.opt.Sink.(sinks.Selective); d == nil || selective && d.table == nil { // it reports them all
 		return
 	}
-	list := d.misfits(s)
+	list := misfits.Unreported(l.opt.Sink, d.misfits(s))
 	if ld.misfits == nil && len(list) > 0 {
 		ld.misfits = misfits.Counts{}
 	}

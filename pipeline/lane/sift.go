@@ -101,9 +101,10 @@ type sifted struct {
 	rejects []sinks.Reject // the other records in the span of rows
 	rest    *sinks.Batch   // what follows the slice; nil at the end of the batch
 
-	misfits []sinks.Misfit // found by the decoder, if it was asked
-	tally   tables.Tally
-	passed  int // records that were decoded, and that a derived table has filtered out or rejected
+	misfits  []sinks.Misfit // found by the decoder, if it was asked
+	misreads []tables.Misread
+	tally    tables.Tally
+	passed   int // records that were decoded, and that a derived table has filtered out or rejected
 }
 
 // minExpansion is how many bytes a value may always gain by decoding. Only a larger max_record raises

@@ -290,6 +290,9 @@ func (l *Lane) Status() Status {
 	if r := l.blockedTopic(); r != nil && st.Reason == "" {
 		st.State, st.Reason, st.Since = blocked, r.text, r.blocked
 	}
+	if c := l.opt.Table.Computing(); c != nil && st.Reason == "" {
+		st.State, st.Reason = behind, c.String()
+	}
 	if st.State != behind {
 		st.Behind.Done = 0 // it keeps up and is as far behind as its loads are old, or nothing is written now
 	}

@@ -28,6 +28,8 @@ type Definitions struct {
 	Stream    string
 	Tables    []Config
 	Functions []FunctionConfig
+	// Misfits is RejectMisfits, or anything else to only count the misfits that queries read.
+	Misfits string
 }
 
 // Limits of a stream's graph.

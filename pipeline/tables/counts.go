@@ -63,6 +63,8 @@ type Status struct {
 	Counts
 	// BySink has an entry for each sink that taps this table or one below it. Without any, the table is not computed.
 	BySink map[string]Counts `json:"by_sink"`
+	// Computing is nil unless the table has been working on one slice of records for long.
+	Computing *Computing `json:"computing,omitempty"`
 }
 
 // add adds what a sink has committed. It shares no map with more.
@@ -83,6 +85,7 @@ func Merge(all, node []Status) []Status {
 		if i < 0 {
 			i, all = len(all), append(all, Status{Name: s.Name, From: s.From, Sinks: s.Sinks, BySink: map[string]Counts{}})
 		}
+		all[i].Computing = longer(all[i].Computing, s.Computing)
 		for sink, c := range s.BySink {
 			all[i].add(sink, c)
 		}
@@ -101,6 +104,9 @@ func (g *Graph) Status() []Status {
 			}
 		}
 		t.mu.Unlock()
+	}
+	for i := range all {
+		all[i].Computing = g.runs.longest(func(r *running) bool { return r.table == all[i].Name })
 	}
 	return all
 }

@@ -23,6 +23,7 @@ type Graph struct {
 	plans       sync.Map // hash → *plan
 	storedPlans sync.Map // hash → true
 	shared      sharing
+	runs        runs
 	functions   functions
 
 	mu      sync.Mutex
@@ -70,6 +71,7 @@ func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sq
 	if err != nil {
 		return nil, nil, tableError(n.Name, err)
 	}
+	program.Options = n.options
 	return program, g.shapeOf(program.Fields(), in.Version), nil
 }
 

@@ -7,20 +7,27 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// planVersion covers the format of a plan and the meaning of its queries. A change to the result of any
-// valid query needs a new one.
-const planVersion = 1
+// A plan's version covers its format and the meaning of its queries. A change to the result of any valid query
+// needs a new one. A plan is stored with the lowest version that has its meaning, so that an upgrade changes
+// as few plans as possible.
+const (
+	firstVersion = 1
+	// budgetVersion limits the work of a record in a table with unnest, and adds storedPlan.Misfits.
+	budgetVersion = 2
+)
 
 // storedPlan is the content of _plans/<hash>.json.
 type storedPlan struct {
 	Version int           `json:"version"`
-	Tables  []storedTable `json:"tables"` // from the stream down
+	Misfits string        `json:"misfits,omitempty"` // RejectMisfits, or empty
+	Tables  []storedTable `json:"tables"`            // from the stream down
 }
 
 type storedTable struct {
@@ -56,6 +63,7 @@ type node struct {
 	storedTable
 	key     string // the hash of the plan that ends here; plans share nodes with equal keys
 	query   *sql.Query
+	options sql.Options
 	indexed bool // its rows have an index
 }
 
@@ -66,16 +74,33 @@ func newPlan(stored storedPlan) (*plan, error) {
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}
-		_, p.hash = storedPlan{stored.Version, stored.Tables[:i+1]}.encode()
 		p.indexed = p.indexed || q.Unnests()
-		p.nodes = append(p.nodes, node{t, p.hash, q, p.indexed})
+		options := sql.Options{RejectMisfits: stored.Misfits == RejectMisfits}
+		if q.Unnests() && stored.Version >= budgetVersion {
+			options.Work = sql.MaxWork
+		}
+		_, key := storedPlan{min(stored.Version, versionFor(stored.Misfits, p.indexed)), stored.Misfits, stored.Tables[:i+1]}.encode()
+		p.nodes = append(p.nodes, node{t, key, q, options, p.indexed})
 	}
+	_, p.hash = stored.encode()
 	return p, nil
+}
+
+// versionFor returns the version of a new plan.
+func versionFor(misfits string, unnests bool) int {
+	if misfits != "" || unnests {
+		return budgetVersion
+	}
+	return firstVersion
 }
 
 // planOf returns the plan for a chain of configured tables.
 func (g *Graph) planOf(steps []step) (*plan, error) {
-	stored := storedPlan{Version: planVersion}
+	var stored storedPlan
+	if g.Misfits == RejectMisfits {
+		stored.Misfits = RejectMisfits
+	}
+	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return s.query.Unnests() }))
 	for _, s := range steps {
 		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect}
 		for _, f := range g.Functions {
@@ -139,7 +164,7 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 		return nil, fmt.Errorf("reading a plan: %w", err)
 	case hashOf(body) != hash || json.Unmarshal(body, &stored) != nil:
 		return nil, blocked("%s is corrupt"+advice, g.planKey(hash))
-	case stored.Version != planVersion || len(stored.Tables) == 0:
+	case stored.Version < firstVersion || stored.Version > budgetVersion || len(stored.Tables) == 0:
 		return nil, blocked("%s needs a newer version of twgd", g.planKey(hash))
 	}
 	p, err := newPlan(stored)

@@ -20,6 +20,8 @@ type Switch struct {
 	Plan string `json:"plan"`
 }
 
+const scheduleVersion = 1
+
 // schedule is the plans of one sink for one partition. Each change is a new create-only object, so
 // writers that race agree on one.
 type schedule struct {
@@ -75,7 +77,7 @@ func (t *Tap) readSchedule(ctx context.Context, p record.Partition) (*schedule, 
 	}
 	s := new(schedule)
 	s.number, err = objstore.ParseNumber(strings.TrimSuffix(strings.TrimPrefix(key, t.folder(p)), ".json"))
-	if err != nil || json.Unmarshal(body, s) != nil || s.Version != planVersion || !s.valid() {
+	if err != nil || json.Unmarshal(body, s) != nil || s.Version != scheduleVersion || !s.valid() {
 		return nil, blocked("%s is corrupt or needs a newer version of twgd; restore it, or give the sink a new name and a new destination", key)
 	}
 	return s, nil
@@ -89,7 +91,7 @@ func (t *Tap) assign(ctx context.Context, p record.Partition, s *schedule, span 
 	if err := t.graph.storePlan(ctx, t.plan); err != nil {
 		return nil, err
 	}
-	next := &schedule{Version: planVersion, Indexed: t.plan.indexed, Switches: s.with(span, t.plan.hash), number: s.number + 1}
+	next := &schedule{Version: scheduleVersion, Indexed: t.plan.indexed, Switches: s.with(span, t.plan.hash), number: s.number + 1}
 	body, err := json.Marshal(next)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -20,8 +21,10 @@ type Slice struct {
 	Rows    *sinks.Batch
 	Rejects []sinks.Reject
 	Rest    *sinks.Batch // the other records; nil if there are none
-	Misfits []sinks.Misfit
-	Tally   Tally
+	// Misfits of a derived table are those that its queries have read, and those in the _extra of its rows.
+	Misfits  []sinks.Misfit
+	Misreads []Misread // in the order of the records
+	Tally    Tally
 	// Passed counts the records that were decoded and have no row: they were filtered out or rejected.
 	Passed int
 }
@@ -254,7 +257,8 @@ func (w *Worker) replace(ctx context.Context, p *plan, partition record.Partitio
 // derived is the outcome of a node.
 type derived struct {
 	sql.Result
-	failures []failure // of the node and those above it
+	failures []failure     // of the node and those above it
+	misreads []sql.Misread // likewise
 }
 
 type failure struct {
@@ -276,7 +280,7 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 	if err != nil || p == nil {
 		return s, err
 	}
-	last := derived{Result: sql.Result{Rows: sql.Rows{Partition: b.Partition, Records: s.Rows.Records, Values: s.Rows.Values}}}
+	last := derived{Result: sql.Result{Rows: sql.Rows{Partition: b.Partition, Records: s.Rows.Records, Values: s.Rows.Values, Misfits: locateMisfits(s)}}}
 	s.Tally = make(Tally, len(p.nodes))
 	for _, n := range p.nodes {
 		if above := last; e == nil {
@@ -327,6 +331,11 @@ func (w *Worker) run(ctx context.Context, n node, above derived, own bool) (out 
 	if values.Truncate(0); own {
 		values = column.NewBatch(c.shape)
 	}
+	run := &running{n.Name, w.tap, above.Partition, above.Records, c.Position, time.Now()}
+	if own {
+		run.tap = nil
+	}
+	defer w.tap.graph.runs.begin(run)()
 	out.Result, err = c.Run(ctx, above.Rows, values)
 	if errors.Is(err, sql.ErrTooLarge) && len(above.Records) == 1 {
 		out.Result, err = c.Refuse(above.Rows, column.NewBatch(c.shape)), nil
@@ -334,7 +343,7 @@ func (w *Worker) run(ctx context.Context, n node, above derived, own bool) (out 
 	if err != nil {
 		return out, fmt.Errorf("table %s: %w", n.Name, err)
 	}
-	out.failures = slices.Clip(above.failures)
+	out.failures, out.misreads = slices.Clip(above.failures), slices.Concat(above.misreads, out.Misreads)
 	for _, f := range out.Failures {
 		out.failures = append(out.failures, failure{n.Name, f})
 	}
@@ -359,6 +368,7 @@ func countsOf(r sql.Result) Counts {
 
 // into returns the decoded slice with the rows and rejects of the last node.
 func (r derived) into(s Slice, d Decoding) Slice {
+	s.Misfits, s.Misreads = r.misfits(s)
 	decoded, rows := s.Rows, *s.Rows
 	s.Rows, s.Rejects, rows.Values = &rows, slices.Clip(s.Rejects), r.Values
 	for _, f := range r.failures {

@@ -97,7 +97,7 @@ function table(caption, heads, rows) {
   return scroll;
 }
 
-const outcomes = {extra: "column _extra", dropped: "raw only"};
+const outcomes = {extra: "column _extra", dropped: "raw only", null: "read as null by a query", rejected: "rejected by a query"};
 
 // misfits returns the section on values that did not fit a column, if there are any.
 function misfits(s) {
@@ -108,7 +108,7 @@ function misfits(s) {
   const remedies = s.sole_sink ? [] : [ // both commands need raw
     element("p", "To change a column's type: ", "note", element("code", `twgd columns retype -c FILE --stream ${s.name} --column NAME --type TYPE`)),
     element("p", "After altering a table: ", "note", element("code", `twgd sink rebuild -c FILE ${s.name}/SINK`))];
-  return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "stored in", "values"], rows),
+  return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "outcome", "values"], rows),
     ...remedies)];
 }
 

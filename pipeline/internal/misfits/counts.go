@@ -29,9 +29,11 @@ type Key struct {
 	Topic   string `json:"topic"`
 	Field   string `json:"field"`
 	Dropped bool   `json:"dropped"`
+
+	Query sinks.QueryOutcome `json:"query,omitempty"`
 }
 
-func (k Key) other() Key { return Key{Sink: k.Sink, Field: Other, Dropped: k.Dropped} }
+func (k Key) other() Key { return Key{Sink: k.Sink, Field: Other, Dropped: k.Dropped, Query: k.Query} }
 
 // Counts holds numbers of values.
 type Counts map[Key]int64
@@ -43,13 +45,22 @@ func (c Counts) Add(sink string, list []sinks.Misfit) {
 	}
 }
 
+// Unreported returns those misfits of decoded or derived rows that a sink does not report itself. A Selective
+// sink reports the ones that reach it, but knows nothing of what a query has read.
+func Unreported(sink sinks.Sink, list []sinks.Misfit) []sinks.Misfit {
+	if _, selective := sink.(sinks.Selective); !selective {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(m sinks.Misfit) bool { return m.Query == "" })
+}
+
 // key returns the key under which m is counted.
 func (c Counts) key(sink string, m sinks.Misfit) Key {
 	name := strings.ToValidUTF8(m.Field, "\ufffd")
 	if len(name) > maxName {
 		name = strings.ToValidUTF8(name[:maxName-len("…")], "") + "…"
 	}
-	k := Key{sink, m.Topic, name, m.Dropped}
+	k := Key{sink, m.Topic, name, m.Dropped, m.Query}
 	if _, known := c[k]; !known && len(c) >= maxStored {
 		return k.other()
 	}
@@ -66,7 +77,7 @@ func (c Counts) merge(other Counts) {
 func (c Counts) List(sink string) []sinks.Misfit {
 	limited := Counts{}
 	for i, m := range c.sorted(sink) {
-		k := Key{sink, m.Topic, m.Field, m.Dropped}
+		k := Key{sink, m.Topic, m.Field, m.Dropped, m.Query}
 		if i >= maxListed {
 			k = k.other()
 		}
@@ -79,12 +90,12 @@ func (c Counts) sorted(sink string) (list []sinks.Misfit) {
 	for _, dropped := range []bool{true, false} {
 		for k, n := range c {
 			if k.Sink == sink && k.Dropped == dropped && n > 0 {
-				list = append(list, sinks.Misfit{Topic: k.Topic, Field: k.Field, Values: n, Dropped: dropped})
+				list = append(list, sinks.Misfit{Topic: k.Topic, Field: k.Field, Values: n, Dropped: dropped, Query: k.Query})
 			}
 		}
 	}
 	slices.SortStableFunc(list, func(a, b sinks.Misfit) int {
-		return cmp.Or(cmp.Compare(b.Values, a.Values), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Field, b.Field))
+		return cmp.Or(cmp.Compare(b.Values, a.Values), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Field, b.Field), cmp.Compare(a.Query, b.Query))
 	})
 	return list
 }

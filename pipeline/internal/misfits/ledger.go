@@ -67,7 +67,12 @@ func (l *Ledger) warn(k Key) {
 	}
 	l.warned[k] = true
 	text := "values have no matching column and are stored in _extra; see `twgd columns retype --help`"
-	if k.Dropped {
+	switch {
+	case k.Query == sinks.ReadAsNull:
+		text = "values do not fit their column, and a query has read them as null; see `twgd columns retype --help`"
+	case k.Query == sinks.RecordRejected:
+		text = "values that a query reads do not fit their column, and their records were rejected; see `twgd columns retype --help`"
+	case k.Dropped:
 		text = "values have no matching column and are not stored in the sink; fix the table, then run `twgd sink rebuild`"
 	}
 	l.log.Warn(text, "sink", k.Sink, "topic", k.Topic, "columns", k.Field)

@@ -15,7 +15,11 @@ type Store struct {
 	Stream string
 }
 
-const version = 1
+// An object has the lowest version that can express its counts, so that older nodes can read it if possible.
+const (
+	firstVersion = 1
+	queryVersion = 2 // adds Key.Query
+)
 
 type object struct {
 	Version int     `json:"version"`
@@ -79,7 +83,7 @@ func (s Store) read(ctx context.Context, key string) (Counts, error) {
 		return nil, fmt.Errorf("read misfit counts: %w", err)
 	}
 	var o object
-	if json.Unmarshal(body, &o) != nil || o.Version != version {
+	if json.Unmarshal(body, &o) != nil || o.Version < firstVersion || o.Version > queryVersion {
 		return nil, fmt.Errorf("%s is corrupt or from a newer version of twgd; delete it and run `twgd sink rebuild` to recount", key)
 	}
 	c := Counts{}
@@ -90,10 +94,13 @@ func (s Store) read(ctx context.Context, key string) (Counts, error) {
 }
 
 func (s Store) write(ctx context.Context, key string, c Counts) error {
-	o := object{Version: version, Counts: []entry{}}
+	o := object{Version: firstVersion, Counts: []entry{}}
 	for k, n := range c {
-		if n != 0 {
-			o.Counts = append(o.Counts, entry{k, n})
+		if n == 0 {
+			continue
+		}
+		if o.Counts = append(o.Counts, entry{k, n}); k.Query != "" {
+			o.Version = queryVersion
 		}
 	}
 	body, err := json.Marshal(o)

@@ -120,9 +120,7 @@ func (w *partitionRun) add(l *load, s slice) error {
 	l.filtered = append(l.filtered, s.filtered...)
 	if rows.Values != nil {
 		l.shape = rows.Values.Shape()
-		if _, selective := w.Sink.(sinks.Selective); !selective {
-			l.misfits.Add(w.Name, s.Misfits)
-		}
+		l.misfits.Add(w.Name, misfits.Unreported(w.Sink, s.Misfits))
 	}
 	for i := range rows.Records {
 		l.rows.Add(only(rows.Records[i].Offset))

@@ -76,6 +76,7 @@ func complete(values []*vector, row int32) bool {
 }
 
 func (fn Function) call(f *frame, args *column.Batch, rows []int32, out *vector) {
+	f.poll(rows[0], rows[len(rows)-1])
 	failed, err := fn.Caller.Call(f.ctx, args, out.column)
 	if err == nil && out.column.Rows() != len(rows) {
 		err = fmt.Errorf("it returned %d values for %d rows", out.column.Rows(), len(rows))

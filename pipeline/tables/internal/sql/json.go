@@ -10,8 +10,8 @@ import (
 
 func jsonFunctions() map[string][]overload {
 	return map[string][]overload{
-		"->":            {fn2(jsonText, text, jsonText, member), fn2(jsonText, bigint, jsonText, item)},
-		"->>":           {fn2(jsonText, text, text, unquoted(member)), fn2(jsonText, bigint, text, unquoted(item))},
+		"->":            {subscript(byName, text, jsonText), subscript(byPosition, bigint, jsonText)},
+		"->>":           {subscript(byName, text, text), subscript(byPosition, bigint, text)},
 		"json_elements": {with((*compiler).jsonElements, jsonText)},
 		"json_valid":    {fn1(text, boolean, func(_ *frame, s string) (int64, error) { return fromBool(validJSON(s)), nil })},
 	}
@@ -26,7 +26,7 @@ func validJSON(s string) bool {
 }
 
 // member returns the last member of an object with this name.
-func member(_ *frame, object, name string) (found string, err error) {
+func member(object, name string) (found string, err error) {
 	err = errNull
 	for key, value := range jsoncodec.Members(bytesOf(object)) {
 		if string(key) == name {
@@ -37,7 +37,7 @@ func member(_ *frame, object, name string) (found string, err error) {
 }
 
 // item returns an element of an array. The first has index 0, and the last -1.
-func item(_ *frame, array string, index int64) (string, error) {
+func item(array string, index int64) (string, error) {
 	if index < 0 {
 		for range jsoncodec.Elements(bytesOf(array)) {
 			index++
@@ -56,29 +56,24 @@ func item(_ *frame, array string, index int64) (string, error) {
 
 var errNUL = errors.New(`\u0000 cannot be converted to text`)
 
-// unquoted turns a function that extracts JSON into one that extracts text.
-func unquoted[K cell](extract func(*frame, string, K) (string, error)) func(*frame, string, K) (string, error) {
-	return func(f *frame, document string, key K) (string, error) {
-		value, err := extract(f, document, key)
-		switch {
-		case err != nil:
-			return "", err
-		case value == "null":
-			return "", errNull
-		case value[0] != '"':
-			return value, nil
-		case !strings.Contains(value, `\`):
-			return value[1 : len(value)-1], nil
-		}
-		s, err := f.build(len(value), func(b []byte) []byte {
-			b, _ = jsoncodec.AppendUnquoted(b, bytesOf(value)) // it is a string
-			return b
-		})
-		if strings.Contains(s, "\x00") {
-			return "", errNUL
-		}
-		return s, err
+// unquoted converts a row's JSON value to text.
+func unquoted(f *frame, row int32, value string) (string, error) {
+	switch {
+	case value == "null" || !f.afford(row, int64(len(value))):
+		return "", errNull
+	case value[0] != '"':
+		return value, nil
+	case !strings.Contains(value, `\`):
+		return value[1 : len(value)-1], nil
 	}
+	s, err := f.build(len(value), func(b []byte) []byte {
+		b, _ = jsoncodec.AppendUnquoted(b, bytesOf(value)) // it is a string
+		return b
+	})
+	if strings.Contains(s, "\x00") {
+		return "", errNUL
+	}
+	return s, err
 }
 
 // toJSON converts any value, including lists, maps and structs, as `twgd tap` prints it.

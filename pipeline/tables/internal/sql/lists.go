@@ -18,7 +18,7 @@ func ofReference[R cell](c *compiler, t column.Type, e *expr, fn func(*frame, co
 		v, result := e.eval(f, rows), fill[R](out, f.n)
 		for _, i := range rows {
 			err := errNull
-			if value, ok := v.valueAt(i); ok && f.running() {
+			if value, ok := v.valueAt(i); ok && f.afford(i, 0) {
 				result[i], err = fn(f, value)
 			}
 			f.settle(out, i, err)
@@ -84,7 +84,11 @@ func (c *compiler) elementAt(args []*expr) *expr {
 		}
 		keys := key.eval(f, present)
 		for _, i := range present {
-			if value, _ := v.valueAt(i); !keys.null[i] && f.running() {
+			work := int64(0)
+			if of.typ.Kind == column.Map {
+				work = searchCost(v, i)
+			}
+			if value, _ := v.valueAt(i); !keys.null[i] && f.afford(i, work) {
 				if n := position(value, keys, i); n >= 0 {
 					out.rows[i] = v.column.Offsets()[v.rows[i]] + int32(n)
 				}
@@ -137,7 +141,7 @@ func (c *compiler) pluck(list *expr, n *syntax.Node) *expr {
 		out.rows = resize(out.rows, f.n)
 		for _, i := range rows {
 			out.rows[i] = -1
-			if _, ok := v.valueAt(i); !ok || !f.running() {
+			if _, ok := v.valueAt(i); !ok || !f.afford(i, 0) {
 				continue
 			}
 			if elements = appendElements(elements[:0], v, i); f.spend(values.SizeOf(elements)) == nil {
@@ -179,11 +183,11 @@ var oneRecord [elementChunk]int32
 
 // reduce combines the elements of row i's list that are not null. Without any, it returns errNull.
 func reduce[T, R cell](f *frame, e *elements, lists *vector, i int32, step func(row int32, so R, begun bool, next T) (R, error)) (result R, err error) {
-	if _, ok := lists.valueAt(i); !ok || !f.running() {
+	if _, ok := lists.valueAt(i); !ok || !f.afford(i, searchCost(lists, i)) {
 		return result, errNull
 	}
 	bounds, inner, begun := lists.column.Offsets()[lists.rows[i]:], &e.frame, false
-	for from := bounds[0]; from < bounds[1] && f.running(); from += elementChunk {
+	for from := bounds[0]; from < bounds[1] && f.afford(i, 0); from += elementChunk {
 		e.all = count(e.all, int(min(bounds[1]-from, elementChunk)))
 		e.ref.column, e.ref.rows = lists.column.Child(0), e.ref.rows[:0]
 		for _, n := range e.all {

@@ -90,7 +90,7 @@ func (c *compiler) compare(operator string, a, b *expr) *expr {
 
 func comparer[T cell](compare func(T, T) int) func(*compiler, [3]int64, []*expr) *expr {
 	return func(c *compiler, outcome [3]int64, args []*expr) *expr {
-		return apply2(c, boolean, args[0], args[1], func(_ *frame, x, y T) (int64, error) { return outcome[compare(x, y)+1], nil })
+		return costing2(c, comparing, boolean, args[0], args[1], func(_ *frame, x, y T) (int64, error) { return outcome[compare(x, y)+1], nil })
 	}
 }
 

@@ -26,7 +26,7 @@ func patternFunctions() map[string][]overload {
 	matches := func(flags string, want bool) []overload {
 		return []overload{with(func(c *compiler, args []*expr) *expr {
 			re := c.regexp(args[1], flags)
-			return apply1(c, boolean, args[0], func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
+			return costing1(c, matching, boolean, args[0], func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
 		}, text, text)}
 	}
 	return map[string][]overload{
@@ -121,11 +121,11 @@ func (c *compiler) like(e, pattern *expr) *expr {
 	if escaped {
 		syntax.Fail(pattern.pos, "a pattern must not end with a backslash")
 	}
-	match := func(s string) bool { return matchParts(s, parts) }
+	match, cost := func(s string) bool { return matchParts(s, parts) }, scanning
 	if single {
-		match = regexp.MustCompile(`(?s)^` + re.String() + `$`).MatchString
+		match, cost = regexp.MustCompile(`(?s)^`+re.String()+`$`).MatchString, matching
 	}
-	return apply1(c, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(match(s)), nil })
+	return costing1(c, cost, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(match(s)), nil })
 }
 
 // matchParts reports whether s consists of the parts with anything between them.
@@ -152,7 +152,7 @@ func (c *compiler) regexpMatch(args []*expr) *expr {
 		out.rows = resize(out.rows, f.n)
 		for _, i := range rows {
 			out.rows[i] = -1
-			if v.null[i] || !f.running() {
+			if v.null[i] || !f.afford(i, matching(length(v.texts, i), 0)) {
 				continue
 			}
 			found := re.FindStringSubmatchIndex(v.texts[i])
@@ -194,7 +194,7 @@ func (c *compiler) regexpReplace(args []*expr) *expr {
 	if global {
 		find = c.allMatches(re)
 	}
-	return apply2(c, text, args[0], args[2], func(f *frame, s, template string) (string, error) {
+	return costing2(c, matching, text, args[0], args[2], func(f *frame, s, template string) (string, error) {
 		matches, at := find(s), 0
 		switch f.scratch = f.scratch[:0]; {
 		case len(matches) == 0:

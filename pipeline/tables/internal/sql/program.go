@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -14,6 +15,8 @@ import (
 // Program is a query that is compiled for the columns of its input. It has buffers, so it is not safe
 // for concurrent use.
 type Program struct {
+	Options // may be set before Run
+
 	fields  []column.Field
 	columns int // nested ones included
 	indexed bool
@@ -24,9 +27,19 @@ type Program struct {
 	where   *expr
 	outputs []*expr
 	rules   []check
+	passed  []string // the columns whose misfits stay in the result
 
 	frame           frame
+	progress        progress
 	all, kept, take []int32
+}
+
+// Options decide which records a program rejects, beyond its query and rules.
+type Options struct {
+	// RejectMisfits rejects a record if an expression is evaluated on one of its misfits.
+	RejectMisfits bool
+	// Work is the budget of each record; 0 means no limit.
+	Work int64
 }
 
 type check struct {
@@ -44,6 +57,7 @@ type Rows struct {
 	Values    *column.Batch
 	Origin    []int32 // each row's place in Records; nil if each record has one row
 	Index     []int32 // each row's place among the elements of its record, from 0; nil unless there was an unnest
+	Misfits   Misfits
 }
 
 // Failure is why a record is rejected. None of its rows are in the result.
@@ -71,6 +85,7 @@ type Result struct {
 	Rows
 	Filtered int       // rows that the where clause dropped
 	Failures []Failure // in the order of the records
+	Misreads []Misread // in no particular order
 }
 
 // cellSize is what each vector is taken to need for a row.
@@ -95,13 +110,17 @@ func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, 
 		p.expect(&result.Rows)
 	}
 	result.Failures = slices.SortedFunc(slices.Values(f.failures), func(a, b Failure) int { return cmp.Compare(a.Record, b.Record) })
+	result.Misreads = slices.Collect(maps.Keys(f.misreads))
 	return result, f.err
 }
 
 func (p *Program) begin(ctx context.Context, in Rows) *frame {
 	f := &p.frame
-	*f = frame{ctx: ctx, in: in, failed: resize(f.failed, len(in.Records)), arena: f.arena[:0]}
+	n := len(in.Records)
+	*f = frame{Options: p.Options, ctx: ctx, in: in, failed: resize(f.failed, n), worked: resize(f.worked, n), arena: f.arena[:0], progress: &p.progress}
 	clear(f.failed)
+	clear(f.worked)
+	p.progress.set(0, int32(max(n-1, 0)))
 	p.read(in)
 	return f
 }
@@ -111,7 +130,7 @@ func (p *Program) read(in Rows) {
 	f := &p.frame
 	p.all = count(p.all, in.Values.Rows())
 	f.n, f.origin, f.index, f.sources = len(p.all), in.Origin, in.Index, []source{{column: in.Values.Root(), rows: p.all}}
-	if f.origin == nil {
+	if f.misfits = in.Misfits; f.origin == nil {
 		f.origin = p.all
 	}
 	_ = f.spend(int64(f.n) * int64(p.vectors) * cellSize) // sets f.err
@@ -181,7 +200,8 @@ func (p *Program) project(rows []int32, out *column.Batch) Rows {
 	}
 	p.take = appendAt(p.take[:0], f.sources[0].rows, rows)
 	out.EndRowsLike(f.in.Values, p.take)
-	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: appendAt([]int32{}, f.origin, rows)}
+	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: appendAt([]int32{}, f.origin, rows),
+		Misfits: f.misfits.only(p.passed)}
 	if p.indexed {
 		result.Index = appendAt([]int32{}, f.index, rows)
 	}

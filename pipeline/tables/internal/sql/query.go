@@ -122,6 +122,7 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 	if err != nil {
 		return nil, err
 	}
+	p.keepColumns()
 	c.columns, c.unnests, c.inRule = p.fields, nil, true
 	for _, r := range q.rules {
 		err := within(r.name, func() error {

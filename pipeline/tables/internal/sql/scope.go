@@ -56,16 +56,22 @@ func (c *compiler) source(i int, t column.Type) *expr {
 }
 
 func (c *compiler) row() *expr {
-	return c.source(0, column.Type{Kind: column.Struct, Fields: c.columns})
+	e := c.source(0, column.Type{Kind: column.Struct, Fields: c.columns})
+	e.isInput = true
+	return e
 }
 
 func (c *compiler) child(parent *expr, i int) *expr {
 	out, field := new(vector), parent.typ.Fields[i]
-	return &expr{typ: field.Type, pos: c.pos, name: field.Name, reference: true, ofElement: parent.ofElement, eval: func(f *frame, rows []int32) *vector {
+	e := &expr{typ: field.Type, pos: c.pos, name: field.Name, reference: true, ofElement: parent.ofElement, eval: func(f *frame, rows []int32) *vector {
 		v := parent.eval(f, rows)
 		out.column, out.rows = v.column.Child(i), v.rows
 		return out
 	}}
+	if parent.isInput {
+		return using(e)
+	}
+	return e
 }
 
 func (c *compiler) field(parent *expr, n *syntax.Node) *expr {

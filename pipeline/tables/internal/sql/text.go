@@ -33,7 +33,7 @@ func textFunctions() map[string][]overload {
 		"right":       {fn2(text, bigint, text, func(_ *frame, s string, n int64) (string, error) { return s[cut(s, n, n >= 0):], nil })},
 		"replace":     {fn3(text, text, text, text, replace)},
 		"split_part":  {fn3(text, text, bigint, text, splitPart)},
-		"starts_with": {fn2(text, text, boolean, func(_ *frame, s, prefix string) (int64, error) { return fromBool(strings.HasPrefix(s, prefix)), nil })},
+		"starts_with": {with((*compiler).startsWith, text, text)},
 		"strpos":      {fn2(text, text, integer, strpos)},
 		"repeat":      {fn2(text, bigint, text, repeatText)},
 		"lpad":        padding(true), "rpad": padding(false),
@@ -143,6 +143,10 @@ func splitPart(_ *frame, s, separator string, n int64) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+func (c *compiler) startsWith(args []*expr) *expr {
+	return costing2(c, comparing, boolean, args[0], args[1], func(_ *frame, s, prefix string) (int64, error) { return fromBool(strings.HasPrefix(s, prefix)), nil })
 }
 
 func strpos(_ *frame, s, part string) (int64, error) {

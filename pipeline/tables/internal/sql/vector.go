@@ -59,11 +59,14 @@ type expr struct {
 	reference bool    // its vector points into a column
 	constant  *vector // its value, if that is the same for all rows
 	interval  *interval
-	ofElement bool // it may differ between the elements of the last unnest
+	ofElement bool       // it may differ between the elements of the last unnest
+	isInput   bool       // it is the whole row of the input
+	use       *columnUse // set if it is a column of the input
 }
 
 // frame is the rows that expressions are evaluated on.
 type frame struct {
+	Options
 	ctx     context.Context
 	in      Rows
 	n       int
@@ -71,6 +74,7 @@ type frame struct {
 	origin  []int32 // each row's record
 	index   []int32 // each row's _twg_index
 	parents []int32 // each row's row before the last unnest
+	misfits Misfits // of source 0
 
 	place    Failure // what is being evaluated
 	failed   []bool  // by record
@@ -79,22 +83,11 @@ type frame struct {
 	arena    []byte
 	scratch  []byte // for a value whose size is not known in advance
 	spent    int64
-	steps    uint8
-	err      error // ends the run
-}
-
-// running reports whether another value should be computed. Every 256th call checks the context.
-func (f *frame) running() bool {
-	if f.steps++; f.steps == 0 {
-		f.poll()
-	}
-	return f.err == nil
-}
-
-func (f *frame) poll() {
-	if f.err == nil {
-		f.err = f.ctx.Err()
-	}
+	misreads map[Misread]bool
+	worked   []int64   // by record, if there is a budget
+	unpolled int64     // work since the context was checked
+	progress *progress // may be nil
+	err      error     // ends the run
 }
 
 // source is a table or an unnested list, with its row for each row of the frame.
@@ -104,9 +97,16 @@ type source struct {
 	ordinals []int32
 }
 
-// fail rejects the record of a row, unless it is rejected already. err must not quote a value.
+// fail is reject, except inside try_cast.
 func (f *frame) fail(row int32, err error) {
-	if record := f.origin[row]; !f.tolerant && !f.failed[record] {
+	if !f.tolerant {
+		f.reject(row, err)
+	}
+}
+
+// reject rejects the record of a row, unless it is rejected already. err must not quote a value.
+func (f *frame) reject(row int32, err error) {
+	if record := f.origin[row]; !f.failed[record] {
 		failure := f.place
 		failure.Record, failure.Cause, failure.Index = int(record), err.Error(), -1
 		if f.index != nil {
@@ -185,15 +185,20 @@ func (f *frame) settle(out *vector, row int32, err error) {
 	}
 }
 
-// apply1, apply2 and apply3 make expressions that are null if an argument is.
+// apply1, apply2 and apply3 make expressions that are null if an argument is. Their work is the length of
+// their text arguments; costing1 and costing2 take another measure.
 func apply1[A, R cell](c *compiler, t column.Type, a *expr, fn func(*frame, A) (R, error)) *expr {
+	return costing1(c, scanning, t, a, fn)
+}
+
+func costing1[A, R cell](c *compiler, cost costOf, t column.Type, a *expr, fn func(*frame, A) (R, error)) *expr {
 	out := new(vector)
 	return c.made(t, func(f *frame, rows []int32) *vector {
 		x, result := a.eval(f, rows), fill[R](out, f.n)
-		xs := *cells[A](x)
+		xs, xt := *cells[A](x), textsOf[A](x)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] && f.running() {
+			if !x.null[i] && f.afford(i, cost(length(xt, i), 0)) {
 				result[i], err = fn(f, xs[i])
 			}
 			f.settle(out, i, err)
@@ -203,13 +208,17 @@ func apply1[A, R cell](c *compiler, t column.Type, a *expr, fn func(*frame, A) (
 }
 
 func apply2[A, B, R cell](c *compiler, t column.Type, a, b *expr, fn func(*frame, A, B) (R, error)) *expr {
+	return costing2(c, scanning, t, a, b, fn)
+}
+
+func costing2[A, B, R cell](c *compiler, cost costOf, t column.Type, a, b *expr, fn func(*frame, A, B) (R, error)) *expr {
 	out := new(vector)
 	return c.made(t, func(f *frame, rows []int32) *vector {
 		x, y, result := a.eval(f, rows), b.eval(f, rows), fill[R](out, f.n)
-		xs, ys := *cells[A](x), *cells[B](y)
+		xs, ys, xt, yt := *cells[A](x), *cells[B](y), textsOf[A](x), textsOf[B](y)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] && !y.null[i] && f.running() {
+			if !x.null[i] && !y.null[i] && f.afford(i, cost(length(xt, i), length(yt, i))) {
 				result[i], err = fn(f, xs[i], ys[i])
 			}
 			f.settle(out, i, err)
@@ -223,9 +232,10 @@ func apply3[A, B, C, R cell](c *compiler, t column.Type, args []*expr, fn func(*
 	return c.made(t, func(f *frame, rows []int32) *vector {
 		x, y, z, result := args[0].eval(f, rows), args[1].eval(f, rows), args[2].eval(f, rows), fill[R](out, f.n)
 		xs, ys, zs := *cells[A](x), *cells[B](y), *cells[C](z)
+		xt, yt, zt := textsOf[A](x), textsOf[B](y), textsOf[C](z)
 		for _, i := range rows {
 			err := errNull
-			if !x.null[i] && !y.null[i] && !z.null[i] && f.running() {
+			if !x.null[i] && !y.null[i] && !z.null[i] && f.afford(i, length(xt, i)+length(yt, i)+length(zt, i)) {
 				result[i], err = fn(f, xs[i], ys[i], zs[i])
 			}
 			f.settle(out, i, err)
