@@ -279,6 +279,7 @@ func (c *Config) check(d *config.File) {
 	c.checkMode(d)
 	c.checkStreams(d)
 	c.checkKafkaLoops(d)
+	c.checkQuarantineMetadata(d)
 	if c.Cluster.Size != 0 {
 		c.checkListeners(d)
 		c.checkRaw(d)

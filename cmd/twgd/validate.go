@@ -51,6 +51,7 @@ func validateCommand() *cobra.Command {
 		for i := range cfg.Streams {
 			out.Guarantees = append(out.Guarantees, guaranteeOf(&cfg.Streams[i]))
 			out.Notes = append(out.Notes, cfg.Streams[i].Notes(cfg.Cluster.Size > 0)...)
+			out.Notes = append(out.Notes, keyNotes(&cfg.Streams[i], out.Tables)...)
 		}
 		notes, unusable := checkDecoding(cmd.Context(), cfg, *connect)
 		out.Notes = append(append(out.Notes, cfg.loaded.Warnings...), notes...)

@@ -18,6 +18,7 @@ type Config struct {
 	Topic          string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to. {topic} stands for the topic that a record was read from."`
 	Create         bool             `yaml:"create" default:"true" doc:"Create a missing topic, with the brokers' default settings."`
 	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source."`
+	Metadata       string           `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the headers of record_id_header, as other sinks keep only the columns that identify a row."`
 	RecordIDHeader bool             `yaml:"record_id_header" default:"true" doc:"Append the header _twg_record_id, by which consumers can recognize repeats."`
 	Compression    string           `yaml:"compression" default:"snappy" enum:"none|gzip|snappy|lz4|zstd" doc:"Codec of record batches (compression.type)."`
 	MaxRequest     config.Size      `yaml:"max_request" default:"4MiB" min:"1KiB" max:"64MiB" doc:"Maximum bytes of records per produce request (max.request.size). A larger record is sent alone."`
@@ -51,7 +52,13 @@ func (c *Config) Check(report config.Report) {
 	if c.Topic != "" && !kafkaconn.ValidTopic(c.TopicFor("t")) {
 		report("topic", c.Topic, kafkaconn.InvalidTopic+", and optionally "+placeholder)
 	}
+	if c.withholds() && c.Partitioner == "key" {
+		report("partitioner", c.Partitioner, "messages have no key with metadata: key; remove one of the two options")
+	}
 }
+
+// withholds reports whether messages lack the key and the headers of their records.
+func (c *Config) withholds() bool { return c.Metadata == "key" }
 
 func (c *Config) connection() kafkaconn.Options {
 	return kafkaconn.Options{Brokers: c.Brokers, TLS: c.TLS, SASL: c.SASL}

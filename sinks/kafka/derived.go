@@ -38,15 +38,16 @@ func (w *writer) addDerived(to *run, b *sinks.Batch) {
 	var headers []record.Header
 	for from, end := range b.EachRecord() {
 		r, d := &b.Records[from], &derivation{value: bytes.Clone(b.Records[from].Value)}
-		copied, message := newRow(to, b, from), *r
-		copied.derived = d
+		copied, message := w.newRow(to, b, from)
+		copied.derived, headers = d, append(headers[:0], message.Headers...)
+		forwarded := len(headers)
 		for i := from; i < end && copied.size() <= largestRecord; i++ {
 			if r.Value != nil || index != nil {
 				value = appendObject(value[:0], b.Values, i)
 				message.Value = value
 			}
 			if index != nil && w.sink.config.RecordIDHeader {
-				headers = append(append(headers[:0], r.Headers...), record.Header{Key: column.RowIndex, Value: strconv.AppendInt(nil, int64(index[i]), 10)})
+				headers = append(headers[:forwarded], record.Header{Key: column.RowIndex, Value: strconv.AppendInt(nil, int64(index[i]), 10)})
 				message.Headers = headers
 			}
 			if body = appendBody(body[:0], &message, w.headerID(b, i)); i == from {

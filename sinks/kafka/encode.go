@@ -48,9 +48,14 @@ func (r *row) original() *record.Record {
 	body := kbin.Reader{Src: r.body}
 	out := &record.Record{Key: body.VarintBytes(), Value: body.VarintBytes(), Timestamp: r.timestamp, Offset: r.offset, ProducerID: r.producerID,
 		LeaderEpoch: r.leaderEpoch, ProducerEpoch: r.producerEpoch, TimestampType: r.timestampType, Transactional: r.transactional}
-	if body.Varint(); r.derived != nil {
+	if r.derived != nil {
 		out.Value = r.derived.value
 	}
+	if r.withheld != nil {
+		body = kbin.Reader{Src: r.withheld}
+		out.Key, _ = body.VarintBytes(), body.VarintBytes()
+	}
+	body.Varint() // the number of headers, which may include those of the sink
 	for range r.headers {
 		out.Headers = append(out.Headers, record.Header{Key: body.VarintString(), Value: body.VarintBytes()})
 	}

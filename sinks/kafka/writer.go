@@ -35,6 +35,7 @@ type run struct {
 type row struct {
 	body                          []byte
 	derived                       *derivation // nil unless body holds a row of a derived table
+	withheld                      []byte      // a body with the record's key and headers, if body lacks them
 	source                        *record.Partition
 	id                            record.ID
 	timestamp, offset, producerID int64
@@ -72,19 +73,26 @@ func (w *writer) addOriginals(to *run, b *sinks.Batch) {
 	}
 	bodies := make([]byte, 0, bound)
 	for i := range b.Records {
-		copied, from := newRow(to, b, i), len(bodies)
-		bodies = appendBody(bodies, &b.Records[i], w.headerID(b, i))
+		copied, message := w.newRow(to, b, i)
+		from := len(bodies)
+		bodies = appendBody(bodies, &message, w.headerID(b, i))
 		copied.body = bodies[from:]
 		w.accept(to, copied)
 	}
 	w.size.Held += int64(bound)
 }
 
-// newRow returns record i of b without a body.
-func newRow(in *run, b *sinks.Batch, i int) row {
-	r := &b.Records[i]
-	return row{source: &in.source, id: b.IDs[i], timestamp: r.Timestamp, offset: r.Offset, producerID: r.ProducerID,
+// newRow returns record i of b without a body, and the part of the record that may be sent.
+func (w *writer) newRow(in *run, b *sinks.Batch, i int) (row, record.Record) {
+	r := b.Records[i]
+	copied := row{source: &in.source, id: b.IDs[i], timestamp: r.Timestamp, offset: r.Offset, producerID: r.ProducerID,
 		headers: int32(len(r.Headers)), leaderEpoch: r.LeaderEpoch, producerEpoch: r.ProducerEpoch, timestampType: r.TimestampType, transactional: r.Transactional}
+	if w.sink.config.withholds() {
+		copied.withheld = appendBody(nil, &record.Record{Key: r.Key, Headers: r.Headers}, nil)
+		w.size.Held += int64(cap(copied.withheld))
+		r.Key, r.Headers = nil, nil
+	}
+	return copied, r
 }
 
 // headerID returns the id of record i, or nil if it is not sent.

@@ -41,7 +41,8 @@ def kafka_topic(brokers, topic):
         if m.error() is None:
             headers, row = dict(m.headers()), json.loads(m.value() or "{}")
             assert headers.get("_twg_index", b"None").decode() == str(row.get("_twg_index")), (headers, row)
-            rows.append(row | {"_twg_record_id": headers["_twg_record_id"].decode(), "__kafka_key": m.key(), "__kafka_tombstone": m.value() is None})
+            rows.append(row | {"_twg_record_id": headers["_twg_record_id"].decode(), "__kafka_key": m.key(), "__kafka_tombstone": m.value() is None,
+                               "headers": [name for name, _ in m.headers()]})
         elif m.error().code() == KafkaError._PARTITION_EOF:
             unfinished.discard(m.partition())
         else:
@@ -53,7 +54,7 @@ def kafka_topic(brokers, topic):
 def plain(row):
     if isinstance(row["_twg_record_id"], bytes):
         row["_twg_record_id"] = uuid.UUID(bytes=row["_twg_record_id"])
-    return row | {"key": row["__kafka_key"].decode()}
+    return row | {"key": None if row["__kafka_key"] is None else row["__kafka_key"].decode()}
 
 
 print(json.dumps([plain(r) for r in globals()[sys.argv[1]](*sys.argv[2:])], default=str))
