@@ -4,6 +4,7 @@ package compat
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ func recordState(t *testing.T, release string) {
 	d.stop()
 	d.twgd("audit")
 	d.compareStores(upgradeAt, "typed")
-	d.pack(release)
+	d.pack(filepath.Join(release, "state.zip"))
 }
 
 func (d *deployment) reconfigure(from, to string) {
@@ -72,7 +73,7 @@ func continueStreams(d *deployment) {
 
 	d.compareStores(endAt, "typed", "added")
 	d.compareAudit("audit --rows --full", endAt)
-	if *recordAs == "" { // release 0.1.0 has no --values
+	if *recordAs != onlyKafka { // release 0.1.0 has no --values
 		d.twgd("audit --values")
 	}
 	for _, s := range streams {

@@ -32,19 +32,20 @@ const patience = 2 * time.Minute
 // directory is small enough to be part of a fixture, so that topic ids and offsets are preserved.
 type deployment struct {
 	*testing.T
-	state  string // the folder that becomes state.zip
-	config string
-	log    string
-	env    map[string]string // the variables of testdata/twgd.yaml
-	broker *kfake.Cluster
-	node   *servers.Child
+	program string
+	state   string // the folder that becomes the fixture
+	config  string
+	log     string
+	env     map[string]string // the variables of testdata/twgd.yaml
+	broker  *kfake.Cluster
+	node    *servers.Child
 }
 
 // deploy starts the servers on a state folder. The registry has only the given schemas.
 func deploy(t *testing.T, state string, schemas ...schema) *deployment {
 	t.Helper()
 	dir := t.TempDir()
-	d := &deployment{T: t, state: state, config: filepath.Join(dir, "twgd.yaml"), log: filepath.Join(dir, "log")}
+	d := &deployment{T: t, program: program, state: state, config: filepath.Join(dir, "twgd.yaml"), log: filepath.Join(dir, "log")}
 	writeFile(t, d.config, readFile(t, "testdata/twgd.yaml"))
 	dsn, err := postgres.NewDatabase(t.Context())
 	harness.Must(t, err)
@@ -54,21 +55,31 @@ func deploy(t *testing.T, state string, schemas ...schema) *deployment {
 	registry := httptest.NewServer(registryOf(schemas))
 	t.Cleanup(registry.Close)
 	d.env = map[string]string{"STATE": state, "DSN": dsn, "BROKER": d.broker.ListenAddrs()[0], "REGISTRY": registry.URL}
-	ports, release, err := servers.Ports(3)
-	harness.Must(t, err)
-	t.Cleanup(release)
-	for i, name := range []string{"HTTP", "LISTEN", "GOSSIP"} {
-		d.env[name] = fmt.Sprintf("127.0.0.1:%d", ports[i])
-	}
+	d.reserve("HTTP", "LISTEN", "GOSSIP")
 	t.Cleanup(d.kill)
 	return d
+}
+
+// reserve sets each variable to a free address.
+func (d *deployment) reserve(variables ...string) {
+	ports, release, err := servers.Ports(len(variables))
+	harness.Must(d, err)
+	d.Cleanup(release)
+	for i, name := range variables {
+		d.env[name] = fmt.Sprintf("127.0.0.1:%d", ports[i])
+	}
 }
 
 // unpack deploys a copy of what a release has stored. The registry has lost the schemas of that time,
 // so they must come from raw.
 func unpack(t *testing.T, release string) *deployment {
 	t.Helper()
-	archive, err := zip.OpenReader(filepath.Join(release, "state.zip"))
+	return unpackArchive(t, filepath.Join(release, "state.zip"))
+}
+
+func unpackArchive(t *testing.T, file string) *deployment {
+	t.Helper()
+	archive, err := zip.OpenReader(file)
 	harness.Must(t, err)
 	defer archive.Close()
 	state := harness.Dir(t)
@@ -78,22 +89,22 @@ func unpack(t *testing.T, release string) *deployment {
 	return d
 }
 
-// pack is the inverse of unpack. The node must have stopped.
-func (d *deployment) pack(release string) {
+// pack is the inverse of unpackArchive. The node must have stopped.
+func (d *deployment) pack(file string) {
 	d.broker.Close()
 	dump, err := servers.DumpPostgres(d.Context(), d.env["DSN"])
 	harness.Must(d, err)
 	writeFile(d.T, d.path("postgres.sql"), dump)
 	for _, pattern := range []string{"*/*/lock", "*/lock", "node/events.jsonl"} { // they name this host and its paths
-		for _, file := range d.glob(pattern) {
-			harness.Must(d, os.Remove(file))
+		for _, local := range d.glob(pattern) {
+			harness.Must(d, os.Remove(local))
 		}
 	}
 	var b bytes.Buffer
 	archive := zip.NewWriter(&b)
 	harness.Must(d, archive.AddFS(os.DirFS(d.state)))
 	harness.Must(d, archive.Close())
-	writeFile(d.T, filepath.Join(release, "state.zip"), b.String())
+	writeFile(d.T, file, b.String())
 }
 
 func (d *deployment) path(name string) string { return filepath.Join(d.state, name) }
@@ -105,7 +116,7 @@ func (d *deployment) glob(pattern string) []string {
 }
 
 func (d *deployment) command(ctx context.Context, args string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, program, append(strings.Fields(args), "-c", d.config)...)
+	cmd := exec.CommandContext(ctx, d.program, append(strings.Fields(args), "-c", d.config)...)
 	for name, value := range d.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
@@ -187,6 +198,12 @@ func (d *deployment) awaitOffset(next int) {
 
 func (d *deployment) start() {
 	d.Helper()
+	d.spawn()
+	d.await("a leader", func(s status) bool { return s.Cluster.State == "ok" })
+}
+
+func (d *deployment) spawn() {
+	d.Helper()
 	log, err := os.Create(d.log)
 	harness.Must(d, err)
 	defer log.Close()
@@ -194,7 +211,6 @@ func (d *deployment) start() {
 	cmd.Stdout, cmd.Stderr = log, log
 	d.node, err = servers.Spawn(cmd, syscall.SIGKILL)
 	harness.Must(d, err)
-	d.await("a leader", func(s status) bool { return s.Cluster.State == "ok" })
 }
 
 func (d *deployment) stop() {
@@ -216,4 +232,5 @@ func (d *deployment) kill() {
 	if d.Failed() {
 		d.Logf("node log:\n%s", readFile(d.T, d.log))
 	}
+	d.node = nil
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -80,7 +81,7 @@ func recordFormat1State(t *testing.T) {
 			t.Errorf("the fixture has no %s", pattern)
 		}
 	}
-	d.pack(format1Dir)
+	d.pack(filepath.Join(format1Dir, "state.zip"))
 }
 
 // format1Record returns a record of either topic. The partitions have different contents.

@@ -1,11 +1,12 @@
 //go:build e2e
 
 // Package compat checks the promise of docs/compatibility.md against each release in
-// testdata/releases. A release's folder has three files, all written by -record:
+// testdata/releases. A release's folder has these files, all written by -record:
 //
-//	state.zip    everything that the release stored while it ran testdata/twgd.yaml
-//	surface.txt  its config keys, commands, flags, exit codes, routes, JSON fields and metrics
-//	api.zip.zst  the export data of its public Go packages
+//	state.zip       everything that the release stored while it ran testdata/twgd.yaml
+//	connectors.zip  the same for testdata/connectors.yaml, from 0.2.0 on
+//	surface.txt     its config keys, commands, flags, exit codes, routes, JSON fields and metrics
+//	api.zip.zst     the export data of its public Go packages
 //
 // testdata/format1 has the data of commit 4dd2360, which needs `twgd migrate`.
 package compat
@@ -16,6 +17,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/harness"
@@ -27,7 +29,10 @@ var (
 	source   = flag.String("source", "../..", "the source tree of the program under test")
 )
 
-const releases = "testdata/releases"
+const (
+	releases  = "testdata/releases"
+	onlyKafka = "0.1.0" // the release that has no other source, and none of the features of connectors.yaml
+)
 
 var (
 	program  string
@@ -64,9 +69,12 @@ func run(m *testing.M) error {
 	return nil
 }
 
-// eachRelease runs check with the folder of each release. With -record, it runs record and check for
-// that release only.
-func eachRelease(t *testing.T, record, check func(t *testing.T, release string)) {
+// eachRelease runs check with the folder of each release, except some. With -record, it runs record and
+// check for that release only.
+func eachRelease(t *testing.T, record, check func(t *testing.T, release string), except ...string) {
+	if slices.Contains(except, *recordAs) {
+		return
+	}
 	if *recordAs != "" {
 		release := filepath.Join(releases, *recordAs)
 		harness.Must(t, os.MkdirAll(release, 0o755))
@@ -80,7 +88,9 @@ func eachRelease(t *testing.T, record, check func(t *testing.T, release string))
 		t.Fatalf("no release in %s: %v", releases, err)
 	}
 	for _, e := range all {
-		t.Run(e.Name(), func(t *testing.T) { check(t, filepath.Join(releases, e.Name())) })
+		if !slices.Contains(except, e.Name()) {
+			t.Run(e.Name(), func(t *testing.T) { check(t, filepath.Join(releases, e.Name())) })
+		}
 	}
 }
 

@@ -17,6 +17,8 @@ def parquet_rows(folder):
 def plain(value):
     if isinstance(value, datetime.datetime):
         return value.astimezone(datetime.timezone.utc).isoformat().replace("+00:00", "Z")
+    if isinstance(value, decimal.Decimal) and value.as_tuple().exponent in (0, -18):  # inferred numbers, from 0.2.0 on
+        return int(value) if value == int(value) else float(value)
     if isinstance(value, (decimal.Decimal, uuid.UUID)):
         return str(value)
     raise TypeError(repr(value))
@@ -27,7 +29,8 @@ def document(value):
 
 
 def row(r, extra):
-    out = {"RecordID": r["_twg_record_id"], "Offset": r["__kafka_offset"], "Time": r["__kafka_timestamp"], "Key": r["__kafka_key"].decode()}
+    id = r["_twg_record_id"]  # 16 bytes in Parquet files with portable types
+    out = {"RecordID": uuid.UUID(bytes=id) if isinstance(id, bytes) else id, "Offset": r["__kafka_offset"], "Time": r["__kafka_timestamp"], "Key": r["__kafka_key"].decode()}
     if "__kafka_value" in r:
         return out | {"Value": r["__kafka_value"].hex()}
     fields = {name: value for name, value in r.items() if value is not None and not name.startswith("_")}

@@ -20,7 +20,8 @@ func (s surface) addBehaviour(d *deployment) {
 	s.addRuns(d, "stopped", "status", "validate", "audit --no-such-flag", "audit --stream unknown", "audit --rows", "audit --strict",
 		"raw ls --stream payments --segments", "raw cat --stream payments", "raw cat --stream payments --decode", "raw verify --stream orders",
 		"columns show --stream orders", "quarantine ls --stream orders", "quarantine cat --stream orders", "forget --stream orders",
-		"forget --stream orders --key key-2", "sink accept-rejects orders/db_typed --topic orders --undo", "backup ls", "backup verify")
+		"forget --stream orders --key key-2", "sink accept-rejects orders/db_typed --topic orders --undo", "backup ls", "backup verify",
+		"audit --values", "migrate --dry-run", "sink pause orders/db_bytes", "sink resume orders/db_bytes", "sink rebuild orders/db_typed")
 
 	d.start()
 	d.ingest(upgradeAt, endAt)

@@ -19,11 +19,11 @@ import (
 var enumerated = map[string]string{
 	"cluster":         "ok degraded no_quorum founding restoring active terminating left failed joining worker recovery voter standby",
 	"pipeline":        "running starting paused waiting blocked stopped good work warn bad",
-	"pipeline/lane":   "live behind waiting blocked",
-	"pipeline/forget": "searching found raw sinks done",
-	"pipeline/audit": "accounted unaccounted damaged damage gap log ahead lost missing rows_missing rows_extra uncounted expired rejected " +
-		"original_rejected original_missing sink reject_log duplicate_log duplicate",
-	"sinks": "sink oversize decode contract",
+	"pipeline/lane":   "live behind waiting blocked paused",
+	"pipeline/forget": "searching found raw sinks done no_eraser former_sink missing_files no_values archived undecodable",
+	"pipeline/audit": "accounted unaccounted incomplete damaged damage gap log ahead lost missing rows_missing rows_extra uncounted expired rejected " +
+		"original_rejected original_missing sink reject_log duplicate_log duplicate topic source forget_log value values misfit unreadable",
+	"sinks": "sink oversize decode contract dq",
 }
 
 var metricRow = regexp.MustCompile("(?m)^\\| `(twg_\\w+)` \\| (\\w+) \\| ([^|]*)\\|")
