@@ -251,7 +251,7 @@ func (a *auditor) askBroker(ctx context.Context) {
 func (a *auditor) probeSource(ctx context.Context) {
 	a.facts.SourceWithoutOffsets = true
 	if c, ok := a.Broker.(sources.Config); ok && sources.Describe(c).Position != sources.PositionInSender {
-		if err := c.Probe(ctx); err != nil {
+		if err := c.Probe(ctx); err != nil && !errors.Is(err, sources.ErrNothingSelected) {
 			a.facts.Broker = err.Error()
 		}
 	}
