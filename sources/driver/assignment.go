@@ -13,7 +13,7 @@ import (
 )
 
 // assignment reads a log from the position that raw returned. Its worker's goroutine owns it;
-// other goroutines use only partition, end, acks and final.
+// other goroutines use only partition, end, acks, final and halted.
 type assignment struct {
 	source    *source
 	log       Log
@@ -29,6 +29,8 @@ type assignment struct {
 	end   context.CancelCauseFunc
 	acks  acks
 	final atomic.Int64 // with Deps.Once, the end of the log once it is reached; otherwise -1
+
+	halted atomic.Pointer[halt] // nil unless the last attempt met a permanent error
 }
 
 // openReader is a Reader with the end of its context.
@@ -49,6 +51,7 @@ func (a *assignment) read(ctx context.Context) *openReader {
 		if ctx.Err() != nil {
 			return reader
 		}
+		a.halted.Store(haltAt(a.next, err))
 		var pause time.Duration
 		if !errors.Is(err, ErrReopen) {
 			pause = hold.set(err)
@@ -107,6 +110,7 @@ func (a *assignment) pump(ctx context.Context, r Reader, hold *holder) error {
 			return err
 		}
 		hold.clear()
+		a.halted.Store(nil)
 		if piece.End && s.deps.Once {
 			a.final.Store(a.next)
 			<-ctx.Done()

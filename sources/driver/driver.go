@@ -32,6 +32,7 @@ type source struct {
 	pacer  pacer
 	share  fairShare
 	epochs atomic.Uint64
+	halted atomic.Pointer[halt] // of the listing
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -85,6 +86,7 @@ func (s *source) discover(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		s.halted.Store(haltAt(0, err))
 		pause := s.opt.Discover
 		if err != nil {
 			pause = hold.set(err)
