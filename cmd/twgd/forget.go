@@ -11,6 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +28,7 @@ import (
 type forgetFlags struct {
 	keyFlags
 	where, dropped []string
-	request        string
+	request, file  string
 	from, to       string
 	reason         string
 	yes, noWaiting bool
@@ -36,10 +37,10 @@ type forgetFlags struct {
 func forgetCommand() *cobra.Command {
 	var f forgetFlags
 	cmd := reading(&cobra.Command{
-		Use: "forget -c FILE [--key K | --keys FILE | --where FIELD=VALUE] [--yes]", Short: "Erase a person's records from raw, the sinks and the quarantine",
+		Use: "forget -c FILE [--key K | --keys FILE | --where FIELD=VALUE | --file NAME] [--yes]", Short: "Erase a person's records from raw, the sinks and the quarantine",
 		Long: "Erases the matching records from raw, the sinks and the quarantine. Without --yes it is a dry run.\n" +
 			"The running nodes do the work, so the command is safe to interrupt. Without a selection it lists all requests.\n\n" +
-			"Exits with code 3 if rows may be left, or if a key or --where matched nothing.",
+			"Exits with code 3 if rows may be left, or if a key, --where or --file matched nothing.",
 		Example: "  twgd forget -c twgd.yaml --stream orders --key customer-17 --reason \"request 4711\" --yes\n" +
 			"  twgd forget -c twgd.yaml --keys customers.txt --key-format avro\n" +
 			"  twgd forget -c twgd.yaml --where customer.email=jo@example.com",
@@ -47,6 +48,7 @@ func forgetCommand() *cobra.Command {
 	f.keyFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.where, "where", nil, "only records whose decoded value has `FIELD=VALUE`; a.b is a nested field, *.b one at any depth; if repeated, all must match")
+	flags.StringVar(&f.file, "file", "", "only records that were read from the file with this `NAME`, relative to the source's location")
 	flags.StringVar(&f.from, "from", "", "only records at or after this time, such as 2026-01-31 or 2026-01-31T12:00:00Z")
 	flags.StringVar(&f.to, "to", "", "only records before this time")
 	flags.StringSliceVar(&f.dropped, "dropped-sink", nil, "a former sink whose data you have deleted; it is not reported")
@@ -69,6 +71,8 @@ func (f *forgetFlags) run(cmd *cobra.Command, r *pipeline.RawReader, partitions 
 	switch {
 	case err != nil:
 		return fail(exitUsage, err)
+	case f.file != "" && r.Config.Dedup.Mode == "drop":
+		return fail(exitUsage, errors.New("--file cannot be combined with dedup.mode: drop, because the file's rows may be the only copies of records that were dropped as duplicates; select them by key or --where"))
 	case cmd.Flags().Changed("request") && asked:
 		return fail(exitUsage, errors.New("--request cannot be combined with a selection"))
 	case cmd.Flags().Changed("request"):
@@ -93,7 +97,10 @@ func (f *forgetFlags) run(cmd *cobra.Command, r *pipeline.RawReader, partitions 
 
 // selection returns what the flags select. asked is false if they select nothing.
 func (f *forgetFlags) selection(cmd *cobra.Command, keys []keylist.Entry) (s *forget.Selection, asked bool, err error) {
-	s = &forget.Selection{Dropped: f.dropped}
+	s = &forget.Selection{Dropped: f.dropped, File: f.file}
+	if cmd.Flags().Changed("file") && (f.file == "" || !utf8.ValidString(f.file)) {
+		return nil, false, errors.New("--file must be a non-empty name in UTF-8")
+	}
 	s.Topic, _ = cmd.Flags().GetString("topic")
 	if n, err := cmd.Flags().GetInt32("partition"); err == nil && n >= 0 {
 		s.Partition = &n
@@ -117,9 +124,9 @@ func (f *forgetFlags) selection(cmd *cobra.Command, keys []keylist.Entry) (s *fo
 	if !s.From.IsZero() && !s.To.IsZero() && !s.From.Before(s.To) {
 		return nil, false, errors.New("--from must be before --to")
 	}
-	asked = len(s.Encoded)+len(s.Where) > 0 || !s.From.IsZero() || !s.To.IsZero()
+	asked = len(s.Encoded)+len(s.Where) > 0 || s.File != "" || !s.From.IsZero() || !s.To.IsZero()
 	if f.yes && !asked {
-		return nil, false, errors.New("--yes requires a selection: --key, --keys, --where, --from or --to")
+		return nil, false, errors.New("--yes requires a selection: --key, --keys, --where, --file, --from or --to")
 	}
 	return s, asked, nil
 }

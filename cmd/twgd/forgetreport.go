@@ -25,7 +25,7 @@ type forgetCount struct {
 	Absent     []string         `json:"absent_keys,omitempty"`   // without a match
 	Formats    map[string]int64 `json:"other_formats,omitempty"` // further records, by the key format that matches them
 
-	byTime bool // neither keys nor conditions are given
+	byTime bool // no keys, conditions or file are given
 	sole   bool // the stream has no raw
 }
 
@@ -38,7 +38,7 @@ func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, s *forget.Selecti
 		return damagedExit(err)
 	}
 	count := forgetCount{Totals: preview.Totals, Partitions: preview.Partitions, Keys: len(keys),
-		Absent: keyNames(keys, preview.Unmatched), Formats: hints.Records, byTime: len(keys)+len(s.Where) == 0, sole: r.Config.Sole()}
+		Absent: keyNames(keys, preview.Unmatched), Formats: hints.Records, byTime: len(keys)+len(s.Where) == 0 && s.File == "", sole: r.Config.Sole()}
 	return cmp.Or(show(cmd, count, count.write), preview.Failed, forgetOutcome(&count.Totals))
 }
 
@@ -73,7 +73,7 @@ func forgetOutcome(t *forget.Totals) error {
 		return fail(exitAudit, fmt.Errorf("no match for %d of %s; check the spelling and --key-format (a dry run suggests one), "+
 			"or use --where if the person is in the value, as with a source whose `key` option is unset", len(t.Unmatched), plural.Count(t.Keys, "key")))
 	case t.NoMatch:
-		return fail(exitAudit, errors.New("no match for --where; compare the field and value with `twgd raw cat --decode`"))
+		return fail(exitAudit, errors.New("no match for --where or --file; compare the field and value, or the header __twg_origin, with `twgd raw cat --decode`"))
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
-		return fmt.Sprintf("sink %s has %s%s in %s, which --where cannot search; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
+		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
 	case forget.Archived:
 		return fmt.Sprintf("raw segment %s (%s) is archived, so its records and their rows were not searched; restore it and repeat the request", u.Object, place)
 	case forget.Undecodable:

@@ -42,7 +42,7 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 
 func (t *Totals) countMatches(s *Selection, matched []int, nothing bool) {
 	t.Keys, t.Unmatched = len(s.Keys)+len(s.Encoded), s.unmatched(matched)
-	t.NoMatch = len(t.Unmatched) > 0 || nothing && len(s.Where) > 0
+	t.NoMatch = len(t.Unmatched) > 0 || nothing && (len(s.Where) > 0 || s.File != "")
 }
 
 // searchQuarantine removes the matching rows and returns their keys.

@@ -107,7 +107,7 @@ func (w *Worker) findUnerasable(ctx context.Context, s *Selection, p record.Part
 
 // sought describes the selected rows of a partition whose search is complete.
 func (m *matcher) sought(offsets record.SpanSet, is *Progress) sinks.Sought {
-	if len(m.where) > 0 { // the filter alone selects too much
+	if m.needsRecords() {
 		return sinks.Sought{Offsets: offsets, Below: is.Older, Older: is.Older}
 	}
 	return sinks.Sought{Offsets: offsets, Below: is.End, Older: is.Older}

@@ -39,6 +39,7 @@ type Selection struct {
 
 	Encoded []Key       `json:"encoded,omitempty"` // further keys, each in all of its encodings
 	Where   []Condition `json:"where,omitempty"`   // all must hold for the decoded value
+	File    string      `json:"file,omitempty"`    // the name in record.HeaderOrigin
 
 	// Dropped names former sinks whose data the operator has deleted. They are not reported.
 	Dropped []string `json:"dropped_sinks,omitempty"`
@@ -84,7 +85,7 @@ func (s *Selection) Includes(p record.Partition) bool {
 	return (s.Topic == "" || s.Topic == p.Topic) && (s.Partition == nil || *s.Partition == p.Number)
 }
 
-// Filter returns the filter for the records of included partitions. It does not apply Where.
+// Filter returns the filter for the records of included partitions. It does not apply Where or File.
 func (s *Selection) Filter() sinks.Filter {
 	f := sinks.NewFilter(s.Keys...)
 	for _, k := range s.Encoded {

@@ -1,6 +1,7 @@
 package forget
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -19,6 +20,7 @@ import (
 type matcher struct {
 	filter         sinks.Filter
 	where          []condition
+	file           string
 	ofKey, ofValue []condition      // where, divided for streams that decode keys
 	exact, framed  map[string][]int // the numbers of the keys with these bytes
 
@@ -29,7 +31,7 @@ type matcher struct {
 }
 
 func newMatcher(s *Selection) *matcher {
-	m := &matcher{filter: s.Filter(), exact: map[string][]int{}, framed: map[string][]int{}}
+	m := &matcher{filter: s.Filter(), file: s.File, exact: map[string][]int{}, framed: map[string][]int{}}
 	m.times = (&Selection{From: s.From, To: s.To}).Filter()
 	for _, c := range s.Where {
 		if field, ok := strings.CutPrefix(c.Field, column.Key+"."); ok {
@@ -54,6 +56,18 @@ func newMatcher(s *Selection) *matcher {
 		m.where = append(m.where, c.compile())
 	}
 	return m
+}
+
+// needsRecords reports whether the filter alone, which is all that sinks can apply, selects too much.
+func (m *matcher) needsRecords() bool { return len(m.where) > 0 || m.file != "" }
+
+// otherFile reports whether a file is selected, and r is not from it.
+func (m *matcher) otherFile(r *record.Record) bool {
+	if m.file == "" {
+		return false
+	}
+	origin := r.Header(record.HeaderOrigin)
+	return string(origin[:max(bytes.LastIndexByte(origin, ':'), 0)]) != m.file
 }
 
 // numbers adds the numbers of the keys that were seen to a sorted set.
@@ -85,6 +99,9 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 	seen := map[string]bool{}
 	defer func() { is.Matched = m.numbers(is.Matched, seen) }()
 	return w.readAvailable(ctx, p, is, func(r *record.Record) error {
+		if m.otherFile(r) {
+			return nil
+		}
 		if !m.filter.Matches(r) {
 			if r.Key == nil && r.Header(record.HeaderInvalid) != nil && m.times.Matches(r) {
 				is.skip(undecodable(p, r.Offset)) // its source could not find the key
@@ -159,6 +176,9 @@ func undecodable(p record.Partition, offset int64) Unsearched {
 
 // valueMatches evaluates the conditions. Errors other than errUndecodable say nothing about r.
 func (w *Worker) valueMatches(ctx context.Context, m *matcher, p record.Partition, r *record.Record) (ok bool, err error) {
+	if m.otherFile(r) { // a row of the quarantine, which has no headers
+		return false, errUndecodable
+	}
 	ofKey, ofValue := []condition(nil), m.where
 	if w.opt.DecodeKey != nil {
 		ofKey, ofValue = m.ofKey, m.ofValue
@@ -197,8 +217,8 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 	if is.Older == 0 || s.Eraser == nil {
 		return nil
 	}
-	got, err := s.Eraser.Search(ctx, p, sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && len(m.where) == 0})
-	if len(m.where) == 0 {
+	got, err := s.Eraser.Search(ctx, p, sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && !m.needsRecords()})
+	if !m.needsRecords() {
 		is.Matched = m.numbers(is.Matched, got.Keys)
 	}
 	if err != nil {
@@ -207,7 +227,7 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 	is.Unsearched = slices.DeleteFunc(is.Unsearched, func(u Unsearched) bool {
 		return u.Sink == s.Name && (u.Cause == NoColumns || u.Cause == NoValues)
 	})
-	if len(m.where) > 0 && got.Rows > 0 {
+	if m.needsRecords() && got.Rows > 0 {
 		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows})
 		got.Rows = 0
 	}
