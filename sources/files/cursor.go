@@ -11,19 +11,29 @@ type cursor struct {
 	catalog uint64
 	part    uint64
 	at      text.Position // zero at the start of the part
+	tried   optionsID     // what the shard's unparsed rows were last tried with
 }
 
-const cursorFormat = "1:%x:%d:%d:%d"
+const (
+	cursorFormat1 = "1:%x:%d:%d:%d"
+	cursorFormat  = "2:%x:%d:%d:%d:%x"
+)
 
 func (c cursor) String() string {
-	return fmt.Sprintf(cursorFormat, c.catalog, c.part, c.at.Offset, c.at.Line)
+	return fmt.Sprintf(cursorFormat, c.catalog, c.part, c.at.Offset, c.at.Line, c.tried)
 }
 
 func parseCursor(s string) (c cursor, err error) {
 	if s == "" {
 		return c, nil
 	}
-	if _, err := fmt.Sscanf(s, cursorFormat, &c.catalog, &c.part, &c.at.Offset, &c.at.Line); err != nil || c.String() != s || c.at.Offset < 0 || c.at.Line < 0 {
+	canonical := ""
+	if _, err := fmt.Sscanf(s, cursorFormat, &c.catalog, &c.part, &c.at.Offset, &c.at.Line, &c.tried); err == nil {
+		canonical = c.String()
+	} else if _, err := fmt.Sscanf(s, cursorFormat1, &c.catalog, &c.part, &c.at.Offset, &c.at.Line); err == nil {
+		canonical, c.tried = fmt.Sprintf(cursorFormat1, c.catalog, c.part, c.at.Offset, c.at.Line), unknownOptions
+	}
+	if canonical != s || c.at.Offset < 0 || c.at.Line < 0 {
 		return cursor{}, fmt.Errorf("the cursor %q in raw was written by another kind of source or a newer twgd", s)
 	}
 	return c, nil

@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -33,13 +34,14 @@ type fixture struct {
 	gate     *sourcetest.Gate
 	reader   *sourcetest.Reader
 	seen     map[sources.Partition]int
+	stored   map[sources.Partition][]sources.Record // by earlier sources
 	writes   int64
 	log      bytes.Buffer // warnings; read it after stop
 }
 
 func inBubble(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t, dir: t.TempDir(), gate: sourcetest.NewGate()}
+		f := &fixture{T: t, dir: t.TempDir(), gate: sourcetest.NewGate(), stored: map[sources.Partition][]sources.Record{}}
 		f.config = Config{From: config.Directory(f.dir), Shards: 1, Settle: config.Duration(5 * time.Second), LastLine: config.Duration(time.Minute),
 			OnError: "stop", MaxLine: 1 << 20, CSV: csv.Options{Quotes: true}}
 		defer f.stop()
@@ -55,8 +57,14 @@ func (f *fixture) must(err error) {
 }
 
 func (f *fixture) source() sources.Source {
-	deps, c := f.services.Deps(), f.config
+	deps, c, earlier := f.services.Deps(), f.config, maps.Clone(f.stored)
 	deps.Once, deps.Log = f.once, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	deps.Recent = func(_ context.Context, p sources.Partition, _ int64, each func(*sources.Record)) error {
+		for i := range earlier[p] {
+			each(&earlier[p][i])
+		}
+		return nil
+	}
 	s, err := c.New(deps)
 	f.must(err)
 	return s
@@ -70,6 +78,9 @@ func (f *fixture) start() {
 func (f *fixture) stop() {
 	if f.reader != nil {
 		f.reader.Close()
+		for p, records := range f.reader.Records {
+			f.stored[p] = slices.Concat(f.stored[p], records)
+		}
 		f.reader = nil
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
@@ -39,6 +40,8 @@ type origin struct {
 	folder    folder.Folder
 	catalog   *catalog.Catalog
 	finder    *discover.Finder
+	options   optionsID
+	warnings  warnings
 	tally     *tally // nil without Deps.Once
 
 	start   sync.Once
@@ -70,6 +73,7 @@ func newOrigin(c *Config, f folder.Folder, deps sources.Deps) *origin {
 		folder: f, catalog: catalog.New(deps.Store), stop: func() {}, rescan: make(chan struct{}, 1),
 		marked: map[int]uint64{}, suspects: map[uint64]bool{}, stored: map[int]uint64{}}
 	o.finder, o.status.changed = discover.New(f, o.catalog, o.opt, deps.Log), make(chan struct{})
+	o.options, o.warnings.log = idOf(c.Format, o.opt.Text), deps.Log
 	if deps.Once {
 		o.tally = newTally()
 	}
@@ -162,7 +166,7 @@ func (o *origin) scan(ctx context.Context, patient bool) (result discover.Result
 		o.deps.Log.Warn("files are still being written; the next run reads the rest", "files", len(result.Settling), "example", result.Settling[0])
 	}
 	o.update(func(s *scanStatus) {
-		if s.err = classify(err); complete {
+		if s.err = o.classify(err); complete {
 			s.completed, s.unreadable, s.census = start, result.Unreadable, result.Census
 		}
 	})
@@ -216,7 +220,16 @@ func (o *origin) problem(s scanStatus, shard int) error {
 	if len(names) > 1 {
 		others = fmt.Sprintf(" (and %d more)", len(names)-1)
 	}
-	return driver.Blocked(fmt.Errorf("cannot read %s%s: %w. Other files are still read; this one is retried until it is fixed, removed or listed in exclude", names[0], others, s.unreadable[names[0]]))
+	remedy := "this one is retried until it is fixed, removed or listed in exclude"
+	if o.deps.Once {
+		remedy = "fix or remove this one, or list it in exclude"
+	}
+	cause := s.unreadable[names[0]]
+	err := fmt.Errorf("cannot read %s%s: %w. Other files are still read; %s", names[0], others, cause, remedy)
+	if errors.As(cause, new(*fs.PathError)) && !folder.NeedsOperator(cause) { // an I/O error may pass
+		return driver.Blocked(err)
+	}
+	return driver.Permanent(err)
 }
 
 // Open implements driver.Origin.
@@ -229,7 +242,24 @@ func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (
 		return nil, err
 	}
 	o.noteStored(int(log.Number), at.part)
-	return &reader{origin: o, life: ctx, shard: int(log.Number), cursor: at, schemas: filerows.Schemas{}}, nil
+	r := &reader{origin: o, life: ctx, shard: int(log.Number), cursor: at, tried: at.tried, schemas: filerows.Schemas{}}
+	if err := r.findUnparsed(ctx, start); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// awaitScan waits until a scan has been completed.
+func (o *origin) awaitScan(ctx context.Context) error {
+	for s := o.current(); s.completed.IsZero(); s = o.current() {
+		if s.err != nil {
+			return s.err
+		}
+		if err := s.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitCatalog waits until this node knows the parts that another one has read.
@@ -263,9 +293,17 @@ func (o *origin) Close() error {
 }
 
 // classify marks the errors that need an operator.
-func classify(err error) error {
+func (o *origin) classify(err error) error {
 	if errors.Is(err, catalog.ErrCorrupt) || folder.NeedsOperator(err) {
-		return driver.Blocked(err)
+		return o.needsOperator(err)
 	}
 	return err
+}
+
+// needsOperator marks an error of access. In a bucket, it may end when credentials are renewed.
+func (o *origin) needsOperator(err error) error {
+	if o.folder.Local() {
+		return driver.Permanent(err)
+	}
+	return driver.Blocked(err)
 }

@@ -31,7 +31,9 @@ type reader struct {
 	cursor  cursor
 	open    *openPart // nil between parts
 	schemas filerows.Schemas
-	ended   bool // the last piece had End
+	ended   bool      // the last piece had End
+	tried   optionsID // for the cursors of the pieces
+	reparse *reparse  // precedes all other reading; usually nil
 
 	expected    int   // rows in the next piece
 	bytes, rows int64 // read so far, to estimate the backlog
@@ -39,6 +41,7 @@ type reader struct {
 
 func (r *reader) Close() error {
 	r.closePart()
+	r.reparse.closeFile()
 	return nil
 }
 
@@ -52,6 +55,9 @@ func (r *reader) closePart() {
 func (r *reader) view() catalog.View { return r.origin.catalog.View(r.shard, r.cursor.part) }
 
 func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
+	if r.reparse != nil {
+		return r.readAgain(ctx)
+	}
 	for start := time.Now(); ; {
 		status, v := r.origin.current(), r.view()
 		switch {
@@ -121,7 +127,8 @@ func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, erro
 
 // readPart adds rows to b until it is full or the part ends, and advances the cursor past them.
 func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Part, b *filerows.Batch) (err error) {
-	if r.open == nil {
+	opening := r.open == nil
+	if opening {
 		if r.open, err = r.origin.openPart(r.life, part, r.cursor.at); err != nil {
 			return err
 		}
@@ -136,6 +143,9 @@ func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Pa
 	if r.rows += int64(len(b.Records) - had); len(b.Records) > had {
 		r.origin.tally.noteRead(part.File)
 	}
+	if opening {
+		r.origin.warnings.inspect(r.open, r.origin.opt.Text.Key, b.Records[had:])
+	}
 	if err == io.EOF {
 		r.bytes += storedSize(part)
 		r.cursor = cursor{catalog: catalogID, part: part.Number + 1}
@@ -143,7 +153,7 @@ func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Pa
 		return nil
 	}
 	if len(b.Records) > had {
-		r.cursor = cursor{catalogID, part.Number, at}
+		r.cursor = cursor{catalog: catalogID, part: part.Number, at: at}
 	}
 	return err
 }
@@ -171,9 +181,9 @@ func (r *reader) resolve(part catalog.Part, cause error) (gap string, err error)
 	case o.opt.Excludes(file.Name) || bad.error != nil && o.opt.Skip:
 		return fmt.Sprintf("skipped %s: %v", rest, cause), nil
 	case bad.error != nil:
-		return "", driver.Blocked(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; fix, replace or delete the file, or set on_error: skip", file.Name, cause))
+		return "", driver.Permanent(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; fix, replace or delete the file, or set on_error: skip", file.Name, cause))
 	case folder.NeedsOperator(cause):
-		return "", driver.Blocked(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; grant access, or list the file in exclude", file.Name, cause))
+		return "", o.needsOperator(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; grant access, or list the file in exclude", file.Name, cause))
 	}
 	return "", fmt.Errorf("reading %s: %w", file.Name, cause)
 }
@@ -192,10 +202,16 @@ func describeRest(name string, part catalog.Part, c cursor) string {
 
 func (r *reader) piece(records []sources.Record, gap string) driver.Piece {
 	r.ended = false
-	part := r.cursor.part
-	return driver.Piece{Records: records, Cursor: r.cursor.String(), Gap: gap, Pending: r.pending(), Done: func(stored bool) {
+	for i := 0; i < len(records) && r.tried == allParsed; i++ {
+		if isUnparsed(&records[i]) {
+			r.tried = r.origin.options
+		}
+	}
+	next := r.cursor
+	next.tried = r.tried
+	return driver.Piece{Records: records, Cursor: next.String(), Gap: gap, Pending: r.pending(), Done: func(stored bool) {
 		if stored {
-			r.origin.noteStored(r.shard, part)
+			r.origin.noteStored(r.shard, next.part)
 		}
 	}}
 }

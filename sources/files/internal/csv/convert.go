@@ -13,13 +13,18 @@ import (
 func (l *Layout) Read(lines *text.Lines, r *Record) error { return l.read(lines, r) }
 
 // Append appends a record as a JSON object, or returns why it is invalid. It appends nothing for a
-// blank record.
-func (l *Layout) Append(dst []byte, r *Record) (_ []byte, problem string) {
+// blank record. An error means that the record has two readings, and names the option that decides.
+func (l *Layout) Append(dst []byte, r *Record) (_ []byte, problem string, err error) {
 	if r.blank() {
-		return dst, ""
+		return dst, "", nil
+	}
+	if r.spans {
+		if err := l.checkSwallowed(r.Raw, r.Line); err != nil {
+			return dst, "", err
+		}
 	}
 	if problem = l.check(r); problem != "" {
-		return dst, problem
+		return dst, problem, nil
 	}
 	start := len(dst)
 	dst = append(dst, '{')
@@ -34,9 +39,11 @@ func (l *Layout) Append(dst []byte, r *Record) (_ []byte, problem string) {
 		if len(dst) > start+1 {
 			dst = append(dst, ',')
 		}
-		dst = l.appendValue(append(dst, c.label...), c, v)
+		if dst, err = l.appendValue(append(dst, c.label...), c, v); err != nil {
+			return dst[:start], "", fmt.Errorf("line %d: %w", r.Line, err)
+		}
 	}
-	return append(dst, '}'), ""
+	return append(dst, '}'), "", nil
 }
 
 func (l *Layout) check(r *Record) (problem string) {
@@ -44,7 +51,7 @@ func (l *Layout) check(r *Record) (problem string) {
 		return r.Problem
 	}
 	if !utf8.Valid(r.Raw) {
-		return "the line is " + notUTF8
+		return "the line is " + text.NotUTF8
 	}
 	n := len(l.columns)
 	if r.width() < l.required || r.width() > n && (n == 0 || len(bytes.TrimSpace(r.cells[r.ends[n-1]:])) > 0) {
@@ -61,7 +68,7 @@ func (l *Layout) check(r *Record) (problem string) {
 	return "the line repeats the header"
 }
 
-func (l *Layout) appendValue(dst []byte, c *column, v []byte) []byte {
+func (l *Layout) appendValue(dst []byte, c *column, v []byte) ([]byte, error) {
 	bare := bytes.TrimSpace(v)
 	null := len(v) == 0 || len(bare) == 0 && c.kind != kindText
 	for _, word := range l.nulls {
@@ -69,17 +76,21 @@ func (l *Layout) appendValue(dst []byte, c *column, v []byte) []byte {
 	}
 	switch {
 	case null:
-		return append(dst, "null"...)
+		return append(dst, "null"...), nil
 	case c.kind == kindNumber:
-		if out, ok := appendNumber(dst, bare, l.decimal, c.grouped); ok {
-			return out
+		decimal, err := l.decimalOf(c, bare)
+		if err != nil {
+			return dst, err
+		}
+		if out, ok := appendNumber(dst, bare, decimal); ok && !c.losesZero(bare) {
+			return out, nil
 		}
 	case c.kind == kindBool:
 		if word := boolean(bare); word != "" {
-			return append(dst, word...)
+			return append(dst, word...), nil
 		}
 	}
-	return appendString(dst, v)
+	return appendString(dst, v), nil
 }
 
 func appendString(dst, v []byte) []byte {

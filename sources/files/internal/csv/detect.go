@@ -14,19 +14,25 @@ import (
 type Layout struct {
 	// Data is where the rows begin.
 	Data text.Position
+	// Warnings describe options without an effect, and values that may be misread.
+	Warnings []string
 
 	syntax
-	padded   bool // a space follows each delimiter
-	decimal  byte
-	header   []string // nil if the file has none
-	columns  []column
-	required int // fields up to the last named column
-	nulls    []string
+	multiline bool // see Options
+	padded    bool // a space follows each delimiter
+	decimal   byte
+	assumed   bool     // the decimal point is only the default
+	points    bool     // the sample has a number that only a decimal point explains
+	header    []string // nil if the file has none
+	columns   []column
+	required  int // fields up to the last named column
+	nulls     []string
 }
 
 // row is a non-empty record of the sample.
 type row struct {
 	cells      []string // trimmed; nil if it could not be split
+	joined     []byte   // its text, if that has several lines
 	padded     bool
 	line       int64
 	end        text.Position
@@ -54,6 +60,9 @@ func (s sample) rows(syn syntax) (rows []row) {
 			continue
 		}
 		next := row{line: r.Line, end: lines.Position(), afterBlank: afterBlank, padded: r.width() > 1}
+		if r.spans {
+			next.joined = bytes.Clone(r.Raw)
+		}
 		if r.Problem == "" {
 			all := string(r.cells)
 			next.cells = make([]string, r.width())
@@ -74,7 +83,7 @@ func Detect(head []byte, whole bool, encoding text.Encoding, o Options) (*Layout
 	if err := s.checkEncoding(); err != nil {
 		return nil, err
 	}
-	l := &Layout{nulls: o.NullValues}
+	l := &Layout{nulls: o.NullValues, multiline: o.Multiline}
 	rows, err := l.detectSyntax(s, o)
 	if err != nil {
 		return nil, err
@@ -84,6 +93,14 @@ func Detect(head []byte, whole bool, encoding text.Encoding, o Options) (*Layout
 	}
 	if rows, err = l.detectHeader(rows, o); err != nil {
 		return nil, err
+	}
+	for _, r := range rows {
+		if r.joined == nil {
+			continue
+		}
+		if err := l.checkSwallowed(r.joined, r.line); err != nil {
+			return nil, err
+		}
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool { return len(r.cells) < l.required || slices.Equal(r.cells, l.header) })
 	return l, l.detectTypes(rows, o)
@@ -100,12 +117,10 @@ func (s sample) checkEncoding() error {
 			return nil
 		}
 		if !utf8.Valid(line) {
-			return fmt.Errorf("line %d is %s", number, notUTF8)
+			return fmt.Errorf("line %d is %s", number, text.NotUTF8)
 		}
 	}
 }
-
-const notUTF8 = "not valid UTF-8; set encoding to the file's code page, such as windows-1252 for Excel in Western Europe and the Americas"
 
 // detectSyntax chooses the delimiter that splits the most rows into the same number of fields.
 func (l *Layout) detectSyntax(s sample, o Options) (best []row, err error) {

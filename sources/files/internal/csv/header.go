@@ -19,7 +19,7 @@ func (l *Layout) detectHeader(rows []row, o Options) ([]row, error) {
 	var at int
 	var err error
 	if o.HeaderLine == 0 {
-		at, err = findHeader(rows)
+		at, err = findHeader(rows, o.NullValues)
 	} else if at = len(rows) - len(from(rows, o.HeaderLine)); at == len(rows) || rows[at].line != int64(o.HeaderLine) {
 		err = fmt.Errorf("no row begins on line %d; correct csv.header_line", o.HeaderLine)
 	}
@@ -41,7 +41,7 @@ func (l *Layout) detectHeader(rows []row, o Options) ([]row, error) {
 
 // findHeader returns the index of the header. Rows above it are skipped only with evidence: an
 // empty row separates them from it, or they are titles and it differs from the data below.
-func findHeader(rows []row) (int, error) {
+func findHeader(rows []row, nulls []string) (int, error) {
 	width, _ := usualWidth(rows)
 	filled := 0
 	for _, r := range rows {
@@ -61,8 +61,17 @@ func findHeader(rows []row) (int, error) {
 	case h > 0 && !rows[h].afterBlank && !standsOut(rows[h], rows[h+1:]):
 		return 0, fmt.Errorf("line %d could be a title or the header; set csv.header_line", rows[0].line)
 	}
+	const remedy = "so it may be data rather than a header; set csv.header_line: %[1]d if it is the header, or name the columns in csv.columns"
 	if rows[h].hasNumber() {
-		return 0, fmt.Errorf("line %d contains numbers, so it may be data rather than a header; set csv.header_line: %[1]d if it is the header, or name the columns in csv.columns", rows[h].line)
+		return 0, fmt.Errorf("line %d contains numbers, "+remedy, rows[h].line)
+	}
+	if value := dataIn(rows[h], rows[h+1:], nulls); value != "" {
+		return 0, fmt.Errorf("line %d contains %.60q, which looks like a value of that column, "+remedy, rows[h].line, value)
+	}
+	if below := top[h+1:]; rows[h].extent() > width && width > 1 {
+		if i := slices.IndexFunc(below, func(r row) bool { return len(r.cells) == width }); i >= 0 && standsOut(below[i], rows[h+i+2:]) {
+			return 0, fmt.Errorf("line %d has more columns than line %d and the rows below it, so either could be the header; set csv.header_line", rows[h].line, below[i].line)
+		}
 	}
 	return h, nil
 }

@@ -28,6 +28,7 @@ type Record struct {
 
 	cells []byte
 	ends  []int
+	spans bool // Raw has several lines
 }
 
 func (r *Record) width() int { return len(r.ends) }
@@ -54,7 +55,7 @@ func (s syntax) read(lines *text.Lines, r *Record) error {
 	if err != nil {
 		return err
 	}
-	r.Raw, r.Open = append(r.Raw[:0], line...), !lines.Terminated()
+	r.Raw, r.Open, r.spans = append(r.Raw[:0], line...), !lines.Terminated(), false
 	if !s.split(r, line, false) {
 		return nil
 	}
@@ -77,6 +78,7 @@ func (s syntax) read(lines *text.Lines, r *Record) error {
 		}
 	}
 	lines.Release()
+	r.spans = true
 	return nil
 }
 

@@ -3,6 +3,7 @@ package csv
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,12 +21,26 @@ type column struct {
 	label   []byte // the name in JSON, with a colon
 	unnamed bool
 	kind    kind
-	grouped bool // digit grouping is removed
+	empty   bool // the sample has no value
+	points  bool // the sample has a value that only a decimal point explains
+	version bool // its name says that 1.10 is not 1.1
+}
+
+var versionName = regexp.MustCompile(`(?i:(^|[^a-z])(version|revision|firmware)|^(ver|release|section|chapter))$|[a-z]Version$`)
+
+// losesZero reports whether v is a version such as 1.10, which as a number would be another one.
+func (c *column) losesZero(v []byte) bool {
+	if !c.version {
+		return false
+	}
+	_, minor, _ := bytes.Cut(v, []byte("."))
+	return len(minor) > 1 && minor[len(minor)-1] == '0'
 }
 
 // detectTypes makes a column numeric or boolean only if all its values in the sample are, so that
 // a column with 007 is text from its first row.
 func (l *Layout) detectTypes(rows []row, o Options) (err error) {
+	l.checkNames(o.TextColumns)
 	values := make([][]string, len(l.columns))
 	for i, c := range l.columns {
 		if slices.Contains(o.TextColumns, c.name) {
@@ -47,12 +62,17 @@ func (l *Layout) detectTypes(rows []row, o Options) (err error) {
 		if l.decimal, err = l.detectDecimal(values); err != nil {
 			return err
 		}
+		l.assumed = l.decimal == '.'
 	}
 	for i, list := range values {
-		switch c := &l.columns[i]; {
+		c := &l.columns[i]
+		c.empty, c.version = len(list) == 0, versionName.MatchString(c.name)
+		switch {
 		case c.kind == kindText:
-		case allNumbers(list, l.decimal):
-			c.grouped = o.Decimal == "point" || l.decimal == ',' || firstWith(list, ",") != ""
+		case allNumbers(list, l.decimal) && !slices.ContainsFunc(list, func(v string) bool { return c.losesZero([]byte(v)) }):
+			if a, b := l.spellings(list); a != "" && o.Decimal != "point" {
+				l.warn("%q and %q in column %q are read as the same number; list the column in csv.text_columns if they differ, or set csv.decimal: point", a, b, c.name)
+			}
 		case !slices.ContainsFunc(list, func(v string) bool { return boolean([]byte(v)) == "" }):
 			c.kind = kindBool
 		default:
@@ -62,9 +82,45 @@ func (l *Layout) detectTypes(rows []row, o Options) (err error) {
 	return nil
 }
 
+func (l *Layout) warn(format string, args ...any) {
+	l.Warnings = append(l.Warnings, fmt.Sprintf(format, args...))
+}
+
+// checkNames warns about the entries of Options.TextColumns that name no column.
+func (l *Layout) checkNames(names []string) {
+	for _, name := range names {
+		if len(l.columns) == 0 || slices.ContainsFunc(l.columns, func(c column) bool { return c.name == name }) {
+			continue
+		}
+		hint := ""
+		if i := slices.IndexFunc(l.columns, func(c column) bool { return strings.EqualFold(c.name, strings.TrimSpace(name)) }); i >= 0 {
+			hint = fmt.Sprintf("; did you mean %q?", l.columns[i].name)
+		}
+		l.warn("csv.text_columns lists %q, but the file has no such column%s", name, hint)
+	}
+}
+
+// spellings returns two values that differ only by zeros after a fraction, as 1.1 and 1.10 do.
+func (l *Layout) spellings(numbers []string) (a, b string) {
+	if l.decimal != '.' {
+		return "", ""
+	}
+	seen := map[string]string{}
+	for _, v := range numbers {
+		short := strings.TrimRight(v, "0")
+		if !strings.Contains(v, ".") || strings.HasSuffix(short, ".") || strings.ContainsAny(v, "eE") {
+			continue
+		}
+		if other := seen[short]; other != "" && other != v {
+			return other, v
+		}
+		seen[short] = v
+	}
+	return "", ""
+}
+
 // detectDecimal accepts a decimal comma only in a file with semicolons, as spreadsheets write it.
 func (l *Layout) detectDecimal(values [][]string) (byte, error) {
-	var points bool
 	var commas, grouped, dotted string // examples
 	for i, list := range values {
 		asPoint, asComma := allNumbers(list, '.'), allNumbers(list, ',')
@@ -72,12 +128,12 @@ func (l *Layout) detectDecimal(values [][]string) (byte, error) {
 			continue
 		}
 		comma, point := firstWith(list, ","), firstWith(list, ".")
-		example := func(v string) string { return fmt.Sprintf("%q in column %q", v, l.columns[i].name) }
+		example := l.columns[i].example
 		switch {
 		case !asPoint && comma != "":
 			commas = example(comma)
-		case !asComma && point != "":
-			points = true
+		case !asComma:
+			l.points, l.columns[i].points = true, true
 		case comma != "":
 			grouped = example(comma)
 		case point != "" && l.delimiter == ';':
@@ -86,18 +142,45 @@ func (l *Layout) detectDecimal(values [][]string) (byte, error) {
 	}
 	unclear := ""
 	switch {
-	case commas != "" && !points && l.delimiter == ';':
+	case commas != "" && !l.points && l.delimiter == ';':
 		return ',', nil
 	case commas != "":
 		unclear = commas
 	case grouped != "":
 		unclear = grouped
-	case dotted != "" && !points:
+	case dotted != "" && !l.points:
 		unclear = dotted
 	default:
 		return '.', nil
 	}
-	return 0, fmt.Errorf("the value %s is ambiguous; set csv.decimal to point or comma, or list the column in csv.text_columns", unclear)
+	return 0, ambiguous(unclear)
+}
+
+func (c *column) example(v string) string { return fmt.Sprintf("%q in column %q", v, c.name) }
+
+func ambiguous(example string) error {
+	return fmt.Errorf("the value %s is ambiguous; set csv.decimal to point or comma, or list the column in csv.text_columns", example)
+}
+
+// decimalOf returns the decimal separator for one value. If the sample has not decided it, the value
+// is judged as detectDecimal would have judged it there.
+func (l *Layout) decimalOf(c *column, v []byte) (byte, error) {
+	if !l.assumed || c.points {
+		return l.decimal, nil
+	}
+	comma, commaPossible := bytes.IndexByte(v, ',') >= 0, l.delimiter == ';' && !l.points
+	if !comma && (!commaPossible || bytes.IndexByte(v, '.') < 0) {
+		return '.', nil
+	}
+	switch asPoint, asComma := isNumber(string(v), '.'), isNumber(string(v), ','); {
+	case !asComma:
+		return '.', nil
+	case !asPoint && comma && commaPossible:
+		return ',', nil
+	case !asPoint && c.empty: // the column may be one of text, and the value stays text
+		return '.', nil
+	}
+	return 0, ambiguous(c.example(string(v)))
 }
 
 func firstWith(list []string, part string) string {
@@ -113,7 +196,7 @@ func allNumbers(list []string, decimal byte) bool {
 
 func isNumber(v string, decimal byte) bool {
 	var buf [48]byte
-	_, ok := appendNumber(buf[:0], []byte(v), decimal, true)
+	_, ok := appendNumber(buf[:0], []byte(v), decimal)
 	return ok
 }
 
@@ -122,7 +205,7 @@ const maxFloatDigits = 17
 
 // appendNumber appends v as a JSON number. It refuses what a numeric column would alter: leading
 // zeros, a plus sign, codes such as 12E34, and fractions with more digits than a double keeps.
-func appendNumber(dst, v []byte, decimal byte, grouped bool) ([]byte, bool) {
+func appendNumber(dst, v []byte, decimal byte) ([]byte, bool) {
 	out := dst
 	if len(v) > 0 && v[0] == '-' {
 		out, v = append(out, '-'), v[1:]
@@ -131,7 +214,7 @@ func appendNumber(dst, v []byte, decimal byte, grouped bool) ([]byte, bool) {
 	if n == 0 || v[0] == '0' && n > 1 {
 		return dst, false
 	}
-	grouped = grouped && n <= 3 && v[0] != '0'
+	grouped := n <= 3 && v[0] != '0'
 	out, v = append(out, v[:n]...), v[n:]
 	for group := '.' + ',' - decimal; grouped && len(v) > 0 && v[0] == group && digits(v[1:]) == 3; {
 		out, v = append(out, v[1:4]...), v[4:]

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/csv"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
@@ -43,27 +44,61 @@ func (f lineFile) explain(err error) error {
 	return err
 }
 
+// TextDecoder is the Decoder of a format that consists of lines.
+type TextDecoder interface {
+	Decoder
+	// Text returns the last row as it is written in the file, in UTF-8.
+	Text() []byte
+	// Warnings describe options without an effect, and values that may be misread.
+	Warnings() []string
+}
+
 // ndjsonFile passes lines on unchanged. Typed sinks parse them anyway, and reject those that are not JSON.
-type ndjsonFile struct{ lineFile }
+type ndjsonFile struct {
+	lineFile
+	line []byte
+}
+
+func (f *ndjsonFile) Text() []byte       { return f.line }
+func (f *ndjsonFile) Warnings() []string { return nil }
 
 func openNDJSON(c *content, at text.Position, o Options) (Decoder, error) {
 	if isDocument(c, o) {
 		return nil, errors.New("it is a JSON array or indented JSON, not one object per line; convert it with `jq -c '.[]'` or `jq -c .`")
 	}
 	f, err := openLines(c, at, o)
-	return ndjsonFile{f}, err
+	return &ndjsonFile{lineFile: f}, err
 }
 
 func isDocument(c *content, o Options) bool {
 	lines := text.NewLines(bytes.NewReader(c.head), text.Detect(c.head, o.CodePage), text.Position{}, len(c.head), 512)
-	first, _ := lines.Next()
-	first = bytes.TrimSpace(first)
+	var first []byte
+	for len(first) == 0 {
+		line, err := lines.Next()
+		if err != nil {
+			return false
+		}
+		first = bytes.TrimSpace(line)
+	}
 	rest, array := bytes.CutPrefix(first, []byte("["))
 	rest = bytes.TrimSpace(rest)
-	return string(first) == "{" || array && (len(rest) == 0 || rest[0] == '{')
+	if string(first) == "{" || array && (len(rest) == 0 || rest[0] == '{') {
+		return true
+	}
+	if first[0] != '{' && !array || json.Valid(first) {
+		return false
+	}
+	// The first value may continue on further lines, or the first line may have been cut off.
+	all, count := bytes.Clone(first), 1
+	for line, err := lines.Next(); err == nil; line, err = lines.Next() {
+		all, count = append(append(all, '\n'), line...), count+1
+	}
+	d := json.NewDecoder(bytes.NewReader(all))
+	err := d.Decode(new(json.RawMessage))
+	return err == nil && d.InputOffset() > int64(len(first)) || err == io.ErrUnexpectedEOF && !c.whole && count > 3
 }
 
-func (f ndjsonFile) Next(row *Row) error {
+func (f *ndjsonFile) Next(row *Row) error {
 	for {
 		number := f.Position().Line + 1
 		line, err := f.lines.Next()
@@ -71,7 +106,10 @@ func (f ndjsonFile) Next(row *Row) error {
 			return f.explain(err)
 		}
 		if line = text.Trim(line); len(bytes.TrimSpace(line)) > 0 {
-			*row = Row{Value: line, Key: keyfield.Of(line, f.opt.Key), Number: number}
+			f.line, *row = line, Row{Value: line, Key: keyfield.Of(line, f.opt.Key), Number: number}
+			if !utf8.Valid(line) {
+				row.Invalid = "the line is " + text.NotUTF8
+			}
 			return nil
 		}
 	}
@@ -96,15 +134,20 @@ func openCSV(c *content, at text.Position, o Options) (*csvFile, error) {
 	return &csvFile{lineFile: f, layout: layout}, err
 }
 
-func (f *csvFile) Next(row *Row) error {
+func (f *csvFile) Text() []byte       { return text.Trim(f.record.Raw) }
+func (f *csvFile) Warnings() []string { return f.layout.Warnings }
+
+func (f *csvFile) Next(row *Row) (err error) {
 	for {
 		if err := f.layout.Read(f.lines, &f.record); err != nil {
 			return f.explain(err)
 		}
 		*row = Row{Number: f.record.Line}
-		switch f.value, row.Invalid = f.layout.Append(f.value[:0], &f.record); {
+		switch f.value, row.Invalid, err = f.layout.Append(f.value[:0], &f.record); {
+		case err != nil:
+			return err
 		case row.Invalid != "":
-			row.Value = text.Trim(f.record.Raw)
+			row.Value = f.Text()
 			return nil
 		case len(f.value) > 0:
 			row.Value, row.Key = f.value, keyfield.Of(f.value, f.opt.Key)

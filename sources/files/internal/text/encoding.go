@@ -14,6 +14,9 @@ import (
 // BOM is the byte order mark in UTF-8.
 const BOM = "\xef\xbb\xbf"
 
+// NotUTF8 completes the message about a line that cannot be decoded.
+const NotUTF8 = "not valid UTF-8; set encoding to the file's code page, such as windows-1252 for Excel in Western Europe and the Americas"
+
 var codePages = map[string]*charmap.Charmap{
 	"windows-1250": charmap.Windows1250, "windows-1251": charmap.Windows1251, "windows-1252": charmap.Windows1252,
 	"iso-8859-1": charmap.ISO8859_1, "iso-8859-2": charmap.ISO8859_2, "iso-8859-15": charmap.ISO8859_15,

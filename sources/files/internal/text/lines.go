@@ -100,6 +100,19 @@ func (l *Lines) fill() {
 	l.buf = l.buf[:len(l.buf)+n]
 }
 
+// Split returns the lines of a text, without their terminators.
+func Split(b []byte) [][]byte {
+	eol := []byte("\n")
+	if !bytes.Contains(b, eol) {
+		eol = []byte("\r")
+	}
+	lines := bytes.Split(Trim(b), eol)
+	for i, line := range lines {
+		lines[i] = Trim(line)
+	}
+	return lines
+}
+
 // Trim removes a line's terminator.
 func Trim(line []byte) []byte {
 	for len(line) > 0 && (line[len(line)-1] == '\n' || line[len(line)-1] == '\r') {
