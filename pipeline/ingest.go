@@ -31,6 +31,7 @@ type ingest struct {
 	meter  lane.Meter     // of what is stored, and of what the source gets
 
 	records int64 // stored by this process
+	gaps    int64 // likewise
 
 	schedule  commitSchedule            // partitions with an open segment and no commit in progress
 	busy      map[record.Partition]bool // chains with a commit in progress, perhaps of an old assignment

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -19,6 +20,10 @@ type LoadProgress struct {
 	Rejected int64          `json:"rejected"` // by all sinks, since the stream's first start
 	Done     bool           `json:"done"`
 
+	Gaps  int64          `json:"gaps"`            // recorded in raw by this process
+	Files *sources.Tally `json:"files,omitempty"` // nil unless the source reads files
+
+	empty   bool   // raw has never had an offset
 	stored  bool   // raw has everything
 	waiting string // an outage, or what else the stream waits for
 	blocked string // what needs an operator
@@ -29,6 +34,11 @@ type LoadProgress struct {
 type SinkProgress struct {
 	Name    string `json:"name"`
 	Pending int64  `json:"pending"` // offsets in raw that it lacks
+
+	// What this process has committed.
+	Rows     int64 `json:"rows"`
+	Rejected int64 `json:"rejected"` // records
+	Misfits  int64 `json:"misfits"`  // values that did not reach a column of their own
 }
 
 const (
@@ -51,6 +61,8 @@ func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (Load
 	for {
 		p := s.loadProgress(ctx, &ends)
 		if p.Done {
+			st := s.Status() // raw may have stored its last records while the progress was gathered
+			p.Records, p.Gaps = st.records, st.gaps
 			return p, nil
 		}
 		report(p)
@@ -66,7 +78,7 @@ func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (Load
 // loadProgress compares raw and the lanes with the ends of the source's logs, which it learns first.
 func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]int64) LoadProgress {
 	st := s.Status()
-	p := LoadProgress{Stream: s.cfg.Name, Records: st.records, Unread: st.Behind, Sinks: []SinkProgress{}, Rejected: max(int64(st.Quarantine.Records), 0)}
+	p := LoadProgress{Stream: s.cfg.Name, Records: st.records, Gaps: st.gaps, Unread: st.Behind, Sinks: []SinkProgress{}, Rejected: max(int64(st.Quarantine.Records), 0)}
 	p.note(st.State, st.Reason)
 	verified := st.Quarantine.Records != Unknown
 	for _, k := range st.Sinks {
@@ -91,13 +103,18 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		}
 	}
 	assigned := o.intake.Assigned(ctx)
-	p.stored = *ends != nil
+	p.stored, p.empty = *ends != nil, true
 	for id, end := range *ends {
 		have, ok := assigned[id]
 		if !ok {
 			p.note("waiting", id.String()+" is not assigned to this node; stop other nodes that read this stream")
 		}
-		p.stored = p.stored && ok && have.To >= end
+		p.stored, p.empty = p.stored && ok && have.To >= end, p.empty && have.To == 0
+	}
+	if tallied, ok := o.source.(sources.Tallied); ok {
+		if files, ok := tallied.Tally(); ok {
+			p.Files = &files
+		}
 	}
 	p.Done = p.stored && verified
 	for _, l := range o.lanes {
@@ -111,8 +128,10 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 			for _, span := range missing {
 				k.Pending += span.Len()
 			}
-			p.Done = p.Done && known && len(missing) == 0
+			p.Done = p.Done && known && len(missing) == 0 && !slices.ContainsFunc(l.Holding(id), have.Overlaps)
 		}
+		totals := l.Totals()
+		k.Rows, k.Rejected, k.Misfits = totals.Rows, totals.Rejected, totals.Misfits
 		p.Sinks = append(p.Sinks, k)
 	}
 	if p.stored {

@@ -137,6 +137,7 @@ func (c *ingest) afterStored(p *partition, a admitted, stored time.Time) admitte
 
 func (c *ingest) reportGap(p *partition, b *record.Batch) {
 	if b.Gap != "" {
+		c.gaps++
 		c.opt.Log.Error("records lost: the source reported a gap", "partition", p.id.String(), "from", b.First, "to", b.Next, "records", b.Next-b.First, "reason", b.Gap)
 		c.opt.Metrics.gap(c.opt.Stream, b)
 	}

@@ -48,6 +48,7 @@ type Status struct {
 	reads    int    // partitions that are read
 	stored   int64  // offsets stored in raw since the process has begun
 	records  int64  // the records among them
+	gaps     int64  // and the gaps
 	InFlight int64  `json:"-"` // bytes of the budget in use
 	Budget   int64  `json:"-"` // bytes, the current value
 }
@@ -206,7 +207,7 @@ func (c *ingest) status(now time.Time) Status {
 		st.hinder(why, now)
 	}
 	var done time.Duration
-	st.Behind, st.stored, st.records = lag(st.Partitions), c.meter.Done, c.records
+	st.Behind, st.stored, st.records, st.gaps = lag(st.Partitions), c.meter.Done, c.records, c.gaps
 	if c.stale || len(c.held) > 0 && st.Held == "" && st.Behind == 0 { // a held topic has no partitions to add up
 		st.Behind = Unknown
 	}

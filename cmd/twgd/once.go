@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -18,8 +20,9 @@ import (
 // loadLogEvery is the interval between the progress lines of `run --once`.
 const loadLogEvery = 2 * time.Second
 
-// runOnce runs a node until its streams have loaded what their sources have now.
-func runOnce(cmd *cobra.Command, cfg *Config, how joining) error {
+// runOnce runs a node until its streams have loaded what their sources have now. With strict, any
+// reject, gap or misfit of this run is a failure.
+func runOnce(cmd *cobra.Command, cfg *Config, how joining, strict bool) error {
 	if err := checkOnce(cfg); err != nil {
 		return fail(exitUsage, fmt.Errorf("--once: %w", err))
 	}
@@ -33,7 +36,21 @@ func runOnce(cmd *cobra.Command, cfg *Config, how joining) error {
 	if loadErr != nil {
 		return fail(exitFailed, fmt.Errorf("%w\nthe load is incomplete; the next run continues where this one stopped", loadErr))
 	}
-	return show(cmd, results, func(to io.Writer) error { return writeLoads(to, results) })
+	failures := make([]error, len(results))
+	for i, p := range results {
+		stream := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == p.Stream })
+		failures[i] = pipeline.CheckLoad(cmd.Context(), &cfg.Streams[stream], p)
+	}
+	if err := show(cmd, results, func(to io.Writer) error { return writeLoads(to, results, failures) }); err != nil {
+		return err
+	}
+	if err := errors.Join(failures...); err != nil {
+		return fail(exitFailed, err)
+	}
+	if strict && slices.ContainsFunc(results, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
+		return fail(exitAudit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input; the rest is loaded"))
+	}
+	return nil
 }
 
 func checkOnce(cfg *Config) error {
@@ -84,18 +101,49 @@ func (n *node) logLoad(p pipeline.LoadProgress) {
 	log.Info("loading")
 }
 
-func writeLoads(to io.Writer, results []pipeline.LoadProgress) error {
-	for _, p := range results {
+// writeLoads writes the summary. failures has an error for each load that has not done its job.
+func writeLoads(to io.Writer, results []pipeline.LoadProgress, failures []error) error {
+	for i, p := range results {
 		text := fmt.Sprintf("%s: loaded %s", p.Stream, plural.Count(p.Records, "new record"))
-		if len(p.Sinks) > 0 {
+		if len(p.Sinks) > 0 && failures[i] == nil {
 			text += "; all sinks are up to date"
+			if p.Rejected > 0 {
+				text += fmt.Sprintf(", but have rejected %s so far (see `twgd quarantine cat`)", plural.Count(p.Rejected, "record"))
+			}
 		}
-		if p.Rejected > 0 {
-			text += fmt.Sprintf(", but have rejected %s so far (see `twgd quarantine cat`)", plural.Count(p.Rejected, "record"))
+		for _, line := range loadDetails(p) {
+			text += "\n  " + termtext.Line(line)
 		}
 		if _, err := fmt.Fprintln(to, text); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// loadDetails says what a load has read, and what it has left out.
+func loadDetails(p pipeline.LoadProgress) (lines []string) {
+	if f := p.Files; f != nil {
+		lines = append(lines, fmt.Sprintf("files: %d read, %d ignored, %d skipped", f.Read, f.Ignored, f.Skipped))
+		if f.FirstIgnored != "" {
+			lines = append(lines, "first ignored: "+f.FirstIgnored)
+		}
+		if f.FirstSkipped != "" {
+			lines = append(lines, "first skipped: "+f.FirstSkipped)
+		}
+		if f.Replaced > 0 {
+			lines = append(lines, plural.Phrase(f.Replaced, "file was", "files were")+" read again from the start, in addition to the earlier rows; the log has the names")
+		}
+	}
+	if p.Gaps > 0 {
+		lines = append(lines, plural.Count(p.Gaps, "gap")+" recorded: some records were not loaded (see `twgd audit`)")
+	}
+	for _, k := range p.Sinks {
+		line := fmt.Sprintf("sink %s: %s written, %s rejected, %s", k.Name, plural.Count(k.Rows, "row"), plural.Count(k.Rejected, "record"), plural.Count(k.Misfits, "misfit"))
+		if k.Misfits > 0 {
+			line += " (values without a matching column; see `twgd audit --values`)"
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }

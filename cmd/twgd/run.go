@@ -18,19 +18,24 @@ import (
 
 func runCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "run -c FILE [--once]",
+		Use:   "run -c FILE [--once [--strict]]",
 		Short: "Run a node",
 		Long: "Runs a node until SIGTERM or SIGINT. If cluster.size is above 0, it joins the cluster recorded on its disk or that of the\n" +
 			"nodes in cluster.join. If no state is stored anywhere, it creates the cluster.\n\n" +
 			"With --once, it loads what the sources have now, waits for the sinks, and exits. It exits with code 1 if a source or sink\n" +
-			"is blocked for ten seconds or unavailable for a minute.",
+			"is blocked for ten seconds or unavailable for a minute, if it loaded nothing of what was there, or if a sink has none of\n" +
+			"its rows. With --strict, it exits with code 3 if this run rejected a record, skipped input or misfitted a value.",
 		Example: "  twgd run -c /etc/twgd/twgd.yaml\n  twgd run -c load.yaml --once",
 		Args:    usage(cobra.NoArgs),
 	}
 	file := configFlag(cmd)
 	found := cmd.Flags().Bool("found", false, "create the cluster even if nodes in cluster.join are unreachable; they must have no cluster state")
 	once := cmd.Flags().Bool("once", false, "load what the sources have now, then exit")
+	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input or misfitted a value")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *strict && !*once {
+			return fail(exitUsage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))
+		}
 		cfg, err := loadConfig(*file)
 		if err != nil {
 			return err
@@ -39,7 +44,7 @@ func runCommand() *cobra.Command {
 			return fail(exitUsage, errors.New("--found: cluster.size is 0, so there is no cluster to create"))
 		}
 		if *once {
-			return runOnce(cmd, cfg, joining{found: *found})
+			return runOnce(cmd, cfg, joining{found: *found}, *strict)
 		}
 		return runNode(cmd.Context(), cfg, joining{found: *found, load: func() (*Config, error) { return loadConfig(*file) }})
 	}

@@ -156,6 +156,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	}
 	l.noteRefusals(ld)
 	receipt.Rejected += int64(len(ld.rejects))
+	l.addTotals(ld, receipt)
 	l.countMisfits(ld, receipt, noteReplay(ctx, receipt))
 	l.answered(asked, receipt)
 	return receipt, nil

@@ -117,6 +117,7 @@ type Lane struct {
 		empty      bool                                // memory was released because the sink does not answer; nothing is taken until it opens
 		assigned   bool                                // there are partitions whose coverage may not be known yet
 		draining   bool
+		totals     Totals
 		suspension suspension
 		putting    int // callers that wait in Put or Await
 		refusals   map[topic]*refusal
