@@ -30,8 +30,8 @@ type Config struct {
 	Advertise      string          `yaml:"advertise" default:"" auto:"the local address used to reach peers" pattern:"^(\\[[0-9a-fA-F:.]+\\](:[0-9]{1,5})?|[0-9a-fA-F:.]+|[A-Za-z0-9._-]+(:[0-9]{1,5})?)?$" form:"a host, or host:port" example:"#node-1.example.com" doc:"Address that other nodes use to reach this node."`
 	Join           []string        `yaml:"join" pattern:"^(\\[[0-9a-fA-F:.]+\\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?$" form:"host:port, or a host (the port defaults to that of listen)" doc:"Seed nodes; a DNS name may resolve to several. If empty, a node without state bootstraps a new cluster."`
 	FoundAfter     config.Duration `yaml:"found_after" default:"15s" min:"1s" max:"1h" doc:"How long ordinal 0 waits for a node with state at the join addresses before it bootstraps the cluster."`
-	Secret         config.Secret   `yaml:"secret" secret:"true" default:"" example:"#${file:/etc/twgd/secret}" doc:"Secret shared by all nodes; any process that has it can join. Use 32 random bytes. Required for more than one node."`
-	PreviousSecret config.Secret   `yaml:"previous_secret" secret:"true" default:"" doc:"Previous secret, still accepted during rotation."`
+	Secret         config.Secret   `yaml:"secret" secret:"true" empty:"allowed" default:"" example:"#${file:/etc/twgd/secret}" doc:"Secret shared by all nodes; any process that has it can join. Use 32 random bytes. Required for more than one node."`
+	PreviousSecret config.Secret   `yaml:"previous_secret" secret:"true" empty:"allowed" default:"" doc:"Previous secret, still accepted during rotation."`
 	VoterBudget    float64         `yaml:"voter_budget" default:"0.5" min:"0.05" max:"1" doc:"Fraction of its byte budgets and batch sizes that a node uses while it is a voter."`
 	ReplaceAfter   config.Duration `yaml:"replace_after" formerly:"settle" default:"15m" min:"10s" max:"7d" doc:"How long a voter may be unreachable before it is replaced."`
 	Backup         BackupConfig    `yaml:"backup" doc:"Backups of the replicated state: leases, settings and membership. Records are not included."`

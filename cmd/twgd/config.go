@@ -56,11 +56,11 @@ type Node struct {
 	Mode          string          `yaml:"mode" default:"both" enum:"ingest|both|recovery" doc:"ingest reads sources and writes sinks; both also recovers sink backlogs for the cluster; recovery does only that and requires a cluster."`
 	HTTP          config.Address  `yaml:"http" default:"127.0.0.1:7480" doc:"Address of /live, /ready, /metrics, /status and the status page."`
 	HTTPTLS       HTTPTLS         `yaml:"http_tls" doc:"TLS for node.http. Certificates are reloaded without a restart."`
-	HTTPPassword  config.Secret   `yaml:"http_password" default:"" secret:"true" example:"#${file:/etc/twgd/http_password}" doc:"Password for HTTP basic authentication, with any user name. Without it, /live and /ready respond but omit details."`
+	HTTPPassword  config.Secret   `yaml:"http_password" default:"" secret:"true" empty:"refused" example:"#${file:/etc/twgd/http_password}" doc:"Password for HTTP basic authentication, with any user name. Without it, /live and /ready respond but omit details."`
 	MemoryLimit   config.Size     `yaml:"memory_limit" default:"0B" example:"#512MiB" doc:"Memory of the process; budgets and queues are scaled down to fit. The cgroup's limit or GOMEMLIMIT applies if it is lower, or if this is 0B."`
 	Flow          Flow            `yaml:"flow" doc:"Thresholds of flow control."`
 	ShutdownGrace config.Duration `yaml:"shutdown_grace" default:"25s" min:"1s" max:"1h" doc:"Graceful shutdown timeout."`
-	Webhook       config.Secret   `yaml:"webhook" default:"" secret:"true" pattern:"^(https?://.+)?$" form:"a URL" example:"#${file:/etc/twgd/webhook}" doc:"URL that receives each event as an HTTP POST."`
+	Webhook       config.Secret   `yaml:"webhook" default:"" secret:"true" empty:"allowed" pattern:"^(https?://.+)?$" form:"a URL" example:"#${file:/etc/twgd/webhook}" doc:"URL that receives each event as an HTTP POST."`
 	WebhookFormat string          `yaml:"webhook_format" default:"text" enum:"text|adaptive_card" doc:"Body of webhook requests. text sends {\"text\": …, \"event\": {…}} for Slack, Mattermost and custom receivers; adaptive_card is for Microsoft Teams workflows."`
 	Traces        Traces          `yaml:"traces" doc:"OpenTelemetry spans, from raw to each sink, for records with a sampled traceparent header."`
 	Log           Log             `yaml:"log" doc:"Logging."`
@@ -77,15 +77,14 @@ func (t HTTPTLS) files() tlsfiles.Files { return tlsfiles.Files{Cert: t.CertFile
 
 // Traces says where spans go.
 type Traces struct {
-	To    config.Secret `yaml:"to" default:"" secret:"true" pattern:"^(https?://.+)?$" form:"a URL" example:"#http://localhost:4318" doc:"OTLP/HTTP collector. If empty, tracing is off."`
+	To    config.Secret `yaml:"to" default:"" secret:"true" empty:"allowed" pattern:"^(https?://.+)?$" form:"a URL" example:"#http://localhost:4318" doc:"OTLP/HTTP collector. If empty, tracing is off."`
 	Share float64       `yaml:"share" default:"1" min:"0" max:"1" doc:"Fraction of sampled traces to continue."`
 }
 
 // notes returns advice on a valid configuration: who can read what node.http shows.
 func (n *Node) notes() []string {
-	ip := net.ParseIP(n.HTTP.Host())
 	switch {
-	case n.HTTP.Host() == "localhost" || ip != nil && ip.IsLoopback():
+	case n.HTTP.Loopback():
 		return nil
 	case n.HTTPPassword == "":
 		return []string{"node.http is reachable from other machines and exposes topic and table names: set node.http_password"}

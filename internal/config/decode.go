@@ -18,6 +18,7 @@ type File struct {
 	at       map[string]position // position of each path in the file
 	bad      map[string]bool     // paths with a recorded problem
 	hidden   map[string]bool     // paths whose value came from another file
+	emptied  map[string]bool     // paths of secrets that a reference has left empty
 	secrets  []string            // all secret values
 	aliased  int                 // number of nodes visited below aliases
 	inAlias  int
@@ -149,6 +150,7 @@ func (d *File) mapping(f *field, n *yaml.Node, v reflect.Value, path string) {
 			d.Problem(join(path, c.name), Problem{Text: "missing required key: " + c.required})
 		}
 	}
+	d.checkEmptied(f, v, path)
 	d.chosen(f, v, path)
 }
 
@@ -285,7 +287,8 @@ func (d *File) scalar(f *field, n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	value, file, err := d.expanderFor(path).expand(n.Value)
-	if err != nil && f.credential() && d.format.Unused != nil && d.format.Unused(path) {
+	unused := f.credential() && d.format.Unused != nil && d.format.Unused(path)
+	if err != nil && unused {
 		d.bad[path] = true // keeps later checks from reporting the key as missing
 		return
 	}
@@ -293,6 +296,7 @@ func (d *File) scalar(f *field, n *yaml.Node, v reflect.Value, path string) {
 		d.Problem(path, Problem{Text: err.Error()})
 		return
 	}
+	d.emptied[path] = !unused && f.emptiedBy(n.Value, value)
 	d.put(f, v, path, value, m, value != n.Value)
 }
 

@@ -18,6 +18,7 @@
 //	form      in words, the allowed values, if a pattern or a check decides
 //	example   the value in the annotated example; a leading # comments the line out
 //	secret    the value is never printed
+//	empty     of a secret: whether a reference may leave it empty; see secrets.go
 //	formerly  a deprecated name of the key, which is accepted with a warning
 //	choice    of an embedded Choice: which of the format's kinds it accepts
 //	optional  of an embedded Choice: the mapping may have no kind
@@ -100,6 +101,7 @@ type field struct {
 	min, max string
 	pattern  *regexp.Regexp
 	secret   bool
+	empty    string // the tag
 
 	fields []*field // of a struct: its keys
 	choice *choice  // of a struct: the kinds, of which one is given
@@ -195,7 +197,7 @@ func option(sf reflect.StructField, name string, kinds map[string][]Kind) *field
 	tag := sf.Tag
 	f.name, f.formerly, f.index = name, tag.Get("formerly"), sf.Index
 	f.doc, f.auto, f.example, f.required = tag.Get("doc"), tag.Get("auto"), tag.Get("example"), tag.Get("required")
-	f.replaces = tag.Get("replaces")
+	f.replaces, f.empty = tag.Get("replaces"), tag.Get("empty")
 	f.min, f.max, f.secret = tag.Get("min"), tag.Get("max"), tag.Get("secret") == "true"
 	if d, ok := tag.Lookup("default"); ok {
 		f.def = &d

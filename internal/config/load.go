@@ -27,7 +27,7 @@ func (f Format) Load(files []Text, env func(string) (string, bool), v any, compl
 		read = ReadFile
 	}
 	d := &File{expander: expander{env, read}, format: f,
-		at: map[string]position{}, bad: map[string]bool{}, hidden: map[string]bool{}}
+		at: map[string]position{}, bad: map[string]bool{}, hidden: map[string]bool{}, emptied: map[string]bool{}}
 	l := &Loaded{spec: f.spec(), hidden: d.hidden, value: reflect.ValueOf(v).Elem()}
 	all := texts{files: files}
 	d.source, l.file = &all, d

@@ -208,6 +208,11 @@ func (a Address) Host() string {
 	return host
 }
 
+// Loopback reports whether only this machine can connect to the address.
+func (a Address) Loopback() bool {
+	return a.Host() == "localhost" || net.ParseIP(a.Host()).IsLoopback()
+}
+
 // Form describes the syntax in words.
 func (Address) Form() string { return "host:port" }
 

@@ -25,7 +25,7 @@ type Config struct {
 	URL         string          `yaml:"url" required:"set the URL of the feed" secret:"true" example:"wss://feed.example.com" doc:"URL of the feed: wss:// or ws://."`
 	Subprotocol string          `yaml:"subprotocol" default:"" pattern:"^[A-Za-z0-9._+-]*$" form:"letters, digits and . _ + -" doc:"Subprotocol to request."`
 	Login       string          `yaml:"login" default:"" secret:"true" doc:"Text message to send first on each connection."`
-	Subscribe   string          `yaml:"subscribe" default:"" secret:"true" doc:"Text message to send after login."`
+	Subscribe   string          `yaml:"subscribe" default:"" secret:"true" empty:"allowed" doc:"Text message to send after login."`
 	Resume      ResumeConfig    `yaml:"resume" doc:"How the feed continues after the last stored message."`
 	AcceptLoss  bool            `yaml:"accept_loss" default:"false" example:"true" doc:"Accepts that messages are lost while twgd is disconnected; each loss is recorded as a gap. Required without resume. With resume, it applies when the token has expired."`
 	Keepalive   KeepaliveConfig `yaml:"keepalive" doc:"Detection of dead connections."`
@@ -45,7 +45,7 @@ type Config struct {
 type ResumeConfig struct {
 	Field       string `yaml:"field" default:"" doc:"Path of the token in a JSON message, such as seq or meta.cursor."`
 	Param       string `yaml:"param" default:"" doc:"Query parameter that takes the token."`
-	Message     string `yaml:"message" default:"" secret:"true" doc:"Alternative to param: a message that is sent instead of subscribe, with {token} replaced by the token as JSON."`
+	Message     string `yaml:"message" default:"" secret:"true" empty:"allowed" doc:"Alternative to param: a message that is sent instead of subscribe, with {token} replaced by the token as JSON."`
 	Consecutive bool   `yaml:"consecutive" default:"false" doc:"Set to true if tokens are integers that increase by one. Any other step is then recorded as a gap."`
 	Expired     []int  `yaml:"expired" doc:"HTTP statuses and close codes, besides status 410, with which the feed refuses an expired token."`
 }

@@ -1,0 +1,57 @@
+package config
+
+import (
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Values of the tag empty, which says whether a reference may leave a secret empty. A secret without
+// the tag is a credential that twgd sends. It may be left empty by an explicit default, ${NAME:-}, or
+// if twgd still logs in without it.
+const (
+	emptyAllowed = "allowed" // nothing is turned off
+	emptyRefused = "refused" // twgd checks others against the secret
+)
+
+// logins are the keys that make a connector log in, whether or not its token or password is empty.
+var logins = []string{"user", "username", "password", "token", "token_file", "oauth2", "sigv4"}
+
+// emptiedBy reports whether references in a scalar have left the secret f empty, without saying that
+// this is intended.
+func (f *field) emptiedBy(written, value string) bool {
+	switch {
+	case !f.secret || f.empty == emptyAllowed || written == value || strings.TrimSpace(value) != "":
+		return false
+	case f.empty == emptyRefused:
+		return true
+	}
+	return !strings.HasSuffix(written, ":-}")
+}
+
+// checkEmptied reports the secrets of a mapping that a reference has left empty. A file that is not
+// filled yet, or a misspelled variable in a template, must not turn authentication off.
+func (d *File) checkEmptied(f *field, v reflect.Value, path string) {
+	for _, c := range f.fields {
+		key, advice := join(path, c.name), ", or remove the key to go without authentication"
+		if !d.emptied[key] || c.empty != emptyRefused && slices.Contains(logins, c.name) && f.logsInWithout(c, v) {
+			continue
+		}
+		if c.required != "" {
+			advice = ""
+		}
+		d.Problem(key, Problem{Text: "the reference gives an empty secret; fill the file or variable" + advice})
+	}
+}
+
+// logsInWithout reports whether the mapping v has a login apart from its key secret.
+func (f *field) logsInWithout(secret *field, v reflect.Value) bool {
+	return slices.ContainsFunc(f.fields, func(c *field) bool {
+		if c.name == "url" {
+			u, err := url.Parse(c.in(v).String())
+			return err == nil && u.User != nil
+		}
+		return c != secret && slices.Contains(logins, c.name) && !c.in(v).IsZero()
+	})
+}
