@@ -74,6 +74,9 @@ func (s *Config) deliveryNotes() (out []string) {
 	note := func(format string, args ...any) {
 		out = append(out, "stream "+s.Name+": "+fmt.Sprintf(format, args...))
 	}
+	if advice := sources.Describe(s.Source.Options).Note; advice != "" {
+		note("%s", advice)
+	}
 	for _, k := range s.Sinks {
 		if r, ok := k.Options.(sinks.Relaxable); ok && k.relaxed {
 			note("sink %s is not durable: %s", k.Name, r.Relaxed())

@@ -16,6 +16,8 @@ type Description struct {
 	Identity string
 	// Endless says that the source cannot tell when it has read everything, as with a live feed.
 	Endless bool
+	// Note is advice on a valid configuration, which validate prints. It may be empty.
+	Note string
 	// Condition is what the origin must do for a replayable source to read every record, such as
 	// "the list grows only at its end". It may be empty.
 	Condition string

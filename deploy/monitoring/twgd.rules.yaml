@@ -53,6 +53,18 @@ groups:
           summary: The source deleted records of {{ $labels.topic }}/{{ $labels.partition }} before stream {{ $labels.stream }} read them
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrecordslost
 
+      # Senders retry the other statuses.
+      - alert: TwgdRequestsRefused
+        expr: |
+          sum without (instance, pod) (
+            increase(twg_source_refused_requests_total{status!~"408|429|503|Unavailable|DeadlineExceeded"}[1h]) > 0
+              or twg_source_refused_requests_total{status!~"408|429|503|Unavailable|DeadlineExceeded"} unless twg_source_refused_requests_total offset 1h
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: Stream {{ $labels.stream }} is refusing requests with status {{ $labels.status }}
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrequestsrefused
+
       - alert: TwgdRawFails
         expr: sum without (instance, pod) (rate(twg_raw_failures_total[5m])) > 0
         for: 5m

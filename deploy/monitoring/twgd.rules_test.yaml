@@ -95,3 +95,23 @@ tests:
               summary: Sink db of stream s has 2606 values that did not fit a column
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdmisfits
       - {eval_time: 98m, alertname: TwgdMisfits, exp_alerts: []}
+
+  - name: Refusals that senders do not retry, from the first one on each node
+    interval: 1m
+    input_series:
+      - {series: 'twg_source_refused_requests_total{stream="s", status="415", instance="a"}', values: "_x10 1x200 2x200"}
+      - {series: 'twg_source_refused_requests_total{stream="s", status="415", instance="b"}', values: "_x100 1x310"}
+      - {series: 'twg_source_refused_requests_total{stream="s", status="429", instance="a"}', values: "1+1x410"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: TwgdRequestsRefused, exp_alerts: []}
+      - eval_time: 12m
+        alertname: TwgdRequestsRefused
+        exp_alerts: &refused
+          - exp_labels: {severity: warning, stream: s, status: "415"}
+            exp_annotations:
+              summary: Stream s is refusing requests with status 415
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrequestsrefused
+      - {eval_time: 80m, alertname: TwgdRequestsRefused, exp_alerts: []}
+      - {eval_time: 102m, alertname: TwgdRequestsRefused, exp_alerts: *refused}
+      - {eval_time: 200m, alertname: TwgdRequestsRefused, exp_alerts: []}
+      - {eval_time: 213m, alertname: TwgdRequestsRefused, exp_alerts: *refused}

@@ -22,7 +22,7 @@ type Config struct {
 	Command string         `yaml:"command" default:"" doc:"Command descriptor for GetFlightInfo."`
 	Ticket  string         `yaml:"ticket" default:"" doc:"Ticket for a single DoGet, without GetFlightInfo."`
 
-	Token      config.Secret `yaml:"token" default:"" secret:"true" example:"#${file:/run/secrets/flight}" doc:"Bearer token that uploads must carry, or that is sent to the server. With listen and no token, anyone who can connect may write."`
+	Token      config.Secret `yaml:"token" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/flight}" doc:"Bearer token that uploads must carry, or that is sent to the server. With listen and no token, anyone who can connect may write."`
 	TLS        TLSConfig     `yaml:"tls" doc:"Encryption."`
 	Topic      string        `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the rows. If empty, the stream's name is used."`
 	Key        string        `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
@@ -88,7 +88,8 @@ func (c *Config) checkClient(report sources.Report) {
 // Describe implements sources.Described.
 func (c *Config) Describe() sources.Description {
 	if c.From == "" {
-		return push.Describe("flight", "app_metadata that the node remembers")
+		return push.Describe("flight", "app_metadata that the node remembers",
+			push.Access{Listen: c.Listen, Token: c.Token != "", TLS: c.TLS.CertFile != ""})
 	}
 	return sources.Description{Traits: sources.Traits{Kind: "flight", Replayable: true}}
 }

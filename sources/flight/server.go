@@ -1,6 +1,7 @@
 package flight
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/stream-arrow/twgd/sources"
@@ -28,11 +30,12 @@ const (
 
 // server implements push.Server.
 type server struct {
-	config  *Config
-	inbox   *push.Inbox
-	schemas *arrowipc.Schemas
-	uploads chan struct{} // one element for each call in progress
-	grpc    *grpc.Server
+	config   *Config
+	inbox    *push.Inbox
+	schemas  *arrowipc.Schemas
+	refusals *push.Refusals
+	uploads  chan struct{} // one element for each call in progress
+	grpc     *grpc.Server
 }
 
 func newServer(c *Config, deps sources.Deps, inbox *push.Inbox, config *tls.Config) *server {
@@ -47,11 +50,13 @@ func newServer(c *Config, deps sources.Deps, inbox *push.Inbox, config *tls.Conf
 	if config != nil {
 		options = append(options, grpc.Creds(credentials.NewTLS(config)))
 	}
-	s := &server{config: c, inbox: inbox, schemas: arrowipc.NewSchemas(deps), uploads: make(chan struct{}, c.MaxUploads), grpc: grpc.NewServer(options...)}
-	// Other methods are not registered, so gRPC refuses them without reading their messages.
+	s := &server{config: c, inbox: inbox, schemas: arrowipc.NewSchemas(deps), refusals: push.NewRefusals(deps), uploads: make(chan struct{}, c.MaxUploads)}
+	s.grpc = grpc.NewServer(append(options, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		return s.answer(stream, status.Error(codes.Unimplemented, "unsupported method; send records with DoPut"))
+	}))...)
 	s.grpc.RegisterService(&grpc.ServiceDesc{ServiceName: "arrow.flight.protocol.FlightService", Streams: []grpc.StreamDesc{{
 		StreamName: "DoPut", ClientStreams: true, ServerStreams: true,
-		Handler: func(_ any, stream grpc.ServerStream) error { return statusOf(s.doPut(stream)) },
+		Handler: func(_ any, stream grpc.ServerStream) error { return s.answer(stream, s.doPut(stream)) },
 	}}}, nil)
 	return s
 }
@@ -79,6 +84,16 @@ func (s *server) doPut(stream grpc.ServerStream) error {
 	return (&upload{stream: stream, inbox: s.inbox, decoder: decoder}).run()
 }
 
+// answer returns the status of a call, and notes a refusal. A client's own cancellation is none.
+func (s *server) answer(stream grpc.ServerStream, err error) error {
+	err = statusOf(err)
+	if code := status.Code(err); code != codes.OK && code != codes.Canceled {
+		client, _ := peer.FromContext(stream.Context())
+		s.refusals.Add(code.String(), client.Addr.String(), err)
+	}
+	return err
+}
+
 // statusOf uses Unavailable for everything that a client should retry.
 func statusOf(err error) error {
 	if _, ok := status.FromError(err); ok {
@@ -92,6 +107,8 @@ func statusOf(err error) error {
 		code = codes.AlreadyExists
 	case errors.Is(err, push.ErrUnknown), errors.Is(err, push.ErrStopping), errors.Is(err, push.ErrFull), errors.Is(err, arrowipc.ErrSchemaStore):
 		code = codes.Unavailable
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		code = status.FromContextError(err).Code()
 	}
 	return status.Error(code, err.Error())
 }

@@ -1,6 +1,7 @@
 package flight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,10 @@ func (u *upload) run() error {
 	err := u.awaitDurable(ctx, submitted, progress)
 	if err == nil {
 		err = refused
+	} else if ctx.Err() != nil { // gRPC ends the call itself if a message is too large, and that is the cause
+		for range submitted {
+		}
+		err = cmp.Or(refused, err)
 	}
 	cancel()
 	close(progress)

@@ -136,6 +136,26 @@ func TestRefusedUploads(t *testing.T) {
 	first.succeeds()
 	second.write("", large).fails(codes.ResourceExhausted, "larger than max")
 	holds(t, raw, "1 2 3")
+	raw.AwaitCounts(t, map[string]int{"Unauthenticated": 1, "ResourceExhausted": 2, "InvalidArgument": 1, "Unavailable": 1})
+}
+
+func TestRefusalsAreCountedByTheirCause(t *testing.T) {
+	raw := new(pushtest.Raw)
+	raw.Run(t, serverConfig().New)
+	raw.Stall()
+	c := put(t, raw, "s3cret").write("", pushtest.Batch("x", 1))
+	raw.AwaitWaiting(t, 1)
+	c.write("", pushtest.Batch(strings.Repeat("x", 200<<10), 2)).fails(codes.ResourceExhausted, "larger than max")
+
+	conn, err := grpc.NewClient("passthrough:///"+raw.Address(t), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := pb.NewFlightServiceClient(conn).GetFlightInfo(t.Context(), &pb.FlightDescriptor{}); status.Code(err) != codes.Unimplemented {
+		t.Errorf("GetFlightInfo: %v", err)
+	}
+	raw.AwaitCounts(t, map[string]int{"ResourceExhausted": 1, "Unimplemented": 1})
 }
 
 func TestCheck(t *testing.T) {

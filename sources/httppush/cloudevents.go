@@ -2,6 +2,7 @@ package httppush
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -19,15 +20,25 @@ import (
 	"github.com/stream-arrow/twgd/sources/internal/push"
 )
 
-// addEvent adds a CloudEvent in the JSON event format. The whole event is the record's value.
-func (in input) addEvent(event []byte) error {
-	var required [4][]byte
-	for i, name := range [...]string{"source", "id", "type", "specversion"} {
-		if required[i] = keyfield.Of(event, name); len(required[i]) == 0 {
-			return fmt.Errorf("the CloudEvent lacks the required attribute %s", name)
-		}
+// structuredEvents adds a CloudEvent or a batch. It fails if no event has the required attributes.
+func structuredEvents(_ context.Context, in input) error {
+	var incomplete error
+	var complete bool
+	err := eachObject(in.body, func(event []byte, invalid error) error {
+		r, err := in.eventRecord(event)
+		incomplete, complete = cmp.Or(incomplete, err), complete || err == nil
+		return in.add(marked(r, cmp.Or(invalid, err)))
+	})
+	if err == nil && !complete {
+		return incomplete
 	}
-	r := sources.Record{Value: event, Headers: []sources.Header{push.RecordIdentity(string(required[0]), string(required[1]))}}
+	return err
+}
+
+// eventRecord converts a CloudEvent in the JSON event format. The whole event is the record's value.
+// Beside an error, it returns a record without an identity.
+func (in input) eventRecord(event []byte) (sources.Record, error) {
+	r := sources.Record{Value: event}
 	if in.key != "" {
 		if r.Key = keyfield.Of(keyfield.Of(event, "data"), in.key); r.Key == nil {
 			r.Key = keyfield.Of(event, in.key)
@@ -36,7 +47,14 @@ func (in input) addEvent(event []byte) error {
 	if parent := keyfield.Of(event, headerTrace); parent != nil && traceparent.Match(parent) {
 		r.Headers = append(r.Headers, sources.Header{Key: headerTrace, Value: parent})
 	}
-	return in.add(r)
+	var required [4][]byte
+	for i, name := range [...]string{"source", "id", "type", "specversion"} {
+		if required[i] = keyfield.Of(event, name); len(required[i]) == 0 {
+			return r, fmt.Errorf("the CloudEvent lacks the required attribute %s", name)
+		}
+	}
+	r.Headers = slices.Insert(r.Headers, 0, push.RecordIdentity(string(required[0]), string(required[1])))
+	return r, nil
 }
 
 // binaryEvent converts the binary content mode to the JSON event format, so that all modes give the
@@ -53,12 +71,17 @@ func binaryEvent(_ context.Context, in input) error {
 		}
 		event = append(event, ',')
 	}
+	var invalid error
 	if len(in.body) == 0 {
 		event = bytes.TrimSuffix(event, []byte(","))
-	} else if event, err = appendData(event, mediaType(attributes["datacontenttype"]), in.body); err != nil {
+	} else if event, invalid = appendData(event, mediaType(attributes["datacontenttype"]), in.body); event == nil {
+		return invalid
+	}
+	r, err := in.eventRecord(append(event, '}'))
+	if err != nil {
 		return err
 	}
-	return in.addEvent(append(event, '}'))
+	return in.add(marked(r, invalid))
 }
 
 func attributesOf(h http.Header) (map[string]string, error) {
@@ -90,16 +113,17 @@ func headerValue(value string) string {
 	return value
 }
 
-func appendData(event []byte, media string, body []byte) ([]byte, error) {
-	var s scanner
-	s.reset(bytes.TrimPrefix(body, []byte(byteOrderMark)), 1)
+// appendData returns the event beside an error if its data is nearly valid JSON, and nil if it is malformed.
+func appendData(event []byte, media string, body []byte) (_ []byte, invalid error) {
+	r := newRecords(body, nil)
 	switch {
-	case isJSON(media), media == "" && jsontext.Value(s.text).IsValid(): // some SDKs omit the type of JSON data
-		value, err := s.decoder.ReadValue()
-		if err != nil {
-			return nil, s.malformed(err)
+	case isJSON(media), media == "" && jsontext.Value(r.body).IsValid(): // some SDKs omit the type of JSON data
+		if offset, err := r.check(r.body, false); err != nil {
+			if invalid = r.at(offset, err); !r.nearlyValid(r.body) {
+				return nil, invalid
+			}
 		}
-		return append(append(event, `"data":`...), value...), s.end("a CloudEvent has one value as its data")
+		return append(append(event, `"data":`...), bytes.Trim(r.body, space)...), invalid
 	case strings.HasPrefix(media, "text/") && utf8.Valid(body):
 		return jsontext.AppendQuote(append(event, `"data":`...), body)
 	}

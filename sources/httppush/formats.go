@@ -35,7 +35,7 @@ func isJSON(media string) bool {
 func formatOf(h http.Header) (format, error) {
 	switch media := mediaType(h.Get("Content-Type")); {
 	case media == "application/cloudevents+json", media == "application/cloudevents-batch+json":
-		return func(_ context.Context, in input) error { return eachObject(in.body, in.addEvent) }, nil
+		return structuredEvents, nil
 	case h.Get("Ce-Specversion") != "":
 		return binaryEvent, nil
 	case isJSON(media):
@@ -50,6 +50,14 @@ func formatOf(h http.Header) (format, error) {
 	}
 }
 
-func (in input) addObject(object []byte) error {
-	return in.add(sources.Record{Key: keyfield.Of(object, in.key), Value: object})
+func (in input) addObject(object []byte, invalid error) error {
+	return in.add(marked(sources.Record{Key: keyfield.Of(object, in.key), Value: object}, invalid))
+}
+
+// marked makes typed sinks reject a record, unless invalid is nil.
+func marked(r sources.Record, invalid error) sources.Record {
+	if invalid != nil {
+		r.Headers = append(r.Headers, sources.Header{Key: sources.HeaderInvalid, Value: []byte(invalid.Error())})
+	}
+	return r
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// FuzzFormats checks with encoding/json that only objects are accepted, and that none is dropped.
+// FuzzFormats checks with encoding/json that only objects count as valid, and that no record is dropped.
 func FuzzFormats(f *testing.F) {
-	for _, body := range []string{`{"id":1}`, `[{"a":[1]}, {}]`, "{}\n{}\r\n", `[{},]`, `{"id":"a","source":"s","type":"t","specversion":"1.0"}`} {
+	for _, body := range []string{`{"id":1}`, `[{"a":[1]}, {}]`, "{}\n{}\r\n", `[{},]`, `[{"a":NaN},"]",{}]`, `{"id":"a","source":"s","type":"t","specversion":"1.0"}`} {
 		f.Add([]byte(body), `"a%20\"b"`)
 	}
 	f.Fuzz(func(t *testing.T, body []byte, id string) {
@@ -19,7 +19,7 @@ func FuzzFormats(f *testing.F) {
 			format, _ := formatOf(h)
 			err := format(t.Context(), input{header: h, body: body, key: "id", add: func(r sources.Record) error {
 				// The envelope of a binary event adds a level, which may exceed the depth that encoding/json allows.
-				if n++; r.Value[0] != '{' || !json.Valid(r.Value) && len(body) < 10_000 {
+				if n++; r.Header(sources.HeaderInvalid) == nil && (r.Value[0] != '{' || !json.Valid(r.Value) && len(body) < 10_000) {
 					t.Fatalf("%v accepted %q", h, r.Value)
 				}
 				return nil
@@ -28,7 +28,7 @@ func FuzzFormats(f *testing.F) {
 		}
 		text := bytes.TrimPrefix(body, []byte(byteOrderMark))
 		var array []json.RawMessage
-		if n, ok := parse(http.Header{"Content-Type": {"application/json"}}); ok && (!json.Valid(text) || json.Unmarshal(text, &array) == nil && len(array) != n) {
+		if n, ok := parse(http.Header{"Content-Type": {"application/json"}}); ok && json.Unmarshal(text, &array) == nil && len(array) != n {
 			t.Fatalf("accepted as %d records", n)
 		}
 		parse(http.Header{"Content-Type": {"application/x-ndjson"}})

@@ -2,6 +2,7 @@ package httppush
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,108 +15,170 @@ const (
 	space         = " \t\r\n"
 )
 
-// scanner validates JSON, and finds values without copying them.
+// visitor receives a record's text. If invalid is not nil, it says why that is not a JSON object. An
+// error ends the request.
+type visitor func(text []byte, invalid error) error
+
+// scanner validates JSON without copying it.
 type scanner struct {
-	text      []byte
-	firstLine int
-	buffer    bytes.Buffer
-	decoder   jsontext.Decoder
+	buffer  bytes.Buffer
+	decoder jsontext.Decoder
 }
 
-func (s *scanner) reset(text []byte, firstLine int) {
-	s.text, s.firstLine, s.buffer = text, firstLine, *bytes.NewBuffer(text)
-	s.decoder.Reset(&s.buffer, jsontext.AllowDuplicateNames(true))
-}
-
-// at puts the line and column of an offset before an error.
-func (s *scanner) at(offset int, err error) error {
-	before := s.text[:min(offset, len(s.text))]
-	line, column := s.firstLine+bytes.Count(before, []byte("\n")), len(before)-bytes.LastIndexByte(before, '\n')
-	return fmt.Errorf("line %d, column %d: %w", line, column, err)
-}
-
-func (s *scanner) malformed(err error) error {
-	offset := len(s.text)
-	if syntax := (*jsontext.SyntacticError)(nil); errors.As(err, &syntax) {
-		offset, err = int(syntax.ByteOffset), syntax.Err
+// check returns the offset and cause of the first mistake in a text that should be one value.
+func (s *scanner) check(text []byte, lenient bool) (offset int, err error) {
+	s.buffer = *bytes.NewBuffer(text)
+	s.decoder.Reset(&s.buffer, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(lenient))
+	if _, err = s.decoder.ReadValue(); err == nil {
+		if rest := bytes.TrimLeft(text[s.decoder.InputOffset():], space); len(rest) > 0 {
+			return len(text) - len(rest), errors.New("unexpected data after the JSON value; send several records as an array, or on separate lines as application/x-ndjson")
+		}
+		return 0, nil
+	}
+	offset = len(text)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		offset, err = min(int(syntax.ByteOffset), offset), syntax.Err
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errors.New("unexpected end of JSON")
 	}
-	return s.at(offset, err)
+	return offset, err
 }
 
-// object passes the next value to f, if it is an object.
-func (s *scanner) object(f func([]byte) error) error {
-	value, err := s.decoder.ReadValue()
-	if err != nil {
-		return s.malformed(err)
+// nearlyValid reports whether a text has only the mistakes that common encoders make: invalid UTF-8,
+// unpaired surrogates, NaN and Infinity.
+func (s *scanner) nearlyValid(text []byte) bool {
+	for _, number := range []string{"NaN", "Infinity"} {
+		if bytes.Contains(text, []byte(number)) {
+			text = bytes.ReplaceAll(text, []byte(number), []byte("0"))
+		}
 	}
-	end := int(s.decoder.InputOffset())
-	start := end - len(value)
-	if value.Kind() != '{' {
-		return s.at(start, errors.New("a record must be a JSON object"))
-	}
-	if err := f(s.text[start:end:end]); err != nil {
-		return s.at(start, err)
-	}
-	return nil
+	_, err := s.check(text, true)
+	return err == nil
 }
 
-// end fails with the advice if more than white space remains.
-func (s *scanner) end(advice string) error {
-	if rest := bytes.TrimLeft(s.text[s.decoder.InputOffset():], space); len(rest) > 0 {
-		return s.at(len(s.text)-len(rest), errors.New("unexpected data after the JSON value; "+advice))
-	}
-	return nil
+// records passes the records of a body to a visitor, including invalid ones, so that one of them does not
+// cost a sender its batch.
+type records struct {
+	scanner
+	body  []byte
+	visit visitor
+
+	counted, lines, lineStart int // line breaks in body[:counted], and the offset after the last
+
+	first  error // of the invalid records
+	usable bool  // some record is at least nearly a JSON object
 }
 
-// eachObject calls f with a body that is an object, or with each object of an array.
-func eachObject(body []byte, f func([]byte) error) error {
-	var s scanner
-	s.reset(bytes.TrimPrefix(body, []byte(byteOrderMark)), 1)
-	read := s.object
-	if bytes.HasPrefix(bytes.TrimLeft(s.text, space), []byte("[")) {
-		read = s.array
-	}
-	if err := read(f); err != nil {
-		return err
-	}
-	return s.end("send several records as an array, or as application/x-ndjson")
+func newRecords(body []byte, visit visitor) *records {
+	return &records{body: bytes.TrimPrefix(body, []byte(byteOrderMark)), visit: visit}
 }
 
-func (s *scanner) array(f func([]byte) error) error {
-	_, err := s.decoder.ReadToken()
-	for err == nil && s.decoder.PeekKind() != ']' {
-		if err := s.object(f); err != nil {
+// at puts the line and column of an offset before an error. Offsets must not decrease.
+func (r *records) at(offset int, err error) error {
+	more := r.body[r.counted:offset]
+	if last := bytes.LastIndexByte(more, '\n'); last >= 0 {
+		r.lines, r.lineStart = r.lines+bytes.Count(more, []byte("\n")), r.counted+last+1
+	}
+	r.counted = offset
+	return fmt.Errorf("line %d, column %d: %w", r.lines+1, offset-r.lineStart+1, err)
+}
+
+// add visits body[from:to], without the white space around it.
+func (r *records) add(from, to int) error {
+	from = to - len(bytes.TrimLeft(r.body[from:to], space))
+	to = from + len(bytes.TrimRight(r.body[from:to], space))
+	text := r.body[from:to:to]
+	offset, invalid := r.check(text, false)
+	object := bytes.HasPrefix(text, []byte("{"))
+	if invalid == nil && !object {
+		invalid = errors.New("a record must be a JSON object")
+	}
+	r.usable = r.usable || object && (invalid == nil || r.nearlyValid(text))
+	if invalid != nil {
+		invalid = r.at(from+offset, invalid)
+		r.first = cmp.Or(r.first, invalid)
+	}
+	return r.visit(text, invalid)
+}
+
+// end refuses a body without any usable record. It is probably in another format, and its sender should
+// be told.
+func (r *records) end() error {
+	if r.usable {
+		return nil
+	}
+	return r.first
+}
+
+// eachObject visits a body that is an object, or each element of an array.
+func eachObject(body []byte, visit visitor) error {
+	r := newRecords(body, visit)
+	var err error
+	if rest := bytes.TrimLeft(r.body, space); bytes.HasPrefix(rest, []byte("[")) {
+		err = r.array(len(r.body) - len(rest) + 1)
+	} else {
+		err = r.add(0, len(r.body))
+	}
+	return cmp.Or(err, r.end())
+}
+
+// array visits the elements from an offset on. It fails if it cannot tell them apart.
+func (r *records) array(from int) error {
+	for first := true; ; first = false {
+		to := from + elementEnd(r.body[from:])
+		if to == len(r.body) || r.body[to] == '}' {
+			break
+		}
+		last := r.body[to] == ']'
+		blank := len(bytes.TrimLeft(r.body[from:to], space)) == 0
+		if blank && !(first && last) || last && len(bytes.TrimLeft(r.body[to+1:], space)) > 0 {
+			break
+		}
+		if blank {
+			return nil
+		}
+		if err := r.add(from, to); err != nil || last {
 			return err
 		}
+		from = to + 1
 	}
-	if err == nil {
-		_, err = s.decoder.ReadToken()
-	}
-	if err != nil {
-		return s.malformed(err)
-	}
-	return nil
+	r.counted, r.lines, r.lineStart = 0, 0, 0
+	return r.at(r.check(r.body, false))
 }
 
-// eachLine calls f with the object on each line that is not blank.
-func eachLine(body []byte, f func([]byte) error) error {
-	var s scanner
-	number := 0
-	for line := range bytes.Lines(bytes.TrimPrefix(body, []byte(byteOrderMark))) {
-		number++
-		if line = bytes.TrimRight(line, space); len(line) == 0 {
-			continue
-		}
-		s.reset(line, number)
-		if err := s.object(f); err != nil {
-			return err
-		}
-		if err := s.end("put each record on its own line"); err != nil {
-			return err
+// elementEnd returns the offset of the first comma or closing bracket outside strings and nested values,
+// or else the length of the text.
+func elementEnd(text []byte) int {
+	depth, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			depth++
+		case depth == 0 && (c == ',' || c == '}' || c == ']'):
+			return i
+		case c == '}' || c == ']':
+			depth--
 		}
 	}
-	return nil
+	return len(text)
+}
+
+// eachLine visits each line that is not blank.
+func eachLine(body []byte, visit visitor) error {
+	r, from := newRecords(body, visit), 0
+	for line := range bytes.Lines(r.body) {
+		if len(bytes.TrimLeft(line, space)) > 0 {
+			if err := r.add(from, from+len(line)); err != nil {
+				return err
+			}
+		}
+		from += len(line)
+	}
+	return r.end()
 }

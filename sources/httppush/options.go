@@ -16,7 +16,7 @@ import (
 // Config is the section source.http of a stream's configuration. Package config explains the tags.
 type Config struct {
 	Listen     config.Address  `yaml:"listen" required:"set the address to listen on" example:"127.0.0.1:8080" doc:"Address on which every node accepts POST /."`
-	Token      config.Secret   `yaml:"token" default:"" secret:"true" example:"#${file:/run/secrets/ingest}" doc:"Bearer token that requests must carry. If empty, anyone who can connect may write."`
+	Token      config.Secret   `yaml:"token" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/ingest}" doc:"Bearer token that requests must carry. If empty, anyone who can connect may write."`
 	TLS        TLSConfig       `yaml:"tls" doc:"Encryption."`
 	Topic      string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the posted records. If empty, the stream's name is used."`
 	Key        string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by. For a CloudEvent, a field of its data or else an attribute."`
@@ -45,7 +45,8 @@ func (c *Config) Check(report sources.Report) {
 
 // Describe implements sources.Described.
 func (c *Config) Describe() sources.Description {
-	return push.Describe("http", "an Idempotency-Key or CloudEvents id that the node remembers")
+	return push.Describe("http", "an Idempotency-Key or CloudEvents id that the node remembers",
+		push.Access{Listen: c.Listen, Token: c.Token != "", TLS: c.TLS.CertFile != ""})
 }
 
 // Reads implements sources.Config.

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,14 +30,15 @@ const (
 
 // server implements push.Server.
 type server struct {
-	config  *Config
-	inbox   *push.Inbox
-	schemas *arrowipc.Schemas
-	http    http.Server
+	config   *Config
+	inbox    *push.Inbox
+	schemas  *arrowipc.Schemas
+	refusals *push.Refusals
+	http     http.Server
 }
 
 func newServer(c *Config, deps sources.Deps, inbox *push.Inbox, config *tls.Config) *server {
-	s := &server{config: c, inbox: inbox, schemas: arrowipc.NewSchemas(deps)}
+	s := &server{config: c, inbox: inbox, schemas: arrowipc.NewSchemas(deps), refusals: push.NewRefusals(deps)}
 	log := slog.DiscardHandler
 	if deps.Log != nil {
 		log = deps.Log.Handler()
@@ -100,6 +102,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	status := statusOf(err)
+	s.refusals.Add(strconv.Itoa(status), r.RemoteAddr, err)
 	switch status {
 	case http.StatusUnauthorized:
 		w.Header().Set("WWW-Authenticate", "Bearer")

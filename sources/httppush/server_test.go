@@ -15,6 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/internal/push"
 	"github.com/stream-arrow/twgd/sources/internal/pushtest"
 )
@@ -115,14 +116,16 @@ func TestRefusedRequestsStoreNothing(t *testing.T) {
 	const limit = 32 << 10
 	half := pushtest.Batch(strings.Repeat("x", limit/2), 1)
 	arrow := string(pushtest.Stream(nil, pushtest.Batch("x", 1), pushtest.Batch("x", 2)))
-	r.post(`400 {"error":"line 3, column 8: unexpected end of JSON"}`, "{}\n\n{\"id\":1\n{}", asLines)
-	r.post(`400 {"error":"line 1, column 4: unexpected data after the JSON value; put each`, "{} {}", asLines)
-	r.post(`400 {"error":"line 2, column 8: invalid character 'x'`, "[{},\n{\"id\": x}]", asJSON)
-	r.post(`400 {"error":"line 1, column 6: a record must be a JSON object`, "[{}, 1]", asJSON)
+	r.post(`400 {"error":"line 3, column 8: unexpected end of JSON"}`, "\n\n{\"id\":1\n}", asLines)
+	r.post(`400 {"error":"line 1, column 4: unexpected data after the JSON value; send several`, "{} {}", asLines)
+	r.post(`400 {"error":"line 2, column 8: invalid character 'x'`, "[\n{\"id\": x}]", asJSON)
+	r.post(`400 {"error":"line 1, column 2: a record must be a JSON object`, "[0, 1]", asJSON)
 	r.post(`400 {"error":"line 1, column 4: unexpected end`, "[{}", asJSON)
 	r.post(`400 {"error":"line 1, column 1: unexpected end`, "", asJSON)
 	r.post(`400 {"error":"line 2, column 1: unexpected data after the JSON value; send several`, "{}\n{}", asJSON)
-	r.post(`400 {"error":"line 1, column 7: invalid UTF-8`, "{\"a\":\"\xff\"}", asJSON)
+	r.post(`400 {"error":"line 1, column 5: invalid character ']'`, "[{},]", asJSON)
+	r.post(`400 {"error":"line 1, column 6: unexpected data`, "[{}] [{}]", asJSON)
+	r.post(`400 {"error":"line 1, column 14: unexpected end`, `[{},{"a":"x}]`, asJSON)
 	r.post(`400 {"error":"reading the body: unexpected EOF`, strings.TrimSuffix(compressed("{}\n"), "\x00"), asLines, gzipped)
 	r.post(`400 {"error":"message 3: truncated`, arrow[:len(arrow)-20], asArrow)
 	r.post(`413 {"error":"the request is too large: the limit is 32768 bytes`, padded(limit+1), asJSON)
@@ -143,6 +146,43 @@ func TestRefusedRequestsStoreNothing(t *testing.T) {
 	r.post(`200`, padded(limit), asJSON)
 	r.post(`200`, compressed(padded(limit)), asJSON, gzipped)
 	r.holds("1 1")
+	r.AwaitCounts(t, map[string]int{"400": 12, "404": 1, "405": 1, "413": 5, "415": 2})
+}
+
+func TestInvalidRecordsAreStoredWithTheOthers(t *testing.T) {
+	for _, odd := range []string{`{"id":2,"a":"cut \ud83d"}`, "{\"id\":2,\"a\":\"caf\xe9\"}", `{"id":2,"a":[NaN,-Infinity]}`} {
+		r := start(t, testConfig())
+		r.post(`200 {"stored":3,"duplicates":0,"invalid":1}`, "{\"id\":1}\n"+odd+"\r\n{\"id\":3}", asLines)
+		r.post(`200 {"stored":3,"duplicates":0,"invalid":1}`, "[{\"id\":1,\"a\":\"\\\"],\"},\n"+odd+` , {"id":3}]`, asJSON)
+		r.post(`200 {"stored":1,"duplicates":0,"invalid":1}`, "\n"+odd, asJSON)
+		r.holds("1 2 3 1 2 3 2")
+		for i, record := range r.Records() {
+			why := string(record.Header(sources.HeaderInvalid))
+			if isOdd := string(record.Key) == "2"; isOdd != strings.HasPrefix(why, "line 2, column 1") || isOdd != (string(record.Value) == odd) {
+				t.Errorf("record %d is %q, and invalid because %q", i, record.Value, why)
+			}
+		}
+		r.post(`200 {"stored":1,"duplicates":0,"invalid":1}`, odd, asJSON, "ce-specversion: 1.0", "ce-source: /s", "ce-type: t", "ce-id: a")
+		r.holds("1 2 3 1 2 3 2 2")
+	}
+	r := start(t, testConfig())
+	r.post(`200 {"stored":4,"duplicates":0,"invalid":3}`, "{\"id\":\n7\n{} {}\n{}", asLines)
+	r.post(`200 {"stored":3,"duplicates":0,"invalid":2}`, `[null, {"id": x}, {}]`, asJSON)
+}
+
+func TestNotesOnWhoCanWrite(t *testing.T) {
+	for _, c := range []struct {
+		Config
+		want string
+	}{
+		{Config{Listen: "127.0.0.1:1"}, ""}, {Config{Listen: "localhost:1", Token: "t"}, ""}, {Config{Listen: "[::1]:1"}, ""},
+		{Config{Listen: "0.0.0.0:1"}, "source.http.token"}, {Config{Listen: ":1", TLS: TLSConfig{CertFile: "c"}}, "source.http.token"},
+		{Config{Listen: ":1", Token: "t"}, "source.http.tls"}, {Config{Listen: ":1", Token: "t", TLS: TLSConfig{CertFile: "c"}}, ""},
+	} {
+		if _, got, _ := strings.Cut(c.Describe().Note, ": set "); got != c.want {
+			t.Errorf("%+v: %s", c.Config, c.Describe().Note)
+		}
+	}
 }
 
 func TestToken(t *testing.T) {
@@ -166,7 +206,7 @@ func TestCloudEvents(t *testing.T) {
 	r.post(`200 {"stored":1`, event("/s", "a"), asEvent)
 	r.post(`200 {"stored":0,"duplicates":1}`, "", binary("a")...)
 	r.post(`200 {"stored":2,"duplicates":1}`, "["+event("/s", "a")+","+event("/other", "a")+","+event("/s", "b")+"]", asEvents)
-	r.post(`400 {"error":"line 2, column 1: the CloudEvent lacks the required attribute source`, "["+event("/s", "c")+",\n"+event("", "d")+"]", asEvents)
+	r.post(`400 {"error":"the CloudEvent lacks the required attribute source`, "["+event("", "c")+",\n"+event("", "d")+"]", asEvents)
 	r.post(`400 {"error":"line 1, column 2: unexpected end`, "{", binary("c", asJSON)...)
 	r.post(`400 {"error":"line 1, column 2: unexpected data`, `1,"id":"x"`, binary("c", asJSON)...)
 	r.post("200", `{"id": 7}`, binary("c", asJSON, "ce-subject: caf%C3%A9")...)
@@ -184,6 +224,8 @@ func TestCloudEvents(t *testing.T) {
 			t.Errorf("stored %s, want %s", got, want)
 		}
 	}
+	r.post(`200 {"stored":2,"duplicates":0,"invalid":1}`, "["+event("/s", "f")+","+event("", "g")+"]", asEvents)
+	r.AwaitCounts(t, map[string]int{"400": 3, "repeats": 2})
 }
 
 func TestTraceparentIsKept(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
 	"github.com/stream-arrow/twgd/sources"
@@ -45,9 +46,23 @@ type Options struct {
 	NewServer func(inbox *Inbox, config *tls.Config) Server
 }
 
+// Access says who can reach a listener.
+type Access struct {
+	Listen     config.Address
+	Token, TLS bool
+}
+
 // Describe returns the description of a listening source. identity names what marks a retry.
-func Describe(kind, identity string) sources.Description {
-	return sources.Description{Traits: sources.Traits{Kind: kind, Prompt: true}, Position: sources.PositionInSender, Identity: identity}
+func Describe(kind, identity string, access Access) sources.Description {
+	d := sources.Description{Traits: sources.Traits{Kind: kind, Prompt: true}, Position: sources.PositionInSender, Identity: identity}
+	switch {
+	case access.Listen.Loopback():
+	case !access.Token:
+		d.Note = fmt.Sprintf("source.%s.listen is reachable from other machines, and anyone can write records: set source.%[1]s.token", kind)
+	case !access.TLS:
+		d.Note = fmt.Sprintf("source.%s.token is sent unencrypted: set source.%[1]s.tls", kind)
+	}
+	return d
 }
 
 // New returns the source. It binds the address when it is opened.
@@ -141,7 +156,7 @@ func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (dr
 	if err != nil {
 		return nil, fmt.Errorf("reading recent request identities from raw: %w", err)
 	}
-	return &reader{inbox: o.inbox, seen: seen}, nil
+	return &reader{deps: o.deps, inbox: o.inbox, seen: seen}, nil
 }
 
 func (o *origin) Close() error {
@@ -155,6 +170,7 @@ func (o *origin) Close() error {
 
 // reader implements driver.Reader. It is the only place that decides what is a retry.
 type reader struct {
+	deps  sources.Deps
 	inbox *Inbox
 	seen  *identities
 	idle  bool // the previous piece had End
@@ -169,6 +185,11 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 	records, refusal := r.seen.admit(request.records, request.identity)
 	result := Result{Stored: len(records), Duplicates: len(request.records) - len(records)}
 	piece := driver.Piece{Records: records, End: !more}
+	for i := range records {
+		if records[i].Header(sources.HeaderInvalid) != nil {
+			result.Invalid++
+		}
+	}
 	if len(records) > 0 {
 		piece.Cursor = r.seen.cursor()
 	}
@@ -180,6 +201,9 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		case refusal != nil:
 			request.finish(Result{}, refusal)
 		default:
+			if result.Duplicates > 0 {
+				r.deps.Count(sources.CountRepeats, "", result.Duplicates)
+			}
 			request.finish(result, nil)
 		}
 	}

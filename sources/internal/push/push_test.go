@@ -23,7 +23,7 @@ func (s idleServer) Serve(l net.Listener) error { <-s; return l.Close() }
 func (s idleServer) Stop()                      { close(s) }
 
 func options(window Window, serving func(*Inbox)) Options {
-	return Options{Description: Describe("test", ""), Listen: "127.0.0.1:0", Buffer: 64 << 10, Window: window,
+	return Options{Description: Describe("test", "", Access{}), Listen: "127.0.0.1:0", Buffer: 64 << 10, Window: window,
 		NewServer: func(inbox *Inbox, _ *tls.Config) Server { serving(inbox); return make(idleServer) }}
 }
 

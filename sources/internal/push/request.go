@@ -40,7 +40,8 @@ type Request struct {
 // Result counts the records of an acknowledged request.
 type Result struct {
 	Stored     int `json:"stored"`
-	Duplicates int `json:"duplicates"` // stored by an earlier request
+	Duplicates int `json:"duplicates"`        // stored by an earlier request
+	Invalid    int `json:"invalid,omitempty"` // among the stored ones; typed sinks reject them
 }
 
 // Reserve accounts for n bytes that the request is about to use.

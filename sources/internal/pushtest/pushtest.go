@@ -4,7 +4,9 @@ package pushtest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +35,9 @@ type Raw struct {
 	records []sources.Record
 	start   sources.Start
 	scanned int
+
+	counting sync.Mutex // a source also counts during Commit, which holds mu
+	counts   map[string]int
 }
 
 // Run starts a source, and returns a function that closes it.
@@ -40,6 +45,7 @@ func (r *Raw) Run(t *testing.T, newSource func(sources.Deps) (sources.Source, er
 	t.Helper()
 	deps := r.Deps()
 	deps.Slot, deps.Recent, deps.Log = 3, r.recent, slog.New(slog.NewTextHandler((*addressLog)(r), nil))
+	deps.Counters = r.count
 	source, err := newSource(deps)
 	if err != nil {
 		t.Fatal(err)
@@ -64,6 +70,28 @@ func (r *Raw) locked(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f()
+}
+
+func (r *Raw) count(c sources.Counter, label string, n int) {
+	if c == sources.CountRepeats {
+		label = "repeats"
+	}
+	r.counting.Lock()
+	defer r.counting.Unlock()
+	if r.counts == nil {
+		r.counts = map[string]int{}
+	}
+	r.counts[label] += n
+}
+
+// AwaitCounts waits until the refusals by status, and the repeats, are exactly these.
+func (r *Raw) AwaitCounts(t *testing.T, want map[string]int) {
+	t.Helper()
+	r.await(t, fmt.Sprint("the counts ", want), func() bool {
+		r.counting.Lock()
+		defer r.counting.Unlock()
+		return maps.Equal(r.counts, want)
+	})
 }
 
 func (r *Raw) gate(context.Context, sources.Partition, func(context.Context) (int64, error)) (s sources.Start, _ error) {
