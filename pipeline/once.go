@@ -27,6 +27,7 @@ type LoadProgress struct {
 	stored  bool   // raw has everything
 	waiting string // an outage, or what else the stream waits for
 	blocked string // what needs an operator
+	halted  error  // why the source cannot be read to its end; the load then finishes what precedes it
 	endless string // why the source's end is unknown; new records are then no progress
 }
 
@@ -60,6 +61,10 @@ func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (Load
 	var stall stallWatch
 	for {
 		p := s.loadProgress(ctx, &ends)
+		if p.Done && p.halted != nil {
+			p.Done = false
+			return p, fmt.Errorf("stream %s: %w", s.cfg.Name, p.halted)
+		}
 		if p.Done {
 			st := s.Status() // raw may have stored its last records while the progress was gathered
 			p.Records, p.Gaps = st.records, st.gaps
@@ -100,6 +105,11 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		var err error
 		if *ends, err = s.finalEnds(ctx, o); err != nil {
 			p.endless = err.Error()
+		}
+	}
+	if halting, ok := o.source.(sources.Halting); ok && *ends == nil {
+		if at, cause := halting.Halted(); cause != nil {
+			ends, p.halted = &at, cause // only for this call, since the source still retries
 		}
 	}
 	assigned := o.intake.Assigned(ctx)
