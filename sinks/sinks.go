@@ -158,6 +158,8 @@ type Reject struct {
 	// truncated.
 	Record *record.Record
 	Whole  Whole // sizes before Record was truncated; zero if it was not
+	// Unparsed says that the source has marked the record as invalid, so no setting of a sink can help.
+	Unparsed bool
 }
 
 // Why returns what tells the reason of a reject from others: if the sink itself has rejected the

@@ -49,6 +49,10 @@ type tally struct {
 	passed  int    // other records, which a derived table has filtered out or rejected
 }
 
+// mayBlock reports whether a reject counts toward blocking its topic. The user's own rules may reject
+// everything, and a record that its source could not parse would wait in vain.
+func mayBlock(r *sinks.Reject) bool { return r.Reason != sinks.ReasonQuality && !r.Unparsed }
+
 func (t *tally) take(s sifted) {
 	t.passed += s.passed
 	if s.rows.Index() == nil {
@@ -59,7 +63,7 @@ func (t *tally) take(s sifted) {
 		}
 	}
 	for i := range s.rejects {
-		if s.rejects[i].Reason != sinks.ReasonQuality {
+		if mayBlock(&s.rejects[i]) {
 			t.records++
 		}
 	}
@@ -129,7 +133,7 @@ func (e *refusedTopic) Error() string { return e.text }
 func (l *Lane) report(ld *load) sinks.Report {
 	return func(ctx context.Context, rejects []sinks.Reject) error {
 		for i := range rejects {
-			if rejects[i].Reason != sinks.ReasonQuality { // the user's own rules may reject everything
+			if mayBlock(&rejects[i]) {
 				ld.tally(topicOf(rejects[i].Partition)).refuse(&rejects[i])
 			}
 		}

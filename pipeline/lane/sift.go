@@ -189,7 +189,8 @@ const preview = 4 << 10
 func newReject(rows *sinks.Batch, i int, reason, detail string) sinks.Reject {
 	r := rows.Records[i]
 	return sinks.Reject{Partition: rows.Partition, Offset: r.Offset, ID: rows.IDs[i], Reason: reason, Detail: detail,
-		Record: cut(r), Whole: sinks.Whole{Key: len(r.Key), Value: len(r.Value), Headers: len(r.Headers)}}
+		Record: cut(r), Whole: sinks.Whole{Key: len(r.Key), Value: len(r.Value), Headers: len(r.Headers)},
+		Unparsed: reason == sinks.ReasonDecode && r.Header(record.HeaderInvalid) != nil}
 }
 
 // cut copies a record for a reject, with no more of its value than a preview.

@@ -97,7 +97,7 @@ func TestRepeatedFilesAreLoggedAndCounted(t *testing.T) {
 		change func(*fixture)
 		logged string
 	}{
-		"corrected":  {func(f *fixture) { f.write("a.csv", "id\n1\n3\n") }, "a file was replaced"},
+		"corrected":  {func(f *fixture) { f.write("a.csv", "id\n1\n3\n") }, "file=a.csv to=2000-01-01T00:00:20Z"},
 		"compressed": {func(f *fixture) { f.write("a.csv.gz", gzipped(rows)) }, "file=a.csv.gz copy_of=a.csv"},
 		"moved":      {func(f *fixture) { f.write("done/a.csv", rows); f.remove("a.csv") }, "file=done/a.csv copy_of=a.csv"},
 		"downloaded": {func(f *fixture) { f.remove("a.csv"); f.load(); f.write("a.csv", rows) }, "a file was replaced"},
