@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/internal/readmem"
 )
 
 // goMemLimit is GOMEMLIMIT as the runtime parsed it, or math.MaxInt64.
@@ -50,4 +51,5 @@ func (n *node) planMemory(cfg *Config) {
 		n.log.Warn("configured sizes do not fit the memory limit", "reason", plan.Warning())
 	}
 	n.streams.setScale(plan.Scale)
+	readmem.SetProcess(plan.Limit, plan.Spare())
 }

@@ -59,6 +59,11 @@ func (d Demand) Fit(limit int64) Plan {
 	return p
 }
 
+// Spare returns the bytes that the plan may fill but does not.
+func (p Plan) Spare() int64 {
+	return max(int64(plannedShare*float64(p.Limit)-p.fixed()-p.Scale*p.scalable()), 0)
+}
+
 // minSize is the size below which nothing is scaled.
 const minSize = mib
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources/deltasharing/internal/columns"
 	"github.com/stream-arrow/twgd/sources/deltasharing/internal/protocol"
 	"github.com/stream-arrow/twgd/sources/driver"
@@ -44,7 +45,7 @@ func (t *table) Open(ctx context.Context, c *tablefeed.Change, f *tablefeed.File
 	}
 	partitionValues := r.link.partitionValues
 	data := filerows.Remote(f.Size, func(off, n int64) ([]byte, error) { return r.fetch(ctx, off, n) })
-	rows, err := filerows.OpenParquet(data, f.Size, filerows.ParquetOptions{Skip: skip, Buffer: filerows.RemoteBuffer, Key: t.config.Key,
+	rows, err := filerows.OpenParquet(data, f.Size, readmem.Process().Hold(ctx), filerows.ParquetOptions{Skip: skip, Buffer: filerows.RemoteBuffer, Key: t.config.Key,
 		Project: func(file *arrow.Schema) (*arrow.Schema, func(arrow.RecordBatch) (arrow.RecordBatch, error), error) {
 			return schema.Project(file, partitionValues)
 		}})

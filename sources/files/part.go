@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
@@ -59,7 +60,7 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 		p.checked = file.Stat
 	}
 	if err = p.verify(); err == nil {
-		err = p.start(at, cmp.Or(o.opt.Format, file.Format), o.opt.Text)
+		err = p.start(ctx, at, cmp.Or(o.opt.Format, file.Format), o.opt.Text)
 	}
 	if err != nil {
 		p.close()
@@ -68,8 +69,9 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 	return p, nil
 }
 
-func (p *openPart) start(at text.Position, formatName string, opt format.Options) error {
-	content := format.File{Data: p.data, Size: p.file.End, Limit: p.part.To, Buffer: p.data.Buffer(), Format: formatName, Sample: p.file.Sample}
+func (p *openPart) start(ctx context.Context, at text.Position, formatName string, opt format.Options) error {
+	content := format.File{Data: p.data, Size: p.file.End, Limit: p.part.To, Buffer: p.data.Buffer(), Format: formatName, Sample: p.file.Sample,
+		Memory: readmem.Process().Hold(ctx)}
 	if p.part.Whole {
 		content.Size, content.Limit = p.part.To, 0
 	}
@@ -79,7 +81,10 @@ func (p *openPart) start(at text.Position, formatName string, opt format.Options
 	if at.Offset == 0 && p.part.After > 0 {
 		earlier := content
 		earlier.Size = p.part.After
-		at = endOfRows(earlier, opt)
+		var err error
+		if at, err = endOfRows(earlier, opt); isMemory(err) {
+			return err
+		}
 	}
 	decoder, err := format.Open(content, at, opt)
 	if err == nil {
@@ -89,18 +94,21 @@ func (p *openPart) start(at text.Position, formatName string, opt format.Options
 }
 
 // endOfRows returns the position after the last row that can be read, which is where an earlier
-// part of the same file stopped.
-func endOfRows(content format.File, opt format.Options) (at text.Position) {
+// part of the same file stopped, and the error that follows it.
+func endOfRows(content format.File, opt format.Options) (at text.Position, err error) {
 	d, err := format.Open(content, at, opt)
 	if err != nil {
-		return at
+		return at, err
 	}
 	defer d.Close()
-	for row := new(format.Row); d.Next(row) == nil; {
-		at = d.Position()
+	for row := new(format.Row); ; at = d.Position() {
+		if err := d.Next(row); err != nil {
+			return at, err
+		}
 	}
-	return at
 }
+
+func isMemory(err error) bool { return errors.As(err, new(filerows.MemoryError)) }
 
 // wasIncomplete reports whether a part failed at a position only because the file was still being
 // written. A later part then continues there.
@@ -145,7 +153,7 @@ func (p *openPart) explain(err error) error {
 	if failed := cmp.Or(p.data.failure(), p.verify()); failed != nil {
 		return failed
 	}
-	if err != nil && err != io.EOF {
+	if err != nil && err != io.EOF && !isMemory(err) {
 		return contentError{err}
 	}
 	return err

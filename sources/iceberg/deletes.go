@@ -123,7 +123,7 @@ func eachRow(r *filerows.Reader, visit func(*filerows.Row) error) (err error) {
 }
 
 func (f *dataFile) readDeletes(d *deleteFile, target project.Target, visit func(*filerows.Row) error) error {
-	r, err := openParquet(d.Format, f.remote(d.Location, d.Size), d.Size, filerows.ParquetOptions{Project: target.Project})
+	r, err := f.openParquet(d.Format, f.remote(d.Location, d.Size), d.Size, filerows.ParquetOptions{Project: target.Project})
 	if err != nil {
 		return err
 	}

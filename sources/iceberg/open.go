@@ -12,6 +12,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/iceberg/internal/project"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
@@ -40,10 +41,23 @@ func (t *table) Open(ctx context.Context, c *tablefeed.Change, listed *tablefeed
 			return nil, err
 		}
 	}
-	f, err := t.decode(ctx, c, listed)
+	detail, err := t.decode(c)
 	if err != nil {
-		return nil, driver.Blocked(fmt.Errorf("its entry in raw was not written by an Iceberg source: %w", err))
+		return nil, foreignEntry(err)
 	}
+	return t.openFile(ctx, detail, listed, skip)
+}
+
+func foreignEntry(cause error) error {
+	return driver.Blocked(fmt.Errorf("its entry in raw was not written by an Iceberg source: %w", cause))
+}
+
+func (t *table) openFile(ctx context.Context, detail *changeDetail, listed *tablefeed.File, skip int64) (tablefeed.Rows, error) {
+	f := &dataFile{table: t, ctx: ctx, change: detail, size: listed.Size}
+	if err := json.Unmarshal(listed.Detail, &f.fileDetail); err != nil {
+		return nil, foreignEntry(err)
+	}
+	f.data = f.remote(f.Location, f.size)
 	key, err := t.keyIn(f.change.Schema)
 	if err != nil {
 		return nil, err
@@ -66,7 +80,7 @@ func (t *table) Open(ctx context.Context, c *tablefeed.Change, listed *tablefeed
 	return liveRows{r, deleted}, nil
 }
 
-func (t *table) decode(ctx context.Context, c *tablefeed.Change, listed *tablefeed.File) (*dataFile, error) {
+func (t *table) decode(c *tablefeed.Change) (*changeDetail, error) {
 	d := t.decoded.Load()
 	if d == nil || d.change != c {
 		d = &decodedChange{change: c}
@@ -77,10 +91,7 @@ func (t *table) decode(ctx context.Context, c *tablefeed.Change, listed *tablefe
 		}
 		t.decoded.Store(d)
 	}
-	f := &dataFile{table: t, ctx: ctx, change: &d.changeDetail, size: listed.Size}
-	err := json.Unmarshal(listed.Detail, &f.fileDetail)
-	f.data = f.remote(f.Location, f.size)
-	return f, err
+	return &d.changeDetail, nil
 }
 
 // keyIn returns the name that the key's column has in a schema.
@@ -102,15 +113,15 @@ func (t *table) keyIn(schema *ice.Schema) (string, error) {
 
 func (f *dataFile) open(schema *ice.Schema, key string, skip int64) (*filerows.Reader, error) {
 	target := project.Target{Fields: schema.Fields(), Mapping: f.change.Mapping, Partition: f.Identity}
-	return openParquet(f.Format, f.data, f.size, filerows.ParquetOptions{Skip: skip, Key: key, Project: target.Project})
+	return f.openParquet(f.Format, f.data, f.size, filerows.ParquetOptions{Skip: skip, Key: key, Project: target.Project})
 }
 
-func openParquet(format string, data io.ReaderAt, size int64, o filerows.ParquetOptions) (*filerows.Reader, error) {
+func (f *dataFile) openParquet(format string, data io.ReaderAt, size int64, o filerows.ParquetOptions) (*filerows.Reader, error) {
 	if format != "parquet" {
 		return nil, filerows.ContentError{Err: fmt.Errorf("its format is %s, and only Parquet is supported", strings.ToUpper(format))}
 	}
 	o.Buffer = filerows.RemoteBuffer
-	return filerows.OpenParquet(data, size, o)
+	return filerows.OpenParquet(data, size, readmem.Process().Hold(f.ctx), o)
 }
 
 func (f *dataFile) remote(location string, size int64) io.ReaderAt {

@@ -165,6 +165,9 @@ func (n *Node) file(t testing.TB) string {
 	if n.Grace != "" {
 		node["shutdown_grace"] = n.Grace
 	}
+	if n.MemoryLimit != "" {
+		node["memory_limit"] = n.MemoryLimit
+	}
 	if n.Ordinal != nil {
 		node["ordinal"] = n.Ordinal
 	}

@@ -27,6 +27,8 @@ type Node struct {
 	Cluster map[string]any // the section "cluster"; empty: none
 	Ordinal any            // node.ordinal; nil: the default
 
+	MemoryLimit string // node.memory_limit; empty: none
+
 	Registries []any // the section "registries"; empty: none
 
 	t       testing.TB

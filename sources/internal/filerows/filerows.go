@@ -4,11 +4,17 @@ package filerows
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
+	"github.com/stream-arrow/twgd/internal/arrowmsg"
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/internal/arrowrows"
+	"github.com/stream-arrow/twgd/sources/internal/parquetbatch"
 )
 
 // MaxBlock limits a buffer of a record batch, in bytes.
@@ -26,6 +32,15 @@ type ContentError struct{ Err error }
 
 func (e ContentError) Error() string { return e.Err.Error() }
 func (e ContentError) Unwrap() error { return e.Err }
+
+// MemoryError means that a file was not read for lack of memory. The file is not at fault, so it must not be skipped.
+type MemoryError struct{ Err error }
+
+func (e MemoryError) Error() string { return e.Err.Error() }
+func (e MemoryError) Unwrap() error { return e.Err }
+
+// NoMemory converts an error of a readmem.Hold to a MemoryError, which blocks the log.
+func NoMemory(err error) error { return MemoryError{driver.Blocked(err)} }
 
 // Reader returns the rows of Arrow record batches as Avro. One goroutine uses it.
 type Reader struct {
@@ -55,8 +70,13 @@ func (r *Reader) Passed() int64 { return max(r.row, r.skip) }
 // Total returns the number of rows in a Parquet file.
 func (r *Reader) Total() int64 { return r.total }
 
-// Close frees the Reader's buffers.
-func (r *Reader) Close() { r.release() }
+// Close frees the Reader's buffers. It may be called again.
+func (r *Reader) Close() {
+	if r.release != nil {
+		r.release()
+	}
+	r.release, r.rows, r.read = nil, nil, func() (*arrowrows.Rows, error) { return nil, fs.ErrClosed }
+}
 
 // Next returns io.EOF after the last row.
 func (r *Reader) Next(row *Row) (err error) {
@@ -64,12 +84,12 @@ func (r *Reader) Next(row *Row) (err error) {
 		if err := r.nextBatch(); err == io.EOF {
 			return err
 		} else if err != nil {
-			return r.explain(fmt.Errorf("the data after row %d is truncated or corrupt: %w", r.row, err))
+			return r.fail(r.locate(err))
 		}
 	}
 	*row = Row{Number: r.row + 1}
 	if r.value, row.Key, err = r.rows.Append(r.value[:0], r.index); err != nil {
-		return r.explain(fmt.Errorf("row %d: %w", row.Number, err))
+		return r.fail(fmt.Errorf("row %d: %w", row.Number, err))
 	}
 	row.Value, r.index, r.row = r.value, r.index+1, r.row+1
 	return nil
@@ -86,12 +106,31 @@ func (r *Reader) nextBatch() (err error) {
 	return nil
 }
 
-// explain prefers a failed read, which the decoder has reported as corruption.
-func (r *Reader) explain(err error) error {
-	if r.data != nil && r.data.failure() != nil {
+// locate says where a batch could not be read. It calls the file corrupt only if the cause is not a limit of twgd.
+func (r *Reader) locate(err error) error {
+	switch {
+	case isMemory(err):
+		return err
+	case errors.As(err, new(parquetbatch.UnsupportedError)) || errors.Is(err, arrowmsg.ErrTooLarge):
+		return fmt.Errorf("after row %d: %w", r.row, err)
+	}
+	return fmt.Errorf("the data after row %d is truncated or corrupt: %w", r.row, err)
+}
+
+// fail closes the Reader and classifies an error. It prefers a failed read, which the decoder has reported as corruption.
+func (r *Reader) fail(err error) error {
+	r.Close()
+	switch {
+	case r.data != nil && r.data.failure() != nil:
 		return r.data.failure()
+	case isMemory(err):
+		return NoMemory(err)
 	}
 	return ContentError{err}
+}
+
+func isMemory(err error) bool {
+	return errors.As(err, new(readmem.TooLargeError)) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // Recover, if deferred, turns a panic into an error. The Parquet library panics on corrupt input.

@@ -12,6 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+
+	"github.com/stream-arrow/twgd/internal/readmem"
 )
 
 // numbers returns a Parquet file with the numbers below n, in four row groups.
@@ -41,7 +43,7 @@ func TestRemoteFailures(t *testing.T) {
 				}
 				return file[off : off+n], nil
 			})
-			r, err := OpenParquet(data, int64(len(file)), ParquetOptions{Skip: done, Buffer: 256 << 10})
+			r, err := OpenParquet(data, int64(len(file)), readmem.Process().Hold(t.Context()), ParquetOptions{Skip: done, Buffer: 256 << 10})
 			if err != nil {
 				return requests, err
 			}

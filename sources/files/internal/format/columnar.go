@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"io"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 	"github.com/stream-arrow/twgd/sources/internal/arrowipc"
@@ -20,7 +21,7 @@ func openParquet(c *content, skip int64, key string) (Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := filerows.OpenParquet(data, data.Size(), filerows.ParquetOptions{Skip: skip, Buffer: c.Buffer, Key: key})
+	r, err := filerows.OpenParquet(data, data.Size(), c.Memory, filerows.ParquetOptions{Skip: skip, Buffer: c.Buffer, Key: key})
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +38,7 @@ func openArrow(c *content, skip int64, key string) (Decoder, error) {
 		if err != nil {
 			return nil, fmt.Errorf("it is not a complete Arrow file: %w", err)
 		}
-		return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, func() {})}, nil
+		return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, c.Memory.Release)}, nil
 	}
 	stream, err := c.stream(0, 0, c.Buffer)
 	if err != nil {
@@ -49,4 +50,34 @@ func openArrow(c *content, skip int64, key string) (Decoder, error) {
 		return nil, fmt.Errorf("it is not an Arrow file or stream: %w", err)
 	}
 	return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, func() { stream.Close() })}, nil
+}
+
+// section returns the content for random access. A compressed file needs memory for that, so it is measured first.
+func (c *content) section() (*io.SectionReader, error) {
+	if !IsCompressed(c.magic) {
+		return io.NewSectionReader(c.Data, 0, c.Size), nil
+	}
+	size, err := c.copyPlain(io.Discard, maxBlock+1)
+	if err != nil {
+		return nil, err
+	} else if size > maxBlock {
+		return nil, fmt.Errorf("it has more than %d MiB when decompressed; store it without outer compression", maxBlock>>20)
+	}
+	if size > filerows.RemoteBuffer { // a smaller one is like any read buffer
+		if err := c.Memory.Pin(size); err != nil {
+			return nil, filerows.NoMemory(fmt.Errorf("%w, or store the file without outer compression", err))
+		}
+	}
+	all := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err = c.copyPlain(all, size)
+	return io.NewSectionReader(bytes.NewReader(all.Bytes()), 0, int64(all.Len())), err
+}
+
+func (c *content) copyPlain(w io.Writer, limit int64) (int64, error) {
+	r, err := c.stream(0, limit, c.Buffer)
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	return io.Copy(w, r)
 }

@@ -121,23 +121,6 @@ func (d *decompressor) explain(err error) error {
 	return fmt.Errorf("its %s data is truncated or corrupt: %v", d.name, err)
 }
 
-// section returns the content for random access, which for a compressed file needs memory.
-func (c *content) section() (*io.SectionReader, error) {
-	if !IsCompressed(c.magic) {
-		return io.NewSectionReader(c.Data, 0, c.Size), nil
-	}
-	r, err := c.stream(0, maxBlock+1, c.Buffer)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	all, err := io.ReadAll(r)
-	if len(all) > maxBlock {
-		err = fmt.Errorf("it has more than %d MiB when decompressed; store it without outer compression", maxBlock>>20)
-	}
-	return io.NewSectionReader(bytes.NewReader(all), 0, int64(len(all))), err
-}
-
 func unexpected(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

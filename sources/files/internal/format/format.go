@@ -4,10 +4,12 @@ package format
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources/files/internal/csv"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
@@ -45,6 +47,10 @@ type File struct {
 	Format string
 	Sample int64 // how much of the text decides the layout; 0 means SampleBytes
 	Limit  int64 // where the text ends; 0 means with the file
+
+	// Memory is what a binary file is decoded in. The Decoder releases it. If it is nil, the node's limit still
+	// applies, but the Decoder does not wait for other readers.
+	Memory *readmem.Hold
 }
 
 // Row is one record.
@@ -66,6 +72,14 @@ func IsText(format string) bool { return format == NDJSON || format == CSV }
 
 // Open returns a Decoder that starts at a position.
 func Open(f File, at text.Position, o Options) (d Decoder, err error) {
+	if f.Memory == nil {
+		f.Memory = readmem.Process().Copy().Hold(context.Background())
+	}
+	defer func() {
+		if err != nil {
+			f.Memory.Release()
+		}
+	}()
 	defer filerows.Recover(&err)
 	c, err := inspect(f)
 	if err != nil {
