@@ -148,24 +148,60 @@ func (v *view) deleted(next *step, added, removed int64, deleteFiles int) error 
 	return nil
 }
 
-// expired handles missing snapshots between a position and s. If every file of the position is still in the
-// table, the other files have only new rows, and are read. Otherwise they may be compacted old rows.
+// expired handles missing snapshots between a position and s. They have expired, or the catalog shows only the
+// current one. If all rows of the position are still in files of that age, the other files have only new rows, and
+// are read.
 func (v *view) expired(ctx context.Context, at history.Position, s *catalog.Snapshot) (*step, error) {
 	gap := fmt.Sprintf("snapshots of table %s after %s expired before they were read", v.name, describe(at))
-	if at.Rows == 0 || at.Rows > 0 && s.SequenceNumber > 0 {
-		after := at.Sequence
-		if at.Rows == 0 {
-			after = -1
+	if at.Rows == history.UnknownRows {
+		return v.resumeAt(ctx, at, s, gap)
+	} else if at.Rows > 0 && s.SequenceNumber == 0 {
+		return v.expiredInVersion1(ctx, at, s, gap)
+	}
+	after := at.Sequence
+	if at.Rows == 0 {
+		after = -1
+	}
+	l, err := v.list(ctx, s, v.schemaOf(s), selection{after: after})
+	if err != nil {
+		return nil, err
+	}
+	next := &step{to: l.position, files: l}
+	switch missing, deleteFiles := max(at.Rows-l.olderRows-l.movedRows, 0), len(l.detail.Deletes); {
+	case missing > 0 || deleteFiles > 0:
+		gap += fmt.Sprintf(", and may have deleted or updated rows: data files with %d earlier rows are gone, and %d delete files are new", missing, deleteFiles)
+		if err := v.mayPass(gap); err != nil {
+			return nil, err
+		} else if v.config.OnDelete == "read" {
+			next.gap = fmt.Sprintf("%s. The deleted rows stay, and the %d rows of the new files may repeat earlier ones", gap, l.rows)
+			return next, nil
 		}
-		l, err := v.list(ctx, s, v.schemaOf(s), selection{after: after})
-		if err != nil {
+	case l.olderRows == at.Rows:
+		if l.removed > 0 || !history.AllIntact(v.meta, at.Sequence, s.SequenceNumber, l.intact) {
+			next.gap = fmt.Sprintf("%s. The %d new rows that are left in the table were read; any others are lost", gap, l.rows)
+		}
+		return next, nil
+	}
+	return v.resumeAt(ctx, at, s, gap)
+}
+
+// expiredInVersion1 has no sequence numbers to tell old files from new ones, so only a lower row count shows a delete.
+func (v *view) expiredInVersion1(ctx context.Context, at history.Position, s *catalog.Snapshot, gap string) (*step, error) {
+	l, err := v.list(ctx, s, v.schemaOf(s), ownFiles)
+	if err != nil {
+		return nil, err
+	}
+	if missing := at.Rows - (l.position.Rows - l.rows + l.removed); missing > 0 && l.position.Rows != history.UnknownRows {
+		gap += fmt.Sprintf(", and have deleted at least %d rows", missing)
+		if err := v.mayPass(gap); err != nil {
 			return nil, err
 		}
-		if l.olderRows == at.Rows && len(l.detail.Deletes) == 0 {
-			gap += fmt.Sprintf(". The %d new rows that are left in the table were read; any others are lost", l.rows)
-			return &step{to: l.position, gap: gap, files: l}, nil
-		}
 	}
+	return v.resumeAt(ctx, at, s, gap)
+}
+
+// resumeAt gives up the missing snapshots before s.
+func (v *view) resumeAt(ctx context.Context, at history.Position, s *catalog.Snapshot, gap string) (*step, error) {
 	at.Rows = history.UnknownRows
 	next, err := v.committed(ctx, at, s)
 	if err != nil {

@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -49,14 +50,20 @@ type lake struct {
 	services sourcetest.Services
 	gate     *sourcetest.Gate
 
+	partitions map[sources.Partition]int64 // that the last source has read
+
 	meta   catalog.Metadata
 	served atomic.Pointer[[]byte]        // nil if the table does not exist
 	live   map[int64][]ice.ManifestEntry // by snapshot
 	hide   bool                          // removed files are left out of manifests instead of being marked
+
+	lists map[int64][]ice.ManifestFile // by snapshot
+	fast  bool                         // an append adds a manifest instead of rewriting the others
+	aged  int64                        // if not 0, the data sequence number of new files
 }
 
 func newLake(t *testing.T) *lake {
-	l := &lake{t: t, gate: sourcetest.NewGate(), live: map[int64][]ice.ManifestEntry{}}
+	l := &lake{t: t, gate: sourcetest.NewGate(), live: map[int64][]ice.ManifestEntry{}, lists: map[int64][]ice.ManifestFile{}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body := l.served.Load(); r.URL.Path == "/v1/config" {
 			fmt.Fprint(w, "{}")
@@ -123,7 +130,7 @@ func (l *lake) append(ids ...int) ice.DataFile {
 	return f
 }
 
-// commit adds a snapshot whose id is its sequence number. All its files are in one manifest of each kind.
+// commit adds a snapshot whose id is its sequence number. Unless it is a fast append, all its files are in one manifest of each kind.
 func (l *lake) commit(operation string, remove []ice.DataFile, add ...ice.DataFile) {
 	m := &l.meta
 	m.LastSequenceNumber++
@@ -134,12 +141,16 @@ func (l *lake) commit(operation string, remove []ice.DataFile, add ...ice.DataFi
 	}
 	entries := slices.Clone(l.live[m.CurrentSnapshotID])
 	for _, f := range add {
-		entries = append(entries, ice.NewManifestEntry(ice.EntryStatusADDED, &id, &id, &id, f))
+		entries = append(entries, ice.NewManifestEntry(ice.EntryStatusADDED, &id, new(cmp.Or(l.aged, id)), &id, f))
 	}
 	removed := func(e ice.ManifestEntry) bool { return slices.Contains(remove, e.DataFile()) }
 	var list bytes.Buffer
 	manifests := append(l.manifest(id, ice.ManifestContentData, entries, removed), l.manifest(id, ice.ManifestContentDeletes, entries, removed)...)
+	if l.fast && operation == "append" {
+		manifests = append(l.manifest(id, ice.ManifestContentData, entries[len(entries)-len(add):], removed), l.lists[m.CurrentSnapshotID]...)
+	}
 	check(ice.WriteManifestList(m.FormatVersion, &list, id, s.Parent, &id, 0, manifests))
+	l.lists[id] = must(ice.ReadManifestList(bytes.NewReader(list.Bytes())))
 	s.ManifestList, l.live[id] = l.write(list.Bytes()), slices.DeleteFunc(entries, removed)
 	m.Snapshots, m.CurrentSnapshotID = append(m.Snapshots, s), id
 	l.publish()
@@ -173,6 +184,13 @@ func (l *lake) expire(ids ...int64) {
 	l.publish()
 }
 
+// showOnlyCurrent hides the history, as Nessie does.
+func (l *lake) showOnlyCurrent() {
+	l.meta.Snapshots = []catalog.Snapshot{*l.meta.Current()}
+	l.meta.Snapshots[0].Parent = nil
+	l.publish()
+}
+
 func (l *lake) rollBack(to int64) {
 	l.meta.CurrentSnapshotID = to
 	l.publish()
@@ -199,15 +217,19 @@ func (s asText) Next(ctx context.Context) (sources.Event, error) {
 	polled, _ := e.(sources.Polled)
 	for _, b := range polled.Batches {
 		for i := range b.Records {
-			var row map[string]any
-			r := &b.Records[i]
-			must(must(avro.Parse(s.lake.services.SchemaOf(r))).Decode(r.Value, &row))
-			if r.Value = must(json.Marshal(row)); len(row) == 1 && row["id"] != nil {
-				r.Value = fmt.Append(nil, row["id"])
-			}
+			b.Records[i].Value = s.lake.text(&b.Records[i])
 		}
 	}
 	return e, err
+}
+
+func (l *lake) text(r *sources.Record) []byte {
+	var row map[string]any
+	must(must(avro.Parse(l.services.SchemaOf(r))).Decode(r.Value, &row))
+	if len(row) == 1 && row["id"] != nil {
+		return fmt.Append(nil, row["id"])
+	}
+	return must(json.Marshal(row))
 }
 
 // run reads with a new source until it has reached the end of the table, or is held and has delivered some records.
@@ -217,6 +239,7 @@ func (l *lake) run(records int) *sourcetest.Reader {
 	s := must(l.config.New(deps))
 	r := sourcetest.Read(l.t, asText{s, l}, l.gate)
 	defer r.Close()
+	l.partitions = r.Next
 	for start := time.Now(); len(r.Held) == 0 || r.Total() < records; r.Step(5 * time.Millisecond) {
 		if ends, finished := s.(sources.Finite).Finished(); finished && maps.Equal(ends, r.Next) {
 			break

@@ -145,7 +145,58 @@ func TestExpiry(t *testing.T) {
 	l.append(7)
 	l.append(8)
 	l.expire(5, 6, 7)
-	l.expect("7 8", "after snapshot 5 (1970-01-01T00:00:00Z) expired before they were read. Their appends and deletes are lost", "")
+	const event = "after snapshot 5 (1970-01-01T00:00:00Z) expired before they were read, and may have deleted or updated rows: data files with 2 earlier rows are gone, and 0 delete files are new"
+	l.expect("", "", event)
+	l.config.OnDelete = "skip"
+	l.expect("7 8", event+". Their appends and deletes are lost", "")
+}
+
+func TestCatalogThatShowsOnlyTheCurrentSnapshot(t *testing.T) {
+	const deleted, lost = "may have deleted or updated rows", "expired before they were read"
+	for name, c := range map[string]struct {
+		change          func(l *lake, old ice.DataFile)
+		values, gap     string
+		skip, read, why string // if on_delete applies
+	}{
+		"appends": {change: func(l *lake, _ ice.DataFile) { l.append(3); l.append(4); l.append(5) }, values: "3 4 5"},
+		"compaction that keeps the age of its rows": {values: "3 4", change: func(l *lake, old ice.DataFile) {
+			l.append(3)
+			l.aged = 1
+			l.commit("replace", files{old}, l.data(1), l.data(2))
+			l.aged = 0
+			l.append(4)
+		}, gap: lost},
+		"append and compaction": {change: func(l *lake, old ice.DataFile) { l.commit("replace", files{old, l.append(3)}, l.data(1, 2, 3)) }, gap: "appends and deletes are lost"},
+		"new rows deleted":      {change: func(l *lake, _ ice.DataFile) { l.commit("delete", files{l.append(3)}); l.append(4) }, values: "4", gap: "any others are lost"},
+		"delete and append":     {change: func(l *lake, old ice.DataFile) { l.commit("delete", files{old}); l.append(3) }, why: deleted, skip: "3", read: "3"},
+		"copy on write and appends": {why: "data files with 2 earlier rows are gone", skip: "7", read: "2 3 4 5 7", change: func(l *lake, old ice.DataFile) {
+			l.commit("overwrite", files{old}, l.data(2))
+			l.append(3, 4, 5)
+			l.append(7)
+		}},
+		"delete file and append": {why: "1 delete files are new", skip: "3", read: "3", change: func(l *lake, old ice.DataFile) {
+			l.commit("delete", nil, l.positionDeletes(old, 0))
+			l.append(3)
+		}},
+	} {
+		for mode, passed := range map[string]string{"skip": c.skip, "read": c.read} {
+			t.Run(name+"/"+mode, func(t *testing.T) {
+				l := newLake(t)
+				l.fast = true
+				old := l.append(1, 2)
+				l.expect("1 2", "", "")
+				c.change(l, old)
+				l.showOnlyCurrent()
+				if l.expect(c.values, c.gap, c.why); c.why != "" {
+					l.config.OnDelete = mode
+					l.expect(passed, c.why, "")
+				}
+				l.append(9)
+				l.showOnlyCurrent()
+				l.expect("9", "", "")
+			})
+		}
+	}
 }
 
 func TestMissingFile(t *testing.T) {

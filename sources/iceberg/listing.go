@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/iceberg/internal/history"
+	"github.com/stream-arrow/twgd/sources/iceberg/internal/lineage"
 	"github.com/stream-arrow/twgd/sources/iceberg/internal/project"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
 	"github.com/stream-arrow/twgd/sources/internal/tablefeed"
@@ -42,16 +43,21 @@ type listing struct {
 	position history.Position
 	detail   changeDetail
 	files    []tablefeed.File
+	added    map[string]lineage.Added // by the name of a file
+
+	// intact has the sequence numbers whose snapshots wrote a manifest of only new data files, which is still in use.
+	intact map[int64]bool
 
 	rows      int64 // in files
 	removed   int64 // rows in the data files that the snapshot itself removes
 	olderRows int64 // in the data files that selection.after leaves out
+	movedRows int64 // in such files that the snapshot itself compacts
 }
 
 // selection says which files of a snapshot are listed.
 type selection struct {
 	own   bool  // only those that the snapshot itself adds
-	after int64 // only those that were added after this sequence number, unless it is negative
+	after int64 // only those whose data is newer than this sequence number, unless it is negative
 }
 
 var allFiles, ownFiles = selection{after: -1}, selection{own: true, after: -1}
@@ -90,13 +96,7 @@ func (v *view) position(s *catalog.Snapshot, manifests []ice.ManifestFile) histo
 	return p
 }
 
-// schemaOf returns the schema that a snapshot was written with, so that the result does not depend on when it is read.
-func (v *view) schemaOf(s *catalog.Snapshot) *ice.Schema {
-	if i := slices.IndexFunc(v.meta.Schemas, func(schema *ice.Schema) bool { return s.SchemaID != nil && schema.ID == *s.SchemaID }); i >= 0 {
-		return v.meta.Schemas[i]
-	}
-	return v.meta.Schema()
-}
+func (v *view) schemaOf(s *catalog.Snapshot) *ice.Schema { return lineage.SchemaOf(v.meta, s) }
 
 // list returns files of a snapshot, which may be nil, oldest first.
 func (v *view) list(ctx context.Context, s *catalog.Snapshot, schema *ice.Schema, which selection) (*listing, error) {
@@ -104,15 +104,17 @@ func (v *view) list(ctx context.Context, s *catalog.Snapshot, schema *ice.Schema
 	if err != nil {
 		return nil, err
 	}
-	l := &listing{position: v.position(s, manifests)}
+	l := &listing{position: v.position(s, manifests), added: map[string]lineage.Added{}, intact: map[int64]bool{}}
 	l.detail = changeDetail{Table: v.meta.UUID, Snapshot: l.position.Snapshot, Schema: schema}
 	if text := v.meta.Properties["schema.name-mapping.default"]; text != "" {
 		if err := json.Unmarshal([]byte(text), &l.detail.Mapping); err != nil {
 			return nil, fmt.Errorf("the table's property schema.name-mapping.default is %w: %v", snapshots.ErrCorrupt, err)
 		}
 	}
-	sequences := map[string]int64{}
 	for _, m := range slices.Backward(manifests) { // writers put new manifests first
+		if m.ManifestContent() == ice.ManifestContentData && m.AddedDataFiles() > 0 && m.ExistingDataFiles() == 0 && m.DeletedDataFiles() == 0 {
+			l.intact[m.SequenceNum()] = true
+		}
 		if which.own && m.SnapshotID() != s.ID {
 			continue
 		}
@@ -120,14 +122,24 @@ func (v *view) list(ctx context.Context, s *catalog.Snapshot, schema *ice.Schema
 			if !l.selects(s, e, which) {
 				return nil
 			}
-			sequences[v.shortName(e.DataFile().FilePath())] = e.SequenceNum()
+			l.added[v.shortName(e.DataFile().FilePath())] = addedOf(e)
 			return v.add(l, e)
 		}); err != nil {
 			return nil, err
 		}
 	}
-	slices.SortStableFunc(l.files, func(a, b tablefeed.File) int { return cmp.Compare(sequences[a.Name], sequences[b.Name]) })
+	slices.SortStableFunc(l.files, func(a, b tablefeed.File) int {
+		return cmp.Compare(l.added[a.Name].DataSequence, l.added[b.Name].DataSequence)
+	})
 	return l, nil
+}
+
+func addedOf(e ice.ManifestEntry) lineage.Added {
+	added := lineage.Added{Snapshot: e.SnapshotID(), Sequence: e.SequenceNum(), DataSequence: e.SequenceNum()}
+	if n := e.FileSequenceNum(); n != nil {
+		added.Sequence = *n
+	}
+	return added
 }
 
 // selects reports whether an entry is listed, and otherwise counts its rows.
@@ -136,18 +148,18 @@ func (l *listing) selects(s *catalog.Snapshot, e ice.ManifestEntry, which select
 	if e.DataFile().ContentType() != ice.EntryContentData {
 		rows = 0
 	}
-	added := e.SequenceNum()
-	if n := e.FileSequenceNum(); n != nil {
-		added = *n
-	}
+	older := which.after >= 0 && e.SequenceNum() <= which.after
 	switch {
 	case e.Status() == ice.EntryStatusDELETED:
 		// pyiceberg marks a removed file with the snapshot that added it.
 		if e.SnapshotID() == s.ID || s.Summary["operation"] != "append" {
 			l.removed += rows
 		}
+		if older && e.SnapshotID() == s.ID && history.IsCompaction(s) {
+			l.movedRows += rows
+		}
 		return false
-	case which.after >= 0 && added <= which.after:
+	case older:
 		l.olderRows += rows
 		return false
 	}

@@ -14,12 +14,12 @@ def load():
     return catalog().load_table(TABLE)
 
 
-def create(version="2"):
+def create(version="2", merge="true", properties={}):
     catalog().create_namespace_if_not_exists("sales")
     catalog().create_table(TABLE, Schema(t.NestedField(1, "id", t.LongType()), t.NestedField(2, "name", t.StringType())),
                            partition_spec=PartitionSpec(PartitionField(1, 1000, BucketTransform(3), "bucket")),
-                           properties={"format-version": version, "write.parquet.row-group-limit": "500",
-                                       "commit.manifest-merge.enabled": "true", "commit.manifest.min-count-to-merge": "3"})
+                           properties={"format-version": version, "write.parquet.row-group-limit": "500", **properties,
+                                       "commit.manifest-merge.enabled": merge, "commit.manifest.min-count-to-merge": "3"})
 
 
 def rows(start, end):
@@ -37,6 +37,11 @@ def expire():
     table = load()
     old = [s.snapshot_id for s in table.snapshots() if s != table.current_snapshot()]
     table.maintenance.expire_snapshots().by_ids(old).commit()
+
+
+def data_file():
+    """Returns the path of the data file that has the id 0."""
+    return next(path for task in load().scan().plan_files() if 0 in pq.read_table(path := task.file.file_path.removeprefix("file://"))["id"].to_pylist())
 
 
 def roll_back():

@@ -3,10 +3,12 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +74,14 @@ func (f *icebergFeed) hasIDs(want string) {
 	}
 }
 
+// matchesRaw checks that an end-to-end audit passes.
+func (f *icebergFeed) matchesRaw() {
+	f.t.Helper()
+	if code, out := f.node.Ask("audit", "--end-to-end"); code != 0 {
+		f.t.Fatalf("the audit exits with code %d:\n%s", code, out)
+	}
+}
+
 func icebergRig(t *testing.T, options servers.IcebergOptions) *sourceRig {
 	f := newIcebergFeed(t, options)
 	f.python("create()")
@@ -92,6 +102,46 @@ func TestIcebergSource(t *testing.T) {
 	f.python("without_partition_columns()")
 	f.once(true, "loaded 2 new records")
 	f.equalsTable(6)
+	f.matchesRaw()
+
+	f.python("drop()", `create(properties={"write.parquet.compression-codec": "uncompressed"})`, "rows(0, 10)")
+	f.newStream()
+	f.once(true, "loaded 10 new records")
+	path := f.python("rows(10, 12)", "expire()", "data_file()")
+	f.matchesRaw()
+	data, err := os.ReadFile(path)
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("row-0"), []byte("row-X")), 0o644))
+	code, report := f.node.Audit("--end-to-end")
+	if code != 3 || len(report.Findings) != 1 || !strings.Contains(report.Findings[0].Text, filepath.Base(path)+":1") {
+		t.Errorf("the audit exits with code %d, and does not name the changed row: %+v", code, report.Findings)
+	}
+}
+
+// Nessie shows only the current snapshot, and each call of rows commits two.
+func TestIcebergSourceOnNessie_Long(t *testing.T) {
+	t.Parallel()
+	nessie, err := servers.Nessie(t.Context(), suite.S3)
+	harness.Must(t, err)
+	t.Cleanup(func() { nessie.Close() })
+	f := &icebergFeed{lakehouse: &lakehouse{t: t, catalog: nessie}}
+	f.newStream()
+	f.python("create(merge='false')")
+	f.once(true, "loaded 0 new records")
+	for rows := 4; rows <= 8; rows += 4 {
+		if snapshots := f.python(fmt.Sprintf("rows(%d, %d)", rows-4, rows), "len(load().snapshots())"); snapshots != "1" {
+			t.Fatalf("Nessie shows %s snapshots", snapshots)
+		}
+		f.matchesRaw()
+		f.once(true, "loaded 4 new records")
+		f.equalsTable(rows)
+		f.matchesRaw()
+	}
+	f.python("delete('id == 1')", "rows(8, 9)")
+	f.once(false, "may have deleted or updated rows", "set on_delete")
+	f.options["on_delete"] = "skip"
+	f.once(true, "loaded 1 new record")
+	f.hasIDs("0 1 2 3 4 5 6 7 8")
 }
 
 func TestIcebergSourceFeatures_Long(t *testing.T) {
@@ -156,6 +206,7 @@ spark.sql("call system.rewrite_manifests('sales.orders')").collect()
 `))
 	f.once(true, "loaded 1 new record")
 	f.equalsTable(101)
+	f.matchesRaw()
 	harness.Must(t, f.catalog.Spark(t.Context(), `
 spark.sql("alter table sales.orders set tblproperties ('write.delete.mode' = 'merge-on-read', 'write.update.mode' = 'merge-on-read')")
 spark.sql("delete from sales.orders where id % 10 = 0")
@@ -167,6 +218,7 @@ assert {r[0] for r in spark.sql("select file_format from sales.orders.delete_fil
 	f.newStream()
 	f.once(true, "loaded 90 new records")
 	f.equalsTable(90)
+	f.matchesRaw()
 }
 
 // The Iceberg sink compacts its files and merges its manifests while the source follows the table.
@@ -195,7 +247,7 @@ func TestIcebergSourceFollowsTheSink_Long(t *testing.T) {
 	if f.python(fmt.Sprintf("ids(%q) == list(range(%d))", f.lake, rows)) != "true" {
 		t.Errorf("the lake does not have the ids 0 to %d once", rows-1)
 	}
-	if code, report := f.node.Audit("--values"); code != 0 {
+	if code, report := f.node.Audit("--end-to-end"); code != 0 {
 		t.Errorf("audit exits with code %d: %+v", code, report.Findings)
 	}
 }

@@ -121,7 +121,8 @@ func (o *origin) poll(ctx context.Context) error {
 			o.publish(o.prune(ctx, p), true, nil)
 			return nil
 		}
-		if err := o.store.add(ctx, p.following(*change, o.opt.Shards)); err != nil {
+		next := p.following(*change, o.opt.Shards)
+		if err := o.store.add(ctx, stepName(next.Sequence), next); err != nil {
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 const (
 	version    = 1
 	stepFolder = "plan/"
+	firstName  = "first" // a copy of the first step without its files, once that is pruned
 	markFolder = marks.Folder("stored/")
 	maxStep    = 256 << 20 // bytes of JSON
 
@@ -118,7 +119,11 @@ func (st planStore) load(ctx context.Context, known plan) (plan, error) {
 }
 
 func (st planStore) read(ctx context.Context, sequence uint64) (*step, error) {
-	body, err := st.Read(ctx, stepName(sequence))
+	return st.readAs(ctx, stepName(sequence), sequence)
+}
+
+func (st planStore) readAs(ctx context.Context, name string, sequence uint64) (*step, error) {
+	body, err := st.Read(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -127,18 +132,18 @@ func (st planStore) read(ctx context.Context, sequence uint64) (*step, error) {
 		err = errors.New("it has another object's content")
 	}
 	if err != nil {
-		return nil, corrupt("%s: %v", stepName(sequence), err)
+		return nil, corrupt("%s: %v", name, err)
 	}
 	return s, nil
 }
 
 // add stores a step, unless another node has been first.
-func (st planStore) add(ctx context.Context, s *step) error {
+func (st planStore) add(ctx context.Context, name string, s *step) error {
 	body, err := s.encode()
 	if err != nil {
 		return driver.Blocked(err)
 	}
-	if err := st.Create(ctx, stepName(s.Sequence), body); !errors.Is(err, fs.ErrExist) {
+	if err := st.Create(ctx, name, body); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil
@@ -169,7 +174,13 @@ func (st planStore) prune(ctx context.Context, p plan, progress map[int]uint64) 
 			stored[shard] = item
 		}
 	}
+	first := *p[0]
 	p = slices.Clone(p.unread(stored)) // frees the rest
+	if first.Files = nil; first.Sequence == 1 && p[0].Sequence > 1 {
+		if err := st.add(ctx, firstName, &first); err != nil {
+			return nil, err
+		}
+	}
 	all, err := st.sequences(ctx)
 	for _, n := range all {
 		if n < p[0].Sequence {

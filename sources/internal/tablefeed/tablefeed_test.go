@@ -181,7 +181,7 @@ func TestPruning(t *testing.T) {
 		// A slow node creates a step under a name that was deleted.
 		stale := plan{}.following(Change{Files: []File{{Name: "stale"}}}, 1)
 		stale.Plan, stale.Sequence = p[0].Plan, p[0].Sequence-1
-		if err := store.add(ctx, stale); err != nil {
+		if err := store.add(ctx, stepName(stale.Sequence), stale); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, m.New(t), gate, "", "", "")

@@ -2,6 +2,7 @@
 package history
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
@@ -61,7 +62,7 @@ func Next(m *catalog.Metadata, head *catalog.Snapshot, at Position) Move {
 	}
 	// Some catalogs remove the reference to a parent that expires.
 	oldest := line[len(line)-1]
-	if (oldest.Parent == nil || *oldest.Parent == -1) && hasAllBetween(m, at.Sequence, oldest.SequenceNumber) {
+	if (oldest.Parent == nil || *oldest.Parent == -1) && hasAllBetween(m, at.Sequence, oldest.SequenceNumber, nil) {
 		return Move{Committed, oldest}
 	}
 	return Move{Expired, oldest}
@@ -88,15 +89,24 @@ func commonAncestor(m *catalog.Metadata, line []*catalog.Snapshot, at Position) 
 	return line[i]
 }
 
-// hasAllBetween reports whether no snapshot between two sequence numbers has expired.
-func hasAllBetween(m *catalog.Metadata, after, before int64) bool {
-	missing := before - after - 1
+// hasAllBetween reports whether each sequence number between two belongs to a snapshot that has not expired, or is in others.
+func hasAllBetween(m *catalog.Metadata, after, before int64, others map[int64]bool) bool {
+	known := map[int64]bool{}
+	maps.Copy(known, others)
 	for _, s := range m.Snapshots {
-		if after < s.SequenceNumber && s.SequenceNumber < before {
-			missing--
-		}
+		known[s.SequenceNumber] = true
 	}
-	return missing <= 0
+	n := after + 1
+	for known[n] {
+		n++
+	}
+	return n >= before
+}
+
+// AllIntact reports whether each expired snapshot between two sequence numbers is among the intact ones. Format
+// version 1 has no numbers to show that.
+func AllIntact(m *catalog.Metadata, after, before int64, intact map[int64]bool) bool {
+	return before > 0 && hasAllBetween(m, after, before, intact)
 }
 
 // IsCompaction reports whether a snapshot declares that it has the same rows as its parent.
