@@ -163,7 +163,11 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 	for i, sink := range all {
 		open := sync.OnceValue(func() error { return sink.Open(ctx) })
 		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe
-			*e = lazyEraser{*e, open}
+			lazy := lazyEraser{*e, open}
+			*e = lazy
+			if sweeper, ok := sink.(sinks.Sweeper); ok {
+				*e = lazySweeper{lazy, sweeper}
+			}
 		}
 		if name := opt.Sinks[i].Name; s.Config.Sole() {
 			opt.Raw = relay.Empty{State: s.Raw, End: relay.SinkEnd(s.Raw, name, sink, open, s.Config.ranges(s.Bucket, s.Raw, sink, name))}
@@ -186,4 +190,19 @@ func (e lazyEraser) Search(ctx context.Context, p record.Partition, q sinks.Quer
 		return none, err
 	}
 	return e.Eraser.Search(ctx, p, q)
+}
+
+// lazySweeper is a lazyEraser for a sink that is also a sinks.Sweeper.
+type lazySweeper struct {
+	lazyEraser
+	sweeper sinks.Sweeper
+}
+
+func (e lazySweeper) Sweep(ctx context.Context, q sinks.SweepQuery) (none sinks.EraseResult, err error) {
+	if err := e.open(); errors.Is(err, sinks.ErrNotCreated) {
+		return none, nil
+	} else if err != nil {
+		return none, err
+	}
+	return e.sweeper.Sweep(ctx, q)
 }

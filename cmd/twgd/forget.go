@@ -296,6 +296,8 @@ func (f *forgotten) write(to io.Writer) error {
 	switch {
 	case f.sole:
 		fmt.Fprintf(to, "%s removed from the sink (the quarantine is not counted)\n", plural.Phrase(f.AllRows(), "row was", "rows were"))
+	case f.Empty() && (len(f.Others) > 0 || len(f.Unmatched) < f.Keys):
+		fmt.Fprintln(to, "no records matched in raw; only copies were found")
 	case f.Empty():
 		fmt.Fprintln(to, "no records matched in raw or the sinks")
 	default:

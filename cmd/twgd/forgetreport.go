@@ -105,7 +105,7 @@ func writeRemaining(to io.Writer, prefix string, t forget.Totals, sole bool) {
 		}
 	}
 	for _, key := range t.Others {
-		fmt.Fprintf(to, "%s%s was written or moved by another program and may contain matching rows; remove them manually\n", prefix, termtext.Quote(key))
+		fmt.Fprintf(to, "%s%s may contain matching rows that twgd cannot remove; remove them, and repeat the request\n", prefix, termtext.Quote(key))
 	}
 	for _, store := range t.Versioned {
 		fmt.Fprintf(to, "%s%s: %s\n", prefix, store, versionedAdvice)

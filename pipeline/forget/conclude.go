@@ -3,6 +3,7 @@ package forget
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -13,7 +14,7 @@ import (
 // conclude runs the searches that span all partitions, and stores the result of the request.
 func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	var matched []int
-	rows := map[record.Partition]sinks.Sought{}
+	rows, ends := map[record.Partition]sinks.Sought{}, map[record.Partition]int64{}
 	for p, is := range r.done {
 		var all record.SpanSet
 		for n := range is.Batches {
@@ -23,12 +24,19 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 			}
 			all.Union(offsets)
 		}
-		rows[p], matched = r.sought(all, &is), append(matched, is.Matched...)
+		rows[p], ends[p], matched = r.sought(all, &is), is.End, append(matched, is.Matched...)
 	}
 	if err := w.findCopies(ctx, r.matcher, rows, &sum); err != nil {
 		return err
 	}
 	seen, err := w.searchQuarantine(ctx, r, rows, &sum)
+	if err != nil {
+		return err
+	}
+	swept, err := w.sweep(ctx, r.Select, r.matcher, rows, true, &sum)
+	if maps.Copy(seen, swept); err == nil {
+		err = w.repeatUnerasable(ctx, r.Select, ends, &sum)
+	}
 	if err != nil {
 		return err
 	}

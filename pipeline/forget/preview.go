@@ -29,6 +29,7 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 		return out, err
 	}
 	var matched []int
+	ends := map[record.Partition]int64{}
 	for _, p := range slices.Compact(slices.SortedFunc(slices.Values(all), record.Partition.Compare)) {
 		var is Progress
 		offsets, err := d.count(ctx, p, &is)
@@ -38,13 +39,14 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 		if out.add(is.Totals); is.Records > 0 {
 			out.Partitions[p.String()] += is.Records
 		}
-		rows[p], matched = d.matcher.sought(offsets, &is), append(matched, is.Matched...)
+		rows[p], ends[p], matched = d.matcher.sought(offsets, &is), is.End, append(matched, is.Matched...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.failed)) {
 		out.Failed = errors.Join(out.Failed, d.failed[name])
 	}
-	out.Failed = errors.Join(out.Failed, d.findCopies(ctx, d.matcher, rows, &out.Totals))
-	out.countMatches(s, matched, out.Empty())
+	swept, err := d.sweep(ctx, s, d.matcher, rows, false, &out.Totals)
+	out.Failed = errors.Join(out.Failed, err, d.findCopies(ctx, d.matcher, rows, &out.Totals), d.repeatUnerasable(ctx, s, ends, &out.Totals))
+	out.countMatches(s, d.matcher.numbers(matched, swept), out.Empty())
 	return out, nil
 }
 

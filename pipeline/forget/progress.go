@@ -45,7 +45,7 @@ type Progress struct {
 type Totals struct {
 	Records    int64            `json:"records"`          // in raw
 	Rows       map[string]int64 `json:"rows,omitempty"`   // by sink
-	Others     []string         `json:"others,omitempty"` // files of other programs with such rows
+	Others     []string         `json:"others,omitempty"` // files with such rows that twgd may not change
 	Unsearched []Unsearched     `json:"unsearched,omitempty"`
 
 	// The following are set when the request ends.
@@ -125,10 +125,7 @@ func (t *Totals) add(more Totals) {
 
 // AddSink adds the result of one sink for one partition.
 func (t *Totals) AddSink(sink string, p record.Partition, got sinks.EraseResult) {
-	more := Totals{Rows: map[string]int64{sink: got.Rows}}
-	for _, o := range got.Others {
-		more.Others = append(more.Others, o.Key)
-	}
+	more := Totals{Rows: map[string]int64{sink: got.Rows}, Others: keysOf(got.Others)}
 	if !got.Unsearched.Empty() {
 		more.Unsearched = []Unsearched{{Sink: sink, Partition: p.String(), Offsets: got.Unsearched}}
 	}

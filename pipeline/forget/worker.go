@@ -79,8 +79,9 @@ type Options struct {
 
 // Worker carries requests out for the partitions of one process.
 type Worker struct {
-	opt  Options
-	open map[string]*job // by id
+	opt   Options
+	open  map[string]*job // by id
+	ended history
 }
 
 // job is an open request.
@@ -105,7 +106,7 @@ func NewWorker(opt Options) *Worker {
 	if opt.Batch == 0 {
 		opt.Batch = 100_000
 	}
-	return &Worker{opt: opt}
+	return &Worker{opt: opt, ended: history{read: map[string]bool{}}}
 }
 
 // Run works until ctx ends.

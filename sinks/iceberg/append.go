@@ -48,7 +48,7 @@ func (l *tableLoad) finish(ctx context.Context) (key string, err error) {
 
 // next returns the change that brings the load closer to being covered, or nil if it is.
 func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Change, error) {
-	have, err := v.coverage(ctx, key, v.sink.config.LostCoverage == "rebuild")
+	have, err := v.coverage(ctx, key, v.sink.config.LostCoverage)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Cha
 		}
 		l.uploadFor = purpose
 	}
-	return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, key, have.With(missing, absent).String())
+	return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, statement{key, have.With(missing, absent)})
 }
 
 // absent returns those of the rows that the table lacks, without empty sets. Covered rows are looked up,
@@ -180,10 +180,8 @@ func (l *tableLoad) dropUnwanted(v *view, f *openFile, file *parquetfile.File, w
 		if route == nil {
 			route = make([]int32, file.NumRows())
 		}
-		for _, r := range datafile.Within(index[origin], unwanted) {
-			for i := range r.Len() {
-				route[r.Position+i] = datafile.Drop
-			}
+		for _, position := range datafile.Positions(datafile.Within(index[origin], unwanted)) {
+			route[position] = datafile.Drop
 		}
 	}
 	return route, nil

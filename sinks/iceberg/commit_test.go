@@ -17,31 +17,44 @@ import (
 
 // scenarios run against the fake catalog and, with the tag e2e, against the real one.
 var scenarios = map[string]func(*testing.T, *lake){
-	"UnclearOutcomes":        testUnclearOutcomes,
-	"RolledBackUnclear":      testRolledBackUnclear,
-	"PartlyCovered":          testPartlyCovered,
-	"Rollback":               testRollback,
-	"ExpiredHistory":         testExpiredHistory,
-	"LargeCoverage":          testLargeCoverage,
-	"DroppedTable":           testDroppedTable,
-	"OtherWriter":            testOtherWriter,
-	"RecreatedTopic":         testRecreatedTopic,
-	"TablePerTopic":          testTablePerTopic,
-	"OpenWithoutCreating":    testOpenWithoutCreating,
-	"Partitioning":           testPartitioning,
-	"ChangedPartitionBy":     testChangedPartitionBy,
-	"Evolution":              testEvolution,
-	"ExistingTable":          testExistingTable,
-	"Upkeep":                 testUpkeep,
-	"UpkeepOff":              testUpkeepOff,
-	"TableRetention":         testTableRetention,
-	"InterruptedExpiry":      testInterruptedExpiry,
-	"EraseLeavesNoCopy":      testEraseLeavesNoCopy,
-	"EraseReportsSnapshots":  testEraseReportsSnapshots,
-	"EraseReportsOrphans":    testEraseReportsOrphans,
-	"EraseDuringCompaction":  testEraseDuringCompaction,
-	"PositionDeletesAreKept": testPositionDeletes,
-	"EqualityDeletes":        testEqualityDeletes,
+	"UnclearOutcomes":              testUnclearOutcomes,
+	"RolledBackUnclear":            testRolledBackUnclear,
+	"PartlyCovered":                testPartlyCovered,
+	"Rollback":                     testRollback,
+	"ExpiredHistory":               testExpiredHistory,
+	"DeletedRowsStayDeleted":       testDeletedRowsStayDeleted,
+	"DeletionOrRollback":           testDeletionOrRollback,
+	"RollbackBeforeTheSink":        testRollbackBeforeTheSink,
+	"CoverageOfOlderRelease":       testCoverageOfOlderRelease,
+	"ErasedWitness":                testErasedWitness,
+	"NewWitnessShowsRollback":      testNewWitnessShowsRollback,
+	"DiscardedLoads":               testDiscardedLoads,
+	"LargeCoverage":                testLargeCoverage,
+	"DroppedTable":                 testDroppedTable,
+	"OtherWriter":                  testOtherWriter,
+	"RecreatedTopic":               testRecreatedTopic,
+	"TablePerTopic":                testTablePerTopic,
+	"OpenWithoutCreating":          testOpenWithoutCreating,
+	"Partitioning":                 testPartitioning,
+	"ChangedPartitionBy":           testChangedPartitionBy,
+	"Evolution":                    testEvolution,
+	"ExistingTable":                testExistingTable,
+	"Upkeep":                       testUpkeep,
+	"UpkeepOff":                    testUpkeepOff,
+	"TableRetention":               testTableRetention,
+	"InterruptedExpiry":            testInterruptedExpiry,
+	"EraseLeavesNoCopy":            testEraseLeavesNoCopy,
+	"EraseReportsSnapshots":        testEraseReportsSnapshots,
+	"SweepDeletesOwnOrphans":       testSweepDeletesOwnOrphans,
+	"SweepFencesWriters":           testSweepFencesWriters,
+	"SweepReportsOtherOrphans":     testSweepReportsOtherOrphans,
+	"SweepTracksImportedFiles":     testSweepTracksImportedFiles,
+	"SweepCompletesEarlierRequest": testSweepCompletesEarlierRequest,
+	"SweepWithoutKeys":             testSweepWithoutKeys,
+	"SweepKeepsUnselectedRows":     testSweepKeepsUnselectedRows,
+	"EraseDuringCompaction":        testEraseDuringCompaction,
+	"PositionDeletesAreKept":       testPositionDeletes,
+	"EqualityDeletes":              testEqualityDeletes,
 }
 
 func runScenarios(t *testing.T, catalogURL string) {
@@ -98,6 +111,35 @@ func testRolledBackUnclear(t *testing.T, l *lake) {
 	must(0, os.Remove(strings.TrimPrefix(added, "file://")))
 	must(0, l.try(w))
 	l.holds(rows(p0, 0, 9))
+}
+
+// Each load is discarded after its commit has failed, as when its deadline passes in an outage.
+func testDiscardedLoads(t *testing.T, l *lake) {
+	s := l.sink()
+	fail := func(b *sinks.Batch) (late func() int) {
+		w := l.begin(s, b)
+		l.once(func(forward func() int) int { late = forward; return http.StatusServiceUnavailable })
+		if l.try(w) == nil {
+			t.Fatal("the commit succeeded")
+		}
+		w.Discard()
+		return late
+	}
+	for range 3 {
+		fail(rows(p0, 0, 1))
+	}
+	l.write(s, rows(p0, 0, 1))
+	l.tidy()
+
+	fail(rows(p0, 1, 2))
+	late := fail(rows(p0, 1, 2))
+	l.write(s, rows(p0, 0, 1)) // commits nothing, so both may still succeed
+	if status := late(); status != http.StatusOK {
+		t.Fatalf("the delayed commit got HTTP %d", status)
+	}
+	l.write(s, rows(p0, 1, 2))
+	l.holds(rows(p0, 0, 2))
+	l.tidy()
 }
 
 func testPartlyCovered(t *testing.T, l *lake) {

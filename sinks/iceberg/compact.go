@@ -100,7 +100,7 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 	if len(replaced) == 0 {
 		return nil
 	}
-	return s.replace(ctx, "replace", replaced, u)
+	return s.replace(ctx, "replace", replaced, u, nil)
 }
 
 // addMerged stores one file for each Parquet schema that several of the files have, and returns those files.

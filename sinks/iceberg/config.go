@@ -28,7 +28,22 @@ type Config struct {
 	Snapshots      SnapshotsConfig `yaml:"snapshots" doc:"Snapshot expiry."`
 	Compact        bool            `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written."`
 	MergeManifests bool            `yaml:"merge_manifests" default:"true" doc:"Merge small manifests."`
-	LostCoverage   string          `yaml:"lost_coverage" default:"block" enum:"block|rebuild" doc:"What to do if the sink's snapshots have expired and its latest rows are gone: block, or rebuild the coverage from the remaining rows and write the others again."`
+	LostCoverage   string          `yaml:"lost_coverage" default:"block" enum:"block|rebuild|trust" doc:"What to do if the sink's snapshots have expired and the table does not show whether its latest rows were deleted or rolled back: block; rebuild the coverage from the remaining rows and write all others again; or trust the recorded coverage and write none again."`
+}
+
+// Values of lost_coverage.
+const (
+	blockLost   = "block"
+	rebuildLost = "rebuild"
+	trustLost   = "trust"
+)
+
+// withoutRebuild returns lost_coverage for a commit that does not write missing rows.
+func (c *Config) withoutRebuild() string {
+	if c.LostCoverage == rebuildLost {
+		return blockLost
+	}
+	return c.LostCoverage
 }
 
 // RollConfig says when a snapshot is committed.

@@ -3,8 +3,8 @@ package iceberg
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
-	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -14,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
 )
 
 // coveragePrefix starts the key of a sink's coverage, both in snapshot summaries and in table properties.
@@ -31,10 +30,19 @@ const (
 
 func inline(stored string) bool { return strings.HasPrefix(stored, "{") }
 
-// fileSuffix ends the name of a file with this coverage.
-func fileSuffix(text string) string {
+// digest returns the first 16 bytes of a text's SHA-256 in hexadecimal.
+func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
-	return fmt.Sprintf("-%x.json", sum[:16])
+	return hex.EncodeToString(sum[:16])
+}
+
+// fileSuffix ends the name of a file with this coverage.
+func fileSuffix(text string) string { return "-" + digest(text) + ".json" }
+
+// statement is the coverage that a new snapshot states for the sink with a key. The zero value states none.
+type statement struct {
+	key string
+	coverage.Coverage
 }
 
 // storeCoverage returns the values for the summary and the property, and the file that it has written.
@@ -47,6 +55,15 @@ func (v *view) storeCoverage(ctx context.Context, text string) (summary, propert
 		property = summary
 	}
 	return summary, property, []string{summary}, v.files.Write(ctx, summary, []byte(text))
+}
+
+// setCoverage adds the properties of a snapshot that states a coverage to its commit.
+func (v *view) setCoverage(change *catalog.Change, s catalog.Snapshot, key, property string) {
+	commit := v.lastCommit(key)
+	if commit.Hash, commit.Snapshot = digest(property), s.ID; v.meta.Properties[key] == "" {
+		commit.First = s.SequenceNumber
+	}
+	change.SetProperty(key, property).SetProperty(commitKey(key), commit.String())
 }
 
 // inheritedCoverage returns the summary entries of all sinks from the newest snapshots that have them.
@@ -101,9 +118,9 @@ func (v *view) parseCoverage(ctx context.Context, key, stored string) (coverage.
 	return c, nil
 }
 
-// coverage returns what the sink with this key has in the current snapshot. If the snapshots do not tell,
-// the rows decide.
-func (v *view) coverage(ctx context.Context, key string, rebuild bool) (none coverage.Coverage, err error) {
+// coverage returns what the sink with this key has in the current snapshot. If the table does not tell,
+// ifLost decides, which is a value of lost_coverage.
+func (v *view) coverage(ctx context.Context, key, ifLost string) (none coverage.Coverage, err error) {
 	copied := v.meta.Properties[key]
 	if stored := v.summarized(key); stored != "" {
 		// Tools that remove orphan files do not know the coverage files.
@@ -118,28 +135,16 @@ func (v *view) coverage(ctx context.Context, key string, rebuild bool) (none cov
 	if err != nil {
 		return none, err
 	}
-	scan, err := v.scan(ctx)
-	if err != nil {
-		return none, err
+	switch verified, err := v.verify(ctx, key, claim); {
+	case !errors.Is(err, errRollbackUnknown):
+		return verified, err
+	case ifLost == rebuildLost:
+		return verified, nil
+	case ifLost == trustLost:
+		return claim, nil
 	}
-	for _, w := range claim.Witnesses {
-		found, err := scan.offsets(ctx, datafile.Origin{Topic: w.Topic, Partition: w.Partition}, record.NewSpanSet(record.Span{From: w.Offset, To: w.Offset + 1}))
-		if err != nil || found.Len() > 0 {
-			return claim, err
-		}
-	}
-	present := coverage.Coverage{Spans: spans{}}
-	for p, set := range claim.Spans {
-		found, err := scan.offsets(ctx, datafile.OriginOf(p), set)
-		if err != nil {
-			return none, err
-		}
-		if present.Spans[p] = found; found.Len() > 0 && !rebuild {
-			return none, blocked("the sink's coverage is unknown: its snapshots have expired, and its latest rows were rolled back or deleted; " +
-				"set lost_coverage: rebuild to write all missing rows again, or use another table")
-		}
-	}
-	return present, nil
+	return none, blocked("the sink's coverage is unknown: its snapshots have expired, and its latest rows were deleted or rolled back; " +
+		"set lost_coverage: trust to continue without them, or lost_coverage: rebuild to write all missing rows again")
 }
 
 // checkOtherWriters refuses offsets that the table has from another sink, or from this one under a
@@ -152,7 +157,7 @@ func (v *view) checkOtherWriters(ctx context.Context, own string, writing spans)
 		// The property is checked first, because the actual coverage may take a scan.
 		other, err := v.parseCoverage(ctx, key, v.meta.Properties[key])
 		if _, ok := overlap(other, writing); ok {
-			other, err = v.coverage(ctx, key, true)
+			other, err = v.coverage(ctx, key, rebuildLost)
 		}
 		if err != nil {
 			return err
@@ -214,7 +219,7 @@ func (t *table) covered(ctx context.Context, p record.Partition) (none record.Sp
 	t.mu.Unlock()
 	v, err := t.load(ctx)
 	if err == nil {
-		s.coverage, err = v.coverage(ctx, key, t.sink.config.LostCoverage == "rebuild")
+		s.coverage, err = v.coverage(ctx, key, t.sink.config.LostCoverage)
 	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return none, err

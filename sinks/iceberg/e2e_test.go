@@ -39,6 +39,23 @@ func TestVendedCredentials_Long(t *testing.T) {
 	runSuite(t, startCatalog(t, servers.IcebergOptions{S3: s3}).URL)
 }
 
+func TestNessie_Long(t *testing.T) {
+	s3, err := servers.S3(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s3.Close() })
+	for name, value := range s3.Env() {
+		t.Setenv(name, value)
+	}
+	server, err := servers.Nessie(t.Context(), s3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Close() })
+	runSuite(t, server.URL)
+}
+
 // readersScript compares the rows that pyiceberg and DuckDB see, and checks that a filter on each value of
 // each column finds the rows that a full scan does.
 const readersScript = `

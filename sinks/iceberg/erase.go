@@ -20,68 +20,71 @@ import (
 
 var _ sinks.Eraser = (*Sink)(nil)
 
-// erasure removes or counts the rows of one source partition that pass a test.
+// erasure removes or counts the rows that find selects.
 type erasure struct {
-	table   *table
-	origin  datafile.Origin
-	offsets record.SpanSet
-	test    func(*view) rowTest
-	result  sinks.EraseResult
+	table *table
+	// find returns the positions of the selected rows in a file, whether delete files hide them or not.
+	// current says whether the file is in the current snapshot.
+	find   func(ctx context.Context, v *view, in snapshots.Entry, current bool) ([]int64, error)
+	result *sinks.EraseResult
+}
+
+// erasureOf selects the rows of p that have one of the offsets and pass a test.
+func (s *Sink) erasureOf(p record.Partition, offsets record.SpanSet, result *sinks.EraseResult, test func(*view) rowTest) *erasure {
+	return &erasure{table: s.tableOf(p.Topic), result: result, find: func(ctx context.Context, v *view, in snapshots.Entry, _ bool) ([]int64, error) {
+		runs, err := v.runs(ctx, in, datafile.OriginOf(p), offsets)
+		if len(runs) == 0 {
+			return nil, err
+		}
+		return v.filter(ctx, in, runs, test(v))
+	}}
 }
 
 // Erase implements sinks.Eraser. It rewrites the files that have the rows. If older snapshots still reference
-// such files, it expires them, or reports the files if it may not.
-func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (sinks.EraseResult, error) {
-	e, ids := erasure{table: s.tableOf(p.Topic), origin: datafile.OriginOf(p)}, map[record.ID]bool{}
+// such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
+func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
+	var offsets record.SpanSet
+	ids := map[record.ID]bool{}
 	for _, r := range records {
 		ids[r.ID] = true
-		e.offsets.Add(record.Span{From: r.Offset, To: r.Offset + 1})
+		offsets.Add(record.Span{From: r.Offset, To: r.Offset + 1})
 	}
-	e.test = func(v *view) rowTest { return v.hasID(ids) }
+	e := s.erasureOf(p, offsets, &result, func(v *view) rowTest { return v.hasID(ids) })
 	err := e.run(ctx)
-	return e.result, e.table.failure("erase rows from", err)
+	return result, e.table.failure("erase rows from", err)
 }
 
 // Search implements sinks.Eraser.
-func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (sinks.EraseResult, error) {
-	e := erasure{table: s.tableOf(p.Topic), origin: datafile.OriginOf(p), offsets: record.NewSpanSet(record.Span{To: q.Below})}
-	e.result.Keys = map[string]bool{}
-	e.test = func(*view) rowTest {
-		return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) { return e.search(g, q.Filter) }
-	}
-	var err error
+func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, err error) {
+	result.Keys = map[string]bool{}
+	test := passes(q.Filter, result.Keys, func(row parquetfile.RowAt) {
+		result.Unsearched = result.Unsearched.Hull(record.Span{From: row.Offset, To: row.Offset + 1})
+	})
+	e := s.erasureOf(p, record.NewSpanSet(record.Span{To: q.Below}), &result, func(*view) rowTest { return test })
 	if q.Erase {
 		err = e.run(ctx)
 	} else {
 		err = e.count(ctx)
 	}
-	return e.result, e.table.failure("search", err)
+	return result, e.table.failure("search", err)
 }
 
-func (e *erasure) search(g *file.RowGroupReader, f sinks.Filter) (func(parquetfile.RowAt) bool, error) {
-	keys := map[int][]byte{}
-	matches, err := parquetfile.MatchRows(g, f, time.Microsecond, func(row int, key []byte) { keys[row] = key })
-	if errors.Is(err, parquetfile.ErrNoColumn) {
-		return func(row parquetfile.RowAt) bool {
-			e.result.Unsearched = e.result.Unsearched.Hull(record.Span{From: row.Offset, To: row.Offset + 1})
-			return false
-		}, nil
-	}
-	return func(row parquetfile.RowAt) bool {
-		if key := keys[row.Index]; key != nil {
-			e.result.Keys[string(key)] = true
+// passes selects the rows that pass a filter, and adds their keys to a set. It calls blind for the rows that
+// lack a column of the filter.
+func passes(f sinks.Filter, found map[string]bool, blind func(parquetfile.RowAt)) rowTest {
+	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		keys := map[int][]byte{}
+		matches, err := parquetfile.MatchRows(g, f, time.Microsecond, func(row int, key []byte) { keys[row] = key })
+		if errors.Is(err, parquetfile.ErrNoColumn) {
+			return func(row parquetfile.RowAt) bool { blind(row); return false }, nil
 		}
-		return matches[row.Index]
-	}, err
-}
-
-// find returns the positions of the matching rows in a file, whether delete files hide them or not.
-func (e *erasure) find(ctx context.Context, v *view, in snapshots.Entry) ([]int64, error) {
-	runs, err := v.runs(ctx, in, e.origin, e.offsets)
-	if len(runs) == 0 {
-		return nil, err
+		return func(row parquetfile.RowAt) bool {
+			if key := keys[row.Index]; key != nil {
+				found[string(key)] = true
+			}
+			return matches[row.Index]
+		}, err
 	}
-	return v.filter(ctx, in, runs, e.test(v))
 }
 
 // match is a data file with matching rows.
@@ -93,7 +96,7 @@ type match struct {
 
 func (e *erasure) matches(ctx context.Context, s *scan) (out []match, err error) {
 	for _, entry := range s.data {
-		found, err := e.find(ctx, s.view, entry)
+		found, err := e.find(ctx, s.view, entry, true)
 		if err != nil {
 			return nil, err
 		}
@@ -154,31 +157,56 @@ func (e *erasure) run(ctx context.Context) error {
 
 // rewrite replaces files by copies without the matching rows.
 func (e *erasure) rewrite(ctx context.Context, s *scan, matches []match) error {
+	if err := s.track(ctx, matches); err != nil {
+		return err
+	}
 	u := &upload{view: s.view}
 	defer u.abandon(ctx)
 	var replaced []snapshots.Entry
 	var rows int64
+	gone := removal{}
 	for _, m := range matches {
-		if err := u.addCopy(ctx, m.Entry, m.drop); err != nil {
+		index, err := s.index(ctx, m.Entry, record.NewSpanSet(allOffsets))
+		if err == nil {
+			err = u.addCopy(ctx, m.Entry, m.drop)
+		}
+		if err != nil {
 			return err
+		}
+		dropped := slices.Sorted(slices.Values(m.drop))
+		for origin, runs := range index {
+			gone.add(origin, datafile.Offsets(runs).Difference(datafile.Offsets(datafile.Without(runs, dropped))))
 		}
 		replaced, rows = append(replaced, m.Entry), rows+m.visible
 	}
-	if err := s.replace(ctx, "overwrite", replaced, u); err != nil {
+	if err := s.replace(ctx, "overwrite", replaced, u, gone); err != nil {
 		return err
 	}
 	e.result.Rows += rows
 	return nil
 }
 
-func (e *erasure) report(in snapshots.Entry, rows int64, why string) {
-	e.result.Others = append(e.result.Others, sinks.OthersFile{Key: fmt.Sprintf("%s (%s)", in.Location, why), Rows: rows})
+func (e *erasure) report(location string, rows int64, why string) {
+	e.result.Others = append(e.result.Others, sinks.OthersFile{Key: fmt.Sprintf("%s (%s)", location, why), Rows: rows})
+}
+
+func (e *erasure) reportHistory(v *view, left []match) {
+	why := "in older snapshots, tags or branches of " + v.name.String() + ", which must be expired"
+	if v.meta.HiddenHistory {
+		why = v.whyUnreferenced()
+	}
+	for _, m := range left {
+		e.report(m.Location, int64(len(m.drop)), why)
+	}
 }
 
 // eraseHistory deals with the matching rows in files that only other snapshots than the current one
 // reference. It does not depend on this call having rewritten anything, so it completes an interrupted one.
 func (e *erasure) eraseHistory(ctx context.Context, v *view) error {
 	left, err := e.inHistory(ctx, v)
+	if err == nil {
+		err = v.track(ctx, left)
+	}
 	if err != nil {
 		return err
 	}
@@ -189,32 +217,35 @@ func (e *erasure) eraseHistory(ctx context.Context, v *view) error {
 		if v, err = v.load(ctx); err != nil {
 			return err
 		}
-		expired := left
 		if left, err = e.inHistory(ctx, v); err != nil {
 			return err
 		}
-		for _, m := range expired {
-			if !v.meta.Owns(m.Location) {
-				e.report(m.Entry, int64(len(m.drop)), "outside the table's location")
-			}
-		}
 	}
-	for _, m := range left {
-		e.report(m.Entry, int64(len(m.drop)), "in older snapshots, tags or branches of "+v.name.String()+", which must be expired")
-	}
-	if err := v.purge(ctx); err != nil {
-		return err
-	}
-	return e.reportOrphans(ctx, v)
+	e.reportHistory(v, left)
+	return v.purge(ctx)
 }
 
-func (e *erasure) inHistory(ctx context.Context, v *view) (out []match, err error) {
-	old, err := v.tree.OnlyIn(ctx, v.meta, v.snapshotsExcept(v.meta.CurrentSnapshotID))
-	for _, entry := range old.Files {
+func (e *erasure) inHistory(ctx context.Context, v *view) ([]match, error) {
+	var others []int64
+	for _, s := range v.meta.Snapshots {
+		if s.ID != v.meta.CurrentSnapshotID {
+			others = append(others, s.ID)
+		}
+	}
+	old, err := v.tree.OnlyIn(ctx, v.meta, others)
+	if err != nil {
+		return nil, err
+	}
+	return e.matchesIn(ctx, v, old.Files)
+}
+
+// matchesIn returns those of the files of old snapshots that exist and have matching rows.
+func (e *erasure) matchesIn(ctx context.Context, v *view, files []snapshots.Entry) (out []match, err error) {
+	for _, entry := range files {
 		if entry.Content != ice.EntryContentData {
 			continue
 		}
-		found, err := e.find(ctx, v, entry)
+		found, err := e.find(ctx, v, entry, false)
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, err
 		}
@@ -222,5 +253,5 @@ func (e *erasure) inHistory(ctx context.Context, v *view) (out []match, err erro
 			out = append(out, match{Entry: entry, drop: found})
 		}
 	}
-	return out, err
+	return out, nil
 }

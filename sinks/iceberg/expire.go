@@ -27,10 +27,12 @@ type purgeList struct {
 	Files     []string `json:"files"`
 }
 
-// mayExpire is false for a table whose files are shared with another one.
-func (v *view) mayExpire() bool {
-	return v.sink.config.Snapshots.Keep > 0 && !strings.EqualFold(v.meta.Properties["gc.enabled"], "false")
+// mayDelete is false for a table whose files are shared with another one, or with versions that the catalog hides.
+func (v *view) mayDelete() bool {
+	return !v.meta.HiddenHistory && !strings.EqualFold(v.meta.Properties["gc.enabled"], "false")
 }
+
+func (v *view) mayExpire() bool { return v.sink.config.Snapshots.Keep > 0 && v.mayDelete() }
 
 // outdated returns the snapshots that neither snapshots.keep nor the table's retention policy keeps.
 func (v *view) outdated() ([]int64, error) {
@@ -107,13 +109,7 @@ func (t *table) purge(ctx context.Context) error {
 		if err := v.deleteListed(ctx, list); err != nil {
 			return err
 		}
-		err := t.transact(ctx, t.load, func(v *view) (*catalog.Change, error) {
-			if _, pending := v.meta.Properties[key]; pending {
-				return v.meta.Change().RemoveProperty(key), nil
-			}
-			return nil, nil
-		})
-		if err != nil {
+		if err := t.setProperties(ctx, map[string]string{key: ""}); err != nil {
 			return err
 		}
 	}

@@ -113,6 +113,8 @@ func (u fakeUpdate) apply(m *catalog.Metadata) {
 		m.Snapshots, m.LastSequenceNumber = append(m.Snapshots, u.Snapshot), u.Snapshot.SequenceNumber
 	case "set-snapshot-ref":
 		m.Refs[u.Ref] = catalog.Ref{SnapshotID: u.ID, Type: u.Type, MaxSnapshotAge: u.Age}
+	case "remove-snapshot-ref":
+		delete(m.Refs, u.Ref)
 	case "remove-snapshots":
 		m.Snapshots = slices.DeleteFunc(m.Snapshots, func(s catalog.Snapshot) bool { return slices.Contains(u.IDs, s.ID) })
 	case "add-schema":

@@ -133,11 +133,22 @@ func (l *lake) setRef(name, kind string, id int64) {
 	l.alter(object{"action": "set-snapshot-ref", "ref-name": name, "type": kind, "snapshot-id": id})
 }
 
+// edit commits a snapshot without coverage, as another client does.
+func (l *lake) edit(e snapshots.Edit) {
+	m := l.meta()
+	draft := must(l.tree().Write(l.t.Context(), m, e))
+	must(l.client.Commit(l.t.Context(), l.name, m.Change().AddSnapshot(draft.Snapshot)))
+}
+
 // expireHistory adds a snapshot without coverage and expires all others, as another client's maintenance does.
 func (l *lake) expireHistory() {
+	l.edit(snapshots.Edit{Operation: "replace"})
+	l.expireOthers()
+}
+
+// expireOthers expires all snapshots but the current one, and leaves their files.
+func (l *lake) expireOthers() {
 	m := l.meta()
-	draft := must(l.tree().Write(l.t.Context(), m, snapshots.Edit{Operation: "replace"}))
-	m = must(l.client.Commit(l.t.Context(), l.name, m.Change().AddSnapshot(draft.Snapshot)))
 	must(l.client.Commit(l.t.Context(), l.name, m.Change().RemoveSnapshots(snapshots.Retention{Count: 1}.Expirable(m, time.Now()))))
 }
 

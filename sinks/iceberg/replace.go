@@ -46,8 +46,8 @@ func (u *upload) addRewritten(ctx context.Context, inputs []datafile.Input, like
 }
 
 // replace commits an upload in place of files of the scanned snapshot. It returns snapshots.ErrNotLive if
-// another commit has removed one of them, or may have deleted rows from it.
-func (s *scan) replace(ctx context.Context, operation string, old []snapshots.Entry, u *upload) error {
+// another commit has removed one of them, or may have deleted rows from it. gone is what the upload lacks.
+func (s *scan) replace(ctx context.Context, operation string, old []snapshots.Entry, u *upload, gone removal) error {
 	edit, known := snapshots.Edit{Operation: operation}, map[string]bool{}
 	for _, e := range old {
 		edit.Remove = append(edit.Remove, e.Location)
@@ -69,6 +69,10 @@ func (s *scan) replace(ctx context.Context, operation string, old []snapshots.En
 		if changed || !u.reusable(v) {
 			return nil, snapshots.ErrNotLive
 		}
-		return u.propose(ctx, v, edit, "", "")
+		stated, err := v.restate(ctx, gone)
+		if err != nil {
+			return nil, err
+		}
+		return u.propose(ctx, v, edit, stated)
 	})
 }

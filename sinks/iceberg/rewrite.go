@@ -80,7 +80,7 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 	if o.upload.review(ctx, v); o.upload.committed(v) {
 		return nil, nil
 	}
-	have, err := v.coverage(ctx, o.key, false)
+	have, err := v.coverage(ctx, o.key, v.sink.config.withoutRebuild())
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,15 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 		}
 		o.uploadFor = strings.Join(purpose, " ")
 	}
-	return o.upload.propose(ctx, v, edit, "", "")
+	gone := removal{}
+	for p, set := range o.rewrite.removed {
+		gone.add(datafile.OriginOf(p), set)
+	}
+	stated, err := v.restate(ctx, gone)
+	if err != nil {
+		return nil, err
+	}
+	return o.upload.propose(ctx, v, edit, stated)
 }
 
 // storeAll uploads the new rows, and what remains of the old files.

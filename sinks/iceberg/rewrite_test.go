@@ -150,7 +150,7 @@ func TestRewriteKeepsValuesOfOtherEngines(t *testing.T) {
 	defer spool.Close()
 	must(scan.download(t.Context(), scan.data[0], spool))
 	must(0, u.add(t.Context(), "spark-", spool, datafile.Placement{Spec: scan.meta.Specs[0]}))
-	must(0, scan.replace(t.Context(), "replace", scan.data, u))
+	must(0, scan.replace(t.Context(), "replace", scan.data, u, nil))
 
 	const lost = "values in column remark"
 	l.blocked(l.try(l.replacement(s, noted(p, 0, 1, "note"))), lost)

@@ -29,6 +29,8 @@ type table struct {
 	commits int64 // that were sent
 	sweep   *sweep
 	upkeep  tableUpkeep
+
+	unsettled []unsettled
 }
 
 func newTable(s *Sink, name catalog.Name) *table {
@@ -108,8 +110,12 @@ func (t *table) transact(ctx context.Context, load func(context.Context) (*view,
 	last := errors.New("the catalog accepts changes without applying them")
 	for step := 0; err == nil; step++ {
 		var change *catalog.Change
-		if change, err = next(v); change == nil || err != nil {
+		if change, err = next(v); err != nil {
 			return err
+		}
+		if change == nil {
+			v.settle(ctx)
+			return nil
 		}
 		if step == maxSteps {
 			return fmt.Errorf("no progress after %d commits: %w", maxSteps, last)
@@ -135,4 +141,27 @@ func (t *table) commit(ctx context.Context, change *catalog.Change) (*view, erro
 		return nil, err
 	}
 	return t.see(m), nil
+}
+
+// setProperties sets table properties, and removes those whose value is empty.
+func (t *table) setProperties(ctx context.Context, properties map[string]string) error {
+	if len(properties) == 0 {
+		return nil
+	}
+	return t.transact(ctx, t.load, func(v *view) (change *catalog.Change, _ error) {
+		for key, value := range properties {
+			if v.meta.Properties[key] == value {
+				continue
+			}
+			if change == nil {
+				change = v.meta.Change()
+			}
+			if value == "" {
+				change.RemoveProperty(key)
+			} else {
+				change.SetProperty(key, value)
+			}
+		}
+		return change, nil
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
@@ -180,8 +179,8 @@ func testEraseDuringCompaction(t *testing.T, l *lake) {
 		l.write(s, rows(p0, i, i+1))
 	}
 	l.once(func(forward func() int) int {
-		if _, err := other.Erase(t.Context(), p0, erased(rows(p0, 0, 1))); err == nil {
-			t.Error("the erasure ended although the compaction's output has the row")
+		if left := l.forget(other, 0); len(left) > 0 || l.contains("value-0.") {
+			t.Errorf("the erasure ended although the compaction's output has the row: %v", left)
 		}
 		return forward()
 	})
@@ -189,9 +188,7 @@ func testEraseDuringCompaction(t *testing.T, l *lake) {
 		t.Fatalf("the compaction returned %v", err)
 	}
 	l.holds(rows(p0, 1, compactAt))
-	if got := must(other.Erase(t.Context(), p0, erased(rows(p0, 0, 1)))); len(got.Others) > 0 || l.contains("value-0.") {
-		t.Error("the output of the compaction is left")
-	}
+	l.tidy()
 }
 
 // deleteRows commits a position delete file, as DELETE does in a merge-on-read table.
@@ -282,26 +279,5 @@ func testEqualityDeletes(t *testing.T, l *lake) {
 	l.covers(p0, 0, 8)
 	if added := l.meta().Current().Summary["added-records"]; added != "2" {
 		t.Errorf("a load with 2 new offsets has added %s rows", added)
-	}
-}
-
-func testEraseReportsOrphans(t *testing.T, l *lake) {
-	s := l.sink()
-	crashed := l.begin(l.sink(), rows(p0, 0, 5))
-	l.once(func(func() int) int { return http.StatusBadGateway })
-	if l.try(crashed) == nil {
-		t.Fatal("the commit succeeded")
-	}
-	orphan := l.stored("data")[0]
-	l.write(s, rows(p0, 0, 6))
-	if got := must(s.Erase(t.Context(), p0, erased(rows(p0, 5, 6)))); len(got.Others) > 0 {
-		t.Errorf("an orphan without matching rows was reported: %+v", got)
-	}
-	if _, err := s.Erase(t.Context(), p0, erased(rows(p0, 1, 2))); err == nil || sinks.KindOf(err) != sinks.Retry {
-		t.Errorf("a new uncommitted file gave %v", err)
-	}
-	must(0, os.Chtimes(strings.TrimPrefix(orphan, "file://"), time.Time{}, time.Now().Add(-time.Hour)))
-	if got := must(s.Erase(t.Context(), p0, erased(rows(p0, 1, 2)))); len(got.Others) != 1 || !strings.HasPrefix(got.Others[0].Key, orphan) {
-		t.Errorf("erased %+v, want %s to be reported", got, orphan)
 	}
 }

@@ -20,6 +20,9 @@ const filePrefix = "twgd-"
 // copyPrefix starts the names of those that have rows from another engine's file.
 const copyPrefix = filePrefix + "copy-"
 
+// fileTag is the part of a data file's name that identifies its table, since tables can share a folder.
+func (v *view) fileTag() string { return digest(v.meta.UUID)[:16] }
+
 // foreignRows reports whether another engine may have written the rows of a data file.
 func foreignRows(location string) bool {
 	return !ours(location) || strings.HasPrefix(path.Base(location), copyPrefix)
@@ -38,7 +41,7 @@ type upload struct {
 
 // add stores the Parquet file in a spool.
 func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at datafile.Placement) error {
-	location := u.view.meta.DataPath() + prefix + snapshots.UniqueName() + ".parquet"
+	location := u.view.meta.DataPath() + prefix + u.view.fileTag() + "-" + snapshots.UniqueName() + ".parquet"
 	file, err := s.Open(ctx, "the temporary file")
 	if err != nil {
 		return err
@@ -52,17 +55,14 @@ func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at d
 }
 
 // propose stores the manifests of a snapshot that adds the files, and returns the change that commits it.
-// If key is not empty, the snapshot has this new coverage.
-func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, key, covered string) (*catalog.Change, error) {
+func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stated statement) (_ *catalog.Change, err error) {
 	edit.Add, edit.Merge, edit.Summary = u.files, v.sink.config.MergeManifests, v.inheritedCoverage()
-	change, written := v.meta.Change(), []string(nil)
-	if key != "" {
-		summary, property, file, err := v.storeCoverage(ctx, covered)
-		if err != nil {
+	var property string
+	var written []string
+	if len(stated.Spans) > 0 {
+		if edit.Summary[stated.key], property, written, err = v.storeCoverage(ctx, stated.String()); err != nil {
 			return nil, err
 		}
-		edit.Summary[key], written = summary, file
-		change.SetProperty(key, property)
 	}
 	draft, err := v.tree.Write(ctx, v.meta, edit)
 	if draft.Written = append(draft.Written, written...); err != nil {
@@ -70,21 +70,18 @@ func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, key,
 		return nil, err
 	}
 	u.drafts = append(u.drafts, draft)
+	change := v.meta.Change()
+	if property != "" {
+		v.setCoverage(change, draft.Snapshot, stated.key, property)
+	}
 	return change.AddSnapshot(draft.Snapshot), nil
 }
 
 // review deletes the manifests of drafts that have provably lost to another commit.
 func (u *upload) review(ctx context.Context, v *view) {
-	if u == nil || u.view.meta.UUID != v.meta.UUID {
-		return
+	if u != nil && u.view.meta.UUID == v.meta.UUID {
+		u.drafts = v.dropLost(ctx, u.drafts)
 	}
-	u.drafts = slices.DeleteFunc(u.drafts, func(d snapshots.Draft) bool {
-		lost := d.Lost(v.meta)
-		if lost {
-			v.remove(ctx, d.Written)
-		}
-		return lost
-	})
 }
 
 // committed reports whether the table has one of the drafts.
@@ -92,18 +89,22 @@ func (u *upload) committed(v *view) bool {
 	return u != nil && slices.ContainsFunc(u.drafts, func(d snapshots.Draft) bool { return v.meta.Snapshot(d.Snapshot.ID) != nil })
 }
 
-// reusable reports whether the files have never been in the table. If a commit was applied and then
-// rolled back, expiry may delete them at any time. Call review first.
+// reusable reports whether the files have never been in the table, and no fence has made them orphans. If a
+// commit was applied and then rolled back, expiry may delete them at any time. Call review first.
 func (u *upload) reusable(v *view) bool {
-	return u != nil && !u.abandoned && u.view.meta.UUID == v.meta.UUID &&
-		!slices.ContainsFunc(u.drafts, func(d snapshots.Draft) bool { return d.Snapshot.SequenceNumber <= v.meta.LastSequenceNumber })
+	return u != nil && !u.abandoned && u.view.meta.UUID == v.meta.UUID && v.undecided(u.drafts) &&
+		u.view.meta.Properties[fenceKey] == v.meta.Properties[fenceKey]
 }
 
-// abandon deletes the files unless a commit that names them has succeeded or still may.
+// abandon deletes the files. If a commit has named them, it leaves that to settle.
 func (u *upload) abandon(ctx context.Context) {
-	if u != nil && len(u.drafts) == 0 {
+	if u == nil || u.abandoned {
+		return
+	}
+	if u.abandoned = true; len(u.drafts) == 0 {
 		u.view.remove(ctx, u.stored)
-		u.stored, u.abandoned = nil, true
+	} else {
+		u.view.await(unsettled{u.view.meta.UUID, u.stored, slices.Clone(u.drafts)})
 	}
 }
 

@@ -169,6 +169,7 @@ func (c *Client) table(ctx context.Context, method string, namespace []string, b
 		return nil, refused("the catalog sent invalid table metadata: %v", err)
 	}
 	t.defaults = *c.settings.Load()
+	t.Metadata.HiddenHistory = t.defaults["nessie.is-nessie-catalog"] == "true"
 	return &t, nil
 }
 

@@ -56,6 +56,10 @@ type Metadata struct {
 	Snapshots          []Snapshot              `json:"snapshots"`
 	Refs               map[string]Ref          `json:"refs"`
 
+	// HiddenHistory means that the catalog shows only the current snapshot, as Nessie does. It keeps each
+	// version of the table, with its properties, in commits and branches of its own.
+	HiddenHistory bool `json:"-"`
+
 	snapshots map[int64]*Snapshot
 }
 

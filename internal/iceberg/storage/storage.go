@@ -215,33 +215,36 @@ func (f *Files) Delete(ctx context.Context, location string) error {
 	return nil
 }
 
-// List returns the files in a folder, given with a trailing slash, whose names start with a prefix.
-// The keys of the entries are locations.
-func (f *Files) List(ctx context.Context, folder, prefix string) ([]objstore.Entry, error) {
-	r, err := f.request(ctx, folder+prefix, false)
+// List returns the files in a folder, given with a trailing slash, and in the folders below it. The keys of
+// the entries are locations.
+func (f *Files) List(ctx context.Context, folder string) ([]objstore.Entry, error) {
+	r, err := f.request(ctx, folder, false)
 	if err != nil {
 		return nil, err
 	}
 	if r.bucket == nil {
-		return listLocal(path.Dir(r.key), folder, prefix)
+		return listLocal(r.key, folder)
 	}
 	entries, err := r.bucket.List(r.ctx, r.key, "", 0)
 	for i := range entries {
-		entries[i].Key = folder + prefix + strings.TrimPrefix(entries[i].Key, r.key)
+		entries[i].Key = folder + strings.TrimPrefix(entries[i].Key, r.key)
 	}
 	return entries, err
 }
 
-func listLocal(dir, folder, prefix string) (out []objstore.Entry, err error) {
-	names, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, name := range names {
-		if info, err := name.Info(); err == nil && !name.IsDir() && strings.HasPrefix(name.Name(), prefix) {
-			out = append(out, objstore.Entry{Key: folder + name.Name(), Size: info.Size(), Time: info.ModTime()})
+func listLocal(dir, folder string) (out []objstore.Entry, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		var info fs.FileInfo
+		if err == nil && !d.IsDir() {
+			if info, err = d.Info(); err == nil {
+				out = append(out, objstore.Entry{Key: folder + name, Size: info.Size(), Time: info.ModTime()})
+			}
 		}
-	}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
 	return out, localError("list", dir, err)
 }
 

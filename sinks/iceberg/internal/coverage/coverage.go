@@ -20,7 +20,7 @@ const version = 1
 // modify it.
 type Coverage struct {
 	Spans map[record.Partition]record.SpanSet
-	// Witnesses are rows of the latest commit that added any. If one of them is in the table, that
+	// Witnesses are rows of the latest commit that still had any. If one of them is in the table, that
 	// commit has not been rolled back.
 	Witnesses []Row
 }
@@ -43,14 +43,20 @@ func (c Coverage) With(spans, rows map[record.Partition]record.SpanSet) Coverage
 		set.Union(added)
 		out.Spans[p] = set
 	}
-	var witnesses []Row
+	if witnesses := WitnessesOf(rows); len(witnesses) > 0 {
+		out.Witnesses = witnesses
+	}
+	return out
+}
+
+// WitnessesOf returns the last of these rows for some of their partitions.
+func WitnessesOf(rows map[record.Partition]record.SpanSet) (witnesses []Row) {
 	for p, set := range rows {
 		if all := set.Spans(); len(all) > 0 && len(witnesses) < maxWitnesses {
 			witnesses = append(witnesses, Row{p.Topic, p.Number, all[len(all)-1].To - 1})
-			out.Witnesses = witnesses
 		}
 	}
-	return out
+	return witnesses
 }
 
 // Missing returns the part of spans that is not covered, without empty sets.

@@ -39,3 +39,25 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+const storedCommit = `{"version":1,"table_uuid":"t","coverage_hash":"ab","snapshot_id":9007199254740993,"first_sequence_number":7}`
+
+func TestCommitFormat(t *testing.T) {
+	if c := ParseCommit(storedCommit, "t"); c.Snapshot != 9007199254740993 || c.First != 7 || c.String() != storedCommit {
+		t.Errorf("parsed %v", c)
+	}
+	for _, text := range []string{"", strings.Replace(storedCommit, `"t"`, `"other"`, 1), strings.Replace(storedCommit, `"version":1`, `"version":2`, 1)} {
+		if c := ParseCommit(text, "t"); c.Hash != "" || c.First != 1 {
+			t.Errorf("%s gave %v", text, c)
+		}
+	}
+}
+
+func FuzzParseCommit(f *testing.F) {
+	f.Add(storedCommit)
+	f.Fuzz(func(t *testing.T, text string) {
+		if c := ParseCommit(text, "t"); ParseCommit(c.String(), "t") != c {
+			t.Errorf("%v does not survive storing", c)
+		}
+	})
+}

@@ -97,6 +97,24 @@ func Within(runs []Run, set record.SpanSet) (out []Run) {
 	return out
 }
 
+// Offsets returns the offsets of runs.
+func Offsets(runs []Run) (set record.SpanSet) {
+	for _, r := range runs {
+		set.Add(r.Span)
+	}
+	return set
+}
+
+// Positions returns the positions of the rows in runs.
+func Positions(runs []Run) (out []int64) {
+	for _, r := range runs {
+		for i := range r.Len() {
+			out = append(out, r.Position+i)
+		}
+	}
+	return out
+}
+
 // Without returns runs without the rows at these positions, which must ascend.
 func Without(runs []Run, positions []int64) (out []Run) {
 	if len(positions) == 0 {

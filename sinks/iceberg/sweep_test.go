@@ -1,0 +1,204 @@
+package iceberg
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// byKey is the query of a request for the key of one offset of p0, which raw no longer has.
+func byKey(offset int64) sinks.SweepQuery {
+	return sinks.SweepQuery{Filter: sinks.NewFilter(fmt.Append(nil, "key-", offset)), Rows: map[record.Partition]sinks.Sought{p0: {Below: 100}}, Erase: true}
+}
+
+// sweep returns the keys of the files that remain, in ascending order.
+func (l *lake) sweep(s *Sink, q sinks.SweepQuery) (left []string) {
+	for _, f := range must(s.Sweep(l.t.Context(), q)).Others {
+		left = append(left, f.Key)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(left)))
+}
+
+// forget does what a request does for one record of p0 that raw has.
+func (l *lake) forget(s *Sink, offset int64) (left []string) {
+	must(s.Erase(l.t.Context(), p0, erased(rows(p0, offset, offset+1))))
+	q := byKey(offset)
+	q.Rows[p0] = sinks.Sought{Offsets: record.NewSpanSet(record.Span{From: offset, To: offset + 1}), Below: 100}
+	return l.sweep(s, q)
+}
+
+// names expects that exactly these files are left.
+func (l *lake) names(left []string, want ...string) {
+	l.t.Helper()
+	slices.Sort(want)
+	if !slices.EqualFunc(left, want, func(key, location string) bool { return strings.HasPrefix(key, location+" (") }) {
+		l.t.Fatalf("left:\n%s\nwant:\n%s", strings.Join(left, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func local(location string) string { return strings.TrimPrefix(location, "file://") }
+
+// crash uploads a file whose commit does not reach the catalog, and returns it with its writer.
+func (l *lake) crash(b *sinks.Batch) (location string, w sinks.Writer, late func() int) {
+	w = l.begin(l.sink(), b)
+	before := l.stored("data")
+	l.once(func(forward func() int) int { late = forward; return http.StatusBadGateway })
+	if l.try(w) == nil {
+		l.t.Fatal("the commit succeeded")
+	}
+	return slices.DeleteFunc(l.stored("data"), func(f string) bool { return slices.Contains(before, f) })[0], w, late
+}
+
+func testSweepDeletesOwnOrphans(t *testing.T, l *lake) {
+	l.config.Compression = "none"
+	s := l.sink()
+	orphan, _, _ := l.crash(rows(p0, 0, 5))
+	l.write(s, rows(p0, 0, 6))
+	l.names(l.forget(s, 5))
+	dry := byKey(1)
+	dry.Erase = false
+	l.names(l.sweep(s, dry))
+	must(os.Stat(local(orphan)))
+
+	l.alter(object{"action": "set-properties", "updates": object{"gc.enabled": "false"}})
+	must(0, os.Chtimes(local(orphan), time.Time{}, time.Now().Add(-time.Hour)))
+	l.names(l.sweep(s, dry), orphan, l.dataFiles()[0].FilePath())
+	l.alter(object{"action": "remove-properties", "removals": []string{"gc.enabled"}})
+	if l.names(l.forget(s, 1)); l.contains("value-1.") {
+		t.Error("the orphan is left")
+	}
+	l.holds(rows(p0, 0, 1), rows(p0, 2, 5))
+	l.covers(p0, 0, 6)
+}
+
+// A writer that was only slow must not commit a file that a sweep has deleted.
+func testSweepFencesWriters(t *testing.T, l *lake) {
+	s := l.sink()
+	l.write(s, rows(p0, 0, 1))
+	orphan, w, late := l.crash(rows(p0, 1, 3))
+	l.names(l.sweep(s, byKey(1)))
+	if _, err := os.Stat(local(orphan)); err == nil {
+		t.Fatal("the orphan is left")
+	}
+	if status := late(); status != http.StatusConflict {
+		t.Fatalf("the delayed commit got HTTP %d", status)
+	}
+	must(0, l.try(w))
+	l.holds(rows(p0, 0, 3))
+
+	_, _, late = l.crash(rows(p0, 3, 5))
+	l.once(func(forward func() int) int { late(); return forward() })
+	if _, err := s.Sweep(t.Context(), byKey(3)); err == nil || sinks.KindOf(err) != sinks.Retry {
+		t.Errorf("a file that was committed just before the fence gave %v", err)
+	}
+	l.holds(rows(p0, 0, 5))
+}
+
+func testSweepReportsOtherOrphans(t *testing.T, l *lake) {
+	s := l.sink()
+	crashed, _, _ := l.crash(rows(p0, 0, 5))
+	untagged := l.meta().DataPath() + "twgd-ofanotherrelease.parquet"
+	must(0, os.Rename(local(crashed), local(untagged)))
+	l.write(s, rows(p0, 0, 6))
+	foreign := l.copyFiles(l.meta().DataPath() + "day=1/")[0]
+	l.maintain()
+	if _, err := s.Sweep(t.Context(), byKey(1)); err == nil || sinks.KindOf(err) != sinks.Retry {
+		t.Errorf("a new uncommitted file gave %v", err)
+	}
+	must(0, os.Chtimes(local(untagged), time.Time{}, time.Now().Add(-time.Hour)))
+	l.names(l.forget(s, 1), untagged, foreign)
+	l.names(l.sweep(s, byKey(1)), untagged, foreign)
+	l.names(l.sweep(s, byKey(5)), foreign)
+	l.names(l.sweep(s, byKey(6)))
+
+	must(0, os.Truncate(local(foreign), 10))
+	l.names(l.sweep(s, byKey(6)), foreign)
+}
+
+func testSweepTracksImportedFiles(t *testing.T, l *lake) {
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	imported := l.copyFiles("file://" + t.TempDir() + "/")[0]
+	must(s.Erase(t.Context(), p0, erased(rows(p0, 1, 2))))
+	l.names(l.sweep(l.sink(), byKey(1)), imported)
+	must(0, os.Remove(local(imported)))
+	l.names(l.sweep(s, byKey(1)))
+	if properties := fmt.Sprint(l.meta().Properties); strings.Contains(properties, trackedPrefix) {
+		t.Errorf("a deleted file is still tracked: %s", properties)
+	}
+}
+
+func testSweepCompletesEarlierRequest(t *testing.T, l *lake) {
+	l.config.Compression = "none"
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	tagged, old := l.meta().CurrentSnapshotID, l.dataFiles()[0].FilePath()
+	l.setRef("audit", "tag", tagged)
+	dry := byKey(1)
+	dry.Erase = false
+	l.names(l.sweep(s, dry), old)
+	l.names(l.forget(s, 1), old)
+	l.names(l.sweep(s, byKey(1)), old)
+
+	l.setRef(catalog.Main, "branch", tagged)
+	l.alter(object{"action": "remove-snapshot-ref", "ref-name": "audit"})
+	if got := must(s.Sweep(t.Context(), dry)); got.Rows != 1 || len(got.Others) > 0 || l.meta().CurrentSnapshotID != tagged {
+		t.Errorf("a dry run gave %+v", got)
+	}
+	if got := must(s.Sweep(t.Context(), byKey(1))); got.Rows != 1 || !got.Keys["key-1"] || len(got.Others) > 0 || l.contains("value-1.") {
+		t.Errorf("after a rollback to the erased row, a sweep gave %+v", got)
+	}
+	l.holds(rows(p0, 0, 1), rows(p0, 2, 3))
+	l.tidy()
+}
+
+// Once raw has lost a record, only the earlier report shows where its row is.
+func testSweepWithoutKeys(t *testing.T, l *lake) {
+	l.config.Rows, l.config.Metadata = "typed", "key"
+	s := l.sink()
+	l.write(s, noted(p0, 0, 3, "note"))
+	tagged, old := l.meta().CurrentSnapshotID, l.dataFiles()[0].FilePath()
+	l.setRef("audit", "tag", tagged)
+	again := byKey(1)
+	again.Reported = l.forget(s, 1)
+	l.names(again.Reported, old)
+	l.names(l.sweep(s, again), old)
+
+	older := byKey(2)
+	older.Rows[p0] = sinks.Sought{Below: 100, Older: 3}
+	l.names(l.sweep(s, older), l.meta().DataPath())
+
+	erased := l.meta().CurrentSnapshotID
+	l.setRef(catalog.Main, "branch", tagged)
+	l.names(l.sweep(s, again), old)
+
+	l.setRef(catalog.Main, "branch", erased)
+	l.alter(object{"action": "remove-snapshot-ref", "ref-name": "audit"})
+	l.names(l.sweep(s, again))
+	l.tidy()
+}
+
+func testSweepKeepsUnselectedRows(t *testing.T, l *lake) {
+	s, twin := l.sink(), p1
+	twin.TopicID[0]++
+	l.write(s, rows(p0, 0, 5), rows(p1, 0, 5))
+	l.write(s, rows(twin, 0, 5))
+	before := l.meta().CurrentSnapshotID
+	newer, partial, recreated := byKey(3), byKey(3), byKey(3)
+	newer.Rows[p0] = sinks.Sought{Below: 3}
+	partial.Partial = true
+	recreated.Rows = map[record.Partition]sinks.Sought{p1: {Below: 5}, twin: {Below: 2}}
+	for _, q := range []sinks.SweepQuery{newer, partial, recreated} {
+		if l.names(l.sweep(s, q)); l.meta().CurrentSnapshotID != before {
+			t.Fatalf("%+v has changed the table", q)
+		}
+	}
+}
