@@ -34,6 +34,10 @@ type lakehouse struct {
 func newLakehouse(t *testing.T, options servers.IcebergOptions) *lakehouse {
 	catalog, err := servers.Iceberg(t.Context(), options)
 	harness.Must(t, err)
+	return lakehouseOf(t, catalog)
+}
+
+func lakehouseOf(t *testing.T, catalog *servers.IcebergServer) *lakehouse {
 	l := &lakehouse{t, catalog, servers.NewCatalogGateway(catalog.URL)}
 	t.Cleanup(func() { l.gateway.Close(); catalog.Close() })
 	return l

@@ -75,3 +75,45 @@ def repartition():
 
 def drop():
     catalog().drop_table(TABLE)
+
+
+def delete_all():
+    catalog().load_table(TABLE).delete()
+
+
+def set_property(key, value):
+    catalog().load_table(TABLE).transaction().set_properties({key: value}).commit_transaction()
+
+
+def snapshots():
+    return len(catalog().load_table(TABLE).snapshots())
+
+
+def data_files():
+    return [task.file.file_path for task in catalog().load_table(TABLE).scan().plan_files()]
+
+
+def delete_files(*locations):
+    io = catalog().load_table(TABLE).io
+    for location in locations:
+        io.delete(location)
+
+
+def stored_keys():
+    """Returns the keys of the rows in all data files of a table in a directory, whether it references them or not."""
+    folder = catalog().load_table(TABLE).location().removeprefix("file://")
+    files = glob.glob(folder + "/data/**/*.parquet", recursive=True)
+    return sorted(key.decode() for f in files for key in pq.read_table(f)["__kafka_key"].to_pylist())
+
+
+def nessie_commit():
+    return catalog().load_table(TABLE).properties["nessie.commit.id"]
+
+
+def keys_at(commit):
+    """Returns the keys of the rows as of one of Nessie's commits, or None if its files are gone."""
+    try:
+        rows = catalog().load_table(f"{TABLE}@main#{commit}").scan().to_arrow()
+    except FileNotFoundError:
+        return None
+    return sorted(key.decode() for key in rows["__kafka_key"].to_pylist())
