@@ -14,7 +14,7 @@ import (
 )
 
 func sinkCommand() *cobra.Command {
-	return group("sink", "Manage sinks", "  twgd sink accept-rejects -c twgd.yaml orders/db --topic customers", acceptRejects(), sinkRebuild(), sinkPause(), sinkResume())
+	return group("sink", "Manage sinks", "  twgd sink accept-rejects -c twgd.yaml orders/db --topic customers", acceptRejects(), sinkKeepEarlierRows(), sinkRebuild(), sinkPause(), sinkResume())
 }
 
 // acceptedRejects is the result of `sink accept-rejects`.

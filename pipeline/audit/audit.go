@@ -137,6 +137,7 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 	a.readForgotten(ctx)
 	a.skipArchivedHeads()
 	a.askSinks(ctx)
+	a.findEarlierRows(ctx)
 	for i := range a.facts.Partitions {
 		if err := a.holdings(ctx, &a.facts.Partitions[i]); err != nil {
 			return a.facts, err

@@ -28,6 +28,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -82,6 +83,9 @@ type SinkFacts struct {
 	WriteOnly   bool // its coverage is what raw notes, and its rows cannot be read
 	Uncountable bool // it does not have a row for every record
 	Derived     bool // it takes a derived table
+
+	earlier        earlier.Rows // its rows from earlier raw stores
+	earlierUnknown string       // why they could not be listed
 }
 
 // PartitionFacts are the facts about one partition.

@@ -51,7 +51,7 @@ type Report struct {
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
-	// original_missing, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing or source_changed
+	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing or source_changed
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -163,6 +163,7 @@ func (j *judge) whole() {
 		j.report.Findings = append(j.report.Findings, Finding{Kind: "duplicate_log", Text: "cannot read the duplicate log, so dropped duplicates count as missing: " + j.facts.Notes})
 	}
 	j.forgotten()
+	j.earlierRows()
 	j.unverifiable()
 	j.soleNotes()
 	for _, s := range j.facts.Sinks {

@@ -23,6 +23,11 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 		return err
 	}
 	defer end()
+	if _, known := l.Coverage(p); !known && l.opt.Admit != nil {
+		if err := l.Ask(ctx, p); err != nil {
+			return err
+		}
+	}
 	c := &carrier{l: l, p: p, maker: NewIDs(p)}
 	if l.opt.Values != nil {
 		c.decoder = newDecoder(l.opt.Values.Decoder(false), l.opt.Table, false)

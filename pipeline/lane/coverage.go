@@ -130,13 +130,26 @@ func (l *Lane) askOne(ctx context.Context, p record.Partition) (record.SpanSet, 
 		return l.opt.Noted(ctx, p)
 	}
 	if l.opt.Ranges == nil {
-		return l.opt.Sink.Coverage(ctx, p)
+		set, err := l.opt.Sink.Coverage(ctx, p)
+		if err == nil && set.Len() == 0 {
+			err = l.admit(ctx, p)
+		}
+		return set, err
 	}
 	state, err := l.opt.Ranges.State(ctx, p)
 	if err == nil && state.Reserved == (record.Span{}) {
-		err = l.unused(ctx, p)
+		if err = l.unused(ctx, p); err == nil {
+			err = l.admit(ctx, p)
+		}
 	}
 	return state.Covered, ofRanges(err)
+}
+
+func (l *Lane) admit(ctx context.Context, p record.Partition) error {
+	if l.opt.Admit == nil {
+		return nil
+	}
+	return l.opt.Admit(ctx, p)
 }
 
 // unused refuses to begin in a place that has files. They were written by a sink of another name, or

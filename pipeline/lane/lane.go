@@ -51,6 +51,9 @@ type Options struct {
 	// arrive in order.
 	WriteOnly bool
 
+	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
+	Admit func(context.Context, record.Partition) error
+
 	// Prompt commits rows as soon as no other commit is under way, whatever Roll.Age is.
 	Prompt bool
 	// Moved is nil unless the stream has no raw. It is called after the known coverage may have changed.
@@ -295,7 +298,7 @@ func (l *Lane) Fill(p record.Partition, raw record.Span) {
 	c := l.of(p)
 	c.live, c.known, l.mu.assigned = true, false, true
 	c.overtake()
-	l.mu.progress[p] = newProgress(p, raw, l.opt.Ranges != nil || l.opt.WriteOnly)
+	l.mu.progress[p] = newProgress(p, raw, l.opt.Ranges != nil || l.opt.WriteOnly || l.opt.Admit != nil)
 	poke(l.wake)
 }
 
