@@ -50,6 +50,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"SweepReportsOtherOrphans":     testSweepReportsOtherOrphans,
 	"SweepTracksImportedFiles":     testSweepTracksImportedFiles,
 	"SweepCompletesEarlierRequest": testSweepCompletesEarlierRequest,
+	"SweepWithConditions":          testSweepWithConditions,
 	"SweepWithoutKeys":             testSweepWithoutKeys,
 	"SweepKeepsUnselectedRows":     testSweepKeepsUnselectedRows,
 	"EraseDuringCompaction":        testEraseDuringCompaction,

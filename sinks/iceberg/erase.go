@@ -190,14 +190,11 @@ func (e *erasure) report(location string, rows int64, why string) {
 	e.result.Others = append(e.result.Others, sinks.OthersFile{Key: fmt.Sprintf("%s (%s)", location, why), Rows: rows})
 }
 
-func (e *erasure) reportHistory(v *view, left []match) {
-	why := "in older snapshots, tags or branches of " + v.name.String() + ", which must be expired"
+func (v *view) whyInHistory() string {
 	if v.meta.HiddenHistory {
-		why = v.whyUnreferenced()
+		return v.whyUnreferenced()
 	}
-	for _, m := range left {
-		e.report(m.Location, int64(len(m.drop)), why)
-	}
+	return "in older snapshots, tags or branches of " + v.name.String() + ", which must be expired"
 }
 
 // eraseHistory deals with the matching rows in files that only other snapshots than the current one
@@ -221,7 +218,9 @@ func (e *erasure) eraseHistory(ctx context.Context, v *view) error {
 			return err
 		}
 	}
-	e.reportHistory(v, left)
+	for _, m := range left {
+		e.report(m.Location, int64(len(m.drop)), v.whyInHistory())
+	}
 	return v.purge(ctx)
 }
 

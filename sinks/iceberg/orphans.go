@@ -82,6 +82,14 @@ func (v *view) isDataFile(f objstore.Entry) bool {
 // the folder differently, as with s3a://, never makes one look like an orphan.
 type fileSet map[string]bool
 
+func newFileSet(files []snapshots.Entry) fileSet {
+	set := make(fileSet, len(files))
+	for _, f := range files {
+		set[fileID(f.Location)] = true
+	}
+	return set
+}
+
 func fileID(location string) string {
 	if ours(location) {
 		return path.Base(location)
@@ -115,11 +123,7 @@ func (t *table) referenced(ctx context.Context) (*view, fileSet, error) {
 		return nil, nil, err
 	}
 	all, err := v.entriesOf(ctx, func(int64) bool { return true })
-	files := make(fileSet, len(all))
-	for _, f := range slices.Concat(current, all) {
-		files[fileID(f.Location)] = true
-	}
-	return v, files, err
+	return v, newFileSet(slices.Concat(current, all)), err
 }
 
 // orphanAge is the age from which an unreferenced file is no longer assumed to be awaiting its commit.

@@ -105,7 +105,18 @@ func (s *sweeper) predict(ctx context.Context, v *view) error {
 		return err
 	}
 	left, err := s.matchesIn(ctx, v, staying)
-	s.reportHistory(v, left)
+	if err != nil {
+		return err
+	}
+	current, err := v.tree.Data(ctx, v.meta.Current())
+	inUse := newFileSet(current)
+	for _, m := range left {
+		why := v.whyInHistory()
+		if inUse.has(m.Location) {
+			why = "do not delete it yet: the table uses it now, and the erasure would leave it " + why
+		}
+		s.report(m.Location, int64(len(m.drop)), why)
+	}
 	return err
 }
 

@@ -144,7 +144,10 @@ func testSweepCompletesEarlierRequest(t *testing.T, l *lake) {
 	l.setRef("audit", "tag", tagged)
 	dry := byKey(1)
 	dry.Erase = false
-	l.names(l.sweep(s, dry), old)
+	predicted := l.sweep(s, dry)
+	if l.names(predicted, old); !strings.Contains(predicted[0], "do not delete it yet") {
+		t.Errorf("a dry run does not warn that the table needs the file: %s", predicted)
+	}
 	l.names(l.forget(s, 1), old)
 	l.names(l.sweep(s, byKey(1)), old)
 
@@ -184,6 +187,22 @@ func testSweepWithoutKeys(t *testing.T, l *lake) {
 	l.alter(object{"action": "remove-snapshot-ref", "ref-name": "audit"})
 	l.names(l.sweep(s, again))
 	l.tidy()
+}
+
+// Conditions leave a sweep only the offsets from raw, and the files that earlier requests have named.
+func testSweepWithConditions(t *testing.T, l *lake) {
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	foreign := l.copyFiles(l.meta().DataPath())[0]
+	l.maintain()
+	must(s.Erase(t.Context(), p0, erased(rows(p0, 1, 2))))
+	q := sinks.SweepQuery{Filter: sinks.NewFilter(), Partial: true, Erase: true,
+		Rows: map[record.Partition]sinks.Sought{p0: {Offsets: record.NewSpanSet(record.Span{From: 1, To: 2})}}}
+	q.Reported = l.sweep(s, q)
+	l.names(q.Reported, foreign)
+	q.Rows[p0] = sinks.Sought{}
+	l.names(l.sweep(s, q), foreign)
+	l.holds(rows(p0, 0, 1), rows(p0, 2, 3))
 }
 
 func testSweepKeepsUnselectedRows(t *testing.T, l *lake) {
