@@ -16,6 +16,12 @@ import (
 // ErrTooLarge is returned, wrapped, if a message exceeds a limit.
 var ErrTooLarge = errors.New("the Arrow message is too large")
 
+// ErrVersion is returned, wrapped, for a message of a later version of the format.
+var ErrVersion = errors.New("the Arrow metadata version is unknown")
+
+// newestVersion is MetadataVersion.V5.
+const newestVersion = 4
+
 // Decoder decodes the messages of one stream. It must not be used after an error.
 type Decoder struct {
 	// Limit is the most bytes, after decompression, of a batch and of all dictionaries.
@@ -36,6 +42,9 @@ type Decoder struct {
 
 // Schema returns the stream's schema, once the first message is decoded.
 func (d *Decoder) Schema() *arrow.Schema { return d.reader.Schema() }
+
+// Retained returns the bytes of the dictionaries that the Decoder keeps.
+func (d *Decoder) Retained() int64 { return d.retained }
 
 // feed implements ipc.MessageReader.
 type feed struct{ messages []*ipc.Message }
@@ -67,6 +76,9 @@ func (d *Decoder) Decode(metadata, body []byte) (batch arrow.RecordBatch, err er
 		return nil, err
 	}
 	message := root(metadata)
+	if version := int(message.byte(0)); version > newestVersion {
+		return nil, fmt.Errorf("%w: it has V%d, and V%d is the newest that is supported", ErrVersion, version+1, newestVersion+1)
+	}
 	switch kind := message.byte(1); {
 	case kind == schemaMessage && d.reader == nil:
 		return nil, d.readSchema(message)

@@ -1,13 +1,11 @@
 package arrowipc
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/stream-arrow/twgd/internal/arrowmsg"
 	"github.com/stream-arrow/twgd/sources"
@@ -19,14 +17,32 @@ const fileMagic = "ARROW1"
 // FileReader reads stored Arrow data one batch at a time. It must not be used after an error.
 type FileReader struct {
 	stream *Stream
-	next   func() (metadata, body []byte, err error)
+	next   func(*FileReader) (metadata, body []byte, err error)
+
+	reserve           func(bytes int64) error
+	previous, current int64 // bytes of the last batch, which arrow-go keeps, and of the message being read
 }
 
-func newFileReader(limit int64, key string, schema []byte, next func() (metadata, body []byte, err error)) (*FileReader, error) {
-	r := &FileReader{NewStream(Options{Limit: limit, Key: key}), next}
+// FileOptions configure a FileReader.
+type FileOptions struct {
+	Limit int64  // as in Options
+	Key   string // likewise
+
+	// Reserve is told the memory that the reader is about to use in all. Its error is returned.
+	Reserve func(bytes int64) error
+}
+
+func newFileReader(opt FileOptions, schema []byte, next func(*FileReader) (metadata, body []byte, err error)) (*FileReader, error) {
+	r := &FileReader{next: next, reserve: opt.Reserve}
+	r.stream = NewStream(Options{Limit: opt.Limit, Key: opt.Key, Expand: r.grow})
 	r.stream.schema = []sources.Header{} // the caller stores the schema
 	_, err := r.stream.Decode(context.Background(), schema, nil)
 	return r, err
+}
+
+func (r *FileReader) grow(bytes int64) error {
+	r.current += bytes
+	return r.reserve(r.stream.messages.Retained() + r.previous + r.current)
 }
 
 // Schema returns the Avro schema of the rows.
@@ -35,7 +51,8 @@ func (r *FileReader) Schema() string { return r.stream.encoder.Schema() }
 // Read returns the next batch, which is valid until the next call, or io.EOF.
 func (r *FileReader) Read() (*arrowrows.Rows, error) {
 	for {
-		metadata, body, err := r.next()
+		r.current = 0
+		metadata, body, err := r.next(r)
 		if err != nil {
 			return nil, err
 		}
@@ -43,19 +60,20 @@ func (r *FileReader) Read() (*arrowrows.Rows, error) {
 		case err != nil:
 			return nil, err
 		case batch != nil:
+			r.previous = r.current
 			return batch.rows, nil
 		}
 	}
 }
 
-// OpenStream reads the streaming format. limit and key are as in Options.
-func OpenStream(r io.Reader, limit int64, key string) (*FileReader, error) {
-	schema, _, err := readMessage(r, limit)
+// OpenStream reads the streaming format.
+func OpenStream(r io.Reader, opt FileOptions) (*FileReader, error) {
+	schema, _, err := readMessage(r, opt.Limit, func(int64) error { return nil })
 	if err != nil {
 		return nil, truncated(err)
 	}
-	return newFileReader(limit, key, schema, func() (metadata, body []byte, err error) {
-		if metadata, body, err = readMessage(r, limit); err == io.EOF {
+	return newFileReader(opt, schema, func(f *FileReader) (metadata, body []byte, err error) {
+		if metadata, body, err = readMessage(r, opt.Limit, f.grow); err == io.EOF {
 			if _, err = io.ReadFull(r, make([]byte, 1)); err == nil {
 				err = errors.New("data follows the end of the stream")
 			}
@@ -65,7 +83,7 @@ func OpenStream(r io.Reader, limit int64, key string) (*FileReader, error) {
 }
 
 // OpenFile reads the file format. It follows the footer, since not every writer embeds a valid stream.
-func OpenFile(data *io.SectionReader, limit int64, key string) (_ *FileReader, err error) {
+func OpenFile(data *io.SectionReader, opt FileOptions) (_ *FileReader, err error) {
 	defer recoverBounds(&err)
 	end := data.Size() - int64(4+len(fileMagic))
 	trailer, err := readBytes(io.NewSectionReader(data, max(end, 0), data.Size()), int64(4+len(fileMagic)))
@@ -81,19 +99,20 @@ func OpenFile(data *io.SectionReader, limit int64, key string) (_ *FileReader, e
 		return nil, err
 	}
 	schema, blocks := arrowmsg.Footer(raw)
-	return newFileReader(limit, key, schema, func() (metadata, body []byte, err error) {
+	return newFileReader(opt, schema, func(f *FileReader) (metadata, body []byte, err error) {
 		if len(blocks) == 0 {
 			return nil, nil, io.EOF
 		}
 		offset := int64(min(le.Uint64(blocks), uint64(end)))
 		blocks = blocks[arrowmsg.BlockSize:]
-		metadata, body, err = readMessage(io.NewSectionReader(data, offset, end-offset), limit)
+		metadata, body, err = readMessage(io.NewSectionReader(data, offset, end-offset), opt.Limit, f.grow)
 		return metadata, body, truncated(err)
 	})
 }
 
-// readMessage returns io.EOF at the end marker, or if the input ends before a message.
-func readMessage(r io.Reader, limit int64) (metadata, body []byte, err error) {
+// readMessage returns io.EOF at the end marker, or if the input ends before a message. It tells grow the size
+// of the body before reading it.
+func readMessage(r io.Reader, limit int64, grow func(int64) error) (metadata, body []byte, err error) {
 	defer recoverBounds(&err)
 	var word [4]byte
 	if _, err = io.ReadFull(r, word[:]); err == nil && le.Uint32(word[:]) == continuation {
@@ -116,15 +135,23 @@ func readMessage(r io.Reader, limit int64) (metadata, body []byte, err error) {
 	if size < 0 || size > limit {
 		return nil, nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d; write smaller batches", ErrTooLarge, size, limit)
 	}
+	if err := grow(size); err != nil {
+		return nil, nil, err
+	}
 	body, err = readBytes(r, size)
 	return metadata, body, err
 }
 
-// readBytes allocates a large size only as the bytes arrive.
+// readBytes allocates a large size only once some of the bytes have arrived.
 func readBytes(r io.Reader, size int64) ([]byte, error) {
-	b := bytes.NewBuffer(make([]byte, 0, min(size, 16<<20)+bytes.MinRead))
-	_, err := io.CopyN(b, r, size)
-	return slices.Clip(b.Bytes()), truncated(err)
+	b := make([]byte, min(size, 4<<20))
+	n, err := io.ReadFull(r, b)
+	if err == nil && int64(n) < size {
+		all := make([]byte, size)
+		_, err = io.ReadFull(r, all[copy(all, b):])
+		b = all
+	}
+	return b, truncated(err)
 }
 
 func truncated(err error) error {

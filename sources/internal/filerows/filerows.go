@@ -111,7 +111,7 @@ func (r *Reader) locate(err error) error {
 	switch {
 	case isMemory(err):
 		return err
-	case errors.As(err, new(parquetbatch.UnsupportedError)) || errors.Is(err, arrowmsg.ErrTooLarge):
+	case errors.As(err, new(parquetbatch.UnsupportedError)) || errors.Is(err, arrowmsg.ErrTooLarge) || errors.Is(err, arrowmsg.ErrVersion):
 		return fmt.Errorf("after row %d: %w", r.row, err)
 	}
 	return fmt.Errorf("the data after row %d is truncated or corrupt: %w", r.row, err)

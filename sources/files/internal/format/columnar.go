@@ -3,9 +3,11 @@ package format
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 
+	"github.com/stream-arrow/twgd/internal/arrowmsg"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 	"github.com/stream-arrow/twgd/sources/internal/arrowipc"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
@@ -29,14 +31,15 @@ func openParquet(c *content, skip int64, key string) (Decoder, error) {
 }
 
 func openArrow(c *content, skip int64, key string) (Decoder, error) {
+	options := arrowipc.FileOptions{Limit: maxBlock, Key: key, Reserve: c.Memory.Wait}
 	if bytes.HasPrefix(c.head, []byte(arrowFileMagic)) {
 		data, err := c.section()
 		if err != nil {
 			return nil, err
 		}
-		r, err := arrowipc.OpenFile(data, maxBlock, key)
+		r, err := arrowipc.OpenFile(data, options)
 		if err != nil {
-			return nil, fmt.Errorf("it is not a complete Arrow file: %w", err)
+			return nil, unreadable("it is not a complete Arrow file", err)
 		}
 		return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, c.Memory.Release)}, nil
 	}
@@ -44,12 +47,23 @@ func openArrow(c *content, skip int64, key string) (Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := arrowipc.OpenStream(bufio.NewReaderSize(stream, int(min(int64(c.Buffer), c.Size))), maxBlock, key)
+	r, err := arrowipc.OpenStream(bufio.NewReaderSize(stream, int(min(int64(c.Buffer), c.Size))), options)
 	if err != nil {
 		stream.Close()
-		return nil, fmt.Errorf("it is not an Arrow file or stream: %w", err)
+		return nil, unreadable("it is not an Arrow file or stream", err)
 	}
-	return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, func() { stream.Close() })}, nil
+	return batchFile{filerows.NewReader(r.Schema(), skip, r.Read, func() {
+		stream.Close()
+		c.Memory.Release()
+	})}, nil
+}
+
+// unreadable adds a verdict to an error, unless the file may be valid.
+func unreadable(verdict string, err error) error {
+	if errors.Is(err, arrowmsg.ErrVersion) || errors.Is(err, arrowmsg.ErrTooLarge) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", verdict, err)
 }
 
 // section returns the content for random access. A compressed file needs memory for that, so it is measured first.

@@ -9,6 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	flatbuffers "github.com/google/flatbuffers/go"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/stream-arrow/twgd/internal/readmem"
@@ -36,5 +41,42 @@ func TestDecompressedFileCountsAsMemory(t *testing.T) {
 	}
 	if d.Close(); !pool.Hold(t.Context()).Try(9 << 20) {
 		t.Error("Close does not return the memory")
+	}
+}
+
+func TestArrowBatchesCountAsMemory(t *testing.T) {
+	const size = 5 << 20
+	values := array.NewBinaryBuilder(memory.DefaultAllocator, arrow.BinaryTypes.Binary)
+	values.Append(append(make([]byte, size), "end"...))
+	schema := arrow.NewSchema([]arrow.Field{{Name: "blob", Type: arrow.BinaryTypes.Binary}}, nil)
+	batch := array.NewRecordBatch(schema, []arrow.Array{values.NewArray()}, 1)
+	var file, stream bytes.Buffer
+	f, s := check(ipc.NewFileWriter(&file, ipc.WithSchema(schema))), ipc.NewWriter(&stream, ipc.WithSchema(schema), ipc.WithZstd())
+	check(0, errors.Join(f.Write(batch), f.Close(), s.Write(batch), s.Close()))
+	for _, data := range [][]byte{file.Bytes(), stream.Bytes()} {
+		for _, limit := range []int64{size, size + 1<<20} {
+			pool, row := readmem.NewPool(limit), new(Row)
+			d := check(Open(File{Data: bytes.NewReader(data), Size: int64(len(data)), Buffer: 1 << 10, Format: Arrow, Memory: pool.Hold(t.Context())}, text.Position{}, Options{}))
+			err := d.Next(row)
+			if limit > size && (err != nil || !bytes.HasSuffix(row.Value, []byte("\x00end"))) {
+				t.Errorf("a row of %d bytes: %v", len(row.Value), err)
+			} else if limit == size && (!errors.As(err, new(filerows.MemoryError)) || !strings.Contains(err.Error(), "needs about 6 MiB")) {
+				t.Errorf("got %v", err)
+			}
+			if d.Close(); !pool.Hold(t.Context()).Try(limit) {
+				t.Error("Close does not return the memory")
+			}
+		}
+	}
+}
+
+func TestLaterArrowVersionIsRefused(t *testing.T) {
+	data := binaryFiles()["arrow stream"].data
+	metadata := data[8:]
+	if message := (flatbuffers.Table{Bytes: metadata, Pos: flatbuffers.GetUOffsetT(metadata)}); !message.MutateInt16Slot(4, 5) {
+		t.Fatal("the message has no version")
+	}
+	if _, err := readFrom(data, Arrow, text.Position{}, Options{}); err == nil || !strings.HasPrefix(err.Error(), "the Arrow metadata version is unknown: it has V6") {
+		t.Errorf("got %v", err)
 	}
 }
