@@ -78,7 +78,7 @@ func ParseHeader(b []byte) (Header, error) {
 	h.Size = int64(end + syncSize)
 	codec, err := NewCodec(h.Meta["avro.codec"])
 	if err != nil {
-		return Header{}, fmt.Errorf("%w: %v", ErrDamaged, err)
+		return Header{}, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	h.Codec = codec
 	return h, nil

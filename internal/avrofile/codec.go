@@ -27,7 +27,15 @@ type Codec interface {
 	Decompress(dst, src []byte, limit int64) ([]byte, error)
 }
 
-var errTooLarge = errors.New("decompressed block exceeds the size limit")
+// ErrTooLarge means that a block exceeds a limit.
+var ErrTooLarge = errors.New("decompressed block exceeds the size limit")
+
+// UnknownCodecError is the name of a codec that is not supported.
+type UnknownCodecError string
+
+func (e UnknownCodecError) Error() string {
+	return fmt.Sprintf("unknown Avro codec %q: use one of %v", string(e), Codecs)
+}
 
 // NewCodec returns the codec with that name. It accepts "zstd" for "zstandard".
 func NewCodec(name string) (Codec, error) {
@@ -41,7 +49,7 @@ func NewCodec(name string) (Codec, error) {
 	case "null", "":
 		return nullCodec{}, nil
 	}
-	return nil, fmt.Errorf("unknown Avro codec %q: use one of %v", name, Codecs)
+	return nil, UnknownCodecError(name)
 }
 
 // The zstd encoder and decoder are shared by all files of the process, so their windows are needed
@@ -81,7 +89,7 @@ func (zstdCodec) Decompress(dst, src []byte, limit int64) ([]byte, error) {
 	}
 	out, err := zstdDecoder().DecodeAll(src, dst)
 	if err == nil && int64(len(out)-len(dst)) > limit {
-		err = errTooLarge
+		err = ErrTooLarge
 	}
 	return out, err
 }
@@ -131,7 +139,7 @@ func checkZstd(src []byte, limit int64) error {
 	case h.HasFCS && h.FrameContentSize > most:
 		return errors.New("zstd frame declares an impossible content size")
 	case h.HasFCS && h.FrameContentSize > uint64(limit):
-		return errTooLarge
+		return ErrTooLarge
 	}
 	return nil
 }
@@ -143,7 +151,7 @@ func (snappyCodec) Name() string { return "snappy" }
 func (snappyCodec) Compress(dst, src []byte) ([]byte, error) {
 	most := snappy.MaxEncodedLen(len(src))
 	if most < 0 {
-		return nil, errTooLarge
+		return nil, ErrTooLarge
 	}
 	dst = slices.Grow(dst, most+4)
 	out := s2.EncodeSnappy(dst[len(dst):len(dst)+most], src) // snappy.Encode takes over four times as long, for 7 % less
@@ -163,7 +171,7 @@ func (snappyCodec) Decompress(dst, src []byte, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(n) > limit {
-		return nil, errTooLarge
+		return nil, ErrTooLarge
 	}
 	if int64(n) > snappyRatio*int64(len(body)) {
 		return nil, errors.New("snappy block declares an impossible content size")
@@ -216,7 +224,7 @@ func (nullCodec) Compress(dst, src []byte) ([]byte, error) { return append(dst, 
 
 func (nullCodec) Decompress(dst, src []byte, limit int64) ([]byte, error) {
 	if int64(len(src)) > limit {
-		return nil, errTooLarge
+		return nil, ErrTooLarge
 	}
 	return append(dst, src...), nil
 }

@@ -193,7 +193,7 @@ func readLimited(dst []byte, r io.Reader, limit int64) ([]byte, error) {
 	out := appender{dst}
 	n, err := io.Copy(&out, io.LimitReader(r, limit+1))
 	if err == nil && n > limit {
-		err = errTooLarge
+		err = ErrTooLarge
 	}
 	return out.b, err
 }

@@ -51,7 +51,10 @@ func openAvro(c *content, skip int64, key string) (Decoder, error) {
 
 func (f *avroFile) readHeader() (err error) {
 	head, _ := f.r.Peek(min(f.r.Size(), maxAvroHeader)) // ParseHeader reports a short one
-	if f.header, err = avrofile.ParseHeader(head); err != nil {
+	var codec avrofile.UnknownCodecError
+	if f.header, err = avrofile.ParseHeader(head); errors.As(err, &codec) {
+		return codec // the file is not corrupt
+	} else if err != nil {
 		return err
 	}
 	if f.schema, err = avro.Parse(f.Schema(), avro.WithLaxNames(func(string) error { return nil })); err != nil {
@@ -69,6 +72,8 @@ func (f *avroFile) Next(row *Row) error {
 	for {
 		err := f.next(row)
 		switch {
+		case errors.Is(err, avrofile.ErrTooLarge):
+			return fmt.Errorf("the Avro block after row %d exceeds the limit of %d MiB; write smaller blocks", f.row, maxBlock>>20)
 		case err != nil && err != io.EOF:
 			return fmt.Errorf("the Avro data after row %d is truncated or corrupt: %w", f.row, err)
 		case err != nil || f.row > f.skip:

@@ -16,6 +16,7 @@ import (
 	flatbuffers "github.com/google/flatbuffers/go"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
@@ -78,5 +79,19 @@ func TestLaterArrowVersionIsRefused(t *testing.T) {
 	}
 	if _, err := readFrom(data, Arrow, text.Position{}, Options{}); err == nil || !strings.HasPrefix(err.Error(), "the Arrow metadata version is unknown: it has V6") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAvroLimitsAreNotCorruption(t *testing.T) {
+	const schema = `"long"`
+	header := avrofile.AppendHeader(nil, schema, check(avrofile.NewCodec("snappy")), nil, [16]byte{})
+	block := append(binary.AppendUvarint(nil, maxBlock+1), 0, 0, 0, 0) // its decompressed size, and a checksum
+	for want, data := range map[string][]byte{
+		`unknown Avro codec "xz"`:      bytes.Replace(header, []byte("\x0csnappy"), []byte("\x04xz"), 1),
+		"exceeds the limit of 256 MiB": slices.Concat(header, avrofile.AppendLong(avrofile.AppendLong(nil, 1), int64(len(block))), block, make([]byte, 16)),
+	} {
+		if _, err := readFrom(data, Avro, text.Position{}, Options{}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "corrupt") {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }
