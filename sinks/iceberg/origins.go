@@ -33,7 +33,7 @@ func (t *table) origins(ctx context.Context) (origins []sinks.Origin, err error)
 		if !strings.HasPrefix(key, coveragePrefix+t.sink.deps.Stream+".") {
 			continue
 		}
-		c, err := v.coverage(ctx, key, true)
+		c, err := v.coverage(ctx, key, trustLost)
 		if err != nil {
 			return nil, err
 		}
