@@ -69,7 +69,7 @@ func (v *review) report(it item, expected bool) error {
 		return nil
 	}
 	original := sources.Original{Record: sources.Record{Key: keyfield.Of(it.value, v.Key), Value: it.value},
-		Place: fmt.Sprintf("record %d of the list", v.listed),
+		Place: fmt.Sprintf("number %d of the list", v.listed),
 		// A change during the review can shift pages and repeat a record. Only a record without an identity may really occur twice.
 		MayRepeat: v.ID != "" || v.Watermark.Field != ""}
 	if m := parseMark(it.watermark); m.layout != "" {
