@@ -58,6 +58,7 @@ func validateCommand() *cobra.Command {
 		out.Connections = append(out.Connections, unusable...)
 		if *connect {
 			out.Connections = tryAll(cmd.Context(), cfg)
+			out.Notes = append(out.Notes, sourceCaveats(cmd.Context(), cfg, out.Connections)...)
 		}
 		refused := checkStoredFormat(cmd.Context(), cfg, *connect)
 		out.Connections = append(out.Connections, refused...)

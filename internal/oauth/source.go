@@ -175,6 +175,9 @@ func classify(err error) error {
 		if httpretry.Temporary(e.Response.StatusCode) {
 			return errors.New("oauth2: the token endpoint returned " + answer)
 		}
+		if e.Response.StatusCode/100 == 3 {
+			return &RefusedError{"the token endpoint redirects (" + answer + "), which twgd does not follow with the secret; use the issuer's final URL"}
+		}
 		if slices.Contains(errorCodes, e.ErrorCode) {
 			answer += ", " + e.ErrorCode
 		}

@@ -75,7 +75,7 @@ func (c *client) open(ctx context.Context, s control.Subscription, prefetch int)
 	f := &feed{name: s.Name, last: control.Earliest}
 	f.life, f.end = context.WithCancelCause(context.Background())
 	options := apache.ReaderOptions{Topic: s.Topic, Name: s.Consumer, SubscriptionName: s.Name, ReceiverQueueSize: prefetch,
-		StartMessageID: apache.NewMessageID(s.Start.Ledger, s.Start.Number, -1, 0), StartMessageIDInclusive: true,
+		StartMessageID: apache.NewMessageID(s.Start.Ledger, s.Start.Number, -1, 0), StartMessageIDInclusive: true, ReadCompacted: s.Compacted,
 		ExpireTimeOfIncompleteChunk: chunkTimeout,
 		// Otherwise the client skips encrypted messages.
 		Decryption: &apache.MessageDecryptionInfo{ConsumerCryptoFailureAction: crypto.ConsumerCryptoFailureActionConsume},

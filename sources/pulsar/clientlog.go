@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/pulsar-client-go/pulsar/log"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/stream-arrow/twgd/sources/pulsar/internal/control"
 )
@@ -17,7 +18,7 @@ import (
 // It logs them in order, before it delivers any later message. The end-to-end tests fail if an
 // upgrade changes them.
 const (
-	logReceived  = "Got Message: "
+	logReceived  = "Received command: %s -- payload: %v"
 	logDiscarded = "Discarding corrupted message"
 	logOrphan    = "Received unexpected chunk"
 )
@@ -62,11 +63,17 @@ func (l clientLog) WithError(err error) log.Entry {
 	return l
 }
 
-func (l clientLog) Debug(args ...any) {
-	if len(args) != 2 || args[0] != logReceived {
+// Debugf gets each command from the broker, with its payload. Their types are internal to the client.
+func (l clientLog) Debugf(format string, args ...any) {
+	if format != logReceived || len(args) != 2 {
 		return
 	}
-	command, ok := args[1].(interface {
+	envelope, isCommand := args[0].(proto.Message)
+	payload, hasPayload := args[1].(interface{ ReadableSlice() []byte })
+	if !isCommand || !hasPayload {
+		return
+	}
+	command, ok := child(envelope, "message").(interface {
 		proto.Message
 		GetConsumerId() uint64
 	})
@@ -77,18 +84,26 @@ func (l clientLog) Debug(args ...any) {
 	if !ok {
 		return
 	}
-	m := command.ProtoReflect() // its type is internal to the client
-	if id, ok := m.Get(m.Descriptor().Fields().ByName("message_id")).Message().Interface().(interface {
+	if id, ok := child(command, "message_id").(interface {
 		GetLedgerId() uint64
 		GetEntryId() uint64
 	}); ok {
-		found.(*feed).received(control.Entry{Ledger: int64(id.GetLedgerId()), Number: int64(id.GetEntryId())})
+		found.(*feed).received(control.Entry{Ledger: int64(id.GetLedgerId()), Number: int64(id.GetEntryId())}, control.ParseHeader(payload.ReadableSlice()))
 	}
 }
 
-func (l clientLog) Debugf(string, ...any) {}
-func (l clientLog) Info(...any)           {}
-func (l clientLog) Infof(string, ...any)  {}
+// child returns a field that is a message, or nil if it is not set.
+func child(parent proto.Message, name protoreflect.Name) proto.Message {
+	m := parent.ProtoReflect()
+	if field := m.Descriptor().Fields().ByName(name); field != nil && m.Has(field) {
+		return m.Get(field).Message().Interface()
+	}
+	return nil
+}
+
+func (l clientLog) Debug(...any)         {}
+func (l clientLog) Info(...any)          {}
+func (l clientLog) Infof(string, ...any) {}
 
 func (l clientLog) Warn(args ...any)                  { l.problem(fmt.Sprint(args...)) }
 func (l clientLog) Error(args ...any)                 { l.problem(fmt.Sprint(args...)) }

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/pulsar/internal/control"
 )
 
-const cursorVersion = 1
+const cursorVersion = 2
 
 // cursor is the position of a partition, as stored in raw.
 type cursor struct {
@@ -30,25 +31,36 @@ type cursor struct {
 	Index        *uint64       `json:"index,omitempty"`     // of the message, if the broker numbers them
 	End          control.Entry `json:"end"`                 // the partition reached at least this far
 	Subscription string        `json:"subscription,omitempty"`
+	Producers    producers     `json:"producers,omitempty"`
+}
+
+// firstCursor returns the position before all messages.
+func firstCursor(t topic) cursor {
+	return cursor{Version: cursorVersion, Topic: t.String(), At: control.Earliest, Safe: control.Earliest, End: control.Earliest}
 }
 
 func parseCursor(text string, t topic) (cursor, error) {
-	c := cursor{Version: cursorVersion, Topic: t.String(), At: control.Earliest, Safe: control.Earliest, End: control.Earliest}
+	c := firstCursor(t)
 	if text == "" {
 		return c, nil
 	}
 	c.Version = 0
-	if json.Unmarshal([]byte(text), &c) != nil || c.Version != cursorVersion || c.Safe.After(c.At) {
+	if json.Unmarshal([]byte(text), &c) != nil || c.Version < 1 || c.Version > cursorVersion || c.Safe.After(c.At) {
 		return c, errors.New("the position in raw has an unknown format; upgrade twgd")
 	}
 	if c.Topic != t.String() {
 		return c, fmt.Errorf("the position in raw belongs to %s, not to %s; restore the topic's name, or use a new stream", c.Topic, t)
 	}
+	c.Version = cursorVersion
 	return c, nil
 }
 
 func (c cursor) String() string {
-	b, _ := json.Marshal(c) // numbers and strings only
+	b, _ := json.Marshal(c)                                // numbers and strings only
+	if len(b) > driver.MaxCursor && len(c.Producers) > 0 { // long names leave no room
+		c.Producers = nil
+		return c.String()
+	}
 	return string(b)
 }
 

@@ -31,6 +31,8 @@ type message struct {
 	partial    bool           // the entry has further messages
 	index      *uint64        // the broker's running number, if it is enabled
 	drop       drop
+	header     control.Header // of the entry
+	compacted  bool           // it is from the prelude
 
 	afterChunks bool // chunks were received since the previous message
 	afterJump   bool // entry ids since the previous message were not consecutive
@@ -38,9 +40,10 @@ type message struct {
 
 // receipt is an entry that the client has received.
 type receipt struct {
-	entry control.Entry
-	jump  bool
-	drop  drop
+	entry  control.Entry
+	header control.Header
+	jump   bool
+	drop   drop
 }
 
 // feed delivers the messages of one partition, and accounts for every entry that the broker sent.
@@ -58,10 +61,10 @@ type feed struct {
 	last     control.Entry // the latest received
 }
 
-func (f *feed) received(e control.Entry) {
+func (f *feed) received(e control.Entry, h control.Header) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.receipts = append(f.receipts, receipt{entry: e, jump: e != control.Entry{Ledger: f.last.Ledger, Number: f.last.Number + 1}})
+	f.receipts = append(f.receipts, receipt{entry: e, header: h, jump: e != control.Entry{Ledger: f.last.Ledger, Number: f.last.Number + 1}})
 	f.last = e
 }
 
@@ -111,7 +114,7 @@ func (f *feed) takeDropped() (message, bool) {
 	}
 	r := f.receipts[0]
 	f.receipts = f.receipts[1:]
-	return message{entry: r.entry, drop: r.drop, afterJump: r.jump}, true
+	return message{entry: r.entry, header: r.header, drop: r.drop, afterJump: r.jump}, true
 }
 
 // take returns the held message, or a dropped entry before it. Other entries before it are chunks.
@@ -124,7 +127,7 @@ func (f *feed) take() (m message, err error) {
 		r := f.receipts[0]
 		f.receipts, m.afterJump = f.receipts[1:], m.afterJump || r.jump
 		if r.drop != 0 {
-			m.entry, m.drop = r.entry, r.drop
+			m.entry, m.header, m.drop = r.entry, r.header, r.drop
 			return m, nil
 		}
 		m.afterChunks = true
@@ -135,7 +138,7 @@ func (f *feed) take() (m message, err error) {
 	if f.held.GetEncryptionContext() != nil {
 		return m, driver.Blocked(fmt.Errorf("message %s is end-to-end encrypted, which twgd does not support", entry))
 	}
-	m.entry, m.batch = entry, max(id.BatchIdx(), 0)
+	m.entry, m.header, m.batch = entry, f.receipts[0].header, max(id.BatchIdx(), 0)
 	m.partial, m.afterJump = m.batch+1 < id.BatchSize(), m.afterJump || f.receipts[0].jump
 	if f.receipts[0].jump = false; !m.partial {
 		f.receipts = f.receipts[1:]
@@ -153,7 +156,7 @@ func (m *message) fill(from apache.Message) {
 	m.Metadata = control.Metadata{Key: from.Key(), OrderingKey: from.OrderingKey(), Properties: from.Properties(),
 		PublishTime: from.PublishTime().UnixMilli(), EventTime: from.EventTime().UnixMilli(), SchemaVersion: from.SchemaVersion()}
 	m.index = from.Index()
-	if m.value = from.Payload(); m.value == nil && !from.IsNullValue() {
+	if m.value = from.Payload(); !from.IsNullValue() && (m.value == nil || m.header.Empty) { // the client does not decompress an empty value
 		m.value = []byte{}
 	}
 }

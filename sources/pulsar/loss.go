@@ -13,6 +13,7 @@ import (
 // evidence is what the broker shows of a partition whose cursor's ledger is deleted.
 type evidence struct {
 	first        *message // the oldest remaining message; nil if there is none
+	compacted    bool     // the compacted form has later messages than the cursor, which the ledgers lack
 	deleted      bool     // the topic was seen missing
 	subscription string   // the configured one; may be empty
 	exists       bool     // whether the subscription does
@@ -29,6 +30,8 @@ func (c cursor) loss(e evidence) (reason string, certain bool) {
 		return fmt.Sprintf("the topic was deleted and recreated; any messages after %s in the old topic are lost", c.At), true
 	case subscribed && !e.exists:
 		return fmt.Sprintf("subscription %s no longer exists, so it was removed or the topic was recreated; messages after %s may be lost", e.subscription, c.At), true
+	case e.compacted && c.Published != 0:
+		return fmt.Sprintf("messages after %s were deleted before they were read, except the latest of each key, which compaction has kept", c.At), true
 	case indexed && *e.first.index == *c.Index+1:
 		return "", true
 	case indexed && *e.first.index > *c.Index:
@@ -47,6 +50,6 @@ func (c cursor) loss(e evidence) (reason string, certain bool) {
 
 // withoutEvidence returns the cursor after a loss is recorded, so that it is recorded only once.
 func (c cursor) withoutEvidence() cursor {
-	c.Published, c.Index, c.End, c.Subscription = 0, nil, c.At, ""
+	c.Published, c.Index, c.End, c.Subscription, c.Producers = 0, nil, c.At, "", nil
 	return c
 }

@@ -1,6 +1,7 @@
 package pulsar
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 // origin implements driver.Origin.
 type origin struct {
 	config Config
+	prefix string // of temporary subscriptions
 	deps   sources.Deps
 	dialer *control.Dialer
 	client *client
@@ -35,8 +37,12 @@ func newOrigin(c Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	life, stop := context.WithCancel(context.Background())
-	dialer := c.dialer(life, s)
-	return &origin{config: c, deps: deps, dialer: dialer, stop: stop, deleted: map[driver.Log]bool{},
+	dialer, err := c.dialer(life, s)
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return &origin{config: c, prefix: cmp.Or(c.Subscription, "twgd"), deps: deps, dialer: dialer, stop: stop, deleted: map[driver.Log]bool{},
 		client: &client{url: s.String(), dialer: dialer, log: deps.Log}}, nil
 }
 
@@ -96,11 +102,7 @@ func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (
 // temporaryName returns a new name for a subscription that is not durable. It begins like the
 // configured one, because a namespace can require the role as a prefix.
 func (o *origin) temporaryName() string {
-	prefix := o.config.Subscription
-	if prefix == "" {
-		prefix = "twgd"
-	}
-	return prefix + "-reader-" + rand.Text()[:12]
+	return o.prefix + "-reader-" + rand.Text()[:12]
 }
 
 // probe attaches to the first partition of each topic, without creating or moving anything.

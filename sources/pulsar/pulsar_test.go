@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -64,18 +66,22 @@ func TestMatchingGroupsPartitionsAndSkipsSystemTopics(t *testing.T) {
 	}
 }
 
-const storedCursor = `{"v":1,"topic":"persistent://t/n/a","at":{"ledger":7,"entry":9},"batch":2,"safe":{"ledger":7,"entry":8},"published":5,"index":40,"end":{"ledger":8,"entry":0},"subscription":"s"}`
+const storedCursor = `{"v":2,"topic":"persistent://t/n/a","at":{"ledger":7,"entry":9},"batch":2,"safe":{"ledger":7,"entry":8},"published":5,"index":40,"end":{"ledger":8,"entry":0},"subscription":"s","producers":[{"name":3,"seq":40,"n":2,"steady":true,"doubted":true}]}`
 
 func TestCursorFormat(t *testing.T) {
 	c, err := parseCursor(storedCursor, topic{"t/n", "a"})
 	if err != nil || c.String() != storedCursor {
 		t.Fatalf("parsed as %s, %v", c, err)
 	}
+	released, _, _ := strings.Cut(storedCursor, `,"producers"`)
+	if old, err := parseCursor(strings.Replace(released, `"v":2`, `"v":1`, 1)+"}", topic{"t/n", "a"}); err != nil || old.String() != released+"}" {
+		t.Errorf("version 1 parsed as %s, %v", old, err)
+	}
 	if !c.covers(&message{entry: at(7, 9), batch: 2}) || !c.covers(&message{entry: at(6, 10), batch: 3}) ||
 		c.covers(&message{entry: at(7, 9), batch: 3}) || c.covers(&message{entry: at(8, 0)}) {
 		t.Error("the cursor covers the wrong messages")
 	}
-	for _, text := range []string{"7:9", strings.Replace(storedCursor, `"v":1`, `"v":2`, 1), strings.Replace(storedCursor, "t/n", "t/m", 1)} {
+	for _, text := range []string{"7:9", strings.Replace(storedCursor, `"v":2`, `"v":3`, 1), strings.Replace(storedCursor, "t/n", "t/m", 1)} {
 		if _, err := parseCursor(text, topic{"t/n", "a"}); err == nil {
 			t.Errorf("accepted %s", text)
 		}
@@ -117,6 +123,7 @@ func TestLoss(t *testing.T) {
 		{func(c *cursor, e *evidence) { c.End, e.first = at(9, 5), nil }, "at least up to 9:5", true},
 		{func(c *cursor, _ *evidence) { c.End = at(7, 10) }, "at least up to 7:10", true},
 		{func(_ *cursor, e *evidence) { e.acknowledged = at(9, 0) }, "expired, cleared or acknowledged up to 9:0", true},
+		{func(_ *cursor, e *evidence) { e.compacted = true }, "except the latest of each key", true},
 		{func(_ *cursor, e *evidence) { e.exists = false }, "no longer exists", true},
 		{func(_ *cursor, e *evidence) { e.deleted = true }, "deleted and recreated", true},
 		{func(_ *cursor, e *evidence) { e.subscription = "" }, "no subscription retained", true},
@@ -135,6 +142,62 @@ func TestLoss(t *testing.T) {
 		if again, _ := stored.withoutEvidence().loss(e); again != "" {
 			t.Errorf("reported again: %s", again)
 		}
+	}
+}
+
+func TestSequenceIDsShowALoss(t *testing.T) {
+	entry := func(producer uint32, sequence, messages int64) control.Header {
+		return control.Header{Producer: producer, Sequence: sequence, Messages: messages}
+	}
+	type entries = []control.Header
+	var many entries
+	for i := range uint32(2 * maxProducers) {
+		many = append(many, entry(i+10, 0, 1))
+	}
+	for name, c := range map[string]struct {
+		stored, later entries // before and after the deleted messages
+		want          string
+	}{
+		"continued":                    {entries{entry(1, 0, 3)}, entries{entry(1, 3, 1), entry(1, 9, 1)}, ""},
+		"skipped":                      {entries{entry(1, 0, 3)}, entries{entry(1, 8, 1)}, "skip 5 messages"},
+		"skipped by a second producer": {entries{entry(1, 0, 1), entry(2, 0, 1)}, entries{entry(2, 1, 1), entry(1, 3, 1)}, "skip 2 messages"},
+		"a new producer":               {entries{entry(1, 0, 1)}, entries{entry(2, 0, 1)}, ""},
+		"a new producer's later entry": {entries{entry(1, 0, 1)}, entries{entry(2, 5, 1)}, "skip 5 messages"},
+		"a restarted producer":         {entries{entry(1, 0, 9)}, entries{entry(1, 0, 1)}, ""},
+		"the application's own ids":    {entries{entry(1, 100, 1), entry(1, 200, 1)}, entries{entry(1, 300, 1)}, ""},
+		"a forgotten producer":         {many, entries{entry(10, 1, 1)}, ""},
+	} {
+		var ps producers
+		for _, h := range c.stored {
+			ps = ps.with(h)
+		}
+		ps.doubt()
+		var got string
+		for _, h := range c.later {
+			got += ps.loss(h, at(9, 0))
+			ps = ps.with(h)
+		}
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || len(ps) > maxProducers {
+			t.Errorf("%s: got %q with %d producers, want %q", name, got, len(ps), c.want)
+		}
+	}
+}
+
+func TestRedirectDoesNotReceiveTheSecret(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the redirect was followed") }))
+	defer other.Close()
+	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			fmt.Fprintf(w, `{"token_endpoint":"http://%s/token"}`, r.Host)
+			return
+		}
+		http.Redirect(w, r, other.URL, http.StatusTemporaryRedirect)
+	}))
+	defer issuer.Close()
+	c := Config{URL: "pulsar://" + other.Listener.Addr().String(), Namespace: "t/n", Topics: []string{"a"},
+		OAuth2: OAuth2Config{IssuerURL: issuer.URL, ClientID: "twgd", ClientSecret: "hunter2"}}
+	if err := fmt.Sprint(c.Probe(t.Context())); !strings.Contains(err, "redirects (HTTP 307)") || strings.Contains(err, "hunter2") {
+		t.Errorf("Probe returned %s", err)
 	}
 }
 

@@ -25,9 +25,12 @@ type reader struct {
 	partition    partition
 	subscription *subscription
 	feed         *feed
+	prelude      *prelude // is read first; usually nil
+	until        *cursor  // where a review ends; nil in a stream
+	past         bool     // a message after until has arrived
 	schemas      schemas
 	opened       time.Time
-	doubt        *evidence                                   // inconclusive, because the partition was empty at the start
+	doubt        *evidence                                   // inconclusive until the first new message arrives
 	start        func(context.Context) (driver.Piece, error) // the next step of the start; nil afterwards
 
 	cursor   cursor
@@ -115,12 +118,16 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, jumped bool, 
 			}
 			continue
 		}
-		if piece.Gap = r.settleDoubt(&m); piece.Gap != "" {
-			r.next = new(m)
+		if r.until != nil && !r.until.covers(&m) {
+			r.past = true
 			break
 		}
-		if m.drop != 0 && len(piece.Records) > 0 { // a gap precedes the records of its piece
-			r.next = new(m)
+		if len(piece.Records) > 0 && (m.drop != 0 || m.batch == 0 && r.cursor.Producers.loss(m.header, m.entry) != "") {
+			r.putBack(m) // a gap precedes the records of its piece
+			break
+		}
+		if piece.Gap = r.reveal(&m); piece.Gap != "" {
+			r.putBack(m)
 			break
 		}
 		if err := r.add(ctx, &piece, &m); err != nil || piece.Gap != "" {
@@ -132,11 +139,26 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, jumped bool, 
 }
 
 func (r *reader) take(ctx context.Context) (m message, ok bool, err error) {
+	if r.prelude != nil {
+		if m, ok, err = r.prelude.take(ctx); ok || !r.prelude.done {
+			return m, ok, err
+		}
+		r.closePrelude()
+	}
 	if r.next != nil {
 		m, r.next = *r.next, nil
 		return m, true, nil
 	}
 	return r.feed.next(ctx)
+}
+
+// putBack makes take return a message again.
+func (r *reader) putBack(m message) {
+	if m.compacted {
+		r.prelude.next = &m
+	} else {
+		r.next = &m
+	}
 }
 
 // skip passes a message that raw has.
@@ -157,7 +179,7 @@ func (r *reader) add(ctx context.Context, piece *driver.Piece, m *message) (err 
 		}
 	}
 	if m.firstChunk != nil {
-		value, err := r.subscription.conn.JoinChunks(ctx, r.temporary(*m.firstChunk), m.entry)
+		value, err := r.subscription.conn.JoinChunks(ctx, r.again(m, *m.firstChunk), m.entry)
 		if err != nil {
 			return err
 		}
@@ -173,6 +195,11 @@ func (r *reader) add(ctx context.Context, piece *driver.Piece, m *message) (err 
 		piece.Records = append(piece.Records, toRecord(m, headers))
 	}
 	r.cursor.At, r.cursor.Batch, r.cursor.Published, r.cursor.Index = m.entry, m.batch, m.PublishTime, m.index
+	if m.compacted { // its ledger is already deleted, which proves nothing about later messages
+		r.cursor = r.cursor.withoutEvidence()
+	} else if m.batch == 0 {
+		r.cursor.Producers = r.cursor.Producers.with(m.header)
+	}
 	r.pass(m)
 	return nil
 }
@@ -188,6 +215,13 @@ func (r *reader) pass(m *message) {
 	}
 }
 
+// again returns the subscription that reads an entry of a message once more.
+func (r *reader) again(m *message, start control.Entry) control.Subscription {
+	s := r.temporary(start)
+	s.Compacted = m.compacted
+	return s
+}
+
 // recover fills in a message that the client dropped, or returns why it is lost.
 func (r *reader) recover(ctx context.Context, m *message) (gap string, err error) {
 	if m.drop == orphan {
@@ -196,7 +230,7 @@ func (r *reader) recover(ctx context.Context, m *message) (gap string, err error
 		}
 		return fmt.Sprintf("entry %s is a chunk of a message whose earlier chunks are missing", m.entry), nil
 	}
-	metadata, err := r.subscription.conn.FetchEmpty(ctx, r.temporary(m.entry))
+	metadata, err := r.subscription.conn.FetchEmpty(ctx, r.again(m, m.entry))
 	if err != nil {
 		return "", err
 	}
@@ -231,17 +265,22 @@ func (r *reader) poll(ctx context.Context, from control.Entry) (err error) {
 	return err
 }
 
-func (r *reader) reached() bool { return r.end.Number < 0 || !r.end.After(r.complete) }
+func (r *reader) reached() bool {
+	return r.past || r.prelude == nil && (r.end.Number < 0 || !r.end.After(r.complete))
+}
 
 func (r *reader) atEnd() (bool, error) {
 	switch {
 	case r.reached():
 		r.idle = 0
 		return true, nil
+	case r.prelude != nil && r.idle >= stalledAfter:
+		return false, stalled(r.prelude.last)
+	case r.prelude != nil:
 	case !r.end.After(r.feed.latest()):
 		return r.idle >= settledAfter, nil
 	case r.idle >= stalledAfter:
-		return false, fmt.Errorf("the broker sends nothing although it has messages up to %s", r.end)
+		return false, stalled(r.end)
 	}
 	return false, nil
 }
@@ -258,7 +297,9 @@ func (r *reader) finish(piece *driver.Piece, safe control.Entry, moved bool) {
 	c := &r.cursor
 	if moved {
 		c.Safe, c.End, c.Subscription = safe, r.end, r.origin.config.Subscription
-		if c.At.After(r.complete) && !c.End.After(c.At) { // the rest of a batch is unread
+		if c.Published == 0 { // At is in a deleted ledger, so messages up to the end need not follow it
+			c.End = c.At
+		} else if c.At.After(r.complete) && !c.End.After(c.At) { // the rest of a batch is unread
 			c.End = control.Entry{Ledger: c.At.Ledger, Number: c.At.Number + 1}
 		}
 		piece.Cursor, r.moved = c.String(), time.Now()
@@ -280,6 +321,7 @@ func (r *reader) Close() error {
 	if r.feed != nil {
 		r.feed.close()
 	}
+	r.closePrelude()
 	r.subscription.close()
 	return nil
 }

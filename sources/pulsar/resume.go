@@ -56,11 +56,22 @@ func (r *reader) attach(ctx context.Context) (err error) {
 		return err
 	}
 	r.end = r.subscription.last
-	if r.end.Number >= 0 && r.cursor.At.After(r.end) {
-		return diverged(fmt.Sprintf("the partition ends at %s, but raw has stored it up to %s", r.end, r.cursor.At))
+	if err := r.checkEnd(r.cursor); err != nil {
+		return err
 	}
 	r.feed, err = r.origin.client.open(ctx, r.temporary(r.cursor.Safe), r.origin.config.Prefetch)
 	return err
+}
+
+func (r *reader) checkEnd(stored cursor) error {
+	if r.end.Number >= 0 && stored.At.After(r.end) {
+		return diverged(fmt.Sprintf("the partition ends at %s, but raw has stored it up to %s", r.end, stored.At))
+	}
+	return nil
+}
+
+func stalled(end control.Entry) error {
+	return fmt.Errorf("the broker sends nothing although it has messages up to %s", end)
 }
 
 func diverged(cause string) error {
@@ -69,7 +80,7 @@ func diverged(cause string) error {
 
 func (r *reader) verify(ctx context.Context, deleted bool) (driver.Piece, error) {
 	at, s := r.cursor.At, r.subscription
-	if at == control.Earliest || r.end.Number >= 0 && r.end.Ledger == at.Ledger {
+	if r.end.Number >= 0 && r.end.Ledger == at.Ledger {
 		return r.align(ctx)
 	}
 	if err := r.peek(ctx); err != nil {
@@ -78,13 +89,20 @@ func (r *reader) verify(ctx context.Context, deleted bool) (driver.Piece, error)
 	if r.next != nil && r.next.entry.Ledger <= at.Ledger {
 		return r.align(ctx)
 	}
-	e := evidence{first: r.next, deleted: deleted, subscription: r.origin.config.Subscription, exists: s.options.Durable, acknowledged: s.acknowledged}
+	if err := r.openPrelude(ctx); err != nil {
+		return driver.Piece{}, err
+	}
+	if at == control.Earliest {
+		return r.align(ctx)
+	}
+	e := evidence{first: r.next, compacted: r.prelude != nil, deleted: deleted, subscription: r.origin.config.Subscription, exists: s.options.Durable, acknowledged: s.acknowledged}
 	gap, certain := r.cursor.loss(e)
-	if !certain && r.next == nil && r.cursor.Index != nil {
+	if !certain {
 		r.doubt = &e
-	} else if !certain {
-		r.origin.deps.Log.Warn("Pulsar has deleted the last stored message; nothing indicates that later ones were lost, but it cannot be ruled out",
-			"topic", r.partition.String(), "message", at.String())
+		r.cursor.Producers.doubt()
+		if r.next == nil && r.cursor.Index == nil { // no message may ever settle it
+			r.warnOfDoubt()
+		}
 	}
 	if gap == "" {
 		return r.align(ctx)
@@ -105,17 +123,30 @@ func (r *reader) verify(ctx context.Context, deleted bool) (driver.Piece, error)
 	return driver.Piece{Gap: gap, Cursor: r.cursor.String(), Done: func(stored bool) { outcome <- stored }}, nil
 }
 
-// settleDoubt returns the gap, if any, that the index of the first new message reveals.
-func (r *reader) settleDoubt(first *message) (gap string) {
-	if r.doubt == nil {
-		return ""
+// reveal returns the gap, if any, that the index or the sequence id of a new message shows.
+func (r *reader) reveal(m *message) (gap string) {
+	var certain bool
+	if r.doubt != nil {
+		r.doubt.first = new(*m)
+		gap, certain = r.cursor.loss(*r.doubt)
 	}
-	r.doubt.first = new(*first)
-	if gap, _ = r.cursor.loss(*r.doubt); gap != "" {
+	if certain && gap == "" {
+		r.cursor.Producers = nil
+	} else if gap == "" && m.batch == 0 {
+		gap = r.cursor.Producers.loss(m.header, m.entry)
+	}
+	if gap != "" {
 		r.cursor = r.cursor.withoutEvidence()
+	} else if r.doubt != nil && !certain && !m.compacted && !r.cursor.Producers.continued(m.header) {
+		r.warnOfDoubt()
 	}
 	r.doubt = nil
 	return gap
+}
+
+func (r *reader) warnOfDoubt() {
+	r.origin.deps.Log.Warn("Pulsar has deleted the last stored message; nothing indicates that later ones were lost, but it cannot be ruled out",
+		"topic", r.partition.String(), "message", r.cursor.At.String())
 }
 
 // peek waits for the first message, unless there is none.

@@ -106,6 +106,9 @@ func TestPulsarSecureServer_Long(t *testing.T) {
 	})
 	t.Run("the broker's index counts lost messages", func(t *testing.T) {
 		s := secure(t)
+		if caveats, err := s.config.Caveats(t.Context()); len(caveats) > 0 || err != nil {
+			t.Errorf("the caveats are %q, %v", caveats, err)
+		}
 		s.expect(s.load(), 0, 10, "")
 		s.send("orders", 10, 17)
 		s.deleteMessages()

@@ -30,6 +30,7 @@ type Subscription struct {
 	Consumer    string // the name in the broker's statistics
 	Durable     bool   // if so, a new one starts at the earliest entry
 	Start       Entry  // the first entry, if it is not durable
+	Compacted   bool   // it reads the compacted form of the topic
 }
 
 // Consumer is attached to a subscription, and requests no messages.
@@ -41,11 +42,14 @@ type Consumer struct {
 // Subscribe attaches a consumer. It never creates a topic. The error is NotAllowed if s is not
 // durable and a durable subscription has its name.
 func (c *Conn) Subscribe(ctx context.Context, s Subscription) (Consumer, error) {
-	const subType, durable, startID, initialPosition, createTopic = 3, 8, 9, 13, 15
+	const subType, durable, startID, compacted, initialPosition, createTopic = 3, 8, 9, 11, 13, 15
 	id := c.ids.Add(1)
 	command := builder{}.text(1, s.Topic).text(2, s.Name).int(subType, 0).int(4, id).text(6, s.Consumer).int(initialPosition, 1).int(createTopic, 0)
 	if !s.Durable {
 		command = command.int(durable, 0).entry(startID, s.Start)
+	}
+	if s.Compacted {
+		command = command.int(compacted, 1)
 	}
 	_, err := c.request(ctx, cmdSubscribe, 5, command)
 	return Consumer{c, id}, err

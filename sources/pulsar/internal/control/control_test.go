@@ -85,6 +85,25 @@ func TestParseEmpty(t *testing.T) {
 	}
 }
 
+func TestParseHeader(t *testing.T) {
+	named := func() builder { return builder{}.text(metaProducer, "p").int(metaSequence, 7) }
+	name := ParseHeader(payload(named(), "")).Producer
+	for _, c := range []struct {
+		entry []byte
+		want  Header
+	}{
+		{payload(named(), "v"), Header{Producer: name, Sequence: 7, Messages: 1}},
+		{payload(named().int(metaCompression, 1).int(metaUncompressedSize, 0), "\x00"), Header{Producer: name, Sequence: 7, Messages: 1, Empty: true}},
+		{payload(named().int(metaCompression, 1).int(metaUncompressedSize, 1), "\x10v"), Header{Producer: name, Sequence: 7, Messages: 1}},
+		{append([]byte{0x0e, 0x02, 0, 0, 0, 2, 16, 1}, payload(named().int(metaBatchSize, 3), "")...), Header{Producer: name, Sequence: 7, Messages: 3}},
+		{payload(append(named(), 0xff), ""), Header{}},
+	} {
+		if got := ParseHeader(c.entry); got != c.want || name == 0 {
+			t.Errorf("%x: got %+v, want %+v", c.entry, got, c.want)
+		}
+	}
+}
+
 func FuzzReadFrame(f *testing.F) {
 	envelope := builder{}.int(1, cmdError).bytes(cmdError, builder{}.int(2, 3).text(3, "refused"))
 	rest := append(append(binary.BigEndian.AppendUint32(nil, uint32(len(envelope))), envelope...), payload(nil, "")...)
@@ -97,5 +116,6 @@ func FuzzReadFrame(f *testing.F) {
 		}
 		_ = got.refusal()
 		parseContent(got.payload).empty()
+		ParseHeader(got.payload)
 	})
 }

@@ -11,6 +11,9 @@ import (
 
 // Fields of a message's metadata.
 const (
+	metaProducer         = 1
+	metaSequence         = 2
+	metaCompression      = 8
 	metaUncompressedSize = 9
 	metaBatchSize        = 11
 	metaUUID             = 26
