@@ -24,11 +24,14 @@ type additions struct {
 
 	changes              []change // in the order of their rows
 	operation, unchanged *column.Column
+	refusal              *column.Column
+	before               *column.Batch // nil unless rows get column.Before
 }
 
 type change struct {
 	row int
 	codec.Change
+	refusal string // as in column.Refusal
 }
 
 // extended caches the shape of a topic's rows for one shape each of its values and keys.
@@ -45,7 +48,7 @@ const keyID = column.FirstAddedID + 100
 
 func newAdditions(v *Values, keys *catalog, patient bool) additions {
 	a := additions{newInline: map[Ref]*inlineSchema{}, operation: column.New(changeFields[0].Type), unchanged: column.New(changeFields[1].Type)}
-	a.envelopes.keep = v.keeps
+	a.envelopes.keep, a.refusal = v.keeps, column.New(refusalField.Type)
 	if v.Key != nil {
 		a.keyDecoder = newBatchDecoder(v.Key, keys, patient)
 	}
@@ -57,19 +60,28 @@ func (v *Values) extend(value, key *column.Shape) *column.Shape {
 	s := &column.Shape{Version: value.Version, Fields: slices.Clone(value.Fields)}
 	if key != nil && len(key.Fields) > 0 {
 		s.Version += key.Version
-		s.Fields = append(s.Fields, column.Field{ID: keyID, Name: column.Key, Type: column.Type{Kind: column.Struct, Fields: belowKey(key.Fields)}})
+		s.Fields = append(s.Fields, column.Field{ID: keyID, Name: column.Key, Type: column.Type{Kind: column.Struct, Fields: below(keyID, key.Fields)}})
 	}
 	if v.Unwrap.Debezium {
 		s.Fields = append(s.Fields, changeFields...)
+	} else if v.Unwrap.FindsUnchanged() {
+		s.Fields = append(s.Fields, changeFields[1])
+	}
+	if v.Unwrap.Replica {
+		s.Fields = append(s.Fields, refusalField)
+	}
+	if v.hasBefore(value) {
+		s.Fields = append(s.Fields, column.Field{ID: beforeID, Name: column.Before, Type: column.Type{Kind: column.Struct, Fields: below(beforeID, value.Fields)}})
 	}
 	return s
 }
 
-func belowKey(fields []column.Field) []column.Field {
+// below returns fields whose ids are relative to that of an added column.
+func below(id int, fields []column.Field) []column.Field {
 	out := slices.Clone(fields)
 	for i := range out {
-		out[i].ID += keyID
-		out[i].Type.Fields = belowKey(out[i].Type.Fields)
+		out[i].ID += id
+		out[i].Type.Fields = below(id, out[i].Type.Fields)
 	}
 	return out
 }
@@ -87,7 +99,7 @@ func (d *BatchDecoder) shapeOfRows(t *topic, key *column.Shape) *column.Shape {
 // taken returns a column of the topic whose name is needed for change events, or "".
 func (d *BatchDecoder) taken(t *topic) string {
 	for _, f := range changeFields {
-		if d.Unwrap.Debezium && t.shape != nil && t.shape.Index(f.Name) >= 0 {
+		if d.Unwrap.reserves(f.Name) && t.shape != nil && t.shape.Index(f.Name) >= 0 {
 			return f.Name
 		}
 	}
@@ -99,7 +111,7 @@ func (d *BatchDecoder) taken(t *topic) string {
 func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *column.Batch, refused []Refused, ok bool) {
 	clear(d.newInline)
 	d.changes, d.keysLack = d.changes[:0], false
-	if values, refused, ok = d.decodeValues(b, bounds); !ok || d.Key == nil && !d.Unwrap.Debezium {
+	if values, refused, ok = d.decodeValues(b, bounds); !ok || d.Key == nil && !d.Unwrap.FindsUnchanged() {
 		return values, refused, ok
 	}
 	t := d.topicOf(b.Partition)
@@ -119,9 +131,17 @@ func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *colum
 			added = append(added, keys.Root())
 		}
 	}
-	if d.Unwrap.Debezium {
-		d.fillChanges(values.Rows())
-		added = append(added, d.operation, d.unchanged)
+	if d.Unwrap.FindsUnchanged() {
+		if d.fillChanges(values.Rows()); d.Unwrap.Debezium {
+			added = append(added, d.operation)
+		}
+		added = append(added, d.unchanged)
+	}
+	if d.Unwrap.Replica {
+		added = append(added, d.refusal)
+	}
+	if d.before != nil {
+		added = append(added, resized(d.before, values.Rows()).Root())
 	}
 	return values.Extend(d.shapeOfRows(t, keyShape), added...), refused, true
 }
@@ -147,15 +167,23 @@ func mergeRefused(values, keys []Refused, n int) []Refused {
 }
 
 // noteChange remembers the event that a program has just decoded.
-func (d *BatchDecoder) noteChange(row int, p codec.Program) {
-	c := p.(codec.ChangeProgram).Change()
+func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
+	changes, ok := p.(codec.ReplicaProgram)
+	if !ok { // a replica's values may be in any encoding
+		return
+	}
+	if d.before != nil && changes.AppendBefore(resized(d.before, row), d.beforeFields) != nil {
+		d.before.AppendNull() // a sink rejects a delete without a key
+	}
+	c := changes.Change()
 	c.Unchanged = append([]string(nil), c.Unchanged...)
-	d.changes = append(d.changes, change{row, c})
+	d.changes = append(d.changes, change{row, c, refusal})
 }
 
 func (d *BatchDecoder) fillChanges(rows int) {
 	d.operation.Truncate(0)
 	d.unchanged.Truncate(0)
+	d.refusal.Truncate(0)
 	rest := d.changes
 	for row := range rows {
 		var c change
@@ -164,6 +192,11 @@ func (d *BatchDecoder) fillChanges(rows int) {
 			d.operation.AppendBytes([]byte{c.Operation})
 		} else {
 			d.operation.AppendNull()
+		}
+		if c.refusal != "" {
+			d.refusal.AppendBytes([]byte(c.refusal))
+		} else {
+			d.refusal.AppendNull()
 		}
 		for _, name := range c.Unchanged {
 			d.unchanged.Child(0).AppendBytes([]byte(name))
@@ -188,7 +221,7 @@ func (d *BatchDecoder) Prepare(ctx context.Context) error {
 		return err
 	}
 	if name := d.taken(d.topicOf(d.lacks.topic)); name != "" {
-		return fault(sinks.Blocked, nil, "topic %s already has a column %s, which unwrap: debezium needs; remove unwrap, or use a new stream", d.lacks.topic.Topic, name)
+		return fault(sinks.Blocked, nil, "topic %s already has a column %s, which %s needs; remove that setting, or use a new stream", d.lacks.topic.Topic, name, d.Unwrap.setting())
 	}
 	d.adoptInline()
 	return d.prepareValues(ctx)

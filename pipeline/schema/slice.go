@@ -27,6 +27,7 @@ func (d *BatchDecoder) decodeValues(b *sinks.Batch, bounds Bounds) (values *colu
 	clear(d.lacks.refs)
 	d.lacks.fields = nil
 	d.empty(cmp.Or(t.shape, noColumns), bounds.Slice)
+	d.emptyBefore()
 	s := slicer{d: d, t: t, bounds: bounds, now: time.Now(), program: d.program(t, Ref{})}
 	for i := range b.Records {
 		// Once a schema is missing, the rest is only searched for others, so that one Prepare gets them all.
@@ -91,9 +92,9 @@ func (s *slicer) add(i int, r *record.Record) {
 	case len(d.lacks.refs) == 0:
 		d.longest = max(d.longest, len(value))
 		if err := s.program.Append(d.batch, value); err != nil {
-			s.refuse(i, reasonOf(err), located(r, d.nameOf(ref)+err.Error()))
-		} else if d.Unwrap.Debezium {
-			d.noteChange(i, s.program)
+			s.refuseFields(i, value, reasonOf(err), located(r, d.nameOf(ref)+err.Error()))
+		} else if d.Unwrap.FindsUnchanged() {
+			d.noteChange(i, s.program, "")
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -28,6 +27,11 @@ type Unwrapping struct {
 	Connect bool
 	// Debezium means that values are change events, whose field after is the row.
 	Debezium bool
+	// Flattened means that values are the rows of change events, and that all sinks are told which of
+	// their fields are unchanged.
+	Flattened bool
+	// Replica means that the rows are for a table with one row per key; see Values.ForReplica.
+	Replica bool
 	// Placeholder is what change events have instead of an unchanged value.
 	Placeholder string
 	// Scalars means that JSON other than an object is the one field "value".
@@ -47,41 +51,59 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	case !d.Given(path+".others") && v.Format != "avro":
 		v.Others = "infer"
 	}
-	if v.Unwrap != "debezium" && v.UnavailableValue != "" {
-		d.Problem(path+".unavailable_value", config.Problem{Text: "requires unwrap: debezium"})
+	if v.UnavailableValue != "" && (v.key || v.Registry == "" && v.Format != "json" && v.Format != "avro") {
+		d.Problem(path+".unavailable_value", config.Problem{Text: "applies only to values in JSON or Avro"})
 	} else if strings.HasPrefix(v.UnavailableValue, "hex:") {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "the hex: form is not supported; set a text placeholder in the connector"})
 	}
 	for name := range v.Columns {
-		if v.Unwrap == "debezium" && isChangeColumn(name) {
-			d.Problem(path+".columns."+name, config.Problem{Text: "reserved column name with unwrap: debezium; without a declaration, the field is stored in " + column.Extra})
+		if u := v.unwrapping(); u.reserves(name) {
+			d.Problem(path+".columns."+name, config.Problem{Text: "reserved column name with " + u.setting() + "; without a declaration, the field is stored in " + column.Extra})
 		}
 	}
 }
 
 func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
-		Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder), Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text"}
+		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
+		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text"}
 }
 
-func isChangeColumn(name string) bool {
-	return strings.EqualFold(name, column.Operation) || strings.EqualFold(name, column.Unchanged)
+// FindsUnchanged reports whether the placeholder in a field marks an unchanged value.
+func (u Unwrapping) FindsUnchanged() bool { return u.Debezium || u.Flattened || u.Replica }
+
+// reserves reports whether a name is that of a column which describes changes in all sinks.
+func (u Unwrapping) reserves(name string) bool {
+	return u.Debezium && strings.EqualFold(name, column.Operation) || (u.Debezium || u.Flattened) && strings.EqualFold(name, column.Unchanged)
+}
+
+// setting names the setting that reserves columns.
+func (u Unwrapping) setting() string {
+	if u.Debezium {
+		return "unwrap: debezium"
+	}
+	return "unavailable_value"
 }
 
 // reserved is like isReserved, and includes the columns that unwrapping adds.
 func (v *Values) reserved(name string) bool {
-	return isReserved(name) || v.Unwrap.Debezium && isChangeColumn(name)
+	return isReserved(name) || v.Unwrap.reserves(name)
 }
 
 // unwrapped returns the format for the rows inside values of a format.
 func (u Unwrapping) unwrapped(f codec.Format, s Schema) (codec.Format, error) {
-	if !u.Debezium {
-		return f, nil
+	switch changes, ok := f.(changeFormat); {
+	case ok && u.FindsUnchanged():
+		return changes.Changes(codec.ChangeOptions{Placeholder: u.Placeholder, Flattened: !u.Debezium, FillFromBefore: u.Replica}), nil
+	case u.Debezium || u.Flattened:
+		return nil, fmt.Errorf("%s supports Avro and JSON, but not %s", u.setting(), s.Encoding)
 	}
-	if changes, ok := f.(interface{ Debezium(string) codec.Format }); ok {
-		return changes.Debezium(u.Placeholder), nil
-	}
-	return nil, fmt.Errorf("unwrap: debezium supports Avro and JSON, but not %s", s.Encoding)
+	return f, nil
+}
+
+// changeFormat is a format in which Debezium writes change events.
+type changeFormat interface {
+	Changes(codec.ChangeOptions) codec.Format
 }
 
 // rewrites reports whether JSON needs envelopes.open before it is decoded.
@@ -174,7 +196,7 @@ func (e *envelopes) open(u Unwrapping, value []byte) (s *inlineSchema, payload [
 func (v *Values) keeps(path []string) bool {
 	if v.Unwrap.Debezium {
 		if len(path) == 1 {
-			return slices.Contains([]string{"op", "after"}, path[0])
+			return path[0] == "op" || path[0] == "after" || path[0] == "before" && v.Unwrap.Replica
 		}
 		path = path[1:]
 	}
@@ -236,7 +258,7 @@ func (d *BatchDecoder) inferable(t *topic, r *record.Record, row int) (Ref, []by
 	switch {
 	case t.programs[ref] == nil || !t.programs[ref].schema.schemaless():
 		return ref, nil
-	case d.Unwrap.Debezium || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
+	case d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
 		return ref, d.batch.Column(t.shape.Index(column.Extra)).Value(row).Bytes()
 	}
 	return ref, value

@@ -329,7 +329,7 @@ func TestUnwrapMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		`{value: {unwrap: debezium}}`:                                              "requires format: json",
 		`{value: {registry: main, unwrap: connect}}`:                               "no Connect envelope",
-		`{value: {format: json, unavailable_value: x}}`:                            "requires unwrap: debezium",
+		`{value: {format: xml, unavailable_value: x}}`:                             "applies only to values in JSON or Avro",
 		`{value: {format: json, unwrap: debezium, columns: {_op: text}}}`:          "reserved column name",
 		`{value: {format: json, unwrap: debezium, unavailable_value: "hex:00ff"}}`: "the hex: form is not supported",
 		`{value: {format: text}}`:                                                  "for keys only",

@@ -44,6 +44,8 @@ type Values struct {
 	Unwrap Unwrapping
 	Key    *Values // how keys become the column _key; nil if they stay bytes
 
+	beforeFields []string // see ForReplica
+
 	embedded bool // the source describes its values
 	keys     bool // it is the Key of another
 }

@@ -15,11 +15,17 @@ import (
 // after. Its programs are codec.ChangeProgram. A schema that is not an envelope has no fields, and
 // all its values are refused. placeholder is the connector's unavailable.value.placeholder.
 func (f Format) Debezium(placeholder string) codec.Format {
-	return changeFormat{f, cdc.NewPlaceholder(placeholder)}
+	return f.Changes(codec.ChangeOptions{Placeholder: placeholder})
+}
+
+// Changes is like Debezium, with options. Its programs are codec.ReplicaProgram.
+func (f Format) Changes(o codec.ChangeOptions) codec.Format {
+	return changeFormat{f, o, cdc.NewPlaceholder(o.Placeholder)}
 }
 
 type changeFormat struct {
 	format      Format
+	options     codec.ChangeOptions
 	placeholder *cdc.Placeholder
 }
 
@@ -31,10 +37,18 @@ func (f changeFormat) resolve(s codec.Schema) (envelope, row *schema, err error)
 	if envelope, _, err = f.format.resolve(s); err != nil {
 		return nil, nil, err
 	}
-	if after := envelope.field("after"); after != nil && envelope.field("op") != nil && after.schema.only().kind == "record" {
-		row = after.schema.only()
+	if f.options.Flattened {
+		return envelope, envelope, nil
 	}
-	return envelope, row, nil
+	return envelope, rowIn(envelope, "after"), nil
+}
+
+// rowIn returns the record in the field before or after of an envelope, or nil.
+func rowIn(envelope *schema, name string) *schema {
+	if f := envelope.field(name); f != nil && envelope.field("op") != nil && f.schema.only().kind == "record" {
+		return f.schema.only()
+	}
+	return nil
 }
 
 // Fields implements codec.Format.
@@ -53,25 +67,55 @@ func (f changeFormat) Compile(s codec.Schema, shape *column.Shape) (codec.Progra
 	if err != nil {
 		return nil, err
 	}
-	p := &changeProgram{outer: program{writer: envelope}, row: program{shape: shape, extra: shape.Index(column.Extra), writer: row}, placeholder: f.placeholder}
-	if row != nil {
-		p.ops = compileRecord(row, row, shape.Fields, "")
-		f.format.declareOps(p.ops, shape.Fields)
-		if row.field(column.RecordType) == nil {
-			fillRecordType(p.ops, shape, envelope.name)
-		}
+	p := &changeProgram{outer: program{writer: envelope}, row: f.compileRow(row, shape), options: f.options, placeholder: f.placeholder}
+	if row != nil && envelope.name != "" && row.field(column.RecordType) == nil {
+		fillRecordType(p.row.ops, shape, envelope.name)
+	}
+	if !f.options.Flattened {
+		p.old = f.compileRow(rowIn(envelope, "before"), shape)
 	}
 	return p, nil
 }
 
+func (f changeFormat) compileRow(row *schema, shape *column.Shape) rowProgram {
+	p := rowProgram{program: program{shape: shape, extra: shape.Index(column.Extra), writer: row}}
+	if row != nil {
+		p.ops = compileRecord(row, row, shape.Fields, "")
+		f.format.declareOps(p.ops, shape.Fields)
+	}
+	return p
+}
+
+// rowProgram decodes the record before or after, and can skip some of its fields.
+type rowProgram struct {
+	program      // its writer is nil if the envelope has no such record
+	ops     []op // the first ones belong to the record's fields, in their order
+	patched []op // a copy of ops while fields are skipped, and otherwise empty
+}
+
+// reset makes the program decode all fields.
+func (p *rowProgram) reset() { p.fields, p.patched = p.ops, p.patched[:0] }
+
+// omit makes the program skip field k until the next reset.
+func (p *rowProgram) omit(k int) {
+	if len(p.patched) == 0 {
+		p.patched = append(p.patched, p.ops...)
+		p.fields = p.patched
+	}
+	f := &p.writer.fields[k]
+	p.patched[k] = op{code: opIgnore, at: p.ops[k].at, path: f.name, writer: f.schema}
+}
+
 type changeProgram struct {
 	outer       program // only skips the envelope
-	row         program
-	ops         []op // of the row; the first ones belong to its fields, in their order
-	patched     []op // ops, without the fields that are unchanged
-	at          op   // names the field in errors
+	row, old    rowProgram
+	at          op // names the field in errors
+	options     codec.ChangeOptions
 	placeholder *cdc.Placeholder
 	change      codec.Change
+	before      []byte // of the last event; nil if it has none
+	unfit       cdc.Unfit
+	filled      []byte // scratch space
 }
 
 // Change implements codec.ChangeProgram.
@@ -81,6 +125,10 @@ func (p *changeProgram) Change() codec.Change { return p.change }
 func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	if to.Shape() != p.row.shape {
 		return codec.ErrShape
+	}
+	p.change.Unchanged, p.before = p.change.Unchanged[:0], nil
+	if p.row.reset(); p.options.Flattened {
+		return p.row.Append(to, p.omitUnchanged(value))
 	}
 	operation, row, err := p.split(value)
 	if err != nil {
@@ -92,21 +140,40 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	case p.row.writer == nil:
 		row = nil
 	}
-	p.change.Unchanged = p.change.Unchanged[:0]
 	if p.change.Operation, err = cdc.Operation(operation, row != nil); err != nil {
 		return err
 	}
-	p.row.fields = p.ops
 	switch p.change.Operation {
 	case 'd', 't':
 		return cdc.AppendEmpty(to, p.change.Operation)
 	case 'u', 'c': // an update of the key becomes a delete and a create
-		p.omitUnchanged(row)
+		row = p.omitUnchanged(row)
 	}
 	return p.row.Append(to, row)
 }
 
-// split returns the field op and the encoded field after. Each is nil if it is missing or null.
+// AppendPartial implements codec.ReplicaProgram.
+func (p *changeProgram) AppendPartial(to *column.Batch, value []byte) error {
+	return p.unfit.Retry(func() error { return p.Append(to, value) })
+}
+
+// AppendBefore implements codec.ReplicaProgram.
+func (p *changeProgram) AppendBefore(to *column.Batch, fields []string) error {
+	if p.before == nil {
+		to.AppendNull()
+		return nil
+	}
+	p.old.reset()
+	for k := range p.old.writer.fields {
+		if !cdc.IsNamed(p.old.writer.fields[k].name, fields) {
+			p.old.omit(k)
+		}
+	}
+	return p.old.Append(to, p.before)
+}
+
+// split returns the field op and the encoded field after, and sets p.before. Each is nil if it is
+// missing or null.
 func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 	d, i := &p.outer.decoder, 0
 	d.begin(value, value)
@@ -122,6 +189,8 @@ func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 			operation, _ = d.prefixed(from)
 		case f.name == "after" && s.kind == "record":
 			row = value[from:end]
+		case f.name == "before" && s == p.old.writer:
+			p.before = value[from:end]
 		}
 		i = end
 	}
@@ -141,23 +210,76 @@ func (d *decoder) chosen(s *schema, i int) (*schema, int) {
 	return s.branches[branch], i
 }
 
-// omitUnchanged makes the program skip the fields of a well-formed row that hold the placeholder.
-func (p *changeProgram) omitUnchanged(row []byte) {
-	d, i := &p.outer.decoder, 0
-	for k, f := range p.row.writer.fields {
+// omitUnchanged makes the program skip the fields that hold the placeholder or are unfit. It returns
+// the row to decode, which differs from the given one if the field before has such a value.
+func (p *changeProgram) omitUnchanged(row []byte) []byte {
+	d, i, copied := &p.outer.decoder, 0, 0
+	p.filled = p.filled[:0]
+	for k := range p.row.writer.fields {
+		f := &p.row.writer.fields[k]
 		d.begin(row, row)
-		if d.isPlaceholder(p.placeholder, &p.at, f.schema, i) {
-			if len(p.change.Unchanged) == 0 {
-				p.patched = append(p.patched[:0], p.ops...)
-				p.row.fields = p.patched
+		end := d.skip(&p.at, f.schema, i)
+		if end < 0 {
+			return row // decoding reports it
+		}
+		switch d.begin(row, row); {
+		case p.unfit.Has(f.name):
+			p.row.omit(k)
+		case !d.isPlaceholder(p.placeholder, &p.at, f.schema, i):
+		default:
+			if value := p.valueBefore(f); value != nil {
+				p.filled, copied = append(append(p.filled, row[copied:i]...), value...), end
+			} else {
+				p.row.omit(k)
+				p.change.Unchanged = append(p.change.Unchanged, f.name)
 			}
-			p.patched[k] = op{code: opIgnore, at: p.ops[k].at, path: f.name, writer: f.schema}
-			p.change.Unchanged = append(p.change.Unchanged, f.name)
 		}
-		if i = d.skip(&p.at, f.schema, i); i < 0 {
-			return // decoding reports it
-		}
+		i = end
 	}
+	if copied == 0 {
+		return row
+	}
+	p.filled = append(p.filled, row[copied:]...)
+	return p.filled
+}
+
+// valueBefore returns the encoded value that the field before has for an unchanged field, or nil.
+func (p *changeProgram) valueBefore(want *field) []byte {
+	if p.before == nil || !p.options.FillFromBefore {
+		return nil
+	}
+	d, i := &p.outer.decoder, 0
+	for _, f := range p.old.writer.fields {
+		d.begin(p.before, p.before)
+		end := d.skip(&p.at, f.schema, i)
+		switch d.begin(p.before, p.before); {
+		case end < 0:
+			return nil
+		case f.name == want.name && sameType(f.schema, want.schema, 0) && !d.isBlank(f.schema, i) && !d.isPlaceholder(p.placeholder, &p.at, f.schema, i):
+			return p.before[i:end]
+		}
+		i = end
+	}
+	return nil
+}
+
+// sameType reports whether a value of one schema means the same in another. Deep or recursive types
+// are the same only if they are identical.
+func sameType(a, b *schema, depth int) bool {
+	const deepest = 8
+	below := func(a, b *schema) bool { return sameType(a, b, depth+1) }
+	return a == b || depth < deepest && a.kind == b.kind && a.logical == b.logical && a.size == b.size && a.scale == b.scale &&
+		slices.Equal(a.symbols, b.symbols) && slices.EqualFunc(a.branches, b.branches, below) &&
+		slices.EqualFunc(a.fields, b.fields, func(f, g field) bool { return f.name == g.name && below(f.schema, g.schema) })
+}
+
+// isBlank reports whether the well-formed value at i is null or empty.
+func (d *decoder) isBlank(s *schema, i int) bool {
+	if s, i = d.chosen(s, i); s.kind == "array" || s.kind == "map" {
+		return d.b[i] == 0
+	}
+	text, _ := d.textAt(s, i)
+	return cdc.IsBlank(text)
 }
 
 // isPlaceholder examines the well-formed value at i.

@@ -12,6 +12,12 @@ const (
 	// Unchanged is a List with the names of the fields that an update has left out, because their
 	// values are the same as before. It is null if there are none.
 	Unchanged = "_unchanged"
+	// Before is a Struct with the same fields as the value. It has the key fields of the row that a change
+	// event deletes or updates. Only a sink that takes its key from the value gets it.
+	Before = "_before"
+	// Refusal is a Text with the reason of a reject, a colon, a space and its detail. It marks a record of
+	// which only some fields could be decoded. Only a sink with one row per key gets it, and must reject the record.
+	Refusal = "_refusal"
 )
 
 // FirstAddedID is the lowest Field.ID of these columns and of those below them. The fields of values

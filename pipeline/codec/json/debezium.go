@@ -1,6 +1,7 @@
 package json
 
 import (
+	"bytes"
 	"strconv"
 
 	"github.com/stream-arrow/twgd/pipeline/codec"
@@ -12,25 +13,34 @@ import (
 // after. Its programs are codec.ChangeProgram. placeholder is the connector's
 // unavailable.value.placeholder.
 func (f Format) Debezium(placeholder string) codec.Format {
-	return changeFormat{f, cdc.NewPlaceholder(placeholder)}
+	return f.Changes(codec.ChangeOptions{Placeholder: placeholder})
+}
+
+// Changes is like Debezium, with options. Its programs are codec.ReplicaProgram.
+func (f Format) Changes(o codec.ChangeOptions) codec.Format {
+	return changeFormat{f, o, cdc.NewPlaceholder(o.Placeholder)}
 }
 
 type changeFormat struct {
 	Format
+	options     codec.ChangeOptions
 	placeholder *cdc.Placeholder
 }
 
 // Compile implements codec.Format.
 func (f changeFormat) Compile(s codec.Schema, shape *column.Shape) (codec.Program, error) {
 	row, err := f.Format.Compile(s, shape)
-	return &changeProgram{row: row, shape: shape, placeholder: f.placeholder}, err
+	return &changeProgram{row: row, shape: shape, options: f.options, placeholder: f.placeholder}, err
 }
 
 type changeProgram struct {
 	row         codec.Program
 	shape       *column.Shape
+	options     codec.ChangeOptions
 	placeholder *cdc.Placeholder
 	change      codec.Change
+	before      []byte // of the last event; nil unless it is an object
+	unfit       cdc.Unfit
 	text, kept  []byte // scratch space
 }
 
@@ -38,27 +48,35 @@ type changeProgram struct {
 func (p *changeProgram) Change() codec.Change { return p.change }
 
 // Append implements codec.Program.
-func (p *changeProgram) Append(to *column.Batch, value []byte) (err error) {
+func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	if to.Shape() != p.shape {
 		return codec.ErrShape
 	}
-	if value, err = Check(value); err != nil {
+	p.change.Unchanged, p.before = p.change.Unchanged[:0], nil
+	checked, err := Check(value)
+	switch {
+	case p.options.Flattened && (err != nil || checked[0] != '{'):
+		return p.row.Append(to, value) // which describes the fault
+	case p.options.Flattened:
+		return p.row.Append(to, p.omitUnchanged(checked))
+	case err != nil:
 		return err
 	}
 	var operation, row []byte
-	for name, member := range Members(value) {
-		switch string(name) {
-		case "op":
+	for name, member := range Members(checked) {
+		switch {
+		case string(name) == "op":
 			operation = member
-		case "after":
+		case string(name) == "after":
 			row = member
+		case string(name) == "before" && member[0] == '{':
+			p.before = member
 		}
 	}
 	operation, isText := p.unquote(operation)
 	if !isText {
 		return cdc.NotEvent()
 	}
-	p.change.Unchanged = p.change.Unchanged[:0]
 	if p.change.Operation, err = cdc.Operation(operation, row != nil && row[0] == '{'); err != nil {
 		return err
 	}
@@ -71,27 +89,78 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) (err error) {
 	return p.row.Append(to, row)
 }
 
+// AppendPartial implements codec.ReplicaProgram.
+func (p *changeProgram) AppendPartial(to *column.Batch, value []byte) error {
+	return p.unfit.Retry(func() error { return p.Append(to, value) })
+}
+
+// AppendBefore implements codec.ReplicaProgram.
+func (p *changeProgram) AppendBefore(to *column.Batch, fields []string) error {
+	if p.before == nil {
+		to.AppendNull()
+		return nil
+	}
+	p.kept = append(p.kept[:0], '{')
+	for name, value := range Members(p.before) {
+		if cdc.IsNamed(string(name), fields) {
+			p.keep(name, value)
+		}
+	}
+	return p.row.Append(to, append(p.kept, '}'))
+}
+
 // unquote returns the content of a string. It is valid until the next call.
 func (p *changeProgram) unquote(value []byte) (text []byte, ok bool) {
 	p.text, ok = AppendUnquoted(p.text[:0], value)
 	return p.text, ok
 }
 
-// omitUnchanged returns the row without the members that hold the placeholder.
+// omitUnchanged returns the row without the members that hold the placeholder or are unfit.
 func (p *changeProgram) omitUnchanged(row []byte) []byte {
 	p.kept = append(p.kept[:0], '{')
 	for name, value := range Members(row) {
-		if p.isPlaceholder(value) {
-			p.change.Unchanged = append(p.change.Unchanged, string(name))
+		if len(p.unfit) > 0 && p.unfit.Has(string(name)) {
 			continue
 		}
-		if len(p.kept) > 1 {
-			p.kept = append(p.kept, ',')
+		if p.isPlaceholder(value) {
+			if value = p.valueBefore(string(name)); value == nil {
+				p.change.Unchanged = append(p.change.Unchanged, string(name))
+				continue
+			}
 		}
-		p.kept = append(append(column.AppendQuoted(p.kept, name), ':'), value...)
+		p.keep(name, value)
 	}
 	p.kept = append(p.kept, '}')
 	return p.kept
+}
+
+// keep adds a member to the open object in p.kept.
+func (p *changeProgram) keep(name, value []byte) {
+	if len(p.kept) > 1 {
+		p.kept = append(p.kept, ',')
+	}
+	p.kept = append(append(column.AppendQuoted(p.kept, name), ':'), value...)
+}
+
+// valueBefore returns what the field before has for an unchanged value, or nil.
+func (p *changeProgram) valueBefore(field string) []byte {
+	if p.before == nil || !p.options.FillFromBefore {
+		return nil
+	}
+	for name, value := range Members(p.before) {
+		if string(name) == field && !p.isBlank(value) && !p.isPlaceholder(value) {
+			return value
+		}
+	}
+	return nil
+}
+
+func (p *changeProgram) isBlank(value []byte) bool {
+	if value[0] == '{' || value[0] == '[' {
+		return len(bytes.TrimSpace(value[1:])) == 1
+	}
+	text, isText := p.unquote(value)
+	return value[0] == 'n' || isText && cdc.IsBlank(text)
 }
 
 func (p *changeProgram) isPlaceholder(value []byte) bool {

@@ -5,8 +5,10 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -41,6 +43,42 @@ func AppendEmpty(to *column.Batch, op byte) error {
 		to.Column(i).AppendNull()
 	}
 	return to.EndRow()
+}
+
+// IsNamed reports whether a field has one of the names, in any case.
+func IsNamed(field string, names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, field) })
+}
+
+// IsBlank reports whether a text is empty, or an empty JSON object or array. Such a value is too short
+// to have been left out, so in the field before it is the default of a column that was not logged.
+func IsBlank(text []byte) bool {
+	return len(text) == 0 || string(text) == "{}" || string(text) == "[]"
+}
+
+// Unfit lists the paths of the values that have failed to decode.
+type Unfit []string
+
+// maxUnfit limits the attempts to decode one row.
+const maxUnfit = 16
+
+// Has reports whether a top-level field is or contains one of the values.
+func (u Unfit) Has(field string) bool {
+	return slices.ContainsFunc(u, func(path string) bool { return path == field || strings.HasPrefix(path, field+".") })
+}
+
+// Retry calls decode, which must omit the fields in u, until it succeeds or fails without naming
+// another field. u is empty afterwards.
+func (u *Unfit) Retry(decode func() error) error {
+	defer func() { *u = nil }()
+	for {
+		err := decode()
+		e, ok := errors.AsType[*codec.Error](err)
+		if !ok || e.Path == "" || len(*u) == maxUnfit || slices.Contains(*u, e.Path) {
+			return err
+		}
+		*u = append(*u, e.Path)
+	}
 }
 
 // Placeholder recognizes what Debezium sends instead of a value that an update did not change and
