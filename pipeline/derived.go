@@ -117,7 +117,7 @@ func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly b
 	d := &derivation{tables.New(s.Definitions(), bucket, readOnly), map[string]*tables.Tap{}}
 	for i := range s.Sinks {
 		k := &s.Sinks[i]
-		if !k.Options.Typed() {
+		if !k.Options.Typed() || sinks.KeepsLatest(k.Options) { // whose rows differ, so it cannot share them
 			continue
 		}
 		tap, err := d.graph.Tap(k.Name, s.TableOf(k), func(ctx context.Context, p record.Partition) (bool, error) {

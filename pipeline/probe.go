@@ -115,6 +115,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, sink.Close()) }()
+	s.acceptRejects(raw, c, sink)
 	err = sink.Open(ctx)
 	if errors.Is(err, sinks.ErrNotCreated) {
 		err = nil
@@ -127,6 +128,9 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 		places, err = s.places(ctx, sink, s.TableOf(c), raw)
 	} else if tables, ok := sink.(sinks.PerTopic); ok && err == nil {
 		err = s.probeTables(ctx, tables)
+	}
+	if err == nil && sinks.KeepsLatest(sink) {
+		err = s.probeKeys(ctx, sink, c)
 	}
 	// Missing privileges come first, because they may be the cause of the other error.
 	if checker, ok := sink.(sinks.AccessChecker); ok {

@@ -140,7 +140,7 @@ func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 			r.opt.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets", c.Name, done, total))
 		}}
 	if c.Options.Typed() {
-		job.Values, job.Table = r.Config.Decode.Values(r.Bucket, stream), r.derived.tap(c.Name)
+		job.Values, job.Table = r.Config.valuesFor(r.Bucket, c), r.derived.tap(c.Name)
 	}
 	r.jobs = append(r.jobs, job)
 	if err := sink.Open(ctx); err != nil {

@@ -39,7 +39,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
-	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 	"github.com/stream-arrow/twgd/sinks"
@@ -394,16 +393,14 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	}
 	var values *schema.Values
 	if c.Options.Typed() {
-		values = s.cfg.Decode.Values(o.bucket, s.cfg.Name)
+		values = s.cfg.valuesFor(o.bucket, c)
 		values.Log = s.log
 	}
 	options := lane.Options{
 		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
 		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: writeOnly, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
-		Report: func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
-		Accepts: func(ctx context.Context, topic string) (bool, error) {
-			return rejects.Accepted(ctx, o.bucket, s.cfg.Name, c.Name, topic)
-		},
+		Report:     func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
+		Accepts:    s.cfg.acceptRejects(o.bucket, c, sink),
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      o.noted(c.Name),
 		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),

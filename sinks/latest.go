@@ -45,3 +45,34 @@ type Keying struct {
 	IgnoreDeletes bool
 	Typed         bool // the sink gets decoded and unwrapped values
 }
+
+// ValueKeyed is implemented by the options of a Folder that can take a row's key from the record's value.
+type ValueKeyed interface {
+	// DeletesBy returns the fields of the value that identify the row to delete. It is empty if the
+	// record's key does, or if deletes are ignored.
+	DeletesBy() []string
+}
+
+// DeletesBy returns the result of ValueKeyed.DeletesBy, or nil.
+func DeletesBy(c Config) []string {
+	if k, ok := c.(ValueKeyed); ok {
+		return k.DeletesBy()
+	}
+	return nil
+}
+
+// KeyChecker is implemented by a Folder that can judge the keys of records without writing them.
+type KeyChecker interface {
+	// CheckKeys returns the error with which the keys of a batch would block its topic, if the batch
+	// were all of that topic. It may be called after a read-only Open, even one that ErrNotCreated ended.
+	CheckKeys(ctx context.Context, b *Batch) error
+}
+
+// Accepts reports whether an operator has decided that a sink may reject all records of a topic.
+type Accepts func(ctx context.Context, topic string) (bool, error)
+
+// TopicBlocker is implemented by a sink that blocks a topic with a TopicError instead of rejecting its records.
+type TopicBlocker interface {
+	// AcceptRejects tells the sink when to reject them after all. It is called before Open.
+	AcceptRejects(Accepts)
+}

@@ -23,6 +23,10 @@ type StoredRow struct {
 	Offset int64
 	Layout *RowLayout
 	Values []datum.Value // one for each column of Layout; valid until the next row is requested
+
+	// Missing names the columns of a table with one row per key whose values the row's record leaves
+	// unchanged, and for which the table has received no earlier record.
+	Missing []string
 }
 
 // RowLayout describes the table or file that a row was read from.
@@ -36,6 +40,8 @@ type RowLayout struct {
 	UserDefined bool
 	// Shared means that the rows may belong to another topic of the same name. Only their ids differ.
 	Shared bool
+	// ReplacesNUL means that text may have U+FFFD in place of U+0000.
+	ReplacesNUL bool
 }
 
 // StoredColumn is a top-level column, including those for metadata.

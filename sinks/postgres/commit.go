@@ -89,6 +89,9 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 		return sinks.Receipt{}, err
 	}
 	receipt := sinks.Receipt{Spans: l.Spans(), Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
+	if w.latest != nil {
+		s.noteKeyRuns(w.latest.keys.runs)
+	}
 	if p != nil {
 		receipt.Misfits = s.tellMisfits(t, w.survey.count())
 	}
@@ -280,11 +283,11 @@ const (
 
 // writeRows writes all rows that the server accepts, and records the others in the load.
 func (w *writer) writeRows(ctx context.Context, merge bool) error {
-	if len(w.live) == 0 {
-		return nil
-	}
 	if w.latest != nil {
 		return w.latest.writeRows(ctx)
+	}
+	if len(w.live) == 0 {
+		return nil
 	}
 	w.next = savepoint
 	if merge {

@@ -33,6 +33,9 @@ var conditions = map[string]string{
 // String returns the detail of a reject: SQLSTATE with its name, column and constraint, but nothing
 // of the row.
 func (f fault) String() string {
+	if f.code == "" { // the decoder has found it
+		return f.cause
+	}
 	parts := []string{strings.TrimSuffix(f.code+" "+conditions[f.code], " ")}
 	if f.column != "" {
 		parts = append(parts, "column "+f.column)

@@ -13,7 +13,7 @@ import (
 type upserter struct {
 	*writer
 	keys    identifier
-	deletes []int
+	deletes []rowGroup
 	fed     []found         // non-key columns that records have ever filled
 	used    map[string]bool // temporary tables that may have rows
 }
@@ -30,34 +30,54 @@ func (w *writer) prepareLatest() []int {
 	if w.plan != nil {
 		u.keys.placer = newPlacer(w.load, w.plan)
 	}
-	var upserts []int
-	upserts, u.deletes = u.keys.identify(w.live)
+	upserts, deletes, vacating := u.keys.identify()
+	u.deletes = slices.DeleteFunc([]rowGroup{{rows: deletes, deletes: true}, {rows: vacating, deletes: true, vacates: true}},
+		func(g rowGroup) bool { return len(g.rows) == 0 })
 	w.latest = u
 	return upserts
 }
 
 // lockLatest returns the statement that locks a table against all other writers, because two
-// partitions may have the same key. It adds columns to those that records fill, and returns them all.
+// partitions may have the same key. It adds columns to those that records fill, and returns them all,
+// each with the table's format. There is one row with a null name if there are none.
 func lockLatest(t *table, columns []string) statement {
-	return sql("WITH l AS (INSERT INTO "+t.side(latestTable)+" AS l VALUES ($1, "+latestFormat+", $2) ON CONFLICT (table_name) DO UPDATE"+
-		" SET columns = l.columns || ARRAY(SELECT unnest(EXCLUDED.columns) EXCEPT SELECT unnest(l.columns)) RETURNING columns) SELECT unnest(columns) FROM l",
+	return sql("WITH l AS (INSERT INTO "+t.side(latestTable)+" AS l VALUES ($1, "+firstFormat+", $2) ON CONFLICT (table_name) DO UPDATE"+
+		" SET columns = l.columns || ARRAY(SELECT unnest(EXCLUDED.columns) EXCEPT SELECT unnest(l.columns)) RETURNING *)"+
+		" SELECT name, format FROM l LEFT JOIN unnest(columns) name ON true",
 		t.name.table, array(columns))
 }
 
 func (u *upserter) writeRows(ctx context.Context) error {
-	if len(u.deletes) == 0 && !slices.ContainsFunc(u.groups, func(g rowGroup) bool { return len(g.rows) > 0 }) {
-		return nil
-	}
-	if err := u.lock(ctx); err != nil {
+	if err := u.keys.checkKeys(ctx, u.session); err != nil || !slices.Contains(u.keys.keyed, true) {
 		return err
 	}
+	carried, err := u.lock(ctx)
+	if err != nil {
+		return err
+	}
+	if !u.table.carries {
+		return u.mergeRows(ctx)
+	}
+	c := &carrier{upserter: u, active: carried}
+	if err := c.collect(ctx); err != nil {
+		return err
+	}
+	if err := u.mergeRows(ctx); err != nil {
+		return err
+	}
+	return c.deliver(ctx)
+}
+
+func (u *upserter) mergeRows(ctx context.Context) error {
 	u.merge, u.next = true, createTemporary(staging, slices.Concat(u.staged, sendColumns))
 	if len(u.deletes) > 0 { // first, so that their rows do not violate other unique indexes
 		u.next += createTemporary(stagingDeletes, u.deleteColumns())
-		u.groups = slices.Insert(u.groups, 0, rowGroup{rows: u.deletes, deletes: true})
 	}
 	u.next += savepoint
-	for _, g := range u.groups {
+	for _, g := range slices.Concat(u.deletes, u.groups) {
+		if u.keys.vacated != nil { // such a row is in two groups
+			g.rows = slices.DeleteFunc(slices.Clone(g.rows), u.load.isRefused)
+		}
 		if err := u.writeGroup(ctx, g); err != nil {
 			return err
 		}
@@ -65,7 +85,8 @@ func (u *upserter) writeRows(ctx context.Context) error {
 	return u.settle(ctx)
 }
 
-func (u *upserter) lock(ctx context.Context) error {
+// lock locks the table, and reports whether it has carriedFormat.
+func (u *upserter) lock(ctx context.Context) (carried bool, _ error) {
 	var written []string
 	if u.plan != nil {
 		for _, k := range u.survey.written() {
@@ -74,18 +95,21 @@ func (u *upserter) lock(ctx context.Context) error {
 	}
 	results, err := u.batch(ctx, sql("SET LOCAL jit = off"), lockLatest(u.table, written))
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, row := range results[1].Rows {
+		if carried = string(row[1]) == carriedFormat; row[0] == nil {
+			break
+		}
 		c, ok := u.table.others[string(row[0])]
 		if !ok && !u.table.everFed[string(row[0])] { // another writer has added it, and this one must clear it
-			return u.altered("has new columns")
+			return false, u.altered("has new columns")
 		}
 		if ok && !c.inKey && c.unwritable() == "" {
 			u.fed = append(u.fed, c)
 		}
 	}
-	return nil
+	return carried, nil
 }
 
 const stagingDeletes = "pg_temp._twg_deletes"
@@ -99,7 +123,11 @@ func (u *upserter) deleteColumns() (columns []target) {
 
 // put is writer.put for a table of latest rows.
 func (u *upserter) put(ctx context.Context, rows []int) error {
-	for _, round := range foldChanges(u.load.changes, rows) {
+	changes := u.load.changes
+	if u.group.vacates {
+		changes = u.keys.vacated
+	}
+	for _, round := range foldChanges(changes, rows) {
 		if err := u.stage(ctx, round); err != nil {
 			return err
 		}
@@ -173,7 +201,12 @@ func (u *upserter) appendUpsert(b []byte, i int) []byte {
 }
 
 func (u *upserter) appendDelete(b []byte, i int) []byte {
-	b, _ = u.keys.appendKey(binary.BigEndian.AppendUint16(b, uint16(len(u.table.key))), i)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(u.table.key)))
+	if u.group.vacates {
+		b, _ = u.keys.appendKeyBefore(b, i)
+		return u.keys.vacated[i].appendTo(b)
+	}
+	b, _ = u.keys.appendKey(b, i)
 	return u.load.changes[i].appendTo(b)
 }
 

@@ -27,6 +27,7 @@ type event struct {
 	op           string
 	values       map[string]string
 	unchanged    []string
+	other        int64 // the id that a change of the key deletes or creates besides id
 }
 
 func (e event) record() record.Record {
@@ -36,6 +37,9 @@ func (e event) record() record.Record {
 	}
 	if e.op != "d" {
 		r.Value = []byte("secret")
+	}
+	if name := map[bool]string{true: newKeyHeader, false: oldKeyHeader}[e.op == "d"]; e.other != 0 {
+		r.Headers = []record.Header{{Key: name, Value: fmt.Appendf(nil, `{"id":%d}`, e.other)}}
 	}
 	return r
 }
@@ -211,7 +215,7 @@ func randomHistory(random *rand.Rand, fields []string, bad bool) (events []event
 		case x < 15:
 			e.op, e.values, e.unchanged = "d", nil, nil
 			delete(model, e.id)
-		case x == 15 && bad: // it carries nothing else, because a superseded row is not checked against constraints
+		case x == 15 && bad: // it carries nothing else, because the model leaves the row alone
 			e.values, e.unchanged = map[string]string{"n": "bad"}, fields[:3]
 		default:
 			model[e.id] = row

@@ -13,7 +13,8 @@ import (
 // eraseLatest deletes the rows with these ids, and remembers their keys as deleted, so that a replay of
 // an older record does not restore them.
 func (s *session) eraseLatest(ctx context.Context, t *table, ids string) (int64, error) {
-	if _, err := s.scan(ctx, lockLatest(t, nil)); err != nil {
+	state, err := s.scan(ctx, lockLatest(t, nil))
+	if err != nil {
 		return 0, err
 	}
 	returned := []string{"r." + versionColumn}
@@ -36,23 +37,38 @@ func (s *session) eraseLatest(ctx context.Context, t *table, ids string) (int64,
 		key := hashKey(&scratch, t.key, cells)
 		keys, versions = append(keys, hex.EncodeToString(key[:])), append(versions, `\x`+hex.EncodeToString(row[0]))
 	}
-	_, err := s.scan(ctx, sql(mergeSQL{table: t}.remember("SELECT $1::text, * FROM unnest($2::uuid[], $3::bytea[])"), t.name.table, array(keys), array(versions)))
+	if string(state[0][1]) == carriedFormat {
+		if _, err := s.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+" WHERE table_name = $1 AND CASE kind WHEN '"+kindValue+"' THEN key_hash WHEN '"+kindCreate+
+			"' THEN new_key_hash END IN (SELECT unnest($2::uuid[]))", t.name.table, array(keys))); err != nil {
+			return 0, err
+		}
+	}
+	_, err = s.scan(ctx, sql(mergeSQL{table: t}.remember("SELECT $1::text, * FROM unnest($2::uuid[], $3::bytea[])"), t.name.table, array(keys), array(versions)))
 	return int64(len(keys)), err
 }
 
-// eraseSupplied clears the values that erased records have supplied to the rows of later records.
+// eraseSupplied clears the values that erased records have supplied to the rows of later records,
+// and removes what carriedTable has of them.
 func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, records []sinks.Erased) error {
 	partition, positions := versionOf(p), make([]string, len(records))
 	for i, r := range records {
 		v := partition.with(&record.Record{Offset: r.Offset})
 		positions[i] = hex.EncodeToString(v[versionLog:versionKey])
 	}
-	const erased = "IN (SELECT unnest($1::text[]))"
+	erased := func(lineage string) string {
+		return "substr(right(" + lineage + ", 80), 17, 48) IN (SELECT unnest($1::text[]))"
+	}
 	return s.session(ctx, "clear values in "+t.name.String(), func(ss *session) error {
-		if _, err := ss.batch(ctx, append(beginErase(ss.timeout), lockLatest(t, nil))...); err != nil {
+		results, err := ss.batch(ctx, append(beginErase(ss.timeout), lockLatest(t, nil))...)
+		if err != nil {
 			return err
 		}
-		supplied, err := ss.scan(ctx, sql("SELECT DISTINCT u.key FROM "+t.name.sql()+" t, jsonb_each_text(t._twg_unchanged) u WHERE t._twg_unchanged IS NOT NULL AND substr(u.value, 17, 48) "+erased, array(positions)))
+		if string(results[len(results)-1].Rows[0][1]) == carriedFormat {
+			if _, err := ss.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+" WHERE table_name = $2 AND "+erased("encode(version, 'hex')"), array(positions), t.name.table)); err != nil {
+				return err
+			}
+		}
+		supplied, err := ss.scan(ctx, sql("SELECT DISTINCT u.key FROM "+t.name.sql()+" t, jsonb_each_text(t._twg_unchanged) u WHERE t._twg_unchanged IS NOT NULL AND "+erased("u.value"), array(positions)))
 		if err != nil {
 			return err
 		}
@@ -61,11 +77,31 @@ func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, 
 			if set == "" {
 				continue
 			}
-			if _, err := ss.scan(ctx, sql("UPDATE "+t.name.sql()+" SET "+set+" WHERE substr(_twg_unchanged ->> $2::text, 17, 48) "+erased, array(positions), string(row[0]))); err != nil {
+			if _, err := ss.scan(ctx, sql("UPDATE "+t.name.sql()+" SET "+set+" WHERE "+erased("_twg_unchanged ->> $2::text"), array(positions), string(row[0]))); err != nil {
 				return refusal(t, err)
 			}
 		}
 		return ss.exec(ctx, "COMMIT")
+	})
+}
+
+// eraseHeld removes what carriedTable has of the records that a query matches. It knows their keys only by
+// a hash, so a key that may follow any schema id matches all.
+func (s *Sink) eraseHeld(ctx context.Context, t *table, p record.Partition, q sinks.Query) error {
+	partition := versionOf(p)
+	first, last := partition.with(&record.Record{Timestamp: q.First}), partition.with(&record.Record{Timestamp: q.Last, Offset: q.Below})
+	var keys []string
+	for key := range q.Keys {
+		if v := partition.with(&record.Record{Key: []byte(key)}); len(q.Framed) == 0 {
+			keys = append(keys, hex.EncodeToString(v[versionKey:]))
+		}
+	}
+	digits := hex.EncodeToString
+	return s.session(ctx, "clear values in "+t.name.String(), func(ss *session) error {
+		_, err := ss.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+` WHERE table_name = $1 AND EXISTS (SELECT FROM right(encode(version, 'hex') COLLATE "C", 80) v`+
+			" WHERE left(v, 16) BETWEEN $2 AND $3 AND substr(v, 17, 48) >= $4 AND substr(v, 17, 48) < $5 AND (right(v, 16) = ANY ($6::text[]) OR $6 = '{}'))", t.name.table,
+			digits(first[:versionLog]), digits(last[:versionLog]), digits(first[versionLog:versionKey]), digits(last[versionLog:versionKey]), array(keys)))
+		return err
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -24,6 +25,15 @@ func envelopeField(s *column.Shape, name string) int {
 	return slices.IndexFunc(s.Fields, func(f column.Field) bool { return f.Name == name && f.ID >= column.FirstAddedID })
 }
 
+// keyMembers returns the known fields of the decoded key.
+func keyMembers(s *column.Shape) []column.Field {
+	at := envelopeField(s, column.Key)
+	if at == noField {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Fields[at].Type.Fields), func(f column.Field) bool { return f.Name == column.Extra })
+}
+
 // fieldFor returns the field that has the name of a column, in any case if none has it exactly.
 func fieldFor(fields []column.Field, name string) int {
 	if i := slices.IndexFunc(fields, func(f column.Field) bool { return f.Name == name }); i >= 0 {
@@ -34,14 +44,14 @@ func fieldFor(fields []column.Field, name string) int {
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
 type envelope struct {
-	key, operation, unchanged int // fields of the shape, or noField
+	key, operation, unchanged, before, refusal int // fields of the shape, or noField
 
 	sources map[int]source // the member of the key for each key column of the plan
 	surplus []int          // members that must be null, or different keys would share a row
 }
 
 func (e *envelope) has(field int) bool {
-	return e != nil && (field == e.key || field == e.operation || field == e.unchanged)
+	return e != nil && (field == e.key || field == e.operation || field == e.unchanged || field == e.before || field == e.refusal)
 }
 
 // envelopeOf returns nil unless the table keeps the latest rows.
@@ -50,7 +60,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 	if o == nil {
 		return nil
 	}
-	e := &envelope{key: envelopeField(s, column.Key), operation: envelopeField(s, column.Operation), unchanged: envelopeField(s, column.Unchanged)}
+	e := &envelope{key: envelopeField(s, column.Key), operation: envelopeField(s, column.Operation),
+		unchanged: envelopeField(s, column.Unchanged), before: envelopeField(s, column.Before), refusal: envelopeField(s, column.Refusal)}
 	if o.FromValue || p.table.keyedByBytes() || len(p.table.key) == 0 {
 		return e
 	}
@@ -68,10 +79,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 		if from.field != noField {
 			t := members[from.field].Type
 			used[from.field], from.direct, from.document = true, c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
-		} else if len(members) > 0 && len(o.Key) > 0 {
+		} else if len(keyMembers(s)) > 0 && len(o.Key) > 0 {
 			p.faults = append(p.faults, fmt.Sprintf("the record key has no field for key column %s, so check the option key", c.name))
-		} else if len(members) > 0 {
-			p.doubts = append(p.doubts, fmt.Sprintf("the record key has no field for key column %s", c.name))
 		}
 		k := p.plan.index[c.name]
 		e.sources[k], p.plan.mapped[k] = from, true
@@ -146,9 +155,12 @@ func (p *placer) keyCell(b []byte, k int) ([]byte, mismatch) {
 }
 
 // rawKey returns the bytes of the key of row i.
-func (l *load) rawKey(i int) []byte {
+func (l *load) rawKey(i int) []byte { return l.metadata(i, colKey) }
+
+// metadata returns a metadata column of row i in COPY's binary format.
+func (l *load) metadata(i, column int) []byte {
 	cells := fields(l.row(i)[2:])
-	for range colKey {
+	for range column {
 		cells.bytes()
 	}
 	return cells.bytes()
@@ -166,77 +178,160 @@ type identifier struct {
 	table  *table
 	placer *placer // nil for rows of bytes
 
+	keyed   []bool                      // for each row: its change has a key
+	runs    map[record.Partition]keyRun // of the rows that were not rejected before
+	vacated []change                    // for each row: the delete of its key before an update; nil if no update changes a key
+
 	cells, identity []byte // scratch space
 }
 
-func contract(column, cause string) fault {
-	return fault{code: "23502", column: column, cause: cause, contract: true}
-}
-
-// identify completes the changes of the given rows, and rejects those without a usable key.
-func (x *identifier) identify(rows []int) (upserts, deletes []int) {
+// identify completes the changes of all rows, and rejects those without a usable key. It returns the
+// others, and among the upserts those that also vacate a key.
+func (x *identifier) identify() (upserts, deletes, vacating []int) {
 	l := x.load
-	upserts = make([]int, 0, len(rows))
-	for _, i := range rows {
+	upserts, x.keyed, x.runs = make([]int, 0, len(l.rows)), make([]bool, len(l.rows)), map[record.Partition]keyRun{}
+	for i := range l.rows {
+		var f keyFault
+		l.changes[i].unchanged = nil
+		if x.cells, f = x.appendKey(x.cells[:0], i); f.code == "" {
+			l.changes[i].key, x.keyed[i] = hashKey(&x.identity, x.table.key, x.cells), true
+		}
 		deleted := l.isDelete(i)
-		if deleted && x.table.latest.IgnoreDeletes {
-			continue
-		}
-		var f fault
-		if x.cells, f = x.appendKey(x.cells[:0], i); f.code != "" {
-			l.refuse(i, f)
-			continue
-		}
-		l.changes[i].key = hashKey(&x.identity, x.table.key, x.cells)
-		if deleted {
-			deletes = append(deletes, i)
-			continue
-		}
-		if upserts = append(upserts, i); x.placer != nil {
+		if x.keyed[i] && !deleted && x.placer != nil {
 			l.changes[i].unchanged = x.unchanged()
 		}
+		x.refuseUndecoded(i)
+		tombstone := deleted && x.operation() == 0
+		if l.isRefused(i) || deleted && x.table.latest.IgnoreDeletes || tombstone && x.table.latest.FromValue {
+			continue
+		}
+		if p := l.parts[l.rows[i].part]; x.keyed[i] || !tombstone { // which only repeats the key of a delete
+			x.runs[p] = x.runs[p].with(f)
+		}
+		switch {
+		case !x.keyed[i]:
+			l.refuse(i, f.fault)
+		case deleted:
+			deletes = append(deletes, i)
+		case x.vacates(i):
+			upserts, vacating = append(upserts, i), append(vacating, i)
+		default:
+			upserts = append(upserts, i)
+		}
 	}
-	return upserts, deletes
+	return upserts, deletes, vacating
+}
+
+// refuseUndecoded rejects the placer's row, which is row i, if the decoder could not read all its fields.
+func (x *identifier) refuseUndecoded(i int) {
+	if p := x.placer; p != nil {
+		if text, ok := p.envelopeValue(p.at.envelope.refusal); ok {
+			reason, detail, _ := strings.Cut(string(text.Bytes()), ": ")
+			x.load.refuse(i, fault{reason: reason, cause: detail})
+		}
+	}
+}
+
+// operation returns the kind of change event in the placer's row, or 0.
+func (x *identifier) operation() byte {
+	if p := x.placer; p != nil {
+		if op, ok := p.envelopeValue(p.at.envelope.operation); ok {
+			return op.Bytes()[0]
+		}
+	}
+	return 0
+}
+
+// vacates reports whether the placer's row, which is row i, is an update that changes the key in its value.
+func (x *identifier) vacates(i int) bool {
+	if x.operation() != 'u' || x.placer.at.envelope.before == noField {
+		return false
+	}
+	var f keyFault
+	if x.cells, f = x.appendKeyBefore(x.cells[:0], i); f.code != "" {
+		return false
+	}
+	key := hashKey(&x.identity, x.table.key, x.cells)
+	if key == x.load.changes[i].key {
+		return false
+	}
+	if x.vacated == nil {
+		x.vacated = make([]change, len(x.load.rows))
+	}
+	x.vacated[i] = change{version: x.load.changes[i].version, key: key}
+	return true
 }
 
 // appendKey appends the cells of the key columns of row i, and leaves the placer at that row.
-func (x *identifier) appendKey(b []byte, i int) ([]byte, fault) {
-	p, raw := x.placer, x.load.rawKey(i)
+func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
+	p, raw, o := x.placer, x.load.rawKey(i), x.table.latest
 	if p != nil {
-		x.load.changes[i].unchanged = nil
 		p.seek(i)
-		if op, ok := p.envelopeValue(p.at.envelope.operation); ok && string(op.Bytes()) == "t" {
-			return b, fault{code: "0A000", cause: "the source table was truncated; keep: latest does not apply that, so delete the older rows yourself", contract: true}
-		}
 	}
+	undecoded := p != nil && p.at.envelope.key == noField && (p.at.envelope.sources != nil || o.takesUndecodedKey(p.at.shape))
 	switch {
-	case raw == nil && !x.table.latest.FromValue:
-		return b, contract("", "the record has no key, which keep: latest needs")
+	case x.operation() == 't':
+		return b, truncated
+	case raw == nil && !o.FromValue:
+		return b, noKey
+	case len(x.table.key) == 0 && undecoded && isObject(raw):
+		return b, objectKey(o.Key[0])
 	case len(x.table.key) == 0:
-		return b, contract("", "the record lacks a field of the key")
+		return b, incompleteKey
 	case x.table.keyedByBytes():
-		return appendBytes(b, raw), fault{}
+		return appendBytes(b, raw), keyFault{}
+	case o.FromValue && x.load.isDelete(i):
+		return x.appendKeyBefore(b, i)
+	case undecoded && len(x.table.key) == 1 && namesField(raw, x.table.key[0].name):
+		return b, objectKey(x.table.key[0].name)
 	}
 	if key, ok := p.envelopeValue(p.at.envelope.key); ok {
 		for _, member := range p.at.envelope.surplus {
 			if !key.At(member).Null() {
-				return b, contract("", "the record key has a field that does not fit the table's primary key; set key to the fields that identify a row")
+				return b, surplusKey(x.table, p.at.shape, key.Type().Fields[member].Name)
 			}
 		}
 	}
+	b, f := x.appendKeyCells(b)
+	if f.code == "" && undecoded && isObject(raw) {
+		f.advice = objectKey(x.table.key[0].name).advice
+	}
+	return b, f
+}
+
+// appendKeyBefore is appendKey for the row that a change event deletes or updates.
+func (x *identifier) appendKeyBefore(b []byte, i int) ([]byte, keyFault) {
+	p := x.placer
+	p.seek(i)
+	before, ok := p.envelopeValue(p.at.envelope.before)
+	if !ok {
+		return b, noKeyBefore
+	}
+	p.seekTo(i, before)
+	defer p.seek(i)
+	b, f := x.appendKeyCells(b)
+	if f.code == noKeyBefore.code {
+		f = noKeyBefore
+	}
+	return b, f
+}
+
+func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
+	p := x.placer
 	for _, c := range x.table.key {
-		if e := p.at.envelope; e.key == noField && e.sources != nil && namesField(raw, c.name) {
-			return b, contract(c.name, "the record key is a JSON object with this field; set decode.key, or the column would get the whole object")
-		}
-		var m mismatch
+		start, m := len(b), exact
 		if b, m = p.cell(b, p.plan.index[c.name]); m != exact {
-			f := m.in(c.name)
-			f.contract = true
-			return b, f
+			return b, unfitKey(x.table, p.at.shape, c, m.in(c.name))
+		}
+		if c.typ.format == formatText && textFault(b[start+4:]) != "" {
+			return b, unfitKey(x.table, p.at.shape, c, fault{code: notInEncoding, column: c.name, cause: "the value is not valid text"})
 		}
 	}
-	return b, fault{}
+	return b, keyFault{}
 }
+
+// isObject reports whether an undecoded key is a JSON object.
+func isObject(key []byte) bool { return bytes.HasPrefix(key, []byte("{")) && jsonFault(key) == "" }
 
 // namesField reports whether an undecoded key looks like a JSON object that has a field.
 func namesField(key []byte, name string) bool {

@@ -13,7 +13,7 @@ import (
 //
 // Each value of a row is that of the latest record that carries it, and a delete carries a null for
 // all. The row's version is that of its latest record. For the values that this record left unchanged,
-// _twg_unchanged has the version that they come from, in hex, or "" if there is none yet.
+// _twg_unchanged has their lineage, in hex, or "" if there is none yet.
 type mergeSQL struct {
 	table   *table
 	from    string

@@ -27,7 +27,13 @@ const (
 	unchangedColumn = "_twg_unchanged"
 	latestTable     = "_twg_latest"
 	deletedTable    = "_twg_deleted"
-	latestFormat    = "1"
+	carriedTable    = "_twg_carried"
+)
+
+// The formats of a table's state. A table has the first one until it needs carriedTable.
+const (
+	firstFormat   = "1"
+	carriedFormat = "2"
 )
 
 // stateColumns are those that a table of latest rows has in addition to the metadata.
@@ -61,10 +67,15 @@ func (s *Sink) ensureSideTables(ctx context.Context, ss *session, t *table) erro
 			}
 		}
 	}
+	if s.opts.ValueAs == Typed {
+		if err := ensureCarried(ctx, ss, t); err != nil {
+			return err
+		}
+	}
 	rows, err := ss.query(ctx, "SELECT format, name FROM "+t.side(latestTable)+" LEFT JOIN unnest(columns) name ON true WHERE table_name = $1", t.name.table)
 	t.everFed = map[string]bool{}
 	for _, r := range rows {
-		if t.everFed[string(r[1])] = true; string(r[0]) != latestFormat {
+		if t.everFed[string(r[1])] = true; string(r[0]) != firstFormat && string(r[0]) != carriedFormat {
 			return s.blocks("table %s has format %s in %s, which needs a newer version of twgd", t.name, r[0], latestTable)
 		}
 	}
@@ -78,7 +89,11 @@ func clearState(ctx context.Context, ss *session, t *table) error {
 			return err
 		}
 	}
-	return nil
+	if !t.carries {
+		return nil
+	}
+	_, err := ss.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+" WHERE table_name = $1", t.name.table))
+	return err
 }
 
 var receiveFunctions = map[string]string{"uuid": "uuid_recv", "text": "textrecv", "integer": "int4recv", "bigint": "int8recv", "smallint": "int2recv",
@@ -272,16 +287,27 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		if len(fields) == 1 && fields[0].Name == recordKey.name && t.layout[colKey] == 0 {
 			return nil, l.sink.blocks("table %s: metadata: key leaves out the key; set decode.key, or metadata: all", t.name)
 		}
-		if len(fields) > 0 {
+		switch {
+		case o.Latest.takesUndecodedKey(shape) && isObject(l.rawKey(i)): // see keyRun
+		case len(fields) > 0:
 			return fields, nil
-		}
-		if unmatched == nil && len(o.Latest.Key) > 0 && !l.isDelete(i) {
-			place := map[bool]string{false: "key", true: "value"}[o.Latest.FromValue]
-			unmatched = l.sink.blocks("table %s: no record %s has the fields (%s); correct the option key, or declare them under decode.%[2]s",
-				t.name, place, strings.Join(o.Latest.Key, ", "))
+		case unmatched == nil && len(o.Latest.Key) > 0 && !l.isDelete(i):
+			unmatched = l.sink.unmatchedKey(t)
 		}
 	}
 	return nil, unmatched
+}
+
+// unmatchedKey is the error for an option key that names fields which the records lack.
+func (s *Sink) unmatchedKey(t *table) error {
+	place := map[bool]string{false: "key", true: "value"}[t.latest.FromValue]
+	return s.blocks("table %s: no record %s has the fields (%s); correct the option key, or declare them under decode.%[2]s",
+		t.name, place, strings.Join(t.latest.Key, ", "))
+}
+
+// takesUndecodedKey reports whether the option key names a column for the text of the whole key.
+func (o *Latest) takesUndecodedKey(shape *column.Shape) bool {
+	return !o.FromValue && len(o.Key) == 1 && o.Key[0] != recordKey.name && envelopeField(shape, column.Key) == noField
 }
 
 // keyFields returns the key's fields in a shape, which is nil for rows of bytes.
@@ -295,7 +321,7 @@ func (o *Latest) keyFields(shape *column.Shape) (out []column.Field) {
 	case at == noField && len(o.Key) == 1:
 		return []column.Field{{Name: o.Key[0], Type: column.Type{Kind: column.Text}}}
 	case at != noField:
-		fields = slices.DeleteFunc(slices.Clone(shape.Fields[at].Type.Fields), func(f column.Field) bool { return f.Name == column.Extra })
+		fields = keyMembers(shape)
 		if len(fields) == 1 && fields[0].Name == wholeKey && len(o.Key) <= 1 {
 			return []column.Field{{Name: append(slices.Clone(o.Key), column.Key)[0], Type: fields[0].Type}}
 		}

@@ -14,6 +14,8 @@ type placer struct {
 	load *load
 	plan *plan
 
+	replacesNUL bool
+
 	row     int
 	values  column.Value
 	at      *places
@@ -32,17 +34,22 @@ type looseField struct {
 }
 
 func newPlacer(l *load, p *plan) *placer {
-	return &placer{load: l, plan: p, claims: make([]int, len(p.columns))}
+	return &placer{load: l, plan: p, replacesNUL: l.sink != nil && l.sink.opts.ReplaceNUL, claims: make([]int, len(p.columns))}
 }
 
 // seek moves to row i of the load.
 func (p *placer) seek(i int) {
 	place := &p.load.rows[i]
+	p.seekTo(i, p.load.values[place.shape].Row(int(place.at)))
+}
+
+// seekTo is seek for other values of row i, which have the same fields as its own.
+func (p *placer) seekTo(i int, values column.Value) {
 	p.row = i
 	if len(p.loose) > 0 {
 		clear(p.claims)
 	}
-	p.values, p.at = p.load.values[place.shape].Row(int(place.at)), &p.plan.shapes[place.shape]
+	p.values, p.at = values, &p.plan.shapes[p.load.rows[i].shape]
 	p.loose, p.spilled = p.loose[:0], p.spilled[:0]
 	if !p.has(p.at.loose) {
 		return
@@ -98,7 +105,16 @@ func (p *placer) claim(name []byte) int {
 }
 
 // cell appends the row's value for column k, or null and the reason.
-func (p *placer) cell(b []byte, k int) (out []byte, m mismatch) {
+func (p *placer) cell(b []byte, k int) ([]byte, mismatch) {
+	out, m := p.exactCell(b, k)
+	if p.replacesNUL {
+		out = replaceNUL(out, len(b), p.plan.columns[k].typ.format)
+	}
+	return out, m
+}
+
+// exactCell is cell without the replacement of U+0000.
+func (p *placer) exactCell(b []byte, k int) (out []byte, m mismatch) {
 	if p.at.envelope != nil {
 		if out, m, ok := p.changeCell(b, k); ok {
 			return out, m
@@ -184,6 +200,9 @@ func (p *placer) appendExtra(b []byte) []byte {
 	})
 	if empty && !p.plan.extra.required() {
 		return appendBytes(out[:len(b)], nil)
+	}
+	if p.replacesNUL {
+		return replaceNUL(out, len(b), p.plan.extra.typ.format)
 	}
 	return out
 }

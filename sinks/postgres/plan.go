@@ -173,7 +173,9 @@ func (p *planner) shape(s *column.Shape) {
 		members: newDocument(column.Type{Kind: column.Struct, Fields: s.Fields}, formatJSON).members,
 		sources: slices.Repeat([]source{{field: noField}}, len(p.plan.columns))}
 	for i, f := range s.Fields {
-		at.owned[f.Name] = noField
+		if _, namesake := at.owned[f.Name]; !namesake { // a part of a change may be named like a field
+			at.owned[f.Name] = noField
+		}
 		if k, ok := p.columnOf(f.Name); ok && !at.envelope.has(i) {
 			p.contend(&at, k, i)
 		}
@@ -285,13 +287,19 @@ func (p *planner) add(c target) bool {
 // Plan implements sinks.Selective.
 func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.planIn(s.table(), shape) }
 
+// newTable describes the table that Open would create.
+func (s *Sink) newTable() *table {
+	extra := found{name: column.Extra, sqlType: "jsonb", typ: valueType{format: formatJSONB}, insert: true}
+	t := &table{name: s.name, owned: true, layout: s.expectedLayout(), latest: s.opts.Latest, indexed: s.opts.Indexed, others: map[string]found{column.Extra: extra}}
+	if t.indexed {
+		t.others[column.RowIndex] = found{name: column.RowIndex, sqlType: "integer", typ: valueType{format: formatInt4}, insert: true}
+	}
+	return t
+}
+
 func (s *Sink) planIn(t *table, shape *column.Shape) (out []sinks.Place, err error) {
-	if t == nil { // Open would create it
-		extra := found{name: column.Extra, sqlType: "jsonb", typ: valueType{format: formatJSONB}, insert: true}
-		t = &table{name: s.name, owned: true, latest: s.opts.Latest, indexed: s.opts.Indexed, others: map[string]found{column.Extra: extra}}
-		if t.indexed {
-			t.others[column.RowIndex] = found{name: column.RowIndex, sqlType: "integer", typ: valueType{format: formatInt4}, insert: true}
-		}
+	if t == nil {
+		t = s.newTable()
 	}
 	p := t.planFor([]*column.Shape{shape}, s.opts.Create)
 	for i, f := range shape.Fields {
@@ -301,6 +309,9 @@ func (s *Sink) planIn(t *table, shape *column.Shape) (out []sinks.Place, err err
 	}
 	if len(p.missing) > 0 && !t.owned {
 		return out, s.notOwner(t, p.missing)
+	}
+	if err := s.checkKeyFields(t, &p.plan.shapes[0]); err != nil {
+		return out, err
 	}
 	p.faults = append(p.faults, p.doubts...)
 	return out, s.faulty(p)
@@ -355,6 +366,11 @@ func (s *Sink) planned(ctx context.Context, l *load) (*table, *plan, error) {
 	}
 	t := s.table()
 	p := t.planFor(shapes, s.opts.Create)
+	if len(p.missing) > 0 && t.latest != nil {
+		if err := l.checkKeysFirst(ctx, t, &p.plan); err != nil {
+			return nil, nil, err
+		}
+	}
 	if len(p.missing) > 0 {
 		if err := s.addColumns(ctx, t, p.missing); err != nil {
 			return nil, nil, err

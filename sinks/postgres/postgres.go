@@ -49,6 +49,7 @@ type Options struct {
 
 	Latest     *Latest // keep one row per key; nil keeps one per record
 	NotDurable bool    // commit rows without waiting for the server's disk
+	ReplaceNUL bool    // typed rows store U+0000 as U+FFFD instead of being rejected
 
 	ConnectTimeout time.Duration // for dial, TLS and login together; 10s by default
 	// StatementTimeout is for one statement; 30s by default. A COPY gets a second more for each
@@ -101,6 +102,8 @@ type Sink struct {
 	topic   string // the only one that the table holds, if the sink has a table per topic
 	badName error  // why that topic cannot have a table
 
+	accepts sinks.Accepts // may be nil
+
 	toldKept sync.Once // warns about columns that a rewrite leaves alone
 
 	mu struct {
@@ -110,7 +113,8 @@ type Sink struct {
 		left  map[string]bool // fields that loads had and the table has no column for
 		id    record.ID       // of the stream; zero until it is known
 
-		collisions map[collision]bool // that were logged
+		collisions map[collision]bool          // that were logged
+		keyRuns    map[record.Partition]keyRun // as of the last commit; nil until one is not empty
 	}
 }
 
@@ -241,8 +245,9 @@ type Config struct {
 	ValueAs  string      `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
 	Keep     string      `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
 	Key      *[]string   `yaml:"key" doc:"Columns that identify a row with keep: latest. Default: the table's primary key; for a new table, all fields of decode.key, or else the bytes of the key."`
-	KeyFrom  string      `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key and deletes: ignore."`
+	KeyFrom  string      `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes  string      `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	NUL      string      `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
 	Batch    BatchConfig `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
 
 	derived bool // the sink takes a derived table
@@ -264,6 +269,9 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	c.checkKeep(report)
 	if c.Metadata == "key" && !c.Typed() {
 		report("metadata", "", "key needs rows: typed; rows: bytes always includes all metadata columns")
+	}
+	if c.NUL == "replace" && !c.Typed() {
+		report("nul", "", "replace needs rows: typed; with rows: bytes, value_as: bytea stores any value")
 	}
 	if _, err := pgconn.ParseConfig(string(c.DSN)); c.DSN != "" && err != nil {
 		report("dsn", "", errBadDSN.Error()) // the driver's error quotes the DSN
@@ -287,8 +295,6 @@ func (c *Config) checkKeep(report func(key, found, problem string)) {
 		report("key", "", "key columns need rows: typed; with rows: bytes, the bytes of the record's key identify a row")
 	case fromValue && len(key) == 0:
 		report("key_from", "", "value needs key, the list of fields that identify a row")
-	case fromValue && c.Deletes != "ignore":
-		report("key_from", "", "value needs deletes: ignore, because a tombstone has no value")
 	case slices.Contains(key, "") || len(slices.Compact(slices.Sorted(slices.Values(key)))) < len(key):
 		report("key", "", "a column name is empty or repeated")
 	case c.KeepsLatest() && strings.ContainsAny(strings.ReplaceAll(c.Table, topicPlaceholder, ""), "{}"):
@@ -299,6 +305,14 @@ func (c *Config) checkKeep(report func(key, found, problem string)) {
 
 // KeepsLatest implements sinks.Folder.
 func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
+
+// DeletesBy implements sinks.ValueKeyed.
+func (c *Config) DeletesBy() []string {
+	if c.KeyFrom != "value" || c.Deletes == "ignore" {
+		return nil
+	}
+	return c.keyColumns()
+}
 
 // Relaxed implements sinks.Relaxable.
 func (c *Config) Relaxed() string {
@@ -333,7 +347,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 		latest = &Latest{Key: c.keyColumns(), FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 	}
 	s, err := New(Options{DSN: string(c.DSN), Table: c.Table, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, KeyOnly: c.Metadata == "key", Derived: c.derived, Indexed: d.Indexed,
-		Stream: d.Stream, Sink: d.Name, StreamID: d.StreamID, Log: d.Log, Latest: latest, NotDurable: d.NotDurable})
+		Stream: d.Stream, Sink: d.Name, StreamID: d.StreamID, Log: d.Log, Latest: latest, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace"})
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func (r *rowScan) read(ctx context.Context, ss *session, yield func(sinks.Stored
 
 // describe selects the columns to read from the result of storedColumnsSQL.
 func (r *rowScan) describe(catalog [][][]byte) {
-	r.layout = sinks.RowLayout{Typed: r.sink.opts.ValueAs == Typed, UserDefined: true}
+	r.layout = sinks.RowLayout{Typed: r.sink.opts.ValueAs == Typed, UserDefined: true, ReplacesNUL: r.sink.opts.ReplaceNUL}
 	var metadata []string
 	for _, c := range r.sink.opts.columns() {
 		metadata = append(metadata, c.name)
@@ -121,6 +121,9 @@ func (r *rowScan) query() statement {
 	selected, within := []string{"r.__kafka_offset"}, []string{"false"}
 	for _, c := range r.layout.Columns {
 		selected = append(selected, "pg_catalog.to_json(r."+quote(c.Name)+")")
+	}
+	if r.table.latest != nil {
+		selected = append(selected, "r."+unchangedColumn)
 	}
 	for _, s := range r.spans {
 		within = append(within, fmt.Sprintf("__kafka_offset >= %d AND __kafka_offset < %d", s.From, s.To))
@@ -160,6 +163,13 @@ func (r *rowScan) parse(row *sinks.StoredRow, cells [][]byte) (err error) {
 	for i, t := range r.types {
 		if row.Values[i], err = t.parse(cells[i+1]); err != nil {
 			return fmt.Errorf("offset %d, column %q: %w", row.Offset, r.layout.Columns[i].Name, err)
+		}
+	}
+	if row.Missing = nil; r.table.latest != nil {
+		for name, from := range lineagesOf(cells[len(cells)-1]) {
+			if from.unknown() {
+				row.Missing = append(row.Missing, name)
+			}
 		}
 	}
 	return nil

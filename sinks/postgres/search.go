@@ -64,6 +64,11 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 		out.Rows = n
 		return out, nil
 	}
+	if t := s.table(); t.carries {
+		if err := s.eraseHeld(ctx, t, p, q); err != nil {
+			return out, err
+		}
+	}
 	for ; n > 0; n -= foundAtOnce {
 		if rows, err = s.search(ctx, p, q, fmt.Sprintf(idsSQL, foundAtOnce)); err != nil {
 			return out, err

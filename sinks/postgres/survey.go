@@ -8,6 +8,7 @@ type rowGroup struct {
 	rows    []int
 	columns []int // of the plan
 	deletes bool  // the rows delete their keys from a table of latest rows
+	vacates bool  // with deletes: the rows are updates, which delete the keys that they had before
 }
 
 // survey checks the typed rows of a load before they are sent. It skips values that always fit.

@@ -32,6 +32,7 @@ type table struct {
 	lacks    []target // columns that a read-only Open has assumed
 	// everFed has the columns that records had filled before Open, including any that were dropped.
 	everFed map[string]bool
+	carries bool // carriedTable can be used
 }
 
 const coverageTable = "_twg_coverage"
@@ -68,6 +69,10 @@ func (s *Sink) reopen(ctx context.Context, readOnly bool) error {
 	s.setTable(t)
 	if len(t.lacks) > 0 {
 		return notAdopted(t)
+	}
+	if t.latest != nil && s.opts.ValueAs == Typed && !t.carries && !readOnly {
+		s.opts.Log.Warn("cannot use "+carriedTable+", so an unchanged value is lost after a rejected record or a change of the key; "+
+			"grant CREATE on the schema, or SELECT, INSERT, UPDATE and DELETE on that table", "table", t.name.String())
 	}
 	if !t.keyed && t.latest == nil {
 		s.opts.Log.Warn("no unique index on exactly _twg_record_id: merges are slow, because they read the whole table; create one if you can", "table", t.name.String())

@@ -116,7 +116,7 @@ func (m *topicTables) sink(topic string) *Sink {
 	defer m.mu.Unlock()
 	s := m.byTopic[topic]
 	if s == nil {
-		s = &Sink{opts: m.root.opts, target: m.root.target, pool: m.root.pool, topic: topic}
+		s = &Sink{opts: m.root.opts, target: m.root.target, pool: m.root.pool, accepts: m.root.accepts, topic: topic}
 		s.name, s.badName = m.root.name.forTopic(topic)
 		s.mu.collisions, s.mu.stale = map[collision]bool{}, true
 		m.byTopic[topic] = s

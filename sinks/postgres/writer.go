@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 
@@ -47,7 +48,7 @@ type place struct {
 // fault says why a row is rejected.
 type fault struct {
 	code, column, constraint, cause string
-	contract                        bool // the reason is sinks.ReasonContract
+	reason                          string // of the reject; empty for sinks.ReasonSink
 }
 
 const chunkSize = 256 << 10
@@ -235,11 +236,7 @@ func (l *load) reject(i int, f fault) sinks.Reject {
 	p := l.rows[i]
 	r, id := decode(l.layout, l.row(i), p.wild)
 	r.Transactional = p.transactional
-	reason := sinks.ReasonSink
-	if f.contract {
-		reason = sinks.ReasonContract
-	}
-	return sinks.Reject{Partition: l.parts[p.part], Offset: r.Offset, ID: id, Reason: reason, Detail: f.String(), Record: &r}
+	return sinks.Reject{Partition: l.parts[p.part], Offset: r.Offset, ID: id, Reason: cmp.Or(f.reason, sinks.ReasonSink), Detail: f.String(), Record: &r}
 }
 
 // refit encodes the rows again if the table was altered since the load began. It forgets the

@@ -1,0 +1,191 @@
+//go:build e2e
+
+package postgres
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// rekey returns the events of an update that changes an id, from an offset on.
+func rekey(offset, from, to int64, pairs ...string) []event {
+	deleted, created := remove(offset, from), put(offset+1, to, pairs...)
+	deleted.other, created.other = to, from
+	return []event{deleted, created}
+}
+
+// historySteps is the number of statements in a history.
+const historySteps = 300
+
+// sourceHistory returns the events of a source table in which updates are rejected and change keys, and
+// the table's last state. Each key stays in one partition.
+func sourceHistory(random *rand.Rand) (events []event, rows []string) {
+	fields := []string{"Body", "loose"}
+	model := map[int64]map[string]string{}
+	var next [3]int64
+	emit := func(e event, time int64) {
+		e.partition, e.time = int32(e.id%3), time
+		e.offset = next[e.partition]
+		next[e.partition]++
+		events = append(events, e)
+	}
+	for n := range int64(historySteps) {
+		id, to, x := 1+random.Int64N(25), 1+random.Int64N(25), random.IntN(10)
+		e, row := put(0, id, "n", "fine"), map[string]string{}
+		if random.IntN(5) == 0 {
+			e.values["n"] = []string{"bad", "a\x00b"}[random.IntN(2)]
+		}
+		for _, f := range fields {
+			if row[f] = model[id][f]; row[f] == "" || random.IntN(4) == 0 {
+				e.values[f] = fmt.Sprint(f, n, ` "\`)
+				row[f] = e.values[f]
+			} else {
+				e.unchanged = append(e.unchanged, f)
+			}
+		}
+		switch deleted := remove(0, id); {
+		case x == 0:
+			emit(deleted, n)
+			delete(model, id)
+			continue
+		case x < 5 && model[id] != nil && model[to] == nil:
+			deleted.other, e.other, e.id = to, id, to
+			emit(deleted, n)
+			emit(deleted, n) // its tombstone
+			delete(model, id)
+		}
+		emit(e, n)
+		model[e.id] = row
+	}
+	for _, id := range slices.Sorted(maps.Keys(model)) {
+		emit(put(0, id, "n", "last", "Body", "unchanged", "loose", "unchanged"), historySteps)
+		rows = append(rows, fmt.Sprintf("%d|%s|%s|last", id, model[id]["Body"], model[id]["loose"]))
+	}
+	return events, rows
+}
+
+func TestUnchangedValuesSurviveRejectsAndChangesOfTheKey(t *testing.T) {
+	const ddl = `CREATE TABLE orders (id integer PRIMARY KEY, body text NOT NULL, n text CHECK (n <> 'bad'), _extra jsonb,
+		_twg_record_id uuid, __kafka_topic text, __kafka_partition int, __kafka_offset bigint, __kafka_tombstone boolean, _twg_version bytea, _twg_unchanged jsonb)`
+	const query = "SELECT id, body, _extra->>'loose', n FROM orders ORDER BY id"
+	for seed, most := range []int{8, 60, 2000} {
+		t.Run(fmt.Sprint("loads of up to ", most), func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(uint64(seed), 1))
+			events, want := sourceHistory(random)
+			lags := []int64{random.Int64N(historySteps), 0, 2 * historySteps} // partitions are written independently
+			slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.time+lags[a.partition], b.time+lags[b.partition]) })
+			d := newDatabase(t, server)
+			d.exec(ddl)
+			s, shape := d.opened(func(o *Options) { latestSink(o); o.Create, o.KeyOnly = false, true }), changeShape("Body", "loose", "n")
+			write := func(most int, rewrite func(*writer) string) {
+				for rest := events; len(rest) > 0; {
+					n := min(len(rest), 1+random.IntN(most))
+					l := changeLoad(t, s, shape, rest[:n]...)
+					l.rewrite, rest = rewrite, rest[n:]
+					if _, err := l.Commit(t.Context(), new(rejects).report); err != nil {
+						t.Fatal(err)
+					}
+				}
+				d.ask(query, want...)
+				d.ask("SELECT count(*) FROM _twg_carried WHERE kind = 'value'", "0")
+			}
+			write(most, nil)
+			d.exec("UPDATE orders SET body = 'wrong', _extra = NULL")
+			write(200, (*writer).updateSQL)
+		})
+	}
+}
+
+func TestChangeOfTheKeyMovesValuesOfAnyType(t *testing.T) {
+	d := newDatabase(t, server)
+	d.exec(`CREATE TABLE orders (id integer PRIMARY KEY, tags text[], image bytea, doc jsonb, exact numeric, mine text);
+		INSERT INTO orders VALUES (1, '{"a b",NULL}', '\x00ff', '{"a": [1]}', 1.50, 'mine'), (5, NULL, NULL, NULL, 5, NULL)`)
+	s, shape := d.opened(latestSink), changeShape("tags", "image", "doc", "exact")
+	unchanged := []string{"tags", "unchanged", "image", "unchanged", "doc", "unchanged", "exact", "unchanged"}
+	for _, e := range rekey(0, 1, 2, unchanged...) {
+		commits(t, changeLoad(t, s, shape, e))
+	}
+	unnamed := rekey(2, 5, 6, "exact", "unchanged")
+	unnamed[0].other = 0
+	commits(t, changeLoad(t, s, shape, unnamed...))
+	d.ask("SELECT id, tags::text, image::text, doc::text, exact::text, mine FROM orders ORDER BY id", `2|{"a b",NULL}|\x00ff|{"a": [1]}|1.50|<nil>`, "6|<nil>|<nil>|<nil>|5|<nil>")
+	d.ask("SELECT format FROM _twg_latest", "2")
+}
+
+func TestUnchangedValueThatCannotBeStoredIsNotReplacedByAnOlderOne(t *testing.T) {
+	d := newDatabase(t, server)
+	s, shape := d.opened(latestSink), changeShape("a", "b")
+	commits(t, changeLoad(t, s, shape, put(0, 1, "a", "old", "b", "old")))
+	d.ask("SELECT format FROM _twg_latest", "1")
+	commits(t, changeLoad(t, s, shape, put(1, 1, "a", "x\x00", "b", "new")), "1: 22021 character_not_in_repertoire, column a")
+	d.ask("SELECT a, b FROM orders", "old|old")
+	commits(t, changeLoad(t, s, shape, put(2, 1, "a", "unchanged", "b", "unchanged")))
+	d.ask("SELECT a, b FROM orders", "<nil>|new")
+}
+
+func TestEraseRemovesHeldAndMovedValues(t *testing.T) {
+	d := newDatabase(t, server)
+	s, shape := d.opened(latestSink), changeShape("a", "b")
+	events := append([]event{put(0, 1, "a", "secret"), put(1, 3, "a", "secret", "b", "\x00"), put(2, 4, "a", "older than raw", "b", "\x00"),
+		put(3, 5, "a", "stays", "b", "\x00")}, rekey(4, 1, 2, "a", "unchanged")...)
+	if _, err := changeLoad(t, s, shape, events...).Commit(t.Context(), new(rejects).report); err != nil {
+		t.Fatal(err)
+	}
+	const held = "SELECT value FROM _twg_carried WHERE name = 'a' ORDER BY 1"
+	d.ask("SELECT id, a FROM orders", "2|secret")
+	d.ask(held, "older than raw", "secret", "stays")
+	var erased []sinks.Erased
+	for _, e := range events[:2] {
+		erased = append(erased, sinks.Erased{Offset: e.offset, ID: e.batch(t, shape).IDs[0]})
+	}
+	if _, err := s.Erase(t.Context(), orders0, erased); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Search(t.Context(), orders0, sinks.Query{Filter: sinks.NewFilter([]byte("4")), Below: 4, Erase: true}); err != nil {
+		t.Fatal(err)
+	}
+	commits(t, changeLoad(t, s, shape, events[4:]...))
+	d.ask("SELECT id, a FROM orders", "2|<nil>")
+	d.ask(held, "stays")
+}
+
+func TestNULIsReplaced(t *testing.T) {
+	d := newDatabase(t, server)
+	d.exec(`CREATE TABLE orders (id integer PRIMARY KEY, a varchar(3), doc jsonb, tags text[], image bytea, _extra jsonb, _twg_record_id uuid,
+		__kafka_topic text, __kafka_partition int, __kafka_offset bigint, __kafka_tombstone boolean, _twg_version bytea, _twg_unchanged jsonb)`)
+	s := d.opened(func(o *Options) { latestSink(o); o.Create, o.KeyOnly, o.ReplaceNUL = false, true, true })
+	commits(t, changeLoad(t, s, changeShape("a", "doc", "tags", "image", "loose"),
+		put(0, 1, "a", "a\x00b", "doc", "\\u0000\\\x00", "tags", "{\x00}", "image", `\x00`, "loose", "\x00")))
+	d.ask("SELECT a, doc #>> '{}', tags[1], image::text, _extra->>'loose' FROM orders", "a\ufffdb|\\u0000\\\ufffd|\ufffd|\\x00|\ufffd")
+}
+
+func TestKeysThatNeverFitBlockTheirTopic(t *testing.T) {
+	d := newDatabase(t, server)
+	d.exec("CREATE TABLE orders (id integer PRIMARY KEY, n text)")
+	s, shape := d.opened(latestSink), changeShape("n")
+	const reject, advice = ": 23502 not_null_violation: the record has no key, which keep: latest needs", "give the source table a primary key"
+	blocks := func(s *Sink, events ...event) {
+		t.Helper()
+		_, err := changeLoad(t, s, shape, events...).Commit(t.Context(), noReport(t))
+		fails(t, err, sinks.Blocked, advice)
+	}
+	blocks(s, put(0, 0))
+	commits(t, changeLoad(t, s, shape, put(0, 0), put(1, 1), remove(2, 1)), "0"+reject)
+
+	s = d.opened(latestSink) // as after a restart
+	commits(t, changeLoad(t, s, shape, put(3, 0)), "3"+reject)
+	commits(t, changeLoad(t, s, shape, put(4, 0)), "4"+reject)
+	blocks(s, put(5, 0))
+	blocks(d.opened(latestSink), put(5, 2), put(6, 0), put(7, 0), put(8, 0))
+	if set, err := s.Coverage(t.Context(), orders0); err != nil || !slices.Equal(set.Spans(), []record.Span{{To: 5}}) {
+		t.Errorf("the coverage is %v, %v; want the offsets before the block", set, err)
+	}
+}

@@ -1,0 +1,284 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// A record whose key does not fit the table is rejected. If that looks like the rule instead of an
+// exception, its topic is blocked, because the configuration or the table has to change.
+
+// keyFault says why the key of a record does not fit. With advice and without a code, the key fits but
+// was probably not meant to be stored that way.
+type keyFault struct {
+	fault
+	advice  string // what is wrong and what to change, if all keys are like this one
+	certain bool   // the source table has changed, so later keys will be like this one
+}
+
+func contract(column, cause string) fault {
+	return fault{code: "23502", column: column, cause: cause, reason: sinks.ReasonContract}
+}
+
+var (
+	truncated = keyFault{fault: fault{code: "0A000", reason: sinks.ReasonContract,
+		cause: "the source table was truncated; keep: latest does not apply that, so delete the older rows yourself"}}
+	noKey = keyFault{fault: contract("", "the record has no key, which keep: latest needs"),
+		advice: "the records have no key; give the source table a primary key, or set key to the fields that identify a row, with key_from: value"}
+	incompleteKey = keyFault{fault: contract("", "the record lacks a field of the key"),
+		advice: "the records lack a field of the key; check key and decode.key"}
+	noKeyBefore = keyFault{fault: contract("", "the delete event lacks a field of the key in before"),
+		advice: "the delete events lack a field of the key in before; set REPLICA IDENTITY FULL on the source table, or set deletes: ignore"}
+)
+
+// objectKey is the fault of an undecoded JSON object for a key column.
+func objectKey(name string) keyFault {
+	return keyFault{fault: contract(name, "the record key is a JSON object with this field; set decode.key, or the column would get the whole object"),
+		advice: "the record keys are JSON objects, which column " + name + " would get whole; set decode.key to {format: json} to use their fields, " +
+			"or to {format: text} to store them as they are"}
+}
+
+// surplusKey is the fault of a key with a field that the primary key lacks.
+func surplusKey(t *table, s *column.Shape, field string) keyFault {
+	f := keyFault{fault: contract("", "the record key has a field that does not fit the table's primary key; set key to the fields that identify a row")}
+	switch {
+	case field == column.Extra:
+		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream, or set key with key_from: value"
+	case slices.ContainsFunc(t.key, func(c found) bool { return fieldFor(keyMembers(s), c.name) == noField }):
+		f.advice = otherKeyFields(t, s)
+	default:
+		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; add that column to the primary key, "+
+			"or set key: [%[2]s] if that still identifies a row", field, t.keyList())
+		f.certain = fieldFor(s.Fields, field) != noField
+	}
+	return f
+}
+
+// unfitKey is the fault of a record that cannot fill key column c.
+func unfitKey(t *table, s *column.Shape, c found, why fault) keyFault {
+	why.reason = sinks.ReasonContract
+	f, missing := keyFault{fault: why}, why.code == mismatches[noValue].code
+	switch decoded := envelopeField(s, column.Key) != noField; {
+	case missing && t.latest.FromValue:
+		f.advice = "the record values have no field " + c.name + "; correct the option key"
+	case missing && decoded && fieldFor(keyMembers(s), c.name) == noField:
+		f.advice = otherKeyFields(t, s)
+	case missing && decoded:
+		f.advice = "the record keys have no value for key column " + c.name + "; remove it from the primary key, or set key with key_from: value"
+	case missing:
+		f.advice = "the record keys are not decoded, so they cannot fill the key (" + t.keyList() + "); set decode.key"
+	case decoded || t.latest.FromValue:
+		f.advice = fmt.Sprintf("key column %s is %s, and cannot hold the keys (%s); alter the column", c.name, c.sqlType, why.cause)
+	default:
+		f.advice = fmt.Sprintf("key column %s is %s, and cannot hold the undecoded keys (%s); set decode.key, or alter the column", c.name, c.sqlType, why.cause)
+	}
+	return f
+}
+
+func otherKeyFields(t *table, s *column.Shape) string {
+	var fields []string
+	for _, f := range keyMembers(s) {
+		fields = append(fields, fmt.Sprintf("%q", f.Name))
+	}
+	return fmt.Sprintf("the table's key is (%s), but the record keys have the fields (%s); rename the columns, or set key with key_from: value",
+		t.keyList(), strings.Join(fields, ", "))
+}
+
+func (t *table) keyList() string {
+	var key []string
+	for _, c := range t.key {
+		key = append(key, c.name)
+	}
+	return strings.Join(key, ", ")
+}
+
+// checkKeyFields returns an error if the known fields of a topic show that its keys do not fit.
+func (s *Sink) checkKeyFields(t *table, at *places) error {
+	o, members := t.latest, keyMembers(at.shape)
+	switch {
+	case o == nil || o.FromValue && (at.loose != noField || at.shape.Version == 0) || !o.FromValue && len(members) == 0:
+		return nil
+	case len(o.Key) > 0 && len(o.keyFields(at.shape)) == 0:
+		return s.unmatchedKey(t)
+	}
+	for _, from := range at.envelope.sources {
+		if from.field == noField {
+			return s.blocks("table %s: %s", t.name, otherKeyFields(t, at.shape))
+		}
+	}
+	for _, member := range at.envelope.surplus {
+		if f := surplusKey(t, at.shape, at.shape.Fields[at.envelope.key].Type.Fields[member].Name); f.certain {
+			return s.blocks("table %s: %s", t.name, f.advice)
+		}
+	}
+	return nil
+}
+
+// blockingRun is the number of consecutive keys with one fault that block a topic whose keys used to fit.
+const blockingRun = 3
+
+// keyRun describes the keys at the end of a partition's records in a load.
+type keyRun struct {
+	fitted  bool   // some key of the load fits without doubt
+	advice  string // of the last key; empty if that fits without doubt
+	length  int    // of the run of rejected keys with that advice
+	certain bool
+	whole   bool // the run includes all keys of the load
+}
+
+// with returns the run after one more key.
+func (r keyRun) with(f keyFault) keyRun {
+	switch {
+	case f.advice == "" && f.code != "": // the record is not about a key
+		return r
+	case f.advice == "":
+		return keyRun{fitted: true}
+	case f.code == "":
+		return keyRun{fitted: r.fitted, advice: f.advice}
+	case f.advice != r.advice && !r.certain:
+		r = keyRun{fitted: r.fitted, advice: f.advice, whole: r == keyRun{}}
+	}
+	r.length, r.certain = r.length+1, r.certain || f.certain
+	return r
+}
+
+// blocks reports whether the run is no exception, even if earlier keys have fitted.
+func (r keyRun) blocks() bool { return r.certain || r.length >= blockingRun }
+
+// after adds the run at the end of the previous load, if this one continues it.
+func (r keyRun) after(previous keyRun) keyRun {
+	if r.whole && r.advice == previous.advice {
+		r.length += previous.length
+	}
+	return r
+}
+
+func (s *Sink) keyRunAfter(p record.Partition, r keyRun) keyRun {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return r.after(s.mu.keyRuns[p])
+}
+
+// noteKeyRuns remembers the runs of a committed load.
+func (s *Sink) noteKeyRuns(runs map[record.Partition]keyRun) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, r := range runs {
+		switch {
+		case r == keyRun{}:
+		case r.length == 0:
+			delete(s.mu.keyRuns, p)
+		case s.mu.keyRuns == nil:
+			s.mu.keyRuns = map[record.Partition]keyRun{p: r}
+		default:
+			s.mu.keyRuns[p] = r.after(s.mu.keyRuns[p])
+		}
+	}
+}
+
+// checkKeys blocks a topic of the load whose last keys do not fit, unless they seem to be exceptions.
+// The lane then tries the topic again with any later records, so one that fits ends the block.
+func (x *identifier) checkKeys(ctx context.Context, ss *session) error {
+	s := x.load.sink
+	if x.load.rewrite != nil { // a rebuild reports its rejects
+		return nil
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(x.runs), record.Partition.Compare) {
+		r := s.keyRunAfter(p, x.runs[p])
+		if r.advice == "" {
+			continue
+		}
+		exception := !r.blocks()
+		var err error
+		if exception {
+			exception, err = x.hasFitted(ctx, ss, p)
+		}
+		if err == nil && !exception {
+			err = s.blockTopic(ctx, x.table, p, r)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkKeysFirst is checkKeys before a load adds columns, which could be in the way of the remedy.
+func (l *load) checkKeysFirst(ctx context.Context, t *table, p *plan) error {
+	defer l.relent(l.live())
+	x := identifier{load: l, table: t, placer: newPlacer(l, p)}
+	x.identify()
+	return l.sink.session(ctx, "check the keys for "+t.name.String(), func(ss *session) error { return x.checkKeys(ctx, ss) })
+}
+
+// blockTopic returns the error for a run of keys that do not fit, or nil if an operator has accepted their rejects.
+func (s *Sink) blockTopic(ctx context.Context, t *table, p record.Partition, r keyRun) error {
+	if s.accepts != nil {
+		switch accepted, err := s.accepts(ctx, p.Topic); {
+		case err != nil:
+			return &sinks.Error{Kind: sinks.Retry, Reason: "postgres: look up accepted rejects", Err: err}
+		case accepted:
+			return nil
+		}
+	}
+	return &sinks.TopicError{Partition: p, Err: &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf(
+		"table %s: %s (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", t.name, r.advice, s.opts.Stream, s.opts.Sink, p.Topic)}}
+}
+
+var (
+	_ sinks.KeyChecker   = (*Sink)(nil)
+	_ sinks.TopicBlocker = (*Sink)(nil)
+	_ sinks.TopicBlocker = (*topicTables)(nil)
+)
+
+// AcceptRejects implements sinks.TopicBlocker.
+func (s *Sink) AcceptRejects(accepts sinks.Accepts) { s.accepts = accepts }
+
+func (m *topicTables) AcceptRejects(accepts sinks.Accepts) { m.root.AcceptRejects(accepts) }
+
+// CheckKeys implements sinks.KeyChecker.
+func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
+	t := cmp.Or(s.table(), s.newTable())
+	l := newLoad(s, t.layout)
+	defer l.Discard()
+	if err := l.Add(b); err != nil || t.latest == nil {
+		return err
+	}
+	if len(t.key) == 0 {
+		if fields, err := l.keyFields(t); err != nil || len(fields) > 0 {
+			return err
+		}
+	}
+	x := identifier{load: l, table: t}
+	if s.opts.ValueAs == Typed {
+		x.placer = newPlacer(l, &t.planFor([]*column.Shape{b.Values.Shape()}, false).plan)
+	}
+	x.identify()
+	if r := x.runs[b.Partition]; r.advice != "" && (r.blocks() || !r.fitted) {
+		return s.blockTopic(ctx, t, b.Partition, r)
+	}
+	return nil
+}
+
+// hasFitted reports whether any key of p's topic fits, in this load or in an earlier one.
+func (x *identifier) hasFitted(ctx context.Context, ss *session, p record.Partition) (bool, error) {
+	for other, r := range x.runs {
+		if r.fitted && other.Topic == p.Topic {
+			return true, nil
+		}
+	}
+	v := versionOf(p)
+	rows, err := ss.query(ctx, "SELECT WHERE EXISTS (SELECT FROM "+x.table.name.sql()+" WHERE __kafka_topic = $1) OR EXISTS (SELECT FROM "+
+		x.table.side(deletedTable)+" WHERE table_name = $2 AND substr(version, 13, 8) = decode($3, 'hex'))",
+		p.Topic, x.table.name.table, hex.EncodeToString(v[versionLog+4:versionPosition]))
+	return len(rows) > 0, err
+}
