@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -34,13 +35,18 @@ type latestPartition struct {
 	table   *latestTable
 	values  *valueFacts
 	covered record.SpanSet      // within raw
-	winners map[int64]*fold.Key // by the offset of the key's latest record, unless that is a delete
+	winners map[int64]*fold.Key // as in fold.Keys.Rows
 
 	suppliers *suppliers
 }
 
 // compareLatest compares each table of sink i.
-func (a *auditor) compareLatest(ctx context.Context, i int, c *compare.Comparer) {
+func (a *auditor) compareLatest(ctx context.Context, i int) {
+	decode := a.Decode
+	if decode != nil {
+		decode = decode.ForReplica(nil)
+	}
+	c := compare.New(decode, a.HideValues)
 	_, perTopic := a.Sinks[i].Sink.(sinks.PerTopic)
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
@@ -93,6 +99,7 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		winners := t.keys.Rows()
 		for _, p := range t.partitions {
 			p.winners = winners[p.Partition]
+			p.reportRejected()
 			if err := p.compareRows(ctx); err != nil {
 				return err
 			}
@@ -112,8 +119,8 @@ func (t *latestTable) rejected(ctx context.Context) (map[record.Partition]record
 	})
 }
 
-// fold adds the partition's covered records to the table's keys. A rejected record counts only if it
-// has been written since.
+// fold adds the partition's covered records to the table's keys. A record in the reject log counts as
+// rejected unless it has been written since.
 func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) error {
 	t := p.table
 	if len(p.Chain.Damage) > 0 {
@@ -161,23 +168,71 @@ func hull(set record.SpanSet) (all record.Span) {
 }
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
-	t := p.table
 	for i := range b.Records {
 		r := &b.Records[i]
-		if rejected.Overlaps(only(r.Offset)) {
-			continue
-		}
-		key, change, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
-		switch {
-		case compare.IsUndecodable(err):
-			p.values.Add(compare.Skipped, "", r.Offset).Detail = "its key is unknown"
-		case err != nil:
+		if err := p.foldRecord(ctx, r, rejected.Overlaps(only(r.Offset))); err != nil {
 			return fmt.Errorf("offset %d: %w", r.Offset, err)
-		case !change.Deleted || !t.keying.IgnoreDeletes:
-			t.keys.Add(key, fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: change.Deleted}, change.Unchanged)
 		}
 	}
 	return nil
+}
+
+func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, rejected bool) error {
+	t := p.table
+	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+	switch {
+	case compare.IsUndecodable(err) && !rejected:
+		p.values.Add(compare.Skipped, "", r.Offset).Detail = "its key is unknown"
+		return nil
+	case err != nil && !compare.IsUndecodable(err):
+		return err
+	case id.Row == "":
+		if rejected && id.Op == "d" && t.keying.FromValue && !t.keying.IgnoreDeletes { // some row should be gone
+			p.values.Add(compare.Stale, "", r.Offset)
+		}
+		return nil
+	}
+	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
+	change := fold.Change{Unchanged: id.Unchanged, Rejected: rejected && !p.deletedSince(r, id)}
+	if id.Deleted {
+		t.keys.Leave(id.Row, at, id.Other)
+	} else {
+		change.OldKey = id.Other
+	}
+	if !id.Deleted || !t.keying.IgnoreDeletes {
+		t.keys.Add(id.Row, at, change)
+	}
+	if at.Deleted = true; id.Vacated != "" && !t.keying.IgnoreDeletes {
+		t.keys.Add(id.Vacated, at, fold.Change{})
+	}
+	return nil
+}
+
+// deletedSince reports whether the table has deleted a record's key at that record or later. That is the
+// only trace of a rejected delete which a rebuild has applied.
+func (p *latestPartition) deletedSince(r *record.Record, id compare.Identity) bool {
+	previous := *r
+	previous.Offset = max(0, r.Offset-1)
+	return p.table.snapshot.DeletedAfter(p.Partition, &previous, id.Fields...)
+}
+
+func isStale(key *fold.Key) bool {
+	_, rejected := key.Rejected()
+	return rejected
+}
+
+// reportRejected reports the rejected records that are the latest of their keys, even outside a sample.
+func (p *latestPartition) reportRejected() {
+	var offsets []int64
+	for offset, key := range p.winners {
+		if at, rejected := key.Rejected(); rejected && *at.Partition == p.Partition && at.Offset == offset {
+			offsets = append(offsets, offset)
+		}
+	}
+	slices.Sort(offsets)
+	for _, offset := range offsets {
+		p.values.Add(compare.Stale, "", offset)
+	}
 }
 
 func (p *latestPartition) compareRows(ctx context.Context) error {
@@ -197,12 +252,15 @@ func (p *latestPartition) compareRows(ctx context.Context) error {
 // needsRow reports whether r is the latest record of its key. It is not if the table remembers a later
 // record that raw no longer has.
 func (p *latestPartition) needsRow(ctx context.Context, r *record.Record) (bool, error) {
-	if p.winners[r.Offset] == nil {
+	if key := p.winners[r.Offset]; key == nil || isStale(key) {
 		return false, nil
 	}
 	t := p.table
-	fields, err := t.comparer.KeyFields(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
-	return err == nil && !t.snapshot.DeletedAfter(p.Partition, r, fields...), err
+	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+	if compare.IsUndecodable(err) { // it was rejected, and its key deleted later
+		err = nil
+	}
+	return err == nil && !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...), err
 }
 
 // compareRow compares a row with its record, and with the earlier ones that have its unchanged values.
@@ -210,6 +268,9 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 	t, key := p.table, p.winners[r.Offset]
 	if key == nil {
 		p.values.Add(compare.Superseded, "", r.Offset)
+		return nil
+	}
+	if isStale(key) { // which is reported already
 		return nil
 	}
 	earlier := func(field string) (by compare.Record, err error) {

@@ -31,11 +31,11 @@ type valueFacts struct {
 func (a *auditor) compareValues(ctx context.Context) {
 	a.facts.Values = true
 	for i := range a.Sinks {
-		c := compare.New(a.Decode, a.HideValues)
 		if sinks.KeepsLatest(a.Sinks[i].Sink) && a.facts.Sinks[i].readable() {
-			a.compareLatest(ctx, i, c)
+			a.compareLatest(ctx, i)
 			continue
 		}
+		c := compare.New(a.Decode, a.HideValues)
 		for n := range a.facts.Partitions {
 			if f := &a.facts.Partitions[n]; f.Chain != nil && len(f.Chain.Damage) == 0 && a.facts.Sinks[i].readable() && ctx.Err() == nil {
 				f.Sinks[i].values = a.comparePartition(ctx, f, i, c)

@@ -97,6 +97,10 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "cannot decode the record: "+t.Detail))
 	case unpaired(t) && v.erasing:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
+	case o == compare.Stale:
+		differs("rows_stale", "the latest record of its key was rejected, so the table lacks that change")
+	case o == compare.Unsupplied:
+		differs("value", "the value is lost: the record leaves it unchanged, and "+t.Detail+"; have the source send the whole row again")
 	case o == compare.NoRow:
 		differs("rows_missing", "the record has no row")
 	case o == compare.Superseded:

@@ -64,7 +64,7 @@ func TestKeepLatestPerTopic(t *testing.T) {
 	})
 	const unchanged = `"body":"__debezium_unavailable_value"`
 	b.Send(changeEvent(1, `"n":1,"body":"long"`), changeEvent(2, `"n":2`), changeEvent(1, `"n":3,`+unchanged), changeEvent(2, ""),
-		changeEvent(3, `"n":4,`+unchanged), changeEvent(4, `"n":5`), harness.Record{Value: changeEvent(5, `"n":6`).Value})
+		changeEvent(3, `"n":4`), changeEvent(4, `"n":5`), harness.Record{Value: changeEvent(5, `"n":6`).Value})
 	other, tooLong := suite.TopicNamed(t, b.topic.Name+".Other", 1, nil), suite.TopicNamed(t, b.topic.Name+strings.Repeat("x", 60), 1, nil)
 	suite.Producer(t, other).Send(changeEvent(1, `"n":"text"`))
 	suite.Producer(t, tooLong).Send(changeEvent(1, `"n":1`))
@@ -151,6 +151,8 @@ var capturedChanges = []string{
 	"UPDATE items SET body = %[2]d || repeat('c', 2100) WHERE id = %[1]d",
 	"UPDATE items SET image = NULL, quantity = %[2]d WHERE id = %[1]d AND %[2]d %% 4 = 0",
 	"DELETE FROM items WHERE id = %[1]d AND %[2]d %% 2 = 0",
+	"UPDATE items SET id = 1000 + %[2]d WHERE id = %[1]d AND %[2]d %% 2 = 0",
+	"UPDATE items SET id = 1000 + %[2]d WHERE id = (SELECT max(id) FROM items WHERE id > 1000 + %[1]d)",
 	"INSERT INTO stock VALUES ('shop' || %[2]d %% 3, %[1]d, %[2]d %% 999, %[2]d || repeat('s', 2100)) ON CONFLICT (shop, item) DO UPDATE SET n = EXCLUDED.n",
 	"UPDATE stock SET shop = 'moved %[2]d' WHERE item = %[1]d AND shop = 'shop0'",
 	"DELETE FROM stock WHERE item = %[1]d AND %[2]d %% 3 = 0",

@@ -129,6 +129,7 @@ type Postgres struct {
 	KeyFrom  string         `yaml:"key_from,omitempty"`
 	Deletes  string         `yaml:"deletes,omitempty"`
 	ValueAs  string         `yaml:"value_as,omitempty"`
+	NUL      string         `yaml:"nul,omitempty"`
 	Batch    map[string]any `yaml:"batch,omitempty,flow"`
 }
 

@@ -45,14 +45,15 @@ func installDebezium(ctx context.Context) (lib string, err error) {
 
 // DebeziumServer is Debezium's PostgreSQL connector with default settings. It sends a snapshot and
 // all later changes to the topics <prefix>.<schema>.<table>, as Connect's JsonConverter writes them.
+// Their headers are those of Connect's default converter.
 type DebeziumServer struct {
 	dir     string
 	process *process
 }
 
 // Debezium captures a database whose server has wal_level=logical, and returns once it streams
-// changes. Close it.
-func Debezium(ctx context.Context, dsn string, brokers []string, prefix string) (*DebeziumServer, error) {
+// changes. settings are further lines of the connector's properties. Close it.
+func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, settings ...string) (*DebeziumServer, error) {
 	lib, err := installDebezium(ctx)
 	if err != nil {
 		return nil, err
@@ -76,7 +77,8 @@ database.password=%s
 database.dbname=%s
 slot.name=%[5]s
 topic.prefix=%s
-`, db.Host, db.Port, db.User, db.Password, db.Database, prefix)
+%s
+`, db.Host, db.Port, db.User, db.Password, db.Database, prefix, strings.Join(settings, "\n"))
 	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute,
 		ready: func(ctx context.Context) error { return streaming(ctx, db) },
 		command: func() *exec.Cmd {

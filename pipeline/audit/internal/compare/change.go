@@ -19,6 +19,8 @@ type Change struct {
 	Deleted   bool        // the record is a tombstone or a delete event
 	Op        string      // of a change event
 	Unchanged []string    // the fields that keep their values
+
+	before []field // of the row that an event deletes or updates; only for a replica
 }
 
 // IsUndecodable reports whether an error of Identify is about the record, and not about a registry or raw.
@@ -35,6 +37,9 @@ func (d *decoder) row(ctx context.Context, topic string, r *record.Record) ([]fi
 	}
 	if c.Key.Kind != datum.Null {
 		fields = append(fields, field{Value: c.Key.Named(column.Key)})
+	}
+	if d.config.Unwrap.Replica { // which applies the change instead of storing it
+		return fields, c, err
 	}
 	if c.Op != "" {
 		fields = append(fields, field{Value: datum.OfText(c.Op).Named(column.Operation)})
@@ -96,7 +101,11 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 	u := d.config.Unwrap
 	if r.Value == nil || !u.Connect && !u.Scalars && !u.Debezium {
 		fields, err := d.fields(ctx, topic, r)
-		return fields, Change{Deleted: r.Value == nil}, err
+		c := Change{Deleted: r.Value == nil}
+		if u.FindsUnchanged() {
+			fields = c.omitUnchanged(fields, u.Placeholder, false)
+		}
+		return fields, c, err
 	}
 	v, err := d.payload(ctx, topic, r)
 	if err != nil || v.Kind == datum.Null {
@@ -104,6 +113,10 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 	}
 	var c Change
 	if u.Debezium {
+		if before := v; u.Replica {
+			before.Value = v.Member("before")
+			c.before, _ = d.fieldsOf(before) // most events have none
+		}
 		if c.Op = v.Member("op").Text; c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"
 			return nil, c, nil
@@ -113,16 +126,30 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		}
 	}
 	fields, err := d.fieldsOf(v)
-	if c.Op == "u" || c.Op == "c" {
-		fields = slices.DeleteFunc(fields, func(f field) bool {
-			unchanged := isPlaceholder(f.Value, u.Placeholder)
-			if unchanged && !(f.ignored && v.connect) {
-				c.Unchanged = append(c.Unchanged, f.Name)
-			}
-			return unchanged
-		})
+	if u.FindsUnchanged() && c.Op != "r" {
+		fields = c.omitUnchanged(fields, u.Placeholder, v.connect)
 	}
 	return fields, c, err
+}
+
+// omitUnchanged moves the fields that hold the placeholder to c.Unchanged, unless c.before has their
+// values. connect says that the value had a schema, from which ignored fields are removed.
+func (c *Change) omitUnchanged(fields []field, placeholder string, connect bool) []field {
+	kept := fields[:0]
+	for _, f := range fields {
+		if isPlaceholder(f.Value, placeholder) {
+			i := slices.IndexFunc(c.before, func(old field) bool { return old.Name == f.Name })
+			if i < 0 || isBlank(c.before[i].Value) || isPlaceholder(c.before[i].Value, placeholder) {
+				if !f.ignored || !connect {
+					c.Unchanged = append(c.Unchanged, f.Name)
+				}
+				continue
+			}
+			f = c.before[i]
+		}
+		kept = append(kept, f)
+	}
+	return kept
 }
 
 // payload is a value outside its Connect envelope.

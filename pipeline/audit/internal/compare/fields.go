@@ -27,6 +27,10 @@ func (p *pair) fields(ctx context.Context) (err error) {
 	return p.placeAll(ctx, fields)
 }
 
+func (p *pair) matcher() matcher {
+	return matcher{aliases: p.decoder.aliases, nul: p.layout.ReplacesNUL}
+}
+
 // placeAll compares the columns and _extra with the fields.
 func (p *pair) placeAll(ctx context.Context, fields []field) error {
 	p.extra(fields)
@@ -57,9 +61,9 @@ func (p *pair) extra(fields []field) {
 		p.report(Differs, column.Extra, matcher{}.diff(datum.Value{}, doc))
 		return
 	}
-	left := newMembers(doc.Items)
+	left, m := newMembers(doc.Items), p.matcher()
 	for i := range fields {
-		fields[i].extra = left.take(fields[i].Name)
+		fields[i].extra = left.take(fields[i].Name, m.withoutNUL(fields[i].Name))
 	}
 	for i := range fields {
 		f := &fields[i]
@@ -67,7 +71,7 @@ func (p *pair) extra(fields []field) {
 			f.extra = left.take(p.decoder.aliases[f.Name]...)
 		}
 		if f.extra.Kind != datum.Null {
-			p.report(Differs, column.Extra+"."+f.extra.Name, matcher{aliases: p.decoder.aliases}.diff(f.Value, f.extra))
+			p.report(Differs, column.Extra+"."+f.extra.Name, m.diff(f.Value, f.extra))
 		}
 	}
 	for _, v := range left.rest() {
@@ -97,7 +101,8 @@ func (p *pair) candidates(f *field, exact bool) (out []int) {
 
 // place looks for a column that has the field's value.
 func (p *pair) place(ctx context.Context, f *field, exact bool) error {
-	m := matcher{aliases: p.decoder.aliases, foldsCase: p.layout.UserDefined}
+	m := p.matcher()
+	m.foldsCase = p.layout.UserDefined
 	for _, i := range p.candidates(f, exact) {
 		c, got := &p.layout.Columns[i], p.row.Values[i]
 		if !f.ignored {
@@ -152,7 +157,9 @@ func (p *pair) blame(f *field, columns []int, inExtra bool) {
 		}
 	}
 	p.used[at] = true
-	if d := (matcher{aliases: p.decoder.aliases, partial: inExtra}).diff(f.Value, p.row.Values[at]); d != nil {
+	m := p.matcher()
+	m.partial = inExtra
+	if d := m.diff(f.Value, p.row.Values[at]); d != nil {
 		p.report(Differs, p.layout.Columns[at].Name, d)
 	} else {
 		p.result.Add(Misfit, f.Name, p.record.Offset)

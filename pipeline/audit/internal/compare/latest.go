@@ -2,12 +2,15 @@ package compare
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -18,44 +21,120 @@ type Latest struct {
 	Earlier func(field string) (Record, error)
 }
 
-// Identify returns a string that is equal for the records that share a row.
-func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (key string, change Change, err error) {
+// Identity says which row a record belongs to. Its keys are equal for the records that share a row.
+type Identity struct {
+	Change
+	// Row is empty if the record lacks a part of the key. Otherwise Fields has the fields for
+	// sinks.Snapshot.DeletedAfter.
+	Row    string
+	Fields []string
+	// Other is the new key of a delete, or the old key of a create, if the source has changed its primary key.
+	Other string
+	// Vacated is the key that the row had before an update, if its fields in the value have changed.
+	Vacated string
+}
+
+// Identify returns the identity of a record. After an error for which IsUndecodable is true, Row is
+// still set if only the value is at fault.
+func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id Identity, err error) {
 	if !k.Typed {
-		return string(r.Key), Change{Deleted: r.Value == nil}, nil
+		return Identity{Change: Change{Deleted: r.Value == nil}, Row: bytesKey(r.Key)}, nil
 	}
 	if c.decoder == nil {
 		if c.decoder, err = newDecoder(ctx, c.config); err != nil {
-			return "", change, err
+			return id, err
 		}
 	}
-	fields, change, err := c.decoder.row(ctx, r.Partition.Topic, r.Record)
-	if len(k.Columns) == 0 || err != nil {
-		return string(r.Key), change, err
+	var fields []field
+	fields, id.Change, err = c.decoder.row(ctx, r.Partition.Topic, r.Record)
+	if IsUndecodable(err) && c.config.Key != nil {
+		var ofKey error
+		if id.Change.Key, ofKey = c.decoder.key(ctx, r.Partition.Topic, r.Record); ofKey != nil {
+			return id, ofKey
+		}
 	}
+	switch {
+	case k.FromValue && id.Deleted:
+		id.Row, id.Fields = valueKey(id.before, k)
+	case k.FromValue:
+		id.Row, id.Fields = valueKey(fields, k)
+		if old, _ := valueKey(id.before, k); id.Op == "u" && old != id.Row && id.Row != "" {
+			id.Vacated = old
+		}
+	case len(k.Columns) == 0:
+		id.Row = bytesKey(r.Key)
+	case r.Key != nil:
+		id.Row = joinKey(k, func(name string) datum.Value { return keyValue(r, id.Change, name, k) })
+	}
+	id.Other = otherKey(r, id.Deleted, k)
+	return id, err
+}
+
+func bytesKey(key []byte) string {
+	if key == nil {
+		return ""
+	}
+	return "=" + string(key)
+}
+
+// joinKey returns the key that consists of some values, or "" if one is null.
+func joinKey(k sinks.Keying, value func(column string) datum.Value) (key string) {
 	for _, name := range k.Columns {
-		v := keyValue(r, change, name, k)
-		if i := fieldNamed(fields, name); k.FromValue && i >= 0 {
-			v = fields[i].Value
+		v := value(name)
+		if v.Kind == datum.Null {
+			return ""
 		}
 		key += strconv.Quote(canonical(v))
 	}
-	return key, change, nil
+	return key
 }
 
-// KeyFields returns the fields for sinks.Snapshot.DeletedAfter. Call it after Identify has accepted the record.
-func (c *Comparer) KeyFields(ctx context.Context, r Record, k sinks.Keying) (out []string, err error) {
-	if !k.FromValue {
-		return nil, nil
-	}
-	fields, _, err := c.decoder.row(ctx, r.Partition.Topic, r.Record)
-	for _, name := range k.Columns {
-		if i := fieldNamed(fields, name); i >= 0 && fields[i].Kind == datum.Bytes {
-			out = append(out, fields[i].Text)
-		} else if i >= 0 {
-			out = append(out, fields[i].Plain())
+// valueKey returns the key among the fields of a value, and its parts for sinks.Snapshot.DeletedAfter.
+func valueKey(fields []field, k sinks.Keying) (key string, parts []string) {
+	key = joinKey(k, func(name string) datum.Value {
+		i := fieldNamed(fields, name)
+		switch {
+		case i < 0:
+			return datum.Value{}
+		case fields[i].Kind == datum.Bytes:
+			parts = append(parts, fields[i].Text)
+		default:
+			parts = append(parts, fields[i].Plain())
 		}
+		return fields[i].Value
+	})
+	return key, parts
+}
+
+// otherKey returns Identity.Other from the header that Debezium adds, or "".
+func otherKey(r Record, deleted bool, k sinks.Keying) string {
+	name := "__debezium.oldkey"
+	if deleted {
+		name = "__debezium.newkey"
 	}
-	return out, err
+	at := slices.IndexFunc(r.Headers, func(h record.Header) bool { return h.Key == name })
+	switch {
+	case at < 0:
+		return ""
+	case len(k.Columns) == 0:
+		return bytesKey(r.Headers[at].Value)
+	}
+	key, err := datum.ParseJSON(string(r.Headers[at].Value))
+	if _, ok := envelope(key); ok {
+		key = key.Member("payload")
+	}
+	if err != nil || key.Kind != datum.Object {
+		return ""
+	}
+	return joinKey(k, func(name string) datum.Value {
+		switch i := named(key.Items, name); {
+		case i >= 0:
+			return key.Items[i]
+		case len(key.Items) == 1 && len(k.Columns) == 1 && !k.FromValue: // the record's key is that field alone
+			return key.Items[0]
+		}
+		return datum.Value{}
+	})
 }
 
 // canonical is the same for 17, 17.0 and "17", which a numeric column does not tell apart.
@@ -65,6 +144,8 @@ func canonical(v datum.Value) string {
 		return strings.TrimSuffix(strings.TrimRight(v.Text, "0"), ".")
 	case v.Kind == datum.Number, v.Kind == datum.Text:
 		return v.Text
+	case v.Kind == datum.UUID:
+		return v.Plain()
 	}
 	return v.String()
 }
@@ -111,9 +192,7 @@ func (c *Comparer) CompareLatest(ctx context.Context, r Record, row sinks.Stored
 
 // latestFields turns the fields of a record into those of its key's row.
 func (p *pair) latestFields(ctx context.Context, fields []field, change Change) ([]field, error) {
-	fields = slices.DeleteFunc(fields, func(f field) bool {
-		return f.Name == column.Key && change.Key.Kind != datum.Null || change.Op != "" && (f.Name == column.Operation || f.Name == column.Unchanged)
-	})
+	fields = slices.DeleteFunc(fields, func(f field) bool { return f.Name == column.Key && change.Key.Kind != datum.Null })
 	for _, name := range p.latest.Columns {
 		if i := fieldNamed(fields, name); !p.latest.FromValue && (i < 0 || fields[i].optional) {
 			if i >= 0 {
@@ -139,16 +218,39 @@ func (p *pair) unchanged(ctx context.Context, name string) (out []field, err err
 	if err == nil && by.Record != nil {
 		out, change, err = p.decoder.row(ctx, by.Partition.Topic, by.Record)
 	}
-	if by.Record != nil && !change.Deleted || err != nil {
-		return slices.DeleteFunc(out, func(f field) bool { return f.Name != name }), err
-	}
-	// The value is from before raw begins, or the source never sent it for this key.
 	stored := p.stored(name)
-	p.result.Add(Unavailable, name, p.record.Offset)
-	if empty := len(stored.Items) == 0 && (stored.Text == "" || stored.Text == "{}" || stored.Text == "0"); stored.Kind == datum.Null || change.Deleted && !empty {
+	empty := len(stored.Items) == 0 && (stored.Text == "" || stored.Text == "{}" || stored.Text == "0")
+	switch {
+	case by.Record != nil && IsUndecodable(err):
+		p.note(Unsupplied, name, func() string {
+			return fmt.Sprintf("the record at offset %d, which may have set it, cannot be decoded", by.Offset)
+		})
+	case by.Record != nil && !change.Deleted || err != nil:
+		return slices.DeleteFunc(out, func(f field) bool { return f.Name != name }), err
+	case empty && p.shouldStore(name) && (change.Deleted || p.isMissing(name)):
+		p.note(Unsupplied, name, func() string { return "no earlier record of its key has it" })
+	default: // the value is from before raw begins, or its record was erased
+		p.result.Add(Unavailable, name, p.record.Offset)
+	}
+	if stored.Kind == datum.Null || change.Deleted && !empty {
 		return nil, nil
 	}
 	return []field{{Value: parsed(stored).Named(name)}}, nil
+}
+
+// shouldStore reports whether the configuration and the table have a place for a field.
+func (p *pair) shouldStore(name string) bool {
+	_, declared := p.decoder.declared[name]
+	_, hasExtra := p.index[column.Extra]
+	hasColumn := len(p.candidates(&field{Value: datum.Value{Name: name}}, false)) > 0
+	return (declared || p.config.Others != json.Ignore) && (hasColumn || hasExtra)
+}
+
+// isMissing reports whether the table has never received a value for a field.
+func (p *pair) isMissing(name string) bool {
+	return slices.ContainsFunc(p.row.Missing, func(column string) bool {
+		return strings.EqualFold(column, name) || slices.Contains(p.decoder.aliases[name], column)
+	})
 }
 
 // stored returns what the row has for a field.

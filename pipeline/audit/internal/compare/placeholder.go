@@ -40,3 +40,11 @@ func isPlaceholderText(v datum.Value, placeholder string) bool {
 	return slices.Contains([]string{placeholder, hex.EncodeToString(b), base64.StdEncoding.EncodeToString(b),
 		base64.URLEncoding.EncodeToString(b), "{" + quoted + ":" + quoted + "}"}, v.Text)
 }
+
+// isBlank reports whether v is null or empty, which a value that the database leaves out never is.
+func isBlank(v datum.Value) bool {
+	if v.Nested() {
+		return len(v.Items) == 0
+	}
+	return v.Text == "" || v.Text == "{}" || v.Text == "[]"
+}

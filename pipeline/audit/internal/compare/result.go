@@ -28,6 +28,8 @@ const (
 	Unavailable                    // a record leaves a field unchanged, and no earlier record of its key has the value
 	NotDerived                     // a record has a row that its plan does not yield
 	Unlogged                       // a plan rejects a record that is not in the reject log
+	Stale                          // a table with one row per key has rejected the latest record of a key
+	Unsupplied                     // a record leaves a field unchanged, and neither raw nor the row has the value
 )
 
 // Limits of a Result. Producers choose field names, so their number and length are unbounded.

@@ -39,6 +39,7 @@ type matcher struct {
 	partial   bool // any part may be null, because the whole value is also in _extra
 	foldsCase bool // the attributes of a composite type may be in lower case
 	literal   bool // both are parts of JSON documents, so types and null members must match too
+	nul       bool // U+0000 may be stored as U+FFFD
 }
 
 // parsed returns the content of a JSON value, and any other value unchanged.
@@ -66,10 +67,21 @@ func (m matcher) diff(want, got datum.Value) *mismatch {
 			return nil
 		}
 	}
+	if text := m.withoutNUL(want.Text); want.Kind == datum.Text && text != want.Text && m.diffForm(datum.OfText(text), got) == nil {
+		return nil
+	}
 	if inner, ok := m.unwrap(want, got); ok {
 		return m.diff(want, inner)
 	}
 	return first
+}
+
+// withoutNUL returns a text as the sink may store it.
+func (m matcher) withoutNUL(text string) string {
+	if !m.nul {
+		return text
+	}
+	return strings.ReplaceAll(text, "\x00", "\ufffd")
 }
 
 // unwrap returns what got contains, if it is a union that holds want's type, or JSON in a string.
@@ -135,7 +147,7 @@ func (m matcher) diffObjects(want, got datum.Value) *mismatch {
 	left := newMembers(got.Items)
 	var renamed []datum.Value
 	for _, w := range want.Items {
-		if g := left.take(w.Name); g.Kind == datum.Null && w.Kind != datum.Null && !m.literal {
+		if g := left.take(w.Name, m.withoutNUL(w.Name)); g.Kind == datum.Null && w.Kind != datum.Null && !m.literal {
 			renamed = append(renamed, w)
 		} else if d := m.diff(w, g); d != nil {
 			return d.below("." + w.Name)
