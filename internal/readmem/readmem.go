@@ -55,7 +55,7 @@ type TooLargeError struct{ Need, Size int64 }
 func (e TooLargeError) Error() string {
 	need := (e.Need-1)>>20 + 1
 	return fmt.Sprintf("reading it needs about %d MiB of memory, and the node's memory limit leaves %d MiB for that; raise the limit (node.memory_limit) to %d MiB",
-		need, e.Size>>20, share*need)
+		need, e.Size>>20, share*(need+need/10)) // later parts of a file may need a little more
 }
 
 // Copy returns another pool of the same size, for a reader that must not wait.

@@ -53,10 +53,10 @@ func TestAdvisedLimitIsEnough(t *testing.T) {
 		return errors.Join(h.Pin(60<<20), h.Wait(40<<20))
 	}
 	SetProcess(256<<20, 0)
-	if err := need(); err == nil || !strings.Contains(err.Error(), "about 100 MiB") || !strings.Contains(err.Error(), "leaves 85 MiB") || !strings.HasSuffix(err.Error(), "to 300 MiB") {
+	if err := need(); err == nil || !strings.Contains(err.Error(), "about 100 MiB") || !strings.Contains(err.Error(), "leaves 85 MiB") || !strings.HasSuffix(err.Error(), "to 330 MiB") {
 		t.Errorf("got %v", err)
 	}
-	for _, c := range [][2]int64{{300 << 20, 0}, {256 << 20, 100 << 20}, {0, 0}} {
+	for _, c := range [][2]int64{{330 << 20, 0}, {256 << 20, 100 << 20}, {0, 0}} {
 		SetProcess(c[0], c[1])
 		if err := need(); err != nil {
 			t.Errorf("limit and spare %v: %v", c, err)

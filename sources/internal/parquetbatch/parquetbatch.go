@@ -59,6 +59,7 @@ type File struct {
 type rowGroup struct {
 	first, end int64 // rows
 	chunks     []chunk
+	need       int64 // the result of pagesNeed; 0 before
 }
 
 // Open reads the footer. Reading begins after skip rows. buffer is a good size for one read of data. The File
@@ -193,11 +194,15 @@ func (f *File) makeRoom(cause error, n, need int64) error {
 
 // pagesNeed estimates the memory of the current row group without its batches, from the first pages of each column.
 func (f *File) pagesNeed() int64 {
-	const sample, readSize = 8, 1 << 10
-	need := f.fixed
-	for _, c := range f.groups[f.group].chunks {
+	const reads, readSize = 4096, 1 << 10 // each may be a request
+	g := &f.groups[f.group]
+	if g.need > 0 {
+		return g.need
+	}
+	g.need = f.fixed
+	for _, c := range g.chunks {
 		r, memory := pager{chunk: c, data: f.data, readSize: readSize}, footprint{}
-		for range sample {
+		for range max(reads/len(g.chunks), 2) {
 			p, err := r.next()
 			if err != nil {
 				break // a pass reports it
@@ -205,9 +210,9 @@ func (f *File) pagesNeed() int64 {
 			memory = memory.with(p, c)
 			r.skip(p.stored)
 		}
-		need += memory.total()
+		g.need += memory.total()
 	}
-	return need
+	return g.need
 }
 
 // batchSize adapts the rows of a batch to their size, which the footer does not tell.

@@ -163,6 +163,15 @@ func TestRefusalNamesEnoughMemory(t *testing.T) {
 	}
 }
 
+func TestRefusalIncludesLaterPages(t *testing.T) {
+	c := numbers(codecs.Snappy, slices.Repeat([][]byte{pageV1(1, 2<<20, []byte{0})}, 20)...)
+	c.pages, c.rows, c.values = append(c.pages, pageV1(1, 50<<20, []byte{0})), 21, 21
+	var refused readmem.TooLargeError
+	if _, err := must(open(c.file(), 0, readmem.NewPool(1<<20).Hold(t.Context()))).Read(); !errors.As(err, &refused) || refused.Need < 50<<20 {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestReaderWaitsForMemoryAndContinuesAtItsRow(t *testing.T) {
 	const small, large, size = 10_000, 20, 100 << 10
 	data := texts(small, large, size, parquet.WithDictionaryDefault(false), parquet.WithDataPageSize(1<<10), parquet.WithBatchSize(10))
