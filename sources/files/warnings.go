@@ -25,7 +25,7 @@ func (w *warnings) add(file, text string) {
 	defer w.mu.Unlock()
 	if len(w.logged) < maxWarnings && !slices.Contains(w.logged, text) {
 		w.logged = append(w.logged, text)
-		w.log.Warn("check the options of the files source", "file", file, "problem", text)
+		w.log.Warn("a file may not be read as intended", "file", file, "problem", text)
 	}
 }
 

@@ -3,6 +3,7 @@ package csv
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -103,7 +104,19 @@ func Detect(head []byte, whole bool, encoding text.Encoding, o Options) (*Layout
 		}
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool { return len(r.cells) < l.required || slices.Equal(r.cells, l.header) })
+	if whole && len(rows) > 1 {
+		l.checkTotals(rows[len(rows)-1])
+	}
 	return l, l.detectTypes(rows, o)
+}
+
+var totalLabel = regexp.MustCompile(`(?i)^(grand )?(totals?|sum):?$`)
+
+// checkTotals warns if the last row seems to add up the others.
+func (l *Layout) checkTotals(last row) {
+	if i := slices.IndexFunc(last.cells, func(c string) bool { return c != "" }); i >= 0 && totalLabel.MatchString(last.cells[i]) && last.hasNumber() {
+		l.warn("the last row begins with %q and is read as data; remove it if it adds up the other rows", last.cells[i])
+	}
 }
 
 func (s sample) checkEncoding() error {

@@ -77,6 +77,9 @@ func (l *Layout) detectTypes(rows []row, o Options) (err error) {
 			c.kind = kindBool
 		default:
 			c.kind = kindText
+			if v := l.oddOneOut(c, list); v != "" {
+				l.warn("column %q is text because of values such as %.60q, although most are numbers; list such values in csv.null_values, or the column in csv.text_columns", c.name, v)
+			}
 		}
 	}
 	return nil
@@ -98,6 +101,26 @@ func (l *Layout) checkNames(names []string) {
 		}
 		l.warn("csv.text_columns lists %q, but the file has no such column%s", name, hint)
 	}
+}
+
+// oddOneOut returns a value that keeps a column of mostly numbers from being numeric. Codes such as
+// 007 do not count, since text is right for them.
+func (l *Layout) oddOneOut(c *column, values []string) (odd string) {
+	numbers := 0
+	for _, v := range values {
+		switch {
+		case digits([]byte(v)) == len(v) && !isNumber(v, l.decimal), c.losesZero([]byte(v)):
+			return ""
+		case isNumber(v, l.decimal):
+			numbers++
+		case odd == "":
+			odd = v
+		}
+	}
+	if numbers*2 <= len(values) {
+		return ""
+	}
+	return odd
 }
 
 // spellings returns two values that differ only by zeros after a fraction, as 1.1 and 1.10 do.

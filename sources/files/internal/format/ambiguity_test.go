@@ -114,10 +114,13 @@ func openText(file string) (Decoder, error) {
 	return Open(File{Data: bytes.NewReader([]byte(file)), Size: int64(len(file)), Buffer: 16, Format: CSV}, text.Position{}, defaults())
 }
 
-func TestTwoSpellingsOfANumberGetAWarning(t *testing.T) {
+func TestDoubtfulColumnsGetAWarning(t *testing.T) {
 	for file, want := range map[string]string{
-		"item\n1.10\n1.1\n":       `["1.10" and "1.1" in column "item" are read as the same number`,
-		"price\n1.10\n2.5\n1.0\n": "[]",
+		"item\n1.10\n1.1\n":          `["1.10" and "1.1" in column "item" are read as the same number`,
+		"n\n1\n(2)\n3\n":             `[column "n" is text because of values such as "(2)"`,
+		"k,n\na,1\nTotal,1\n":        `[the last row begins with "Total"`,
+		"zip\n12345\n54321\n00712\n": "[]",
+		"price\n1.10\n2.5\n1.0\n":    "[]",
 	} {
 		d, err := openText(file)
 		if err != nil {
