@@ -138,7 +138,11 @@ func (c *ingest) afterStored(p *partition, a admitted, stored time.Time) admitte
 func (c *ingest) reportGap(p *partition, b *record.Batch) {
 	if b.Gap != "" {
 		c.gaps++
-		c.opt.Log.Error("records lost: the source reported a gap", "partition", p.id.String(), "from", b.First, "to", b.Next, "records", b.Next-b.First, "reason", b.Gap)
+		log := c.opt.Log.With("partition", p.id.String(), "from", b.First, "to", b.Next)
+		if !c.traits.Numbered { // otherwise a gap takes one offset, however many records are lost
+			log = log.With("records", b.Next-b.First)
+		}
+		log.Error("records lost: the source reported a gap", "reason", b.Gap)
 		c.opt.Metrics.gap(c.opt.Stream, b)
 	}
 }
