@@ -152,7 +152,7 @@ func (v *review) file(ctx context.Context, e folder.Entry) error {
 
 // extent returns the content that the stream has read of a file, and the position after its last row.
 func (v *review) extent(e folder.Entry, f *catalog.File, data folder.File) (content format.File, until int64) {
-	content = format.File{Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(v.opt.Format, f.Format), Sample: f.Sample}
+	content = format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(v.opt.Format, f.Format), Sample: f.Sample}
 	unchanged := e.Stat == f.Stat
 	if !unchanged && v.folder.Local() && e.Size >= f.End {
 		sum, err := folder.Checksum(0, io.NewSectionReader(data, 0, f.End), f.End)

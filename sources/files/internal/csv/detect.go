@@ -44,6 +44,7 @@ type row struct {
 type sample struct {
 	head     []byte
 	whole    bool // nothing follows head
+	tabs     bool // the name ends with .tsv
 	encoding text.Encoding
 	start    text.Position // after a sep= line
 }
@@ -77,10 +78,10 @@ func (s sample) rows(syn syntax) (rows []row) {
 	return rows
 }
 
-// Detect returns the layout of a file that begins with head. whole says that head is all of it.
-// An error names the option that resolves it.
-func Detect(head []byte, whole bool, encoding text.Encoding, o Options) (*Layout, error) {
-	s := sample{head: head, whole: whole, encoding: encoding}
+// Detect returns the layout of a file that begins with head. whole says that head is all of it,
+// and tabs that the file's name promises tabs. An error names the option that resolves it.
+func Detect(head []byte, whole, tabs bool, encoding text.Encoding, o Options) (*Layout, error) {
+	s := sample{head: head, whole: whole, tabs: tabs, encoding: encoding}
 	if err := s.checkEncoding(); err != nil {
 		return nil, err
 	}
@@ -138,6 +139,9 @@ func (s sample) checkEncoding() error {
 // detectSyntax chooses the delimiter that splits the most rows into the same number of fields.
 func (l *Layout) detectSyntax(s sample, o Options) (best []row, err error) {
 	candidates := ",;\t|"
+	if s.tabs {
+		candidates = "\t,;|"
+	}
 	lines := s.lines(text.Position{})
 	if first, err := lines.Next(); err == nil {
 		if hint := bytes.Trim(text.Trim(first), `"`); len(hint) >= 5 && bytes.EqualFold(hint[:4], []byte("sep=")) && len(bytes.Trim(hint[4:], string(hint[4:5]))) == 0 {
@@ -158,7 +162,7 @@ func (l *Layout) detectSyntax(s sample, o Options) (best []row, err error) {
 		switch _, n := usualWidth(from(rows, o.HeaderLine)); {
 		case n > most:
 			l.syntax, best, most, tied = syn, rows, n, 0
-		case n == most && n > 0:
+		case n == most && n > 0 && !(s.tabs && l.delimiter == '\t'):
 			tied = delimiter
 		}
 	}

@@ -51,7 +51,7 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 		return s.record(f, e, nil, f.End, nil)
 	}
 	if data != nil && f.End == 0 && !s.opt.Skip { // a file without a part does not hold up its shard
-		d, err := format.Open(format.File{Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format)}, text.Position{}, s.opt.Text)
+		d, err := format.Open(format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format)}, text.Position{}, s.opt.Text)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 
 func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) error {
 	quiet, waiting := s.observe(e)
-	file := format.File{Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format), Sample: f.Sample}
+	file := format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format), Sample: f.Sample}
 	smallCSV := f.End == 0 && file.Format == format.CSV && e.Size < format.SampleBytes // more rows show the layout better
 	if smallCSV && !s.opt.Once && waiting < s.opt.Settle {
 		return nil

@@ -110,8 +110,23 @@ func TestAnOptionResolvesSwallowedRowsAndWideTitles(t *testing.T) {
 	}
 }
 
-func openText(file string) (Decoder, error) {
-	return Open(File{Data: bytes.NewReader([]byte(file)), Size: int64(len(file)), Buffer: 16, Format: CSV}, text.Position{}, defaults())
+func openNamed(name, file string) (Decoder, error) {
+	return Open(File{Name: name, Data: bytes.NewReader([]byte(file)), Size: int64(len(file)), Buffer: 16, Format: CSV}, text.Position{}, defaults())
+}
+
+func TestTheExtensionTSVSuggestsTabs(t *testing.T) {
+	if _, err := openNamed("a.tsv", "title\n\"Weird Al\nplain\nsize 12\"\n"); err == nil || !strings.Contains(err.Error(), "joins 3 lines") {
+		t.Errorf("a single column: %v", err)
+	}
+	d, err := openNamed("a.TSV", "last, first\tn\nDoe, Jo\t1\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	var row Row
+	if err := d.Next(&row); err != nil || string(row.Value) != `{"last, first":"Doe, Jo","n":1}` {
+		t.Errorf("read %s, %v", row.Value, err)
+	}
 }
 
 func TestDoubtfulColumnsGetAWarning(t *testing.T) {
@@ -122,7 +137,7 @@ func TestDoubtfulColumnsGetAWarning(t *testing.T) {
 		"zip\n12345\n54321\n00712\n": "[]",
 		"price\n1.10\n2.5\n1.0\n":    "[]",
 	} {
-		d, err := openText(file)
+		d, err := openNamed("a.csv", file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -41,6 +41,7 @@ type Options struct {
 
 // File is the content to read.
 type File struct {
+	Name   string // its extension may suggest the delimiter
 	Data   io.ReaderAt
 	Size   int64
 	Buffer int // a good size for one read

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/csv"
@@ -123,7 +125,8 @@ type csvFile struct {
 }
 
 func openCSV(c *content, at text.Position, o Options) (*csvFile, error) {
-	layout, err := csv.Detect(c.head, c.whole, text.Detect(c.head, o.CodePage), o.CSV)
+	tabs := strings.Contains(strings.ToLower(path.Base(c.Name)), ".tsv") // also before .gz
+	layout, err := csv.Detect(c.head, c.whole, tabs, text.Detect(c.head, o.CodePage), o.CSV)
 	if err != nil {
 		return nil, err
 	}
