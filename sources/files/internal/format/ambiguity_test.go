@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 )
@@ -163,4 +164,18 @@ func TestIndentedJSONIsToldFromDamagedLines(t *testing.T) {
 			t.Errorf("%.40q: %v", file, err)
 		}
 	}
+}
+
+func FuzzNDJSON(f *testing.F) {
+	for _, file := range []string{"{\"a\": 1,\n\"b\": 2}\n", "\n[1,\n2]", "{\"a\":\n{\"a\":2}\n\xff\n"} {
+		f.Add([]byte(file))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		rows, _ := readAll(t, data, NDJSON, defaults())
+		for _, r := range rows {
+			if (r.Invalid == "") != utf8.Valid(r.Value) {
+				t.Errorf("line %d is %q, with the problem %q", r.Number, r.Value, r.Invalid)
+			}
+		}
+	})
 }
