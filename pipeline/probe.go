@@ -116,7 +116,9 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 	}
 	defer func() { err = errors.Join(err, sink.Close()) }()
 	s.acceptRejects(raw, c, sink)
-	err = sink.Open(ctx)
+	if err = sink.Open(ctx); err == nil {
+		err = s.probeEarlierRows(ctx, raw, c.Name, sink)
+	}
 	if errors.Is(err, sinks.ErrNotCreated) {
 		err = nil
 	}

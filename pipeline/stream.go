@@ -401,6 +401,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: writeOnly, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
 		Report:     func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
 		Accepts:    s.cfg.acceptRejects(o.bucket, c, sink),
+		Admit:      s.cfg.admits(o.bucket, c.Name, sink),
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      o.noted(c.Name),
 		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
