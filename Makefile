@@ -11,7 +11,7 @@ SHUTDOWNS ?= 50
 SOAK ?= 10m
 E2E_TIMEOUT ?= 20m
 PARALLEL ?= 4
-# One more package than cores, because the tests of cmd/twgd mostly wait.
+# One more package than cores, because the tests of cmd/twgd/internal/cli mostly wait.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 KILL_TIMEOUT ?= $(shell echo $$((600 + 20 * $(ROUNDS))))s
 CHURN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(STEPS))))s
@@ -51,12 +51,12 @@ ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/bi
 
 # Packages that compute and decide without goroutines, and so have no races.
 PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/internal/(sql|syntax|numeric|zones)$$
-# Test support, and slow packages that start no goroutines. The tests of pipeline and cmd/twgd call the latter concurrently.
+# Test support, and slow packages that start no goroutines. The tests of pipeline and cmd/twgd/internal/cli call the latter concurrently.
 PASSIVE := /test/|/internal/avrofile$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
 SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode)
 # The slowest packages start first.
-RACE = ./cluster ./cmd/twgd ./sinks/raw $$($(GO) list ./... | grep -Ev '$(PURE)|$(PASSIVE)')
+RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw $$($(GO) list ./... | grep -Ev '$(PURE)|$(PASSIVE)')
 
 # Stages for test/tools/timed.sh. The targets after a slash use the CPU while the tests before it wait.
 CI := "fmt-check build tools" "test compat e2e / vet lint race-build" race

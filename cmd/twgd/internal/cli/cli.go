@@ -1,6 +1,5 @@
-// Command twgd stores streams in a durable raw store, and writes them from there into Parquet,
-// Postgres and more.
-package main
+// Package cli is the command line of twgd: its commands, flags and output.
+package cli
 
 import (
 	"context"
@@ -22,7 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
-// Set by the build.
+// Set by Main.
 var (
 	version = "dev"
 	commit  = "unknown"
@@ -64,7 +63,9 @@ func damagedExit(err error) error {
 	return err
 }
 
-func main() {
+// Main runs the command that the process's arguments name, and exits.
+func Main(buildVersion, buildCommit string) {
+	version, commit = buildVersion, buildCommit
 	ctx, stop := untilSignal()
 	cmd := root()
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides

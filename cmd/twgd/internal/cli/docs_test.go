@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -13,8 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 )
-
-//go:generate go test -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update .
 
 var update = flag.Bool("update", false, "write the generated documents instead of comparing them")
 
@@ -38,7 +36,7 @@ func current(t *testing.T, file string, want []byte) {
 
 // TestReferenceIsCurrent compares docs/configuration.md with the kinds that this program has.
 func TestReferenceIsCurrent(t *testing.T) {
-	current(t, "../../docs/configuration.md", fileFormat.Reference())
+	current(t, "../../../../docs/configuration.md", fileFormat.Reference())
 }
 
 const metricsPreface = `# Metrics
@@ -80,7 +78,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	if slices.Sort(lines); len(lines) < 30 {
 		t.Fatalf("%d metrics", len(lines))
 	}
-	current(t, "../../docs/metrics.md", []byte(metricsPreface+strings.Join(lines, "")))
+	current(t, "../../../../docs/metrics.md", []byte(metricsPreface+strings.Join(lines, "")))
 }
 
 func everyDesc(r *prometheus.Registry) <-chan *prometheus.Desc {

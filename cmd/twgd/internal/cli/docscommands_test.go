@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		fmt.Fprintf(&page, "\n## %s\n", cmd.Name())
 		describeCommand(&page, cmd)
 	}
-	current(t, "../../docs/guide/commands.md", []byte(page.String()))
+	current(t, "../../../../docs/guide/commands.md", []byte(page.String()))
 }
 
 // flagUsage matches a line of help: the flag, its argument and its description.

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"os"
@@ -15,7 +15,7 @@ func repositoryFiles(t *testing.T, patterns ...string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	for _, pattern := range patterns {
-		names, _ := filepath.Glob("../../" + pattern)
+		names, _ := filepath.Glob("../../../../" + pattern)
 		if len(names) == 0 {
 			t.Fatalf("no file matches %s", pattern)
 		}

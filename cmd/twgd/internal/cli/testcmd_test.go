@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/expect"
 )
 
-const testingGuide = "../../docs/guide/testing.md"
+const testingGuide = "../../../../docs/guide/testing.md"
 
 // TestGuideToTests runs the files that the guide shows, and compares the output and the table of keys.
 func TestGuideToTests(t *testing.T) {

@@ -1,0 +1,15 @@
+// Command twgd stores streams in a durable raw store, and writes them from there into Parquet,
+// Postgres and more.
+package main
+
+import "github.com/stream-arrow/twgd/cmd/twgd/internal/cli"
+
+//go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
+
+// Set by the linker.
+var (
+	version = "dev"
+	commit  = "unknown"
+)
+
+func main() { cli.Main(version, commit) }
