@@ -220,7 +220,7 @@ func placesIn(sink sinks.Sink, shape *column.Shape) (out []sinks.Place, err erro
 	for _, f := range shape.Fields {
 		out = append(out, sinks.Place{Field: f, Column: f.Name})
 	}
-	if s, ok := sink.(interface{ ColumnNames(*column.Shape) []string }); ok {
+	if s, ok := sink.(sinks.ColumnNamer); ok {
 		for i, name := range s.ColumnNames(shape) {
 			out[i].Column = name
 		}

@@ -24,6 +24,6 @@ func (c *Config) versioned(ctx context.Context, raw, quarantine objstore.Bucket,
 }
 
 func sinkVersioned(ctx context.Context, sink sinks.Sink) bool {
-	s, ok := sink.(interface{ Versioned(context.Context) bool })
+	s, ok := sink.(sinks.VersionReporter)
 	return ok && s.Versioned(ctx)
 }
