@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
@@ -182,6 +183,8 @@ func (r *reader) resolve(part catalog.Part, cause error) (gap string, err error)
 		return fmt.Sprintf("skipped %s: %v", rest, cause), nil
 	case bad.error != nil:
 		return "", driver.Permanent(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; fix, replace or delete the file, or set on_error: skip", file.Name, cause))
+	case errors.As(cause, new(readmem.TooLargeError)):
+		return "", driver.Permanent(fmt.Errorf("reading %s: %w", file.Name, cause))
 	case folder.NeedsOperator(cause):
 		return "", o.needsOperator(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; grant access, or list the file in exclude", file.Name, cause))
 	}
