@@ -65,8 +65,8 @@ func findHeader(rows []row, nulls []string) (int, error) {
 	if rows[h].hasNumber() {
 		return 0, fmt.Errorf("line %d contains numbers, "+remedy, rows[h].line)
 	}
-	if value := dataIn(rows[h], rows[h+1:], nulls); value != "" {
-		return 0, fmt.Errorf("line %d contains %.60q, which looks like a value of that column, "+remedy, rows[h].line, value)
+	if field := dataIn(rows[h], rows[h+1:], nulls); field > 0 {
+		return 0, fmt.Errorf("line %d has a value like those below it in field %d, "+remedy, rows[h].line, field)
 	}
 	if below := top[h+1:]; rows[h].extent() > width && width > 1 {
 		if i := slices.IndexFunc(below, func(r row) bool { return len(r.cells) == width }); i >= 0 && standsOut(below[i], rows[h+i+2:]) {

@@ -16,28 +16,28 @@ var (
 	dateOrTime = regexp.MustCompile(`^(\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|\d{1,2}:\d\d)`)
 )
 
-// dataIn returns a cell of the supposed header that looks like the values below it, or an empty string.
+// dataIn returns the number of a field of the supposed header that looks like the values below it, or 0.
 // A word such as NA or Q1 counts only if no other cell is clearly a name.
-func dataIn(header row, data []row, nulls []string) string {
-	doubtful, names := "", row{cells: slices.Clone(header.cells)}
+func dataIn(header row, data []row, nulls []string) int {
+	doubtful, names := 0, row{cells: slices.Clone(header.cells)}
 	for i, cell := range header.cells {
 		form, certain := formOf(cell)
 		switch {
 		case len(data) == 0 && dateOrTime.MatchString(cell):
-			return cell
+			return i + 1
 		case slices.Contains(missingValues, cell) || slices.Contains(nulls, cell):
 			if mostly(data, i, func(v string) bool { return v == cell || isNumber(v, '.') || isNumber(v, ',') }) {
-				doubtful, names.cells[i] = cell, ""
+				doubtful, names.cells[i] = i+1, ""
 			}
 		case form != "" && mostly(data, i, func(v string) bool { other, _ := formOf(v); return other == form }):
 			if certain {
-				return cell
+				return i + 1
 			}
-			doubtful = cell
+			doubtful = i + 1
 		}
 	}
-	if doubtful == "" || standsOut(names, data) {
-		return ""
+	if doubtful == 0 || standsOut(names, data) {
+		return 0
 	}
 	return doubtful
 }

@@ -78,7 +78,7 @@ func (l *Layout) detectTypes(rows []row, o Options) (err error) {
 		default:
 			c.kind = kindText
 			if v := l.oddOneOut(c, list); v != "" {
-				l.warn("column %q is text because of values such as %.60q, although most are numbers; list such values in csv.null_values, or the column in csv.text_columns", c.name, v)
+				l.warn("column %q is text because of values such as %.12q, although most are numbers; list such values in csv.null_values, or the column in csv.text_columns", c.name, v)
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func TestAFirstRowOfDataIsNotAHeader(t *testing.T) {
 		"Ada,ada@example.com\nBo,bo@example.com\n",
 		"Ada,A-17\nBo,A-180\n",
 	} {
-		if got := outcome(file, defaults()); !strings.Contains(got, "may be data rather than a header") {
+		if got := outcome(file, defaults()); !strings.Contains(got, "may be data rather than a header; set csv.header_line: 1 if") {
 			t.Errorf("%q: %s", file, got)
 		}
 	}
