@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -82,6 +83,7 @@ func (j *rowJoin) derivedBatch(ctx context.Context, b *record.Batch, dropped []i
 		if j.err != nil || found == 0 && (duplicate || j.isExcused(offset)) {
 			return j.err
 		}
+		noteMisread(j.result, d)
 		if d.Reject != nil && found == 0 {
 			j.result.Add(compare.Unlogged, "", offset)
 		}
@@ -93,6 +95,50 @@ func (j *rowJoin) derivedBatch(ctx context.Context, b *record.Batch, dropped []i
 	if j.err == nil {
 		j.err = err
 	}
+}
+
+// noteMisread counts the misfits that a query has read as null. A rejected record is accounted for as a reject.
+func noteMisread(result *compare.Result, d lane.Derived) {
+	if d.Misread == nil || d.Reject != nil {
+		return
+	}
+	for _, field := range d.Misread.Fields {
+		result.Add(compare.ReadAsNull, field, d.Record.Offset)
+	}
+}
+
+// findMisreads runs the plans of a sink that cannot be read back, to find the misfits that they read as null.
+// It returns nil if there are none. Errors only end the search, because such a sink is reported as not checked.
+func (a *auditor) findMisreads(ctx context.Context, f *PartitionFacts, i int) *valueFacts {
+	table, _ := a.derivation(ctx, f.Partition, i)
+	if table == nil {
+		return nil
+	}
+	v, covered := new(valueFacts), f.Sinks[i].Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next})
+	duplicates := &dropping{notes: a.notes, p: f.Partition, ids: table.ids}
+	search := func(b *record.Batch) (err error) {
+		var dropped []int64
+		if f.Dropped > 0 {
+			if dropped, err = duplicates.in(ctx, b); err != nil {
+				return err
+			}
+		}
+		return table.each(ctx, b, covered, nil, func(d lane.Derived) error {
+			if _, duplicate := slices.BinarySearch(dropped, d.Record.Offset); !duplicate {
+				noteMisread(&v.Result, d)
+			}
+			return nil
+		})
+	}
+	for _, s := range a.Sample.choose(covered, rand.New(rand.NewPCG(rand.Uint64(), 0))).Spans() {
+		if a.readAvailable(ctx, f.Partition, s, search, func(record.Span) {}) != nil {
+			break
+		}
+	}
+	if len(v.Tallies()) == 0 {
+		return nil
+	}
+	return v
 }
 
 // pairDerived compares the stored rows of a record with those of its plan, and counts the pairs.

@@ -37,8 +37,12 @@ func (a *auditor) compareValues(ctx context.Context) {
 		}
 		c := compare.New(a.Decode, a.HideValues)
 		for n := range a.facts.Partitions {
-			if f := &a.facts.Partitions[n]; f.Chain != nil && len(f.Chain.Damage) == 0 && a.facts.Sinks[i].readable() && ctx.Err() == nil {
+			switch f := &a.facts.Partitions[n]; {
+			case f.Chain == nil || len(f.Chain.Damage) > 0 || ctx.Err() != nil:
+			case a.facts.Sinks[i].readable():
 				f.Sinks[i].values = a.comparePartition(ctx, f, i, c)
+			case a.facts.Sinks[i].WriteOnly:
+				f.Sinks[i].values = a.findMisreads(ctx, f, i)
 			}
 		}
 	}

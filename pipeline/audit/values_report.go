@@ -31,7 +31,7 @@ type FieldReport struct {
 	Sink   string `json:"sink"`
 	Topic  string `json:"topic"`
 	Field  string `json:"field"`
-	Status string `json:"status"` // misfit, extra, dropped, ignored, default, foreign, no_metadata or unavailable
+	Status string `json:"status"` // misfit, extra, dropped, null, ignored, default, foreign, no_metadata or unavailable
 	Values int64  `json:"values"`
 }
 
@@ -42,7 +42,7 @@ type ComparedReport struct {
 }
 
 var fieldStatuses = map[compare.Outcome]string{
-	compare.Misfit: "misfit", compare.Extra: "extra", compare.Dropped: "dropped", compare.Ignored: "ignored",
+	compare.Misfit: "misfit", compare.Extra: "extra", compare.Dropped: "dropped", compare.ReadAsNull: "null", compare.Ignored: "ignored",
 	compare.Defaulted: "default", compare.Unexplained: "foreign", compare.NoMetadata: "no_metadata", compare.Unavailable: "unavailable",
 }
 
@@ -50,6 +50,7 @@ var statusTexts = map[string]string{
 	"misfit":      "only in _extra, although the field has a column",
 	"extra":       "only in _extra",
 	"dropped":     "stored nowhere: the table has no such column and no _extra",
+	"null":        "read as null by a query, because it does not fit its column",
 	"ignored":     "stored nowhere: others is ignore",
 	"default":     "not compared: the record has no value and the column has a default",
 	"foreign":     "not compared: no compared record has such a field",
@@ -114,7 +115,7 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 	default:
 		status := fieldStatuses[o]
 		j.countField(FieldReport{Sink: sink, Topic: p.Topic, Field: t.Name, Status: status}, t.Count)
-		if j.Strict && (o == compare.Misfit || o == compare.Dropped) {
+		if j.Strict && (o == compare.Misfit || o == compare.Dropped || o == compare.ReadAsNull) {
 			differs("misfit", "the value is "+statusTexts[status])
 		}
 	}
@@ -157,6 +158,7 @@ func (j *judge) valueRemedies() {
 		j.note("queries on a column miss the values that are only in _extra; to change its type, run:\n  %s columns retype -c %s --stream %s --column NAME --type TYPE",
 			cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream)
 	}
+	j.misreadRemedy()
 	for _, s := range j.facts.Sinks {
 		misfit := func(f FieldReport) bool { return f.Sink == s.Name && f.Status == "misfit" }
 		if v := j.report.Values; s.Derived && !j.facts.Sole && v != nil && slices.ContainsFunc(v.Fields, misfit) {
@@ -186,6 +188,9 @@ func (v *ValuesReport) summary(sole bool) string {
 	}
 	if n := by["dropped"]; n > 0 {
 		text += fmt.Sprintf(", %s stored nowhere", plural.Count(n, "value"))
+	}
+	if n := by["null"]; n > 0 {
+		text += fmt.Sprintf(", %s read as null by a query", plural.Count(n, "value"))
 	}
 	if v.Expired > 0 {
 		text += fmt.Sprintf("; %s no longer in %s and could not be compared", plural.Phrase(v.Expired, "offset is", "offsets are"), with)
