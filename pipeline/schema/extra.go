@@ -119,7 +119,7 @@ func (d *BatchDecoder) warnMisfits(t *topic, writer []column.Field, rules column
 	}
 	for _, m := range misfits {
 		if m.Reason == column.Excluded && !d.declares(m.Path) {
-			d.warn(t, "field changed type; values that its column cannot hold are stored in _extra", "field", fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer, m.Column))
+			d.warn(t, "field changed type; values that its column cannot hold are misfits, which the status lists for each sink", "field", fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer, m.Column))
 		}
 	}
 }
