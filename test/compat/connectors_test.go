@@ -84,6 +84,7 @@ func continueConnectors(t *testing.T, release string) {
 	o.reconfigure("#added ", "") // these sinks are filled from the old raw store and its schemas
 	o.writeFiles(writtenTo, continueTo)
 	o.publish(continueTo)
+	o.loseAcknowledgements(releasedTo)
 	o.spawn()
 	o.deliver(releasedTo, continueTo)
 	// The release's versions and deleted keys must keep these old records out of the table.
@@ -105,10 +106,11 @@ func planAt(i int) string {
 	return "third"
 }
 
-// deliver sends the records below to, and waits until all sinks have them. Kafka has those below from.
+// deliver sends the records below to, and waits until all sinks have them. The brokers have had those below from.
 func (o *origins) deliver(from, to int) {
 	o.Helper()
 	o.produce(from, to)
+	o.enqueue(from, to)
 	o.send(to)
 	o.awaitRows(to, sourceStreams...)
 	o.awaitSinks(to)

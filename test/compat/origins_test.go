@@ -18,7 +18,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	goamqp "github.com/Azure/go-amqp"
 	"github.com/coder/websocket"
+	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/test/harness"
@@ -55,9 +57,10 @@ type origins struct {
 	*deployment
 	s3        *servers.S3Server
 	catalog   *servers.IcebergServer
-	queues    map[string]servers.Queues // by the name of the queue
-	published atomic.Int64              // the records that the API and the feed serve
-	countFile string                    // the same for the Flight server
+	rabbit    *servers.RabbitMQServer
+	artemis   *servers.ArtemisServer
+	published atomic.Int64 // the records that the API and the feed serve
+	countFile string       // the same for the Flight server
 }
 
 func startOrigins(d *deployment) *origins {
@@ -94,11 +97,7 @@ func startOrigins(d *deployment) *origins {
 
 // startServers starts the slow servers at the same time.
 func (o *origins) startServers() {
-	var (
-		rabbit  *servers.RabbitMQServer
-		artemis *servers.ArtemisServer
-		err     error
-	)
+	var err error
 	closing := func(server io.Closer, err error) error {
 		if err == nil {
 			o.Cleanup(func() { harness.Must(o, server.Close()) })
@@ -111,17 +110,14 @@ func (o *origins) startServers() {
 		o.catalog, err = servers.Iceberg(ctx, servers.IcebergOptions{S3: o.s3})
 		return closing(o.catalog, err)
 	}, func(ctx context.Context) (err error) {
-		rabbit, err = servers.RabbitMQ(ctx)
-		return closing(rabbit, err)
+		o.rabbit, err = servers.RabbitMQ(ctx)
+		return closing(o.rabbit, err)
 	}, func(ctx context.Context) (err error) {
-		artemis, err = servers.Artemis(ctx)
-		return closing(artemis, err)
+		o.artemis, err = servers.Artemis(ctx)
+		return closing(o.artemis, err)
 	})
-	o.queues = map[string]servers.Queues{"rabbitmq": rabbit, "amqp": artemis}
-	for name, server := range o.queues {
-		harness.Must(o, server.Declare(name))
-	}
-	o.env["CATALOG"], o.env["RABBITMQ"], o.env["ARTEMIS"] = o.catalog.URL, rabbit.Address, artemis.Address
+	harness.Must(o, errors.Join(o.rabbit.Declare("rabbitmq"), o.artemis.Declare("amqp")))
+	o.env["CATALOG"], o.env["RABBITMQ"], o.env["ARTEMIS"] = o.catalog.URL, o.rabbit.Address, o.artemis.Address
 }
 
 func (o *origins) concurrently(steps ...func(context.Context) error) {
@@ -196,17 +192,45 @@ func (o *origins) publish(end int) {
 	writeFile(o.T, o.countFile, strconv.Itoa(end))
 }
 
-// send sends all records below end to the queues and the listeners. Those that were sent before are
-// redeliveries and retries, which the node must recognize.
-func (o *origins) send(end int) {
+// enqueue adds the records [from, to) to both queues.
+func (o *origins) enqueue(from, to int) {
 	o.Helper()
 	var messages []servers.Message
-	for i := range end {
+	for i := from; i < to; i++ {
 		messages = append(messages, servers.Message{ID: fmt.Sprint("message-", i), Body: []byte(document(i))})
 	}
-	for name, server := range o.queues {
-		harness.Must(o, server.Send(o.Context(), name, messages...))
-	}
+	harness.Must(o, o.rabbit.Send(o.Context(), "rabbitmq", messages...))
+	harness.Must(o, o.artemis.Send(o.Context(), "amqp", messages...))
+}
+
+// loseAcknowledgements leaves the records below end in both queues as delivered but not acknowledged.
+// The node must not be running.
+func (o *origins) loseAcknowledgements(end int) {
+	o.Helper()
+	o.enqueue(0, end)
+	harness.Must(o, o.rabbit.Channel(func(c *amqp091.Channel) error {
+		for range end {
+			if _, ok, err := c.Get("rabbitmq", false); !ok {
+				return errors.Join(errors.New("a message is missing"), err)
+			}
+		}
+		return nil
+	}))
+	ctx, cancel := context.WithTimeout(o.Context(), patience)
+	defer cancel()
+	harness.Must(o, o.artemis.Session(ctx, func(session *goamqp.Session) error {
+		receiver, err := session.NewReceiver(ctx, "amqp", &goamqp.ReceiverOptions{Credit: int32(end)})
+		for i := 0; i < end && err == nil; i++ {
+			_, err = receiver.Receive(ctx, nil)
+		}
+		return err
+	}))
+}
+
+// send sends all records below end to the listeners. Those that were sent before are retries, which
+// the node must recognize.
+func (o *origins) send(end int) {
+	o.Helper()
 	harness.Must(o, servers.PythonJSON(o.Context(), connectorsScript, nil, new(any), "upload", o.env["UPLOADS"], strconv.Itoa(end)))
 	for first := 0; first < end; first += 10 {
 		var body strings.Builder
