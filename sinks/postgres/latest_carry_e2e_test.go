@@ -4,10 +4,13 @@ package postgres
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -155,6 +158,28 @@ func TestEraseRemovesHeldAndMovedValues(t *testing.T) {
 	commits(t, changeLoad(t, s, shape, events[4:]...))
 	d.ask("SELECT id, a FROM orders", "2|<nil>")
 	d.ask(held, "stays")
+}
+
+func TestLatestWorksWithoutPrivilegesForHeldValues(t *testing.T) {
+	d := newDatabase(t, server)
+	shape, role := changeShape("a", "b"), fmt.Sprintf("writer_%x", rand.Uint64())
+	commits(t, changeLoad(t, d.opened(latestSink), shape, put(0, 1, "a", "0")))
+	d.exec("CREATE ROLE " + role + " LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON orders, _twg_coverage, _twg_latest, _twg_deleted TO " + role)
+	t.Cleanup(func() { d.sql.Exec(context.Background(), "DROP OWNED BY "+role+"; DROP ROLE "+role) })
+	for n, prepare := range []string{"REVOKE CREATE ON SCHEMA public FROM PUBLIC", "DROP TABLE _twg_carried"} {
+		d.exec(prepare)
+		var log strings.Builder
+		s := d.opened(func(o *Options) {
+			latestSink(o)
+			o.DSN, o.Log = strings.Replace(o.DSN, "postgres@", role+"@", 1), slog.New(slog.NewTextHandler(&log, nil))
+		})
+		at := int64(2*n + 1)
+		commits(t, changeLoad(t, s, shape, put(at, 2, "a", "\x00"), put(at+1, 1, "a", "unchanged", "b", fmt.Sprint(n))), fmt.Sprint(at, ": 22021 character_not_in_repertoire, column a"))
+		d.ask("SELECT id, a, b FROM orders", fmt.Sprint("1|0|", n))
+		if !strings.Contains(log.String(), "cannot use _twg_carried") {
+			t.Errorf("after %s, the log is %q", prepare, log.String())
+		}
+	}
 }
 
 func TestNULIsReplaced(t *testing.T) {

@@ -75,7 +75,7 @@ func (u *upserter) mergeRows(ctx context.Context) error {
 	}
 	u.next += savepoint
 	for _, g := range slices.Concat(u.deletes, u.groups) {
-		if u.keys.vacated != nil { // such a row is in two groups
+		if u.keys.vacated != nil && !g.vacates { // the server may have refused to delete the old row
 			g.rows = slices.DeleteFunc(slices.Clone(g.rows), u.load.isRefused)
 		}
 		if err := u.writeGroup(ctx, g); err != nil {

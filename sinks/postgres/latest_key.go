@@ -186,7 +186,7 @@ type identifier struct {
 }
 
 // identify completes the changes of all rows, and rejects those without a usable key. It returns the
-// others, and among the upserts those that also vacate a key.
+// others, and the updates that also vacate a key.
 func (x *identifier) identify() (upserts, deletes, vacating []int) {
 	l := x.load
 	upserts, x.keyed, x.runs = make([]int, 0, len(l.rows)), make([]bool, len(l.rows)), map[record.Partition]keyRun{}
@@ -201,6 +201,9 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 			l.changes[i].unchanged = x.unchanged()
 		}
 		x.refuseUndecoded(i)
+		if x.keyed[i] && x.vacates(i) { // even if it is rejected, because no later record has the old key
+			vacating = append(vacating, i)
+		}
 		tombstone := deleted && x.operation() == 0
 		if l.isRefused(i) || deleted && x.table.latest.IgnoreDeletes || tombstone && x.table.latest.FromValue {
 			continue
@@ -213,8 +216,6 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 			l.refuse(i, f.fault)
 		case deleted:
 			deletes = append(deletes, i)
-		case x.vacates(i):
-			upserts, vacating = append(upserts, i), append(vacating, i)
 		default:
 			upserts = append(upserts, i)
 		}

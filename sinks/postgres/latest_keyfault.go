@@ -107,17 +107,12 @@ func (s *Sink) checkKeyFields(t *table, at *places) error {
 	switch {
 	case o == nil || o.FromValue && (at.loose != noField || at.shape.Version == 0) || !o.FromValue && len(members) == 0:
 		return nil
-	case len(o.Key) > 0 && len(o.keyFields(at.shape)) == 0:
+	case len(o.Key) > 0 && len(o.keyFields(at.shape, members)) == 0:
 		return s.unmatchedKey(t)
 	}
 	for _, from := range at.envelope.sources {
 		if from.field == noField {
 			return s.blocks("table %s: %s", t.name, otherKeyFields(t, at.shape))
-		}
-	}
-	for _, member := range at.envelope.surplus {
-		if f := surplusKey(t, at.shape, at.shape.Fields[at.envelope.key].Type.Fields[member].Name); f.certain {
-			return s.blocks("table %s: %s", t.name, f.advice)
 		}
 	}
 	return nil

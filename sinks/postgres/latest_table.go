@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -275,6 +276,9 @@ func (s *Sink) ensureKey(ctx context.Context, l *load) error {
 // If the option key names them, that is more likely its fault than the records', and blocks the sink.
 func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 	o := l.sink.opts
+	if shape, members := l.usualKey(); len(members) > 0 && len(o.Latest.Key) == 0 {
+		return o.Latest.keyFields(shape, members), nil
+	}
 	for i := range l.rows {
 		if l.rawKey(i) == nil && !o.Latest.FromValue {
 			continue
@@ -283,7 +287,7 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		if o.ValueAs == Typed {
 			shape = l.values[l.rows[i].shape].Shape()
 		}
-		fields := o.Latest.keyFields(shape)
+		fields := o.Latest.keyFields(shape, keyMembers(shape))
 		if len(fields) == 1 && fields[0].Name == recordKey.name && t.layout[colKey] == 0 {
 			return nil, l.sink.blocks("table %s: metadata: key leaves out the key; set decode.key, or metadata: all", t.name)
 		}
@@ -298,6 +302,33 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 	return nil, unmatched
 }
 
+// usualKey returns the fields that the first two decoded keys with the same fields have, or else those of
+// the first key. A shape has the fields of all keys, so one odd key would otherwise add to the primary key.
+func (l *load) usualKey() (shape *column.Shape, members []column.Field) {
+	seen := map[string]bool{}
+	for i := 0; i < len(l.rows) && len(l.values) > 0; i++ {
+		values := l.values[l.rows[i].shape]
+		at := envelopeField(values.Shape(), column.Key)
+		if at == noField || values.Column(at).Value(int(l.rows[i].at)).Null() {
+			continue
+		}
+		key, names := values.Column(at).Value(int(l.rows[i].at)), ""
+		var present []column.Field
+		for n, f := range values.Shape().Fields[at].Type.Fields {
+			if f.Name != column.Extra && !key.At(n).Null() {
+				present, names = append(present, f), names+strconv.Quote(f.Name)
+			}
+		}
+		if seen[names] {
+			return values.Shape(), present
+		}
+		if seen[names] = len(present) > 0; members == nil {
+			shape, members = values.Shape(), present
+		}
+	}
+	return shape, members
+}
+
 // unmatchedKey is the error for an option key that names fields which the records lack.
 func (s *Sink) unmatchedKey(t *table) error {
 	place := map[bool]string{false: "key", true: "value"}[t.latest.FromValue]
@@ -310,8 +341,8 @@ func (o *Latest) takesUndecodedKey(shape *column.Shape) bool {
 	return !o.FromValue && len(o.Key) == 1 && o.Key[0] != recordKey.name && envelopeField(shape, column.Key) == noField
 }
 
-// keyFields returns the key's fields in a shape, which is nil for rows of bytes.
-func (o *Latest) keyFields(shape *column.Shape) (out []column.Field) {
+// keyFields returns the key's fields in a shape, which is nil for rows of bytes. members are those of its decoded key.
+func (o *Latest) keyFields(shape *column.Shape, members []column.Field) (out []column.Field) {
 	var fields []column.Field
 	switch at := envelopeField(shape, column.Key); {
 	case o.FromValue:
@@ -321,7 +352,7 @@ func (o *Latest) keyFields(shape *column.Shape) (out []column.Field) {
 	case at == noField && len(o.Key) == 1:
 		return []column.Field{{Name: o.Key[0], Type: column.Type{Kind: column.Text}}}
 	case at != noField:
-		fields = keyMembers(shape)
+		fields = members
 		if len(fields) == 1 && fields[0].Name == wholeKey && len(o.Key) <= 1 {
 			return []column.Field{{Name: append(slices.Clone(o.Key), column.Key)[0], Type: fields[0].Type}}
 		}

@@ -157,7 +157,7 @@ func (p *planner) column(c found) {
 
 // checkRequired blocks the sink, instead of rejecting every row, if no record can fill a required column.
 func (p *planner) checkRequired(shapes []*column.Shape) {
-	if !slices.ContainsFunc(shapes, func(s *column.Shape) bool { return len(s.Fields) > 0 }) ||
+	if !slices.ContainsFunc(shapes, func(s *column.Shape) bool { return len(s.Fields) > 0 && s.Fields[0].ID < column.FirstAddedID }) ||
 		slices.ContainsFunc(shapes, func(s *column.Shape) bool { return s.Index(column.Extra) >= 0 }) {
 		return
 	}

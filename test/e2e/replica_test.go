@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"testing"
 
@@ -130,7 +131,7 @@ func TestReplicaMovesValuesToNewKey_Long(t *testing.T) {
 	r.passesAudit()
 }
 
-func TestReplicaWithKeyFromValueAppliesDeletes(t *testing.T) {
+func TestReplicaWithKeyFromValueAppliesDeletes_Long(t *testing.T) {
 	t.Parallel()
 	r := layReplica(t, decodingOf(false, map[string]any{"unwrap": "debezium"}), "", harness.Postgres{})
 	change := func(op, before, after string) harness.Record {
@@ -144,8 +145,9 @@ func TestReplicaWithKeyFromValueAppliesDeletes(t *testing.T) {
 	r.has("id, n", "3 5", "4 2")
 	r.passesAudit()
 
-	r.load(change("d", "null", "null"), change("c", "null", `{"id":6,"n":6}`))
-	r.expect(3, "offset 7: the latest record of its key was rejected", "audit", "--values")
+	r.load(change("u", `{"id":4,"n":2}`, `{"id":6,"n":"\u0000"}`), change("u", `{"id":6}`, `{"id":6,"n":6}`), change("d", "null", "null"))
+	r.has("id, n", "3 5", "6 6")
+	r.expect(3, "offset 9: the latest record of its key was rejected", "audit", "--values")
 	r.node.Streams[0].Decode = decodingOf(false, map[string]any{"unwrap": "connect"})
 	r.expect(2, "value needs deletes: ignore", "validate")
 }
@@ -185,9 +187,9 @@ func TestReplicaBlocksIfNoKeyFits_Long(t *testing.T) {
 	}
 }
 
-func TestReplicaBlocksIfKeysGainAField(t *testing.T) {
+func TestReplicaBlocksIfKeysGainAField_Long(t *testing.T) {
 	t.Parallel()
-	r := layReplica(t, debeziumDecoding, "CREATE TABLE orders (id int PRIMARY KEY)", harness.Postgres{})
+	r := layReplica(t, debeziumDecoding, "", harness.Postgres{})
 	r.Send(changeEvent(1, `"n":1`), keyedRecord(`{"id":2,"junk":1}`, string(changeEvent(2, `"n":2`).Value)))
 	r.expect(0, "", "validate", "--connect")
 	r.expect(0, "1 record rejected", "run", "--once")
@@ -203,6 +205,27 @@ func TestReplicaBlocksIfKeysGainAField(t *testing.T) {
 		keyedRecord(`{"id":5,"shop":"a"}`, string(changeEvent(5, `"n":6`).Value)))
 	r.expect(0, "3 records rejected", "run", "--once")
 	r.has("id, n", "1 1", "4 5")
+}
+
+func TestReplicaOfEarlierReleaseIsRepairedByRebuild_Long(t *testing.T) {
+	t.Parallel()
+	release, err := servers.Release(t.Context(), "0.2.0")
+	harness.Must(t, err)
+	r := layReplica(t, decodingOf(true, map[string]any{"unwrap": "connect"}), "", harness.Postgres{})
+	row := func(id int, fields string) harness.Record {
+		return keyedRecord(fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,%s}`, id, fields))
+	}
+	r.Send(row(1, `"n":1,"bio":"one"`), row(1, `"n":2,"bio":`+placeholder), row(2, `"n":1,"bio":"two"`),
+		withHeader(harness.Record{Key: []byte(`{"id":2}`)}, "__debezium.newkey", `{"id":3}`), withHeader(row(3, `"n":3,"bio":`+placeholder), "__debezium.oldkey", `{"id":2}`))
+	if out, err := exec.CommandContext(t.Context(), release, "run", "--once", "-c", r.node.Config()).CombinedOutput(); err != nil {
+		t.Fatalf("release 0.2.0: %v\n%s", err, out)
+	}
+	r.load(row(4, `"n":4,"bio":"four"`))
+	r.has("id, n, bio", "1 2 __debezium_unavailable_value", "3 3 __debezium_unavailable_value", "4 4 four")
+	r.expect(3, `column bio: raw has "one", the sink has `+placeholder+" (2 in total", "audit", "--values")
+	r.expect(0, "", "sink", "rebuild", "s/db")
+	r.has("id, n, bio", "1 2 one", "3 3 two", "4 4 four")
+	r.passesAudit()
 }
 
 // Every column that can be stored out of line is, so Debezium has no value for it unless a statement sets it.
