@@ -76,3 +76,10 @@ type TopicBlocker interface {
 	// AcceptRejects tells the sink when to reject them after all. It is called before Open.
 	AcceptRejects(Accepts)
 }
+
+// RepeatedRewriter is implemented by a TableRewriter whose rows take values from earlier records.
+type RepeatedRewriter interface {
+	// RewriteAgain reports whether the rewrites since its last call have found rows that need records which
+	// those rewrites may have passed already. One more pass over all records then completes the rows.
+	RewriteAgain() bool
+}

@@ -131,7 +131,9 @@ func (c *carrier) addMove(key keyHash, m move) {
 	if slices.ContainsFunc(c.moves[key], func(known move) bool { return known.at == m.at }) {
 		return
 	}
-	c.moves[key] = append(c.moves[key], m)
+	if c.moves[key] = append(c.moves[key], m); c.load.rewrite != nil {
+		c.load.sink.needsEarlier.Store(true)
+	}
 	if m.create {
 		c.addEntry(key, kindCreate, m.at[:], nil, []byte(m.key), m.to[:])
 	} else {

@@ -55,10 +55,15 @@ func (u *upserter) writeRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c := &carrier{upserter: u, active: carried}
+	if u.load.rewrite != nil {
+		if err := c.revoke(ctx); err != nil {
+			return err
+		}
+	}
 	if !u.table.carries {
 		return u.mergeRows(ctx)
 	}
-	c := &carrier{upserter: u, active: carried}
 	if err := c.collect(ctx); err != nil {
 		return err
 	}

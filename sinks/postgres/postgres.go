@@ -24,6 +24,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -102,7 +103,8 @@ type Sink struct {
 	topic   string // the only one that the table holds, if the sink has a table per topic
 	badName error  // why that topic cannot have a table
 
-	accepts sinks.Accepts // may be nil
+	accepts      sinks.Accepts // may be nil
+	needsEarlier atomic.Bool   // a rewrite has found rows that need values from records which it may have passed
 
 	toldKept sync.Once // warns about columns that a rewrite leaves alone
 

@@ -215,16 +215,18 @@ func TestReplicaOfEarlierReleaseIsRepairedByRebuild_Long(t *testing.T) {
 	row := func(id int, fields string) harness.Record {
 		return keyedRecord(fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,%s}`, id, fields))
 	}
-	r.Send(row(1, `"n":1,"bio":"one"`), row(1, `"n":2,"bio":`+placeholder), row(2, `"n":1,"bio":"two"`),
+	r.Send(row(1, `"n":1,"bio":"one"`), row(2, `"n":1,"bio":"two"`), row(5, `"n":1,"bio":"five"`))
+	r.Send(slices.Repeat([]harness.Record{row(4, `"n":0`)}, 25_000)...) // a rebuild writes what follows in a later transaction
+	r.Send(row(1, `"n":2,"bio":`+placeholder), row(5, `"n":2,"bio":`+placeholder),
 		withHeader(harness.Record{Key: []byte(`{"id":2}`)}, "__debezium.newkey", `{"id":3}`), withHeader(row(3, `"n":3,"bio":`+placeholder), "__debezium.oldkey", `{"id":2}`))
 	if out, err := exec.CommandContext(t.Context(), release, "run", "--once", "-c", r.node.Config()).CombinedOutput(); err != nil {
 		t.Fatalf("release 0.2.0: %v\n%s", err, out)
 	}
-	r.load(row(4, `"n":4,"bio":"four"`))
-	r.has("id, n, bio", "1 2 __debezium_unavailable_value", "3 3 __debezium_unavailable_value", "4 4 four")
-	r.expect(3, `column bio: raw has "one", the sink has `+placeholder+" (2 in total", "audit", "--values")
+	r.load(row(4, `"n":4,"bio":"four"`), row(5, `"n":5,"bio":`+placeholder))
+	r.has("id, n, bio", "1 2 __debezium_unavailable_value", "3 3 __debezium_unavailable_value", "4 4 four", "5 5 __debezium_unavailable_value")
+	r.expect(3, `column bio: raw has "one", the sink has `+placeholder+" (3 in total", "audit", "--values")
 	r.expect(0, "", "sink", "rebuild", "s/db")
-	r.has("id, n, bio", "1 2 one", "3 3 two", "4 4 four")
+	r.has("id, n, bio", "1 2 one", "3 3 two", "4 4 four", "5 5 five")
 	r.passesAudit()
 }
 

@@ -7,10 +7,12 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // rewriteWithRecordTypes rewrites the sink, and does so again if a topic gained the column _type
 // meanwhile. Unlike other new columns, it also has a value in the rows that were rewritten before.
+// A sinks.RepeatedRewriter can ask for that second pass too.
 func (r *run) rewriteWithRecordTypes(ctx context.Context) error {
 	before, err := r.topicsWithRecordType(ctx)
 	if err != nil {
@@ -19,7 +21,9 @@ func (r *run) rewriteWithRecordTypes(ctx context.Context) error {
 	if err := r.rewrite(ctx); err != nil {
 		return err
 	}
-	if after, err := r.topicsWithRecordType(ctx); err != nil || after == before {
+	repeated, ok := r.Sink.(sinks.RepeatedRewriter)
+	again := ok && repeated.RewriteAgain()
+	if after, err := r.topicsWithRecordType(ctx); err != nil || after == before && !again {
 		return err
 	}
 	clear(r.misfits)

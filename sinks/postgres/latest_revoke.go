@@ -1,0 +1,63 @@
+package postgres
+
+import (
+	"context"
+	"encoding/hex"
+	"maps"
+	"slices"
+
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+var (
+	_ sinks.RepeatedRewriter = (*Sink)(nil)
+	_ sinks.RepeatedRewriter = (*topicTables)(nil)
+)
+
+// revoke clears the values that rows have from records which leave them unchanged, so that earlier records
+// can supply them. Such a value is a placeholder that was not recognized when its record was written.
+func (c *carrier) revoke(ctx context.Context) error {
+	rowsOf := map[keyHash][]int{}
+	for i := range c.load.changes {
+		if change := &c.load.changes[i]; c.keys.keyed[i] && len(change.unchanged) > 0 {
+			rowsOf[change.key] = append(rowsOf[change.key], i)
+		}
+	}
+	return c.eachKey(ctx, slices.Collect(maps.Keys(rowsOf)), func(ctx context.Context, keys []keyHash) error {
+		literals, versions := map[string][]string{}, map[string][]string{} // by the name of a value
+		for _, key := range keys {
+			text := c.keyLiteral(rowsOf[key][0])
+			for _, i := range rowsOf[key] {
+				for _, name := range c.load.changes[i].unchanged {
+					literals[name], versions[name] = append(literals[name], text), append(versions[name], hex.EncodeToString(c.load.changes[i].version[:]))
+				}
+			}
+		}
+		var steps []statement
+		for _, name := range slices.Sorted(maps.Keys(literals)) {
+			set := "_twg_unchanged = coalesce(t._twg_unchanged, '{}') || jsonb_build_object($1::text, '')"
+			if value := clearSQL(c.table, name); value != "" {
+				set += ", " + value
+			}
+			steps = append(steps, sql("UPDATE "+c.table.name.sql()+" t SET "+set+" FROM unnest($2::text[], $3::text[]) l (key, version) WHERE "+c.hasKey()+
+				" AND coalesce(t._twg_unchanged ->> $1::text, encode(t._twg_version, 'hex')) = l.version", name, array(literals[name]), array(versions[name])))
+		}
+		results, err := c.batch(ctx, steps...)
+		for _, r := range results {
+			if r.CommandTag.RowsAffected() > 0 {
+				c.load.sink.needsEarlier.Store(true)
+			}
+		}
+		return err
+	})
+}
+
+// RewriteAgain implements sinks.RepeatedRewriter.
+func (s *Sink) RewriteAgain() bool { return s.needsEarlier.Swap(false) }
+
+func (m *topicTables) RewriteAgain() (again bool) {
+	for _, s := range m.opened() {
+		again = s.RewriteAgain() || again
+	}
+	return again
+}
