@@ -85,6 +85,8 @@ func TestReplicaKeepsUnchangedValuesOfFlattenedEvents(t *testing.T) {
 
 	r.load(keyedRecord(`{"id":2}`, schema+`{"id":2,"n":3,`+unchanged))
 	r.expect(3, "offset 2, column bio: the value is lost", "audit", "--values")
+	harness.Exec(t, r.dsn, "UPDATE orders SET bio = '__debezium_unavailable_value', _twg_unchanged = NULL WHERE id = 2") // as release 0.2.0 wrote it
+	r.expect(3, "offset 2, column bio: the value is lost", "audit", "--values")
 }
 
 func TestReplicaFailsAuditWhileLatestRecordIsRejected(t *testing.T) {

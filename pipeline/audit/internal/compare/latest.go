@@ -227,7 +227,7 @@ func (p *pair) unchanged(ctx context.Context, name string) (out []field, err err
 		})
 	case by.Record != nil && !change.Deleted || err != nil:
 		return slices.DeleteFunc(out, func(f field) bool { return f.Name != name }), err
-	case empty && p.shouldStore(name) && (change.Deleted || p.isMissing(name)):
+	case empty && p.shouldStore(name) && (change.Deleted || p.isMissing(name)), isPlaceholder(parsed(stored), p.config.Unwrap.Placeholder):
 		p.note(Unsupplied, name, func() string { return "no earlier record of its key has it" })
 	default: // the value is from before raw begins, or its record was erased
 		p.result.Add(Unavailable, name, p.record.Offset)
