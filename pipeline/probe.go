@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -109,8 +108,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned *bool) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, raw.Close()) }()
-	sink, err := c.Options.New(ctx, sinks.Deps{Stream: s.Name, Name: c.Name, StreamID: streamID(raw, s.Name), Log: slog.New(slog.DiscardHandler), ReadOnly: true,
-		Indexed: s.traitsOf(c).Indexed})
+	sink, err := s.newSink(ctx, raw, c, sinkUse{readOnly: true})
 	if err != nil {
 		return nil, err
 	}

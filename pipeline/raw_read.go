@@ -64,9 +64,7 @@ func (s *RawReader) Close() error { return errors.Join(s.Raw.Close(), s.Bucket.C
 
 // NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
 func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
-	c := &s.Config.Sinks[i]
-	return c.Options.New(ctx, sinks.Deps{Stream: s.Config.Name, Name: c.Name, ReadOnly: true, Indexed: s.Config.traitsOf(c).Indexed,
-		StreamID: streamID(s.Bucket, s.Config.Name), Log: slog.New(slog.DiscardHandler)})
+	return s.Config.newSink(ctx, s.Bucket, &s.Config.Sinks[i], sinkUse{readOnly: true})
 }
 
 // auditedSource returns how an end-to-end audit reads the source again.

@@ -1,7 +1,6 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // RebuildOptions control RawReader.Rebuild and RawReader.Retype.
@@ -129,8 +127,7 @@ func (r *rebuilder) open(ctx context.Context, c *SinkConfig) error {
 		return &RequestError{Unsafe: true, Text: why}
 	}
 	r.opt.Progress("opening sink " + c.Name)
-	sink, err := c.Options.New(ctx, sinks.Deps{Stream: stream, Name: c.Name, StreamID: streamID(r.Bucket, stream),
-		SpoolDir: r.opt.SpoolDir, Queue: int64(c.Queue), Log: cmp.Or(r.opt.Log, slog.New(slog.DiscardHandler)).With("sink", c.Name), Indexed: r.Config.traitsOf(c).Indexed})
+	sink, err := r.Config.newSink(ctx, r.Bucket, c, sinkUse{spoolDir: r.opt.SpoolDir, queue: int64(c.Queue), log: r.opt.Log})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}

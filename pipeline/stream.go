@@ -376,8 +376,7 @@ func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[reco
 // openLane makes a sink and its lane. It does not connect, so a sink that is down delays nothing
 // else.
 func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
-	sink, err := c.Options.New(ctx, sinks.Deps{Stream: s.cfg.Name, Name: c.Name, StreamID: streamID(o.bucket, s.cfg.Name), SpoolDir: s.opt.SpoolDir, Queue: s.scaled(c.Queue), Log: s.log.With("sink", c.Name),
-		NotDurable: c.relaxed, Resumes: s.resumes(o, c.Name), Indexed: s.cfg.traitsOf(c).Indexed})
+	sink, err := s.cfg.newSink(ctx, o.bucket, c, sinkUse{spoolDir: s.opt.SpoolDir, queue: s.scaled(c.Queue), log: s.log, notDurable: c.relaxed, resumes: s.resumes(o, c.Name)})
 	if err != nil {
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}
@@ -433,18 +432,6 @@ func (o *openStream) covered(sink string, p record.Partition) (set record.SpanSe
 		}
 	}
 	return set
-}
-
-// streamID returns what tells the stream from others of its name.
-func streamID(bucket objstore.Bucket, stream string) func(context.Context) (record.ID, error) {
-	return func(ctx context.Context) (id record.ID, err error) {
-		hash, err := raw.Identity(ctx, bucket, stream)
-		if errors.Is(err, objstore.ErrNotFound) {
-			return id, nil
-		}
-		copy(id[:], hash[:])
-		return id, err
-	}
 }
 
 // ranges returns the reservations of offsets for the files of a sink, or nil if it writes no files.
