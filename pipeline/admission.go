@@ -203,6 +203,18 @@ func (c *ingest) revoke(ev sources.Revoked, now time.Time) {
 	}
 }
 
+// release tells the source that revoked partitions may go to their next owner.
+func (c *ingest) release(partitions []record.Partition, lost bool, done func()) {
+	if lost || c.opt.HandOver == nil {
+		done()
+		return
+	}
+	c.tasks.begin("handing over partitions", func() {
+		defer done()
+		c.opt.HandOver(c.tasks.ctx, partitions)
+	})
+}
+
 // settled reports whether all records of p are stored, and their position is committed or was
 // refused by the source.
 func (c *ingest) settled(p *partition) bool {

@@ -35,8 +35,8 @@ const flowInterval = 500 * time.Millisecond
 // regulate samples the stream and throttles it until ctx ends.
 func (s *Stream) regulate(ctx context.Context, o *openStream) {
 	for sleep(ctx, flowInterval) == nil {
-		var sample flow.Sample
-		if !o.intake.call(ctx, func(c *ingest) { sample = c.sample(time.Now()) }) {
+		sample, ok := o.intake.sample(ctx)
+		if !ok {
 			return
 		}
 		// Sinks matter only to the watchdog, and only at high memory.
@@ -45,7 +45,7 @@ func (s *Stream) regulate(ctx context.Context, o *openStream) {
 		}
 		was, is := s.observe(sample)
 		if was.machine.Paused || is.machine.Paused {
-			o.intake.call(ctx, func(c *ingest) { c.throttle(is.machine.Paused, time.Now()) })
+			o.intake.throttle(ctx, is.machine.Paused)
 		}
 		s.logTransition(was.machine, is.machine, sample)
 		if is.watchdog.Alarm != was.watchdog.Alarm {

@@ -7,17 +7,15 @@ import (
 	"github.com/stream-arrow/twgd/internal/flow"
 )
 
-// call runs f in the ingest loop and waits for it. It returns false if the loop or ctx ends first.
-func (s *Intake) call(ctx context.Context, f func(*ingest)) bool {
-	done := make(chan struct{})
-	select {
-	case s.ask <- func(c *ingest) { defer close(done); f(c) }:
-		<-done
-		return true
-	case <-s.end:
-	case <-ctx.Done():
-	}
-	return false
+// sample returns the measurements that flow control needs. ok is false if the loop or ctx has ended.
+func (s *Intake) sample(ctx context.Context) (sample flow.Sample, ok bool) {
+	ok = s.call(ctx, func(c *ingest) { sample = c.sample(time.Now()) })
+	return sample, ok
+}
+
+// throttle keeps the source paused until it is called with false.
+func (s *Intake) throttle(ctx context.Context, pause bool) {
+	s.call(ctx, func(c *ingest) { c.throttle(pause, time.Now()) })
 }
 
 // sample observes the intake. Read-ahead does not count as buffered: it cannot drain while the source

@@ -33,15 +33,3 @@ func (o *openStream) handOver() func(context.Context, []record.Partition) {
 		o.raw.FlushNotes(ctx)
 	}
 }
-
-// release tells the source that revoked partitions may go to their next owner.
-func (c *ingest) release(partitions []record.Partition, lost bool, done func()) {
-	if lost || c.opt.HandOver == nil {
-		done()
-		return
-	}
-	c.tasks.begin("handing over partitions", func() {
-		defer done()
-		c.opt.HandOver(c.tasks.ctx, partitions)
-	})
-}

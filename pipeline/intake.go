@@ -116,20 +116,6 @@ func (s *Intake) Budget(bytes int64) {
 	}
 }
 
-// setFlush changes when commits to raw are made. The sizes are those for a budget of so many bytes.
-func (s *Intake) setFlush(f Flush, budget int64) {
-	select {
-	case s.ask <- func(c *ingest) {
-		c.configured.Flush, c.configured.Budget = f, budget
-		c.opt.Flush = f.scaled(c.budget.Cap, budget)
-		for _, p := range c.parts {
-			c.plan(p)
-		}
-	}:
-	case <-s.end:
-	}
-}
-
 // ErrUnfinished means that some records were not stored in raw before the shutdown ended. They are
 // read again, because their position was not committed.
 var ErrUnfinished = errors.New("shutdown timed out before all records were stored; the rest will be reread")
@@ -288,26 +274,6 @@ func sleep(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// Assigned lists the assigned partitions, with the range that raw has of each. It returns nil if
-// the ingest loop has ended.
-func (s *Intake) Assigned(ctx context.Context) map[record.Partition]record.Span {
-	done := make(chan map[record.Partition]record.Span, 1)
-	ask := func(c *ingest) {
-		out := make(map[record.Partition]record.Span, len(c.parts))
-		for id, p := range c.parts {
-			out[id] = record.Span{From: p.head.Genesis, To: p.tracker.Position()}
-		}
-		done <- out
-	}
-	select {
-	case s.ask <- ask:
-		return <-done
-	case <-s.end:
-	case <-ctx.Done():
-	}
-	return nil
 }
 
 // taskGroup tracks the goroutines of an Intake by name. wait returns when all have ended. If its

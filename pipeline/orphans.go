@@ -21,33 +21,10 @@ func (s *Stream) adopt(ctx context.Context, o *openStream) {
 	s.repeat(ctx, raw.HeartbeatEvery, raw.HeartbeatEvery, failed, func() error {
 		err := adopter.Round(ctx)
 		owned := o.raw.Owned()
-		o.intake.inLoop(ctx, func(c *ingest) { c.fillUnread(filled, owned) })
+		o.intake.fillUnread(ctx, filled, owned)
 		filled = owned
 		return err
 	})
-}
-
-// fillUnread makes the lanes fill the partitions that the node owns and does not read, and ends that
-// for those that it has lost. It runs in the ingest loop, so that it cannot undo an assignment.
-func (c *ingest) fillUnread(before, owned map[record.Partition]record.Span) {
-	for _, l := range c.opt.Lanes {
-		if c.opt.Gate != nil { // there is nothing to fill from, but erasure needs the coverage
-			for p := range owned {
-				l.Adopt(p)
-			}
-			return
-		}
-		for p := range before {
-			if _, still := owned[p]; !still && c.parts[p] == nil {
-				l.Revoked(p)
-			}
-		}
-		for p, span := range owned {
-			if c.parts[p] == nil {
-				l.Extend(p, span)
-			}
-		}
-	}
 }
 
 // owned lists what raw has of the partitions that this node may change, whether it reads them or not.
@@ -94,16 +71,5 @@ func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, faile
 		if fault = ""; err != nil {
 			fault = err.Error()
 		}
-	}
-}
-
-// inLoop runs f in the ingest loop and waits for it. It does nothing if the loop has ended.
-func (s *Intake) inLoop(ctx context.Context, f func(*ingest)) {
-	done := make(chan struct{})
-	select {
-	case s.ask <- func(c *ingest) { defer close(done); f(c) }:
-		<-done
-	case <-s.end:
-	case <-ctx.Done():
 	}
 }

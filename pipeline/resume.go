@@ -122,16 +122,6 @@ func (s *Stream) skip(ctx context.Context, o *openStream, p record.Partition, he
 	return out, nil
 }
 
-// accept makes the next assignment of p continue at next, whatever the log had there before. The
-// leader epoch in raw is not passed on, so the source does not compare the log by it.
-func (s *Intake) accept(ctx context.Context, p record.Partition, next int64) {
-	s.inLoop(ctx, func(c *ingest) { // so that the status does not show the hold and the end of before
-		c.accepted.Store(p, next)
-		delete(c.held, p)
-		delete(c.ends, p)
-	})
-}
-
 // resumePatience is how long Resume waits until the partition is read. If the source's log is still
 // the wrong one, the partition is held again within a second or two.
 const resumePatience = 10 * time.Second

@@ -291,16 +291,3 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 	}
 	return true, all
 }
-
-// Trim tells the lanes that raw has a partition from an offset on.
-func (s *Intake) Trim(ctx context.Context, p record.Partition, first int64) {
-	s.inLoop(ctx, func(c *ingest) {
-		c.genesis.Store(p, first)
-		if part := c.parts[p]; part != nil {
-			part.head.Genesis = max(part.head.Genesis, first)
-		}
-		for _, l := range c.opt.Lanes {
-			l.Trim(p, first)
-		}
-	})
-}
