@@ -183,7 +183,7 @@ func (c *ingest) offerAll() {
 }
 
 // dedup returns the stage's counts, or nil without dedup.
-func (c *ingest) dedup() *DedupStatus {
+func (c *ingest) dedup() *dedupCounts {
 	if c.stage == nil {
 		return nil
 	}

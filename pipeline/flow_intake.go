@@ -38,7 +38,7 @@ func (c *ingest) sample(now time.Time) flow.Sample {
 		if p.failed != "" {
 			s.FailedWrites = max(s.FailedWrites, p.backoff.Failures())
 		}
-		if !c.stale && !p.closed && c.held[id].reason == "" && !heldTopics[id.Topic] {
+		if !c.stale && !p.closed && c.held[id].Reason == "" && !heldTopics[id.Topic] {
 			s.Unread += max(0, c.ends[id]-p.tracker.End())
 		}
 	}

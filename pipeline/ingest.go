@@ -24,7 +24,7 @@ type ingest struct {
 	budget byteBudget
 	points *positions
 	parts  map[record.Partition]*partition
-	held   map[record.Partition]cause // also of topics and of the whole source, see sources.Held
+	held   map[record.Partition]hold // also of topics and of the whole source, see sources.Held
 	ends   map[record.Partition]int64
 	stale  bool           // the source is not being read, so ends are out of date
 	topics map[string]int // partitions of each topic, whoever reads them
@@ -61,7 +61,7 @@ type ingest struct {
 
 	stage         *dedupStage       // nil without deduplication
 	dedupOutcomes chan dedupOutcome // outcomes of checks and of writes to the duplicate log
-	counted       DedupStatus       // the counts that the metrics have
+	counted       dedupCounts       // the counts that the metrics have
 	logFailing    bool              // the last write to the duplicate log failed
 
 	configured IntakeOptions   // with the configured Budget and Flush
@@ -78,7 +78,7 @@ func newIngest(opt IntakeOptions, tasks *taskGroup) *ingest {
 	c := &ingest{
 		opt: opt, configured: opt, tasks: tasks, budget: byteBudget{Cap: opt.Budget},
 		points: newPositions(),
-		parts:  map[record.Partition]*partition{}, held: map[record.Partition]cause{}, ends: map[record.Partition]int64{},
+		parts:  map[record.Partition]*partition{}, held: map[record.Partition]hold{}, ends: map[record.Partition]int64{},
 		busy: map[record.Partition]bool{}, releasing: map[*partition]bool{}, waiting: newWaitingForBudget(),
 		events: make(chan sources.Event), handled: make(chan struct{}, 1), written: make(chan written), committed: make(chan committed, 1),
 		slots: make(chan struct{}, opt.Writers), gone: make(chan struct{}), begins: make(semaphore, max(begins, opt.Writers)),
@@ -255,12 +255,9 @@ func (c *ingest) hold(ev sources.Held, now time.Time) {
 		}
 		return
 	}
-	is := cause{"blocked", ev.Reason, now}
-	if ev.Passing {
-		is.state = "waiting"
-	}
+	is := hold{Partition: ev.Partition, Reason: ev.Reason, Passing: ev.Passing, Since: now}
 	if held {
-		is.since = was.since
+		is.Since = was.Since
 	}
 	c.held[ev.Partition] = is
 	switch {

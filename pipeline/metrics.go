@@ -117,7 +117,7 @@ func (m *Metrics) checkedDuplicates(stream string, took time.Duration) {
 }
 
 // deduped adds the difference between the counts was and is to the metrics, and sets was to is.
-func (m *Metrics) deduped(stream string, was *DedupStatus, is DedupStatus) {
+func (m *Metrics) deduped(stream string, was *dedupCounts, is dedupCounts) {
 	if m == nil {
 		return
 	}

@@ -101,10 +101,3 @@ func (s *Config) NeedsRaw() error {
 	}
 	return fmt.Errorf("stream %s has state instead of raw, and this command needs the records in raw; read them from the source or from sink %s", s.Name, s.Sinks[0].Name)
 }
-
-func (c *ingest) storeName() string {
-	if c.opt.Gate != nil {
-		return "the state store"
-	}
-	return "raw"
-}

@@ -164,69 +164,75 @@ func (c Count) String() string {
 // Status asks the ingest loop for the stream's status. ok is false if it does not answer before ctx
 // ends.
 func (s *Intake) Status(ctx context.Context) (st Status, ok bool) {
-	done := make(chan Status, 1)
-	select {
-	case s.ask <- func(c *ingest) { done <- c.status(time.Now()) }:
-		return <-done, true
-	case <-s.end: // the loop has ended, so no other goroutine uses its state
-		st := s.ingest.status(time.Now())
-		st.State = "stopped"
-		return st, true
-	case <-ctx.Done():
+	snap, ok := s.snapshot(ctx)
+	if !ok {
 		return Status{State: "blocked", Reason: "the pipeline is not responding", Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Unknown}, false
 	}
+	st = Status{State: "running", Topics: snap.Topics, Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Count(snap.Behind), Rate: snap.Rate,
+		InFlight: snap.InFlight, Budget: snap.Budget, stored: snap.Offsets, records: snap.Records, gaps: snap.Gaps}
+	if snap.CatchUp > 0 || snap.Behind == 0 {
+		st.Done = seconds(snap.CatchUp)
+	}
+	if d := snap.Dedup; d != nil {
+		st.Dedup = &DedupStatus{Checked: d.Checked, Duplicates: d.Duplicates, Dropped: d.Dropped, Unavailable: d.Unavailable, Unkeyed: d.Unkeyed, Waiting: d.Waiting}
+	}
+	st.addPartitions(&snap, s.storeName())
+	st.addHolds(&snap)
+	switch {
+	case st.Reason != "":
+	case snap.Leaving:
+		st.State = "stopped"
+	case snap.BudgetFull:
+		st.State, st.Reason = "paused", "the memory budget is full"
+		if snap.Dedup != nil && snap.Dedup.Waiting > snap.Budget/2 {
+			st.Reason += ", mostly by records waiting for deduplication"
+		}
+	case len(snap.Partitions) == 0 && s.opt.Source != nil:
+		st.State = "starting"
+	}
+	if snap.Ended {
+		st.State = "stopped"
+	}
+	return st, true
 }
 
-func (c *ingest) status(now time.Time) Status {
-	st := Status{State: "running", Topics: c.topics, Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, InFlight: c.budget.InFlight(), Budget: c.budget.Cap, Dedup: c.dedup()}
-	var failed *partition // the first one for which raw takes no commit
-	for _, p := range c.parts {
-		st.Partitions = append(st.Partitions, c.partition(p))
-		if p.failed != "" {
-			if failed == nil || p.id.Compare(failed.id) < 0 {
-				failed = p
-			}
-		} else if c.held[p.id].reason == "" {
+func (s *Intake) storeName() string {
+	if s.opt.Gate != nil {
+		return "the state store"
+	}
+	return "raw"
+}
+
+// addPartitions adds the assigned partitions, and the first failure to write to the store or to open
+// a partition in it.
+func (st *Status) addPartitions(snap *snapshot, store string) {
+	for _, p := range snap.Partitions {
+		ps := newPartitionStatus(p.Partition, p.Raw.From, p.Raw.To)
+		ps.Position, ps.Committed, ps.End, ps.Lag, ps.Held = Count(p.Read), Count(p.Committed), Count(p.End), Count(p.Lag), p.Held
+		st.Partitions = append(st.Partitions, ps)
+		if p.WriteError != "" {
+			st.hinder(cause{"blocked", "writes to " + store + " are failing; retrying: " + p.WriteError, p.FailingSince}, snap.At)
+		} else if p.Held == "" {
 			st.reads++
 		}
 	}
-	if failed != nil {
-		st.hinder(cause{"blocked", "writes to " + c.storeName() + " are failing; retrying: " + failed.failed, failed.since}, now)
-	}
-	slices.SortFunc(st.Partitions, func(a, b PartitionStatus) int { return a.Partition.Compare(b.Partition) })
-	if reason := c.startFailures.any(); reason != "" {
-		st.hinder(cause{state: "blocked", reason: reason}, now)
-	}
-	for _, id := range slices.SortedFunc(maps.Keys(c.held), record.Partition.Compare) { // the whole source first
-		why := c.held[id]
-		if id.Topic == "" {
-			st.Held, st.reads = why.reason, 0
-		} else if id.Number >= 0 {
-			why.reason = id.String() + ": " + why.reason
+	st.hinder(cause{state: "blocked", reason: snap.StartError}, snap.At)
+}
+
+// addHolds adds the reasons for which parts of the source are not read.
+func (st *Status) addHolds(snap *snapshot) {
+	for _, h := range snap.Holds {
+		why := cause{"blocked", h.Reason, h.Since}
+		if h.Passing {
+			why.state = "waiting"
 		}
-		st.hinder(why, now)
-	}
-	var done time.Duration
-	st.Behind, st.stored, st.records, st.gaps = lag(st.Partitions), c.meter.Done, c.records, c.gaps
-	if c.stale || len(c.held) > 0 && st.Held == "" && st.Behind == 0 { // a held topic has no partitions to add up
-		st.Behind = Unknown
-	}
-	if st.Rate, done = c.meter.Rate(now, int64(st.Behind)); done > 0 || st.Behind == 0 {
-		st.Done = seconds(done)
-	}
-	switch {
-	case st.Reason != "":
-	case !c.leaving.IsZero():
-		st.State = "stopped"
-	case !c.waiting.empty():
-		st.State, st.Reason = "paused", "the memory budget is full"
-		if c.stage.holding() > c.budget.Cap/2 {
-			st.Reason += ", mostly by records waiting for deduplication"
+		if h.Partition.Topic == "" {
+			st.Held, st.reads = h.Reason, 0
+		} else if h.Partition.Number >= 0 {
+			why.reason = h.Partition.String() + ": " + h.Reason
 		}
-	case len(c.parts) == 0 && c.opt.Source != nil:
-		st.State = "starting"
+		st.hinder(why, snap.At)
 	}
-	return st
 }
 
 // cause is why a stream or a part of it does not run.
@@ -250,33 +256,6 @@ func (st *Status) hinder(by cause, now time.Time) {
 func seconds(d time.Duration) *float64 {
 	s := d.Seconds()
 	return &s
-}
-
-// lag returns how many offsets of the partitions raw has not; Unknown if one of them is not known.
-func lag(partitions []PartitionStatus) (n Count) {
-	for _, p := range partitions {
-		if p.Lag == Unknown {
-			return Unknown
-		}
-		n += p.Lag
-	}
-	return n
-}
-
-func (c *ingest) partition(p *partition) PartitionStatus {
-	st := newPartitionStatus(p.id, p.head.Genesis, p.tracker.Position())
-	st.Position, st.Held = Count(p.tracker.End()), c.held[p.id].reason
-	if last, ok := c.points.LastCommitted(p.id); ok {
-		st.Committed = Count(last)
-	}
-	if end, ok := c.ends[p.id]; ok {
-		st.End = max(Count(end), st.RawNext) // end is updated less often than raw_next; the lag is never negative
-		st.Lag = st.End - st.RawNext
-	}
-	if c.stale || st.Held != "" && st.Lag == 0 { // the log may have grown since its end was last seen
-		st.Lag = Unknown
-	}
-	return st
 }
 
 // newPartitionStatus returns the status of a chain in raw. The values of the source are unknown.
