@@ -152,7 +152,7 @@ func (c *ingest) offerChecked(now time.Time) {
 		for _, l := range c.receivers {
 			l.Offer(b.offered)
 		}
-		c.opt.Metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
+		c.metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
 		c.budget.Give(b.taken)
 	}
 	for _, b := range all {
@@ -160,7 +160,7 @@ func (c *ingest) offerChecked(now time.Time) {
 		b.offered.Batch.Release()
 	}
 	if len(all) > 0 {
-		c.opt.Metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
+		c.metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
 	}
 }
 

@@ -1,8 +1,6 @@
 package pipeline
 
 import (
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -10,65 +8,7 @@ import (
 
 // This file has the metrics and status fields that are kept under their former names.
 
-func deprecatedHelp(successor string) string { return "Deprecated: use twg_" + successor + "." }
-
-var descBudgetAlias = describe("flow_budget_bytes", deprecatedHelp("budget_used_bytes"))
-
-// alias exports the series of a counter or histogram under its former name.
-type alias struct {
-	desc *prometheus.Desc
-	of   func(*Metrics) prometheus.Collector
-}
-
-func newAlias(name, successor string, of func(*Metrics) prometheus.Collector, labels ...string) alias {
-	return alias{describe(name, deprecatedHelp(successor), labels...), of}
-}
-
-var aliases = []alias{
-	newAlias("gate_records_total", "raw_records_total", func(m *Metrics) prometheus.Collector { return m.rawRecords }),
-	newAlias("gate_bytes_total", "raw_bytes_total", func(m *Metrics) prometheus.Collector { return m.rawBytes }),
-	newAlias("gate_failures_total", "raw_failures_total", func(m *Metrics) prometheus.Collector { return m.rawFailures }),
-	newAlias("gate_fenced_total", "raw_fenced_total", func(m *Metrics) prometheus.Collector { return m.rawFenced }),
-	newAlias("gate_commit_seconds", "raw_commit_seconds", func(m *Metrics) prometheus.Collector { return m.rawSeconds }),
-	newAlias("flow_admission_wait_seconds", "budget_wait_seconds", func(m *Metrics) prometheus.Collector { return m.waitSeconds }),
-	newAlias("dedup_screen_seconds", "dedup_check_seconds", func(m *Metrics) prometheus.Collector { return m.dedupSeconds }),
-	newAlias("dedup_unkeyed_total", "dedup_no_content_total", func(m *Metrics) prometheus.Collector { return m.dedupNoContent }, "reason"),
-	newAlias("dedup_unavailable_total", "dedup_unchecked_total, where the reason trail is called duplicate_log",
-		func(m *Metrics) prometheus.Collector { return m.dedupUnavailable }, "reason"),
-}
-
-// collectAliases sends the aliases of the metrics that the streams of a node share.
-func collectAliases(streams []*Stream, to chan<- prometheus.Metric) {
-	if len(streams) == 0 || streams[0].opt.Metrics == nil {
-		return
-	}
-	for _, a := range aliases {
-		series := make(chan prometheus.Metric)
-		go func() {
-			defer close(series)
-			a.of(streams[0].opt.Metrics).Collect(series)
-		}()
-		for m := range series {
-			to <- renamed{m, a.desc}
-		}
-	}
-}
-
-// unchecked counts records that skipped deduplication, under both names.
-func (m *Metrics) unchecked(stream, reason string, records int64) {
-	m.dedupUnchecked.WithLabelValues(stream, reason).Add(float64(records))
-	if reason == uncheckedLog {
-		reason = "trail"
-	}
-	m.dedupUnavailable.WithLabelValues(stream, reason).Add(float64(records))
-}
-
-type renamed struct {
-	prometheus.Metric
-	desc *prometheus.Desc
-}
-
-func (r renamed) Desc() *prometheus.Desc { return r.desc }
+var descBudgetAlias = describe("flow_budget_bytes", "Deprecated: use twg_budget_used_bytes.")
 
 // SinkGaps has the deprecated fields of a sink's status. Their successors are behind_records and the
 // metric twg_recovery_backlog_windows.

@@ -53,7 +53,7 @@ func (c *ingest) throttle(pause bool, now time.Time) {
 	if !c.waiting.paused {
 		c.waiting.paused, c.waiting.since = true, now
 		c.opt.Source.Pause()
-		c.opt.Metrics.paused(c.opt.Stream, true)
+		c.metrics.paused(c.opt.Stream, true)
 	}
 	for _, p := range c.parts {
 		if len(p.open) > 0 {

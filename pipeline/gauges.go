@@ -42,9 +42,7 @@ func (g *Gauges) Describe(to chan<- *prometheus.Desc) {
 		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias, descTableWritten, descTableFiltered, descTableRejected} {
 		to <- d
 	}
-	for _, a := range aliases {
-		to <- a.desc
-	}
+	describeAliases(to)
 }
 
 // Collect implements prometheus.Collector.
@@ -54,7 +52,9 @@ func (g *Gauges) Collect(to chan<- prometheus.Metric) {
 	for _, s := range streams {
 		asking.Go(func() { g.collect(s, to) })
 	}
-	collectAliases(streams, to)
+	if len(streams) > 0 { // the streams of a node share their Metrics
+		streams[0].opt.Metrics.ofLoop().CollectAliases(to)
+	}
 	asking.Wait()
 }
 

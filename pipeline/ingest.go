@@ -18,17 +18,18 @@ import (
 // ingest is the state of an Intake between the source and the lanes. Only the goroutine of run
 // touches its fields, except those that are marked as safe for concurrent use.
 type ingest struct {
-	opt    IntakeOptions  // with the current Budget and Flush
-	traits sources.Traits // of the source; never changes
-	tasks  *taskGroup
-	budget byteBudget
-	points *positions
-	parts  map[record.Partition]*partition
-	held   map[record.Partition]hold // also of topics and of the whole source, see sources.Held
-	ends   map[record.Partition]int64
-	stale  bool           // the source is not being read, so ends are out of date
-	topics map[string]int // partitions of each topic, whoever reads them
-	meter  lane.Meter     // of what is stored, and of what the source gets
+	opt     IntakeOptions  // with the current Budget and Flush
+	traits  sources.Traits // of the source; never changes
+	tasks   *taskGroup
+	metrics *intakeMetrics
+	budget  byteBudget
+	points  *positions
+	parts   map[record.Partition]*partition
+	held    map[record.Partition]hold // also of topics and of the whole source, see sources.Held
+	ends    map[record.Partition]int64
+	stale   bool           // the source is not being read, so ends are out of date
+	topics  map[string]int // partitions of each topic, whoever reads them
+	meter   lane.Meter     // of what is stored, and of what the source gets
 
 	records int64 // stored by this process
 	gaps    int64 // likewise
@@ -77,8 +78,8 @@ type ingest struct {
 func newIngest(opt IntakeOptions, tasks *taskGroup) *ingest {
 	c := &ingest{
 		opt: opt, configured: opt, tasks: tasks, budget: byteBudget{Cap: opt.Budget},
-		points: newPositions(),
-		parts:  map[record.Partition]*partition{}, held: map[record.Partition]hold{}, ends: map[record.Partition]int64{},
+		points: newPositions(), metrics: opt.Metrics.ofLoop(),
+		parts: map[record.Partition]*partition{}, held: map[record.Partition]hold{}, ends: map[record.Partition]int64{},
 		busy: map[record.Partition]bool{}, releasing: map[*partition]bool{}, waiting: newWaitingForBudget(),
 		events: make(chan sources.Event), handled: make(chan struct{}, 1), written: make(chan written), committed: make(chan committed, 1),
 		slots: make(chan struct{}, opt.Writers), gone: make(chan struct{}), begins: make(semaphore, max(begins, opt.Writers)),
@@ -276,7 +277,7 @@ func (c *ingest) notice(ev sources.Notice) {
 		log = log.With("partition", ev.Partition.String())
 	}
 	log.Warn(ev.Text, "event", ev.Kind)
-	c.opt.Metrics.notice(c.opt.Stream, ev.Kind)
+	c.metrics.notice(c.opt.Stream, ev.Kind)
 }
 
 // step starts everything that is due.

@@ -98,7 +98,7 @@ func NewIntake(opt IntakeOptions) *Intake {
 	s := &Intake{opt: opt, tasks: new(taskGroup), ask: make(chan func(*ingest)), end: make(chan struct{}), resize: make(chan struct{}, 1)}
 	s.ingest = newIngest(opt, s.tasks)
 	if opt.Duplicates != nil {
-		opt.Metrics.beginDedup(opt.Stream)
+		s.ingest.metrics.beginDedup(opt.Stream)
 	}
 	s.ingest.resized = s.resize
 	s.ingest.newBudget = s.budget.Load
