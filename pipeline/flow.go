@@ -35,7 +35,7 @@ const flowInterval = 500 * time.Millisecond
 // regulate samples the stream and throttles it until ctx ends.
 func (s *Stream) regulate(ctx context.Context, o *openStream) {
 	for sleep(ctx, flowInterval) == nil {
-		sample, ok := o.intake.sample(ctx)
+		sample, ok := o.intake.loop.Sample(ctx)
 		if !ok {
 			return
 		}
@@ -45,7 +45,7 @@ func (s *Stream) regulate(ctx context.Context, o *openStream) {
 		}
 		was, is := s.observe(sample)
 		if was.machine.Paused || is.machine.Paused {
-			o.intake.throttle(ctx, is.machine.Paused)
+			o.intake.loop.Throttle(ctx, is.machine.Paused)
 		}
 		s.logTransition(was.machine, is.machine, sample)
 		if is.watchdog.Alarm != was.watchdog.Alarm {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 )
 
@@ -42,7 +43,7 @@ func (g *Gauges) Describe(to chan<- *prometheus.Desc) {
 		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias, descTableWritten, descTableFiltered, descTableRejected} {
 		to <- d
 	}
-	describeAliases(to)
+	intake.DescribeAliases(to)
 }
 
 // Collect implements prometheus.Collector.

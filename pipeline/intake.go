@@ -2,25 +2,17 @@ package pipeline
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
-	"math"
-	"math/rand/v2"
-	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/pipeline/dedup"
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -59,282 +51,161 @@ type IntakeOptions struct {
 	HandOver func(context.Context, []record.Partition)
 }
 
-func (o *IntakeOptions) setDefaults() {
-	for _, d := range []struct {
-		of *time.Duration
-		is time.Duration
-	}{{&o.Commit, time.Second}, {&o.Release, 30 * time.Second}, {&o.Grace, 25 * time.Second}} {
-		if *d.of == 0 {
-			*d.of = d.is
-		}
-	}
-	if o.Writers == 0 {
-		o.Writers = 16
-		if o.Together {
-			o.Writers = math.MaxInt32
-		}
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+// Flush limits an open segment, which is stored when it reaches the first of them. 0 means no limit
+// of size.
+type Flush struct {
+	Bytes   int64
+	Records int
+	Age     time.Duration
 }
 
-// Intake reads a source, stores the records in raw and offers them to lanes. Create it with
-// NewIntake; Run may be called once.
-type Intake struct {
-	opt    IntakeOptions
-	ingest *ingest
-	tasks  *taskGroup
-	ask    chan func(*ingest)
-	end    chan struct{} // closed when the ingest loop has ended
+// DuplicateCheck finds records whose content was seen before. It runs after raw has stored them and
+// before lanes get them. If it fails, the records pass.
+type DuplicateCheck struct {
+	Checker interface {
+		// Check finds the duplicates in batches. After an error nothing is known of any record. It
+		// must be safe for concurrent use, and limit its own time.
+		Check(ctx context.Context, batches []dedup.Batch) (dedup.Verdict, error)
+	}
+	Drop bool // do not offer duplicates to the lanes; otherwise they are only counted
 
-	budget atomic.Int64  // the latest value of Budget
-	resize chan struct{} // signals a new budget
+	// Patience is how long a check may take while the batches that wait for one hold more than a
+	// quarter of the budget. 0 means 250 ms.
+	Patience time.Duration
+
+	// Starting reports whether the dedup set is about to become available, as during a restore. It
+	// must stop doing so within a bounded time. Until then checks are postponed, unless the waiting
+	// batches hold more than a quarter of the budget. It may be nil.
+	Starting func() bool
+
+	// Log stores the duplicates that will be dropped. They are durable when it returns nil. It is
+	// called only if Drop is set, and in the order of each partition's offsets. Calls overlap only if
+	// the earlier one has exceeded its time limit.
+	Log func(ctx context.Context, dropped raw.Duplicates) error
 }
 
-// NewIntake does no I/O.
-func NewIntake(opt IntakeOptions) *Intake {
-	opt.setDefaults()
-	s := &Intake{opt: opt, tasks: new(taskGroup), ask: make(chan func(*ingest)), end: make(chan struct{}), resize: make(chan struct{}, 1)}
-	s.ingest = newIngest(opt, s.tasks)
-	if opt.Duplicates != nil {
-		s.ingest.metrics.beginDedup(opt.Stream)
-	}
-	s.ingest.resized = s.resize
-	s.ingest.newBudget = s.budget.Load
-	return s
-}
-
-// Budget changes the byte budget, and the size of segments in proportion. It may be called at any
-// time and does not wait; the last call counts. Bytes in flight stay counted, so that nothing new
-// is admitted until there is room again.
-func (s *Intake) Budget(bytes int64) {
-	s.budget.Store(max(1, bytes))
-	select {
-	case s.resize <- struct{}{}:
-	default:
-	}
+// Gate is a sink whose coverage limits the positions that are committed to the source.
+type Gate interface {
+	// Durable returns the offset below which the sink has everything of p, or false if that is unknown.
+	Durable(p record.Partition) (int64, bool)
+	// Flush asks the sink to commit its rows of p now.
+	Flush(p record.Partition)
+	// Moved receives a value after Durable may have changed.
+	Moved() <-chan struct{}
 }
 
 // ErrUnfinished means that some records were not stored in raw before the shutdown ended. They are
 // read again, because their position was not committed.
-var ErrUnfinished = errors.New("shutdown timed out before all records were stored; the rest will be reread")
+var ErrUnfinished = intake.ErrUnfinished
+
+// Intake reads a source, stores the records in raw and offers them to lanes. Create it with
+// NewIntake; Run may be called once.
+type Intake struct {
+	opt  IntakeOptions
+	loop *intake.Intake
+}
+
+// NewIntake does no I/O.
+func NewIntake(opt IntakeOptions) *Intake {
+	return &Intake{opt, intake.New(intake.Options{
+		Stream: opt.Stream, Source: opt.Source, Raw: opt.Raw, Lanes: opt.Lanes, Flush: intake.Flush(opt.Flush), Budget: opt.Budget,
+		Commit: opt.Commit, Release: opt.Release, Grace: opt.Grace, Writers: opt.Writers, Together: opt.Together, Prompt: opt.Prompt,
+		Duplicates: (*intake.DuplicateCheck)(opt.Duplicates), Schemas: opt.Schemas, Gate: opt.Gate, Started: opt.Started, HandOver: opt.HandOver,
+		Metrics: opt.Metrics.ofLoop(), Traces: opt.Traces, Log: opt.Log,
+	})}
+}
 
 // Run moves records until ctx ends. Then it stores open segments, commits positions and drains the
 // lanes, all within the grace period. If a sink or store ignores the end of its context, Run
 // returns guard.ErrHanging.
-func (s *Intake) Run(ctx context.Context) error {
-	hard, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	s.tasks.ctx = hard
-	for _, l := range s.opt.Lanes {
-		s.tasks.begin("sink "+l.Name(), func() { l.Run(hard) })
-	}
-	err := s.read(ctx, hard)
-	close(s.end)
-	s.leave(hard)
-	cancel()
-	last, stop := context.WithTimeout(context.Background(), s.ingest.graceLeft(10))
-	defer stop()
-	return errors.Join(err, s.tasks.wait(last))
+func (s *Intake) Run(ctx context.Context) error { return s.loop.Run(ctx) }
+
+// Budget changes the byte budget, and the size of segments in proportion. It may be called at any
+// time and does not wait; the last call counts. Bytes in flight stay counted, so that nothing new
+// is admitted until there is room again.
+func (s *Intake) Budget(bytes int64) { s.loop.Budget(bytes) }
+
+// Assigned lists the assigned partitions, with the range that raw has of each. It returns nil if
+// the ingest loop has ended.
+func (s *Intake) Assigned(ctx context.Context) map[record.Partition]record.Span {
+	return s.loop.Assigned(ctx)
 }
 
-// read opens the source and runs the ingest loop. The source is closed even after a panic, so that
-// other members of the group get its partitions.
-func (s *Intake) read(ctx, hard context.Context) error {
-	defer guard.Catch(hard)
-	if s.opt.Source == nil {
-		return s.ingest.rest(ctx, s.ask)
+// Trim tells the lanes that raw has a partition from an offset on.
+func (s *Intake) Trim(ctx context.Context, p record.Partition, first int64) {
+	s.loop.Trim(ctx, p, first)
+}
+
+// Status asks the ingest loop for the stream's status. ok is false if it does not answer before ctx
+// ends.
+func (s *Intake) Status(ctx context.Context) (st Status, ok bool) {
+	snap, ok := s.loop.Snapshot(ctx)
+	if !ok {
+		return Status{State: "blocked", Reason: "the pipeline is not responding", Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Unknown}, false
 	}
-	opening, cancel := context.WithCancel(hard)
-	defer cancel()
-	stop := context.AfterFunc(ctx, cancel) // do not wait for a source that cannot be reached
-	err := s.opt.Source.Open(opening, s.startOf)
+	st = Status{State: "running", Topics: snap.Topics, Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Count(snap.Behind), Rate: snap.Rate,
+		InFlight: snap.InFlight, Budget: snap.Budget, stored: snap.Offsets, records: snap.Records, gaps: snap.Gaps}
+	if snap.CatchUp > 0 || snap.Behind == 0 {
+		st.Done = seconds(snap.CatchUp)
+	}
+	if d := snap.Dedup; d != nil {
+		st.Dedup = &DedupStatus{Checked: d.Checked, Duplicates: d.Duplicates, Dropped: d.Dropped, Unavailable: d.Unavailable, Unkeyed: d.Unkeyed, Waiting: d.Waiting}
+	}
+	st.addPartitions(&snap, s.storeName())
+	st.addHolds(&snap)
 	switch {
-	case !stop() && err != nil:
-		return nil
-	case err != nil:
-		return err
+	case st.Reason != "":
+	case snap.Leaving:
+		st.State = "stopped"
+	case snap.BudgetFull:
+		st.State, st.Reason = "paused", "the memory budget is full"
+		if snap.Dedup != nil && snap.Dedup.Waiting > snap.Budget/2 {
+			st.Reason += ", mostly by records waiting for deduplication"
+		}
+	case len(snap.Partitions) == 0 && s.opt.Source != nil:
+		st.State = "starting"
 	}
-	return s.ingest.run(ctx, hard, s.ask)
+	if snap.Ended {
+		st.State = "stopped"
+	}
+	return st, true
 }
 
-// leave closes the source and drains the lanes concurrently, so that the next owner of the
-// partitions does not wait for the sinks of this process.
-func (s *Intake) leave(hard context.Context) {
-	ctx, cancel := context.WithTimeout(hard, s.ingest.graceLeft(9))
-	defer cancel()
-	closed := make(chan struct{})
-	if s.opt.Source == nil {
-		drain(ctx, s.opt.Lanes)
-		return
+func (s *Intake) storeName() string {
+	if s.opt.Gate != nil {
+		return "the state store"
 	}
-	s.tasks.begin("closing the source", func() {
-		defer close(closed)
-		if s.opt.HandOver != nil {
-			s.opt.HandOver(ctx, s.ingest.last)
-		}
-		if err := s.opt.Source.Close(ctx); err != nil { // nothing is lost: raw has all records and positions
-			s.opt.Log.Warn("closing the source failed; partitions are reassigned after the session timeout", "error", err)
-		}
-	})
-	drain(ctx, s.opt.Lanes)
-	select {
-	case <-closed:
-	case <-ctx.Done():
-	}
+	return "raw"
 }
 
-// drain asks every lane to write its open rows, and waits until they have or ctx ends.
-func drain(ctx context.Context, lanes []*lane.Lane) {
-	for _, l := range lanes {
-		l.Drain()
-	}
-	for _, l := range lanes {
-		select {
-		case <-l.Drained():
-		case <-ctx.Done():
+// addPartitions adds the assigned partitions, and the first failure to write to the store or to open
+// a partition in it.
+func (st *Status) addPartitions(snap *intake.Snapshot, store string) {
+	for _, p := range snap.Partitions {
+		ps := newPartitionStatus(p.Partition, p.Raw.From, p.Raw.To)
+		ps.Position, ps.Committed, ps.End, ps.Lag, ps.Held = Count(p.Read), Count(p.Committed), Count(p.End), Count(p.Lag), p.Held
+		st.Partitions = append(st.Partitions, ps)
+		if p.WriteError != "" {
+			st.hinder(cause{"blocked", "writes to " + store + " are failing; retrying: " + p.WriteError, p.FailingSince}, snap.At)
+		} else if p.Held == "" {
+			st.reads++
 		}
 	}
+	st.hinder(cause{state: "blocked", reason: snap.StartError}, snap.At)
 }
 
-// startOf tells the source where a partition begins. It retries until raw answers. The source's
-// goroutines call it.
-//
-// It closes the chain first. If the chain is still open, this process was suspended and lost the
-// partition without noticing. Another owner may have written since, so the end of the chain must be
-// read again. Otherwise reading and the committed position would go back.
-func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(context.Context) (int64, error)) (sources.Start, error) {
-	defer s.ingest.startFailures.clear(p)
-	wait := retry.Backoff{Base: 200 * time.Millisecond, Max: 10 * time.Second}
-	for {
-		chain, head, err := s.begin(ctx, p, genesis)
-		var cursor string
-		if err == nil && s.ingest.traits.Numbered {
-			cursor, err = cursorOf(ctx, s.opt.Raw, chain)
+// addHolds adds the reasons for which parts of the source are not read.
+func (st *Status) addHolds(snap *intake.Snapshot) {
+	for _, h := range snap.Holds {
+		why := cause{"blocked", h.Reason, h.Since}
+		if h.Passing {
+			why.state = "waiting"
 		}
-		if err == nil && s.opt.Started != nil {
-			err = s.opt.Started(ctx, chain, head.Next)
+		if h.Partition.Topic == "" {
+			st.Held, st.reads = h.Reason, 0
+		} else if h.Partition.Number >= 0 {
+			why.reason = h.Partition.String() + ": " + h.Reason
 		}
-		if err == nil {
-			s.ingest.genesis.Store(chain, head.Genesis)
-			if next, ok := s.ingest.accepted.Load(chain); ok && next == head.Next {
-				head.LeaderEpoch = -1
-			}
-			return sources.Start{Partition: chain, Next: head.Next, LeaderEpoch: head.LeaderEpoch, Stored: head.Next > head.Genesis, Cursor: cursor}, nil
-		}
-		if ctx.Err() == nil && s.ingest.startFailures.set(p, err) {
-			s.opt.Log.Error("reading a partition's start offset from raw failed; retrying", "partition", p.String(), "error", err)
-		}
-		if err := sleep(ctx, wait.Next(rand.Float64())); err != nil {
-			return sources.Start{}, err
-		}
+		st.hinder(why, snap.At)
 	}
-}
-
-// errEarlier ends the founding of a chain, because an earlier one goes on with its records.
-var errEarlier = errors.New("the partition is already stored under an earlier topic ID")
-
-// begin opens the chain of p for writing, and returns under which name raw has it.
-func (s *Intake) begin(ctx context.Context, p record.Partition, genesis func(context.Context) (int64, error)) (record.Partition, sinks.Head, error) {
-	if s.ingest.traits.Numbered {
-		return s.beginNumbered(ctx, p, genesis)
-	}
-	chain := p
-	s.opt.Raw.End(p)
-	head, err := s.ingest.begins.head(ctx, s.opt.Raw, p, func(ctx context.Context) (int64, error) {
-		if err := s.ingest.begins.take(ctx); err != nil {
-			return 0, err
-		}
-		earlier, ok, err := s.opt.Raw.Earlier(ctx, p)
-		<-s.ingest.begins
-		switch {
-		case err != nil:
-			return 0, err
-		case ok:
-			chain = earlier
-			return 0, errEarlier
-		}
-		return genesis(ctx)
-	})
-	if errors.Is(err, errEarlier) {
-		s.opt.Raw.End(chain)
-		head, err = s.ingest.begins.head(ctx, s.opt.Raw, chain, genesis)
-	}
-	return chain, head, err
-}
-
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// taskGroup tracks the goroutines of an Intake by name. wait returns when all have ended. If its
-// context ends first, it returns an error that names those still running.
-type taskGroup struct {
-	ctx     context.Context // the stream's context; its guard catches the panics of all goroutines
-	mu      sync.Mutex
-	running map[string]int
-	ended   chan struct{} // closed when running becomes empty; nil unless wait waits
-}
-
-// begin runs f in a goroutine.
-func (c *taskGroup) begin(what string, f func()) {
-	c.mu.Lock()
-	if c.running == nil {
-		c.running = map[string]int{}
-	}
-	c.running[what]++
-	c.mu.Unlock()
-	go func() {
-		defer c.end(what)
-		defer guard.Catch(c.ctx)
-		f()
-	}()
-}
-
-func (c *taskGroup) end(what string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.running[what]--; c.running[what] == 0 {
-		delete(c.running, what)
-	}
-	if len(c.running) == 0 && c.ended != nil {
-		close(c.ended)
-		c.ended = nil
-	}
-}
-
-// wait returns when no goroutine is left. If ctx ends first, it returns an error that names those
-// still running.
-func (c *taskGroup) wait(ctx context.Context) error {
-	c.mu.Lock()
-	if len(c.running) == 0 {
-		c.mu.Unlock()
-		return nil
-	}
-	if c.ended == nil {
-		c.ended = make(chan struct{})
-	}
-	ended := c.ended
-	c.mu.Unlock()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %s", guard.ErrHanging, c.list())
-	}
-}
-
-func (c *taskGroup) list() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return strings.Join(slices.Sorted(maps.Keys(c.running)), ", ")
 }

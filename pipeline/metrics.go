@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sources"
@@ -16,7 +17,7 @@ type Metrics struct {
 	Lanes    *lane.Metrics
 	Recovery *recovery.Metrics
 
-	loop                          *intakeMetrics
+	loop                          *intake.Metrics
 	sourceRepeats, sourceRefusals *prometheus.CounterVec
 	rawHeldBack, forgetOldest     *prometheus.GaugeVec
 }
@@ -24,7 +25,7 @@ type Metrics struct {
 // NewMetrics registers the counters.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	m := &Metrics{
-		Lanes: lane.NewMetrics(reg), Recovery: recovery.NewMetrics(reg), loop: newIntakeMetrics(reg),
+		Lanes: lane.NewMetrics(reg), Recovery: recovery.NewMetrics(reg), loop: intake.NewMetrics(reg),
 
 		sourceRepeats: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_repeats_total",
 			Help: "Redelivered messages and retried records that were acknowledged but not stored again."}, []string{"stream"}),
@@ -52,7 +53,7 @@ func (m *Metrics) Begin(stream string, sinks ...string) {
 }
 
 // ofLoop returns the counters of the ingest loop, or nil if m is nil.
-func (m *Metrics) ofLoop() *intakeMetrics {
+func (m *Metrics) ofLoop() *intake.Metrics {
 	if m == nil {
 		return nil
 	}

@@ -21,7 +21,7 @@ func (s *Stream) adopt(ctx context.Context, o *openStream) {
 	s.repeat(ctx, raw.HeartbeatEvery, raw.HeartbeatEvery, failed, func() error {
 		err := adopter.Round(ctx)
 		owned := o.raw.Owned()
-		o.intake.fillUnread(ctx, filled, owned)
+		o.intake.loop.FillUnread(ctx, filled, owned)
 		filled = owned
 		return err
 	})

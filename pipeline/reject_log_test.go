@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // D9: a process remembers what it has reported until the sink covers it, and stores it once until
@@ -59,5 +61,23 @@ func TestFaultD9ReportedIsForgotten(t *testing.T) {
 	remembers("<nil>")
 	if n := r.index.Counts()[rejects.Count{Sink: "db", Reason: sinks.ReasonSink}]; n != maxReported+4 {
 		t.Errorf("%d records are counted", n)
+	}
+}
+
+// If the duplicate log refuses one partition, the duplicates of the others still count as dropped.
+func TestOnlyLoggedDuplicatesCountAsDropped(t *testing.T) {
+	store, err := raw.Open(t.Context(), raw.Options{Bucket: storetest.NewFaultBucket(), Stream: "s", Codec: "null"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	owned, foreign := record.Partition{Topic: "a"}, record.Partition{Topic: "b"}
+	if _, err := store.Begin(t.Context(), owned, func(context.Context) (int64, error) { return 0, nil }); err != nil {
+		t.Fatal(err)
+	}
+	log := &rejectLog{duplicates: store.Duplicates()}
+	err = log.logDuplicates(t.Context(), raw.Duplicates{owned: {{Offset: 1}}, foreign: {{Offset: 2}}})
+	if !raw.Logged(owned, err) || raw.Logged(foreign, err) || log.dropped != 1 {
+		t.Errorf("%d duplicates count as dropped, want 1; error: %v", log.dropped, err)
 	}
 }

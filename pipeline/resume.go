@@ -111,7 +111,7 @@ func (s *Stream) skip(ctx context.Context, o *openStream, p record.Partition, he
 	}
 	reason := "operator: " + sources.Cause(held)
 	if r.SkipTo == head.Next {
-		o.intake.accept(ctx, p, head.Next)
+		o.intake.loop.Accept(ctx, p, head.Next)
 	} else if _, err := o.records().Skip(ctx, p, r.SkipTo, reason); err != nil {
 		return out, err
 	}

@@ -14,16 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// Gate is a sink whose coverage limits the positions that are committed to the source.
-type Gate interface {
-	// Durable returns the offset below which the sink has everything of p, or false if that is unknown.
-	Durable(p record.Partition) (int64, bool)
-	// Flush asks the sink to commit its rows of p now.
-	Flush(p record.Partition)
-	// Moved receives a value after Durable may have changed.
-	Moved() <-chan struct{}
-}
-
 // recordStore is where the intake puts records: raw, or the relay of a stream without raw.
 type recordStore interface {
 	sinks.Raw

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -23,7 +24,7 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 	deps := sources.Deps{
 		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load,
 		Alone: exclusive, FirstStart: s.firstStart(o.raw), Stream: name, Once: s.opt.Once,
-		Store: sourceStore{o.bucket, name + "/_source/"}, Recent: recentIn(o.raw),
+		Store: sourceStore{o.bucket, name + "/_source/"}, Recent: intake.Recent(o.raw),
 		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
 		Schema: func(ctx context.Context, avro string) (record.Header, error) {
 			h, err := schema.Embed(ctx, o.bucket, name, avro)

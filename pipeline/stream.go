@@ -1,20 +1,3 @@
-// Package pipeline moves the records of a stream from its source into raw, and from there into its
-// sinks. A batch passes these functions, in this order:
-//
-//	receive          takes a batch that the source has read
-//	admit            takes its bytes from the budget and puts it into the open segment of its partition
-//	writeSegment     stores the segment in raw
-//	segmentStored    acknowledges its batches, so that commit tells the source the new position
-//	checkDuplicates  asks which records repeat others, if the stream wants to know
-//	Lane.Offer       queues the batch for one sink; a lane without room reads it from raw later
-//	  addRows        adds its rows to the lane's open load
-//	  Reserve        assigns the load's offsets to one file, if the sink writes files
-//	  commit         makes the load durable in the sink
-//	  covered        notes which offsets the sink has
-//
-// The first five belong to the goroutine of ingest, which waits for everything in one select and
-// never for a sink. Each lane has goroutines of its own, in package lane, and reads from raw what it
-// has not taken from memory. In a cluster recovery lets all nodes fill what a lane is far behind with.
 package pipeline
 
 import (
@@ -472,5 +455,17 @@ func (s *Stream) applyShare() {
 	if s.open != nil {
 		s.open.intake.Budget(budget)
 		s.limitLanes()
+	}
+}
+
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 )
 
@@ -16,7 +17,7 @@ func (s *Stream) Tune(to *Config) bool {
 		return false
 	}
 	s.budget, s.sinks = int64(to.Budget), to.Sinks
-	s.open.intake.setFlush(to.flush(), s.budget)
+	s.open.intake.loop.SetFlush(intake.Flush(to.flush()), s.budget)
 	s.applyShare()
 	return true
 }

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"maps"
@@ -12,8 +12,8 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// intakeMetrics are the counters of the ingest loop, by stream. A nil *intakeMetrics counts nothing.
-type intakeMetrics struct {
+// Metrics are the counters of the ingest loop, by stream. A nil *Metrics counts nothing.
+type Metrics struct {
 	sourceRecords, sourceBytes, sourceGaps, sourceNotices *prometheus.CounterVec
 	sourcePosition, sourcePaused                          *prometheus.GaugeVec
 	rawRecords, rawBytes, rawFailures, rawFenced          *prometheus.CounterVec
@@ -24,8 +24,8 @@ type intakeMetrics struct {
 	dedupSeconds                                          *prometheus.HistogramVec
 }
 
-// newIntakeMetrics registers the counters.
-func newIntakeMetrics(reg prometheus.Registerer) *intakeMetrics {
+// NewMetrics registers the counters.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_" + name, Help: help}, append([]string{"stream"}, labels...))
 		reg.MustRegister(v)
@@ -41,7 +41,7 @@ func newIntakeMetrics(reg prometheus.Registerer) *intakeMetrics {
 		reg.MustRegister(v)
 		return v
 	}
-	return &intakeMetrics{
+	return &Metrics{
 		sourceRecords:  counter("source_records_total", "Records read from the source."),
 		sourceBytes:    counter("source_bytes_total", "In-memory size of the records read from the source."),
 		sourceGaps:     counter("source_gap_records_total", "Offsets that the source had deleted before they were read.", "topic", "partition", "reason"),
@@ -66,7 +66,7 @@ func newIntakeMetrics(reg prometheus.Registerer) *intakeMetrics {
 }
 
 // Begin creates the series of a stream with the value 0.
-func (m *intakeMetrics) Begin(stream string) {
+func (m *Metrics) Begin(stream string) {
 	for _, c := range []*prometheus.CounterVec{m.sourceRecords, m.sourceBytes, m.rawRecords, m.rawBytes, m.rawFailures, m.rawFenced} {
 		c.WithLabelValues(stream)
 	}
@@ -76,7 +76,7 @@ func (m *intakeMetrics) Begin(stream string) {
 }
 
 // beginDedup creates the series of a stream with dedup.
-func (m *intakeMetrics) beginDedup(stream string) {
+func (m *Metrics) beginDedup(stream string) {
 	if m == nil {
 		return
 	}
@@ -89,14 +89,14 @@ func (m *intakeMetrics) beginDedup(stream string) {
 }
 
 // checkedDuplicates records how long a batch waited for its duplicate check.
-func (m *intakeMetrics) checkedDuplicates(stream string, took time.Duration) {
+func (m *Metrics) checkedDuplicates(stream string, took time.Duration) {
 	if m != nil {
 		m.dedupSeconds.WithLabelValues(stream).Observe(took.Seconds())
 	}
 }
 
 // deduped adds the difference between the counts was and is to the metrics, and sets was to is.
-func (m *intakeMetrics) deduped(stream string, was *dedupCounts, is dedupCounts) {
+func (m *Metrics) deduped(stream string, was *DedupCounts, is DedupCounts) {
 	if m == nil {
 		return
 	}
@@ -112,26 +112,26 @@ func (m *intakeMetrics) deduped(stream string, was *dedupCounts, is dedupCounts)
 	was.Unavailable, was.Unkeyed = maps.Clone(is.Unavailable), maps.Clone(is.Unkeyed)
 }
 
-func (m *intakeMetrics) read(stream string, b *record.Batch) {
+func (m *Metrics) read(stream string, b *record.Batch) {
 	if m != nil {
 		m.sourceRecords.WithLabelValues(stream).Add(float64(len(b.Records)))
 		m.sourceBytes.WithLabelValues(stream).Add(float64(b.Bytes))
 	}
 }
 
-func (m *intakeMetrics) gap(stream string, b *record.Batch) {
+func (m *Metrics) gap(stream string, b *record.Batch) {
 	if m != nil {
 		m.sourceGaps.WithLabelValues(stream, b.Partition.Topic, strconv.Itoa(int(b.Partition.Number)), b.Gap).Add(float64(b.Next - b.First))
 	}
 }
 
-func (m *intakeMetrics) notice(stream, kind string) {
+func (m *Metrics) notice(stream, kind string) {
 	if m != nil {
 		m.sourceNotices.WithLabelValues(stream, kind).Inc()
 	}
 }
 
-func (m *intakeMetrics) paused(stream string, paused bool) {
+func (m *Metrics) paused(stream string, paused bool) {
 	switch {
 	case m == nil:
 	case paused:
@@ -141,13 +141,13 @@ func (m *intakeMetrics) paused(stream string, paused bool) {
 	}
 }
 
-func (m *intakeMetrics) waited(stream string, d time.Duration) {
+func (m *Metrics) waited(stream string, d time.Duration) {
 	if m != nil {
 		m.waitSeconds.WithLabelValues(stream).Observe(d.Seconds())
 	}
 }
 
-func (m *intakeMetrics) stored(stream string, bytes int64, took time.Duration, done []admitted) {
+func (m *Metrics) stored(stream string, bytes int64, took time.Duration, done []admitted) {
 	if m == nil {
 		return
 	}
@@ -160,26 +160,26 @@ func (m *intakeMetrics) stored(stream string, bytes int64, took time.Duration, d
 	m.rawSeconds.WithLabelValues(stream).Observe(took.Seconds())
 }
 
-func (m *intakeMetrics) gateFailed(stream string) {
+func (m *Metrics) gateFailed(stream string) {
 	if m != nil {
 		m.rawFailures.WithLabelValues(stream).Inc()
 	}
 }
 
-func (m *intakeMetrics) fenced(stream string) {
+func (m *Metrics) fenced(stream string) {
 	if m != nil {
 		m.rawFenced.WithLabelValues(stream).Inc()
 	}
 }
 
-func (m *intakeMetrics) position(stream string, pos sources.Position) {
+func (m *Metrics) position(stream string, pos sources.Position) {
 	if m != nil {
 		m.sourcePosition.WithLabelValues(stream, pos.Partition.Topic, strconv.Itoa(int(pos.Partition.Number))).Set(float64(pos.Next))
 	}
 }
 
 // forget removes the series of a partition that is no longer assigned.
-func (m *intakeMetrics) forget(stream string, p record.Partition) {
+func (m *Metrics) forget(stream string, p record.Partition) {
 	if m != nil {
 		m.sourcePosition.DeleteLabelValues(stream, p.Topic, strconv.Itoa(int(p.Number)))
 	}

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -12,12 +12,12 @@ import (
 // unknown is an offset or a count that is not known.
 const unknown = -1
 
-// snapshot is the state of the ingest loop at one moment. Offsets and counts are -1 if they are unknown.
-type snapshot struct {
+// Snapshot is the state of the ingest loop at one moment. Offsets and counts are -1 if they are unknown.
+type Snapshot struct {
 	At         time.Time
 	Topics     map[string]int   // partitions of each topic, whoever reads them; must not be changed
-	Partitions []partitionState // the assigned ones, in order
-	Holds      []hold           // in order, so that of the whole source is first
+	Partitions []PartitionState // the assigned ones, in order
+	Holds      []Hold           // in order, so that of the whole source is first
 	StartError string           // why raw does not return the start of some partition
 
 	Behind  int64         // offsets that the source has and raw has not
@@ -25,7 +25,7 @@ type snapshot struct {
 	CatchUp time.Duration // until Behind is 0; 0 if it does not get there at this rate
 
 	Offsets, Records, Gaps int64        // stored by this process
-	Dedup                  *dedupCounts // nil without deduplication
+	Dedup                  *DedupCounts // nil without deduplication
 
 	InFlight, Budget int64 // bytes
 	BudgetFull       bool  // batches wait for the budget
@@ -33,8 +33,8 @@ type snapshot struct {
 	Ended            bool  // the loop has ended
 }
 
-// partitionState is the state of an assigned partition.
-type partitionState struct {
+// PartitionState is the state of an assigned partition.
+type PartitionState struct {
 	Partition record.Partition
 	Raw       record.Span // what raw has
 	Read      int64       // end of the records that were read
@@ -47,16 +47,16 @@ type partitionState struct {
 	FailingSince time.Time
 }
 
-// hold says why a partition, a topic or the whole source is not read; see sources.Held.
-type hold struct {
+// Hold says why a partition, a topic or the whole source is not read; see sources.Held.
+type Hold struct {
 	Partition record.Partition
 	Reason    string
 	Passing   bool // it ends without an operator
 	Since     time.Time
 }
 
-// dedupCounts counts the records that the dedup stage has handled.
-type dedupCounts struct {
+// DedupCounts counts the records that the dedup stage has handled.
+type DedupCounts struct {
 	Checked, Duplicates, Dropped int64
 
 	Unavailable map[string]int64 // passed on without a check, by reason
@@ -64,9 +64,9 @@ type dedupCounts struct {
 	Waiting     int64            // bytes that are stored and not yet checked
 }
 
-// snapshot returns the state of the loop. ok is false if the loop does not answer before ctx ends.
-func (s *Intake) snapshot(ctx context.Context) (snap snapshot, ok bool) {
-	done := make(chan snapshot, 1)
+// Snapshot returns the state of the loop. ok is false if the loop does not answer before ctx ends.
+func (s *Intake) Snapshot(ctx context.Context) (snap Snapshot, ok bool) {
+	done := make(chan Snapshot, 1)
 	select {
 	case s.ask <- func(c *ingest) { done <- c.snapshot(time.Now()) }:
 		return <-done, true
@@ -79,8 +79,8 @@ func (s *Intake) snapshot(ctx context.Context) (snap snapshot, ok bool) {
 	}
 }
 
-func (c *ingest) snapshot(now time.Time) snapshot {
-	snap := snapshot{At: now, Topics: c.topics, StartError: c.startFailures.any(), Offsets: c.meter.Done, Records: c.records, Gaps: c.gaps, Dedup: c.dedup(),
+func (c *ingest) snapshot(now time.Time) Snapshot {
+	snap := Snapshot{At: now, Topics: c.topics, StartError: c.startFailures.any(), Offsets: c.meter.Done, Records: c.records, Gaps: c.gaps, Dedup: c.dedup(),
 		InFlight: c.budget.InFlight(), Budget: c.budget.Cap, BudgetFull: !c.waiting.empty(), Leaving: !c.leaving.IsZero()}
 	for _, id := range slices.SortedFunc(maps.Keys(c.parts), record.Partition.Compare) {
 		snap.Partitions = append(snap.Partitions, c.partition(c.parts[id]))
@@ -98,8 +98,8 @@ func (c *ingest) snapshot(now time.Time) snapshot {
 	return snap
 }
 
-func (c *ingest) partition(p *partition) partitionState {
-	st := partitionState{Partition: p.id, Raw: record.Span{From: p.head.Genesis, To: p.tracker.Position()}, Read: p.tracker.End(),
+func (c *ingest) partition(p *partition) PartitionState {
+	st := PartitionState{Partition: p.id, Raw: record.Span{From: p.head.Genesis, To: p.tracker.Position()}, Read: p.tracker.End(),
 		Committed: unknown, End: unknown, Lag: unknown, Held: c.held[p.id].Reason, WriteError: p.failed, FailingSince: p.since}
 	if last, ok := c.points.LastCommitted(p.id); ok {
 		st.Committed = last
@@ -115,7 +115,7 @@ func (c *ingest) partition(p *partition) partitionState {
 }
 
 // totalLag returns the sum of the partitions' lags, or unknown if one of them is unknown.
-func totalLag(partitions []partitionState) (n int64) {
+func totalLag(partitions []PartitionState) (n int64) {
 	for _, p := range partitions {
 		if p.Lag == unknown {
 			return unknown

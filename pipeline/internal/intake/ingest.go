@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"cmp"
@@ -18,18 +18,17 @@ import (
 // ingest is the state of an Intake between the source and the lanes. Only the goroutine of run
 // touches its fields, except those that are marked as safe for concurrent use.
 type ingest struct {
-	opt     IntakeOptions  // with the current Budget and Flush
-	traits  sources.Traits // of the source; never changes
-	tasks   *taskGroup
-	metrics *intakeMetrics
-	budget  byteBudget
-	points  *positions
-	parts   map[record.Partition]*partition
-	held    map[record.Partition]hold // also of topics and of the whole source, see sources.Held
-	ends    map[record.Partition]int64
-	stale   bool           // the source is not being read, so ends are out of date
-	topics  map[string]int // partitions of each topic, whoever reads them
-	meter   lane.Meter     // of what is stored, and of what the source gets
+	opt    Options        // with the current Budget and Flush
+	traits sources.Traits // of the source; never changes
+	tasks  *taskGroup
+	budget byteBudget
+	points *positions
+	parts  map[record.Partition]*partition
+	held   map[record.Partition]Hold // also of topics and of the whole source, see sources.Held
+	ends   map[record.Partition]int64
+	stale  bool           // the source is not being read, so ends are out of date
+	topics map[string]int // partitions of each topic, whoever reads them
+	meter  lane.Meter     // of what is stored, and of what the source gets
 
 	records int64 // stored by this process
 	gaps    int64 // likewise
@@ -62,10 +61,10 @@ type ingest struct {
 
 	stage         *dedupStage       // nil without deduplication
 	dedupOutcomes chan dedupOutcome // outcomes of checks and of writes to the duplicate log
-	counted       dedupCounts       // the counts that the metrics have
+	counted       DedupCounts       // the counts that the metrics have
 	logFailing    bool              // the last write to the duplicate log failed
 
-	configured IntakeOptions   // with the configured Budget and Flush
+	configured Options         // with the configured Budget and Flush
 	resized    <-chan struct{} // signals that newBudget has changed
 	newBudget  func() int64
 
@@ -75,11 +74,11 @@ type ingest struct {
 	accepted      sync.Map  // record.Partition → int64, where an operator goes on with a diverged log; safe for concurrent use
 }
 
-func newIngest(opt IntakeOptions, tasks *taskGroup) *ingest {
+func newIngest(opt Options, tasks *taskGroup) *ingest {
 	c := &ingest{
 		opt: opt, configured: opt, tasks: tasks, budget: byteBudget{Cap: opt.Budget},
-		points: newPositions(), metrics: opt.Metrics.ofLoop(),
-		parts: map[record.Partition]*partition{}, held: map[record.Partition]hold{}, ends: map[record.Partition]int64{},
+		points: newPositions(),
+		parts:  map[record.Partition]*partition{}, held: map[record.Partition]Hold{}, ends: map[record.Partition]int64{},
 		busy: map[record.Partition]bool{}, releasing: map[*partition]bool{}, waiting: newWaitingForBudget(),
 		events: make(chan sources.Event), handled: make(chan struct{}, 1), written: make(chan written), committed: make(chan committed, 1),
 		slots: make(chan struct{}, opt.Writers), gone: make(chan struct{}), begins: make(semaphore, max(begins, opt.Writers)),
@@ -256,7 +255,7 @@ func (c *ingest) hold(ev sources.Held, now time.Time) {
 		}
 		return
 	}
-	is := hold{Partition: ev.Partition, Reason: ev.Reason, Passing: ev.Passing, Since: now}
+	is := Hold{Partition: ev.Partition, Reason: ev.Reason, Passing: ev.Passing, Since: now}
 	if held {
 		is.Since = was.Since
 	}
@@ -277,7 +276,7 @@ func (c *ingest) notice(ev sources.Notice) {
 		log = log.With("partition", ev.Partition.String())
 	}
 	log.Warn(ev.Text, "event", ev.Kind)
-	c.metrics.notice(c.opt.Stream, ev.Kind)
+	c.opt.Metrics.notice(c.opt.Stream, ev.Kind)
 }
 
 // step starts everything that is due.

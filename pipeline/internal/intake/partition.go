@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"fmt"
@@ -186,7 +186,7 @@ func newAckTracker(position int64) *ackTracker { return &ackTracker{position: po
 // offsets between would be skipped.
 func (t *ackTracker) Begin(s record.Span, now time.Time) *batchAck {
 	if s.From != t.End() || s.Empty() {
-		panic(fmt.Sprintf("pipeline: batch %v does not follow %d", s, t.End()))
+		panic(fmt.Sprintf("intake: batch %v does not follow %d", s, t.End()))
 	}
 	a := &batchAck{Span: s, Since: now, parts: 1, owner: t}
 	t.open = append(t.open, a)
@@ -257,7 +257,7 @@ type batchAck struct {
 // Split adds n parts to those that must resolve the ack.
 func (a *batchAck) Split(n int) {
 	if a.parts == 0 {
-		panic(fmt.Sprintf("pipeline: ack %v is split after it was resolved", a.Span))
+		panic(fmt.Sprintf("intake: ack %v is split after it was resolved", a.Span))
 	}
 	a.parts += n
 }
@@ -265,7 +265,7 @@ func (a *batchAck) Split(n int) {
 // Resolve records the outcome of one part. It never blocks.
 func (a *batchAck) Resolve(st ackStatus) {
 	if a.parts == 0 {
-		panic(fmt.Sprintf("pipeline: ack %v is resolved twice", a.Span))
+		panic(fmt.Sprintf("intake: ack %v is resolved twice", a.Span))
 	}
 	a.parts--
 	a.worst = max(a.worst, st)

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -50,7 +50,7 @@ func (r *slowRaw) add(n int) {
 func TestChainsBeginInTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		raw := new(slowRaw)
-		s := NewIntake(IntakeOptions{Stream: "s", Raw: raw})
+		s := New(Options{Stream: "s", Raw: raw})
 		ctx, cancel := context.WithCancel(t.Context())
 		var stuck, rest sync.WaitGroup
 		for n := range int32(200) {

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"container/heap"
@@ -105,7 +105,7 @@ func (c *ingest) segmentStored(p *partition, w written) {
 	p.head = w.stored.Head
 	done := p.stored(p.head.Next)
 	if w.stored.Ours {
-		c.metrics.stored(c.opt.Stream, w.stored.Bytes, w.took, done)
+		c.opt.Metrics.stored(c.opt.Stream, w.stored.Bytes, w.took, done)
 	}
 	for _, a := range done {
 		if w.stored.Ours {
@@ -143,7 +143,7 @@ func (c *ingest) reportGap(p *partition, b *record.Batch) {
 			log = log.With("records", b.Next-b.First)
 		}
 		log.Error("records lost: the source reported a gap", "reason", b.Gap)
-		c.metrics.gap(c.opt.Stream, b)
+		c.opt.Metrics.gap(c.opt.Stream, b)
 	}
 }
 
@@ -164,7 +164,7 @@ func (c *ingest) segmentFailed(p *partition, err error, now time.Time) {
 		p.since = now
 		c.opt.Log.Error("write to raw failed; retrying. Offsets are committed only after it succeeds", "partition", p.id.String(), "error", err)
 	}
-	c.metrics.gateFailed(c.opt.Stream)
+	c.opt.Metrics.gateFailed(c.opt.Stream)
 	p.unstored(objstore.Describe(err), now.Add(p.backoff.Next(jitter())))
 }
 
@@ -172,7 +172,7 @@ func (c *ingest) segmentFailed(p *partition, err error, now time.Time) {
 // reads them itself. Unless the partition is being revoked already, this one leaves the group and
 // joins it again, to learn what it should read.
 func (c *ingest) segmentLost(p *partition) {
-	c.metrics.fenced(c.opt.Stream)
+	c.opt.Metrics.fenced(c.opt.Stream)
 	for _, a := range p.abandon() {
 		c.finish(a, ackFailed)
 	}
@@ -301,7 +301,7 @@ func (c *ingest) notePosition(pos sources.Position, taken bool) (news bool) {
 	news = !taken && !p.refused
 	p.refused = !taken
 	if taken {
-		c.metrics.position(c.opt.Stream, pos)
+		c.opt.Metrics.position(c.opt.Stream, pos)
 	}
 	c.releaseSettled(p)
 	return news

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -25,7 +25,7 @@ func TestGateAsksRawAnew(t *testing.T) {
 		return s
 	}
 	ours, others := writer(), writer()
-	s := NewIntake(IntakeOptions{Stream: "s", Raw: ours})
+	s := New(Options{Stream: "s", Raw: ours})
 	if start, err := s.startOf(t.Context(), p, zero); err != nil || start.Next != 0 {
 		t.Fatal(start, err)
 	}

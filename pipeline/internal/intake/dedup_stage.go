@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"slices"
@@ -43,7 +43,7 @@ type dedupStage struct {
 	asked    int           // groups so far
 	ready    []*staged     // may leave
 	bytes    int64
-	counts   dedupCounts
+	counts   DedupCounts
 
 	postponed time.Time // when to look again whether checks may start; zero if they may
 }
@@ -101,7 +101,7 @@ const (
 func newDedupStage(drop bool, patience time.Duration) *dedupStage {
 	return &dedupStage{drop: drop, patience: patience, lines: map[record.Partition][]*staged{}, asking: dedupQueue{slots: groups}, noting: dedupQueue{slots: groups},
 		circuit: retry.Circuit{First: firstPause, Longest: longestPause},
-		counts:  dedupCounts{Unavailable: map[string]int64{}, Unkeyed: map[string]int64{}}}
+		counts:  DedupCounts{Unavailable: map[string]int64{}, Unkeyed: map[string]int64{}}}
 }
 
 // put adds a stored batch. A batch without records needs no check, and only keeps its place.

@@ -1,10 +1,17 @@
-package pipeline
+package intake
 
 import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 )
+
+// Gate is a sink whose coverage limits the positions that are committed to the source; see pipeline.Gate.
+type Gate interface {
+	Durable(p record.Partition) (int64, bool)
+	Flush(p record.Partition)
+	Moved() <-chan struct{}
+}
 
 // gated limits a position to what the gate has made durable. It returns false if that is nothing new.
 func (c *ingest) gated(p record.Partition, position int64) (int64, bool) {

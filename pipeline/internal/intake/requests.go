@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -22,8 +22,8 @@ func (s *Intake) call(ctx context.Context, f func(*ingest)) bool {
 	return false
 }
 
-// setFlush changes when commits to raw are made. The sizes are those for a budget of so many bytes.
-func (s *Intake) setFlush(f Flush, budget int64) {
+// SetFlush changes when commits to raw are made. The sizes are those for a budget of so many bytes.
+func (s *Intake) SetFlush(f Flush, budget int64) {
 	select {
 	case s.ask <- func(c *ingest) {
 		c.configured.Flush, c.configured.Budget = f, budget
@@ -69,9 +69,9 @@ func (s *Intake) Trim(ctx context.Context, p record.Partition, first int64) {
 	})
 }
 
-// accept makes the next assignment of p continue at next, whatever the log had there before. The
+// Accept makes the next assignment of p continue at next, whatever the log had there before. The
 // leader epoch in raw is not passed on, so the source does not compare the log by it.
-func (s *Intake) accept(ctx context.Context, p record.Partition, next int64) {
+func (s *Intake) Accept(ctx context.Context, p record.Partition, next int64) {
 	s.call(ctx, func(c *ingest) { // so that the status does not show the hold and the end of before
 		c.accepted.Store(p, next)
 		delete(c.held, p)
@@ -79,9 +79,9 @@ func (s *Intake) accept(ctx context.Context, p record.Partition, next int64) {
 	})
 }
 
-// fillUnread makes the lanes fill the partitions that the node owns and does not read, and stops that
+// FillUnread makes the lanes fill the partitions that the node owns and does not read, and stops that
 // for those that it owned before and has lost.
-func (s *Intake) fillUnread(ctx context.Context, before, owned map[record.Partition]record.Span) {
+func (s *Intake) FillUnread(ctx context.Context, before, owned map[record.Partition]record.Span) {
 	s.call(ctx, func(c *ingest) { c.fillUnread(before, owned) })
 }
 

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -222,10 +222,9 @@ func TestStageDropsWhatWasLoggedOfAFailedWrite(t *testing.T) {
 	for step := range strings.FieldsSeq("a5 b5 ask 1:a0.1,b0.2 note") {
 		m.step(t, step)
 	}
-	log := &rejectLog{duplicates: store.Duplicates()}
-	m.noted(m.groups[0], log.logDuplicates(t.Context(), raw.Duplicates{a: {{Offset: 1}}, b: {{Offset: 2}}}), m.now)
+	m.noted(m.groups[0], store.Duplicates().Append(t.Context(), raw.Duplicates{a: {{Offset: 1}}, b: {{Offset: 2}}}), m.now)
 	m.leaves()
-	if got, want := fmt.Sprint(m.log[2:], log.dropped, m.counts.Unavailable), "[a0-1 b0] 1 map[duplicate_log:1]"; got != want {
+	if got, want := fmt.Sprint(m.log[2:], m.counts.Dropped, m.counts.Unavailable), "[a0-1 b0] 1 map[duplicate_log:1]"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
@@ -403,7 +402,7 @@ func TestStageIsNotThere(t *testing.T) {
 	if _, ok := s.wake(); ok || !s.empty() || s.holding() != 0 {
 		t.Error("a stage that is not there has something")
 	}
-	if c := newIngest(IntakeOptions{}, new(taskGroup)); c.dedup() != nil {
+	if c := newIngest(Options{}, new(taskGroup)); c.dedup() != nil {
 		t.Error("it is counted")
 	}
 }

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -7,14 +7,14 @@ import (
 	"github.com/stream-arrow/twgd/internal/flow"
 )
 
-// sample returns the measurements that flow control needs. ok is false if the loop or ctx has ended.
-func (s *Intake) sample(ctx context.Context) (sample flow.Sample, ok bool) {
+// Sample returns the measurements that flow control needs. ok is false if the loop or ctx has ended.
+func (s *Intake) Sample(ctx context.Context) (sample flow.Sample, ok bool) {
 	ok = s.call(ctx, func(c *ingest) { sample = c.sample(time.Now()) })
 	return sample, ok
 }
 
-// throttle keeps the source paused until it is called with false.
-func (s *Intake) throttle(ctx context.Context, pause bool) {
+// Throttle keeps the source paused until it is called with false.
+func (s *Intake) Throttle(ctx context.Context, pause bool) {
 	s.call(ctx, func(c *ingest) { c.throttle(pause, time.Now()) })
 }
 
@@ -53,7 +53,7 @@ func (c *ingest) throttle(pause bool, now time.Time) {
 	if !c.waiting.paused {
 		c.waiting.paused, c.waiting.since = true, now
 		c.opt.Source.Pause()
-		c.metrics.paused(c.opt.Stream, true)
+		c.opt.Metrics.paused(c.opt.Stream, true)
 	}
 	for _, p := range c.parts {
 		if len(p.open) > 0 {

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"fmt"
@@ -89,7 +89,7 @@ func (c *ingest) fresh(b *record.Batch) *record.Batch {
 // admit adds a batch to its partition's open segment. The budget already counts the batch's bytes.
 func (c *ingest) admit(b *record.Batch, now time.Time) {
 	p := c.parts[b.Partition]
-	c.metrics.read(c.opt.Stream, b)
+	c.opt.Metrics.read(c.opt.Stream, b)
 	limit := c.opt.Flush
 	if c.traits.Numbered { // only the whole batch has a cursor
 		limit = Flush{}
@@ -108,7 +108,7 @@ func (c *ingest) wait(b *record.Batch, now time.Time) {
 	}
 	c.waiting.paused, c.waiting.since = true, now
 	c.opt.Source.Pause()
-	c.metrics.paused(c.opt.Stream, true)
+	c.opt.Metrics.paused(c.opt.Stream, true)
 }
 
 // admitWaiting admits queued batches while the budget has room, and resumes the source when the
@@ -128,8 +128,8 @@ func (c *ingest) admitWaiting(now time.Time) {
 	}
 	if c.waiting.paused && !c.waiting.throttled && c.waiting.empty() && c.leaving.IsZero() {
 		c.waiting.paused = false
-		c.metrics.waited(c.opt.Stream, now.Sub(c.waiting.since))
-		c.metrics.paused(c.opt.Stream, false)
+		c.opt.Metrics.waited(c.opt.Stream, now.Sub(c.waiting.since))
+		c.opt.Metrics.paused(c.opt.Stream, false)
 		c.opt.Source.Resume()
 	}
 }
@@ -258,7 +258,7 @@ func (c *ingest) drop(p *partition) {
 	c.plan(p)
 	c.endChain(p)
 	c.left(p.id)
-	c.metrics.forget(c.opt.Stream, p.id)
+	c.opt.Metrics.forget(c.opt.Stream, p.id)
 	for _, released := range p.released {
 		released()
 	}
@@ -299,7 +299,7 @@ type byteBudget struct {
 // TryTake takes n bytes, or nothing if there is no room. Taking 0 bytes always succeeds.
 func (b *byteBudget) TryTake(n int64) bool {
 	if n < 0 {
-		panic(fmt.Sprintf("pipeline: %d bytes are taken", n))
+		panic(fmt.Sprintf("intake: %d bytes are taken", n))
 	}
 	if n > 0 && b.inFlight > 0 && roomFor(n) > b.Cap-b.Ahead-b.inFlight {
 		return false
@@ -324,7 +324,7 @@ func roomFor(n int64) int64 {
 // because that is a bug.
 func (b *byteBudget) Give(n int64) {
 	if n < 0 || n > b.inFlight {
-		panic(fmt.Sprintf("pipeline: %d bytes are returned, %d were taken", n, b.inFlight))
+		panic(fmt.Sprintf("intake: %d bytes are returned, %d were taken", n, b.inFlight))
 	}
 	b.inFlight -= n
 }

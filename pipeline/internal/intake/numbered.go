@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -73,8 +73,8 @@ func cursorOf(ctx context.Context, raw sinks.Raw, p record.Partition) (cursor st
 	return cursor, err
 }
 
-// recentIn implements sources.Deps.Recent.
-func recentIn(raw sinks.Raw) func(context.Context, record.Partition, int64, func(*record.Record)) error {
+// Recent implements sources.Deps.Recent.
+func Recent(raw sinks.Raw) func(context.Context, record.Partition, int64, func(*record.Record)) error {
 	return func(ctx context.Context, p record.Partition, n int64, f func(*record.Record)) error {
 		return readTail(ctx, raw, p, n, func(b *record.Batch) error {
 			for i := range b.Records {

@@ -1,4 +1,4 @@
-package pipeline
+package intake
 
 import (
 	"context"
@@ -11,29 +11,16 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// DuplicateCheck finds records whose content was seen before. It runs after raw has stored them and
-// before lanes get them. If it fails, the records pass.
+// DuplicateCheck configures the dedup stage. Its fields are those of pipeline.DuplicateCheck, which
+// documents them.
 type DuplicateCheck struct {
 	Checker interface {
-		// Check finds the duplicates in batches. After an error nothing is known of any record. It
-		// must be safe for concurrent use, and limit its own time.
 		Check(ctx context.Context, batches []dedup.Batch) (dedup.Verdict, error)
 	}
-	Drop bool // do not offer duplicates to the lanes; otherwise they are only counted
-
-	// Patience is how long a check may take while the batches that wait for one hold more than a
-	// quarter of the budget. 0 means 250 ms.
+	Drop     bool
 	Patience time.Duration
-
-	// Starting reports whether the dedup set is about to become available, as during a restore. It
-	// must stop doing so within a bounded time. Until then checks are postponed, unless the waiting
-	// batches hold more than a quarter of the budget. It may be nil.
 	Starting func() bool
-
-	// Log stores the duplicates that will be dropped. They are durable when it returns nil. It is
-	// called only if Drop is set, and in the order of each partition's offsets. Calls overlap only if
-	// the earlier one has exceeded its time limit.
-	Log func(ctx context.Context, dropped raw.Duplicates) error
+	Log      func(ctx context.Context, dropped raw.Duplicates) error
 }
 
 // dedupOutcome is the outcome of a check, or of a write to the duplicate log.
@@ -152,7 +139,7 @@ func (c *ingest) offerChecked(now time.Time) {
 		for _, l := range c.receivers {
 			l.Offer(b.offered)
 		}
-		c.metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
+		c.opt.Metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
 		c.budget.Give(b.taken)
 	}
 	for _, b := range all {
@@ -160,7 +147,7 @@ func (c *ingest) offerChecked(now time.Time) {
 		b.offered.Batch.Release()
 	}
 	if len(all) > 0 {
-		c.metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
+		c.opt.Metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
 	}
 }
 
@@ -183,7 +170,7 @@ func (c *ingest) offerAll() {
 }
 
 // dedup returns the stage's counts, or nil without dedup.
-func (c *ingest) dedup() *dedupCounts {
+func (c *ingest) dedup() *DedupCounts {
 	if c.stage == nil {
 		return nil
 	}
