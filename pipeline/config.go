@@ -3,13 +3,15 @@ package pipeline
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -215,103 +217,85 @@ func deadline(roll time.Duration) config.Duration {
 	return config.Duration(time.Minute)
 }
 
-// Check finds mistakes that involve several keys. clustered says that there is a cluster, which
-// dedup needs.
-func (s *Config) Check(d *config.File, path string, clustered bool) {
-	if s.Source.Options != nil {
-		s.Source.Options.Check(d.Report(path + ".source." + s.Source.Kind))
-	}
-	for j := range s.Sinks {
-		s.Sinks[j].check(d, fmt.Sprintf("%s.sinks[%d]", path, j))
-	}
-	if q := s.Quarantine; q.Options != nil {
-		q.Options.Check(d.Report(path + ".quarantine." + q.Kind))
-	}
-	s.checkRetention(d, path+".raw.retain_at_most")
-	s.checkDurability(d, path)
-	s.checkTyped(d, path)
-	s.checkTables(d, path)
-	s.checkDedup(d, path, clustered)
-	s.checkLatest(d, path)
+// StateConfig configures a stream without raw.
+type StateConfig struct {
+	To     config.Location `yaml:"to" required:"set the location of the stream's state" example:"file:///var/lib/twgd/state" doc:"A directory or a bucket, as in raw.to. It holds first offsets, schemas and the reject log, but no records."`
+	Shared bool            `yaml:"shared" default:"false" doc:"Set to true if every node mounts this directory."`
 }
 
-// checkRetention refuses to delete records that a sink would still get in time.
-func (s *Config) checkRetention(d *config.File, path string) {
-	most := s.Raw.RetainAtMost
-	if most == 0 {
-		return
+// Sole reports whether the stream has no raw store, so that its only sink gates the source.
+func (s *Config) Sole() bool { return s.State.To != "" }
+
+// storeKey returns the key that has the location of the stream's own store.
+func (s *Config) storeKey() string {
+	if s.Sole() {
+		return "state"
 	}
-	if most < s.Raw.Retain {
-		d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("must be at least raw.retain (%s)", s.Raw.Retain)})
-	}
-	for _, k := range s.Sinks {
-		if most <= k.Deadline {
-			d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("raw would delete records before sink %s reaches its deadline (%s)", k.Name, k.Deadline)})
-		}
-	}
+	return "raw"
 }
 
-func (k *SinkConfig) check(d *config.File, path string) {
-	if k.Options == nil {
-		return
+// origin says where a rejected record remains in full.
+func (s *Config) origin() string {
+	if s.Sole() {
+		return "the source until its retention deletes them"
 	}
-	k.Options.Check(d.Report(path + "." + k.Kind))
-	if age := k.Options.RollAge(); age > 0 && time.Duration(k.Deadline) <= 2*age {
-		text := fmt.Sprintf("deadline must be more than twice roll.age (%s), so that files are stored in time", config.Duration(age))
-		d.Problem(path+".deadline", config.Problem{Text: text, Found: d.Shown(path+".deadline", k.Deadline.String())})
-	}
+	return "raw"
 }
 
-// checkTyped refuses sinks with a column for each field if nothing says what the values are.
-func (s *Config) checkTyped(d *config.File, path string) {
-	for j, k := range s.Sinks {
-		if k.Options == nil || !k.Options.Typed() || s.Decode.Value.Given() || d.Noted(path+".decode.value") {
-			continue
-		}
-		d.Problem(fmt.Sprintf("%s.sinks[%d].%s", path, j, k.Kind), config.Problem{
-			Text:    "rows: typed requires decode.value in the stream",
-			Allowed: "decode: {value: {registry: NAME}}, {value: {format: json}} or {value: {format: avro, schema: file:///…}}"})
-	}
+// perRecord reports whether each record is acknowledged as soon as it is durable.
+func (s *Config) perRecord() bool { return s.Ack == "record" }
+
+// Definitions returns the stream's derived tables and their functions.
+func (s *Config) Definitions() tables.Definitions {
+	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Misfits: s.TableMisfits}
 }
 
-func (s *Config) checkDedup(d *config.File, path string, clustered bool) {
-	x := s.Dedup
-	if x.Mode == "drop" && !s.Contract.Unique && !d.Noted(path+".contract") && !d.Noted(path+".contract.unique") {
-		d.Problem(path+".dedup.mode", config.Problem{Found: config.Quote(x.Mode), Text: "drop is safe only if distinct events never have equal content: " +
-			"confirm with contract.unique: true, or start with mode: measure, which only counts"})
+// TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.
+func (s *Config) TableOf(k *SinkConfig) string {
+	if k.From == s.Name {
+		return ""
 	}
-	if x.Mode == "drop" && !clustered {
-		d.Problem(path+".dedup.mode", config.Problem{Found: config.Quote(x.Mode), Text: "dedup requires a cluster; set cluster.size to 1 for a single node"})
-	}
-	if x.Active() && x.Timeout > x.Window/2 && !d.Noted(path+".dedup.window") && !d.Noted(path+".dedup.timeout") {
-		d.Problem(path+".dedup.timeout", config.Problem{Found: d.Shown(path+".dedup.timeout", x.Timeout.String()),
-			Text: fmt.Sprintf("must be at most half of window (%s), so that claims do not expire during retries", x.Window)})
-	}
-	x.checkFields(d, path+".dedup")
+	return k.From
 }
 
-func (x DedupConfig) checkFields(d *config.File, path string) {
-	switch {
-	case x.On == "fields" && len(x.Fields) == 0:
-		d.Problem(path+".fields", config.Problem{Text: "on: fields needs the fields to compare, such as [order_id]"})
-	case x.On == "value" && len(x.Fields) > 0:
-		d.Problem(path+".on", config.Problem{Found: config.Quote(x.On), Text: "fields has no effect without on: fields"})
+// traitsOf returns the traits of a valid sink's table.
+func (s *Config) traitsOf(k *SinkConfig) (t tables.Traits) {
+	if table := s.TableOf(k); table != "" {
+		t, _ = s.Definitions().TraitsOf(table) // Check has reported any error
 	}
-	for i, f := range x.Fields {
-		for j, g := range x.Fields[:i] {
-			checkPair(d, fmt.Sprintf("%s.fields[%d]", path, i), f, fmt.Sprintf("%s.fields[%d]", path, j), g)
-		}
-	}
+	return t
 }
 
-// checkPair finds two fields that cannot both be compared: equal ones, and one that contains the
-// other.
-func checkPair(d *config.File, at, f, first, g string) {
-	line := d.Line(first)
-	switch {
-	case f == g:
-		d.Problem(at, config.Problem{Text: fmt.Sprintf("duplicate field; already listed as %s on line %d", first, line)})
-	case strings.HasPrefix(f, g+"."), strings.HasPrefix(g, f+"."):
-		d.Problem(at, config.Problem{Found: config.Quote(f), Text: fmt.Sprintf("overlaps %s on line %d; a compared field cannot be an object", first, line)})
+// forwardNames returns the key of the sink that the quarantine forwards to, if there is one.
+func (q *QuarantineConfig) forwardNames() []string {
+	if q.Options == nil {
+		return nil
 	}
+	return []string{"quarantine." + q.Kind}
+}
+
+// gather is how long a commit waits for those that began with it: little beside the time of a request.
+const gather = 10 * time.Millisecond
+
+// RawOptions returns the options with which the stream's raw store is written.
+func (s *Config) RawOptions(bucket objstore.Bucket) raw.Options {
+	return raw.Options{Bucket: bucket, Stream: s.Name, Codec: s.Raw.Compression, Shared: s.Raw.Shared,
+		Gather: gather, Fold: time.Duration(s.Raw.Fold), Roll: s.Raw.rollBytes(), RollAge: s.Raw.rollAge()}
+}
+
+// flush returns when a commit to raw is made.
+func (c *Config) flush() Flush {
+	f := c.Raw.Flush
+	if c.Sole() { // the lane gathers the rows
+		return Flush{Bytes: 1 << 20, Records: f.Records}
+	}
+	if c.perRecord() { // records that arrive during a commit share the next one
+		f.Age = 0
+	}
+	return Flush{Bytes: int64(f.Bytes), Records: f.Records, Age: time.Duration(f.Age)}
+}
+
+// limits returns those of the sink's lane.
+func (c *SinkConfig) limits() lane.Limits {
+	return lane.Limits{Roll: c.Options.CommitAt(), Queue: int64(c.Queue), MaxRecord: int64(c.MaxRecord), Deadline: time.Duration(c.Deadline)}
 }

@@ -1,9 +1,15 @@
 package pipeline
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -125,4 +131,201 @@ func placeOf(target string) string {
 		return l.Place()
 	}
 	return target
+}
+
+// Check finds mistakes that involve several keys. clustered says that there is a cluster, which
+// dedup needs.
+func (s *Config) Check(d *config.File, path string, clustered bool) {
+	if s.Source.Options != nil {
+		s.Source.Options.Check(d.Report(path + ".source." + s.Source.Kind))
+	}
+	for j := range s.Sinks {
+		s.Sinks[j].check(d, fmt.Sprintf("%s.sinks[%d]", path, j))
+	}
+	if q := s.Quarantine; q.Options != nil {
+		q.Options.Check(d.Report(path + ".quarantine." + q.Kind))
+	}
+	s.checkRetention(d, path+".raw.retain_at_most")
+	s.checkDurability(d, path)
+	s.checkTyped(d, path)
+	s.checkTables(d, path)
+	s.checkDedup(d, path, clustered)
+	s.checkLatest(d, path)
+}
+
+// checkRetention refuses to delete records that a sink would still get in time.
+func (s *Config) checkRetention(d *config.File, path string) {
+	most := s.Raw.RetainAtMost
+	if most == 0 {
+		return
+	}
+	if most < s.Raw.Retain {
+		d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("must be at least raw.retain (%s)", s.Raw.Retain)})
+	}
+	for _, k := range s.Sinks {
+		if most <= k.Deadline {
+			d.Problem(path, config.Problem{Found: most.String(), Text: fmt.Sprintf("raw would delete records before sink %s reaches its deadline (%s)", k.Name, k.Deadline)})
+		}
+	}
+}
+
+func (k *SinkConfig) check(d *config.File, path string) {
+	if k.Options == nil {
+		return
+	}
+	k.Options.Check(d.Report(path + "." + k.Kind))
+	if age := k.Options.RollAge(); age > 0 && time.Duration(k.Deadline) <= 2*age {
+		text := fmt.Sprintf("deadline must be more than twice roll.age (%s), so that files are stored in time", config.Duration(age))
+		d.Problem(path+".deadline", config.Problem{Text: text, Found: d.Shown(path+".deadline", k.Deadline.String())})
+	}
+}
+
+// checkTyped refuses sinks with a column for each field if nothing says what the values are.
+func (s *Config) checkTyped(d *config.File, path string) {
+	for j, k := range s.Sinks {
+		if k.Options == nil || !k.Options.Typed() || s.Decode.Value.Given() || d.Noted(path+".decode.value") {
+			continue
+		}
+		d.Problem(fmt.Sprintf("%s.sinks[%d].%s", path, j, k.Kind), config.Problem{
+			Text:    "rows: typed requires decode.value in the stream",
+			Allowed: "decode: {value: {registry: NAME}}, {value: {format: json}} or {value: {format: avro, schema: file:///…}}"})
+	}
+}
+
+func (s *Config) checkDedup(d *config.File, path string, clustered bool) {
+	x := s.Dedup
+	if x.Mode == "drop" && !s.Contract.Unique && !d.Noted(path+".contract") && !d.Noted(path+".contract.unique") {
+		d.Problem(path+".dedup.mode", config.Problem{Found: config.Quote(x.Mode), Text: "drop is safe only if distinct events never have equal content: " +
+			"confirm with contract.unique: true, or start with mode: measure, which only counts"})
+	}
+	if x.Mode == "drop" && !clustered {
+		d.Problem(path+".dedup.mode", config.Problem{Found: config.Quote(x.Mode), Text: "dedup requires a cluster; set cluster.size to 1 for a single node"})
+	}
+	if x.Active() && x.Timeout > x.Window/2 && !d.Noted(path+".dedup.window") && !d.Noted(path+".dedup.timeout") {
+		d.Problem(path+".dedup.timeout", config.Problem{Found: d.Shown(path+".dedup.timeout", x.Timeout.String()),
+			Text: fmt.Sprintf("must be at most half of window (%s), so that claims do not expire during retries", x.Window)})
+	}
+	x.checkFields(d, path+".dedup")
+}
+
+func (x DedupConfig) checkFields(d *config.File, path string) {
+	switch {
+	case x.On == "fields" && len(x.Fields) == 0:
+		d.Problem(path+".fields", config.Problem{Text: "on: fields needs the fields to compare, such as [order_id]"})
+	case x.On == "value" && len(x.Fields) > 0:
+		d.Problem(path+".on", config.Problem{Found: config.Quote(x.On), Text: "fields has no effect without on: fields"})
+	}
+	for i, f := range x.Fields {
+		for j, g := range x.Fields[:i] {
+			checkPair(d, fmt.Sprintf("%s.fields[%d]", path, i), f, fmt.Sprintf("%s.fields[%d]", path, j), g)
+		}
+	}
+}
+
+// checkPair finds two fields that cannot both be compared: equal ones, and one that contains the
+// other.
+func checkPair(d *config.File, at, f, first, g string) {
+	line := d.Line(first)
+	switch {
+	case f == g:
+		d.Problem(at, config.Problem{Text: fmt.Sprintf("duplicate field; already listed as %s on line %d", first, line)})
+	case strings.HasPrefix(f, g+"."), strings.HasPrefix(g, f+"."):
+		d.Problem(at, config.Problem{Found: config.Quote(f), Text: fmt.Sprintf("overlaps %s on line %d; a compared field cannot be an object", first, line)})
+	}
+}
+
+// checkLatest refuses the settings of a stream that contradict a sink which keeps the latest record of each key.
+func (s *Config) checkLatest(d *config.File, path string) {
+	for i, k := range s.Sinks {
+		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
+				Text: "value needs deletes: ignore, because a tombstone has no value; only with unwrap: debezium does a delete have the row"})
+		}
+	}
+	for _, k := range s.Sinks {
+		if s.Dedup.Mode == "drop" && sinks.KeepsLatest(k.Options) {
+			d.Problem(path+".dedup.mode", config.Problem{Found: config.Quote(s.Dedup.Mode), Text: fmt.Sprintf(
+				"sink %s has keep: latest, and of the values A, B, A dropping would leave B; use mode: measure or none", k.Name)})
+			return
+		}
+	}
+}
+
+// checkDurability refuses combinations in which an acknowledged record could be lost.
+func (s *Config) checkDurability(d *config.File, path string) {
+	problem := func(key, text string) { d.Problem(path+"."+key, config.Problem{Text: text}) }
+	if d.Given(path+".raw.durable") && !s.Raw.Durable {
+		problem("raw.durable", "raw must be durable, because offsets are committed once it has the records; only a sink that raw can refill may set durable: false")
+	}
+	if s.perRecord() && d.Given(path+".raw.flush.age") {
+		problem("raw.flush.age", "has no effect with ack: record, which stores records without waiting; remove one of the two")
+	}
+	if s.Sole() {
+		s.checkSole(problem)
+	}
+}
+
+func (s *Config) checkSole(problem func(key, text string)) {
+	const useRaw = "; use raw instead of state"
+	if n := len(s.Sinks); n != 1 {
+		problem("sinks", fmt.Sprintf("a stream without raw needs exactly one sink, whose commits gate the source, and has %d%s", n, useRaw))
+	} else if s.Sinks[0].relaxed {
+		problem("sinks[0].durable", "the only sink of a stream without raw must be durable, because offsets are committed once it has the rows")
+	}
+	if _, ok := s.Source.Options.(sources.Rereadable); !ok && s.Source.Options != nil {
+		why := "twgd numbers its records itself, so only raw knows the position that belongs to a sink's coverage"
+		if !sources.Describe(s.Source.Options).Traits.Replayable {
+			why = "it cannot deliver a record again after the sink has lost it"
+		}
+		problem("state", fmt.Sprintf("source %s requires raw: %s%s", s.Source.Kind, why, useRaw))
+	}
+	if s.Dedup.Mode == "drop" {
+		problem("dedup.mode", "drop requires raw, which keeps the dropped records; use mode: measure, or raw instead of state")
+	}
+}
+
+func (s *Config) checkTables(d *config.File, path string) {
+	s.Definitions().Check(d.Report(path))
+	for _, mistake := range s.Definitions().Mistakes() {
+		d.ProblemInside(s.Definitions().Locate(path, mistake))
+	}
+	if len(s.Tables) > 0 && !s.Decode.Value.Given() && !d.Noted(path+".decode.value") {
+		d.Problem(path+".tables", config.Problem{Text: "tables require decode.value in the stream, such as decode: {value: {format: json, others: infer}}"})
+	}
+	for i := range s.Sinks {
+		if k := &s.Sinks[i]; s.TableOf(k) != "" && k.Options != nil {
+			if why := s.refuseTable(k); why != "" {
+				d.Problem(fmt.Sprintf("%s.sinks[%d].from", path, i), config.Problem{Text: why})
+			}
+		}
+	}
+}
+
+// refuseTable returns why a sink cannot take its table, or "".
+func (s *Config) refuseTable(k *SinkConfig) string {
+	traits, err := s.Definitions().TraitsOf(k.From)
+	deriving, ok := k.Options.(sinks.Deriving)
+	switch {
+	case errors.As(err, new(*tables.TableError)): // reported at the table
+		return ""
+	case err != nil:
+		return err.Error()
+	case !ok:
+		return "a " + k.Kind + " sink writes records as they arrived, and cannot take a derived table"
+	case !k.Options.Typed():
+		return "a derived table requires rows: typed"
+	}
+	return cmp.Or(deriving.CheckDerived(traits.Indexed), refuseVolatile(k, traits))
+}
+
+// refuseVolatile returns why a sink cannot take a table that calls a sidecar, or "".
+func refuseVolatile(k *SinkConfig, traits tables.Traits) string {
+	switch checker, ok := k.Options.(sinks.VolatileChecker); {
+	case traits.Volatile && ok:
+		return checker.CheckVolatile()
+	case traits.Volatile && traits.Indexed:
+		return "a " + k.Kind + " sink cannot take a table with both unnest and a sidecar, because a record that is written again could get rows " +
+			"from two different answers; use an iceberg or parquet sink, or keep the list in one row"
+	}
+	return ""
 }

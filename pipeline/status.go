@@ -11,11 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/flow"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Status is the state of a stream, as /status and `twgd status` show it.
@@ -323,113 +323,126 @@ func recoveredStatus(l *lane.Lane, a *recovery.Agent, partitions []PartitionStat
 	return out
 }
 
-// stuckAfter is how long the intake may not answer before the process counts as stuck. The intake
-// answers between any two events, and never waits for a store, a broker or a sink. So such a
-// silence is a bug, and only a restart helps.
-const stuckAfter = 2 * time.Minute
-
-// patience is how long a status request waits for one stream.
-const patience = 300 * time.Millisecond
-
-// busyFor is how long the last status stands for an intake that does not answer: under load it may have
-// no time for a question.
-const busyFor = 10 * time.Second
-
-// silence records since when the intake has not answered, and what it said last.
-type silence struct {
-	mu    sync.Mutex
-	since time.Time
-	last  Status
+// SinkGaps has the deprecated fields of a sink's status. Their successors are behind_records and the
+// metric twg_recovery_backlog_windows.
+type SinkGaps struct {
+	GapRecords     Count `json:"gap_records"`     // offsets that the sink lacks, except those in this node's queue
+	BacklogWindows Count `json:"backlog_windows"` // recovery windows that are missing
 }
 
-// answer returns the status to show for what the intake has answered, or has not.
-func (s *silence) answer(st Status, ok bool, now time.Time) Status {
-	s.answered(ok, now)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if ok {
-		s.last = st.copied()
-	} else if s.last.State != "" && now.Sub(s.since) < busyFor {
-		return s.last.copied()
+// sinkGaps returns those fields for sink i, whose other fields are in st.
+func (s *Stream) sinkGaps(o *openStream, i int, st *Status) *SinkGaps {
+	gaps := SinkGaps{st.Sinks[i].Behind, Unknown}
+	if o.source != nil {
+		gaps = laneGaps(o.lanes[i], st.Partitions, int64(s.cfg.Recovery.Window))
 	}
-	return st
+	if o.shared {
+		gaps.BacklogWindows = backlogWindows(o.agents[i])
+	}
+	return &gaps
 }
 
-// copied copies what is changed before a status is shown.
-func (st *Status) copied() Status {
-	out := *st
-	out.Partitions = slices.Clone(st.Partitions)
-	if st.Dedup != nil {
-		d := *st.Dedup
-		out.Dedup = &d
+func laneGaps(l *lane.Lane, partitions []PartitionStatus, window int64) (sum SinkGaps) {
+	for _, p := range partitions {
+		gaps, known := l.Gaps(p.Partition, p.raw())
+		if !known {
+			return SinkGaps{Unknown, Unknown}
+		}
+		var windows record.SpanSet
+		for _, gap := range gaps {
+			sum.GapRecords += Count(gap.Len())
+			windows.Add(record.Span{From: gap.From / max(window, 1), To: (gap.To-1)/max(window, 1) + 1})
+		}
+		sum.BacklogWindows += Count(windows.Len())
+	}
+	return sum
+}
+
+func backlogWindows(a *recovery.Agent) Count {
+	if !a.Found() {
+		return Unknown
+	}
+	return Count(a.Backlog().Windows)
+}
+
+// MisfitStatus counts the values of one field that did not reach a column of their own in a sink.
+type MisfitStatus struct {
+	Topic  string `json:"topic"`
+	Field  string `json:"field"`
+	Values int64  `json:"values"`
+	// Outcome is extra (stored in the column _extra), dropped (stored in raw only), null (read as null by a
+	// query) or rejected (read by a query, and the record was rejected).
+	Outcome string `json:"outcome"`
+}
+
+func misfitStatuses(all []sinks.Misfit) (out []MisfitStatus) {
+	for _, m := range all {
+		outcome := "extra"
+		if m.Dropped {
+			outcome = "dropped"
+		}
+		out = append(out, MisfitStatus{m.Topic, m.Field, m.Values, cmp.Or(string(m.Query), outcome)})
 	}
 	return out
 }
 
-func (s *silence) answered(ok bool, now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case ok:
-		s.since = time.Time{}
-	case s.since.IsZero():
-		s.since = now
-	}
+// lags records when the end of each partition's log was seen, to compute for how long raw has been
+// behind.
+type lags struct {
+	mu   sync.Mutex
+	seen map[record.Partition][]sighting
 }
 
-func (s *silence) lasts(now time.Time) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.since.IsZero() {
+// sighting is the end of a log at a time.
+type sighting struct {
+	at  time.Time
+	end int64
+}
+
+// mostSightings limits the sightings of a partition that does not catch up. The oldest ones are
+// kept, because they decide the result.
+const mostSightings = 1000
+
+// see records the end of a partition's log, and returns for how long it has been above next.
+func (l *lags) see(of record.Partition, next, end int64, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.seen == nil {
+		l.seen = map[record.Partition][]sighting{}
+	}
+	seen := l.seen[of]
+	for len(seen) > 0 && seen[0].end <= next { // raw has passed it
+		seen = seen[1:]
+	}
+	if n := len(seen); end > next && n < mostSightings && (n == 0 || seen[n-1].end < end) {
+		seen = append(seen, sighting{now, end})
+	}
+	if len(seen) == 0 {
+		delete(l.seen, of)
 		return 0
 	}
-	return now.Sub(s.since)
+	l.seen[of] = seen
+	return now.Sub(seen[0].at)
 }
 
-// ask returns the status of the intake.
-func (s *Stream) ask(o *openStream) Status {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	st, ok := o.intake.Status(ctx)
-	return s.silence.answer(st, ok, time.Now())
+// add notes the ends of the logs, and says for how long raw has been behind them.
+func (l *lags) add(st *Status, now time.Time) {
+	for i := range st.Partitions {
+		p := &st.Partitions[i]
+		if p.End < 0 || p.Lag == Unknown {
+			continue
+		}
+		p.Delay = seconds(l.see(p.Partition, int64(p.RawNext), int64(p.End), now))
+		if st.Delay == nil || *p.Delay > *st.Delay {
+			st.Delay = p.Delay
+		}
+	}
+	st.doubtZeroDelay()
 }
 
-// Stuck returns an error if the process should be restarted, because the intake has not answered
-// for a long time. A source, raw store or sink that is down is no reason for that: a new process
-// could not reach it either. It also returns an error if the watchdog of flow control demands it.
-func (s *Stream) Stuck() error {
-	if o, _ := s.state(); o != nil {
-		s.ask(o)
+// doubtZeroDelay makes a delay of zero unknown if the lag of some partitions is unknown.
+func (st *Status) doubtZeroDelay() {
+	if st.Behind == Unknown && st.Delay != nil && *st.Delay == 0 {
+		st.Delay = nil
 	}
-	if d := s.silence.lasts(time.Now()); d > stuckAfter {
-		return fmt.Errorf("stream %s is stuck: no response for %s", s.cfg.Name, d.Round(time.Second))
-	}
-	if w := s.flowNow().watchdog; w.Alarm >= flow.FailLiveness {
-		return s.stuckError(w)
-	}
-	return nil
-}
-
-// idleAfter is how long a stream without partitions counts as not ready. After that it is idle,
-// because the group has more members than partitions.
-const idleAfter = 10 * time.Second
-
-// NotReady returns why the stream does not read records yet, or an empty text if it does.
-func (s *Stream) NotReady() string {
-	o, why := s.state()
-	st := s.reading(o, why)
-	switch {
-	case st.State == "stopped", st.Reason != "" && st.reads == 0 && st.State != "paused":
-		return st.verdict().Text
-	case st.State != "starting":
-		return ""
-	case o == nil:
-		return "starting"
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.settled.IsZero() && time.Since(s.settled) > idleAfter {
-		return ""
-	}
-	return "no partition is assigned yet"
 }

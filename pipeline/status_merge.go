@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/flow"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
@@ -222,4 +223,38 @@ func (m *Merger) findUnread(now time.Time, st *Status) {
 		}
 	}
 	m.unread = since
+}
+
+// worseFlow returns the status of the node that needs more attention. Either may be nil.
+func worseFlow(a, b *FlowStatus) *FlowStatus {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	if cmp.Or(btoi(a.Stuck)-btoi(b.Stuck), slices.Index(flow.States, a.State)-slices.Index(flow.States, b.State),
+		slices.Index(flow.Bottlenecks, a.Bottleneck)-slices.Index(flow.Bottlenecks, b.Bottleneck), cmp.Compare(a.Pressure, b.Pressure)) < 0 {
+		return b
+	}
+	return a
+}
+
+// mergeMisfits combines the counts of two nodes, largest first. Each node reports the totals of the
+// whole stream, possibly with a delay, so the higher count wins.
+func mergeMisfits(a, b []MisfitStatus) []MisfitStatus {
+	all := slices.Concat(a, b)
+	slices.SortStableFunc(all, func(x, y MisfitStatus) int { return cmp.Compare(y.Values, x.Values) })
+	seen := map[MisfitStatus]bool{}
+	return slices.DeleteFunc(all, func(m MisfitStatus) bool {
+		m.Values = 0
+		repeated := seen[m]
+		seen[m] = true
+		return repeated
+	})
+}
+
+// plus adds the fields of another node. Each node that knows the backlog knows all of it.
+func (g *SinkGaps) plus(other *SinkGaps) *SinkGaps {
+	if g == nil || other == nil { // a node of a release without them
+		return nil
+	}
+	return &SinkGaps{add(g.GapRecords, other.GapRecords), max(g.BacklogWindows, other.BacklogWindows)}
 }

@@ -4,11 +4,15 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/recovery"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // Gauges are the metrics that are read when they are collected. They come from the same status as
@@ -113,4 +117,126 @@ func (r *rejectLog) collect(send func(*prometheus.Desc, prometheus.ValueType, fl
 	for k, n := range r.shed() {
 		send(descShed, prometheus.CounterValue, float64(n), k.Sink, k.Reason)
 	}
+}
+
+var (
+	descFlow        = describe("flow_state", "0 normal, 1 recovery, 2 degraded, 3 critical.")
+	descTransitions = describe("flow_transitions_total", "Changes of the flow control state.")
+	descStuck       = describe("flow_stuck", "0 not stuck, 1 warning, 2 /live fails, 3 exiting.")
+	descBottleneck  = describe("bottleneck", "1 for the stage that limits throughput: source, memory, raw or sink.", "stage", "sink")
+	descPressure    = describe("ingest_pressure", "Intake load from 0 to 1, for autoscaling. 1 is a full budget or 30s of unread input.")
+)
+
+func (s *Stream) collectFlow(o *openStream, send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
+	st, f := s.flowStatus(o), s.flowNow()
+	if st == nil {
+		return
+	}
+	send(descFlow, prometheus.GaugeValue, float64(f.machine.State))
+	send(descTransitions, prometheus.CounterValue, float64(f.transitions))
+	send(descStuck, prometheus.GaugeValue, float64(f.watchdog.Alarm))
+	send(descPressure, prometheus.GaugeValue, st.Pressure)
+	send(descBottleneck, prometheus.GaugeValue, 1, st.Bottleneck, st.Sink)
+}
+
+var descBudgetAlias = describe("flow_budget_bytes", "Deprecated: use twg_budget_used_bytes.")
+
+// Each sink below a table counts it, because sinks advance separately.
+var (
+	descTableWritten  = describe("table_written_rows_total", "Rows that a derived table has produced, counted when the sink commits. Each sink below a table counts it, so do not sum over sinks.", "sink", "table")
+	descTableFiltered = describe("table_filtered_rows_total", "Rows that the where clause of a derived table has dropped, counted when the sink commits.", "sink", "table")
+	descTableRejected = describe("table_rejected_records_total", "Records that a derived table has rejected, counted when the sink commits. An empty rule means that an expression of the query failed.", "sink", "table", "rule")
+)
+
+func collectTables(all []tables.Status, send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
+	for _, t := range all {
+		for sink, c := range t.BySink {
+			send(descTableWritten, prometheus.CounterValue, float64(c.Written), sink, t.Name)
+			send(descTableFiltered, prometheus.CounterValue, float64(c.Filtered), sink, t.Name)
+			send(descTableRejected, prometheus.CounterValue, float64(c.Failed()), sink, t.Name, "")
+			for rule, n := range c.Rules {
+				send(descTableRejected, prometheus.CounterValue, float64(n), sink, t.Name, rule)
+			}
+		}
+	}
+}
+
+// Metrics are the counters of a stream's source, raw store and dedup. A nil *Metrics counts
+// nothing.
+type Metrics struct {
+	Lanes    *lane.Metrics
+	Recovery *recovery.Metrics
+
+	loop                          *intake.Metrics
+	sourceRepeats, sourceRefusals *prometheus.CounterVec
+	rawHeldBack, forgetOldest     *prometheus.GaugeVec
+}
+
+// NewMetrics registers the counters.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	m := &Metrics{
+		Lanes: lane.NewMetrics(reg), Recovery: recovery.NewMetrics(reg), loop: intake.NewMetrics(reg),
+
+		sourceRepeats: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_repeats_total",
+			Help: "Redelivered messages and retried records that were acknowledged but not stored again."}, []string{"stream"}),
+		sourceRefusals: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_refused_requests_total",
+			Help: "Requests that a listener answered with an error, by HTTP status or gRPC code."}, []string{"stream", "status"}),
+		rawHeldBack: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_raw_held_back_bytes",
+			Help: "Estimated bytes kept past raw.retain or raw.retain_bytes because a sink still needs them."}, []string{"stream"}),
+		forgetOldest: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_forget_oldest_request_timestamp_seconds",
+			Help: "Creation time of the oldest open twgd forget request; 0 if there is none."}, []string{"stream"}),
+	}
+	reg.MustRegister(m.sourceRepeats, m.sourceRefusals, m.rawHeldBack, m.forgetOldest)
+	return m
+}
+
+// Begin creates the series of a stream and its sinks with the value 0, because alerts need series
+// that exist.
+func (m *Metrics) Begin(stream string, sinks ...string) {
+	for _, sink := range sinks {
+		m.Lanes.Begin(stream, sink)
+	}
+	m.loop.Begin(stream)
+	m.sourceRepeats.WithLabelValues(stream)
+	m.rawHeldBack.WithLabelValues(stream)
+	m.forgetOldest.WithLabelValues(stream)
+}
+
+// ofLoop returns the counters of the ingest loop, or nil if m is nil.
+func (m *Metrics) ofLoop() *intake.Metrics {
+	if m == nil {
+		return nil
+	}
+	return m.loop
+}
+
+// counted implements sources.Deps.Counters.
+func (m *Metrics) counted(stream string, c sources.Counter, label string, n int) {
+	switch {
+	case m == nil:
+	case c == sources.CountRepeats:
+		m.sourceRepeats.WithLabelValues(stream).Add(float64(n))
+	case c == sources.CountRefusals:
+		m.sourceRefusals.WithLabelValues(stream, label).Add(float64(n))
+	}
+}
+
+func (m *Metrics) heldBack(stream string, bytes int64) {
+	if m != nil {
+		m.rawHeldBack.WithLabelValues(stream).Set(float64(bytes))
+	}
+}
+
+// oldestRequest exports a time and not an age, which would stop growing while the worker hangs.
+func (m *Metrics) oldestRequest(stream string, created time.Time) {
+	if m != nil {
+		m.forgetOldest.WithLabelValues(stream).Set(float64(max(created.Unix(), 0)))
+	}
+}
+
+func b2f(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
 }

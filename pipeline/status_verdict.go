@@ -5,6 +5,9 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
 // Verdict says in one sentence how a stream is, and what twgd does about it. The page, `twgd status`,
@@ -207,4 +210,49 @@ func records(n Count) string {
 		return text + " record"
 	}
 	return text + " records"
+}
+
+// ofMemory is the verdict if a lack of memory holds up the stream.
+func (f *FlowStatus) ofMemory() (Verdict, bool) {
+	switch {
+	case f == nil || f.Bottleneck != flow.Memory:
+		return Verdict{}, false
+	case f.Stuck:
+		return Verdict{bad, "stuck: " + stuckReason}, true
+	}
+	return Verdict{warn, "reading is throttled to stay within the memory limit"}, true
+}
+
+// ofTables is the verdict if a table has been computing the same records for long.
+func (st *Status) ofTables() (Verdict, bool) {
+	for _, t := range st.Tables {
+		if c := t.Computing; c != nil {
+			return Verdict{warn, lasting(c.String(), &c.For) + "; the sinks below it wait"}, true
+		}
+	}
+	return Verdict{}, false
+}
+
+// misfitSummary describes the misfits of the first sink that has any, or returns "".
+func (st *Status) misfitSummary() string {
+	for _, k := range st.Sinks {
+		if len(k.Misfits) == 0 {
+			continue
+		}
+		var total int64
+		fields := map[string]bool{}
+		for _, m := range k.Misfits {
+			total += m.Values
+			fields[m.Field] = true
+		}
+		values, which := "values", termtext.Quote(k.Misfits[0].Field)
+		if total == 1 {
+			values = "value"
+		}
+		if len(fields) > 1 {
+			which += fmt.Sprintf(" and %d more", len(fields)-1)
+		}
+		return fmt.Sprintf("%s %s did not fit a column in sink %s (field %s)", grouped(total), values, k.Name, which)
+	}
+	return ""
 }

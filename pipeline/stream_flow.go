@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 )
 
 // FlowControl connects a stream to the flow control of its node.
@@ -138,4 +140,86 @@ func (s *Stream) limitLanes() {
 		}
 		l.Limit(limits)
 	}
+}
+
+// SetShare sets the part of its byte budget that the stream may use, above 0 and at most 1. It may
+// be called at any time.
+func (s *Stream) SetShare(share float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.share = share
+	s.applyShare()
+}
+
+// applyShare passes the share to the source and to the intake, if there is one. The caller holds mu.
+func (s *Stream) applyShare() {
+	budget := s.allowedBudget()
+	s.ahead.Store(budget / aheadPart)
+	if s.open != nil {
+		s.open.intake.Budget(budget)
+		s.limitLanes()
+	}
+}
+
+// aheadPart is the part of the budget that a source may read ahead: one in so many bytes.
+const aheadPart = 4
+
+// Tune applies new limits while the stream runs: its budget, when commits are made to raw, and how
+// much and for how long each lane holds, and when it commits. All else of the configuration must be
+// as before. It returns false, and has changed nothing, if the stream is not open.
+func (s *Stream) Tune(to *Config) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open == nil || s.ended.reason != "" {
+		return false
+	}
+	s.budget, s.sinks = int64(to.Budget), to.Sinks
+	s.open.intake.loop.SetFlush(intake.Flush(to.flush()), s.budget)
+	s.applyShare()
+	return true
+}
+
+// FlowStatus shows whether a stream is throttled, and what limits its throughput.
+type FlowStatus struct {
+	State      string  `json:"state"`            // normal, recovery, degraded, critical
+	Reason     string  `json:"reason,omitempty"` // why it is throttled
+	Bottleneck string  `json:"bottleneck"`       // source, sink, raw, memory
+	Sink       string  `json:"sink,omitempty"`   // the sink that is the bottleneck
+	Pressure   float64 `json:"pressure"`         // of the intake, from 0 to 1
+	Stuck      bool    `json:"stuck,omitempty"`
+}
+
+// flowStatus returns nil if the stream has no flow control.
+func (s *Stream) flowStatus(o *openStream) *FlowStatus {
+	if s.opt.Flow == nil || o.source == nil {
+		return nil
+	}
+	f, sink := s.flowNow(), o.slowestSink()
+	st := &FlowStatus{State: f.machine.State.String(), Pressure: math.Round(1000*f.load.Pressure) / 1000, Stuck: f.watchdog.Alarm != flow.Quiet,
+		Bottleneck: flow.Bottleneck(&s.opt.Flow.Settings, f.machine, f.load, sink != "")}
+	if f.machine.Active {
+		st.Reason = string(f.machine.Cause)
+	}
+	if st.Stuck {
+		st.Bottleneck = flow.Memory
+	}
+	if o.relay != nil && st.Bottleneck == flow.Raw {
+		st.Bottleneck, sink = flow.Sink, o.lanes[0].Name()
+	}
+	if st.Bottleneck == flow.Sink {
+		st.Sink = sink
+	}
+	return st
+}
+
+// slowestSink returns the sink that is furthest behind, or "" if all keep up. A sink whose rows are
+// still queued has not kept up if they have waited for half of its deadline.
+func (o *openStream) slowestSink() (name string) {
+	most := int64(-1)
+	for _, l := range o.lanes {
+		if st := l.Status(); (st.State != "live" || st.Behind.Age > l.Deadline()/2) && st.Behind.Records > most {
+			name, most = st.Name, st.Behind.Records
+		}
+	}
+	return name
 }

@@ -2,7 +2,6 @@ package pipeline
 
 import (
 	"context"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -57,19 +56,4 @@ func (o *openStream) stillOwned(ctx context.Context) map[record.Partition]record
 		return nil
 	}
 	return o.owned(ctx)
-}
-
-// repeat calls f until ctx ends, after pauses that double from first to longest. It logs an error
-// unless the call before had the same one.
-func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, failed string, f func() error) {
-	fault := ""
-	for pause := min(first, longest); sleep(ctx, pause) == nil; pause = min(2*pause, longest) {
-		err := f()
-		if err != nil && err.Error() != fault && ctx.Err() == nil {
-			s.log.Warn(failed, "error", err)
-		}
-		if fault = ""; err != nil {
-			fault = err.Error()
-		}
-	}
 }

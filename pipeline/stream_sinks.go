@@ -4,11 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/recovery"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -41,5 +50,128 @@ func streamID(bucket objstore.Bucket, stream string) func(context.Context) (reco
 		}
 		copy(id[:], hash[:])
 		return id, err
+	}
+}
+
+// openLane makes a sink and its lane. It does not connect, so a sink that is down delays nothing
+// else.
+func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
+	sink, err := s.cfg.newSink(ctx, o.bucket, c, sinkUse{spoolDir: s.opt.SpoolDir, queue: s.scaled(c.Queue), log: s.log, notDurable: c.relaxed, resumes: s.resumes(o, c.Name)})
+	if err != nil {
+		return fmt.Errorf("sink %s: %w", c.Name, err)
+	}
+	o.sinks = append(o.sinks, sink)
+	count := sinks.Rows(sink.Count)
+	ranges := s.cfg.ranges(o.bucket, o.raw, sink, c.Name)
+	writeOnly, shared := sink.Traits().WriteOnly, s.sharing(o)
+	if ranges != nil || writeOnly {
+		count = nil
+	}
+	if writeOnly { // only the owner of a partition can note its coverage
+		shared = nil
+	}
+	var values *schema.Values
+	if c.Options.Typed() {
+		values = s.cfg.valuesFor(o.bucket, c)
+		values.Log = s.log
+	}
+	options := lane.Options{
+		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
+		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: writeOnly, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
+		Report:     func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
+		Accepts:    s.cfg.acceptRejects(o.bucket, c, sink),
+		Admit:      s.cfg.admits(o.bucket, c.Name, sink),
+		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
+		Noted:      o.noted(c.Name),
+		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
+		Values:     values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
+		Metrics: s.opt.Metrics.Lanes, Log: s.log,
+	}
+	if o.relay != nil {
+		options.Moved, options.Prompt = o.relay.Notify, s.cfg.perRecord()
+	}
+	l := lane.New(options)
+	if o.lanes = append(o.lanes, l); o.relay != nil {
+		o.relay.Attach(l)
+	}
+	return nil
+}
+
+// noted returns what reads the coverage of a table that the owner of a partition has noted.
+func (o *openStream) noted(sink string) func(context.Context, record.Partition) (record.SpanSet, error) {
+	return func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+		return o.raw.NotedCoverage(ctx, p, sink)
+	}
+}
+
+// covered returns what a lane knows to be in its sink.
+func (o *openStream) covered(sink string, p record.Partition) (set record.SpanSet) {
+	for _, l := range o.lanes {
+		if l.Name() == sink {
+			set, _ = l.Coverage(p)
+		}
+	}
+	return set
+}
+
+// ranges returns the reservations of offsets for the files of a sink, or nil if it writes no files.
+func (c *Config) ranges(bucket objstore.Bucket, r *raw.Store, sink sinks.Sink, name string) sinks.FileRanges {
+	if !sink.Traits().Files {
+		return nil
+	}
+	return fileranges.New(fileranges.Options{Raw: r, Bucket: bucket, Stream: c.Name, Sink: name, Cell: int64(c.Recovery.Window)})
+}
+
+// valuesFor returns how values are decoded for a typed sink.
+func (s *Config) valuesFor(raw objstore.Bucket, c *SinkConfig) *schema.Values {
+	v := s.Decode.Values(raw, s.Name)
+	if sinks.KeepsLatest(c.Options) {
+		return v.ForReplica(sinks.DeletesBy(c.Options))
+	}
+	return v
+}
+
+// acceptRejects returns what looks up the topics of `twgd sink accept-rejects`, and gives it to a sink
+// that blocks topics itself.
+func (s *Config) acceptRejects(raw objstore.Bucket, c *SinkConfig, sink sinks.Sink) sinks.Accepts {
+	accepts := func(ctx context.Context, topic string) (bool, error) {
+		return rejects.Accepted(ctx, raw, s.Name, c.Name, topic)
+	}
+	if blocker, ok := sink.(sinks.TopicBlocker); ok {
+		blocker.AcceptRejects(accepts)
+	}
+	return accepts
+}
+
+// admits returns the lane.Options.Admit of a sink, which refuses rows of an earlier raw store.
+func (c *Config) admits(raw objstore.Bucket, name string, sink sinks.Sink) func(context.Context, record.Partition) error {
+	if check := earlier.For(raw, c.Name, c.Source.Options, name, sink); check != nil {
+		return check.Admit
+	}
+	return nil
+}
+
+// handOverTime limits how long the next owner of a partition waits for a write-only sink.
+const handOverTime = 3 * time.Second
+
+// handOver returns the IntakeOptions.HandOver of a stream, or nil if it has no write-only sink. It
+// waits for the last rows of those sinks and stores their coverage, so that the next owner does not
+// send the rows again.
+func (o *openStream) handOver() func(context.Context, []record.Partition) {
+	if !slices.ContainsFunc(o.lanes, (*lane.Lane).WriteOnly) {
+		return nil
+	}
+	return func(ctx context.Context, partitions []record.Partition) {
+		ctx, cancel := context.WithTimeout(ctx, handOverTime)
+		defer cancel()
+		sending, stop := context.WithTimeout(ctx, handOverTime*2/3)
+		defer stop()
+		for _, l := range o.lanes {
+			for _, p := range partitions {
+				for l.WriteOnly() && len(l.Holding(p)) > 0 && sleep(sending, 5*time.Millisecond) == nil {
+				}
+			}
+		}
+		o.raw.FlushNotes(ctx)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/lease"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -113,4 +114,17 @@ func (s sourceStore) List(ctx context.Context, folder string) (names []string, e
 
 func (s sourceStore) Delete(ctx context.Context, name string) error {
 	return s.bucket.Delete(ctx, s.prefix+name)
+}
+
+// firstStart asks raw for the stream's first offsets. The source retries slowly, and reports the error.
+func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[record.Partition]int64) (map[record.Partition]int64, error) {
+	return func(ctx context.Context, cluster string, starts map[record.Partition]int64) (map[record.Partition]int64, error) {
+		stored, err := r.Found(ctx, cluster, starts)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err == nil && s.settled.IsZero() {
+			s.settled = time.Now()
+		}
+		return stored, err
+	}
 }

@@ -1,85 +1,16 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
-
-// Definitions returns the stream's derived tables and their functions.
-func (s *Config) Definitions() tables.Definitions {
-	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Misfits: s.TableMisfits}
-}
-
-// TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.
-func (s *Config) TableOf(k *SinkConfig) string {
-	if k.From == s.Name {
-		return ""
-	}
-	return k.From
-}
-
-// traitsOf returns the traits of a valid sink's table.
-func (s *Config) traitsOf(k *SinkConfig) (t tables.Traits) {
-	if table := s.TableOf(k); table != "" {
-		t, _ = s.Definitions().TraitsOf(table) // Check has reported any error
-	}
-	return t
-}
-
-func (s *Config) checkTables(d *config.File, path string) {
-	s.Definitions().Check(d.Report(path))
-	for _, mistake := range s.Definitions().Mistakes() {
-		d.ProblemInside(s.Definitions().Locate(path, mistake))
-	}
-	if len(s.Tables) > 0 && !s.Decode.Value.Given() && !d.Noted(path+".decode.value") {
-		d.Problem(path+".tables", config.Problem{Text: "tables require decode.value in the stream, such as decode: {value: {format: json, others: infer}}"})
-	}
-	for i := range s.Sinks {
-		if k := &s.Sinks[i]; s.TableOf(k) != "" && k.Options != nil {
-			if why := s.refuseTable(k); why != "" {
-				d.Problem(fmt.Sprintf("%s.sinks[%d].from", path, i), config.Problem{Text: why})
-			}
-		}
-	}
-}
-
-// refuseTable returns why a sink cannot take its table, or "".
-func (s *Config) refuseTable(k *SinkConfig) string {
-	traits, err := s.Definitions().TraitsOf(k.From)
-	deriving, ok := k.Options.(sinks.Deriving)
-	switch {
-	case errors.As(err, new(*tables.TableError)): // reported at the table
-		return ""
-	case err != nil:
-		return err.Error()
-	case !ok:
-		return "a " + k.Kind + " sink writes records as they arrived, and cannot take a derived table"
-	case !k.Options.Typed():
-		return "a derived table requires rows: typed"
-	}
-	return cmp.Or(deriving.CheckDerived(traits.Indexed), refuseVolatile(k, traits))
-}
-
-// refuseVolatile returns why a sink cannot take a table that calls a sidecar, or "".
-func refuseVolatile(k *SinkConfig, traits tables.Traits) string {
-	switch checker, ok := k.Options.(sinks.VolatileChecker); {
-	case traits.Volatile && ok:
-		return checker.CheckVolatile()
-	case traits.Volatile && traits.Indexed:
-		return "a " + k.Kind + " sink cannot take a table with both unnest and a sidecar, because a record that is written again could get rows " +
-			"from two different answers; use an iceberg or parquet sink, or keep the list in one row"
-	}
-	return ""
-}
 
 // checkFormerTables refuses a sink that has taken a derived table, and is now configured to take records.
 func (s *Config) checkFormerTables(ctx context.Context, bucket objstore.Bucket) error {
@@ -151,16 +82,6 @@ func (d *derivation) close() error {
 		return nil
 	}
 	return d.graph.Close()
-}
-
-// ofTables is the verdict if a table has been computing the same records for long.
-func (st *Status) ofTables() (Verdict, bool) {
-	for _, t := range st.Tables {
-		if c := t.Computing; c != nil {
-			return Verdict{warn, lasting(c.String(), &c.For) + "; the sinks below it wait"}, true
-		}
-	}
-	return Verdict{}, false
 }
 
 // switchPlans returns the IntakeOptions.Started that makes edited queries take effect.

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -226,34 +228,60 @@ func placesIn(sink sinks.Sink, shape *column.Shape) (out []sinks.Place, err erro
 	return slices.DeleteFunc(out, func(p sinks.Place) bool { return p.Field.Name == column.Extra }), nil
 }
 
-// Notes returns advice on a valid stream.
-func (s *Config) Notes(clustered bool) []string {
-	return append(s.dedupNotes(clustered), s.deliveryNotes()...)
-}
-
-// dedupNotes says how much memory dedup needs, and why it has no effect.
-func (s *Config) dedupNotes(clustered bool) []string {
-	switch d := s.Dedup; {
-	case !d.Active() && len(d.Fields) > 0:
-		return []string{fmt.Sprintf("stream %s: dedup.fields are set, but dedup.mode is none, so nothing is compared; mode: measure counts duplicates", s.Name)}
-	case !d.Active():
+// probeEarlierRows returns the error with which a node would refuse an open sink.
+func (c *Config) probeEarlierRows(ctx context.Context, raw objstore.Bucket, name string, sink sinks.Sink) error {
+	admit := c.admits(raw, name, sink)
+	if admit == nil {
 		return nil
-	case !clustered:
-		return []string{fmt.Sprintf("stream %s: dedup.mode is %s, but cluster.size is 0, so nothing is compared; set it to 1 for a single node", s.Name, d.Mode)}
-	default:
-		return []string{fmt.Sprintf("stream %s: dedup stores up to %s entries, %s of memory on every voter and standby; "+
-			"that covers the %s window at up to %s records per second", s.Name, grouped(int64(d.MaxEntries)), inMiB(dedupset.Memory(int64(d.MaxEntries))),
-			d.Window, grouped(int64(float64(d.MaxEntries)/time.Duration(d.Window).Seconds())))}
 	}
+	topics, err := c.probedTopics(ctx, sink)
+	for i := 0; err == nil && i < len(topics); i++ {
+		err = admit(ctx, topics[i])
+	}
+	return err
 }
 
-// inMiB formats a number of bytes.
-func inMiB(bytes int64) string { return fmt.Sprintf("%s MiB", grouped((bytes+1<<20-1)>>20)) }
-
-// grouped formats a number with commas between the thousands.
-func grouped(n int64) string {
-	if n < 1000 {
-		return fmt.Sprint(n)
+// forwardProbes tests the sink that the quarantine forwards to, if there is one.
+func (s *Config) forwardProbes() (out []Probe) {
+	for _, name := range s.Quarantine.forwardNames() {
+		out = append(out, Probe{What: name, Try: func(ctx context.Context) ([]TopicPlace, error) {
+			return s.probeSink(ctx, &SinkConfig{Name: "quarantine", Choice: s.Quarantine.Choice}, new(bool))
+		}})
 	}
-	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+	return out
+}
+
+// Limits of probeKeys.
+const (
+	probedOffsets = 100 // of each topic
+	probeKeysTime = 8 * time.Second
+)
+
+// probeKeys lets a sink judge the keys of each topic's last records. It skips records that it cannot
+// read or decode in time, because the source and the registry have their own probes.
+func (s *Config) probeKeys(ctx context.Context, sink sinks.Sink, c *SinkConfig) error {
+	return s.withTrial(ctx, true, func(t *Trial) error {
+		var values *schema.Values
+		if c.Options.Typed() {
+			values = s.valuesFor(t.bucket, c)
+		}
+		limited, cancel := context.WithTimeout(ctx, probeKeysTime)
+		defer cancel()
+		for b := range t.lastRecords(limited) {
+			table, err := sinks.ForTopic(ctx, sink, b.Partition.Topic)
+			checker, ok := table.(sinks.KeyChecker)
+			if !ok || err != nil && !errors.Is(err, sinks.ErrNotCreated) {
+				return err
+			}
+			var unfit error
+			err = lane.NewDeriver(values, nil, trialMaxRecord).Derive(limited, lane.NewOffered(b, time.Time{}, lane.NewIDs(b.Partition)).Rows(), func(s tables.Slice) error {
+				unfit = checker.CheckKeys(ctx, s.Rows) // that of the last slice counts
+				return nil
+			})
+			if err == nil && unfit != nil {
+				return unfit
+			}
+		}
+		return nil
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -115,4 +116,16 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table})
 	}
 	return audit.Run(ctx, o)
+}
+
+// KeepEarlierRows decides whether a sink may add to the rows that it has from earlier raw stores.
+func (s *RawReader) KeepEarlierRows(ctx context.Context, sink string, keep bool) error {
+	decide := earlier.Withdraw
+	if keep {
+		decide = earlier.Keep
+	}
+	if err := decide(ctx, s.Bucket, s.Config.Name, sink); err != nil {
+		return fmt.Errorf("storing the decision on the earlier rows of sink %s: %w", sink, err)
+	}
+	return nil
 }

@@ -1,0 +1,214 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
+	"github.com/stream-arrow/twgd/pipeline/internal/relay"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/recovery"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// openStream holds the parts of an open stream.
+type openStream struct {
+	name    string
+	raw     *raw.Store
+	relay   *relay.Relay      // nil unless raw is only the state of a stream without records
+	bucket  objstore.Bucket   // raw's
+	source  sources.Source    // nil if the node only recovers
+	chains  *recovery.Scanner // nil if recovery covers only the assigned partitions
+	intake  *Intake
+	lanes   []*lane.Lane
+	agents  []*recovery.Agent
+	sinks   []sinks.Sink
+	rejects *rejectLog
+	misfits *misfits.Ledger
+	dedup   *deduplication // nil without dedup
+	tables  *derivation    // nil without derived tables
+	schemas *schema.Keeper // nil if records name no schema
+	pausing sync.Mutex     // held while pause markers are applied
+	dropped sync.Map       // partitions of which raw has nothing left that this process has to delete
+	shared  bool           // other nodes recover too, under leases that they share
+}
+
+// openStores opens raw, the source and the sinks. It retries until it succeeds, is refused, or ctx
+// ends.
+func (s *Stream) openStores(ctx context.Context) (*openStream, error) {
+	wait := retry.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second}
+	for {
+		o, err := s.tryOpen(ctx)
+		switch {
+		case err == nil:
+			return o, nil
+		case ctx.Err() != nil:
+			return nil, nil
+		case errors.Is(err, avrofile.ErrDamaged):
+			return nil, fmt.Errorf("stream %s %w to start: %w; `twgd raw verify` lists the corrupt data", s.cfg.Name, ErrRefused, err)
+		case errors.Is(err, ErrRefused):
+			return nil, err
+		case errors.Is(err, objstore.ErrPermission) || errors.Is(err, objstore.ErrLocked):
+			return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
+		}
+		s.mu.Lock()
+		first := s.waiting.reason == ""
+		if first {
+			s.waiting.since = time.Now()
+		}
+		s.waiting.state, s.waiting.reason = "waiting", objstore.Describe(err)
+		s.mu.Unlock()
+		if first {
+			s.log.Error("the stream cannot start yet; retrying", "error", err)
+		}
+		if sleep(ctx, wait.Next(rand.Float64())) != nil {
+			return nil, nil
+		}
+	}
+}
+
+func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
+	o := &openStream{name: s.cfg.Name}
+	defer func() {
+		if err == nil {
+			return
+		}
+		if o.source != nil {
+			err = errors.Join(err, o.source.Close(ctx))
+		}
+		err = errors.Join(err, o.close())
+	}()
+	if o.bucket, err = objstore.Open(ctx, string(s.cfg.Raw.To), objstore.Options{SpoolDir: s.opt.SpoolDir}); err != nil {
+		return nil, fmt.Errorf("opening raw: %w", err)
+	}
+	_, exclusive := o.bucket.Local()
+	exclusive = exclusive && !s.cfg.Raw.Shared
+	o.shared = !exclusive && (s.opt.Shared || !s.opt.Ingest)
+	if err := s.openRaw(ctx, o, exclusive); err != nil {
+		return nil, err
+	}
+	if o.rejects, err = s.openRejects(ctx, o.bucket, o.raw.Duplicates()); err != nil {
+		return nil, err
+	}
+	if o.dedup, err = s.openDedup(o); err != nil {
+		return nil, err
+	}
+	o.misfits = misfits.NewLedger(misfits.Store{Bucket: o.bucket, Stream: s.cfg.Name}, s.opt.client(), s.log)
+	if err := s.cfg.checkFormerTables(ctx, o.bucket); err != nil {
+		return nil, err
+	}
+	if o.tables, err = s.cfg.openTables(o.bucket, o.raw, false); err != nil {
+		return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
+	}
+	if s.cfg.Sole() {
+		if err := s.openRelay(o); err != nil {
+			return nil, err
+		}
+	}
+	for i := range s.cfg.Sinks {
+		if err := s.openLane(ctx, o, &s.cfg.Sinks[i]); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.applyPauses(ctx, o); err != nil {
+		return nil, err
+	}
+	o.schemas = s.schemaKeeper(o.bucket)
+	o.intake = NewIntake(IntakeOptions{
+		Stream: s.cfg.Name, Source: o.source, Raw: o.records(), Lanes: o.lanes, Duplicates: o.dedup.check(o.rejects), Schemas: o.schemas,
+		Flush: s.cfg.flush(), Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Started: s.switchPlans(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
+		Budget: int64(s.cfg.Budget), Grace: max(s.opt.Grace-flushTime, s.opt.Grace/2), Metrics: s.opt.Metrics, Traces: s.opt.Traces, Log: s.log,
+	})
+	s.openRecovery(o, exclusive)
+	return o, nil
+}
+
+// schemaKeeper returns what keeps the schemas that records name, or nil if they name none. Records do
+// not wait for a registry that cannot be used.
+func (s *Stream) schemaKeeper(bucket objstore.Bucket) *schema.Keeper {
+	keeper, err := s.cfg.Decode.Keeper(bucket, s.cfg.Name, s.log)
+	if err != nil {
+		s.log.Error("schemas are not being copied to raw; fix the registry configuration and restart the node", "error", err)
+	}
+	return keeper
+}
+
+// openRaw opens raw and, if the node ingests, the source. A node that only recovers writes no records,
+// but it takes over partitions that no node reads any more.
+func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (err error) {
+	if !s.opt.Ingest && exclusive {
+		return fmt.Errorf("stream %s %w to start: a node in recovery mode needs a shared raw store, and only one process can use %s",
+			s.cfg.Name, ErrRefused, s.cfg.Raw.To)
+	}
+	options := s.cfg.RawOptions(o.bucket)
+	options.Node, options.SpoolDir, options.Log = s.opt.Node, s.opt.SpoolDir, s.log
+	if o.raw, err = openCurrent(ctx, options); err == nil {
+		err = relay.CheckStore(ctx, o.bucket, s.cfg.Name, s.cfg.Sole(), true)
+	}
+	if err != nil || !s.opt.Ingest {
+		return err
+	}
+	o.source, err = s.cfg.Source.Options.New(s.sourceDeps(o, exclusive))
+	return err
+}
+
+func (o *openStream) close() (err error) {
+	for _, s := range o.sinks {
+		err = errors.Join(err, s.Close())
+	}
+	if o.raw != nil {
+		err = errors.Join(err, o.raw.Close())
+	}
+	err = errors.Join(err, o.rejects.close(), o.tables.close())
+	if o.bucket != nil {
+		err = errors.Join(err, o.bucket.Close())
+	}
+	return err
+}
+
+// openCurrent opens a raw store, and refuses one in storage format 1.
+func openCurrent(ctx context.Context, opt raw.Options) (*raw.Store, error) {
+	store, err := raw.Open(ctx, opt)
+	if _, local := opt.Bucket.Local(); err != nil || !local || opt.Shared { // Open recognizes an old shared store
+		return store, err
+	}
+	if key := findFormat1(ctx, opt.Bucket, opt.Stream); key != "" {
+		return nil, errors.Join(&objstore.Error{Op: "open the raw store of stream " + opt.Stream, Kind: objstore.ErrPermission, Err: fmt.Errorf(
+			"%s is in storage format 1 and needs a %w: run `twgd migrate -c FILE`", key, objstore.ErrMigration)}, store.Close())
+	}
+	return store, nil
+}
+
+// findFormat1 returns the first file of a chain in format 1, whose entries do not name their topic. It
+// ignores errors: they are reported when the partition is read, and do not stop the others.
+func findFormat1(ctx context.Context, bucket objstore.Bucket, stream string) string {
+	topics, _ := bucket.Dirs(ctx, stream+"/")
+	for _, topic := range topics {
+		if strings.HasPrefix(topic, "_") {
+			continue
+		}
+		partitions, _ := bucket.Dirs(ctx, stream+"/"+topic+"/")
+		for _, number := range partitions {
+			first, _ := bucket.List(ctx, stream+"/"+topic+"/"+number+"/0", "", 1)
+			if len(first) == 0 {
+				continue
+			}
+			start, _ := bucket.ReadRange(ctx, first[0].Key, 0, 8<<10)
+			if h, err := avrofile.ParseHeader(start); err == nil && strings.Contains(h.Meta["avro.schema"], `"symbols":["record","gap","cursor"]`) {
+				return first[0].Key
+			}
+		}
+	}
+	return ""
+}
