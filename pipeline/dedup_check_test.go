@@ -457,7 +457,7 @@ func TestWhatHoldsNoRecordsKeepsItsPlace(t *testing.T) {
 }
 
 // Two streams read one topic and share the dedup set. Each sink still gets every record.
-func TestCaseD36TwoStreamsOverOneTopic(t *testing.T) {
+func TestTwoStreamsOverOneTopicEachGetEveryRecord(t *testing.T) {
 	claims := pipetest.NewClaims()
 	for _, name := range []string{"one", "two"} {
 		s, err := dedup.New(dedup.Options{Stream: name, On: dedup.OnValue, Claims: claims})

@@ -13,10 +13,10 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// TestFaultD1PanicEndsTheStream: after a panic anywhere in its work, the stream reports the panic
+// TestPanicEndsTheStream: after a panic anywhere in its work, the stream reports the panic
 // and ends within its grace period. It leaves the source, so that other members get its partitions,
 // and no goroutine remains.
-func TestFaultD1PanicEndsTheStream(t *testing.T) {
+func TestPanicEndsTheStream(t *testing.T) {
 	f := func(name string, spoil func(h *fixture, epoch uint64)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -64,8 +64,8 @@ func TestFailedCommitStopsThePosition(t *testing.T) {
 	})
 }
 
-// After a lost reply, records that were stored count, whichever process asks. D30.
-func TestCaseD30ShorterAttemptOfOurs(t *testing.T) {
+// After a lost reply, records that were stored count, whichever process asks.
+func TestStoredRecordsCountAfterALostReply(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		lost, unread := 1, 1
@@ -139,7 +139,7 @@ func (h *fixture) writes(z *raw.Store, first, next int64) {
 	}
 }
 
-func TestCaseD01FencedRejoins(t *testing.T) {
+func TestFencedNodeRejoinsTheGroup(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{Flush: pipeline.Flush{Age: time.Minute}}, func(h *fixture) {
 		e := h.assign(orders)
 		h.src.Poll(orders, e, 0, 10)
@@ -281,8 +281,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// D03: the committed position never goes back and is never beyond raw, whatever the group does.
-func TestCaseD03Rebalances(t *testing.T) {
+// The committed position never goes back and is never beyond raw, whatever the group does.
+func TestCommittedPositionSurvivesRebalances(t *testing.T) {
 	for seed := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) {
 			third := record.Partition{Cluster: "c", Topic: "orders", Number: 1}

@@ -11,9 +11,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// TestFaultD3FailoverIsFilled: a database has lost its last rows in a failover. The next commit shows
+// TestRowsLostInAFailoverAreRewritten: a database has lost its last rows in a failover. The next commit shows
 // it, although the rows were acknowledged, and the lane reads them from raw again.
-func TestFaultD3FailoverIsFilled(t *testing.T) {
+func TestRowsLostInAFailoverAreRewritten(t *testing.T) {
 	withLane(t, false, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		h.src.Poll(orders, e, 0, 2000)
@@ -27,9 +27,9 @@ func TestFaultD3FailoverIsFilled(t *testing.T) {
 	})
 }
 
-// TestFaultD3WithoutTraffic: the coverage of a partition without traffic is read again after a
+// TestCoverageOfAnIdlePartitionIsReread: the coverage of a partition without traffic is read again after a
 // reconnect, and at intervals without one.
-func TestFaultD3WithoutTraffic(t *testing.T) {
+func TestCoverageOfAnIdlePartitionIsReread(t *testing.T) {
 	withLane(t, false, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 		e, f := h.assign(orders), h.assign(bills)
 		h.src.Poll(orders, e, 0, 10)
@@ -55,9 +55,9 @@ func TestFaultD3WithoutTraffic(t *testing.T) {
 	})
 }
 
-// TestFaultD3AnswersThatCross: rows that are written while the coverage is being read are not
+// TestCoverageReadsThatOverlapWritesLoseNothing: rows that are written while the coverage is being read are not
 // treated as missing. An outdated answer does not bring back coverage that was lost.
-func TestFaultD3AnswersThatCross(t *testing.T) {
+func TestCoverageReadsThatOverlapWritesLoseNothing(t *testing.T) {
 	withLane(t, false, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		h.src.Poll(orders, e, 0, 10)
@@ -83,9 +83,9 @@ func TestFaultD3AnswersThatCross(t *testing.T) {
 	})
 }
 
-// TestFaultN5BehindWhileAway: a sink that has not answered since the start is as far behind as the
+// TestUnreachableSinkReportsLagFromItsNotedCoverage: a sink that has not answered since the start is as far behind as the
 // note of its coverage says.
-func TestFaultN5BehindWhileAway(t *testing.T) {
+func TestUnreachableSinkReportsLagFromItsNotedCoverage(t *testing.T) {
 	noted := func(context.Context, record.Partition) (record.SpanSet, error) {
 		return record.NewSpanSet(sp(0, 300)), nil
 	}

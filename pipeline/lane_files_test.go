@@ -375,7 +375,7 @@ func TestAFaultWithManyNamesDoesNotFloodTheLog(t *testing.T) {
 }
 
 // However many files a sink has, a start asks raw alone what is there.
-func TestFaultD2AStartListsNoFiles(t *testing.T) {
+func TestAssignmentListsNoSinkFiles(t *testing.T) {
 	withLane(t, true, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		h.src.Poll(orders, e, 0, 10)

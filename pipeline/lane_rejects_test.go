@@ -16,7 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-func TestCaseD05RejectsAreReportedBeforeCoverage(t *testing.T) {
+func TestRejectsAreReportedBeforeCoverage(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		withLane(t, files, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 			h.table.Reject = func(r *record.Record) bool { return r.Offset == 1 }
@@ -41,7 +41,7 @@ func TestCaseD05RejectsAreReportedBeforeCoverage(t *testing.T) {
 	}
 }
 
-func TestCaseD17Oversize(t *testing.T) {
+func TestOversizeRecordIsRejectedBeforeCoverage(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		withLane(t, files, lane.Options{MaxRecord: 10_000}, pipeline.IntakeOptions{Budget: 10 << 20}, func(h *fixture) {
 			e := h.assign(orders)
@@ -63,7 +63,7 @@ func TestCaseD17Oversize(t *testing.T) {
 	}
 }
 
-func TestCaseD32TheSinkRefusesAllOfASpan(t *testing.T) {
+func TestSpanThatTheSinkRejectsIsCovered(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		withLane(t, files, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture) {
 			h.table.Reject = func(*record.Record) bool { return true }
@@ -79,7 +79,7 @@ func TestCaseD32TheSinkRefusesAllOfASpan(t *testing.T) {
 	}
 }
 
-func TestCaseD32NothingIsLeftOfASpan(t *testing.T) {
+func TestSpanOfOversizeRecordsIsCovered(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		withLane(t, files, lane.Options{MaxRecord: 10}, pipeline.IntakeOptions{}, func(h *fixture) {
 			e := h.assign(orders)
@@ -99,10 +99,10 @@ func TestCaseD32NothingIsLeftOfASpan(t *testing.T) {
 	}
 }
 
-// TestFaultN3TopicRefusedEntirely: if a sink refuses every row of a topic, the topic waits in raw
+// TestEntirelyRejectedTopicWaitsInRaw: if a sink refuses every row of a topic, the topic waits in raw
 // instead of the quarantine, and the others go on. It is written once the sink takes it, or rejected
 // if an operator says so.
-func TestFaultN3TopicRefusedEntirely(t *testing.T) {
+func TestEntirelyRejectedTopicWaitsInRaw(t *testing.T) {
 	f := func(files, known, accept bool) {
 		var accepted, healed atomic.Bool
 		lo := lane.Options{Accepts: func(_ context.Context, topic string) (bool, error) { return topic == "bills" && accepted.Load(), nil }}

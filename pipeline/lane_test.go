@@ -266,7 +266,7 @@ func TestSinkThatSaysCanceledIsNoHotLoop(t *testing.T) {
 	})
 }
 
-func TestCaseD16BlockedOpensAgain(t *testing.T) {
+func TestBlockedSinkIsReopenedWithBackoff(t *testing.T) {
 	withLane(t, false, lane.Options{Deadline: time.Hour}, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		time.Sleep(time.Second)
@@ -455,9 +455,9 @@ func TestFilesOfAnotherChainAreNotDoubled(t *testing.T) {
 	})
 }
 
-// TestFaultD13FilesCommitTogether: files of different partitions are committed at the same time, those
+// TestFilesOfDifferentPartitionsCommitConcurrently: files of different partitions are committed at the same time, those
 // of one partition in order.
-func TestFaultD13FilesCommitTogether(t *testing.T) {
+func TestFilesOfDifferentPartitionsCommitConcurrently(t *testing.T) {
 	lo := lane.Options{Roll: sinks.Roll{Rows: 5, Age: 30 * time.Second}, Deadline: time.Hour}
 	withLane(t, true, lo, pipeline.IntakeOptions{Flush: pipeline.Flush{Records: 5, Age: time.Millisecond}}, func(h *fixture) {
 		parts := make([]record.Partition, 8)
@@ -510,9 +510,9 @@ func TestASinkThatDoesNotAnswerIsNeverDone(t *testing.T) {
 	})
 }
 
-// TestFaultD12SlowCommits: a database whose commits get slower gets fewer of them, while rows trickle
+// TestSlowDatabaseGetsFewerCommits: a database whose commits get slower gets fewer of them, while rows trickle
 // in. Otherwise a transaction that stays open would make each commit slower than the one before.
-func TestFaultD12SlowCommits(t *testing.T) {
+func TestSlowDatabaseGetsFewerCommits(t *testing.T) {
 	f := func(took time.Duration, least, most int) {
 		t.Helper()
 		withLane(t, false, lane.Options{Roll: sinks.Roll{Age: 50 * time.Millisecond}}, pipeline.IntakeOptions{Flush: pipeline.Flush{Age: 10 * time.Millisecond}}, func(h *fixture) {

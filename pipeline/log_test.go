@@ -72,9 +72,9 @@ func TestAHoldIsToldOnce(t *testing.T) {
 	f(`msg="source recovered; reading resumed"`)
 }
 
-// TestFaultN22RawTakesNothing: while raw fails, the status has the same reason each time, and says since
+// TestRawOutageIsReportedWithAStableReason: while raw fails, the status has the same reason each time, and says since
 // when. The log has the end of it too.
-func TestFaultN22RawTakesNothing(t *testing.T) {
+func TestRawOutageIsReportedWithAStableReason(t *testing.T) {
 	var w written
 	withStream(t, pipeline.IntakeOptions{Log: w.log()}, func(h *fixture) {
 		h.raw.Before(func(context.Context, []*record.Batch) error { return pipetest.ErrDown })

@@ -14,9 +14,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// D9: a process remembers what it has reported until the sink covers it, and stores it once until
+// A process remembers what it has reported until the sink covers it, and stores it once until
 // then.
-func TestFaultD9ReportedIsForgotten(t *testing.T) {
+func TestReportedRejectsAreForgottenOnceCovered(t *testing.T) {
 	orders := record.Partition{Cluster: "c", Topic: "orders"}
 	b := storetest.NewFaultBucket()
 	r := &rejectLog{

@@ -135,8 +135,8 @@ func TestControllerDoesNotWaitForAChainThatBegins(t *testing.T) {
 	})
 }
 
-func TestCaseD07Shutdown(t *testing.T) {
-	t.Run("D07 the open record is stored and committed", func(t *testing.T) {
+func TestShutdownCommitsOnlyStoredRecords(t *testing.T) {
+	t.Run("the open record is stored and committed", func(t *testing.T) {
 		withStream(t, pipeline.IntakeOptions{Flush: late}, func(h *fixture) {
 			e := h.assign(orders)
 			h.src.Poll(orders, e, 0, 1)
@@ -151,7 +151,7 @@ func TestCaseD07Shutdown(t *testing.T) {
 		})
 	})
 	f := func(name string, before func(context.Context, []*record.Batch) error) {
-		t.Run("D07 "+name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			withStream(t, pipeline.IntakeOptions{Flush: late, Grace: 25 * time.Second}, func(h *fixture) {
 				e := h.assign(orders)
 				h.src.Poll(orders, e, 0, 1)

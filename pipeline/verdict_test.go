@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// TestFaultN7Verdict: a sentence says how a stream is. What waits in raw does not read like a loss, and
-// when a backlog is done is told, as far as it is known (N4).
-func TestFaultN7Verdict(t *testing.T) {
+// TestVerdictSummarizesTheStream: a sentence says how a stream is. What waits in raw does not read like a loss, and
+// when a backlog is done is told, as far as it is known.
+func TestVerdictSummarizesTheStream(t *testing.T) {
 	sec := func(s float64) *float64 { return &s }
 	one := []PartitionStatus{{}}
 	f := func(st Status, level, text string) {
@@ -42,7 +42,7 @@ func TestFaultN7Verdict(t *testing.T) {
 }
 
 // The worst reason is shown, and of equal ones the first.
-func TestFaultN1WorstReason(t *testing.T) {
+func TestStatusShowsTheWorstReason(t *testing.T) {
 	now := time.Now()
 	var st Status
 	f := func(state, reason string, ago time.Duration, want string) {
@@ -59,7 +59,7 @@ func TestFaultN1WorstReason(t *testing.T) {
 	f("stopped", "a bug", 0, "stopped: a bug")
 }
 
-func TestFaultN8LineWithFigures(t *testing.T) {
+func TestPeriodicLogLineHasTheFigures(t *testing.T) {
 	f := func(v Verdict, want string) {
 		t.Helper()
 		var log strings.Builder

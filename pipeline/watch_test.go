@@ -81,7 +81,7 @@ func TestWhatASinkRefusesForNoFaultOfItsContentIsUnfit(t *testing.T) {
 	}
 }
 
-func TestFaultD5ReasonsAreToldOnce(t *testing.T) {
+func TestEachRejectReasonIsLoggedOnce(t *testing.T) {
 	r := &rejectLog{logged: map[string]map[string]bool{}}
 	f := func(sink string, want []int64, list ...sinks.Reject) {
 		t.Helper()
