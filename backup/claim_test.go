@@ -18,9 +18,9 @@ func claimOf(n byte) Claim {
 	return Claim{ServerID: fmt.Sprintf("n%d~abc", n), ClusterID: members.ClusterID{1, n}}
 }
 
-// TestCaseK26AClaimIsResumed kills a node after its claim. It returns with another cluster id, and
+// TestClaimIsResumedAfterAKill kills a node after its claim. It returns with another cluster id, and
 // gets its own claim with the former id. Another node sees the claim and does not win.
-func TestCaseK26AClaimIsResumed(t *testing.T) {
+func TestClaimIsResumedAfterAKill(t *testing.T) {
 	buckets(t, func(t *testing.T, b objstore.Bucket) {
 		f := func(c Claim, want Claim, won bool) {
 			t.Helper()

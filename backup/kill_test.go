@@ -74,8 +74,9 @@ func (b telling) Delete(ctx context.Context, key string) error {
 	return b.Bucket.Delete(ctx, key)
 }
 
-// TestCaseK19SIGKILL kills processes that make a backup in one directory, each after another step.
-func TestCaseK19SIGKILL(t *testing.T) {
+// TestKilledUploadLeavesOnlyValidBackups kills processes that make a backup in one directory, each
+// after another step.
+func TestKilledUploadLeavesOnlyValidBackups(t *testing.T) {
 	dir := t.TempDir()
 	b, err := objstore.Open(t.Context(), "file://"+dir, objstore.Options{})
 	if err != nil {

@@ -321,9 +321,9 @@ func TestOpenRefuses(t *testing.T) {
 	f("prod", Options{IdentityFile: "place.go"}, "contains no age identities")
 }
 
-// TestCaseK19TheBucketAnswers503 makes the bucket fail three times. The schedule retries, and
-// nothing incomplete gets a name.
-func TestCaseK19TheBucketAnswers503(t *testing.T) {
+// TestUploadIsRetriedWhileTheBucketIsUnavailable makes the bucket fail three times. The schedule
+// retries, and nothing incomplete gets a name.
+func TestUploadIsRetriedWhileTheBucketIsUnavailable(t *testing.T) {
 	for _, op := range []string{"create", "read"} {
 		b := storetest.NewFaultBucket()
 		p := place(t, b, Options{})
@@ -356,9 +356,9 @@ func (q quiet) ReadRange(_ context.Context, key string, off, n int64) ([]byte, e
 	return body[:min(n, int64(len(body)))], nil
 }
 
-// TestCaseK19TheProcessDiesAtEveryCall ends the process at each call to the bucket, with each
+// TestCrashAtAnyCallLeavesOnlyValidBackups ends the process at each call to the bucket, with each
 // possible outcome of that call.
-func TestCaseK19TheProcessDiesAtEveryCall(t *testing.T) {
+func TestCrashAtAnyCallLeavesOnlyValidBackups(t *testing.T) {
 	total := 0
 	dies(t, func(storetest.Call) storetest.Fault { total++; return storetest.None }, "nothing")
 	if total != 4 { // create, read, list, delete
@@ -407,9 +407,9 @@ func dies(t *testing.T, fault func(storetest.Call) storetest.Fault, name string)
 	}
 }
 
-// TestTrap10WhatIsReadIsWhatWasVerified changes and deletes the object between verification and
+// TestRestoreReadsTheVerifiedBytes changes and deletes the object between verification and
 // reading.
-func TestTrap10WhatIsReadIsWhatWasVerified(t *testing.T) {
+func TestRestoreReadsTheVerifiedBytes(t *testing.T) {
 	b := storetest.NewFaultBucket()
 	p := place(t, b, Options{})
 	info := put(t, p, meta(1, 1), snapshot(1<<20))

@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
-func TestFaultC4Outward(t *testing.T) {
+func TestOutwardAddressFollowsTheRouteToPeers(t *testing.T) {
 	const docker, loop = "172.17.0.1", "127.0.0.1"
 	for _, c := range []struct {
 		what  string
@@ -43,7 +43,7 @@ func TestFaultC4Outward(t *testing.T) {
 	}
 }
 
-func TestFaultC4WhatIsNamedWins(t *testing.T) {
+func TestConfiguredAddressOverridesTheDetectedOne(t *testing.T) {
 	found := netip.MustParseAddr("fd00::1")
 	for _, c := range []struct{ listen, advertise, want string }{
 		{"0.0.0.0:7481", "", "[fd00::1]:7481"},
@@ -62,7 +62,7 @@ func TestFaultC4WhatIsNamedWins(t *testing.T) {
 }
 
 // A resolver that does not answer holds up nothing for long.
-func TestFaultC4NamesThatHang(t *testing.T) {
+func TestHangingResolverDoesNotBlockJoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &Node{o: Options{Config: Config{Listen: "n1:1", Join: []string{"n1", "n2", "n3"}}, Lookup: func(ctx context.Context, _ string) ([]string, error) {
 			<-ctx.Done()

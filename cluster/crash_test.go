@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
-func TestCaseK03CutOffRemovedHealed(t *testing.T) {
+func TestNodeRemovedWhileIsolatedRejoinsAsNew(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		l.run("n4", func(o *Options) { o.Ordinal = 3 })
@@ -40,7 +40,7 @@ func TestCaseK03CutOffRemovedHealed(t *testing.T) {
 	})
 }
 
-func TestCaseK04KillOneThenAnother(t *testing.T) {
+func TestKilledVoterKeepsItsVote(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		l.procs["n2"].kill()
@@ -60,7 +60,7 @@ func TestCaseK04KillOneThenAnother(t *testing.T) {
 	})
 }
 
-func TestCaseK04KillOneThenTermAnother(t *testing.T) {
+func TestLastVoterServesAfterAKillAndAStop(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		l.procs["n2"].kill()
@@ -74,7 +74,7 @@ func TestCaseK04KillOneThenTermAnother(t *testing.T) {
 	})
 }
 
-func TestCaseK10AllOnNewAddresses(t *testing.T) {
+func TestClusterRestartsOnNewAddresses(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		ids := l.ids()
@@ -102,7 +102,7 @@ func TestCaseK10AllOnNewAddresses(t *testing.T) {
 	})
 }
 
-func TestCaseK11KilledAndBackAfterTwentySeconds(t *testing.T) {
+func TestKilledFollowerReturnsWithoutAnElection(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		term := l.leader().n.Status().Term
@@ -123,7 +123,7 @@ func TestCaseK11KilledAndBackAfterTwentySeconds(t *testing.T) {
 	})
 }
 
-func TestCaseK12AloneWithStateDoesNotFound(t *testing.T) {
+func TestLoneNodeWithStateCreatesNoCluster(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		founding := l.leader().n.Status().ClusterID
@@ -145,7 +145,7 @@ func TestCaseK12AloneWithStateDoesNotFound(t *testing.T) {
 	})
 }
 
-func TestCaseK12ForeignClusterIsRefusedByName(t *testing.T) {
+func TestForeignClusterIsRefusedByName(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		p := l.run("n4", func(o *Options) { o.Name, o.Ordinal = "other", 3 })
@@ -158,7 +158,7 @@ func TestCaseK12ForeignClusterIsRefusedByName(t *testing.T) {
 	})
 }
 
-func TestCaseK13EmptyDiskUnderAKnownNameIsReplaced(t *testing.T) {
+func TestEmptyDiskUnderAKnownNameIsReplaced(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		if err := l.procs["n2"].write(5 * time.Second); err != nil {
@@ -183,7 +183,7 @@ func TestCaseK13EmptyDiskUnderAKnownNameIsReplaced(t *testing.T) {
 	})
 }
 
-func TestCaseK14RemovedForGoodComesBackWithItsOldDisk(t *testing.T) {
+func TestRemovedNodeWithItsOldDiskRejoinsAsNew(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		old := l.procs["n3"].n.id()
@@ -201,7 +201,7 @@ func TestCaseK14RemovedForGoodComesBackWithItsOldDisk(t *testing.T) {
 	})
 }
 
-func TestCaseK15UnreachableAddress(t *testing.T) {
+func TestNodeWithAnUnreachableAddressGetsNoVote(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.size = 3
 		l.run("n1", func(o *Options) { o.Join = nil })
@@ -224,7 +224,7 @@ func TestCaseK15UnreachableAddress(t *testing.T) {
 	})
 }
 
-func TestCaseK16LeaderCutOffWhileLeasesLive(t *testing.T) {
+func TestLeasesSurviveAnIsolatedLeader(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		leader := l.leader()
@@ -258,7 +258,7 @@ func TestCaseK16LeaderCutOffWhileLeasesLive(t *testing.T) {
 	})
 }
 
-func TestCaseK23KilledWhileGrowing(t *testing.T) {
+func TestKillDuringGrowthLeavesOddVotersOrAnAlarm(t *testing.T) {
 	for _, pause := range []time.Duration{0, 5 * time.Millisecond, 20 * time.Millisecond, time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			bubble(t, func(l *lab) {

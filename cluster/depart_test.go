@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/lease"
 )
 
-func TestCaseK06DeparturesDownToOneAndBack(t *testing.T) {
+func TestClusterShrinksToOneVoterAndGrowsBack(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		l.procs["n3"].term()
@@ -26,7 +26,7 @@ func TestCaseK06DeparturesDownToOneAndBack(t *testing.T) {
 	})
 }
 
-func TestCaseK07RollingRestartChangesNoVoter(t *testing.T) {
+func TestRollingRestartChangesNoVoter(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		ids := l.ids()
@@ -99,7 +99,7 @@ func TestGracefulExitOfTheLeaderHardlyStopsWrites(t *testing.T) {
 	})
 }
 
-func TestCaseK08LeaveOfTheLeader(t *testing.T) {
+func TestLeaderLeavesTheCluster(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		p := l.leader()
@@ -121,7 +121,7 @@ func TestCaseK08LeaveOfTheLeader(t *testing.T) {
 	})
 }
 
-func TestCaseK25TwoAtOnce(t *testing.T) {
+func TestLastVoterServesAfterTwoStopAtOnce(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		a, b := l.procs["n2"], l.procs["n3"]
@@ -140,7 +140,7 @@ func TestCaseK25TwoAtOnce(t *testing.T) {
 	})
 }
 
-func TestCaseK27AllAtOnce(t *testing.T) {
+func TestClusterRestartsAfterAllStopAtOnce(t *testing.T) {
 	for _, pause := range []time.Duration{0, time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			bubble(t, func(l *lab) {
@@ -166,7 +166,7 @@ func TestCaseK27AllAtOnce(t *testing.T) {
 	}
 }
 
-func TestCaseK09SlowNetworkAtTheEnd(t *testing.T) {
+func TestHandoffCompletesOnASlowNetwork(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		for _, a := range names3 {
@@ -196,7 +196,7 @@ func TestCaseK09SlowNetworkAtTheEnd(t *testing.T) {
 	})
 }
 
-func TestCaseK09HandoffThatCannotBeDone(t *testing.T) {
+func TestImpossibleHandoffEndsWithinTheGracePeriod(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		l.procs["n1"].kill()
@@ -214,7 +214,7 @@ func TestCaseK09HandoffThatCannotBeDone(t *testing.T) {
 	})
 }
 
-func TestCaseK17CompletingAfterTheLeaseWasTakenIsRefused(t *testing.T) {
+func TestCompletingAfterTheLeaseWasTakenIsRefused(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		a, b := l.procs["n2"], l.procs["n3"]

@@ -39,7 +39,7 @@ func (p *proc) runs() {
 // A directory that cannot be used costs the node its vote, from the start on. It founds nothing,
 // since it does not know what lies there, asks the leader for leases, and takes its vote again when
 // the directory works.
-func TestFaultC3StartWithoutTheDirectory(t *testing.T) {
+func TestNodeStartsWithoutAVoteIfItsDirectoryFails(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		p := l.procs["n1"]
@@ -78,7 +78,7 @@ func TestFaultC3StartWithoutTheDirectory(t *testing.T) {
 }
 
 // A node without a readable directory ends at once when it is told to.
-func TestFaultC3StopWithoutTheDirectory(t *testing.T) {
+func TestNodeStopsPromptlyIfItsDirectoryFails(t *testing.T) {
 	bubble(t, func(l *lab) {
 		if err := os.MkdirAll(filepath.Join(l.dir, "n1"), 0o700); err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestFaultC3StopWithoutTheDirectory(t *testing.T) {
 
 // The program before finds snapshots that it cannot read: the node goes on without a vote, and says
 // which program to run.
-func TestFaultC5SnapshotOfANewerProgram(t *testing.T) {
+func TestNodeRunsWithoutAVoteOnANewerSnapshot(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		l.until(2*time.Second, "a leader", func() bool { return p.state() == "ok" })

@@ -13,7 +13,7 @@ import (
 
 // A node that starts on a full disk lives, says so, and takes part once there is room. Records go
 // elsewhere and need nothing of it.
-func TestCaseK21StartOnAFullDisk(t *testing.T) {
+func TestNodeStartsOnAFullDisk(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a small file system needs root")
 	}

@@ -237,7 +237,7 @@ func TestNoDecisionReadsTheWallClock(t *testing.T) {
 	}
 }
 
-func TestCaseK08WritesAreNotLostWhenTheOnlyNodeIsKilled(t *testing.T) {
+func TestWritesAreNotLostWhenTheOnlyNodeIsKilled(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		l.until(5*time.Second, "serving", func() bool { return p.state() == "ok" })
@@ -281,7 +281,7 @@ func TestAlarmsOfALeaderEndWithItsTerm(t *testing.T) {
 }
 
 // A node whose log was damaged joins as new, and says so.
-func TestFaultC8DamagedNodeJoinsAsNew(t *testing.T) {
+func TestDamagedNodeJoinsAsNew(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.three()
 		p := l.procs["n3"]

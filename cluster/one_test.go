@@ -8,7 +8,7 @@ import (
 // alone makes a node of a cluster of one that opens no port.
 func alone(o *Options) { o.Size, o.Join, o.Secret = 1, nil, "" }
 
-func TestCaseK08OneNodeFoundsStopsAndStarts(t *testing.T) {
+func TestSingleNodeLeadsAgainAfterARestart(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		took := l.until(2*time.Second, "a leader", func() bool { return p.state() == "ok" && p.voters() == "n1" })

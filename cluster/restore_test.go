@@ -101,7 +101,7 @@ func TestRestoreAfterAllDisksAreLost(t *testing.T) {
 	})
 }
 
-func TestCaseK20NothingIsRestoredOverState(t *testing.T) {
+func TestNothingIsRestoredOverState(t *testing.T) {
 	bubble(t, func(l *lab) {
 		with := l.stored()
 		lone := func(o *Options) { with(o); alone(o) }
@@ -126,7 +126,7 @@ func TestCaseK20NothingIsRestoredOverState(t *testing.T) {
 	})
 }
 
-func TestCaseK26ClaimIsResumedByItsClaimantOnly(t *testing.T) {
+func TestClaimIsResumedByItsClaimantOnly(t *testing.T) {
 	bubble(t, func(l *lab) {
 		with := l.stored()
 		id := l.claimAndDie("n1", with)

@@ -117,9 +117,9 @@ func TestUnknownEntriesHaltTheReplica(t *testing.T) {
 	}
 }
 
-// TestTrap11EntriesHaveALimit: one byte too many is refused before the entry is proposed, and again
+// TestEntriesHaveALimit: one byte too many is refused before the entry is proposed, and again
 // when it is applied.
-func TestTrap11EntriesHaveALimit(t *testing.T) {
+func TestEntriesHaveALimit(t *testing.T) {
 	most := make([]byte, MaxEntry-headSize)
 	data, err := Entry(RouteLease, 0, most)
 	if err != nil || len(data) != 256<<10 {
@@ -147,10 +147,10 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	f(11, 11)
 }
 
-// TestCaseK16LeaderPaused: a leader is paused for ten seconds; another is elected and renews; the
+// TestLeasesSurviveAPausedLeader: a leader is paused for ten seconds; another is elected and renews; the
 // first one's proposals, stamped before, arrive late or never. No lease ends early, what is stale
 // is refused, and tokens only grow.
-func TestCaseK16LeaderPaused(t *testing.T) {
+func TestLeasesSurviveAPausedLeader(t *testing.T) {
 	s := newScript(t)
 	real := time.Duration(0) // monotonic, the same for all
 	clock := func() time.Duration { return real }
@@ -203,10 +203,10 @@ func TestClock(t *testing.T) {
 	f(time.Hour+2*time.Second, time.Minute+2*time.Second)
 }
 
-// TestCaseK24NothingIsOwedToTheWall: leadership moves again and again; a lease of 60 s lives 60 s
+// TestLeasesExpireByLeaderTime: leadership moves again and again; a lease of 60 s lives 60 s
 // of leaders' time. What comes on top is the time without a leader, and of each leader at most what
 // it led since its last tick.
-func TestCaseK24NothingIsOwedToTheWall(t *testing.T) {
+func TestLeasesExpireByLeaderTime(t *testing.T) {
 	s := newScript(t)
 	real := time.Duration(0)
 	clock := func() time.Duration { return real }

@@ -14,9 +14,9 @@ func number(n int) (r Request) {
 	return r
 }
 
-// TestCaseK22TableStaysFlat checks that the table keeps a limited number of ended leases and drops
+// TestTableOfEndedLeasesIsBounded checks that the table keeps a limited number of ended leases and drops
 // the oldest first.
-func TestCaseK22TableStaysFlat(t *testing.T) {
+func TestTableOfEndedLeasesIsBounded(t *testing.T) {
 	var table Table
 	table.Apply(0, Epoch(1))
 	const rounds = 3 * pastSize

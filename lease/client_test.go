@@ -152,7 +152,7 @@ func TestAnAnswerThatIsTooLate(t *testing.T) {
 	})
 }
 
-func TestCaseK17PausedForTwiceItsTime(t *testing.T) {
+func TestPausedHolderCannotCompleteAnExpiredLease(t *testing.T) {
 	bubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.member(t, "a"), c.member(t, "b")
 		defer c.end(a, b)
@@ -173,7 +173,7 @@ func TestCaseK17PausedForTwiceItsTime(t *testing.T) {
 	})
 }
 
-func TestCaseK18ClientReleasesLate(t *testing.T) {
+func TestLateReleaseHasNoEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.member(t, "a"), c.member(t, "b")
 		defer c.end(a, b)
@@ -192,7 +192,7 @@ func TestCaseK18ClientReleasesLate(t *testing.T) {
 	})
 }
 
-func TestCaseK18WaiterDiesInTheQueue(t *testing.T) {
+func TestDeadWaiterDoesNotBlockTheQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.member(t, "a"), c.member(t, "b"), c.member(t, "d")
 		defer c.end(a, b, d)

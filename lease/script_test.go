@@ -24,7 +24,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-func TestCaseK18ReleasedLateAndDeadInTheQueue(t *testing.T) {
+func TestLateReleaseAndDeadWaiterScripts(t *testing.T) {
 	play(t, "testdata/release.txt")
 	play(t, "testdata/queue.txt")
 }

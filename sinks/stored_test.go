@@ -16,8 +16,9 @@ func (d dated) Written(_ context.Context, _ record.Partition, offset int64) (tim
 	return time.Unix(int64(d[offset]), 0), true, nil
 }
 
-// TestFaultD11ClockAhead: a clock that was ahead for a moment hides neither older nor newer offsets.
-func TestFaultD11ClockAhead(t *testing.T) {
+// TestClockThatWasAheadHidesNoOffsets: a clock that was ahead for a moment hides neither older nor
+// newer offsets.
+func TestClockThatWasAheadHidesNoOffsets(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 11))
 	for range 5000 {
 		const now = 1000

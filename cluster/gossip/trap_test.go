@@ -14,7 +14,7 @@ import (
 
 // A node that comes back at another address, under the same name, is not refused for longer than it
 // takes to find its old self dead.
-func TestTrap12BackAtAnotherAddress(t *testing.T) {
+func TestMemberReturnsAtAnotherAddress(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		for _, host := range []string{"n1", "n2", "n3"} {
 			r.start(host)
@@ -36,7 +36,7 @@ func TestTrap12BackAtAnotherAddress(t *testing.T) {
 	})
 }
 
-func TestTrap12TwoProcessesWithOneNameAreTold(t *testing.T) {
+func TestDuplicateNameIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		r.start("n1")
 		r.start("n2")
@@ -71,7 +71,7 @@ func TestTrap12TwoProcessesWithOneNameAreTold(t *testing.T) {
 	})
 }
 
-func TestTrap12MetadataIsBounded(t *testing.T) {
+func TestMetadataIsBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		r.start("n1")
 		r.start("n2")
@@ -92,7 +92,7 @@ func TestTrap12MetadataIsBounded(t *testing.T) {
 
 // What a callback was given is memberlist's memory, and what is asked in one is asked under its
 // locks.
-func TestTrap12CallbacksCopyAndCallNothing(t *testing.T) {
+func TestCallbacksCopyAndCallNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		m := r.start("n1")
 		asked := 0

@@ -164,7 +164,7 @@ func TestTheConfigurationIsWaitedForTenSeconds(t *testing.T) {
 }
 
 // A voter whose directory fails checks in and runs no Raft. It is replaced like one that is silent.
-func TestFaultC3VoterWithoutRaftIsLostAfterReplaceAfter(t *testing.T) {
+func TestVoterWithoutRaftIsLostAfterReplaceAfter(t *testing.T) {
 	d := newDesk(t)
 	without := func(c *CheckIn) { c.LastTerm, c.LastIndex = 0, 0 }
 	d.in("n3")
@@ -253,9 +253,9 @@ func TestJustGranted(t *testing.T) {
 	d.want("n3", "granted", d.node("n3").Granted, true)
 }
 
-// K15: nothing can be sent to it. It is removed, left alone for a while, and tried again at once
+// Nothing can be sent to it. It is removed, left alone for a while, and tried again at once
 // under another address.
-func TestCaseK15StuckIsLeftAlone(t *testing.T) {
+func TestStuckNodeIsRemovedAndRetriedLater(t *testing.T) {
 	d := newDesk(t)
 	stuck := func(c *CheckIn) { c.LastTerm, c.LastIndex = 0, 0 }
 	for range 30 {

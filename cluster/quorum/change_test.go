@@ -21,7 +21,7 @@ func soon(t *testing.T, d time.Duration) context.Context {
 
 // A voter is in force as soon as it is appended: one that cannot be reached would stop a quorum of
 // one forever.
-func TestTrap02UnreachableServerStopsNobody(t *testing.T) {
+func TestUnreachableServerIsNotPromoted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		n.start()
@@ -39,7 +39,7 @@ func TestTrap02UnreachableServerStopsNobody(t *testing.T) {
 }
 
 // The same by the library's own call: what Promote's refusal keeps away.
-func TestTrap02TheLibraryStops(t *testing.T) {
+func TestUnreachableVoterStallsTheRaftLibrary(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		n.start()
@@ -83,7 +83,7 @@ func TestOnlyVotersAreDemotedOnlyNonvotersRemoved(t *testing.T) {
 	})
 }
 
-func TestTrap03LeaderDoesNotDemoteItself(t *testing.T) {
+func TestLeaderDoesNotDemoteItself(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 3, nodes...)
@@ -96,7 +96,7 @@ func TestTrap03LeaderDoesNotDemoteItself(t *testing.T) {
 
 // A server whose demotion is committed goes on: it holds the log, and may come back. By default its
 // raft would shut down.
-func TestTrap03DemotedServerLives(t *testing.T) {
+func TestDemotedServerKeepsRunning(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 2, nodes[:2]...)
@@ -111,7 +111,7 @@ func TestTrap03DemotedServerLives(t *testing.T) {
 }
 
 // One change at a time: a call that was given up has not left a change that takes effect later.
-func TestTrap05OneChangeAtATime(t *testing.T) {
+func TestOneMembershipChangeAtATime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		grow(t, 2, nodes[:2]...)
@@ -156,7 +156,7 @@ func TestRoleAndConfigurationOfState(t *testing.T) {
 	})
 }
 
-func TestTrap08AllOnNewAddresses(t *testing.T) {
+func TestQuorumRestartsOnNewAddresses(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 3, nodes...)

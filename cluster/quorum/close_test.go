@@ -18,7 +18,7 @@ import (
 
 // A heartbeat waits for the main loop like all else: raft's short cut would change the term beside
 // it.
-func TestTrap06HeartbeatsGoThroughTheMainLoop(t *testing.T) {
+func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		var f faults
@@ -51,7 +51,7 @@ func quietLogger() *logger { return newLogger(dbg) }
 
 // Measured in fake time, over a network without delay: two heartbeats and an election at most, as
 // measured on real ones.
-func TestTrap06KilledLeaderIsReplaced(t *testing.T) {
+func TestKilledLeaderIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		worst := time.Duration(0)
 		for range 5 {
@@ -72,7 +72,7 @@ func TestTrap06KilledLeaderIsReplaced(t *testing.T) {
 
 // A sole voter is elected at once instead of after a heartbeat timeout, which takes one to two
 // seconds.
-func TestTrap06SoleVoterStandsAtOnce(t *testing.T) {
+func TestSoleVoterIsElectedAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := filled(t)
 		n.stop()
@@ -102,7 +102,7 @@ func stalled(t *testing.T, m *mesh, n *node) {
 	synctest.Wait()
 }
 
-func TestTrap09CloseDuringAStalledSnapshot(t *testing.T) {
+func TestCloseDuringAStalledSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMesh()
 		n := newNode(t, m, "n1")
@@ -120,7 +120,7 @@ func TestTrap09CloseDuringAStalledSnapshot(t *testing.T) {
 }
 
 // Futures of raft know no time: what waits for one ends with its context.
-func TestTrap09NothingWaitsLongerThanItsContext(t *testing.T) {
+func TestNothingWaitsLongerThanItsContext(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		var f faults
@@ -155,7 +155,7 @@ func TestTrap09NothingWaitsLongerThanItsContext(t *testing.T) {
 }
 
 // A Quorum works also if its caller does not read Changed.
-func TestTrap09UnreadChangesStopNothing(t *testing.T) {
+func TestUnreadChangesDoNotBlock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 3, nodes...)
@@ -174,7 +174,7 @@ func TestTrap09UnreadChangesStopNothing(t *testing.T) {
 
 // Right after a change of the configuration Raft refuses a snapshot if the tables have not received
 // the change yet. Which of the two they see first is left to chance, so there are several tries.
-func TestTrap09SnapshotRightAfterAChange(t *testing.T) {
+func TestSnapshotRightAfterAChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		n.start()
@@ -210,7 +210,7 @@ func TestTrap09SnapshotRightAfterAChange(t *testing.T) {
 }
 
 // What a leader stored when it stopped leading may be committed by the next.
-func TestTrap13LostLeadershipIsUnknown(t *testing.T) {
+func TestOutcomeIsUnknownAfterLostLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		grow(t, 3, nodes...)
@@ -230,7 +230,7 @@ func TestTrap13LostLeadershipIsUnknown(t *testing.T) {
 
 // A leader stays if a majority answers at least once in a heartbeat timeout: half of that is lost
 // under load.
-func TestTrap16SlowFollowersKeepTheLeader(t *testing.T) {
+func TestSlowFollowersKeepTheLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		grow(t, 3, nodes...)

@@ -69,7 +69,7 @@ func dirWith(t *testing.T, bolt []byte) string {
 
 // A file that a power failure damaged counts as an empty disk. Bolt itself ends the process, from a
 // goroutine of its own.
-func TestFaultC8DamagedFileIsAnEmptyDisk(t *testing.T) {
+func TestDamagedFileIsAnEmptyDisk(t *testing.T) {
 	whole := boltFile(t)
 	pages := treePages(t, whole)
 	for what, damage := range map[string]func([]byte) []byte{
@@ -114,7 +114,7 @@ func TestFaultC8DamagedFileIsAnEmptyDisk(t *testing.T) {
 }
 
 // However bytes are changed, the file is found damaged, or all that is in it can be read.
-func TestFaultC8ChangedBytes(t *testing.T) {
+func TestChangedBytesAreDetectedOrReadable(t *testing.T) {
 	whole, damaged := boltFile(t), 0
 	pages := treePages(t, whole)
 	dir := dirWith(t, whole)
@@ -144,7 +144,7 @@ func TestFaultC8ChangedBytes(t *testing.T) {
 }
 
 // What cannot be read now may be whole: it is no empty disk.
-func TestFaultC8UnreadableIsNotDamaged(t *testing.T) {
+func TestUnreadableFileIsNotDamaged(t *testing.T) {
 	whole := boltFile(t)
 	t.Run("newer", func(t *testing.T) {
 		b := bytes.Clone(whole)

@@ -16,7 +16,7 @@ import (
 )
 
 // An id belongs to a disk: an empty one is another server, whatever its name.
-func TestTrap07EmptyDiskIsAnotherServer(t *testing.T) {
+func TestEmptyDiskIsAnotherServer(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft")
 	first, err := Create(dir, "n1")
 	ok(t, err)
@@ -39,7 +39,7 @@ func TestTrap07EmptyDiskIsAnotherServer(t *testing.T) {
 }
 
 // The id is stored in the file of the log: if the log is lost, so is the id.
-func TestTrap07LostLogLosesTheID(t *testing.T) {
+func TestLostLogLosesTheID(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft")
 	first, err := Create(dir, "n1")
 	ok(t, err)
@@ -76,7 +76,7 @@ func (n *node) snapshot() {
 }
 
 // Snapshots that do not reach the log are an empty disk, and so is one that does not read back.
-func TestTrap07SnapshotThatDoesNotReachTheLog(t *testing.T) {
+func TestUnusableSnapshotIsAnEmptyDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for what, spoil := range map[string]func(snaps string) error{
 			"lost": os.RemoveAll,
@@ -169,7 +169,7 @@ func TestDamagedBoltFileIsAnEmptyDisk(t *testing.T) {
 	}
 }
 
-func TestTrap11AnotherProcessIsRefused(t *testing.T) {
+func TestAnotherProcessIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := filled(t)
 		_, err := Open(Options{Dir: n.dir, FSM: fsm.New(), Log: dbg, Stream: n.m.listen("x", "x")})

@@ -39,7 +39,7 @@ func force(t *testing.T, nodes ...*node) *node {
 // The leader of two demotes itself and goes down before the other receives the entry. The other
 // needs its vote to win. It does not start an election itself, since the configuration that it
 // holds gives it no vote.
-func TestTrap03SelfDemotionIsADeadEndThatForceMends(t *testing.T) {
+func TestForceRecoversFromSelfDemotion(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		nodes = nodes[:2]

@@ -13,7 +13,7 @@ import (
 )
 
 // The leader's disk is full: another leads soon, this one says so, and goes on when there is room.
-func TestCaseK21LeadersDiskIsFull(t *testing.T) {
+func TestLeaderWithAFullDiskStepsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		var f faults
@@ -75,7 +75,7 @@ func TestFullDiskIsNotElected(t *testing.T) {
 }
 
 // The only voter waits in its election, and goes on by itself.
-func TestCaseK21OnlyVotersDiskIsFull(t *testing.T) {
+func TestSoleVoterRecoversFromAFullDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		var f faults
@@ -181,7 +181,7 @@ func TestSnapshotThatFindsNoRoom(t *testing.T) {
 }
 
 // The same on a real file system of 3 MB.
-func TestCaseK21RealDiskIsFull(t *testing.T) {
+func TestVoterRecoversFromAFullFileSystem(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a small file system needs root")
 	}

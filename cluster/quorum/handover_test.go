@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestTrap04HandoverFortyTimes(t *testing.T) {
+func TestRepeatedHandoversAreFast(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 3, nodes...)
@@ -33,7 +33,7 @@ func TestTrap04HandoverFortyTimes(t *testing.T) {
 // A handover fails if the path is slow; the next one must still be possible. (Raft's own transfer
 // is not: one that follows one that timed out waits for a goroutine that has ended with the term,
 // and its server refuses proposals whenever it leads again.)
-func TestCaseK01HandoverAfterAFailedOne(t *testing.T) {
+func TestHandoverAfterAFailedOne(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		grow(t, 3, nodes...)

@@ -30,7 +30,7 @@ func (n *node) long(bytes int) error {
 	return err
 }
 
-func TestTrap11EntriesAreCapped(t *testing.T) {
+func TestEntriesAreCapped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := filled(t)
 		refused(t, n.long(fsm.MaxEntry), ErrTooLarge)
@@ -56,7 +56,7 @@ func logBytes(t *testing.T, l raft.LogStore) (bytes int64) {
 
 // Entries are of 100 bytes or of 256 KiB: what counts is bytes. The log never holds much more than
 // what leads to a snapshot and what is kept behind it; and what a restart finds counts too.
-func TestTrap11SnapshotsByBytes(t *testing.T) {
+func TestSnapshotsAreTriggeredByBytes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		n.limits = Limits{Snapshot: 1 << 20, Trailing: 256 << 10, Cache: 256 << 10}
@@ -138,7 +138,7 @@ func (c *counted) count(n *node) int {
 
 // The leader is cut off while 400 proposals reach it; the others go on and take a snapshot. Its log
 // is longer than theirs, and wrong: raft alone sends it the same snapshot for ever.
-func TestCaseK02LongerLogOfAnEarlierTerm(t *testing.T) {
+func TestLongerLogOfAnEarlierTermIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m, nodes := three(t)
 		for _, n := range nodes {
@@ -235,7 +235,7 @@ func TestFullBetweenTruncatingAndStoring(t *testing.T) {
 
 // A server is away under full load. The leader keeps a bounded log and a bounded cache, and brings
 // it up by one snapshot.
-func TestCaseK22AwayUnderLoad(t *testing.T) {
+func TestLogStaysBoundedWhileAServerIsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		for _, n := range nodes {
@@ -314,7 +314,7 @@ func (c *claims) pour(t *testing.T, n *node, d time.Duration) {
 // A server is away for ten minutes under full load of claims. The leader's memory stays as it was,
 // since the set is at its cap and the log is bounded in bytes by the size of the tables; snapshots
 // are no more bytes than the log; and one of them brings the other up.
-func TestCaseK22AwayUnderClaims(t *testing.T) {
+func TestMemoryStaysBoundedUnderClaimsWhileAServerIsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		var sunk written
@@ -421,7 +421,7 @@ func TestLargeEntriesComeInShortRequests(t *testing.T) {
 	})
 }
 
-func TestTrap10RestoreVerifiesBeforeItTouches(t *testing.T) {
+func TestRestoreVerifiesBeforeItChangesState(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		grow(t, 3, nodes...)
@@ -493,7 +493,7 @@ func TestSnapshotAfterARestart(t *testing.T) {
 
 // Many proposals at once share a commit; entries that are sent to followers are not read back,
 // though they are more bytes than entries.
-func TestTrap15ProposalsShareCommits(t *testing.T) {
+func TestProposalsShareCommits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, nodes := three(t)
 		var f faults
@@ -529,7 +529,7 @@ func TestTrap15ProposalsShareCommits(t *testing.T) {
 
 // While one commit is on its way to the disk the next gathers, as many as a request to a follower
 // may hold.
-func TestTrap15BatchesGatherBehindACommit(t *testing.T) {
+func TestRaftIsConfiguredToBatchProposals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		n.start()

@@ -9,7 +9,7 @@ import (
 
 // A leader whose disk does not answer gives way. Raft sends heartbeats beside its main loop, which
 // waits for the disk.
-func TestFaultC1LeadersDiskHangs(t *testing.T) {
+func TestLeaderWithAHangingDiskStepsDown(t *testing.T) {
 	for what, write := range map[string]func(l, other *node){
 		"an entry": func(l, _ *node) { _ = l.set("a", "2") },
 		"a term": func(l, other *node) {
@@ -51,7 +51,7 @@ func TestFaultC1LeadersDiskHangs(t *testing.T) {
 }
 
 // The only voter goes on after its disk hung, and waiting callers get an answer before that.
-func TestFaultC1OnlyVotersDiskHangs(t *testing.T) {
+func TestSoleVoterRecoversFromAHangingDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNode(t, newMesh(), "n1")
 		var f faults

@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/fsm/members"
 )
 
-func TestCaseK12AForeignClusterIsRefusedByName(t *testing.T) {
+func TestForeignClusterIsRefusedByName(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		f := func(here, there, secretHere, secretThere string) {
 			t.Helper()

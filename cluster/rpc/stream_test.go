@@ -198,7 +198,7 @@ func leader(t *testing.T, servers []*server, within time.Duration) {
 // All nodes are stopped and started at other addresses. Raft's own addresses are server ids, and
 // each dial looks up where the server is now. With addresses in the configuration, the nodes would
 // never find each other.
-func TestTrap08CaseK10AllNodesComeBackAtOtherAddresses(t *testing.T) {
+func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		b := &book{at: map[string]string{}}
 		var servers []*server

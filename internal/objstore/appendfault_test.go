@@ -27,7 +27,7 @@ func newAppend(t *testing.T, fsys objstore.FS, path string) *objstore.AppendFile
 	return f
 }
 
-func TestCaseD11FullDiskHealsByItself(t *testing.T) {
+func TestAppendResumesAfterAFullDisk(t *testing.T) {
 	disk := storetest.NewDisk(3)
 	f := newAppend(t, disk, fileName(0))
 	acked := f.Size()

@@ -43,13 +43,13 @@ func TestChainWriter(t *testing.T) {
 	f("refused, and again", func(s *script) {
 		s.propose(20).answer(Refused, false, false, 10).propose(30).answer(Stored, true, false, 30)
 	})
-	f("D10 exists and is ours", func(s *script) { s.propose(20).answer(Exists, false, true, 10).find(&s.made[0], true, 20) })
+	f("exists and is ours", func(s *script) { s.propose(20).answer(Exists, false, true, 10).find(&s.made[0], true, 20) })
 	f("exists and is another's", func(s *script) { s.propose(20).answer(Exists, false, true, 10).find(&theirs, false, 12) })
 	f("unknown, and is there", func(s *script) { s.propose(20).answer(Unknown, false, true, 10).find(&s.made[0], true, 20) })
 	f("unknown, and is not there", func(s *script) {
 		s.propose(20).answer(Unknown, false, true, 10).find(nil, false, 10).propose(21).answer(Stored, true, false, 21)
 	})
-	f("D30 the first of two attempts lands", func(s *script) {
+	f("the first of two attempts lands", func(s *script) {
 		s.propose(12).answer(Unknown, false, true, 10).find(nil, false, 10)
 		s.propose(13).answer(Exists, false, true, 10).find(&s.made[0], true, 12)
 		s.propose(13).answer(Stored, true, false, 13)

@@ -241,11 +241,11 @@ func TestCommit(t *testing.T) {
 	ok := func(next int64) want { return want{next, true, false} }
 	failed := want{0, false, true}
 	f("stored", "", []int64{2, 5}, ok(2), ok(5))
-	f("D10 stored, the answer lost", "lost", []int64{2, 5}, ok(2), ok(5))
-	f("D10 stored by a repeated request", "exists", []int64{2, 5}, ok(2), ok(5))
+	f("stored, the answer lost", "lost", []int64{2, 5}, ok(2), ok(5))
+	f("stored by a repeated request", "exists", []int64{2, 5}, ok(2), ok(5))
 	f("not stored, no answer", "gone", []int64{2, 3}, failed, ok(3))
 	f("refused", "no", []int64{2, 3}, failed, ok(3))
-	f("D30 late, met by a longer one", "late", []int64{2, 3, 3}, failed, ok(2), ok(3))
+	f("late, met by a longer one", "late", []int64{2, 3, 3}, failed, ok(2), ok(3))
 	f("two late ones", "late late", []int64{2, 3, 4}, failed, ok(2), ok(4))
 }
 

@@ -85,7 +85,7 @@ func stage(t *testing.T, b objstore.Bucket, body []byte) objstore.Stage {
 	return st
 }
 
-func TestCaseD08BusyStoreThenErrorInside200(t *testing.T) {
+func TestPublishSurvivesABusyStoreAndAnErrorInside200(t *testing.T) {
 	onS3(t, func(t *testing.T, s *fakeS3, b objstore.Bucket) {
 		s.fault = script("complete", busy, busy, busy, busy, busy, errorIn200)
 		st := stage(t, b, large)
@@ -112,7 +112,7 @@ func TestCaseD08BusyStoreThenErrorInside200(t *testing.T) {
 	})
 }
 
-func TestCaseD10LostReply(t *testing.T) {
+func TestWriteWithALostReplyIsStored(t *testing.T) {
 	onS3(t, func(t *testing.T, s *fakeS3, b objstore.Bucket) {
 		s.fault = script("put", lostReply)
 		wantIs(t, b.Create(t.Context(), "seg", []byte("ours")), objstore.ErrExists)
@@ -230,7 +230,7 @@ func TestEndedContextAbandonsTheUpload(t *testing.T) {
 	})
 }
 
-func TestCaseD37StoreWithoutCreateOnly(t *testing.T) {
+func TestStoreWithoutCreateOnlyIsRefused(t *testing.T) {
 	onS3(t, func(t *testing.T, s *fakeS3, b objstore.Bucket) {
 		f := func(op, named string) {
 			t.Helper()

@@ -63,7 +63,7 @@ func TestJudge(t *testing.T) {
 		"unaccounted; lost [70, 80); missing [80, 90)")
 	f("what is young is pending", func(_ *Facts, _ *PartitionFacts, h *Holding) { h.Coverage = set(0, 80); h.Young = 80 }, "accounted")
 	f("what is old is not", func(_ *Facts, _ *PartitionFacts, h *Holding) { h.Coverage = set(0, 80) }, "unaccounted; missing [80, 100)")
-	f("D32 the trail names what is left out", func(_ *Facts, _ *PartitionFacts, h *Holding) {
+	f("the trail names what is left out", func(_ *Facts, _ *PartitionFacts, h *Holding) {
 		h.Coverage, h.Trail = set(0, 80), map[string]record.SpanSet{"duplicate": set(80, 100)}
 	}, "accounted")
 	f("the trail names a part of it", func(_ *Facts, _ *PartitionFacts, h *Holding) {
@@ -75,7 +75,7 @@ func TestJudge(t *testing.T) {
 	f("raw grew while the sinks were asked", func(_ *Facts, p *PartitionFacts, h *Holding) { h.Coverage, p.Chain.End = set(0, 120), 120 }, "accounted")
 	f("raw cannot be read", func(_ *Facts, p *PartitionFacts, _ *Holding) { p.Chain.Damage = []string{"a flip"} }, "damaged; damage")
 	f("raw is damaged elsewhere", func(f *Facts, _ *PartitionFacts, _ *Holding) { f.Damage = []string{"no genesis"} }, "damaged; damage")
-	f("D25 a gap is a loss", func(_ *Facts, p *PartitionFacts, _ *Holding) { p.Chain.Gaps = []Gap{{*at(10, 20), "retention"}} }, "unaccounted; gap [10, 20)")
+	f("a gap is a loss", func(_ *Facts, p *PartitionFacts, _ *Holding) { p.Chain.Gaps = []Gap{{*at(10, 20), "retention"}} }, "unaccounted; gap [10, 20)")
 	f("retention has overtaken raw", func(_ *Facts, p *PartitionFacts, _ *Holding) { p.Log = at(130, 200) }, "unaccounted; gap [100, 130)")
 
 	f("a sink that is away", func(f *Facts, _ *PartitionFacts, _ *Holding) { f.Sinks[0].Away = "no route" }, "incomplete")
@@ -113,7 +113,7 @@ func TestJudge(t *testing.T) {
 			p.Dropped, h.Rows = dropped, []Rows{{Span: *at(0, 100), Records: 90, Rejected: 1, Dropped: dropped, Rows: rows}}
 		}
 	}
-	f("D32 every record is a duplicate", dropped(89, 0), "accounted")
+	f("every record is a duplicate", dropped(89, 0), "accounted")
 	f("every row is there but what was dropped", dropped(20, 69), "accounted")
 	f("a batch passed whole after its note", dropped(20, 79), "accounted")
 	f("a row is gone beside the dropped ones", dropped(20, 68), "unaccounted; rows_missing [0, 100)")
@@ -164,7 +164,7 @@ func TestNumbers(t *testing.T) {
 }
 
 // A sink that refuses every record has none, and says so.
-func TestFaultN3RejectsAreNoRows(t *testing.T) {
+func TestRejectsAreNotCountedAsRows(t *testing.T) {
 	f := whole(func(_ *Facts, _ *PartitionFacts, h *Holding) {
 		h.Trail = map[string]record.SpanSet{"sink": set(0, 100)}
 	})

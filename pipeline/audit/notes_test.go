@@ -60,8 +60,8 @@ func (w *world) duplicates(change func(*Options)) int64 {
 	return w.run(change).Partitions[0].Sinks[0].LeftOut["duplicate"]
 }
 
-// D32: all records of a span are duplicates.
-func TestCaseD32AuditAccountsForDuplicates(t *testing.T) {
+// All records of a span are duplicates.
+func TestAuditAccountsForDuplicates(t *testing.T) {
 	both(t, func(w *world) {
 		all := []int64{40, 41, 42, 43, 44, 45, 46, 47, 48}
 		w.note(all...)

@@ -102,7 +102,7 @@ func TestTwinsAreNamed(t *testing.T) {
 	f("0 null_value:1", batch(2, 0, "-"))
 }
 
-func TestCaseD36StreamsDoNotSeeEachOther(t *testing.T) {
+func TestStreamsDoNotSeeEachOther(t *testing.T) {
 	claims := &register{}
 	one, two := screen(t, claims, OnValue), screen(t, claims, OnValue)
 	two.opt.Stream = "other"

@@ -58,8 +58,9 @@ func TestMeter(t *testing.T) {
 	f("stands still", 0, 0, 50, 0, 0)
 }
 
-// TestFaultN21CatchingUp: after a backlog was stored at once, the sink is seen to catch up with it.
-func TestFaultN21CatchingUp(t *testing.T) {
+// TestMeterEstimatesTheTimeToCatchUp: after a backlog was stored at once, the sink is seen to catch
+// up with it.
+func TestMeterEstimatesTheTimeToCatchUp(t *testing.T) {
 	var m Meter
 	now := time.Now()
 	for i := range 20 {

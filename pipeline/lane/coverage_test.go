@@ -8,11 +8,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// TestFaultD3CoverageModel lets a sink be written, asked and set back in any order, with answers
-// that come late. What the lane believes may lag behind the sink for as long as questions are on
-// their way, and never lacks what was written for certain; one question more, and it is the sink's
-// word.
-func TestFaultD3CoverageModel(t *testing.T) {
+// TestCoverageConvergesDespiteLateAnswers lets a sink be written, asked and set back in any order,
+// with answers that come late. What the lane believes may lag behind the sink for as long as
+// questions are on their way, and never lacks what was written for certain; one question more, and
+// it is the sink's word.
+func TestCoverageConvergesDespiteLateAnswers(t *testing.T) {
 	one := func(o int64) record.SpanSet { return record.NewSpanSet(record.Span{From: o, To: o + 1}) }
 	type flight struct {
 		q     *question

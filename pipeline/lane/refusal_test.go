@@ -7,8 +7,8 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// TestFaultN3Refusal: when a topic is blocked, load by load.
-func TestFaultN3Refusal(t *testing.T) {
+// TestRepeatedRejectsBlockATopic: when a topic is blocked, load by load.
+func TestRepeatedRejectsBlockATopic(t *testing.T) {
 	load := func(records, refused int, why string) *tally {
 		n := &tally{records: records}
 		for range 2 { // a commit that is tried again reports them again

@@ -99,9 +99,9 @@ func TestReadsBackWhatWasOffered(t *testing.T) {
 	})
 }
 
-// D17: for a record that is too large for the sink, the quarantine has a preview, the original
+// For a record that is too large for the sink, the quarantine has a preview, the original
 // size, and a reference into raw.
-func TestCaseD17Preview(t *testing.T) {
+func TestOversizeRecordIsQuarantinedAsAPreview(t *testing.T) {
 	running(t, Options{}, func(t *testing.T, b *storetest.FaultBucket, q *Quarantine, _ func()) {
 		large := reject(7, bytes.Repeat([]byte("x"), 1_200_000))
 		large.Record.Key = bytes.Repeat([]byte("k"), 70_000)

@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// TestFaultD3FailoverIsFilled: rows that a sink loses in a failover are written again, by a single
-// process and by one of several. The note of its coverage still
-// includes the rows.
-func TestFaultD3FailoverIsFilled(t *testing.T) {
+// TestRowsLostInAFailoverAreRewritten: rows that a sink loses in a failover are written again, by a
+// single process and by one of several. The note of its coverage still includes the rows.
+func TestRowsLostInAFailoverAreRewritten(t *testing.T) {
 	for _, node := range []string{"", "a"} {
 		onSite(t, false, func(s *site) {
 			p := s.start(options{node: node})

@@ -69,7 +69,7 @@ func (s *site) completeBut(next int64, dropped []int64) {
 // A process crashes after it has logged duplicates and before the lanes get the batch, with one
 // span dropped completely. Recovery leaves out the duplicates and covers the span. It fills a sink
 // that is added later in the same way, and does not return to the span in either.
-func TestCaseD32AllOfASpanIsDropped(t *testing.T) {
+func TestSpanOfOnlyDuplicatesIsCovered(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		t.Run(fmt.Sprintf("files %v", files), func(t *testing.T) {
 			onSite(t, files, func(s *site) {

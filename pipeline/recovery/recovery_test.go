@@ -17,10 +17,10 @@ import (
 )
 
 // A sink is down for an hour. Intake continues, the sink gets few requests, and soon after the
-// outage it is complete. D12.
-func TestCaseD12SinkAwayForAnHour(t *testing.T) {
+// outage it is complete.
+func TestSinkCatchesUpAfterAnHourOfOutage(t *testing.T) {
 	for _, files := range []bool{false, true} {
-		t.Run(fmt.Sprintf("D12 files %v", files), func(t *testing.T) {
+		t.Run(fmt.Sprintf("files %v", files), func(t *testing.T) {
 			onSite(t, files, func(s *site) {
 				p := s.start(options{lane: lane.Options{Queue: 50_000}})
 				e := s.assign(orders)
@@ -164,9 +164,9 @@ func TestNextOwnerFillsAtOnce(t *testing.T) {
 	}
 }
 
-// D31: a lane's file is delayed beyond the deadline, recovery writes it, then the lane's write
+// A lane's file is delayed beyond the deadline, recovery writes it, then the lane's write
 // arrives.
-func TestCaseD31LateUpload(t *testing.T) {
+func TestLateUploadAfterRecoveryIsHarmless(t *testing.T) {
 	onSite(t, true, func(s *site) {
 		p := s.start(options{})
 		e := s.assign(orders)
@@ -264,8 +264,8 @@ func TestReservedFileOfAnEarlierOwner(t *testing.T) {
 	})
 }
 
-// D32: a span without rows is covered, and recovery does not return to it.
-func TestCaseD32RecoveryDoesNotComeBack(t *testing.T) {
+// A span without rows is covered, and recovery does not return to it.
+func TestSpanWithoutRowsIsNotRecoveredAgain(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		onSite(t, files, func(s *site) {
 			p := s.start(options{lane: lane.Options{MaxRecord: 10, Accepts: func(context.Context, string) (bool, error) { return true, nil }}})

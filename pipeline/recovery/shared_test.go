@@ -123,10 +123,10 @@ func rowsIn(next int64) (n int) {
 	return n
 }
 
-// K17 for the sink: A leases a window and is paused, in the middle of its commit, for twice the
+// A leases a window and is paused, in the middle of its commit, for twice the
 // time of the lease. B takes the window and completes it. A continues. Its completion is refused
 // and counted, and every row exists once.
-func TestCaseK17PausedAgentIsHarmless(t *testing.T) {
+func TestPausedAgentIsHarmless(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		onSite(t, files, func(s *site) {
 			s.writeWhileAway(50, orders)

@@ -319,9 +319,9 @@ func TestFoldedDamage(t *testing.T) {
 	}
 }
 
-// D9: the memory of a node, the objects and what a start reads do not grow with the rejects that
+// The memory of a node, the objects and what a start reads do not grow with the rejects that
 // there ever were.
-func TestFaultD9MemoryDoesNotGrowWithRejects(t *testing.T) {
+func TestMemoryDoesNotGrowWithRejects(t *testing.T) {
 	total := int64(1_000_000)
 	if testing.Short() {
 		total = 200_000

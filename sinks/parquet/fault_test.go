@@ -99,8 +99,8 @@ func TestDiskFullBetweenRowGroups(t *testing.T) {
 	expectRows(t, s, partition, records)
 }
 
-// TestCaseD31LateUpload delays the upload of a lane until recovery has written the span.
-func TestCaseD31LateUpload(t *testing.T) {
+// TestLateUploadAfterRecoveryIsHarmless delays the upload of a lane until recovery has written the span.
+func TestLateUploadAfterRecoveryIsHarmless(t *testing.T) {
 	b := openFaulty(t, memURL(t))
 	lane, recovery := newSink(t, b, Options{}), newSink(t, b, Options{Compression: "snappy"})
 	late := loadOf(t, lane, rowsOf(partition, 0, 4, plains(0, 3)...))

@@ -28,9 +28,9 @@ func expectRows(t *testing.T, s *Sink, p record.Partition, want []record.Record)
 	}
 }
 
-// TestCaseD21AbsurdTimestamps checks that all 64 bits are kept, and that only TimestampNone becomes
+// TestExtremeTimestampsAreKept checks that all 64 bits are kept, and that only TimestampNone becomes
 // null.
-func TestCaseD21AbsurdTimestamps(t *testing.T) {
+func TestExtremeTimestampsAreKept(t *testing.T) {
 	var records []record.Record
 	for i, ts := range []int64{math.MinInt64, -1, 0, 1, 1.7e15, math.MaxInt64, -62135596800001} {
 		records = append(records, record.Record{Offset: int64(i), Timestamp: ts, ProducerID: math.MinInt64})
@@ -216,9 +216,9 @@ func count(records []record.Record, f func(record.Record) bool) (n int64) {
 	return n
 }
 
-// TestCaseD27OneFile checks that ten thousand records that alternate between two sets of headers
-// make one file.
-func TestCaseD27OneFile(t *testing.T) {
+// TestAlternatingHeadersMakeOneFile checks that ten thousand records that alternate between two
+// sets of headers make one file.
+func TestAlternatingHeadersMakeOneFile(t *testing.T) {
 	s := newSink(t, openFaulty(t, memURL(t)), Options{})
 	l := loadOf(t, s)
 	for i := range int64(10_000) {

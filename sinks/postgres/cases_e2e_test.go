@@ -31,7 +31,7 @@ func userMade(v ValueAs) func(*Options) {
 	return func(o *Options) { o.Create, o.ValueAs = false, v }
 }
 
-func TestCaseD05TheSecondOfThree(t *testing.T) {
+func TestOnlyDataErrorsRejectARow(t *testing.T) {
 	t.Run("for good", func(t *testing.T) {
 		d := newDatabase(t, server)
 		d.made("text CHECK (__kafka_value <> 'bad')")
@@ -74,7 +74,7 @@ func TestCaseD05TheSecondOfThree(t *testing.T) {
 	})
 }
 
-func TestCaseD13TooLong(t *testing.T) {
+func TestValueTooLongForItsColumnIsRejected(t *testing.T) {
 	d := newDatabase(t, server)
 	d.made("varchar(8)")
 	s := d.opened(userMade(Text))
@@ -87,7 +87,7 @@ func TestCaseD13TooLong(t *testing.T) {
 	d.ask("SELECT spans::text FROM _twg_coverage", `{"[0,5)"}`)
 }
 
-func TestCaseD14ZeroCharacters(t *testing.T) {
+func TestNULIsRejectedByColumnType(t *testing.T) {
 	const escaped, real = `{"name":"a\u0000b"}`, "{\"name\":\"a\x00b\"}"
 	f := func(v ValueAs, column string, rejected ...string) {
 		t.Helper()
@@ -103,7 +103,7 @@ func TestCaseD14ZeroCharacters(t *testing.T) {
 	f(JSONB, "jsonb", "1: 22P05 untranslatable_character, column __kafka_value", "3: 22021 character_not_in_repertoire, column __kafka_value")
 }
 
-func TestCaseD15JSONNulls(t *testing.T) {
+func TestJSONNullDiffersFromSQLNull(t *testing.T) {
 	d := newDatabase(t, server)
 	s := d.opened(func(o *Options) { o.ValueAs = JSONB })
 	rs := values(`"FIRST"`, `123`, `null`, ``)
@@ -178,7 +178,7 @@ func TestReadOnlyCreatesNoTable(t *testing.T) {
 	d.ask("SELECT count(*) FROM pg_class WHERE relname = 'orders'", "1")
 }
 
-func TestCaseD16TableDropped(t *testing.T) {
+func TestDroppedTableBlocksTheSink(t *testing.T) {
 	for _, create := range []bool{false, true} {
 		t.Run(fmt.Sprintf("create %v", create), func(t *testing.T) {
 			d := newDatabase(t, server)
@@ -206,7 +206,7 @@ func TestCaseD16TableDropped(t *testing.T) {
 	}
 }
 
-func TestCaseD18D19D20D21Representation(t *testing.T) {
+func TestHeadersNullsAndTimestampsAreKept(t *testing.T) {
 	d := newDatabase(t, server)
 	s := d.opened(func(o *Options) { o.ValueAs = Bytea })
 	rs := values("v", "", "v", "", "micro", "beyond", "append")
@@ -224,7 +224,7 @@ func TestCaseD18D19D20D21Representation(t *testing.T) {
 		"0|false|1|false|1|2023|0", "1|false|1|true|<nil>|2023|0", "2|true|<nil>|false|1|-|-1", "3|false|0|false|0|2023|0", "4|false|1|false|5|55840|0", "6|false|1|false|6|2023|1")
 }
 
-func TestCaseD32NothingLeft(t *testing.T) {
+func TestFullyRejectedSpanIsCovered(t *testing.T) {
 	d := newDatabase(t, server)
 	s := d.opened(func(o *Options) { o.ValueAs = JSONB })
 	commits(t, loaded(t, s, orders0, values("{", "}")), "0: 22P02 invalid_text_representation, column __kafka_value", "1: 22P02 invalid_text_representation, column __kafka_value")
@@ -457,9 +457,9 @@ func block(t *testing.T, page []byte, start string) string {
 	return start + body
 }
 
-// TestFaultN20TwoDeployments: two deployments with equal names in one schema do not know of each other's coverage, also where they
-// write to one table.
-func TestFaultN20TwoDeployments(t *testing.T) {
+// TestDeploymentsHaveSeparateCoverage: two deployments with equal names in one schema do not know
+// of each other's coverage, also where they write to one table.
+func TestDeploymentsHaveSeparateCoverage(t *testing.T) {
 	d := newDatabase(t, server)
 	of := func(id byte, table string) *Sink {
 		return d.opened(func(o *Options) {

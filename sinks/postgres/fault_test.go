@@ -82,7 +82,7 @@ func TestRowFault(t *testing.T) {
 }
 
 // A password may be a word of the server's messages.
-func TestFaultN14OnlyThePasswordIsMasked(t *testing.T) {
+func TestOnlyThePasswordIsMasked(t *testing.T) {
 	f := func(user, password, message, want string) {
 		t.Helper()
 		s, err := New(Options{DSN: "postgres://" + user + ":" + password + "@db.example/shop", Table: "orders", Stream: "s", Sink: "db"})
@@ -98,7 +98,7 @@ func TestFaultN14OnlyThePasswordIsMasked(t *testing.T) {
 	f("joe", "pässe", "pässe: pässen password=pässe\npässe", "********: pässen password=******** ********")
 }
 
-func TestFaultD5WhoseCheckItIs(t *testing.T) {
+func TestCheckViolationRejectsTheRowOrBlocksTheSink(t *testing.T) {
 	s := testSink(t)
 	f := func(e pgconn.PgError, isRow bool, reason string) {
 		t.Helper()

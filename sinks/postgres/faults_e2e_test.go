@@ -74,9 +74,9 @@ func fast(t *testing.T, f func()) {
 	}
 }
 
-// TestCaseD12Outage covers every kind of outage: nothing is rejected or covered, and all rows are
-// stored afterwards.
-func TestCaseD12Outage(t *testing.T) {
+// TestOutageRejectsAndLosesNothing covers every kind of outage: nothing is rejected or covered, and
+// all rows are stored afterwards.
+func TestOutageRejectsAndLosesNothing(t *testing.T) {
 	f := func(t *testing.T, reason string, down, up func(d *database, f *servers.TCPFaults)) {
 		t.Helper()
 		d := newDatabase(t, server)
@@ -403,9 +403,10 @@ func TestIdleConnectionsEnd(t *testing.T) {
 	commits(t, loaded(t, s, orders0, values("a")))
 }
 
-// TestFaultD5WithoutItsPartition checks that a missing partition of the table blocks the sink, with
-// the server's message, and rejects nothing. The same load is stored once the partition exists.
-func TestFaultD5WithoutItsPartition(t *testing.T) {
+// TestMissingTablePartitionBlocksTheSink checks that a missing partition of the table blocks the
+// sink, with the server's message, and rejects nothing. The same load is stored once the partition
+// exists.
+func TestMissingTablePartitionBlocksTheSink(t *testing.T) {
 	for _, merge := range []bool{false, true} {
 		t.Run(fmt.Sprintf("merge %v", merge), func(t *testing.T) {
 			d := newDatabase(t, server)
@@ -426,8 +427,9 @@ func TestFaultD5WithoutItsPartition(t *testing.T) {
 	}
 }
 
-// TestFaultD5TriggersStillRefuse checks that a check violation raised by a trigger rejects the row.
-func TestFaultD5TriggersStillRefuse(t *testing.T) {
+// TestCheckViolationInATriggerRejectsTheRow checks that a check violation raised by a trigger
+// rejects the row.
+func TestCheckViolationInATriggerRejectsTheRow(t *testing.T) {
 	d := newDatabase(t, server)
 	d.made("text")
 	d.exec("CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN IF NEW.__kafka_value = 'bad' THEN RAISE check_violation; END IF; RETURN NEW; END $$")

@@ -302,8 +302,9 @@ func TestTypedColumnsAreAltered(t *testing.T) {
 	d.ask("SELECT coalesce(a::text, 'null') FROM orders ORDER BY __kafka_offset", "null", "2")
 }
 
-// TestFaultN17MendedColumn: a column that had the wrong type is used again once it has the right one.
-func TestFaultN17MendedColumn(t *testing.T) {
+// TestColumnIsUsedAgainOnceItsTypeIsCorrected: a column that had the wrong type is used again once
+// it has the right one.
+func TestColumnIsUsedAgainOnceItsTypeIsCorrected(t *testing.T) {
 	shape := grown(t, &column.Shape{}, field("a", column.Int64))
 	d := newDatabase(t, server)
 	s := d.opened(typedSink)

@@ -8,9 +8,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// TestFaultKafka1TheTopicGetsAnID: the chain of a topic without an id goes on with the first id that
-// the topic gets, and with no other one.
-func TestFaultKafka1TheTopicGetsAnID(t *testing.T) {
+// TestChainContinuesWhenItsTopicGetsAnID: the chain of a topic without an id goes on with the first
+// id that the topic gets, and with no other one.
+func TestChainContinuesWhenItsTopicGetsAnID(t *testing.T) {
 	for _, url := range []string{"file://" + t.TempDir(), "file://" + t.TempDir() + sharedMark, "mem://" + t.Name()} {
 		t.Run(url, func(t *testing.T) {
 			s := open(t, url)

@@ -69,9 +69,9 @@ func TestLocalFaults(t *testing.T) {
 			s.holds(0, 31)
 		})
 	}
-	f("D35 no room in the middle of a block", once("write", storetest.Partial{N: 50, Err: syscall.ENOSPC}))
-	f("D11 no room at all", once("write", syscall.ENOSPC))
-	f("D35 an fsync that fails once", once("sync", syscall.EIO))
+	f("no room in the middle of a block", once("write", storetest.Partial{N: 50, Err: syscall.ENOSPC}))
+	f("no room at all", once("write", syscall.ENOSPC))
+	f("an fsync that fails once", once("sync", syscall.EIO))
 	failed := false
 	f("a file that cannot be cut", func(op storetest.Op) error {
 		switch {
@@ -85,7 +85,7 @@ func TestLocalFaults(t *testing.T) {
 	})
 }
 
-func TestCaseD11FullForAWhile(t *testing.T) {
+func TestAppendResumesAfterAFullDisk(t *testing.T) {
 	d := storetest.NewDisk(3)
 	s := onDisk(t, d, raw.Options{})
 	s.begin(0)

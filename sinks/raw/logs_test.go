@@ -102,7 +102,7 @@ func holding(t testing.TB, b objstore.Bucket, n int64) string {
 	return ""
 }
 
-func TestCaseD01AWriterThatSleptChangesNothing(t *testing.T) {
+func TestStaleWriterChangesNothing(t *testing.T) {
 	severalNodes(t, func(t *testing.T, url string) {
 		a, b, _, _, _ := pair(t, url)
 		a.begin(0)
@@ -183,12 +183,12 @@ func TestLostReplies(t *testing.T) {
 		})
 	}
 	const fails = -1
-	f("D10 the answer is lost", "lost", [3]int64{0, 5, 5}, [3]int64{5, 8, 8})
-	f("D10 a repeated request says exists", "exists", [3]int64{0, 5, 5}, [3]int64{5, 8, 8})
+	f("the answer is lost", "lost", [3]int64{0, 5, 5}, [3]int64{5, 8, 8})
+	f("a repeated request says exists", "exists", [3]int64{0, 5, 5}, [3]int64{5, 8, 8})
 	f("the first attempt lands late", "late", [3]int64{0, 2, 2}, [3]int64{2, 3, 3})
-	f("D30 a longer retry meets the first attempt", "gone late", [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
-	f("D30 nothing had landed", "gone gone", [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
-	f("D08 refused five times", "no no no no no", [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
+	f("a longer retry meets the first attempt", "gone late", [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
+	f("nothing had landed", "gone gone", [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
+	f("refused five times", "no no no no no", [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 2, fails}, [3]int64{0, 3, 2}, [3]int64{2, 3, 3})
 }
 
 func TestAnEarlierAttemptIsReportedAsItWasStored(t *testing.T) {
@@ -238,7 +238,7 @@ func TestCreateOnlyRacesOfGenesis(t *testing.T) {
 	})
 }
 
-func TestCaseD33GenesisStandsBeforeAnythingIsFetched(t *testing.T) {
+func TestGenesisIsStoredBeforeAnythingIsFetched(t *testing.T) {
 	bothLayouts(t, func(t *testing.T, url string) {
 		s := open(t, url)
 		if head, err := s.Begin(t.Context(), orders, from(40)); err != nil || head.Next != 40 { // start: latest, and idle
@@ -263,7 +263,7 @@ func TestCaseD33GenesisStandsBeforeAnythingIsFetched(t *testing.T) {
 	})
 }
 
-func TestCaseD09AnotherFlushSize(t *testing.T) {
+func TestChainContinuesWithAnotherFlushSize(t *testing.T) {
 	bothLayouts(t, func(t *testing.T, url string) {
 		s := open(t, url)
 		s.begin(0)
@@ -278,7 +278,7 @@ func TestCaseD09AnotherFlushSize(t *testing.T) {
 	})
 }
 
-func TestCaseD29TheHeadComesFromRawAlone(t *testing.T) {
+func TestHeadComesFromRawAlone(t *testing.T) {
 	severalNodes(t, func(t *testing.T, url string) {
 		a, b, _, _, _ := pair(t, url)
 		a.begin(0)
@@ -311,7 +311,7 @@ func TestTopicsAndGenerationsHaveChainsOfTheirOwn(t *testing.T) {
 		ps, err := s.Partitions(t.Context())
 		slices.SortFunc(ps, func(p, q record.Partition) int { return strings.Compare(p.Path(), q.Path()) })
 		if err != nil || !slices.Equal(ps, []record.Partition{orders, again, fifth, other}) {
-			t.Error("D24", ps, err)
+			t.Error(ps, err)
 		}
 	})
 }

@@ -259,7 +259,7 @@ func TestFidelity(t *testing.T) {
 			}
 			for i, r := range got.Records {
 				if fmt.Sprintf("%#v", r) != fmt.Sprintf("%#v", in[i]) {
-					t.Errorf("D18 D19 D20 D21: record %d\n%#v came back as\n%#v", i, in[i], r)
+					t.Errorf("record %d\n%#v came back as\n%#v", i, in[i], r)
 				}
 			}
 			return nil
@@ -270,7 +270,7 @@ func TestFidelity(t *testing.T) {
 	})
 }
 
-func TestCaseD04HolesOfCompactionAndMarkersAreNoGaps(t *testing.T) {
+func TestCompactedOffsetsAndMarkersAreNotGaps(t *testing.T) {
 	bothLayouts(t, func(t *testing.T, url string) {
 		s := open(t, url)
 		s.begin(0)
@@ -304,7 +304,7 @@ func TestCaseD04HolesOfCompactionAndMarkersAreNoGaps(t *testing.T) {
 	})
 }
 
-func TestCaseD25GapsAreCommitsOfTheirOwn(t *testing.T) {
+func TestGapsAreCommitsOfTheirOwn(t *testing.T) {
 	bothLayouts(t, func(t *testing.T, url string) {
 		s := open(t, url)
 		s.begin(0)

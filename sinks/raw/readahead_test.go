@@ -87,7 +87,7 @@ func far(t *testing.T, commits int64, more int) (*bench, *distant) {
 	return openStore(t, raw.Options{Bucket: b, ReadOnly: true}), b
 }
 
-func TestFaultD7ReadAheadHidesTheLatency(t *testing.T) {
+func TestReadAheadHidesTheLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const commits = 1500 // more than one listing
 		s, b := far(t, commits, 0)

@@ -12,7 +12,7 @@ import (
 
 // A partition with little traffic makes many small commits. The next process opens its chain with
 // few reads, however many commits there are, and goes on in the same file until that has enough.
-func TestFaultD10ManySmallCommits(t *testing.T) {
+func TestChainOfManySmallCommitsOpensWithFewReads(t *testing.T) {
 	d, p, reads := storetest.NewDisk(1), record.Partition{Topic: "t"}, 0
 	d.Fault(func(op storetest.Op) error {
 		if op.Name == "read" {

@@ -53,7 +53,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		name string
 		test func(t *testing.T, s *suite)
 	}{
-		{"Fidelity D18 D19 D20 D21", testFidelity},
+		{"Fidelity", testFidelity},
 		{"CoverageFollowsCommit", testCoverage},
 		{"EmptySpan", testEmptySpan},
 		{"RetryKeepsOneCopy", testRetry},
@@ -61,7 +61,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		{"CommitTwice", testCommitTwice},
 		{"TwoWritersOfOneSpan", testTwoWriters},
 		{"RejectsBeforeCoverage", testRejects},
-		{"RejectedWhole D32", testRejectedWhole},
+		{"RejectedWhole", testRejectedWhole},
 		{"DiscardLeavesNothing", testDiscard},
 		{"Count", testCount},
 		{"SizeAndSpans", testSize},

@@ -49,11 +49,11 @@ func taken(r *sourcetest.Reader, p record.Partition) (values []string) {
 	return values
 }
 
-// TestFaultKafkaBrokersThatDiffer reads from brokers that differ in what they offer, before and
+// TestBrokersOfDifferentVersionsAreRead reads from brokers that differ in what they offer, before and
 // after a restart of the node, during which some of them are upgraded. Every record comes once, and
 // the partitions keep the names that raw has for them. The versions of Redpanda and Event Hubs are
 // those that issues report.
-func TestFaultKafkaBrokersThatDiffer(t *testing.T) {
+func TestBrokersOfDifferentVersionsAreRead(t *testing.T) {
 	type limits = map[kmsg.Key]int16
 	noIDs := limits{kmsg.Metadata: 9, kmsg.Fetch: 12}
 	f := func(name string, before, after *kversion.Versions, change func(*Options)) {
@@ -118,10 +118,10 @@ func TestFaultKafkaBrokersThatDiffer(t *testing.T) {
 	f("Event Hubs premium", offers(kversion.V3_1_0(), noIDs), offers(kversion.V3_1_0(), noIDs), func(o *Options) { o.LeaderEpochs = false })
 }
 
-// TestFaultKafka3UnknownEpochs: if a broker knows no epochs, the partition is held, and the reason
+// TestUnknownEpochsHoldThePartition: if a broker knows no epochs, the partition is held, and the reason
 // names the option with which it is read. A broker that offers only the first versions of the
 // request is not asked.
-func TestFaultKafka3UnknownEpochs(t *testing.T) {
+func TestUnknownEpochsHoldThePartition(t *testing.T) {
 	f := func(name string, epochs bool, version int16, held string) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {

@@ -20,7 +20,7 @@ import (
 )
 
 // In a compacted topic each record keeps its offset, and missing offsets are no gaps.
-func TestCaseD04(t *testing.T) {
+func TestCompactedTopicKeepsOffsetsWithoutGaps(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.check(w.cluster.CreateTopic("orders", 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0.01"}))
 		cl := w.client()
@@ -41,7 +41,7 @@ func TestCaseD04(t *testing.T) {
 	})
 }
 
-func TestCaseD22(t *testing.T) {
+func TestAbortedTransactionsFollowTheIsolationLevel(t *testing.T) {
 	f := func(isolation string, want []string) {
 		t.Run(isolation, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -95,7 +95,7 @@ func TestOpenTransaction(t *testing.T) {
 }
 
 // Markers and compacted offsets below the log's start are no gap if the position is higher.
-func TestCaseD23(t *testing.T) {
+func TestRetentionBelowThePositionIsNotAGap(t *testing.T) {
 	bubble(t, func(w *world) {
 		cl := w.client(kgo.TransactionalID("tx"))
 		transact(w, cl, kgo.TryCommit, "0", "1")
@@ -112,7 +112,7 @@ func TestCaseD23(t *testing.T) {
 	}, kfake.SeedTopics(1, "orders"))
 }
 
-func TestCaseD24(t *testing.T) {
+func TestRecreatedTopicIsReadFromItsStart(t *testing.T) {
 	f := func(name string, change func(*Options)) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -166,7 +166,7 @@ func named(topic string, number int32) record.Partition {
 }
 
 // What was never there is told, with the topic that is probably meant, and read once it exists.
-func TestFaultN2NameOfATopic(t *testing.T) {
+func TestUnknownTopicIsReportedWithASuggestion(t *testing.T) {
 	f := func(what string, o func(*Options), of record.Partition, want string) {
 		t.Run(what, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -187,7 +187,7 @@ func TestFaultN2NameOfATopic(t *testing.T) {
 	f("a partition", func(o *Options) { o.Topics, o.Group, o.Partitions = nil, "", map[string][]int32{"orders": {0, 1}} }, named("orders", 1), "the topic orders has no partition 1; ")
 }
 
-func TestCaseD25(t *testing.T) {
+func TestRetentionPastThePositionIsAGap(t *testing.T) {
 	t.Run("continue", func(t *testing.T) {
 		bubble(t, func(w *world) {
 			r := retained(w, GapContinue)
@@ -257,7 +257,7 @@ func TestRetentionUnderWay(t *testing.T) {
 	}, kfake.SeedTopics(1, "orders"))
 }
 
-func TestCaseD26(t *testing.T) {
+func TestNewPartitionsAndTopicsAreReadFromTheirStart(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 5)
 		r := w.open(func(o *Options) { o.Topics, o.TopicsRegex, o.Start = nil, "^orders", StartLatest })
@@ -287,7 +287,7 @@ func (w *world) partitions(topic string, n int32) {
 	w.check(err)
 }
 
-func TestCaseD29(t *testing.T) {
+func TestStoredPositionOverridesTheGroupOffset(t *testing.T) {
 	f := func(name string, offset int64, metadata string, want string) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -335,7 +335,7 @@ func (w *world) commit(topic string, n int32, offset int64, metadata string) {
 	}
 }
 
-func TestCaseD33(t *testing.T) {
+func TestLatestIsFixedAtTheFirstStart(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 7)
 		var fixed map[record.Partition]int64
@@ -415,7 +415,7 @@ func TestFirstStartFails(t *testing.T) {
 }
 
 // The commit contains the last segment, and does not apply to another topic of the same name.
-func TestCaseD03Commit(t *testing.T) {
+func TestCommitNamesTheLastSegmentAndItsTopic(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 20)
 		r := w.open()

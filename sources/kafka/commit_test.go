@@ -52,7 +52,7 @@ func (w *world) kept(want map[key]commit) {
 
 // Commits work for a topic that was created again and for the topics beside it, with every version
 // of the request.
-func TestCaseD24Commits(t *testing.T) {
+func TestCommitsWorkAfterATopicIsRecreated(t *testing.T) {
 	f := func(name string, commits int16, change func(*Options)) {
 		t.Run(name, func(t *testing.T) {
 			v := kversion.Stable()

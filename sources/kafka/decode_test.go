@@ -127,7 +127,7 @@ func TestDecode(t *testing.T) {
 }
 
 // Every value that a producer or a broker can put into a record is decoded unchanged.
-func TestCaseD21Fidelity(t *testing.T) {
+func TestRecordFieldsAreDecodedUnchanged(t *testing.T) {
 	first := func(s shape) record.Record {
 		b, err := (&decoder{}).next(chunkOf(0, s))
 		if err != nil {
@@ -228,7 +228,7 @@ func TestBrokenBatch(t *testing.T) {
 
 // If a client has given wrong offsets, the decoder counts them as the broker did if possible.
 // Otherwise the partition is held before the batch, with advice how to continue after it.
-func TestFaultD1OddOffsetsHoldTheirPartition(t *testing.T) {
+func TestInvalidOffsetsAreRecountedOrHoldThePartition(t *testing.T) {
 	f := func(name string, at int64, s shape, fault string, want ...int64) {
 		t.Run(name, func(t *testing.T) {
 			b, err := (&decoder{}).next(chunkOf(at, s))

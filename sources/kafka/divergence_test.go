@@ -17,7 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-func TestCaseD34(t *testing.T) {
+func TestDivergedLogHoldsThePartition_Long(t *testing.T) {
 	f := func(name string, next int64, epoch int32, answer func(p *kmsg.OffsetForLeaderEpochResponseTopicPartition), want string) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -67,7 +67,7 @@ func epochAnswer(req *kmsg.OffsetForLeaderEpochRequest, set func(p *kmsg.OffsetF
 
 // If the leader changes during reading, the log is compared before anything of the new leader is
 // used.
-func TestCaseD34UnderWay(t *testing.T) {
+func TestDivergenceIsCheckedOnALeaderChange(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 20)
 		r := w.open()

@@ -11,7 +11,7 @@ import (
 )
 
 // The source is assigned thousands of partitions at once, reports them, and loses them.
-func TestFaultD8ManyPartitions(t *testing.T) {
+func TestAssignmentScalesLinearlyWithPartitions(t *testing.T) {
 	sourcetest.Linear(t, func(n int) {
 		s, err := New(Options{Config: Config{Brokers: []config.Address{"localhost:9092"}, Topics: []string{"orders"}, Group: "g"}})
 		if err != nil {

@@ -141,7 +141,7 @@ func TestRevokedWaits(t *testing.T) {
 	}, kfake.SeedTopics(2, "orders"))
 }
 
-func TestCaseD02(t *testing.T) {
+func TestRebalanceDeliversEachRecordOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		const each = 150
 		for n := range int32(7) {
@@ -176,8 +176,8 @@ func TestCaseD02(t *testing.T) {
 	}, kfake.SeedTopics(7, "orders"))
 }
 
-// TestFaultN1BrokerAway checks that the reason is told and that the partitions stay visible.
-func TestFaultN1BrokerAway(t *testing.T) {
+// TestUnreachableBrokerIsReported checks that the reason is told and that the partitions stay visible.
+func TestUnreachableBrokerIsReported(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 10)
 		r := w.open()
@@ -193,9 +193,9 @@ func TestFaultN1BrokerAway(t *testing.T) {
 	}, kfake.SeedTopics(1, "orders"))
 }
 
-// TestFaultN1BrokerRestarts checks that an orderly restart of the only broker holds no partition. The
-// broker says that there is no leader before it goes and after it has come back.
-func TestFaultN1BrokerRestarts(t *testing.T) {
+// TestBrokerRestartHoldsNoPartition checks that an orderly restart of the only broker holds no
+// partition. The broker says that there is no leader before it goes and after it has come back.
+func TestBrokerRestartHoldsNoPartition(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.produce("orders", 0, 0, 10)
 		r := w.open(func(o *Options) { o.SessionTimeout = config.Duration(5 * time.Minute) })

@@ -100,7 +100,7 @@ func together(a, b *sourcetest.Reader, cond func() bool) time.Duration {
 }
 
 // A process that is killed and started again has its partitions back at once. Nothing moves.
-func TestFaultKafka5KilledNodeGetsItsPartitionsBack(t *testing.T) {
+func TestKilledNodeGetsItsPartitionsBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, killed := w.start("a")
 		b, _ := w.start("b")
@@ -204,7 +204,7 @@ func TestStaticMemberNeedsNewBrokers(t *testing.T) {
 }
 
 // A node that waits for the partitions of a killed one says so.
-func TestFaultN10NotAdmittedYet(t *testing.T) {
+func TestWaitingToJoinTheGroupIsReported(t *testing.T) {
 	bubble(t, func(w *world) {
 		dynamic := func(o *Options) { o.StaticMember = false }
 		a, killed := w.start("a", dynamic)

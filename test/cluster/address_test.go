@@ -12,7 +12,7 @@ import (
 
 // Hosts whose addresses are not private find those that others reach: in the range of carrier-grade
 // NAT, which clouds give to pods, and public ones beside the bridge of a container runtime.
-func TestFaultC4AddressesThatOthersReach(t *testing.T) {
+func TestNodesAdvertiseReachableAddresses(t *testing.T) {
 	for what, network := range map[string]string{"shared": "100.64.0.0", "public": "203.0.113.0"} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

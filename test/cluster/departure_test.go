@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/test/netlab"
 )
 
-func TestCaseK04AKilledNodeKeepsItsVote(t *testing.T) {
+func TestKilledNodeKeepsItsVote(t *testing.T) {
 	f, y := three(t, nil)
 	f.Node(2).Kill()
 	gone(f, f.Node(2))
@@ -27,7 +27,7 @@ func TestCaseK04AKilledNodeKeepsItsVote(t *testing.T) {
 	f.Rest(30*time.Second, 1, 2, 3)
 }
 
-func TestCaseK04AfterTwoDeparturesTheThirdServesAlone(t *testing.T) {
+func TestAfterTwoDeparturesTheThirdServesAlone(t *testing.T) {
 	f, y := three(t, nil)
 	f.Node(2).Stop()
 	f.Serves(y, 5*time.Second)
@@ -39,7 +39,7 @@ func TestCaseK04AfterTwoDeparturesTheThirdServesAlone(t *testing.T) {
 	f.Serves(y, 5*time.Second)
 }
 
-func TestCaseK05EvenSizesAreRefused(t *testing.T) {
+func TestEvenSizesAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{2, 4} {
 		f := fleet.New(t, fleet.Options{Program: suite.Program, Nodes: 1, Size: size})
@@ -49,7 +49,7 @@ func TestCaseK05EvenSizesAreRefused(t *testing.T) {
 	}
 }
 
-func TestCaseK05ThreeWithOneGoneStillWrite(t *testing.T) {
+func TestTwoOfThreeNodesStillWrite(t *testing.T) {
 	f, y := three(t, nil)
 	f.Leader(5 * time.Second).Kill()
 	f.Serves(y, 5*time.Second)
@@ -59,7 +59,7 @@ func TestCaseK05ThreeWithOneGoneStillWrite(t *testing.T) {
 	})
 }
 
-func TestCaseK06TwoGoOneByOneAndComeBack(t *testing.T) {
+func TestTwoNodesStopInTurnAndRejoin(t *testing.T) {
 	f, y := three(t, nil)
 	f.Node(3).Stop()
 	f.Serves(y, 5*time.Second)
@@ -70,7 +70,7 @@ func TestCaseK06TwoGoOneByOneAndComeBack(t *testing.T) {
 	f.SameSums(20 * time.Second)
 }
 
-func TestCaseK07RollingRestart(t *testing.T) {
+func TestRollingRestartKeepsServing(t *testing.T) {
 	f, y := three(t, nil)
 	writes := y.Writes()
 	term := func() uint64 {
@@ -96,7 +96,7 @@ func TestCaseK07RollingRestart(t *testing.T) {
 	}
 }
 
-func TestCaseK08OneNodeLeadsAtOnce(t *testing.T) {
+func TestOneNodeLeadsAtOnce(t *testing.T) {
 	f := fleet.New(t, fleet.Options{Program: suite.Program, Nodes: 1, Size: 1, Alone: true}) // not beside others: it is timed
 	n := f.Node(1)
 	f.Start()
@@ -123,7 +123,7 @@ func TestCaseK08OneNodeLeadsAtOnce(t *testing.T) {
 	})
 }
 
-func TestCaseK08TheLeaderLeaves(t *testing.T) {
+func TestLeaderLeavesTheCluster(t *testing.T) {
 	f, y := three(t, nil)
 	leader := f.Leader(5 * time.Second)
 	if code, out := leader.Ask("leave", "--wait"); code != 0 {
@@ -142,7 +142,7 @@ func TestCaseK08TheLeaderLeaves(t *testing.T) {
 	f.Serves(y, 5*time.Second)
 }
 
-func TestCaseK09SlowDeparture(t *testing.T) {
+func TestSlowDepartureEndsWithinTheGracePeriod(t *testing.T) {
 	const grace = 15 * time.Second
 	f, _ := three(t, func(o *fleet.Options) { o.Grace = grace })
 	leader := f.Leader(5 * time.Second)
@@ -171,7 +171,7 @@ func TestCaseK09SlowDeparture(t *testing.T) {
 	}
 }
 
-func TestCaseK25TwoAtTheSameMoment(t *testing.T) {
+func TestLastNodeServesAfterTwoStopAtOnce(t *testing.T) {
 	f, y := three(t, nil)
 	stays, _ := follower(f, f.Leader(5*time.Second)) // the leader is among the nodes that stop
 	f.Stop(others(f, stays)...)
@@ -181,7 +181,7 @@ func TestCaseK25TwoAtTheSameMoment(t *testing.T) {
 	f.Rest(40*time.Second, 1, 2, 3)
 }
 
-func TestCaseK27AllAtOnceAndInOrderAgain(t *testing.T) {
+func TestNodesRestartInOrderAfterAllStopAtOnce(t *testing.T) {
 	f, y := three(t, nil)
 	inOrder := func() {
 		t.Helper()
@@ -196,7 +196,7 @@ func TestCaseK27AllAtOnceAndInOrderAgain(t *testing.T) {
 	inOrder()
 	for _, n := range f.Nodes {
 		n.Terminate()
-		time.Sleep(time.Second) // the case says so
+		time.Sleep(time.Second)
 	}
 	for _, n := range f.Nodes {
 		if code := n.Exit(40 * time.Second); code != 0 {

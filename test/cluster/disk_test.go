@@ -19,7 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/test/netlab"
 )
 
-func TestFaultC1TheLeadersDiskHangs(t *testing.T) {
+func TestLeaderWithAHangingDiskIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, fleet.Options{Program: suite.Program, Nodes: 3})
 	disks := volumes(f)
@@ -61,7 +61,7 @@ func volumes(f *fleet.Fleet) map[*fleet.Node]*netlab.Volume {
 }
 
 // Only the Raft directory of one node lies on the disk that fails.
-func TestFaultC3TheRaftDirectoryFails(t *testing.T) {
+func TestFailedRaftDirectoryCostsOnlyTheVote(t *testing.T) {
 	t.Parallel()
 	topic := newTopic(t)
 	f := fleet.New(t, fleet.Options{Program: suite.Program, Nodes: 3, Forward: []string{topic.broker}, Streams: []any{topic.stream(t.TempDir())}})

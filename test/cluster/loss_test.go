@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/test/netlab"
 )
 
-func TestCaseK10AllOnNewPorts(t *testing.T) {
+func TestClusterRestartsOnNewPorts(t *testing.T) {
 	f, y := three(t, nil)
 	f.Stop()
 	for _, n := range f.Nodes {
@@ -35,7 +35,7 @@ func TestCaseK10AllOnNewPorts(t *testing.T) {
 	f.Serves(y, 5*time.Second)
 }
 
-func TestCaseK11AKilledNodeComesBack(t *testing.T) {
+func TestKilledFollowerReturnsWithoutAnElection(t *testing.T) {
 	f, y := three(t, nil)
 	n, _ := follower(f, f.Leader(5*time.Second))
 	writes := y.Writes()
@@ -89,19 +89,19 @@ func anEmptyDisk(t *testing.T, foundAfter time.Duration, between func(*fleet.Nod
 	}
 }
 
-func TestCaseK13AnEmptyDiskIsReplaced(t *testing.T) {
+func TestNodeWithAnEmptyDiskIsReplaced(t *testing.T) {
 	anEmptyDisk(t, time.Minute, func(n *fleet.Node) {
 		n.Until("to say whom it waits for", 10*time.Second, func(v fleet.View) bool { return v.Waiting != "" && v.Leader == "" })
 	})
 }
 
-func TestCaseK13AnEmptyDiskThatFoundedYields(t *testing.T) {
+func TestClusterCreatedOnAnEmptyDiskYields(t *testing.T) {
 	anEmptyDisk(t, 2*time.Second, func(n *fleet.Node) {
 		n.Until("to found, since nobody answers", 20*time.Second, func(v fleet.View) bool { return v.Leader == n.Name })
 	})
 }
 
-func TestCaseK14ARemovedNodeComesBackAsNew(t *testing.T) {
+func TestRemovedNodeComesBackAsNew(t *testing.T) {
 	f, y := three(t, nil)
 	n := f.Node(3)
 	was, err := n.View()
@@ -125,7 +125,7 @@ func TestCaseK14ARemovedNodeComesBackAsNew(t *testing.T) {
 	}
 }
 
-func TestCaseK16APausedLeader(t *testing.T) {
+func TestLeasesSurviveAPausedLeader(t *testing.T) {
 	f, y := three(t, nil)
 	traffic := y.Traffic(16, 10*time.Second)
 	leader := f.Leader(5 * time.Second)
@@ -133,7 +133,7 @@ func TestCaseK16APausedLeader(t *testing.T) {
 	begin := time.Now()
 	leader.Pause()
 	granted(t, traffic, 20)
-	time.Sleep(10*time.Second - time.Since(begin)) // the case says so
+	time.Sleep(10*time.Second - time.Since(begin))
 	leader.Continue()
 	leader.Until("to follow another", 10*time.Second, func(v fleet.View) bool { return v.Leader != "" && v.Leader != leader.Name })
 	granted(t, traffic, 20)
@@ -150,7 +150,7 @@ func granted(t *testing.T, traffic *leasing.Traffic, n int) {
 	})
 }
 
-func TestCaseK21TheDiskIsFull(t *testing.T) {
+func TestLeaderWithAFullDiskStepsDownAndRecovers(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, fleet.Options{Program: suite.Program, Nodes: 3})
 	disks := map[*fleet.Node]*netlab.Disk{}
@@ -183,7 +183,7 @@ func TestCaseK21TheDiskIsFull(t *testing.T) {
 	}
 }
 
-func TestCaseK24TheWallClockJumps(t *testing.T) {
+func TestLeasesIgnoreWallClockJumps(t *testing.T) {
 	f, y := three(t, nil)
 	ttl := 20 * time.Second
 	if long {

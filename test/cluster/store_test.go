@@ -71,7 +71,7 @@ func TestAllDisksAreLostAndTheBackupComesBack(t *testing.T) {
 	}
 }
 
-func TestCaseK20NothingIsRestoredOverData(t *testing.T) {
+func TestNothingIsRestoredOverData(t *testing.T) {
 	f, y := backed(t)
 	backup(t, f.Node(1))
 	c, end := y.Client("keeper~1")

@@ -114,9 +114,9 @@ func TestDedupTombstonesAreNeverDropped(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, w.dsn, "orders"), suite.IDs(w.topic, w.Acked()))
 }
 
-// TestDedupRemembersOverAKill: claims survive a SIGKILL, and a record that is read, stored or
+// TestDedupRemembersOverAKill_Long: claims survive a SIGKILL, and a record that is read, stored or
 // recovered again is not its own duplicate.
-func TestDedupRemembersOverAKill(t *testing.T) {
+func TestDedupRemembersOverAKill_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()
@@ -135,9 +135,9 @@ func TestDedupRemembersOverAKill(t *testing.T) {
 	w.audited("--rows")
 }
 
-// TestDedupKilledAtWork: SIGKILL at any time. No content is lost and no row is doubled. A duplicate
+// TestDedupKilledAtWork_Long: SIGKILL at any time. No content is lost and no row is doubled. A duplicate
 // remains only if its batch was not finished when the process died, or passed unchecked.
-func TestDedupKilledAtWork(t *testing.T) {
+func TestDedupKilledAtWork_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 3, dropping, func(s *harness.Stream) { s.Sinks[0].Deadline = "3s" })
 	lapses := &harness.Lapses{DSN: w.dsn, Ends: w.ends}
@@ -283,9 +283,9 @@ func TestDedupAuditFindsOrphans(t *testing.T) {
 	}
 }
 
-// TestCaseD32EverythingIsADuplicate: of a span all records are duplicates. It is covered all the
+// TestDedupCoversASpanOfOnlyDuplicates: of a span all records are duplicates. It is covered all the
 // same, recovery does not come back to it, and the auditor is content.
-func TestCaseD32EverythingIsADuplicate(t *testing.T) {
+func TestDedupCoversASpanOfOnlyDuplicates(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()
@@ -310,9 +310,9 @@ func TestCaseD32EverythingIsADuplicate(t *testing.T) {
 	w.hold(w.truth(), 0)
 }
 
-// TestCaseD36: two streams with dedup read one topic. Neither treats the other's records as
-// originals.
-func TestCaseD36(t *testing.T) {
+// TestDedupKeepsStreamsSeparate: two streams with dedup read one topic. Neither treats the other's
+// records as originals.
+func TestDedupKeepsStreamsSeparate(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	other := suite.Stream(w.topic, w.raw)

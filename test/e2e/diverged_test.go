@@ -13,10 +13,11 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// TestCaseD34: the log was cut below what is stored, and has grown past it again. The files of a
-// partition are taken away while its broker is down, which leaves the topic its id: what an unclean
-// election does on a cluster of several. The broker is one of its own.
-func TestCaseD34(t *testing.T) {
+// TestDivergedLogHoldsThePartition_Long: the log was cut below what is stored, and has grown past
+// it again. The files of a partition are taken away while its broker is down, which leaves the
+// topic its id: what an unclean election does on a cluster of several. The broker is one of its
+// own.
+func TestDivergedLogHoldsThePartition_Long(t *testing.T) {
 	suite.NeedsOurOwn(t, servers.EnvBrokers)
 	t.Parallel()
 	own := suite.WithKafka(t)

@@ -70,9 +70,9 @@ func headersOf(t testing.TB, text *string) (out []harness.Header) {
 	return out
 }
 
-// TestCaseD18D19D20: headers, nulls and empty values come out of every store as they went in, and
-// again after a replay.
-func TestCaseD18D19D20(t *testing.T) {
+// TestHeadersNullsAndEmptyValuesAreKept: headers, nulls and empty values come out of every store as
+// they went in, and again after a replay.
+func TestHeadersNullsAndEmptyValuesAreKept(t *testing.T) {
 	t.Parallel()
 	lake, dsn := "file://"+harness.Dir(t), suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {
@@ -86,7 +86,7 @@ func TestCaseD18D19D20(t *testing.T) {
 	b.node.Start()
 	b.complete(7)
 	if st, err := b.node.Status(); err != nil || *st.Streams[0].Partitions[0].Lag != 0 {
-		t.Errorf("D19: a topic that ends with a tombstone has lag: %v, %v", st, err)
+		t.Errorf("a topic that ends with a tombstone has lag: %v, %v", st, err)
 	}
 	b.stop()
 	b.everywhere(lake, dsn, b.Acked())
@@ -104,8 +104,8 @@ func TestCaseD18D19D20(t *testing.T) {
 	b.everywhere(lake, dsn, b.Acked())
 }
 
-// TestCaseD15: what JSON calls a null is not what SQL calls one.
-func TestCaseD15(t *testing.T) {
+// TestJSONNullDiffersFromSQLNull: what JSON calls a null is not what SQL calls one.
+func TestJSONNullDiffersFromSQLNull(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {
@@ -122,8 +122,8 @@ func TestCaseD15(t *testing.T) {
 	}
 }
 
-// TestCaseD21: no timestamp, an absurd one, and the broker's own.
-func TestCaseD21(t *testing.T) {
+// TestUnusualTimestampsAreKept: no timestamp, an absurd one, and the broker's own.
+func TestUnusualTimestampsAreKept(t *testing.T) {
 	t.Parallel()
 	lake, dsn := "file://"+harness.Dir(t), suite.Database(t)
 	topic := suite.Topic(t, 1, map[string]string{"message.timestamp.after.max.ms": "9223372036854775807"})
@@ -150,9 +150,9 @@ func TestCaseD21(t *testing.T) {
 	}
 }
 
-// TestCaseD22: an aborted transaction leaves nothing where only what is committed is read, and
-// flagged records elsewhere.
-func TestCaseD22(t *testing.T) {
+// TestAbortedTransactionsFollowTheIsolationLevel: an aborted transaction leaves nothing where only
+// what is committed is read, and flagged records elsewhere.
+func TestAbortedTransactionsFollowTheIsolationLevel(t *testing.T) {
 	t.Parallel()
 	topic := suite.Topic(t, 1, nil)
 	gone := suite.Transaction(t, topic, "a-"+topic.Name, false, harness.Plain(0, 3, 10)...)
@@ -185,9 +185,9 @@ func TestCaseD22(t *testing.T) {
 	}
 }
 
-// TestFaultD1UncountedOffsets: a broker takes a batch whose records all say that they are the first
-// of it. They are stored as the broker counted them, and reading goes on.
-func TestFaultD1UncountedOffsets(t *testing.T) {
+// TestRepeatedOffsetsInABatchAreRecounted: a broker takes a batch whose records all say that they
+// are the first of it. They are stored as the broker counted them, and reading goes on.
+func TestRepeatedOffsetsInABatchAreRecounted(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, nil)
 	b.node.Start()

@@ -66,19 +66,19 @@ func TestKafkaSource(t *testing.T) {
 			c.Run(k.t, k)
 		})
 	}
-	f("D04 compaction", kafkaCompaction)
-	f("D21 timestamps", kafkaTimestamps)
-	f("D22 transactions", kafkaTransactions)
-	f("D24 recreated", kafkaRecreated)
-	f("D24 recreated, by pattern", kafkaRecreated, func(o *kafka.Options) { o.TopicsRegex, o.Topics = "^"+o.Topics[0]+"$", nil })
-	f("D25 retention", kafkaRetention)
-	f("D26 new partition and topic", kafkaGrows)
+	f("compaction", kafkaCompaction)
+	f("timestamps", kafkaTimestamps)
+	f("transactions", kafkaTransactions)
+	f("recreated", kafkaRecreated)
+	f("recreated, by pattern", kafkaRecreated, func(o *kafka.Options) { o.TopicsRegex, o.Topics = "^"+o.Topics[0]+"$", nil })
+	f("retention", kafkaRetention)
+	f("new partition and topic", kafkaGrows)
 	f("two members", kafkaTwoMembers)
 	f("codecs", kafkaCodecs)
 	if os.Getenv(servers.EnvBrokers) == "" {
 		f("TLS and SASL", kafkaSecured)
 		f("broker away", kafkaAway)
-		f("D34 the log is cut and grows again", func(k *kafkaTopic) { kafkaCut(k, data) })
+		f("the log is cut and grows again", func(k *kafkaTopic) { kafkaCut(k, data) })
 	}
 }
 

@@ -70,9 +70,9 @@ func (b *bed) nothingRejected() {
 	}
 }
 
-// TestCaseD05ForNow: a sink that cannot be logged into claims nothing and rejects nothing, and has
-// all once it can.
-func TestCaseD05ForNow(t *testing.T) {
+// TestFailedLoginRejectsNothing: a sink that cannot be logged into claims nothing and rejects
+// nothing, and has all once it can.
+func TestFailedLoginRejectsNothing(t *testing.T) {
 	suite.NeedsOurOwn(t, servers.EnvPG)
 	t.Parallel()
 	dsn := suite.Database(t)
@@ -94,9 +94,9 @@ func TestCaseD05ForNow(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, dsn, "orders"), suite.IDs(b.topic, b.Acked()))
 }
 
-// TestCaseD12: the database's disk is full. No record is rejected, the intake continues, and all
-// records arrive.
-func TestCaseD12(t *testing.T) {
+// TestFullDatabaseDiskRejectsNothing: the database's disk is full. No record is rejected, the
+// intake continues, and all records arrive.
+func TestFullDatabaseDiskRejectsNothing(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 3, func(s *harness.Stream) {
@@ -134,9 +134,9 @@ func TestCaseD12(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, dsn, "orders"), suite.IDs(b.topic, want))
 }
 
-// TestCaseD16: a table that is gone blocks its sink, with the reason; after it is made again all
-// arrives.
-func TestCaseD16(t *testing.T) {
+// TestDroppedTableBlocksItsSink: a table that is gone blocks its sink, with the reason; after it is
+// made again all arrives.
+func TestDroppedTableBlocksItsSink(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)} })
@@ -155,10 +155,10 @@ func TestCaseD16(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, dsn, "orders"), suite.IDs(b.topic, b.Acked()))
 }
 
-// TestPostgresDown: Postgres refuses connections, or hangs, for a minute while records come at half
+// TestPostgresDown_Long: Postgres refuses connections, or hangs, for a minute while records come at half
 // of what was measured to be the most. The intake does not notice, nothing is quarantined, the
 // table is complete afterwards.
-func TestPostgresDown(t *testing.T) {
+func TestPostgresDown_Long(t *testing.T) {
 	for name, mode := range map[string]servers.TCPMode{"refuses": servers.TCPRefuse, "hangs": servers.TCPHang} {
 		t.Run(name, func(t *testing.T) { postgresDown(t, mode) })
 	}
@@ -220,10 +220,10 @@ func ddl(value string) string {
 		__kafka_headers jsonb, __kafka_key bytea, __kafka_value %s)`, value)
 }
 
-// TestFaultD3Failover: the database comes back as it was some commits ago, as after a failover to a
-// server that lacked them. What is missing is written again, also of the partition that has no
-// traffic.
-func TestFaultD3Failover(t *testing.T) {
+// TestRowsLostInAFailoverAreRewritten: the database comes back as it was some commits ago, as after
+// a failover to a server that lacked them. What is missing is written again, also of the partition
+// that has no traffic.
+func TestRowsLostInAFailoverAreRewritten(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 2, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)} })

@@ -18,9 +18,9 @@ func segments(key string) bool {
 	return strings.HasSuffix(key, ".avro") && !strings.Contains(key, "/_")
 }
 
-// TestCaseD01: a writer that was stopped across a rebalance comes back with open records and does
-// not touch what the next one stored.
-func TestCaseD01(t *testing.T) {
+// TestStaleWriterChangesNothing: a writer that was stopped across a rebalance comes back with open
+// records and does not touch what the next one stored.
+func TestStaleWriterChangesNothing(t *testing.T) {
 	t.Parallel()
 	raw := suite.Bucket(t, "raw")
 	b := lay(t, 1, func(s *harness.Stream) {
@@ -71,8 +71,9 @@ func TestCaseD01(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestCaseD02: a second consumer joins while everything is still open in the first.
-func TestCaseD02(t *testing.T) {
+// TestRebalanceStoresOpenRecordsOnce: a second consumer joins while everything is still open in the
+// first.
+func TestRebalanceStoresOpenRecordsOnce(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 7, func(s *harness.Stream) {
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "60s"}}
@@ -101,9 +102,10 @@ func TestCaseD02(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestFaultKafka5: a node that is killed and started again has its partitions back long before its
-// session ends, and those of a node that stops go to the others at once.
-func TestFaultKafka5(t *testing.T) {
+// TestPartitionsMoveWithoutASessionTimeout: a node that is killed and started again has its
+// partitions back long before its session ends, and those of a node that stops go to the others at
+// once.
+func TestPartitionsMoveWithoutASessionTimeout(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 4, func(s *harness.Stream) {
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw")}
@@ -134,8 +136,9 @@ func TestFaultKafka5(t *testing.T) {
 	}
 }
 
-// TestCaseD06: what was read but not stored when the process was killed is read again.
-func TestCaseD06(t *testing.T) {
+// TestUnstoredRecordsAreReadAgainAfterAKill: what was read but not stored when the process was
+// killed is read again.
+func TestUnstoredRecordsAreReadAgainAfterAKill(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Raw.Flush.Age = "10m" })
 	b.node.Start()
@@ -153,8 +156,8 @@ func TestCaseD06(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestCaseD07: SIGTERM stores what is open, however long it could have waited.
-func TestCaseD07(t *testing.T) {
+// TestShutdownStoresOpenRecords: SIGTERM stores what is open, however long it could have waited.
+func TestShutdownStoresOpenRecords(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Raw.Flush.Age = "30m" })
 	b.node.Grace = "10s"
@@ -173,9 +176,9 @@ func TestCaseD07(t *testing.T) {
 	}
 }
 
-// TestCaseD07RawDown: with raw's store down, the process goes within the grace period, says so, and
-// moves nothing.
-func TestCaseD07RawDown(t *testing.T) {
+// TestShutdownWithRawDownCommitsNothing: with raw's store down, the process goes within the grace
+// period, says so, and moves nothing.
+func TestShutdownWithRawDownCommitsNothing(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewS3Faults(suite.S3)
 	harness.Must(t, err)
@@ -211,9 +214,9 @@ func TestCaseD07RawDown(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestCaseD09: a segment is stored, and the process is killed immediately after. The next process
-// makes different segments.
-func TestCaseD09(t *testing.T) {
+// TestChainContinuesWithAnotherFlushSize: a segment is stored, and the process is killed
+// immediately after. The next process makes different segments.
+func TestChainContinuesWithAnotherFlushSize(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) {
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Records: 100, Age: "10m"}}
@@ -236,8 +239,9 @@ func TestCaseD09(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestCaseD29: whatever becomes of the group's offset, the chain goes on where it ends.
-func TestCaseD29(t *testing.T) {
+// TestStoredPositionOverridesTheGroupOffset: whatever becomes of the group's offset, the chain goes
+// on where it ends.
+func TestStoredPositionOverridesTheGroupOffset(t *testing.T) {
 	t.Parallel()
 	for name, at := range map[string]int64{"ahead": 900, "back": 50, "inside": 150, "expires": -1} {
 		t.Run(name, func(t *testing.T) {
@@ -269,9 +273,9 @@ func TestCaseD29(t *testing.T) {
 	}
 }
 
-// TestCaseD33: the first offsets of a stream are fixed at its first start, even if no record was
-// read then.
-func TestCaseD33(t *testing.T) {
+// TestLatestIsFixedAtTheFirstStart: the first offsets of a stream are fixed at its first start,
+// even if no record was read then.
+func TestLatestIsFixedAtTheFirstStart(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Source.Kafka.Start = "latest" })
 	old := b.Send(harness.Plain(0, 5, 10)...)

@@ -51,9 +51,9 @@ func TestParquetOnS3(t *testing.T) {
 		op   string
 		rows int
 	}{{"PutObject", 10}, {"CompleteMultipartUpload", 20_000}} {
-		t.Run("D10 lost reply to "+c.op, func(t *testing.T) { lostReply(t, f, f.URL(bucket, "lost-"+c.op), c.op, c.rows) })
+		t.Run("lost reply to "+c.op, func(t *testing.T) { lostReply(t, f, f.URL(bucket, "lost-"+c.op), c.op, c.rows) })
 	}
-	t.Run("D37 no create-only", func(t *testing.T) {
+	t.Run("no create-only", func(t *testing.T) {
 		f.Add(servers.S3Fault{Times: -1, Do: servers.IgnoreIfNoneMatch()})
 		defer f.Clear()
 		err := openS3(t, f.URL(bucket, "unsafe")).Open(t.Context())

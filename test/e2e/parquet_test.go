@@ -51,7 +51,7 @@ type foreign struct {
 	RowGroups   int64             `json:"row_groups"`
 }
 
-// TestParquetByOtherReaders writes what stores like to lose (D18, D19, D20, D21) in every codec and
+// TestParquetByOtherReaders writes headers, nulls and unusual timestamps in every codec and
 // several row groups, and reads it with pyarrow and DuckDB.
 func TestParquetByOtherReaders(t *testing.T) {
 	t.Parallel()

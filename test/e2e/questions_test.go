@@ -48,9 +48,9 @@ func duckDB(t *testing.T, views, questions []string) (rows [][]string) {
 	return rows
 }
 
-// TestFaultDemo1Questions: the sink of the guide is added to a running demo, and DuckDB and Postgres
-// answer the guide's questions with the same rows.
-func TestFaultDemo1Questions(t *testing.T) {
+// TestGuideQueriesAgreeInDuckDBAndPostgres: the sink of the guide is added to a running demo, and
+// DuckDB and Postgres answer the guide's questions with the same rows.
+func TestGuideQueriesAgreeInDuckDBAndPostgres(t *testing.T) {
 	t.Parallel()
 	dsn, dir := suite.Database(t), filepath.Join(harness.Dir(t), "demo")
 	fill := strings.NewReplacer("postgres://user:password@localhost:5432/demo", dsn, "/tmp/twgd-demo", dir)
@@ -122,8 +122,9 @@ func plain(t *testing.T, row string) (out map[string]any) {
 	return out
 }
 
-// TestFaultN15UndecodedValues: the guide's query passes over values that are no text or no JSON.
-func TestFaultN15UndecodedValues(t *testing.T) {
+// TestGuideQuerySkipsUndecodableValues: the guide's query passes over values that are no text or no
+// JSON.
+func TestGuideQuerySkipsUndecodableValues(t *testing.T) {
 	t.Parallel()
 	lake := harness.Dir(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToParquet("lake", "file://"+lake)} })

@@ -452,7 +452,7 @@ func readsBack(t *testing.T, s *raw.Store, next int64) {
 
 func fromZero(context.Context) (int64, error) { return 0, nil }
 
-func TestRawOnS3LosesNoCommitWithItsAnswer(t *testing.T) {
+func TestRawOnS3LosesNoCommitWithItsAnswer_Long(t *testing.T) {
 	stores, faults := rawOnS3(t, 1)
 	s, f := stores[0], faults[0]
 	if _, err := s.Begin(t.Context(), rawPartition, fromZero); err != nil {
@@ -479,16 +479,16 @@ func TestRawOnS3LosesNoCommitWithItsAnswer(t *testing.T) {
 			t.Errorf("%s: the fault did not happen", what)
 		}
 	}
-	put("D08 503 five times", 5, servers.Unavailable())
-	put("D10 the answer is lost", 1, servers.DropAnswer())
-	put("D10 all answers are lost for a while", 4, servers.DropAnswer())
-	put("D30 the answer comes too late", 2, servers.DelayAnswer(time.Minute))
+	put("503 five times", 5, servers.Unavailable())
+	put("the answer is lost", 1, servers.DropAnswer())
+	put("all answers are lost for a while", 4, servers.DropAnswer())
+	put("the answer comes too late", 2, servers.DelayAnswer(time.Minute))
 	f.Clear()
 	readsBack(t, s, next)
 }
 
 // Four processes take a partition from each other. What each was told to have stored is there once.
-func TestRawOnS3HasOneWinnerAnOffset(t *testing.T) {
+func TestRawOnS3HasOneWinnerAnOffset_Long(t *testing.T) {
 	stores, _ := rawOnS3(t, 4)
 	const end = 200
 	var ours [4]int64 // records that each was told to have stored

@@ -68,8 +68,8 @@ func about(t testing.TB, r harness.Rejected, offset int64, reason string, words 
 	}
 }
 
-// TestCaseD05ForGood: the record at fault is quarantined, and only it.
-func TestCaseD05ForGood(t *testing.T) {
+// TestOnlyTheInvalidRecordIsQuarantined: the record at fault is quarantined, and only it.
+func TestOnlyTheInvalidRecordIsQuarantined(t *testing.T) {
 	t.Parallel()
 	b, dsn, quarantine := rejecting(t, func(s *harness.Sink) { s.Postgres.ValueAs = "jsonb" })
 	b.sendValues(`{"n":1}`, `{"n":`, `{"n":3}`)
@@ -84,8 +84,8 @@ func TestCaseD05ForGood(t *testing.T) {
 	}
 }
 
-// TestCaseD13: a value that does not fit into the user's column.
-func TestCaseD13(t *testing.T) {
+// TestValueTooLongForItsColumnIsQuarantined: a value that does not fit into the user's column.
+func TestValueTooLongForItsColumnIsQuarantined(t *testing.T) {
 	t.Parallel()
 	never := false
 	b, dsn, quarantine := rejecting(t, func(s *harness.Sink) { s.Postgres.Create, s.Postgres.ValueAs = &never, "text" })
@@ -99,9 +99,9 @@ func TestCaseD13(t *testing.T) {
 	}
 }
 
-// TestCaseD14: an escaped zero in JSON is text to text, and nothing that jsonb could hold; a real
-// zero byte is for bytea alone.
-func TestCaseD14(t *testing.T) {
+// TestNULIsQuarantinedByColumnType: an escaped zero in JSON is text to text, and nothing that jsonb
+// could hold; a real zero byte is for bytea alone.
+func TestNULIsQuarantinedByColumnType(t *testing.T) {
 	t.Parallel()
 	escaped, real := `{"name":"a\u0000b"}`, "a\x00b"
 	for as, rejects := range map[string][]int64{"text": {3}, "jsonb": {1, 3}, "bytea": nil} {
@@ -130,9 +130,9 @@ func TestCaseD14(t *testing.T) {
 	}
 }
 
-// TestCaseD17: a record that is too large for a sink is in raw, and a piece of it in the
-// quarantine; the next one does not wait.
-func TestCaseD17(t *testing.T) {
+// TestOversizeRecordIsQuarantinedAsAPreview: a record that is too large for a sink is in raw, and a
+// piece of it in the quarantine; the next one does not wait.
+func TestOversizeRecordIsQuarantinedAsAPreview(t *testing.T) {
 	t.Parallel()
 	dsn, quarantine := suite.Database(t), harness.Dir(t)
 	topic := suite.Topic(t, 1, map[string]string{"max.message.bytes": "2000000"})

@@ -67,8 +67,9 @@ func answers(t *testing.T, n *harness.Node, path string, begin time.Time) time.D
 	return time.Since(begin)
 }
 
-// TestFaultN9Hangup: the end of a terminal does not end a node, which reads its configuration again.
-func TestFaultN9Hangup(t *testing.T) {
+// TestHangupReloadsTheConfiguration: the end of a terminal does not end a node, which reads its
+// configuration again.
+func TestHangupReloadsTheConfiguration(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, nil)
 	b.node.Start()
@@ -81,8 +82,8 @@ func TestFaultN9Hangup(t *testing.T) {
 	b.stop()
 }
 
-// TestFaultN9HangupOfADemo: a demo ends as by SIGTERM, with its summary.
-func TestFaultN9HangupOfADemo(t *testing.T) {
+// TestHangupEndsADemo: a demo ends as by SIGTERM, with its summary.
+func TestHangupEndsADemo(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -66,10 +66,10 @@ func met(t *testing.T, faults *servers.S3Faults, what string) {
 	}
 }
 
-// TestCaseD08D10: an object store that is unavailable, fails late inside of a 200, or whose answers
-// are lost or late, after which a retry hears "exists". What is stored is stored once, and the
-// offset is committed when it can be read.
-func TestCaseD08D10(t *testing.T) {
+// TestUnreliableObjectStore_Long: an object store that is unavailable, fails late inside of a 200,
+// or whose answers are lost or late, after which a retry hears "exists". What is stored is stored
+// once, and the offset is committed when it can be read.
+func TestUnreliableObjectStore_Long(t *testing.T) {
 	t.Parallel()
 	b, faults := faulty(t)
 	// Commit by count: a flush by age could split a large batch into uploads that need no parts.
@@ -85,22 +85,22 @@ func TestCaseD08D10(t *testing.T) {
 	b.Send(large(20)...)
 	b.stores(20, 60*time.Second)
 	if faults.Count(complete) > 0 {
-		met(t, faults, "D08")
+		met(t, faults, "an unavailable store")
 	} else {
-		t.Errorf("D08: nothing was uploaded in parts: %v", faults.Requests())
+		t.Errorf("nothing was uploaded in parts: %v", faults.Requests())
 	}
 	faults.Clear()
 
 	faults.Add(servers.S3Fault{S3Match: complete, Do: servers.DropAnswer()})
 	b.Send(large(20)...)
 	b.stores(40, 60*time.Second)
-	met(t, faults, "D10 in parts")
+	met(t, faults, "a lost answer to an upload in parts")
 
 	faults.Clear()
 	faults.Add(servers.S3Fault{S3Match: put, Do: servers.DropAnswer()})
 	b.Send(harness.Plain(0, 20, 100)...)
 	b.stores(60, 30*time.Second)
-	met(t, faults, "D10 in one")
+	met(t, faults, "a lost answer to a single upload")
 
 	faults.Clear()
 	faults.Add(servers.S3Fault{S3Match: put, Do: servers.DelayAnswer(2 * time.Minute)})
@@ -120,9 +120,9 @@ func TestCaseD08D10(t *testing.T) {
 	}
 }
 
-// TestCaseD11: the disk of a local raw is full for a while. No position moves, the state says why,
-// and the work goes on by itself.
-func TestCaseD11(t *testing.T) {
+// TestRawResumesAfterAFullDisk: the disk of a local raw is full for a while. No position moves, the
+// state says why, and the work goes on by itself.
+func TestRawResumesAfterAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := harness.Dir(t)
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=4m"); errors.Is(err, syscall.EPERM) {
@@ -183,8 +183,9 @@ func fill(t *testing.T, path string) {
 	harness.Must(t, f.Truncate(size-100_000))
 }
 
-// TestCaseD37: a store that would let a zombie overwrite is refused, before anything is read.
-func TestCaseD37(t *testing.T) {
+// TestStoreWithoutCreateOnlyIsRefused: a store that would let a zombie overwrite is refused, before
+// anything is read.
+func TestStoreWithoutCreateOnlyIsRefused(t *testing.T) {
 	t.Parallel()
 	b, faults := faulty(t)
 	faults.Add(servers.S3Fault{Times: -1, Do: servers.IgnoreIfNoneMatch()})

@@ -11,9 +11,9 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-// TestCaseD24: a topic that is deleted and created again is another topic, whose records all land,
-// though the first is equal to an old one.
-func TestCaseD24(t *testing.T) {
+// TestRecreatedTopicGetsANewChain: a topic that is deleted and created again is another topic,
+// whose records all land, though the first is equal to an old one.
+func TestRecreatedTopicGetsANewChain(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)} })
@@ -36,8 +36,8 @@ func TestCaseD24(t *testing.T) {
 	}
 }
 
-// TestCaseD25: retention passed the position: the loss is on record, and counted.
-func TestCaseD25(t *testing.T) {
+// TestRetentionPastThePositionIsAGap: retention passed the position: the loss is on record, and counted.
+func TestRetentionPastThePositionIsAGap(t *testing.T) {
 	t.Parallel()
 	for name, onGap := range map[string]string{"continue": "continue", "stop": "stop"} {
 		t.Run(name, func(t *testing.T) {
@@ -94,8 +94,9 @@ func (b *bed) resume(to int64) {
 	harness.SameRecords(b, "raw", c.Records, append(acked[:100:100], acked[to:]...))
 }
 
-// TestCaseD26: partitions and topics that appear later are read from their beginning.
-func TestCaseD26(t *testing.T) {
+// TestNewPartitionsAndTopicsAreReadFromTheirStart: partitions and topics that appear later are read
+// from their beginning.
+func TestNewPartitionsAndTopicsAreReadFromTheirStart(t *testing.T) {
 	t.Parallel()
 	topic := suite.Topic(t, 3, nil)
 	b := layOn(t, topic, func(s *harness.Stream) {
