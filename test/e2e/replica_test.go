@@ -5,9 +5,14 @@ package e2e
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/twmb/avro"
 
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
@@ -87,6 +92,46 @@ func TestReplicaKeepsUnchangedValuesOfFlattenedEvents(t *testing.T) {
 	r.expect(3, "offset 2, column bio: the value is lost", "audit", "--values")
 	harness.Exec(t, r.dsn, "UPDATE orders SET bio = '__debezium_unavailable_value', _twg_unchanged = NULL WHERE id = 2") // as release 0.2.0 wrote it
 	r.expect(3, "offset 2, column bio: the value is lost", "audit", "--values")
+}
+
+func TestReplicaKeepsUnchangedValuesInAvro_Long(t *testing.T) {
+	t.Parallel()
+	const row = `{"type":"record","name":"Value","fields":[{"name":"id","type":"int"},{"name":"n","type":"int"},{"name":"bio","type":["null","string"]}]}`
+	const envelope = `{"type":"record","name":"Envelope","fields":[{"name":"before","type":["null",` + row + `]},
+		{"name":"after","type":["null","Value"]},{"name":"op","type":"string"}]}`
+	person := func(id, n int, bio string) map[string]any { return map[string]any{"id": id, "n": n, "bio": bio} }
+	change := func(op string, before, after any) map[string]any {
+		return map[string]any{"op": op, "before": before, "after": after}
+	}
+	unchanged := strings.Trim(placeholder, `"`)
+	for name, c := range map[string]struct {
+		schema  string
+		value   map[string]any
+		deletes string
+		events  []map[string]any
+	}{
+		"flattened": {row, map[string]any{}, "ignore", []map[string]any{person(1, 1, "long"), person(1, 2, unchanged)}},
+		"whole": {envelope, map[string]any{"unwrap": "debezium"}, "apply", []map[string]any{change("c", nil, person(2, 1, "long")), change("c", nil, person(3, 1, "x")),
+			change("u", person(2, 1, "long"), person(1, 2, unchanged)), change("d", person(3, 1, "x"), nil)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(harness.Dir(t), "value.avsc")
+			harness.Must(t, os.WriteFile(file, []byte(c.schema), 0o600))
+			c.value["format"], c.value["schema"] = "avro", "file://"+file
+			r := layReplica(t, map[string]any{"value": c.value}, "", harness.Postgres{Key: []string{"id"}, KeyFrom: "value", Deletes: c.deletes})
+			schema, err := avro.Parse(c.schema)
+			harness.Must(t, err)
+			for _, e := range c.events {
+				value, err := schema.Encode(e)
+				harness.Must(t, err)
+				r.Send(harness.Record{Value: value})
+			}
+			r.expect(0, "", "validate", "--connect")
+			r.expect(0, "", "run", "--once")
+			r.has("id, n, bio", "1 2 long")
+			r.expect(0, "1 row compared with raw, 0 differences", "audit", "--values")
+		})
+	}
 }
 
 func TestReplicaFailsAuditWhileLatestRecordIsRejected(t *testing.T) {
