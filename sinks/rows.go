@@ -3,9 +3,7 @@ package sinks
 import (
 	"context"
 	"iter"
-
-	"github.com/stream-arrow/twgd/internal/datum"
-	"github.com/stream-arrow/twgd/internal/record"
+	"time"
 )
 
 // RowReader is implemented by sinks whose rows an audit can compare with raw.
@@ -15,14 +13,17 @@ type RowReader interface {
 	// its memory must not grow with the number of rows.
 	//
 	// An error ends the sequence. It is Blocked if the destination is corrupt or denies access.
-	ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[StoredRow, error]
+	ReadRows(ctx context.Context, p Partition, offsets SpanSet) iter.Seq2[StoredRow, error]
 }
 
-// StoredRow is a row that was read back from a destination.
+// StoredRow is a row that was read back from a destination. The audit finds its columns by name:
+// _twg_record_id, __kafka_topic, __kafka_partition and __kafka_offset are required. If the layout is not
+// Typed, so are all other columns of RecordRow. A typed row has __kafka_tombstone and one column per field
+// instead of __kafka_value, and may omit the other metadata.
 type StoredRow struct {
 	Offset int64
 	Layout *RowLayout
-	Values []datum.Value // one for each column of Layout; valid until the next row is requested
+	Values []Value // one for each column of Layout; valid until the next row is requested
 
 	// Missing names the columns of a table with one row per key whose values the row's record leaves
 	// unchanged, and for which the table has received no earlier record.
@@ -51,5 +52,33 @@ type StoredColumn struct {
 
 	// Normalize, if not nil, returns v as the destination would print it in this column, for example
 	// "01:30:00" for the interval "90 minutes". It returns null if v has no such form.
-	Normalize func(ctx context.Context, v datum.Value) (datum.Value, error)
+	Normalize func(ctx context.Context, v Value) (Value, error)
+}
+
+// recordLayout lists the columns of RecordRow.
+var recordLayout = &RowLayout{Columns: []StoredColumn{
+	{Name: "_twg_record_id"}, {Name: "__kafka_topic"}, {Name: "__kafka_partition"}, {Name: "__kafka_offset"},
+	{Name: "__kafka_timestamp"}, {Name: "__kafka_timestamp_type"}, {Name: "__kafka_leader_epoch"},
+	{Name: "__kafka_producer_id"}, {Name: "__kafka_producer_epoch"},
+	{Name: "__kafka_headers"}, {Name: "__kafka_key"}, {Name: "__kafka_value"},
+}}
+
+// RecordRow returns the StoredRow for a record that was read back from a sink that is not typed. The row
+// has a column for the id, the partition, and each part of the record. All rows share one layout, which
+// the caller must not modify.
+func RecordRow(p Partition, id RecordID, r *Record) StoredRow {
+	var timestamp Value
+	if r.TimestampType != TimestampNone {
+		timestamp = ValueOfEpoch(ValueTimestamp, r.Timestamp, time.Millisecond)
+	}
+	headers := Value{Kind: ValueList}
+	for _, h := range r.Headers {
+		headers.Items = append(headers.Items, ValueOfMembers([]Value{ValueOfText(h.Key).Named("key"), ValueOfBytes(h.Value).Named("value")}))
+	}
+	return StoredRow{Offset: r.Offset, Layout: recordLayout, Values: []Value{
+		ValueOfUUID(id), ValueOfText(p.Topic), ValueOfInt(int64(p.Number)), ValueOfInt(r.Offset),
+		timestamp, ValueOfInt(int64(r.TimestampType)), ValueOfInt(int64(r.LeaderEpoch)),
+		ValueOfInt(r.ProducerID), ValueOfInt(int64(r.ProducerEpoch)),
+		headers, ValueOfBytes(r.Key), ValueOfBytes(r.Value),
+	}}
 }
