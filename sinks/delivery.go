@@ -1,6 +1,6 @@
 package sinks
 
-// StreamInfo is what a sink's options may know about their stream.
+// StreamInfo describes the stream to a Completer.
 type StreamInfo struct {
 	Name string
 	// Decodes is true if the stream has decode.value, or its source supplies the schemas of its values.

@@ -3,26 +3,24 @@ package sinks
 import (
 	"context"
 	"math"
-
-	"github.com/stream-arrow/twgd/internal/record"
 )
 
 // Eraser is implemented by sinks that can remove single records.
 type Eraser interface {
-	// Erase removes the rows of these records of p. What the sink covers stays as it is, so that
-	// nothing is written again. A record without a row is no error.
+	// Erase removes the rows of these records of p. It must not change the coverage, or the records would be
+	// written again. A record without a row is not an error.
 	//
-	// The caller makes sure that raw has none of the records any more, that no Writer holds one, and
-	// that one Erase of p runs at a time. Erase may be called again after any error, which is an
-	// *Error. The result then has what was done before.
-	Erase(ctx context.Context, p record.Partition, records []Erased) (EraseResult, error)
+	// The caller guarantees that the records are gone from raw and from all Writers, and that calls for one
+	// partition do not overlap. Errors are of type *Error, and the call may be repeated after any of them. The
+	// result then describes the work done so far.
+	Erase(ctx context.Context, p Partition, records []Erased) (EraseResult, error)
 
 	// Search counts or removes rows of p by their own columns, for records that raw no longer has.
 	// If it removes them, the rules of Erase apply.
-	Search(ctx context.Context, p record.Partition, q Query) (EraseResult, error)
+	Search(ctx context.Context, p Partition, q Query) (EraseResult, error)
 }
 
-// Query says which rows a Search finds.
+// Query selects the rows of a Search.
 type Query struct {
 	Filter
 	Below int64 // only rows with a smaller offset
@@ -77,25 +75,25 @@ func NewFilter(keys ...[]byte) Filter {
 func (f Filter) Timed() bool { return f.First > math.MinInt64 || f.Last < math.MaxInt64 }
 
 // Matches reports whether the record passes the filter.
-func (f Filter) Matches(r *record.Record) bool {
+func (f Filter) Matches(r *Record) bool {
 	return f.First <= r.Timestamp && r.Timestamp <= f.Last &&
 		(len(f.Keys) == 0 || r.Key != nil && f.hasKey(r.Key))
 }
 
-// Erased is a record that is to be removed. Tables know it by its id, files by its offset.
+// Erased identifies a record to remove. Tables usually find it by id, and files by offset.
 type Erased struct {
 	Offset int64
-	ID     record.ID
+	ID     RecordID
 }
 
-// EraseResult says what an Erase or a Search has done, and what is left to people.
+// EraseResult describes the outcome of an Erase or a Search, including what needs manual action.
 type EraseResult struct {
 	Rows   int64        // that were removed, or counted
 	Others []OthersFile // that have such rows, or may have them
 
 	// Unsearched bounds the offsets of rows that a Search has left, because their columns do not
 	// show whether they match.
-	Unsearched record.Span
+	Unsearched Span
 
 	// Keys has the distinct keys of the rows that a Search by key has found.
 	Keys map[string]bool
@@ -105,18 +103,18 @@ type EraseResult struct {
 type CopyFinder interface {
 	// Copies lists the files of other programs, anywhere in the sink's location, that have or may
 	// have selected rows. rows has an entry for every partition of the stream.
-	Copies(ctx context.Context, f Filter, rows map[record.Partition]Sought) ([]OthersFile, error)
+	Copies(ctx context.Context, f Filter, rows map[Partition]Sought) ([]OthersFile, error)
 }
 
 // Sought selects rows of one partition. The zero value selects none.
 type Sought struct {
-	Offsets record.SpanSet // rows that are known to match
-	Below   int64          // rows below this offset match if they pass the filter
-	Older   int64          // rows below this offset may match if they lack a column of the filter
+	Offsets SpanSet // rows that are known to match
+	Below   int64   // rows below this offset match if they pass the filter
+	Older   int64   // rows below this offset may match if they lack a column of the filter
 }
 
-// OthersFile is a file in a folder of the sink that other programs have written. A sink does not
-// change it.
+// OthersFile is a file that another program has written in the sink's location. The sink does not change
+// it.
 type OthersFile struct {
 	Key  string
 	Rows int64 // of erased records; -1 if the file cannot be read or lacks a column

@@ -1,10 +1,6 @@
 package sinks
 
-import (
-	"context"
-
-	"github.com/stream-arrow/twgd/internal/record"
-)
+import "context"
 
 // Folder is implemented by sinks, and by their options, that can keep one row per key instead of one
 // per record. Count of such a sink returns errors.ErrUnsupported.
@@ -27,16 +23,16 @@ type Snapshotter interface {
 // Snapshot is a table of latest rows and its coverage at one moment. It serves one call at a time.
 type Snapshot interface {
 	RowReader
-	Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error)
+	Coverage(ctx context.Context, p Partition) (SpanSet, error)
 	Keying() Keying
 
 	// DeletedAfter reports whether the table remembers a deletion or erasure of the record's key at a
 	// later position. With Keying.FromValue, fields has the record's value for each of Keying.Columns,
 	// as text, or as the bytes of a binary field. It does no I/O, and may be called while rows are read.
-	DeletedAfter(p record.Partition, r *record.Record, fields ...string) bool
+	DeletedAfter(p Partition, r *Record, fields ...string) bool
 }
 
-// Keying says which records share a row.
+// Keying describes which records share a row.
 type Keying struct {
 	// Columns identify a row. They are named like fields of the decoded key, except that a single column
 	// holds the whole key if that has no fields. Empty means the bytes of the key.
@@ -61,7 +57,7 @@ func DeletesBy(c Config) []string {
 	return nil
 }
 
-// KeyChecker is implemented by a Folder that can judge the keys of records without writing them.
+// KeyChecker is implemented by a Folder that can validate the keys of records without writing them.
 type KeyChecker interface {
 	// CheckKeys returns the error with which the keys of a batch would block its topic, if the batch
 	// were all of that topic. It may be called after a read-only Open, even one that ErrNotCreated ended.

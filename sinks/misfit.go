@@ -10,7 +10,7 @@ type Misfit struct {
 	Query QueryOutcome
 }
 
-// QueryOutcome says what has become of a misfit that a query or a rule has read.
+// QueryOutcome describes how a query or a rule has treated a misfit.
 type QueryOutcome string
 
 // The outcomes of a misfit in a query.

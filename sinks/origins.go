@@ -13,6 +13,6 @@ type Inventory interface {
 
 // Origin is a topic id that has rows in a destination.
 type Origin struct {
-	TopicID string // as from record.Partition.ShortTopicID
+	TopicID string // as from Partition.ShortTopicID
 	Removal string // how an operator removes the rows, such as "drop the table sales.orders"
 }

@@ -1,10 +1,6 @@
 package sinks
 
-import (
-	"context"
-
-	"github.com/stream-arrow/twgd/internal/record"
-)
+import "context"
 
 // PerTopic is implemented by sinks that have a separate table for each topic.
 type PerTopic interface {
@@ -24,8 +20,8 @@ func ForTopic(ctx context.Context, s Sink, topic string) (Sink, error) {
 // TopicError is returned by Commit if only one topic is blocked. The lane leaves that topic in raw,
 // retries it at intervals, and continues with the others.
 type TopicError struct {
-	Partition record.Partition // any partition of the topic
-	Err       *Error           // of kind Blocked
+	Partition Partition // any partition of the topic
+	Err       *Error    // of kind Blocked
 }
 
 func (e *TopicError) Error() string { return "topic " + e.Partition.Topic + ": " + e.Err.Error() }

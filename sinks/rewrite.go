@@ -3,7 +3,6 @@ package sinks
 import (
 	"context"
 
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -11,11 +10,11 @@ import (
 type FileRewriter interface {
 	// StoredFiles returns the spans of the sink's own files of p in ascending order, and the keys of
 	// files that other programs have put among them.
-	StoredFiles(ctx context.Context, p record.Partition) (own []record.Span, foreign []string, err error)
+	StoredFiles(ctx context.Context, p Partition) (own []Span, foreign []string, err error)
 
 	// RewriteFile returns a Writer whose Commit atomically replaces the file with exactly this span, and
 	// the offsets of that file's rows. If there is no such file, the Writer is an ordinary one.
-	RewriteFile(ctx context.Context, p record.Partition, s record.Span) (Writer, record.SpanSet, error)
+	RewriteFile(ctx context.Context, p Partition, s Span) (Writer, SpanSet, error)
 }
 
 // TableRewriter is implemented by table sinks that can be rebuilt in place. Open must succeed first.
@@ -28,7 +27,7 @@ type TableRewriter interface {
 	Rewrite() (Writer, error)
 
 	// WithRows returns the offsets of those records of one partition that have a row.
-	WithRows(ctx context.Context, records []Erased) (record.SpanSet, error)
+	WithRows(ctx context.Context, records []Erased) (SpanSet, error)
 
 	// PlanRetype returns what the table needs so that the field's column holds the field's type.
 	PlanRetype(f column.Field) Alteration
@@ -51,7 +50,7 @@ type Replacement interface {
 	Writer
 
 	// Remove makes Commit delete the rows of these records. Unlike Erase, it keeps the table's history.
-	Remove(p record.Partition, records []Erased)
+	Remove(p Partition, records []Erased)
 }
 
 // Alteration is a change to a table. The zero value means that none is needed.

@@ -1,11 +1,3 @@
-// Package sinks defines what a destination must do (Sink, Writer), what it is given (Batch), and
-// which errors and rejects it reports. sinks/sinktest is the suite that every implementation
-// passes.
-//
-// The lane decides and the sink executes. When to close a file or transaction, how long to wait
-// after a failure, when to give up, which range a file covers and what goes into quarantine is the
-// lane's business and the same for all sinks. A sink only makes rows durable at its destination and
-// classifies its errors.
 package sinks
 
 import (
@@ -16,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/config"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -44,48 +34,49 @@ type Traits struct {
 type Sink interface {
 	Traits() Traits
 
-	// Open connects, creates what may be created, and checks what is there. It is called again
-	// after it failed, and after a commit failed with Blocked. It returns an *Error.
+	// Open connects, creates the destination if necessary and allowed, and validates it. It is called again
+	// after it has failed, and after a commit has failed with Blocked. Errors are of type *Error.
 	Open(ctx context.Context) error
 
 	// Begin returns an empty Writer. It does no network I/O.
 	Begin() (Writer, error)
 
-	// Coverage returns the spans of p that the destination itself records as written: committed
-	// together with the rows, or in the names of its files.
-	Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error)
+	// Coverage returns the offsets of p that the destination records as written, either in the transaction
+	// with the rows or in the names of its files. It must never include an offset whose row is not durable.
+	Coverage(ctx context.Context, p Partition) (SpanSet, error)
 
-	// Count counts the rows of p that the destination holds within each span. It trusts no
-	// bookkeeping: it reads the rows, or the footers of the files. It returns one number per span.
-	Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error)
+	// Count returns the number of stored rows of p in each span. It must count the rows themselves, or read
+	// file footers, and not rely on the coverage: the audit compares the two.
+	Count(ctx context.Context, p Partition, spans []Span) ([]int64, error)
 
 	Close() error
 }
 
-// Spot is implemented by all file sinks. Each answer takes one request.
+// Spot looks up single files. Every sink with Traits.Files must implement it. Each method should need only
+// one request.
 type Spot interface {
 	// Holds reports whether the file with exactly this span exists.
-	Holds(ctx context.Context, p record.Partition, s record.Span) (bool, error)
+	Holds(ctx context.Context, p Partition, s Span) (bool, error)
 
-	// First returns the span of the first file of a partition, empty if there is none.
-	First(ctx context.Context, p record.Partition) (record.Span, error)
+	// First returns the span of the first file of p, or an empty span if there is none.
+	First(ctx context.Context, p Partition) (Span, error)
 }
 
-// Expirer is implemented by sinks that delete what is older than they have to keep.
+// Expirer is implemented by file sinks that delete files after a retention period.
 type Expirer interface {
-	// Keeps returns how long files are kept, or 0 for ever.
+	// Keeps returns the retention period, or 0 if files are kept forever.
 	Keeps() time.Duration
 
-	// WrittenBefore returns the offset behind the oldest files of p that were written before a time, or 0
-	// if there are none.
-	WrittenBefore(ctx context.Context, p record.Partition, t time.Time) (next int64, err error)
+	// WrittenBefore returns the end offset of the leading files of p that were written before t, or 0 if there
+	// are none.
+	WrittenBefore(ctx context.Context, p Partition, t time.Time) (next int64, err error)
 
 	// Drop deletes the files of p below an offset.
-	Drop(ctx context.Context, p record.Partition, below int64) error
+	Drop(ctx context.Context, p Partition, below int64) error
 }
 
-// Linked is implemented by sinks that work over connections. A new connection may lead to another
-// server, which may lack rows that the one before it had acknowledged.
+// Linked is implemented by sinks whose destination can fail over. A new connection may reach a server that
+// lacks acknowledged rows, so the coverage is read again when the count changes.
 type Linked interface {
 	Connections() int64 // opened since the sink was created
 }
@@ -93,14 +84,14 @@ type Linked interface {
 // Selective is implemented by sinks that write decoded values into a table, which may lack a column
 // for a field.
 type Selective interface {
-	LeftOut() []string // the fields that were written nowhere, sorted
+	LeftOut() []string // the fields that were not stored, sorted
 
-	// Plan says where values of a shape would go, and with an error why they would block the sink. It
-	// is asked after Open, also after ErrNotCreated.
+	// Plan returns the column for each field of a shape, and an error if such values would block the sink. It
+	// is called after Open, even if that returned ErrNotCreated.
 	Plan(*column.Shape) ([]Place, error)
 }
 
-// Place is where the values of a field go.
+// Place describes the column that stores a field.
 type Place struct {
 	Field  column.Field
 	Column string // with its type, as the database calls it; empty if the field is left out
@@ -110,33 +101,33 @@ type Place struct {
 // Writer collects rows until they are committed together or discarded. It is used by one goroutine
 // at a time.
 type Writer interface {
-	// Add copies the rows of b and keeps no reference to it. In a file sink, b must follow what was
-	// added before. Rows that the sink can already reject are set aside and reported by Commit.
+	// Add copies the rows of b, and must not retain it. In a file sink, b must start where the previous batch
+	// ended. Rows that are already known to be unacceptable are set aside and reported by Commit.
 	Add(b *Batch) error
 
-	// Size returns what the Writer holds now.
+	// Size returns the current size of the Writer.
 	Size() Size
 
 	// Spans returns the offsets that the Writer covers, by partition.
-	Spans() map[record.Partition]record.SpanSet
+	Spans() map[Partition]SpanSet
 
-	// Commit makes the rows durable and returns what was committed. It passes rejected rows to
-	// report before their offsets count as covered. If report fails, Commit fails too and nothing
-	// is covered.
+	// Commit makes the rows durable, adds their spans to the coverage, and returns a receipt. It must pass
+	// rejected rows to report before it covers their offsets. If report fails, Commit fails and covers
+	// nothing.
 	//
-	// After an error the Writer is unchanged, and Commit may be called again, even if the outcome
-	// of the last call is unknown. It returns an *Error.
+	// After an error, which is of type *Error, the Writer is unchanged. Commit may then be called again, even
+	// if the outcome of the previous call is unknown. Other Writers may commit the same records; unless the
+	// sink is write-only, each must still be stored once.
 	//
-	// A file sink writes no file if there are no rows. The lane notes the span as written all the
-	// same.
+	// A file sink writes no file if there are no rows. The caller records such a span as written.
 	Commit(ctx context.Context, report Report) (Receipt, error)
 
-	// Discard drops what is not committed and frees the memory. It is called exactly once, also
-	// after a Commit.
+	// Discard drops uncommitted rows and frees the Writer's memory. It is called exactly once, even after a
+	// successful Commit.
 	Discard()
 }
 
-// Size is what a Writer holds.
+// Size describes the content of a Writer.
 type Size struct {
 	Rows int64 // rows that would be written
 	Held int64 // bytes of memory held
@@ -147,23 +138,23 @@ type Size struct {
 // its coverage includes them.
 type Report func(ctx context.Context, rejects []Reject) error
 
-// Reject is one record that a sink will never take.
+// Reject describes a record that a sink has refused permanently.
 type Reject struct {
-	Partition record.Partition
+	Partition Partition
 	Offset    int64
-	ID        record.ID
+	ID        RecordID
 	Reason    string // one of the reasons below
-	Detail    string // SQLSTATE, column, what was found; never a value from the record
+	Detail    string // such as an SQLSTATE and a column; never a value from the record
 	// Record is for the quarantine and valid until Report returns. Key, value and headers may be
 	// truncated.
-	Record *record.Record
+	Record *Record
 	Whole  Whole // sizes before Record was truncated; zero if it was not
-	// Unparsed says that the source has marked the record as invalid, so no setting of a sink can help.
+	// Unparsed means that the source has marked the record as invalid, so no setting of a sink can help.
 	Unparsed bool
 }
 
-// Why returns what tells the reason of a reject from others: if the sink itself has rejected the
-// record, that is the detail, such as an SQLSTATE and a column.
+// Why returns the text by which rejects are grouped: the detail, such as an SQLSTATE and a column, if the
+// destination refused the row, and the reason otherwise.
 func (r *Reject) Why() string {
 	if r.Reason == ReasonSink {
 		return r.Detail
@@ -187,30 +178,31 @@ type Whole struct{ Key, Value, Headers int }
 const (
 	ReasonSink     = "sink"     // the destination does not accept the row
 	ReasonOversize = "oversize" // larger than the sink's max_record
-	ReasonDecode   = "decode"   // the value is not what its schema says, or names none that is known
+	ReasonDecode   = "decode"   // the value does not match its schema, or the schema is unknown
 	ReasonContract = "contract" // the value is well formed, and a column cannot hold it exactly
 	ReasonQuality  = "dq"       // a rule or an expression of a derived table fails for the record
 )
 
 // Receipt describes what a Commit made durable.
 type Receipt struct {
-	Spans    map[record.Partition]record.SpanSet
+	Spans    map[Partition]SpanSet
 	Rows     int64
 	Bytes    int64 // written to the destination
 	Rejected int64 // records, however many rows each had
 
-	// Holds is all that the destination covers of these partitions, Spans included, as read in the
-	// commit itself. It is nil if the sink would need another request for it.
-	Holds map[record.Partition]record.SpanSet
+	// Holds is the complete coverage of these partitions, including Spans, as read during the commit. It is
+	// nil if that would take another request.
+	Holds map[Partition]SpanSet
 
 	// Misfits is filled by a Selective sink, which decides for itself where a value goes. It includes
 	// the values that arrived in the column _extra and reached no other column.
 	Misfits []Misfit
 }
 
-// Kind tells the lane how to react to an error.
+// Kind classifies an Error, and determines how the caller reacts.
 type Kind uint8
 
+// The kinds of errors.
 const (
 	Retry   Kind = iota + 1 // the destination is unreachable or busy: retry with backoff
 	Blocked                 // needs an operator, for example to create a table: retry slowly
@@ -221,8 +213,8 @@ func (k Kind) String() string {
 	return map[Kind]string{Retry: "retry", Blocked: "blocked", Fenced: "fenced"}[k]
 }
 
-// Error is an error of a sink: the kind, one line for the status (Reason, without secrets), and the
-// cause.
+// Error is a classified error of a sink. Reason is one line for the status, and must not contain secrets
+// or record data. Err is the cause, and may be nil.
 type Error struct {
 	Kind   Kind
 	Reason string
@@ -238,7 +230,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// KindOf returns the kind of err. An error without a kind is retried.
+// KindOf returns the kind of the *Error that err wraps, or Retry if there is none.
 func KindOf(err error) Kind {
 	var e *Error
 	if errors.As(err, &e) {
@@ -247,116 +239,116 @@ func KindOf(err error) Kind {
 	return Retry
 }
 
-// Config is implemented by the options of every sink.
+// Config is implemented by a pointer to the options struct of a sink. Embed Defaults to omit all methods
+// except Target and New.
 type Config interface {
-	// Check reports mistakes that no single key shows. Keys that are invalid by themselves hold
-	// their defaults.
-	Check(config.Report)
+	// Check validates the options beyond their struct tags, without I/O. An option that its tags have already
+	// rejected holds its default.
+	Check(ConfigReport)
 
-	// Target names the place that this sink alone writes for the stream, without secrets. Two sinks
-	// with one target are refused. A location is returned unchanged.
+	// Target identifies the destination that this sink writes for the stream, without secrets. Two sinks with
+	// the same non-empty target are refused. If the destination is a Location, return it unchanged.
 	Target(stream string) string
 
-	// Apart reports whether each node would write to its own machine. The nodes of a cluster cannot
-	// fill such a sink together.
+	// Apart reports whether the destination is local to each machine. A cluster refuses such a sink.
 	Apart() bool
 
 	// RollAge is the age at which the sink closes a file, or 0 if it keeps no file open.
 	RollAge() time.Duration
 
-	// CommitAt says at which size or age a load is committed.
+	// CommitAt returns the size and age at which a Writer is committed.
 	CommitAt() Roll
 
-	// Typed reports whether the sink writes the decoded values of records, so that the stream has
-	// to say how they are encoded.
+	// Typed reports whether the sink writes decoded values, which it receives in Batch.Values. The stream must
+	// then be able to decode its records.
 	Typed() bool
 
-	// New makes the sink. It does not connect.
+	// New creates the sink. It must not connect.
 	New(context.Context, Deps) (Sink, error)
 }
 
-// Roll says when a load is closed and committed: at the first limit it reaches.
+// Roll holds the limits of a Writer, which is committed when it reaches any of them. Zero Rows or Bytes
+// means no limit.
 type Roll struct {
 	Rows  int64
 	Bytes int64 // of output, as far as the sink knows it
 	Age   time.Duration
 }
 
-// Deps is what a sink needs besides its options.
+// Deps holds the settings and services that a stream provides to a sink.
 type Deps struct {
 	Stream, Name string // of the stream and of the sink in it
-	// StreamID tells the stream from others of its name, which have another raw store. It is zero until
-	// the stream has begun; no sink has anything of it before.
-	StreamID func(context.Context) (record.ID, error)
-	SpoolDir string // for files on their way to object storage
-	Queue    int64  // bytes of memory that the sink's lane may hold; 0 where no lane writes
-	ReadOnly bool   // the sink is only looked at: it creates no table
+	// StreamID distinguishes the stream from others with the same name and another raw store. It returns zero
+	// until the stream has started for the first time.
+	StreamID func(context.Context) (RecordID, error)
+	SpoolDir string // for temporary files that await upload
+	Queue    int64  // memory limit of the sink's queue, in bytes; 0 if the sink has none
+	ReadOnly bool   // the sink is only inspected, and must not create its destination
 	Log      *slog.Logger
 	// NotDurable allows a Relaxable sink to return from Commit before the rows survive a crash.
 	NotDurable bool
-	// Indexed says that the sink gets several rows for a record; see Deriving.
+	// Indexed means that a record may have several rows; see Deriving.
 	Indexed bool
 	// Resumes, if not nil, reports whether the stream remembers earlier writes of the sink. A file sink
 	// must then refuse a location that it has never used, because those rows would not be written again.
 	Resumes func(context.Context) (bool, error)
 }
 
-// ErrNotCreated is what Open of a read-only sink wraps if the destination is not there yet and the
-// sink would create it.
+// ErrNotCreated is wrapped by the error of Open if Deps.ReadOnly is set and the destination, which the
+// sink would otherwise create, does not exist.
 var ErrNotCreated = errors.New("the sink creates it at its first start")
 
-// FileRanges says which offsets of a partition belong into which file, and which files are there. Files
-// have no key, so two writers of overlapping spans would double rows for ever. Therefore the process
-// that owns the partition in raw reserves the span of each file before it writes it, and everybody
-// writes the files that are reserved, with the same rows.
+// FileRanges assigns the offsets of a partition to files, and tracks which files exist. twgd implements
+// it; a sink does not call it. Files have no key, so two writers of overlapping spans would duplicate rows
+// permanently. The process that owns the partition in raw therefore reserves the span of each file first,
+// and any process that writes the file produces the same rows.
 //
-// A range from Reserve is the span of exactly one file, which its lane writes. What HandOver leaves to all
-// nodes is divided into cells [k·rows, (k+1)·rows), with one file per cell.
+// A span from Reserve belongs to exactly one file, which the owner writes. The offsets that HandOver
+// releases to all nodes are divided into cells [k·rows, (k+1)·rows), with one file per cell.
 type FileRanges interface {
-	// State returns what the sink has of p. If another process owns p, it may lag.
-	State(ctx context.Context, p record.Partition) (FileState, error)
+	// State returns the sink's state for p. It may be stale if another process owns p.
+	State(ctx context.Context, p Partition) (FileState, error)
 
-	// Reserve assigns the offsets of s to one file. If s begins behind all reserved offsets, those
+	// Reserve assigns the offsets of s to one file. If s begins after all reserved offsets, those
 	// between them are reserved as a gap first. It returns false if this process does not own p any
 	// more, or part of s is reserved differently; the caller must then discard its file. Reserving the
 	// same span again returns true.
 	//
 	// Reserve may wait as long as within, so that several reservations are stored together.
-	Reserve(ctx context.Context, p record.Partition, s record.Span, within time.Duration) (bool, error)
+	Reserve(ctx context.Context, p Partition, s Span, within time.Duration) (bool, error)
 
-	// HandOver leaves everything below to that is not written to all nodes. It does nothing if another
-	// process owns p.
-	HandOver(ctx context.Context, p record.Partition, to int64) error
+	// HandOver lets any node write the missing offsets before to. It does nothing if another process owns p.
+	HandOver(ctx context.Context, p Partition, to int64) error
 
-	// GiveUp ends what is missing below an offset, because raw has it no longer. No file may be missing in
-	// part. It does nothing if another process owns p.
-	GiveUp(ctx context.Context, p record.Partition, below int64) error
+	// GiveUp abandons the missing files before an offset, because raw no longer has their records. The offset
+	// must not be inside a missing file. It does nothing if another process owns p.
+	GiveUp(ctx context.Context, p Partition, below int64) error
 
-	// Expire notes that the sink deletes its files below an offset, or below the first file that is still
+	// Expire records that the sink deletes its files below an offset, or below the first file that is still
 	// to be written. It returns that offset, or 0 if another process owns p or the sink has never written it.
-	Expire(ctx context.Context, p record.Partition, below int64) (first int64, err error)
+	Expire(ctx context.Context, p Partition, below int64) (first int64, err error)
 
-	// Written notes that a reserved file or cell is stored, or has no rows.
-	Written(ctx context.Context, p record.Partition, s record.Span) error
+	// Written records that a reserved file or cell is stored, or has no rows.
+	Written(ctx context.Context, p Partition, s Span) error
 }
 
-// FileState is what a file sink has of a partition.
+// FileState describes the files of one partition in a file sink.
 type FileState struct {
-	Reserved record.Span    // zero if the sink has never written p; what is in front of it has expired
-	Covered  record.SpanSet // offsets whose files were stored, or that have no rows; expired ones too
-	Missing  []record.Span  // files that are reserved and still to be written, ascending
-	Shared   []record.Span  // those of them that any node may write
+	Reserved Span    // zero if the sink has never written p; earlier offsets have expired
+	Covered  SpanSet // offsets whose files were stored, or that have no rows; expired ones too
+	Missing  []Span  // files that are reserved and still to be written, ascending
+	Shared   []Span  // those of them that any node may write
 }
 
-// Batch holds all rows of one partition's Span that a sink should have. It may have no rows, if all
-// records of the span were rejected or it held only markers; the span counts as covered all the
-// same. A sink only reads a Batch and keeps no reference to it after the call.
+// Batch holds the rows for one span of one partition. It may have none, for example if all records of the
+// span were rejected; the sink must still cover the span. A sink must not modify a Batch, or retain it
+// after the call.
 type Batch struct {
-	Partition record.Partition
-	Span      record.Span
-	Records   []record.Record
-	IDs       []record.ID // IDs[i] belongs to Records[i]
-	Bytes     int64       // memory that the records take
+	Partition Partition
+	Span      Span
+	Records   []Record
+	IDs       []RecordID // IDs[i] belongs to Records[i]
+	Bytes     int64      // memory that the records take
 
 	// Values is nil unless the sink is Typed. Then it has a row for each record, in the same order,
 	// with a column for each field of its value. A record without a value has a row of nulls. All
@@ -368,14 +360,14 @@ type Batch struct {
 	ExtraExpected bool
 }
 
-// FromRecords makes a Batch of all records of b, with their ids.
-func FromRecords(b *record.Batch, ids []record.ID) *Batch {
-	return &Batch{Partition: b.Partition, Span: record.Span{From: b.First, To: b.Next}, Records: b.Records, IDs: ids, Bytes: b.Bytes}
+// FromRecords returns a Batch with all records of b and their ids. It does not copy them.
+func FromRecords(b *RecordBatch, ids []RecordID) *Batch {
+	return &Batch{Partition: b.Partition, Span: Span{From: b.First, To: b.Next}, Records: b.Records, IDs: ids, Bytes: b.Bytes}
 }
 
 // Filter returns the batch without the rows for which bad returns true, and the indices of those
 // rows. If there are none, it returns b itself.
-func (b *Batch) Filter(bad func(*record.Record) bool) (good *Batch, rejected []int) {
+func (b *Batch) Filter(bad func(*Record) bool) (good *Batch, rejected []int) {
 	for i := range b.Records {
 		if bad(&b.Records[i]) {
 			rejected = append(rejected, i)
@@ -391,7 +383,7 @@ func (b *Batch) Without(indices []int) *Batch {
 		return b
 	}
 	left := max(0, len(b.Records)-len(indices))
-	out := &Batch{Partition: b.Partition, Span: b.Span, Records: make([]record.Record, 0, left), IDs: make([]record.ID, 0, left)}
+	out := &Batch{Partition: b.Partition, Span: b.Span, Records: make([]Record, 0, left), IDs: make([]RecordID, 0, left)}
 	if b.Values != nil {
 		out.Values, out.ExtraExpected = b.Values.Without(indices), b.ExtraExpected
 	}
@@ -408,18 +400,18 @@ func (b *Batch) Without(indices []int) *Batch {
 }
 
 // Rows counts the rows of a partition within each span, like Sink.Count.
-type Rows func(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error)
+type Rows func(ctx context.Context, p Partition, spans []Span) ([]int64, error)
 
 // spansAtOnce limits the spans in one request to a sink.
 const spansAtOnce = 1000
 
 // Present returns the offsets of set that have a row. After an error it returns those that it has
 // found so far.
-func (rows Rows) Present(ctx context.Context, p record.Partition, set record.SpanSet) (found record.SpanSet, err error) {
-	var ones []record.Span
+func (rows Rows) Present(ctx context.Context, p Partition, set SpanSet) (found SpanSet, err error) {
+	var ones []Span
 	for _, s := range set.Spans() {
 		for o := s.From; o < s.To; o++ {
-			ones = append(ones, record.Span{From: o, To: o + 1})
+			ones = append(ones, Span{From: o, To: o + 1})
 		}
 	}
 	for some := range slices.Chunk(ones, spansAtOnce) {

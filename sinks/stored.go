@@ -3,19 +3,17 @@ package sinks
 import (
 	"context"
 	"time"
-
-	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// Dated says when raw has stored an offset, by the clock of the node that did.
+// Dated reports when raw stored an offset, by the clock of the node that wrote it.
 type Dated interface {
-	Written(ctx context.Context, p record.Partition, offset int64) (at time.Time, stored bool, err error)
+	Written(ctx context.Context, p Partition, offset int64) (at time.Time, stored bool, err error)
 }
 
 // StoredBefore returns the first offset of a span that was not stored before limit, or the span's end.
-// Offsets are stored in order, so it asks for the times of a few. A clock may have been ahead for a
-// while: an offset from the future is as old as the next one that is not.
-func StoredBefore(ctx context.Context, raw Dated, p record.Partition, in record.Span, limit, now time.Time) (int64, error) {
+// Offsets are stored in order, so it uses a binary search. An offset with a time after now, from a clock
+// that was ahead, counts as old as the next one with a valid time.
+func StoredBefore(ctx context.Context, raw Dated, p Partition, in Span, limit, now time.Time) (int64, error) {
 	// honest reports whether the time of an offset says anything, and whether it is before limit.
 	honest := func(offset int64) (said, before bool, err error) {
 		at, stored, err := raw.Written(ctx, p, offset)

@@ -1,10 +1,6 @@
 package sinks
 
-import (
-	"context"
-
-	"github.com/stream-arrow/twgd/internal/record"
-)
+import "context"
 
 // Sweeper is implemented by an Eraser whose rows can outlive an Erase, as in the old snapshots and the
 // orphan files of a table.
@@ -16,10 +12,10 @@ type Sweeper interface {
 	Sweep(ctx context.Context, q SweepQuery) (EraseResult, error)
 }
 
-// SweepQuery says which rows a Sweep finds.
+// SweepQuery selects the rows of a Sweep.
 type SweepQuery struct {
 	Filter
-	Rows map[record.Partition]Sought // has an entry for every partition that the request includes
+	Rows map[Partition]Sought // has an entry for every partition that the request includes
 
 	// Partial means that rows must also meet conditions that the sink cannot evaluate. It must not remove
 	// a row only because it passes the filter.

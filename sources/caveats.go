@@ -4,6 +4,7 @@ import "context"
 
 // Inspectable is implemented by a Config whose guarantees depend on how the origin is set up.
 type Inspectable interface {
-	// Caveats connects, and says which losses the source could not detect there. It changes nothing.
+	// Caveats connects, and describes the losses that the source could not detect with the origin's current
+	// settings. It must not change anything.
 	Caveats(ctx context.Context) ([]string, error)
 }

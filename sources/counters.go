@@ -1,6 +1,6 @@
 package sources
 
-// Counter is something that only a source can count. Each one is a metric of the stream.
+// Counter identifies a metric of the stream that the source increments with Deps.Count.
 type Counter int
 
 // Counters of a source.

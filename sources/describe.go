@@ -7,14 +7,14 @@ type Described interface {
 	Describe() Description
 }
 
-// Description says what a source guarantees, without connecting.
+// Description states the guarantees of a source. It is derived from the options alone.
 type Description struct {
 	Traits   Traits
 	Position PositionKeeper
-	// Identity names what recognizes a repeated delivery if the source is not replayable, such as
-	// "an Idempotency-Key". It may be empty.
+	// Identity names the value by which a source that is not replayable detects redeliveries, such as "an
+	// Idempotency-Key". It may be empty.
 	Identity string
-	// Endless says that the source cannot tell when it has read everything, as with a live feed.
+	// Endless means that the source cannot tell when it has read everything, as with a live feed.
 	Endless bool
 	// Note is advice on a valid configuration, which validate prints. It may be empty.
 	Note string
@@ -23,10 +23,10 @@ type Description struct {
 	Condition string
 }
 
-// PositionKeeper is who knows which records have been stored.
+// PositionKeeper identifies the party that tracks which records have been stored.
 type PositionKeeper int
 
-// Keepers of the position.
+// The values of PositionKeeper.
 const (
 	// PositionInRaw means that the position is stored in the same write as the records.
 	PositionInRaw PositionKeeper = iota

@@ -10,7 +10,7 @@ import (
 // `twgd audit --end-to-end` can compare it with raw. A Rereadable source does not need it.
 //
 // The audit looks for the content of every Original in raw, in any partition and at any offset.
-// Records that only raw has are no finding, because origins delete and replace data.
+// Records that only raw has are not reported, because origins delete and replace data.
 type Reviewable interface {
 	// Review passes to r.Found every record that the origin still has and that raw should have, given
 	// r.Logs. It lists the origin independently of the stream's own bookkeeping, so that it also
@@ -23,7 +23,7 @@ type Reviewable interface {
 	Review(ctx context.Context, r Review) error
 }
 
-// Review is what a source needs to read its origin again.
+// Review holds the arguments of Reviewable.Review.
 type Review struct {
 	Stream string
 	Log    *slog.Logger
@@ -66,8 +66,8 @@ type Original struct {
 	// Place names the record in the report, without user data. If it is empty, HeaderOrigin is used.
 	Place string
 
-	// Arrived is a time by which the origin had the record, or zero if unknown. It tells records that
-	// raw's retention has deleted from lost ones.
+	// Arrived is a time by which the origin had the record, or zero if unknown. It distinguishes lost
+	// records from those that raw's retention has deleted.
 	Arrived time.Time
 
 	// Exact says that the key, the timestamp and all headers must match, and the value byte by byte.

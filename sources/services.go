@@ -14,18 +14,18 @@ var ErrSchemaRefused = errors.New("unsupported schema")
 type Leases interface {
 	// Try acquires a lease, and returns nil without an error if it is taken.
 	Try(ctx context.Context, name string) (Lease, error)
-	// Holder reports who has a lease.
+	// Holder reports which node holds a lease.
 	Holder(ctx context.Context, name string) (LeaseHolder, error)
 }
 
 // Lease is renewed in the background until it is released.
 type Lease interface {
-	// Context ends when the lease may have expired.
+	// Context is canceled as soon as the lease may have expired.
 	Context() context.Context
 	Release(ctx context.Context) error
 }
 
-// LeaseHolder is who has a lease.
+// LeaseHolder identifies the holder of a lease, relative to this node.
 type LeaseHolder int
 
 // Holders of a lease.

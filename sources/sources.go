@@ -1,5 +1,3 @@
-// Package sources defines what a source must do (Source), and which events it delivers.
-// sources/sourcetest is the suite that every source passes.
 package sources
 
 import (
@@ -9,9 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/stream-arrow/twgd/internal/config"
-	"github.com/stream-arrow/twgd/internal/record"
 )
 
 // Traits describe a source to packages that do not know its kind.
@@ -19,34 +14,33 @@ type Traits struct {
 	Kind       string
 	Replayable bool // offsets can be read again; if false, raw is required
 
-	// Numbered says that twgd assigns the offsets, and Batch.Cursor has the real position. An offset
-	// then identifies a record only once it is stored. Package driver sets it.
+	// Numbered means that twgd assigns the offsets, and Batch.Cursor holds the origin's position. An offset
+	// then identifies a record only after it is stored. Package driver sets it.
 	Numbered bool
-	// Prompt says that a sender waits for each acknowledgement, so Commit follows every write to raw.
+	// Prompt means that a sender waits for each acknowledgement, so Commit follows every write to raw.
 	Prompt bool
 }
 
-// Gate returns where reading of a partition begins. What raw has stored takes precedence over any
-// position that the transport keeps.
+// Gate returns the position at which to start reading a partition. The position in raw takes precedence
+// over any that the transport keeps.
 //
-// The source calls it before it fetches anything, once for every Assigned, including those after a
-// Seek or a Rejoin. If the assignment is revoked before Gate returns, it is never reported.
+// The source calls it before it fetches anything, once for every Assigned, including those after a Seek or
+// a Rejoin. If the assignment is revoked before Gate returns, the source must not report it.
 //
-// genesis is called only if raw has nothing of p. It returns the offset that the configured start
-// means for p. Gate blocks until there is an answer, and returns an error only if ctx has ended.
-type Gate func(ctx context.Context, p record.Partition, genesis func(context.Context) (int64, error)) (Start, error)
+// genesis is called only if p is not in raw yet. It returns the offset of the configured start for p. Gate
+// blocks until the position is known, and returns an error only if ctx is done.
+type Gate func(ctx context.Context, p Partition, genesis func(context.Context) (int64, error)) (Start, error)
 
-// Start is where reading begins.
+// Start is the position at which reading starts.
 type Start struct {
-	// Partition is what the chain in raw calls the partition, and so do all events. It has no topic
-	// id if the chain is older than the topic's id. The zero value means the name that was asked for.
-	Partition record.Partition
+	// Partition is the partition's name in raw, which all events must use. It has no topic id if raw stored
+	// the partition before the topic had one. The zero value means the name that was passed to Gate.
+	Partition Partition
 	Next      int64 // the first offset to read
-	// LeaderEpoch belongs to the last stored record, or is -1 if unknown. The source uses it to
-	// check that the log is still the same.
+	// LeaderEpoch is that of the last stored record, or -1 if unknown. The source uses it to detect a
+	// truncated log.
 	LeaderEpoch int32
-	// Stored is true if raw has records of the partition. A log that ends below Next has then
-	// diverged.
+	// Stored is true if raw has records of the partition. A log that ends before Next has then diverged.
 	Stored bool
 	// Cursor is that of the last stored batch, for a Numbered source.
 	Cursor string
@@ -60,8 +54,8 @@ type Source interface {
 	// Open starts connecting and reading. It may return before anything is assigned.
 	Open(ctx context.Context, gate Gate) error
 
-	// Next returns the next event. It returns ctx.Err() if ctx ends, and another error only if the
-	// source cannot continue at all.
+	// Next blocks until there is an event. It returns ctx.Err() if ctx is done, and any other error only if
+	// the source has failed permanently.
 	Next(ctx context.Context) (Event, error)
 
 	// Pause stops the delivery of Polled events until Resume. Assignments and revocations continue.
@@ -69,32 +63,30 @@ type Source interface {
 	Pause()
 	Resume()
 
-	// Seek continues an assigned partition at offset next, because another writer has stored what
-	// lies before. The source reports the partition as Revoked and then as Assigned with a new
-	// epoch.
-	Seek(p record.Partition, next int64)
+	// Seek moves an assigned partition to offset next, because another writer has stored the earlier records.
+	// The source reports the partition as Revoked, and then as Assigned with a new epoch.
+	Seek(p Partition, next int64)
 
 	// Rejoin leaves the group and joins it again, after this node was fenced.
 	Rejoin()
 
-	// Commit sends the stored positions to the transport, as information for others; the source
-	// itself continues at raw's position. It must not be called for partitions that are not
-	// assigned. If the error is or wraps a *CommitError, the transport has taken all positions
-	// except those that it names. After any other error it has taken none.
+	// Commit reports stored positions to the transport, for monitoring or to acknowledge records; the source
+	// itself always resumes from raw. It is called only for assigned partitions. If the error is or wraps a
+	// *CommitError, the transport has accepted all positions except those listed there. After any other error
+	// it has accepted none.
 	Commit(ctx context.Context, positions []Position) error
 
-	// Buffered returns the bytes of memory that the read-ahead takes, compressed or decoded. They
-	// count in the stream's budget.
+	// Buffered returns the memory used by the read-ahead, in bytes. It counts toward the stream's budget.
 	Buffered() int64
 
 	// Close leaves the group and stops the source.
 	Close(ctx context.Context) error
 }
 
-// Position of a partition: Next is the offset to read next, First the name of the last stored
-// segment.
+// Position is the stored position of a partition. Next is the offset to read next, and First is the first
+// offset of the last stored segment.
 type Position struct {
-	Partition   record.Partition
+	Partition   Partition
 	Next        int64
 	First       int64
 	LeaderEpoch int32
@@ -106,62 +98,61 @@ type Event interface{ event() }
 // Assigned reports that partitions are assigned to this node, each under a new epoch.
 type Assigned struct{ Partitions []Assignment }
 
-// Assignment of one partition.
+// Assignment describes one assigned partition.
 type Assignment struct {
-	Partition record.Partition
+	Partition Partition
 	Epoch     uint64
 	Next      int64 // the first offset that will be delivered
 }
 
-// Revoked reports that partitions are no longer assigned to this node. The source delays their next
-// owner until Done is called or its own timeout has passed, so that the receiver can flush and
-// commit. If Lost is set, they have another owner already, and nothing can be flushed any more.
+// Revoked reports that partitions are no longer assigned to this node. The source delays the handover
+// until Done is called or its own timeout expires, so that the receiver can flush and commit. If Lost is
+// set, the partitions already have another owner, and it is too late to flush.
 type Revoked struct {
-	Partitions []record.Partition
+	Partitions []Partition
 	Lost       bool
 	Done       func()
 }
 
-// Polled delivers batches. Under one epoch the batches of a partition follow each other without a
-// hole; a range that retention has deleted comes as a batch with Gap set. The receiver must release
-// each batch.
-type Polled struct{ Batches []*record.Batch }
+// Polled delivers batches. Within one epoch, the batches of a partition are contiguous; a range that the
+// origin has deleted is delivered as a batch with Gap set. The receiver must release each batch.
+type Polled struct{ Batches []*Batch }
 
-// Held reports that a partition is not read, and why. A Held with an empty Reason ends that, and so
-// does a revocation. A Partition without a topic means the whole stream, and one with the number -1 a
-// whole topic. Records that were read before may still be delivered afterwards.
+// Held reports that a partition is not being read, and why. A Held with an empty Reason clears that state,
+// as does a revocation. A Partition without a topic means the whole stream, and one with the number -1 a
+// whole topic. Records that were already read may still be delivered.
 type Held struct {
-	Partition record.Partition
+	Partition Partition
 	Reason    string
-	Passing   bool // the source goes on by itself when the reason has ended; otherwise an operator must act
+	Passing   bool // the source resumes by itself when the cause is gone; otherwise an operator must act
 	Reading   bool // the assigned partitions are still being read, so Ends stay up to date
 }
 
-// Advice begins what the Reason of a Held tells an operator to do. In front of it stands the cause.
+// Advice separates the cause in Held.Reason from the suggested command.
 const Advice = "; `twgd raw resume --skip-to "
 
-// Cause is the reason for holding a partition, without the advice.
+// Cause returns a Held.Reason without the suggested command.
 func Cause(reason string) string {
 	cause, _, _ := strings.Cut(reason, Advice)
 	return cause
 }
 
-// Ends reports the ends of the logs as the transport sees them, for lag: the last stable offset
-// under read_committed, the high watermark otherwise.
+// Ends reports the end offset of each log, from which the lag is computed. For Kafka, that is the last
+// stable offset under read_committed, and the high watermark otherwise.
 type Ends struct {
-	Ends map[record.Partition]int64
-	// Topics has the number of partitions of each topic that the stream reads, whoever has them. It is
-	// nil if the configuration names the partitions.
+	Ends map[Partition]int64
+	// Topics has the number of partitions of each topic, including those assigned to other nodes. It is nil if
+	// the configuration lists the partitions.
 	Topics map[string]int
 }
 
 // Notice is an event for the operator, such as a topic that was created again or a group offset
 // that was ignored. The receiver logs it.
 type Notice struct {
-	Partition record.Partition
+	Partition Partition
 	Kind      string // topic_recreated, offset_ignored, member_replaced, no_committed_offsets
 	Text      string
-	Span      record.Span // if it concerns a range of offsets
+	Span      Span // if it concerns a range of offsets
 }
 
 // Exhausted reports that a finite source has delivered everything.
@@ -175,51 +166,53 @@ func (Ends) event()      {}
 func (Notice) event()    {}
 func (Exhausted) event() {}
 
-// Config is implemented by the options of every source.
+// Config is implemented by a pointer to the options struct of a source. Embed driver.Defaults to omit
+// Check, Reads and Ranges.
 type Config interface {
-	// Check reports mistakes that no single key shows. Keys that are invalid by themselves hold
-	// their defaults.
-	Check(config.Report)
+	// Check validates the options beyond their struct tags, without I/O. An option that its tags have already
+	// rejected holds its default.
+	Check(Report)
 
-	// Reads returns what the source consumes, to find two streams that would take each other's
-	// records. Two lists of servers with a common entry mean the same cluster. group is empty if
-	// nothing is shared. pattern is a regular expression that may match anywhere in a topic's name.
+	// Reads describes what the source consumes, so that two streams cannot compete for the same records.
+	// Server lists with a common entry denote the same cluster. group is empty if consumers do not compete.
+	// pattern is a regular expression that may match anywhere in a topic's name.
 	Reads() (servers []string, group string, topics []string, pattern string)
 
-	// New makes the source. It does not connect.
+	// New creates the source. It must not connect.
 	New(Deps) (Source, error)
 
-	// Probe connects and tries whether the source could read all that these options name. It
-	// changes nothing.
+	// Probe connects and verifies that the source can read everything that the options select. It must not
+	// change or acknowledge anything. `twgd validate --connect` calls it.
 	Probe(context.Context) error
 
-	// Ranges asks for the start and the end of the log of every partition that a stream of these
-	// options reads. What could be learned is returned also beside an error.
-	Ranges(context.Context) (map[record.Partition]record.Span, error)
+	// Ranges returns the start and end offsets of every selected partition. It may return a partial result
+	// together with an error. A source that is built on package driver returns errors.ErrUnsupported.
+	Ranges(context.Context) (map[Partition]Span, error)
 }
 
-// Deps is what a source needs besides its options.
+// Deps holds the services that a stream provides to its source.
 type Deps struct {
-	Client string       // the name that the transport sees: <node id>~<instance>
-	Log    *slog.Logger // the stream's; what Next tells is not logged here. nil discards
+	Client string       // the client id for the transport: <node id>~<instance>
+	Log    *slog.Logger // the stream's logger, or nil; events from Next are logged by the receiver
 
-	// Member names this stream on this node in the same way after a restart, so that a group knows
-	// its member again: letters, digits, dots, hyphens and underscores. It may be empty.
+	// Member identifies this stream and node across restarts, for static group membership. It consists of
+	// letters, digits, dots, hyphens and underscores, and may be empty.
 	Member string
 
-	// Ahead returns how many bytes the source may read ahead now. nil leaves it to the source.
+	// Ahead returns the current limit of the read-ahead, in bytes. If it is nil, the source chooses one.
 	Ahead func() int64
 
-	// Alone says that raw belongs to this process, so that another member of the group would take
-	// partitions elsewhere: it is reported as a Held of the whole stream, while both go on.
+	// Alone means that only this process writes raw, so another member of the group would store its partitions
+	// elsewhere. The source reports such a member as a Held of the whole stream, and keeps reading.
 	Alone bool
 
-	// FirstStart makes the stream's beginning durable: it is handed where reading would begin for
-	// every partition that exists now, and returns what the stream's first start found, which wins.
-	// A partition that is absent from that begins at its log's start. It is called once a
-	// connection stands and before anything is read, and again, slowly, while it returns an error:
-	// that holds the whole stream. nil keeps the beginning for the life of the process only.
-	FirstStart func(ctx context.Context, cluster string, fixed map[record.Partition]int64) (stored map[record.Partition]int64, err error)
+	// FirstStart stores the stream's start offsets durably. fixed has the configured start of every partition
+	// that exists now. The result has the offsets that the stream's first run stored, which take precedence; a
+	// partition that is missing from it starts at the beginning of its log.
+	//
+	// The source calls FirstStart after connecting and before reading. After an error it holds the whole
+	// stream and retries with backoff. If FirstStart is nil, the offsets last only as long as the process.
+	FirstStart func(ctx context.Context, cluster string, fixed map[Partition]int64) (stored map[Partition]int64, err error)
 
 	// Stream is the stream's name.
 	Stream string
@@ -249,10 +242,9 @@ type Deps struct {
 	Once bool
 }
 
-// CommitError is the error of a Commit that was taken only in part: one refused partition, for
-// example of a deleted topic, does not affect the others. All positions that are not in Failed were
-// taken. Failed is not empty.
-type CommitError struct{ Failed map[record.Partition]error }
+// CommitError reports a Commit that succeeded only in part, for example because one topic was deleted. All
+// positions that are not in Failed were accepted. Failed is not empty.
+type CommitError struct{ Failed map[Partition]error }
 
 // Error names the first partition that failed and the number of others. There may be thousands,
 // usually for one reason.
@@ -277,6 +269,6 @@ func (e *CommitError) Unwrap() []error {
 	return out
 }
 
-func (e *CommitError) order() []record.Partition {
-	return slices.SortedFunc(maps.Keys(e.Failed), record.Partition.Compare)
+func (e *CommitError) order() []Partition {
+	return slices.SortedFunc(maps.Keys(e.Failed), Partition.Compare)
 }

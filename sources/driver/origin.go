@@ -29,7 +29,7 @@ type Log struct {
 	Number int32
 }
 
-// Start says where reading continues.
+// Start is the position at which a Reader starts.
 type Start struct {
 	// Cursor is that of the last stored piece; empty if the log is new.
 	Cursor string
@@ -60,12 +60,12 @@ type Piece struct {
 	Records []sources.Record
 
 	// Cursor is where reading continues after this piece: at most MaxCursor bytes, without user
-	// data, because erasure does not remove it. If it is empty, the previous one stays. A piece
+	// data, because erasure does not remove it. If it is empty, the previous one is kept. A piece
 	// with only a new cursor uses one offset.
 	Cursor string
 
-	// Gap says why records before this piece are lost. It is recorded in raw, takes one offset, and
-	// is reported by the log, the metrics and audit.
+	// Gap, if not empty, is the reason why records before this piece are lost. It is recorded in raw, takes
+	// one offset, and is reported by the log, the metrics and the audit.
 	Gap string
 
 	// End reports that the origin has nothing more at the moment. Otherwise Pending estimates the
@@ -93,8 +93,8 @@ type Options struct {
 	// another one, since its cursors would not apply.
 	ID string
 
-	// Leased says that all nodes list the same logs, and only one node may read each. Otherwise a
-	// node reads every log that it lists; see sources.Deps.Slot.
+	// Leased means that all nodes list the same logs, and only one node may read each. Otherwise a node reads
+	// every log that it lists; see sources.Deps.Slot.
 	Leased bool
 
 	Discover time.Duration // interval between calls of Logs; 0 means 30 s

@@ -1,0 +1,69 @@
+// Package sinks defines the interface between twgd and a destination. A sink makes rows durable and
+// classifies its errors. twgd does the rest for all sinks alike: it decodes values, decides when to commit,
+// retries with backoff, replays from the raw store ("raw"), and quarantines rejected records.
+//
+// To receive records in a Go function, use [Func]. docs/guide/writing-connectors.md has an example,
+// and package sinktest verifies the contracts below.
+//
+// # Life cycle
+//
+// A sink consists of three types:
+//
+//   - [Config] is the options struct, decoded from YAML. Its tags are those that package sources lists.
+//     Embed [Defaults] to implement only Target and New.
+//   - [Sink] is a connection to the destination. Several may exist at once, in one process or in many:
+//     other nodes, and commands such as `twgd audit`, create their own.
+//   - [Writer] is one transaction or file. twgd calls Add for each [Batch], then Commit until it succeeds,
+//     and finally Discard. [NewBufferedWriter] builds one from a single function.
+//
+// # Coverage
+//
+// A sink's coverage is the set of offsets that it has written, for each [Partition]. twgd reads it at
+// startup, and writes whatever is missing from raw. Three rules give exactly-once delivery:
+//
+//   - Coverage is never ahead of the rows. Store it in the same transaction, or after them.
+//   - Writes are idempotent. A span may be written again, out of order, or by two nodes at once, so
+//     identify each row by its [RecordID], or by partition and offset.
+//   - A batch's whole span is covered, even if some or all of its offsets have no row.
+//
+// A sink that cannot read its destination sets [Traits.WriteOnly]. twgd then stores its coverage beside
+// raw, and delivery is at least once.
+//
+// # Errors and rejects
+//
+// Return an [*Error] if the destination is at fault: [Retry] if the failure may pass, [Blocked] if an
+// operator must act. No record is lost in either case. If a single record is at fault, pass a [Reject] to
+// the [Report] function of Commit, and store the others.
+//
+// # Optional interfaces
+//
+// twgd detects these with type assertions, on the [Sink] or on its options, the [Config].
+//
+//	Interface         On      Enables                                       Without it
+//	RowReader         Sink    audit --values                                the audit of values is incomplete
+//	Eraser            Sink    forget                                        forget reports that the sink was not erased
+//	Sweeper           Sink    forget in old snapshots and orphan files      Erase is assumed to leave no copy
+//	CopyFinder        Sink    forget lists copies made by other programs    such files are not searched
+//	VersionReporter   Sink    a warning about old versions of objects       the store is assumed to keep none
+//	TableRewriter     Sink    sink rebuild and retyping, for a table        a rebuild is refused
+//	BulkRewriter      Sink    rebuilds with few, large commits              a rebuild uses small transactions
+//	RepeatedRewriter  Sink    a second pass of a rebuild                    the sink cannot ask for one
+//	FileRewriter      Sink    sink rebuild and retyping, for files          a rebuild is refused
+//	Spot              Sink    Traits.Files                                  Traits.Files must be false
+//	Expirer           Sink    a retention period for files                  files are kept forever
+//	Linked            Sink    rereading the coverage after a reconnect      reconnects are not noticed
+//	Inventory         Sink    detecting rows from an earlier raw store      a new raw store may load them again
+//	AccessChecker     Sink    validate --connect checks all privileges      only Open is tried
+//	Selective         Sink    tables that lack a column for some fields     every field is assumed to be stored
+//	ColumnNamer       Sink    validate --connect shows renamed columns      columns are named like their fields
+//	PerTopic          Sink    a separate table for each topic               all topics share the destination
+//	TopicBlocker      Sink    operators can accept a topic's rejects        the sink is not told of that decision
+//	Folder            both    one row per key                               one row per record
+//	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
+//	KeyChecker        Sink    validate --connect checks a Folder's keys     bad keys are found when they are written
+//	ValueKeyed        Config  a Folder with keys from the record's value    deletes use the record's key
+//	Completer         Config  defaults that depend on the stream            only the struct tags set defaults
+//	Relaxable         Config  durable: false                                commits stay durable, and validate says so
+//	Deriving          Config  derived tables (from)                         the option is refused
+//	VolatileChecker   Config  a custom rule for tables that call a sidecar  such a table is refused if it uses unnest
+package sinks
