@@ -42,8 +42,8 @@ type sourceFacts struct {
 type sourceScope struct {
 	origin.Result
 	name    string
-	erased  int64 // records that forget has removed from raw
-	deleted int64 // offsets that raw's retention has deleted, if their records cannot be told apart
+	erased  int64 // records that forget has removed from raw, if they cannot be told apart
+	deleted int64 // offsets that raw's retention has deleted, likewise
 }
 
 // limitedTexts keeps the first texts, and counts the others.
@@ -90,20 +90,6 @@ func (a *auditor) compareSource(ctx context.Context) {
 	s.erasing = a.erasing(ctx)
 }
 
-// erased returns how many records forget has removed from a partition, and an offset above all of them.
-func (a *auditor) erased(ctx context.Context, requests []forget.Request, p record.Partition) (records, below int64, err error) {
-	for _, r := range requests {
-		progress, err := forget.ProgressOf(ctx, a.Bucket, a.Stream, r.ID, p)
-		if err != nil {
-			return 0, 0, err
-		}
-		if progress.Records > 0 {
-			records, below = records+progress.Records, max(below, cmp.Or(progress.End, Never))
-		}
-	}
-	return records, below, nil
-}
-
 // reporting returns read with a progress report about once a second.
 func (a *auditor) reporting(read origin.Read, what string) origin.Read {
 	var told time.Time
@@ -133,13 +119,13 @@ func (a *auditor) compareOffsets(ctx context.Context, s *sourceFacts) {
 		left := subtract(both, chosen)
 		s.sampled = s.sampled || left.Len() > 0
 		scope := sourceScope{name: f.Partition.String()}
-		erased, below, err := a.erased(ctx, requests, f.Partition)
+		erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, f.Partition)
 		for _, span := range subtract(both, left).Spans() {
 			if err == nil {
-				err = c.Compare(ctx, f.Partition, span, below, &scope.Result)
+				err = c.Compare(ctx, f.Partition, span, erased, &scope.Result)
 			}
 		}
-		if scope.erased = erased; err != nil {
+		if scope.erased = erased.Others; err != nil {
 			s.unchecked.add(fmt.Sprintf("%v: %v", f.Partition, err))
 		}
 		s.scopes = append(s.scopes, scope)
@@ -157,11 +143,11 @@ func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err erro
 	requests, _ := forget.List(ctx, a.Bucket, a.Stream) // readForgotten reports the error
 	var chains, offsets int64
 	for _, f := range a.chains() {
-		erased, _, err := a.erased(ctx, requests, f.Partition)
+		erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, f.Partition)
 		if err != nil {
 			return err
 		}
-		scope.erased, scope.deleted = scope.erased+erased, scope.deleted+f.Chain.Genesis
+		scope.erased, scope.deleted = scope.erased+erased.Offsets.Len()+erased.Others, scope.deleted+f.Chain.Genesis
 		if f.Chain.Next > f.Chain.Genesis {
 			chains, offsets = chains+1, offsets+f.Chain.Next-f.Chain.Genesis
 		}

@@ -28,7 +28,7 @@ func (j *judge) endToEnd() {
 	j.report.Source = sum
 	var onlyInRaw int64
 	for _, scope := range s.scopes {
-		sum.Records, onlyInRaw = sum.Records+scope.Compared, onlyInRaw+scope.OnlyInRaw
+		sum.Records, sum.Erased, onlyInRaw = sum.Records+scope.Compared, sum.Erased+scope.Erased, onlyInRaw+scope.OnlyInRaw
 		j.sourceDiffers(scope.name, scope.Certain)
 		j.excusable(scope)
 	}

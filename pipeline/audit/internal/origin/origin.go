@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 )
 
 // MaxNamed is the most differences of a stream that are named. Further ones are only counted.
@@ -39,6 +40,7 @@ type Result struct {
 	Certain, Excusable Differences
 
 	Expired   int64 // records of the source that are older than raw; they are not in Compared
+	Erased    int64 // records that are known to have been erased from raw
 	OnlyInRaw int64 // records that the source no longer has, if offsets tell
 }
 
@@ -51,8 +53,8 @@ type ByOffset struct {
 	named       int
 }
 
-// Compare adds a span to a result. Records below the offset erasedBelow may have been erased from raw.
-func (c *ByOffset) Compare(ctx context.Context, p record.Partition, s record.Span, erasedBelow int64, result *Result) error {
+// Compare adds a span to a result.
+func (c *ByOffset) Compare(ctx context.Context, p record.Partition, s record.Span, erased forget.Erased, result *Result) error {
 	next, stop := iter.Pull2(records(ctx, c.Raw, p, s))
 	defer stop()
 	stored, err, more := next()
@@ -76,7 +78,9 @@ func (c *ByOffset) Compare(ctx context.Context, p record.Partition, s record.Spa
 				c.add(&result.Certain, d)
 			}
 			stored, err, more = next()
-		case original.Offset < erasedBelow:
+		case erased.Offsets.Overlaps(record.Span{From: original.Offset, To: original.Offset + 1}):
+			result.Erased++
+		case original.Offset < erased.Below:
 			c.add(&result.Excusable, d)
 		default:
 			c.add(&result.Certain, d)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -40,16 +41,16 @@ func TestOffsetsAreComparedInEveryPart(t *testing.T) {
 	v := []byte("v")
 	c := ByOffset{
 		Source: log(nil, record.Record{Offset: 0}, record.Record{Offset: 1, Value: []byte{}}, record.Record{Offset: 2, Key: v, Timestamp: 1},
-			record.Record{Offset: 3, Headers: []record.Header{{Key: "h"}}}, record.Record{Offset: 5, Value: v}, record.Record{Offset: 6}),
+			record.Record{Offset: 3, Headers: []record.Header{{Key: "h"}}}, record.Record{Offset: 5, Value: v}, record.Record{Offset: 6}, record.Record{Offset: 8}),
 		Raw: log(nil, record.Record{Offset: 1}, record.Record{Offset: 2}, record.Record{Offset: 3, Headers: []record.Header{{Key: "h", Value: v}}},
 			record.Record{Offset: 4}, record.Record{Offset: 5, Value: v}, record.Record{Offset: 7}),
 	}
 	var r Result
-	if err := c.Compare(t.Context(), orders, record.Span{To: 8}, 3, &r); err != nil {
+	if err := c.Compare(t.Context(), orders, record.Span{To: 9}, forget.Erased{Offsets: record.NewSpanSet(record.Span{From: 8, To: 9}), Below: 3}, &r); err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprintf("%d compared, %d only in raw; %v; %v", r.Compared, r.OnlyInRaw, r.Certain, r.Excusable)
-	if want := "6 compared, 2 only in raw; 4 | @1 value | @2 key, timestamp | @3 headers | @6; 1 | @0"; got != want {
+	got := fmt.Sprintf("%d compared, %d erased, %d only in raw; %v; %v", r.Compared, r.Erased, r.OnlyInRaw, r.Certain, r.Excusable)
+	if want := "7 compared, 1 erased, 2 only in raw; 4 | @1 value | @2 key, timestamp | @3 headers | @6; 1 | @0"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -58,7 +59,7 @@ func TestAFailedReadIsNoDifference(t *testing.T) {
 	failure, two := errors.New("unreachable"), []record.Record{{Offset: 0}, {Offset: 1}}
 	for _, c := range []ByOffset{{Raw: log(failure, two[0]), Source: log(nil, two...)}, {Raw: log(nil, two...), Source: log(failure, two[0])}} {
 		var r Result
-		if err := c.Compare(t.Context(), orders, record.Span{To: 2}, 0, &r); !errors.Is(err, failure) || r.Compared != 1 || r.Certain.Count+r.OnlyInRaw != 0 {
+		if err := c.Compare(t.Context(), orders, record.Span{To: 2}, forget.Erased{}, &r); !errors.Is(err, failure) || r.Compared != 1 || r.Certain.Count+r.OnlyInRaw != 0 {
 			t.Errorf("got %+v, %v", r, err)
 		}
 	}
