@@ -2,7 +2,12 @@
 // Postgres and more.
 package main
 
-import "github.com/stream-arrow/twgd/cmd/twgd/internal/cli"
+import (
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/builtin"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/cli"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+)
 
 //go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
 
@@ -12,4 +17,7 @@ var (
 	commit  = "unknown"
 )
 
-func main() { cli.Main(version, commit) }
+func main() {
+	p := cli.Program{Build: node.Build{Version: version, Commit: commit}, Format: nodeconfig.Format(builtin.Kinds())}
+	p.Main()
+}

@@ -94,3 +94,16 @@ func TestImports(t *testing.T) {
 		}
 	}
 }
+
+// The node runs inside other programs, so flags and commands stay in one package.
+func TestOnlyTheCommandLineImportsCobra(t *testing.T) {
+	list := exec.Command("go", "list", "-f", `{{range .Imports}}{{if eq . "github.com/spf13/cobra"}}{{$.ImportPath}}{{end}}{{end}}`, "./...")
+	list.Dir = "../.."
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal("go list: ", err)
+	}
+	if got, want := strings.TrimSpace(string(out)), module+"/cmd/twgd/internal/cli"; got != want {
+		t.Errorf("cobra is imported by\n%s\nwant only %s", got, want)
+	}
+}

@@ -10,11 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
-func auditCommand() *cobra.Command {
+func (prog *Program) auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "audit -c FILE", Short: "Check that every record is accounted for",
 		Long: "Compare the source, raw, each sink's coverage and the reject log, for every partition. With --values, also\n" +
@@ -43,10 +44,10 @@ func auditCommand() *cobra.Command {
 	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.EndToEnd && o.SkipSource {
-			return fail(exitUsage, errors.New("--end-to-end reads the source, so it cannot be combined with --skip-source"))
+			return exit.With(exit.Usage, errors.New("--end-to-end reads the source, so it cannot be combined with --skip-source"))
 		}
 		o.Values = o.Values || o.EndToEnd
-		cfg, err := loadFor(cmd, *file)
+		cfg, err := prog.loadFor(cmd, *file)
 		if err != nil {
 			return err
 		}
@@ -56,7 +57,7 @@ func auditCommand() *cobra.Command {
 		}
 		for _, name := range o.SkipSinks {
 			if !slices.ContainsFunc(streams, func(s *pipeline.Config) bool { return slices.Contains(s.SinkNames(), name) }) {
-				return fail(exitUsage, fmt.Errorf("--skip-sink: no audited stream has a sink %q", name))
+				return exit.With(exit.Usage, fmt.Errorf("--skip-sink: no audited stream has a sink %q", name))
 			}
 		}
 		p := newProgress(cmd)
@@ -93,18 +94,18 @@ func conclude(cmd *cobra.Command, reports []audit.Report) error {
 	if err != nil {
 		return err
 	}
-	code := exitDone
+	code := exit.Done
 	for _, r := range reports {
-		code = max(code, map[audit.Verdict]int{audit.Unaccounted: exitAudit, audit.Damaged: exitDamaged}[r.Verdict])
+		code = max(code, map[audit.Verdict]int{audit.Unaccounted: exit.Audit, audit.Damaged: exit.Damaged}[r.Verdict])
 	}
 	switch code {
-	case exitAudit:
-		return fail(code, errors.New("audit failed: not every record is accounted for"))
-	case exitDamaged:
-		return fail(code, errors.New("raw is corrupt; run `twgd raw verify` for details"))
+	case exit.Audit:
+		return exit.With(code, errors.New("audit failed: not every record is accounted for"))
+	case exit.Damaged:
+		return exit.With(code, errors.New("raw is corrupt; run `twgd raw verify` for details"))
 	}
 	if slices.ContainsFunc(reports, func(r audit.Report) bool { return r.Verdict == audit.Incomplete }) {
-		return fail(exitIncomplete, errors.New("audit incomplete: the report lists what was not checked"))
+		return exit.With(exit.Incomplete, errors.New("audit incomplete: the report lists what was not checked"))
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func conclude(cmd *cobra.Command, reports []audit.Report) error {
 // auditStream audits one stream. It opens all stores read-only.
 func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ audit.Report, err error) {
 	if s.Sole() && (o.SkipSource || slices.Contains(o.SkipSinks, s.Sinks[0].Name)) {
-		return audit.Report{}, fail(exitUsage, errors.New("without raw, the source and the sink are all there is to compare; neither can be skipped"))
+		return audit.Report{}, exit.With(exit.Usage, errors.New("without raw, the source and the sink are all there is to compare; neither can be skipped"))
 	}
 	r, err := pipeline.OpenRaw(ctx, s)
 	if err != nil {

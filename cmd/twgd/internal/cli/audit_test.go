@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestAuditOfADeletedTopic(t *testing.T) {
@@ -16,7 +18,7 @@ func TestAuditOfADeletedTopic(t *testing.T) {
 	stop()
 	_, err := kadm.NewClient(l.client).DeleteTopics(l.Context(), "orders")
 	l.must(err)
-	l.wants(exitAudit, []string{"\ntopic: "}, "audit", "-c", file)
-	l.wants(exitDone, []string{"(source skipped)", "2 rows compared with raw, 0 differences"}, "audit", "-c", file, "--skip-source", "--values")
-	l.wants(exitUsage, []string{"such as 1%"}, "audit", "-c", file, "--sample", "0.5")
+	l.wants(exit.Audit, []string{"\ntopic: "}, "audit", "-c", file)
+	l.wants(exit.Done, []string{"(source skipped)", "2 rows compared with raw, 0 differences"}, "audit", "-c", file, "--skip-source", "--values")
+	l.wants(exit.Usage, []string{"such as 1%"}, "audit", "-c", file, "--sample", "0.5")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
@@ -34,29 +35,29 @@ func TestEndToEndAuditComparesFilesWithRaw(t *testing.T) {
 	l := newLab(t)
 	const rows = "id,state\n1,open\n2,open\n3,open\n"
 	csv, file := l.csvStream(rows)
-	l.wants(exitDone, []string{"loaded 3 new records"}, "run", "--once", "-c", file)
-	l.wants(exitDone, []string{"source: 3 records read again and compared with raw, 0 differences", "values: 3 rows"}, "audit", "--end-to-end", "-c", file)
-	l.wants(exitUsage, []string{"--skip-source"}, "audit", "--end-to-end", "--skip-source", "-c", file)
+	l.wants(exit.Done, []string{"loaded 3 new records"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"source: 3 records read again and compared with raw, 0 differences", "values: 3 rows"}, "audit", "--end-to-end", "-c", file)
+	l.wants(exit.Usage, []string{"--skip-source"}, "audit", "--end-to-end", "--skip-source", "-c", file)
 
 	renamed, late := filepath.Join(filepath.Dir(csv), "renamed.csv"), filepath.Join(filepath.Dir(csv), "late.csv")
 	l.must(os.Rename(csv, renamed))
-	l.wantsSource(exitDone, file, "3 compared, 0 differ, 0 erased")
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased")
 	l.must(os.Rename(renamed, csv))
 
 	l.must(os.WriteFile(csv, []byte(rows+"4,open\n"), 0o644))
 	l.must(os.WriteFile(late, []byte("id,state\n9,open\n"), 0o644))
-	l.wants(exitDone, []string{"3 records read again", "2 files have rows that are not loaded yet"}, "audit", "--end-to-end", "-c", file)
+	l.wants(exit.Done, []string{"3 records read again", "2 files have rows that are not loaded yet"}, "audit", "--end-to-end", "-c", file)
 
 	l.must(os.WriteFile(csv, []byte(strings.Replace(rows, "2,open", "2,paid", 1)), 0o644))
 	l.must(os.Chtimes(late, time.Time{}, time.Now().Add(-time.Hour)))
-	l.wantsSource(exitAudit, file, "4 compared, 2 differ, 0 erased; source_missing late.csv:2; source_changed people.csv:3")
-	if out := l.wants(exitAudit, []string{"RAW DIFFERS from the source"}, "audit", "--end-to-end", "-c", file); strings.Contains(out, "paid") {
+	l.wantsSource(exit.Audit, file, "4 compared, 2 differ, 0 erased; source_missing late.csv:2; source_changed people.csv:3")
+	if out := l.wants(exit.Audit, []string{"RAW DIFFERS from the source"}, "audit", "--end-to-end", "-c", file); strings.Contains(out, "paid") {
 		t.Errorf("the report quotes a value of the source:\n%s", out)
 	}
 
 	l.must(os.Remove(csv))
 	l.must(os.Remove(late))
-	l.wants(exitIncomplete, []string{"no record was compared"}, "audit", "--end-to-end", "-c", file)
+	l.wants(exit.Incomplete, []string{"no record was compared"}, "audit", "--end-to-end", "-c", file)
 }
 
 func TestEndToEndAuditAccountsForErasedRecords(t *testing.T) {
@@ -66,9 +67,9 @@ func TestEndToEndAuditAccountsForErasedRecords(t *testing.T) {
 	l.produce("a", "b", "c")
 	l.start(file)
 	l.covered(3)
-	l.wantsSource(exitDone, file, "3 compared, 0 differ, 0 erased")
-	l.wants(exitDone, nil, "forget", "--key", "k1", "--yes", "-c", file)
-	l.wantsSource(exitDone, file, "3 compared, 0 differ, 1 erased")
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased")
+	l.wants(exit.Done, nil, "forget", "--key", "k1", "--yes", "-c", file)
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 1 erased")
 }
 
 func TestEndToEndAuditIsIncompleteForASourceThatCannotBeReread(t *testing.T) {
@@ -78,6 +79,6 @@ func TestEndToEndAuditIsIncompleteForASourceThatCannotBeReread(t *testing.T) {
 	stop := l.start(file)
 	l.until("the stream is open", func() bool { return l.status().State == "running" })
 	stop()
-	l.wants(exitDone, nil, "audit", "--values", "-c", file)
-	l.wants(exitIncomplete, []string{"a source of type http cannot be read again"}, "audit", "--end-to-end", "-c", file)
+	l.wants(exit.Done, nil, "audit", "--values", "-c", file)
+	l.wants(exit.Incomplete, []string{"a source of type http cannot be read again"}, "audit", "--end-to-end", "-c", file)
 }

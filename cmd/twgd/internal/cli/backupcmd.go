@@ -15,22 +15,25 @@ import (
 
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/fsm"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 )
 
-func backupCommand() *cobra.Command {
+func (prog *Program) backupCommand() *cobra.Command {
 	return group("backup", "Back up the cluster's state, and list or verify backups", "  twgd backup now -c twgd.yaml\n  twgd backup ls -c twgd.yaml",
-		backupNowCommand(), backupListCommand(), backupVerifyCommand())
+		prog.backupNowCommand(), prog.backupListCommand(), prog.backupVerifyCommand())
 }
 
-func backupNowCommand() *cobra.Command {
+func (prog *Program) backupNowCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "now -c FILE", Short: "Create a backup now", Example: "  twgd backup now -c twgd.yaml", Args: usage(cobra.NoArgs)}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := dial(*file)
+		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}
@@ -51,26 +54,26 @@ func backupNowCommand() *cobra.Command {
 }
 
 // withPlace opens the configured backup store and calls f with it.
-func withPlace(cmd *cobra.Command, file string, f func(*backup.Place) error) error {
-	cfg, err := loadFor(cmd, file)
+func (prog *Program) withPlace(cmd *cobra.Command, file string, f func(*backup.Place) error) error {
+	cfg, err := prog.loadFor(cmd, file)
 	if err != nil {
 		return err
 	}
-	place, bucket, err := backupPlace(cfg, slog.New(slog.DiscardHandler))
+	place, bucket, err := node.BackupPlace(cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	if place == nil {
-		return fail(exitUsage, errors.New("no backups are configured: set cluster.backup.to"))
+		return exit.With(exit.Usage, errors.New("no backups are configured: set cluster.backup.to"))
 	}
 	return errors.Join(f(place), bucket.Close())
 }
 
-func backupListCommand() *cobra.Command {
+func (prog *Program) backupListCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "ls -c FILE", Short: "List the backups", Example: "  twgd backup ls -c twgd.yaml", Args: usage(cobra.NoArgs)}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withPlace(cmd, *file, func(p *backup.Place) error {
+		return prog.withPlace(cmd, *file, func(p *backup.Place) error {
 			all, err := p.List(cmd.Context())
 			if err != nil {
 				return err
@@ -97,14 +100,14 @@ type checked struct {
 	Error string `json:"error"`
 }
 
-func backupVerifyCommand() *cobra.Command {
+func (prog *Program) backupVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify -c FILE [NAME...]", Short: "Read backups completely and check that they can be restored",
 		Example: "  twgd backup verify -c twgd.yaml",
 	}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		return withPlace(cmd, *file, func(p *backup.Place) error { return verifyBackups(cmd, p, names) })
+		return prog.withPlace(cmd, *file, func(p *backup.Place) error { return verifyBackups(cmd, p, names) })
 	}
 	return cmd
 }
@@ -132,7 +135,7 @@ func verifyBackups(cmd *cobra.Command, p *backup.Place, names []string) error {
 		return err
 	}
 	if bad > 0 {
-		return fail(exitDamaged, fmt.Errorf("%d of %s cannot be restored", bad, plural.Count(len(out), "backup")))
+		return exit.With(exit.Damaged, fmt.Errorf("%d of %s cannot be restored", bad, plural.Count(len(out), "backup")))
 	}
 	return nil
 }
@@ -155,7 +158,7 @@ func writeChecked(to io.Writer, list []checked) error {
 	return nil
 }
 
-func restoreCommand() *cobra.Command {
+func (prog *Program) restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore -c FILE [--from-disk] [--lost N,N]",
 		Short: "Restore a cluster that has lost a majority of its disks",
@@ -170,12 +173,12 @@ func restoreCommand() *cobra.Command {
 	disk := cmd.Flags().Bool("from-disk", false, "continue from this node's disk, not from a backup")
 	lost := cmd.Flags().StringSlice("lost", nil, "nodes whose disks are lost")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := loadFor(cmd, *file)
+		cfg, err := prog.loadFor(cmd, *file)
 		if err != nil {
 			return err
 		}
 		if cfg.Cluster.Size == 0 {
-			return fail(exitUsage, errors.New("cluster.size is 0: a standalone node has nothing to restore"))
+			return exit.With(exit.Usage, errors.New("cluster.size is 0: a standalone node has nothing to restore"))
 		}
 		lock, err := lockDataDir(cfg)
 		if err != nil {
@@ -192,18 +195,18 @@ func restoreCommand() *cobra.Command {
 }
 
 // lockDataDir locks the data directory for a command that needs the node stopped. The caller unlocks it.
-func lockDataDir(cfg *Config) (*objstore.FileLock, error) {
+func lockDataDir(cfg *nodeconfig.Config) (*objstore.FileLock, error) {
 	lock, err := objstore.Lock(filepath.Join(cfg.Node.DataDir, "lock"))
 	if errors.Is(err, objstore.ErrLocked) {
-		return nil, fail(exitRefused, fmt.Errorf("refused: a node is running on %s: stop it with `twgd stop`, and keep its supervisor from restarting it: %w", cfg.Node.DataDir, err))
+		return nil, exit.With(exit.Refused, fmt.Errorf("refused: a node is running on %s: stop it with `twgd stop`, and keep its supervisor from restarting it: %w", cfg.Node.DataDir, err))
 	}
 	return lock, err
 }
 
-func restore(ctx context.Context, cfg *Config, fromDisk bool, lost []string) (r cluster.Restored, err error) {
-	log := newLog(cfg, new(slog.LevelVar))
-	o := clusterOptions(cfg, log)
-	b, bucket, err := backupPlace(cfg, log)
+func restore(ctx context.Context, cfg *nodeconfig.Config, fromDisk bool, lost []string) (r cluster.Restored, err error) {
+	log := node.NewLog(cfg, new(slog.LevelVar))
+	o := node.ClusterOptions(cfg, log)
+	b, bucket, err := node.BackupPlace(cfg, log)
 	if err != nil {
 		return r, err
 	}
@@ -215,7 +218,7 @@ func restore(ctx context.Context, cfg *Config, fromDisk bool, lost []string) (r 
 		return cluster.RestoreFromDisk(ctx, o, lost)
 	}
 	if b == nil {
-		return r, fail(exitUsage, errors.New("no backups are configured (cluster.backup.to); --from-disk continues from this node's disk"))
+		return r, exit.With(exit.Usage, errors.New("no backups are configured (cluster.backup.to); --from-disk continues from this node's disk"))
 	}
 	return cluster.Restore(ctx, o, lost)
 }

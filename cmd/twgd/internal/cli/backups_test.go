@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestValidateTriesTheBackups(t *testing.T) {
@@ -15,9 +17,9 @@ func TestValidateTriesTheBackups(t *testing.T) {
 		l.must(os.WriteFile(file, []byte("node: {id: n1, data_dir: "+dir+"}\ncluster: {name: prod, size: 1, backup: {"+backup+"}}\n"), 0o600))
 		l.wants(code, want, "validate", "-c", file, "--connect")
 	}
-	f(`every: 1m`, exitDone, "valid")
-	f(`to: "file://`+dir+`/backups"`, exitDone, "cluster: backup: ok", "valid")
-	f(`to: "file://`+dir+`/backups", identity_file: `+dir+`/none`, exitFailed, "cluster: backup: ", "/none: no such file")
-	f(`to: "file:///proc/none/backups"`, exitFailed, "cluster: backup: ")
-	f(`to: "file://`+dir+`/backups", encrypt_to: [age1nothing]`, exitUsage, "encrypt_to[0]", "age1")
+	f(`every: 1m`, exit.Done, "valid")
+	f(`to: "file://`+dir+`/backups"`, exit.Done, "cluster: backup: ok", "valid")
+	f(`to: "file://`+dir+`/backups", identity_file: `+dir+`/none`, exit.Failed, "cluster: backup: ", "/none: no such file")
+	f(`to: "file:///proc/none/backups"`, exit.Failed, "cluster: backup: ")
+	f(`to: "file://`+dir+`/backups", encrypt_to: [age1nothing]`, exit.Usage, "encrypt_to[0]", "age1")
 }

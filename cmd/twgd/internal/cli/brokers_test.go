@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // TestFaultKafka1AnUpgradeGivesIDs: the brokers give an existing topic an id while the node is
@@ -31,11 +33,11 @@ func TestFaultKafka1AnUpgradeGivesIDs(t *testing.T) {
 	l.must(err)
 	defer broker.Close()
 	l.produce("3", "4")
-	l.wants(exitDone, []string{"orders/0   [0, 5)  [0, 3)"}, "audit", "-c", file)
+	l.wants(exit.Done, []string{"orders/0   [0, 5)  [0, 3)"}, "audit", "-c", file)
 	stop = l.start(file)
 	l.covered(5)
-	l.wants(exitDone, []string{"5 of 5", "every offset is accounted for"}, "audit", "-c", file, "--rows")
-	if list := decode[[]chainInfo](l, exitDone, "raw", "ls", "-c", file); len(list) != 1 || list[0].Next != 5 {
+	l.wants(exit.Done, []string{"5 of 5", "every offset is accounted for"}, "audit", "-c", file, "--rows")
+	if list := decode[[]chainInfo](l, exit.Done, "raw", "ls", "-c", file); len(list) != 1 || list[0].Next != 5 {
 		t.Errorf("%+v", list)
 	}
 	stop()
@@ -61,8 +63,8 @@ func TestFaultD6TheWayOnLosesNothing(t *testing.T) {
 	})
 	l.start(file)
 	l.until("the partition is held", func() bool { return strings.Contains(l.status().Reason, "the log has diverged") })
-	l.wants(exitDone, []string{"`twgd raw resume --skip-to 3` resumes from there"}, "status", "-c", file)
-	l.wants(exitDone, []string{"orders/0 continues at 3; nothing is skipped\nreading resumed"}, "raw", "resume", "-c", file, "--topic", "orders", "--partition", "0", "--skip-to", "3")
+	l.wants(exit.Done, []string{"`twgd raw resume --skip-to 3` resumes from there"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"orders/0 continues at 3; nothing is skipped\nreading resumed"}, "raw", "resume", "-c", file, "--topic", "orders", "--partition", "0", "--skip-to", "3")
 	l.covered(5)
-	l.wants(exitDone, []string{"every offset is accounted for"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"every offset is accounted for"}, "audit", "-c", file, "--rows")
 }

@@ -15,59 +15,38 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
-// Set by Main.
-var (
-	version = "dev"
-	commit  = "unknown"
-)
-
-// Exit codes, as docs/guide/commands.md lists them.
-const (
-	exitDone    = 0
-	exitFailed  = 1 // failed while working
-	exitUsage   = 2 // usage or configuration
-	exitAudit   = 3 // audit found something unaccounted for, or forget has left rows
-	exitDamaged = 4 // damaged data
-	exitRefused = 5 // refused because it would be unsafe
-
-	exitIncomplete = 6 // a check found no problem, but could not be completed
-)
-
-// exit is an error with the program's exit code. Its text is printed unless it is empty.
-type exit struct {
-	code int
-	err  error
+// Program is one build of twgd, with its own list of connectors.
+type Program struct {
+	node.Build
+	Format config.Format // of the configuration; see nodeconfig.Format
 }
 
-func (e *exit) Error() string { return e.err.Error() }
-func (e *exit) Unwrap() error { return e.err }
-
-func fail(code int, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &exit{code, err}
+// loadConfig reads and checks a configuration: a file, or all files of a directory.
+func (prog *Program) loadConfig(path string) (*nodeconfig.Config, error) {
+	return nodeconfig.Load(prog.Format, path, nodeconfig.Peer{})
 }
 
 // damagedExit returns the exit code for damaged data with the error, if it is one.
 func damagedExit(err error) error {
 	if errors.Is(err, avrofile.ErrDamaged) {
-		return fail(exitDamaged, err)
+		return exit.With(exit.Damaged, err)
 	}
 	return err
 }
 
 // Main runs the command that the process's arguments name, and exits.
-func Main(buildVersion, buildCommit string) {
-	version, commit = buildVersion, buildCommit
+func (prog *Program) Main() {
 	ctx, stop := untilSignal()
-	cmd := root()
+	cmd := prog.root()
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides
 		cmd.SetOut(termtext.NewWriter(os.Stdout))
 	}
@@ -90,7 +69,7 @@ func untilSignal() (context.Context, func()) {
 		for <-signals; time.Since(first) < 200*time.Millisecond; <-signals {
 		}
 		fmt.Fprintln(os.Stderr, "twgd: second signal, stopping immediately; records not yet stored will be read again")
-		os.Exit(exitFailed)
+		os.Exit(exit.Failed)
 	}()
 	return ctx, func() { signal.Stop(signals); cancel() }
 }
@@ -98,32 +77,32 @@ func untilSignal() (context.Context, func()) {
 // report prints an error for people and returns the exit code.
 func report(to io.Writer, err error) int {
 	if err == nil {
-		return exitDone
+		return exit.Done
 	}
 	to = termtext.NewWriter(to)
-	var e *exit
+	var e *exit.Error
 	var remote *admin.Error
 	var problems config.Problems
 	switch {
 	case errors.As(err, &problems): // each line begins with its file and position, as editors expect
 		fmt.Fprintln(to, problems.Error())
-		return exitUsage
+		return exit.Usage
 	case errors.As(err, &e):
 		if e.Error() != "" {
 			fmt.Fprintln(to, "twgd:", e.Error())
 		}
-		return e.code
+		return e.Code
 	case errors.As(err, &remote):
 		fmt.Fprintln(to, "twgd:", remote.Text)
 		return remote.Exit
 	}
 	fmt.Fprintln(to, "twgd:", err)
-	return exitFailed
+	return exit.Failed
 }
 
-func root() *cobra.Command {
+func (prog *Program) root() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "twgd", Version: fmt.Sprintf("%s (%s)", version, commit),
+		Use: "twgd", Version: fmt.Sprintf("%s (%s)", prog.Version, prog.Commit),
 		Short: "Archive streams in a durable raw store and load them into Parquet and Postgres",
 		Long: "twgd archives records from Kafka, Pulsar, queues, files, tables and web APIs in a durable raw store. It then loads them,\n" +
 			"or tables that SQL derives from them, into Parquet, Iceberg, Postgres and other sinks. A slow or unavailable sink does not\n" +
@@ -138,22 +117,22 @@ func root() *cobra.Command {
 			if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 				text = fmt.Sprintf("unknown command %q; did you mean %s?", args[0], strings.Join(near, " or "))
 			}
-			return fail(exitUsage, errors.New(text))
+			return exit.With(exit.Usage, errors.New(text))
 		},
 		SuggestionsMinimumDistance: 2,
 	}
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return fail(exitUsage, fmt.Errorf("%w; see `%s --help`", err, c.CommandPath()))
+		return exit.With(exit.Usage, fmt.Errorf("%w; see `%s --help`", err, c.CommandPath()))
 	})
 	cmd.PersistentFlags().StringP("output", "o", "text", "output format: text or json")
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		if o, _ := cmd.Flags().GetString("output"); o != "text" && o != "json" {
-			return fail(exitUsage, fmt.Errorf("-o %s: the output format must be text or json", o))
+			return exit.With(exit.Usage, fmt.Errorf("-o %s: the output format must be text or json", o))
 		}
 		return nil
 	}
-	cmd.AddCommand(runCommand(), joinCommand(), stopCommand(), reloadCommand(), leaveCommand(), statusCommand(), topCommand(), membersCommand(), tuneCommand(), backupCommand(), restoreCommand(), validateCommand(), testCommand(), configCommand(), auditCommand(), rawCommand(), recoverCommand(),
-		migrateCommand(), columnsCommand(), sinkCommand(), forgetCommand(), quarantineCommand(), tapCommand(), sqlCommand(), demoCommand(), versionCommand())
+	cmd.AddCommand(prog.runCommand(), prog.joinCommand(), prog.stopCommand(), prog.reloadCommand(), prog.leaveCommand(), prog.statusCommand(), prog.topCommand(), prog.membersCommand(), prog.tuneCommand(), prog.backupCommand(), prog.restoreCommand(), prog.validateCommand(), prog.testCommand(), prog.configCommand(), prog.auditCommand(), prog.rawCommand(), prog.recoverCommand(),
+		prog.migrateCommand(), prog.columnsCommand(), prog.sinkCommand(), prog.forgetCommand(), prog.quarantineCommand(), prog.tapCommand(), prog.sqlCommand(), prog.demoCommand(), prog.versionCommand())
 	return cmd
 }
 
@@ -169,7 +148,7 @@ func group(use, short, example string, commands ...*cobra.Command) *cobra.Comman
 		for _, c := range commands {
 			names = append(names, c.Name())
 		}
-		return fail(exitUsage, fmt.Errorf("unknown command `%s %s`; available: %s; see `%s --help`", cmd.CommandPath(), args[0], strings.Join(names, ", "), cmd.CommandPath()))
+		return exit.With(exit.Usage, fmt.Errorf("unknown command `%s %s`; available: %s; see `%s --help`", cmd.CommandPath(), args[0], strings.Join(names, ", "), cmd.CommandPath()))
 	}
 	cmd.AddCommand(commands...)
 	return cmd
@@ -179,7 +158,7 @@ func group(use, short, example string, commands ...*cobra.Command) *cobra.Comman
 func usage(args cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, a []string) error {
 		if err := args(cmd, a); err != nil {
-			return fail(exitUsage, fmt.Errorf("%w; see `%s --help`", err, cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("%w; see `%s --help`", err, cmd.CommandPath()))
 		}
 		return nil
 	}

@@ -16,10 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
 )
 
-func joinCommand() *cobra.Command {
+func (prog *Program) joinCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "join HOST:PORT -c FILE",
 		Short: "Run a node that joins a cluster",
@@ -31,32 +34,25 @@ func joinCommand() *cobra.Command {
 	file := configFlag(cmd)
 	secret := cmd.Flags().String("secret-file", "", "file with the cluster's secret, instead of cluster.secret")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		j := peer{address: args[0]}
+		j := nodeconfig.Peer{Address: args[0]}
 		if *secret != "" {
 			b, err := os.ReadFile(*secret)
 			if err != nil {
-				return fail(exitUsage, fmt.Errorf("reading the secret: %w", err))
+				return exit.With(exit.Usage, fmt.Errorf("reading the secret: %w", err))
 			}
-			j.secret = strings.TrimRight(string(b), "\r\n")
+			j.Secret = strings.TrimRight(string(b), "\r\n")
 		}
-		cfg, err := loadJoining(*file, j)
+		cfg, err := nodeconfig.Load(prog.Format, *file, j)
 		if err != nil {
 			return err
 		}
-		return runNode(cmd.Context(), cfg, joining{join: true, load: func() (*Config, error) { return loadJoining(*file, j) }})
+		return runNode(cmd.Context(), cfg, node.Options{Build: prog.Build, Join: true, Load: func() (*nodeconfig.Config, error) { return nodeconfig.Load(prog.Format, *file, j) }})
 	}
 	return cmd
 }
 
-// leaveArgs are the arguments of `twgd leave`.
-type leaveArgs struct {
-	Node string `json:"node"`
-	Drop bool   `json:"drop"`
-	Wait bool   `json:"wait"`
-}
-
-func leaveCommand() *cobra.Command {
-	var a leaveArgs
+func (prog *Program) leaveCommand() *cobra.Command {
+	var a node.LeaveArgs
 	cmd := &cobra.Command{
 		Use:   "leave -c FILE [--node N]",
 		Short: "Remove this node from its cluster permanently",
@@ -71,9 +67,9 @@ func leaveCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&a.Wait, "wait", false, "wait until the node has left")
 	cmd.MarkFlagsMutuallyExclusive("node", "drop")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, node, err := dial(*file)
+		c, local, err := prog.dial(*file)
 		if errors.Is(err, admin.ErrNoNode) && a.Drop {
-			return dropStopped(cmd, *file)
+			return prog.dropStopped(cmd, *file)
 		}
 		if err != nil {
 			return err
@@ -82,25 +78,25 @@ func leaveCommand() *cobra.Command {
 			return err
 		}
 		if a.Wait && a.Node == "" {
-			if err := waitUntilStopped(cmd, node.DataDir); err != nil {
+			if err := waitUntilStopped(cmd, local.DataDir); err != nil {
 				return err
 			}
 		}
 		return show(cmd, struct {
 			Node string `json:"node"`
 			Done bool   `json:"done"`
-		}{leaver(node, a), a.Wait || a.Drop}, func(to io.Writer) error {
-			return left(to, leaver(node, a), a.Wait || a.Drop)
+		}{leaver(local, a), a.Wait || a.Drop}, func(to io.Writer) error {
+			return left(to, leaver(local, a), a.Wait || a.Drop)
 		})
 	}
 	return cmd
 }
 
-func leaver(node *Node, a leaveArgs) string {
+func leaver(local *nodeconfig.Node, a node.LeaveArgs) string {
 	if a.Node != "" {
 		return a.Node
 	}
-	return node.ID
+	return local.ID
 }
 
 func left(to io.Writer, node string, done bool) error {
@@ -113,8 +109,8 @@ func left(to io.Writer, node string, done bool) error {
 }
 
 // dropStopped sets aside the cluster state of a node that does not run.
-func dropStopped(cmd *cobra.Command, file string) error {
-	cfg, err := loadFor(cmd, file)
+func (prog *Program) dropStopped(cmd *cobra.Command, file string) error {
+	cfg, err := prog.loadFor(cmd, file)
 	if err != nil {
 		return err
 	}
@@ -124,7 +120,7 @@ func dropStopped(cmd *cobra.Command, file string) error {
 	}
 	defer lock.Unlock()
 	if cfg.Cluster.Size == 0 {
-		return fail(exitUsage, errors.New("this node has no cluster (cluster.size is 0)"))
+		return exit.With(exit.Usage, errors.New("this node has no cluster (cluster.size is 0)"))
 	}
 	if err := cluster.Drop(cfg.Node.DataDir); err != nil {
 		return err
@@ -138,13 +134,13 @@ func dropStopped(cmd *cobra.Command, file string) error {
 // refused returns the exit code for unsafe requests with the error, if it is one.
 func refused(err error) error {
 	if errors.Is(err, cluster.ErrUnsafe) {
-		return fail(exitRefused, err)
+		return exit.With(exit.Refused, err)
 	}
 	return err
 }
 
-func membersCommand() *cobra.Command {
-	return watchable(asking(&cobra.Command{
+func (prog *Program) membersCommand() *cobra.Command {
+	return watchable(prog.asking(&cobra.Command{
 		Use: "members -c FILE", Short: "Show the nodes of the cluster",
 		Example: "  twgd members -c twgd.yaml",
 	}, showMembers))
@@ -232,13 +228,7 @@ func writeMembers(to io.Writer, st *cluster.Status) error {
 	return w.Flush()
 }
 
-// tuneArgs set one value. If the key is empty, the settings are only read.
-type tuneArgs struct {
-	Key   string `json:"key"`
-	Value string `json:"value"`
-}
-
-func tuneCommand() *cobra.Command {
+func (prog *Program) tuneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tune -c FILE [KEY=VALUE]",
 		Short: "Show or change cluster-wide settings",
@@ -249,14 +239,14 @@ func tuneCommand() *cobra.Command {
 	}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var a tuneArgs
+		var a node.TuneArgs
 		if len(args) == 1 {
 			var ok bool
 			if a.Key, a.Value, ok = strings.Cut(args[0], "="); !ok || a.Key == "" {
-				return fail(exitUsage, fmt.Errorf("%q is not KEY=VALUE, such as cluster.size=3", args[0]))
+				return exit.With(exit.Usage, fmt.Errorf("%q is not KEY=VALUE, such as cluster.size=3", args[0]))
 			}
 		}
-		c, _, err := dial(*file)
+		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}

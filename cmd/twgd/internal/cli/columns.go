@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -21,8 +23,8 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
-func columnsCommand() *cobra.Command {
-	return group("columns", "Show, approve or retype the columns of typed sinks", "  twgd columns show -c twgd.yaml", columnsShow(), columnsAccept(), columnsDecline(), columnsRetype())
+func (prog *Program) columnsCommand() *cobra.Command {
+	return group("columns", "Show, approve or retype the columns of typed sinks", "  twgd columns show -c twgd.yaml", prog.columnsShow(), prog.columnsAccept(), prog.columnsDecline(), prog.columnsRetype())
 }
 
 // topicColumns are the columns of one topic.
@@ -87,10 +89,10 @@ func columnsOf(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Pa
 	return list, nil
 }
 
-func columnsShow() *cobra.Command {
+func (prog *Program) columnsShow() *cobra.Command {
 	var table *string
-	cmd := readingWith(&cobra.Command{Use: "show -c FILE", Short: "List the columns of each topic", Example: "  twgd columns show -c twgd.yaml --topic orders"},
-		func(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader, partitions []record.Partition) error {
+	cmd := prog.readingWith(&cobra.Command{Use: "show -c FILE", Short: "List the columns of each topic", Example: "  twgd columns show -c twgd.yaml --topic orders"},
+		func(cmd *cobra.Command, cfg *nodeconfig.Config, s *pipeline.RawReader, partitions []record.Partition) error {
 			list, err := columnsOf(cmd, s, partitions)
 			if err == nil && *table != "" {
 				err = deriveColumns(cmd.Context(), cfg, s, *table, list)
@@ -117,17 +119,17 @@ func columnsShow() *cobra.Command {
 }
 
 // deriveColumns replaces the columns of each topic with those of a derived table.
-func deriveColumns(ctx context.Context, cfg *Config, s *pipeline.RawReader, name string, list []topicColumns) (err error) {
+func deriveColumns(ctx context.Context, cfg *nodeconfig.Config, s *pipeline.RawReader, name string, list []topicColumns) (err error) {
 	table, err := s.Config.Definitions().Table(name)
 	if err != nil {
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	trial := s.Config.NewTrial(s)
 	defer func() { err = errors.Join(err, trial.Close()) }()
 	for i := range list {
 		shape, err := trial.Columns(ctx, table, list[i].partition, false)
 		if mistake, ok := errors.AsType[*tables.TableError](err); ok {
-			return config.Problems{cfg.problemOf(s.Config, mistake)}
+			return config.Problems{cfg.ProblemOf(s.Config, mistake)}
 		} else if err != nil {
 			return err
 		}
@@ -136,14 +138,14 @@ func deriveColumns(ctx context.Context, cfg *Config, s *pipeline.RawReader, name
 	return nil
 }
 
-func columnsAccept() *cobra.Command {
-	return deciding(&cobra.Command{Use: "accept -c FILE", Short: "Approve pending columns (decode.evolve: hold)",
+func (prog *Program) columnsAccept() *cobra.Command {
+	return prog.deciding(&cobra.Command{Use: "accept -c FILE", Short: "Approve pending columns (decode.evolve: hold)",
 		Example: "  twgd columns accept -c twgd.yaml --topic orders"},
 		schema.AcceptColumns, "topic %s: accepted column %s (%s)\n", "blocked sinks resume within a minute; new fields of other schemas are proposed next")
 }
 
-func columnsDecline() *cobra.Command {
-	return deciding(&cobra.Command{Use: "decline -c FILE", Short: "Discard pending columns (decode.evolve: hold)",
+func (prog *Program) columnsDecline() *cobra.Command {
+	return prog.deciding(&cobra.Command{Use: "decline -c FILE", Short: "Discard pending columns (decode.evolve: hold)",
 		Long:    "A sink that still has records with these fields proposes them again. Add the schema to decode.value.skip_schemas first, and restart the node.",
 		Example: "  twgd columns decline -c twgd.yaml --topic orders"},
 		schema.DeclineColumns, "topic %s: declined column %s (%s)\n", "columns that sinks still need are proposed again within a minute")
@@ -151,8 +153,8 @@ func columnsDecline() *cobra.Command {
 
 // deciding runs a command that does something with the columns which wait, and prints a line for each
 // of them, and one more.
-func deciding(cmd *cobra.Command, decide func(context.Context, objstore.Bucket, string, record.Partition, *column.Shape) error, line, end string) *cobra.Command {
-	return reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
+func (prog *Program) deciding(cmd *cobra.Command, decide func(context.Context, objstore.Bucket, string, record.Partition, *column.Shape) error, line, end string) *cobra.Command {
+	return prog.reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 		list, err := columnsOf(cmd, s, partitions)
 		if err != nil {
 			return err

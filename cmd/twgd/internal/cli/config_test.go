@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/sinks/parquet"
 	"github.com/stream-arrow/twgd/sinks/postgres"
@@ -24,7 +25,7 @@ const canary = "s3cr3t-canary-long-enough"
 // testFormat is the program's format, with environment and files of the tests.
 func testFormat() config.Format {
 	files := map[string]string{"/secret": canary + "\n", "/regex": canary + "(", "/near": "read_comitted", "/url": "b2://" + canary}
-	f := fileFormat
+	f := standard.Format
 	f.ReadFile = func(path string) ([]byte, error) {
 		if text, ok := files[path]; ok {
 			return []byte(text), nil
@@ -40,8 +41,8 @@ func testEnv(name string) (string, bool) {
 }
 
 // loadText loads a configuration from a string.
-func loadText(f config.Format, data []byte, name string) (*Config, error) {
-	return readConfig(f, []config.Text{{Name: name, Data: data}}, testEnv, peer{})
+func loadText(f config.Format, data []byte, name string) (*nodeconfig.Config, error) {
+	return nodeconfig.Parse(f, []config.Text{{Name: name, Data: data}}, testEnv, nodeconfig.Peer{})
 }
 
 // TestGolden loads each file of testdata and compares what a user sees: the mistakes (.err), or the
@@ -66,7 +67,7 @@ func golden(t *testing.T, file string) {
 	if err != nil {
 		kind, got = ".err", err.Error()+"\n"
 	} else {
-		got = string(cfg.loaded.Show())
+		got = string(cfg.Loaded().Show())
 	}
 	for _, secret := range []string{canary, "hunter2", "1234567"} {
 		if strings.Contains(got, secret) {
@@ -137,7 +138,7 @@ streams:
 	f("host", cfg.Node.HTTP, "127.0.0.1:7480")
 }
 
-func mustLoad(t *testing.T, text string) *Config {
+func mustLoad(t *testing.T, text string) *nodeconfig.Config {
 	t.Helper()
 	cfg, err := loadText(testFormat(), []byte(text), "t.yaml")
 	if err != nil {

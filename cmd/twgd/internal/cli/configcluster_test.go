@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
@@ -117,9 +118,9 @@ func TestRestoreWhereNobodyCouldRead(t *testing.T) {
 }
 
 func TestJoining(t *testing.T) {
-	f := func(text string, j peer, want string) *Config {
+	f := func(text string, j nodeconfig.Peer, want string) *nodeconfig.Config {
 		t.Helper()
-		c, err := readConfig(testFormat(), []config.Text{{Name: "t.yaml", Data: []byte(text)}}, testEnv, j)
+		c, err := nodeconfig.Parse(testFormat(), []config.Text{{Name: "t.yaml", Data: []byte(text)}}, testEnv, j)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -128,18 +129,18 @@ func TestJoining(t *testing.T) {
 		}
 		return c
 	}
-	c := f("cluster: {name: prod, size: 3, join: [a], secret: the-old-one-of-all}\n", peer{"b:7", "hunter2-hunter2-hunter2"}, "")
+	c := f("cluster: {name: prod, size: 3, join: [a], secret: the-old-one-of-all}\n", nodeconfig.Peer{"b:7", "hunter2-hunter2-hunter2"}, "")
 	if c == nil || strings.Join(c.Cluster.Join, " ") != "a:7481 b:7" || c.Cluster.Secret != "hunter2-hunter2-hunter2" {
 		t.Errorf("%+v", c)
 	}
-	if shown := string(c.loaded.Show()); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "b:7") {
+	if shown := string(c.Loaded().Show()); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "b:7") {
 		t.Errorf("shown as %s", shown)
 	}
-	f("cluster: {name: prod, size: 3, secret: 0123456789abcdef}\n", peer{address: "b"}, "")
-	f("cluster: {name: prod, size: 1}\n", peer{address: "b:7"}, "cluster.secret: missing required key: joining a cluster")
-	f("cluster: {name: prod, size: 1}\n", peer{address: "b:x"}, "invalid node address")
-	f("cluster: {name: prod, size: 1}\n", peer{address: "hunter2:x", secret: "hunter2"}, "invalid node address")
-	f("cluster: {name: prod}\n", peer{address: "b:7"}, "cluster.join: a standalone node (size 0)")
+	f("cluster: {name: prod, size: 3, secret: 0123456789abcdef}\n", nodeconfig.Peer{Address: "b"}, "")
+	f("cluster: {name: prod, size: 1}\n", nodeconfig.Peer{Address: "b:7"}, "cluster.secret: missing required key: joining a cluster")
+	f("cluster: {name: prod, size: 1}\n", nodeconfig.Peer{Address: "b:x"}, "invalid node address")
+	f("cluster: {name: prod, size: 1}\n", nodeconfig.Peer{Address: "hunter2:x", Secret: "hunter2"}, "invalid node address")
+	f("cluster: {name: prod}\n", nodeconfig.Peer{Address: "b:7"}, "cluster.join: a standalone node (size 0)")
 }
 
 func TestOrdinals(t *testing.T) {

@@ -8,19 +8,19 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func configCommand() *cobra.Command {
+func (prog *Program) configCommand() *cobra.Command {
 	return group("config", "Print the JSON Schema, an example or the effective configuration, or convert one from Kafka Connect", "  twgd config example > twgd.yaml",
-		configFromConnect(),
-		printing("schema", "Print a JSON Schema of the configuration, for editors", func(*cobra.Command, string) ([]byte, error) { return fileFormat.Schema(), nil }),
+		prog.configFromConnect(),
+		printing("schema", "Print a JSON Schema of the configuration, for editors", func(*cobra.Command, string) ([]byte, error) { return prog.Format.Schema(), nil }),
 		printing("example", "Print an annotated example with every key and its default", func(cmd *cobra.Command, _ string) ([]byte, error) {
-			return asOutput(cmd, fileFormat.Example())
+			return asOutput(cmd, prog.Format.Example())
 		}),
 		printing("show", "Print the effective configuration: every key, defaults included, secrets hidden", func(cmd *cobra.Command, file string) ([]byte, error) {
-			cfg, err := loadConfig(file)
+			cfg, err := prog.loadConfig(file)
 			if err != nil {
 				return nil, err
 			}
-			return asOutput(cmd, cfg.loaded.Show())
+			return asOutput(cmd, cfg.Loaded().Show())
 		}))
 }
 

@@ -7,11 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/fromconnect"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
-func configFromConnect() *cobra.Command {
+func (prog *Program) configFromConnect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "from-connect FILE", Short: "Convert the configuration of a Kafka Connect sink connector",
 		Long: "Converts a JDBC, S3 or Iceberg sink connector. FILE has its properties, or JSON as Connect's REST API takes or returns it;\n" +
@@ -25,9 +27,9 @@ func configFromConnect() *cobra.Command {
 	cmd.Flags().StringSliceVar(&options.Brokers, "brokers", nil, "bootstrap brokers, as host:port")
 	cmd.Flags().StringVar(&options.Raw, "raw", "", "location of the raw store (default file:///var/lib/twgd/raw)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r, err := convertConnector(cmd.InOrStdin(), args[0], *worker, options)
+		r, err := prog.convertConnector(cmd.InOrStdin(), args[0], *worker, options)
 		if err != nil {
-			return fail(exitUsage, err)
+			return exit.With(exit.Usage, err)
 		}
 		count := map[string]int{}
 		for _, n := range r.Notes {
@@ -47,7 +49,7 @@ func configFromConnect() *cobra.Command {
 }
 
 // convertConnector returns only a configuration that loads once its variables are set.
-func convertConnector(stdin io.Reader, path, worker string, options fromconnect.Options) (r fromconnect.Result, err error) {
+func (prog *Program) convertConnector(stdin io.Reader, path, worker string, options fromconnect.Options) (r fromconnect.Result, err error) {
 	file, err := readConnectFile(stdin, path)
 	if err != nil {
 		return r, err
@@ -61,10 +63,10 @@ func convertConnector(stdin io.Reader, path, worker string, options fromconnect.
 	if r, err = fromconnect.Convert(file, options); err != nil {
 		return r, err
 	}
-	format := fileFormat
+	format := prog.Format
 	format.ReadFile = func(string) ([]byte, error) { return []byte("sample-of-a-secret"), nil }
 	samples := func(name string) (string, bool) { value, ok := r.Samples[name]; return value, ok }
-	if _, err := readConfig(format, []config.Text{{Name: "output", Data: []byte(r.Config)}}, samples, peer{}); err != nil {
+	if _, err := nodeconfig.Parse(format, []config.Text{{Name: "output", Data: []byte(r.Config)}}, samples, nodeconfig.Peer{}); err != nil {
 		return r, fmt.Errorf("%s: twgd cannot use some values; change the settings or flags that they come from:\n%v", file.Name, err)
 	}
 	return r, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/fromconnect"
 )
 
@@ -16,7 +17,7 @@ func TestConvertedConnectorsLoad(t *testing.T) {
 		t.Fatal("no samples")
 	}
 	for _, input := range inputs {
-		r, err := convertConnector(nil, input, "", fromconnect.Options{})
+		r, err := standard.convertConnector(nil, input, "", fromconnect.Options{})
 		if err != nil {
 			t.Errorf("%s: %v", input, err)
 		}
@@ -34,10 +35,10 @@ func TestConfigFromConnect(t *testing.T) {
 	if err := os.WriteFile(file, []byte("name=orders\nconnector.class=JdbcSink\ntopics=orders\nconnection.url=jdbc:postgresql://db/shop\nfields.whitelist=id\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l.wants(exitDone, []string{"#   fields.whitelist: every field is written", "['kafka:9092']", "to: s3://bucket/raw", "settings without an equivalent: 1;"},
+	l.wants(exit.Done, []string{"#   fields.whitelist: every field is written", "['kafka:9092']", "to: s3://bucket/raw", "settings without an equivalent: 1;"},
 		"config", "from-connect", file, "--brokers", "kafka:9092", "--raw", "s3://bucket/raw")
-	l.wants(exitDone, []string{`"kind": "unsupported"`}, "config", "from-connect", file, "-o", "json")
-	l.wants(exitUsage, []string{"twgd cannot use some values", "raw.to"}, "config", "from-connect", file, "--raw", "ftp://host/raw")
-	l.wants(exitUsage, []string{"no bootstrap.servers found"}, "config", "from-connect", file, "--worker", file)
-	l.wants(exitUsage, []string{"no such file"}, "config", "from-connect", file+".missing")
+	l.wants(exit.Done, []string{`"kind": "unsupported"`}, "config", "from-connect", file, "-o", "json")
+	l.wants(exit.Usage, []string{"twgd cannot use some values", "raw.to"}, "config", "from-connect", file, "--raw", "ftp://host/raw")
+	l.wants(exit.Usage, []string{"no bootstrap.servers found"}, "config", "from-connect", file, "--worker", file)
+	l.wants(exit.Usage, []string{"no such file"}, "config", "from-connect", file+".missing")
 }

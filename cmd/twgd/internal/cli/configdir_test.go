@@ -22,7 +22,7 @@ func TestConfigurationInSeveralFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c, err := loadConfig(dir)
+		c, err := standard.loadConfig(dir)
 		got := ""
 		if err != nil {
 			got = strings.ReplaceAll(err.Error(), dir+"/", "")

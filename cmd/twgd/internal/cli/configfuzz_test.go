@@ -35,7 +35,7 @@ func FuzzLoad(f *testing.F) {
 		}
 		cfg, err := loadText(format, data, "f.yaml")
 		if err == nil {
-			if shown := cfg.loaded.Show(); strings.Contains(string(shown), canary) {
+			if shown := cfg.Loaded().Show(); strings.Contains(string(shown), canary) {
 				t.Errorf("a secret is shown:\n%s", shown)
 			}
 			return

@@ -12,6 +12,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 )
 
 // refusing is a schema loader that loads nothing. Otherwise a $ref could read any file of the
@@ -69,7 +71,7 @@ func TestSchemaAcceptsWhatLoads(t *testing.T) {
 	}
 	f("the example", testFormat().Example())
 	f("minimal", []byte(minimal(t)))
-	f("shown", mustLoad(t, minimal(t)).loaded.Show())
+	f("shown", mustLoad(t, minimal(t)).Loaded().Show())
 	f("expansions", []byte(strings.NewReplacer("n1", `"${NODE}"`, "[orders]", `["${NODE}"]`).Replace(minimal(t))))
 	for _, name := range []string{"three", "whole"} {
 		data, err := os.ReadFile(filepath.Join("testdata", name+".yaml"))
@@ -162,7 +164,7 @@ func TestEveryKeyIsInTheSchema(t *testing.T) {
 		}
 		for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
 			f := v.Field(i)
-			for _, k := range fileFormat.Kinds[f.Tag.Get("choice")] {
+			for _, k := range standard.Format.Kinds[f.Tag.Get("choice")] {
 				key(reflect.StructField{Type: reflect.TypeOf(k.New()).Elem()}, k.Name, k.Doc, at, path)
 			}
 			if name := f.Tag.Get("yaml"); name != "" {
@@ -170,7 +172,7 @@ func TestEveryKeyIsInTheSchema(t *testing.T) {
 			}
 		}
 	}
-	walk(reflect.TypeFor[Config](), schema, "")
+	walk(reflect.TypeFor[nodeconfig.Config](), schema, "")
 	if keys < 70 {
 		t.Errorf("only %d keys are found", keys)
 	}
@@ -195,7 +197,7 @@ func TestShowLoads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := cfg.loaded.Show()
+	shown := cfg.Loaded().Show()
 	if strings.Contains(string(shown), "postgres://") || !strings.Contains(string(shown), "dsn: (hidden)") {
 		t.Errorf("the DSN is shown:\n%s", shown)
 	}
@@ -203,7 +205,7 @@ func TestShowLoads(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, shown)
 	}
-	if got := again.loaded.Show(); !bytes.Equal(got, shown) {
+	if got := again.Loaded().Show(); !bytes.Equal(got, shown) {
 		t.Errorf("got\n%s\nwant\n%s", got, shown)
 	}
 }
@@ -218,7 +220,7 @@ streams:
     source: {kafka: {brokers: [localhost:9092], topics: ["${file:/secret}"], group: "a $${x} b"}}
     raw: {to: file:///var/lib/twgd/raw}
 `)
-	shown := string(cfg.loaded.Show())
+	shown := string(cfg.Loaded().Show())
 	if strings.Contains(shown, canary) {
 		t.Errorf("a secret is shown:\n%s", shown)
 	}

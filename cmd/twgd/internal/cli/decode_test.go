@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
@@ -30,7 +31,7 @@ func (l *lab) decoding(name, value, registries string) string {
 // values runs `raw cat --decode` and returns value, value_b64 and value_error of each record.
 func (l *lab) values(file string) (out [][3]string) {
 	l.Helper()
-	for line := range strings.Lines(l.wants(exitDone, nil, "raw", "cat", "--decode", "-c", file)) {
+	for line := range strings.Lines(l.wants(exit.Done, nil, "raw", "cat", "--decode", "-c", file)) {
 		var r struct {
 			Value      json.RawMessage `json:"value"`
 			ValueB64   string          `json:"value_b64"`
@@ -50,7 +51,7 @@ func TestDecodedValues(t *testing.T) {
 	registry.SeedSchema("orders-value", 1, 7, sr.Schema{Schema: visitSchema})
 	registries := `registries: [{name: main, confluent: {urls: ["` + registry.URL() + `"], user: twgd, password: s3cr3t}}]`
 	file := l.decoding("one", "{registry: main}", registries)
-	l.wants(exitDone, []string{"orders: registry main: ok"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Done, []string{"orders: registry main: ok"}, "validate", "-c", file, "--connect")
 
 	l.produce("\x00\x00\x00\x00\x07\x02\x06Ulm", "plain", "\x00\x00\x00\x00\x08\xff", "\x00\x00\x00\x00\x07\x04\x06Ely")
 	stop := l.start(file)
@@ -60,7 +61,7 @@ func TestDecodedValues(t *testing.T) {
 		return err == nil
 	})
 	stop()
-	l.wants(exitDone, []string{"accounted for"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"accounted for"}, "audit", "-c", file, "--rows")
 	want := [][3]string{
 		{`{"id":1,"city":"Ulm"}`},
 		{`"plain"`, "", "missing schema id: unknown magic byte 70"},
@@ -78,12 +79,12 @@ func TestDecodedValues(t *testing.T) {
 	}
 
 	denied := l.decoding("denied", "{registry: main}", strings.Replace(registries, "s3cr3t", "wr0ng", 1))
-	l.wants(exitFailed, []string{"decoding offset 2: fetching schema 8: registry access denied", "check user and password"}, "raw", "cat", "--decode", "-c", denied)
-	l.wants(exitFailed, []string{"orders: registry main: registry access denied"}, "validate", "-c", denied, "--connect")
-	l.wants(exitUsage, []string{"--decode: no value format is configured for stream orders"}, "raw", "cat", "--decode", "-c", l.config("bytes", "", ""))
+	l.wants(exit.Failed, []string{"decoding offset 2: fetching schema 8: registry access denied", "check user and password"}, "raw", "cat", "--decode", "-c", denied)
+	l.wants(exit.Failed, []string{"orders: registry main: registry access denied"}, "validate", "-c", denied, "--connect")
+	l.wants(exit.Usage, []string{"--decode: no value format is configured for stream orders"}, "raw", "cat", "--decode", "-c", l.config("bytes", "", ""))
 
 	registry.Close() // the schema is beside raw
-	l.wants(exitDone, []string{`"value":{"id":1,"city":"Ulm"}`}, "raw", "cat", "--decode", "--limit", "1", "-c", file)
+	l.wants(exit.Done, []string{`"value":{"id":1,"city":"Ulm"}`}, "raw", "cat", "--decode", "--limit", "1", "-c", file)
 }
 
 func TestDecodedValuesWithoutARegistry(t *testing.T) {
@@ -102,10 +103,10 @@ func TestDecodedValuesWithoutARegistry(t *testing.T) {
 	if got := l.values(l.decoding("two", "{format: json}", "")); len(got) != 2 || got[0][2] != "the value is not JSON" || got[1][0] != `{"id":1.50}` {
 		t.Errorf("as JSON: %q", got)
 	}
-	l.wants(exitDone, []string{"orders: schema: ok"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Done, []string{"orders: schema: ok"}, "validate", "-c", file, "--connect")
 	l.must(os.Remove(schema))
-	l.wants(exitFailed, []string{"reading decode.value.schema: "}, "raw", "cat", "--decode", "-c", file)
-	l.wants(exitFailed, []string{"orders: schema: open "}, "validate", "-c", file, "--connect")
+	l.wants(exit.Failed, []string{"reading decode.value.schema: "}, "raw", "cat", "--decode", "-c", file)
+	l.wants(exit.Failed, []string{"orders: schema: open "}, "validate", "-c", file, "--connect")
 }
 
 // With evolve: hold a sink waits for an operator before it gets new columns, and raw goes on.
@@ -116,28 +117,28 @@ func TestColumnsWaitForAnOperator(t *testing.T) {
 	text, err := os.ReadFile(file)
 	l.must(err)
 	l.must(os.WriteFile(file, []byte(strings.Replace(string(text), "parquet: {", "parquet: {rows: typed, ", 1)), 0o644))
-	l.wants(exitDone, []string{"orders: sink lake: ok\n  orders  id int64  → id"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Done, []string{"orders: sink lake: ok\n  orders  id int64  → id"}, "validate", "-c", file, "--connect")
 	l.produce(`{"id": 1}`)
 	l.start(file)
 	l.covered(1)
-	l.wants(exitDone, []string{"no pending columns"}, "columns", "accept", "-c", file)
+	l.wants(exit.Done, []string{"no pending columns"}, "columns", "accept", "-c", file)
 	l.produce(`{"id": 2, "sum": 2.5}`, `{"id": 3}`)
 	l.until("the sink is blocked", func() bool {
 		s := l.status()
 		return s.Sinks[0].State == "blocked" && strings.Contains(s.Sinks[0].LastError, "new columns: sum; `twgd columns accept -c FILE --stream orders --topic orders`") && s.Partitions[0].RawNext == 3
 	})
-	l.wants(exitDone, []string{"orders  id      int64", "orders  sum     float64  pending `twgd columns accept`"}, "columns", "show", "-c", file)
-	l.wants(exitDone, []string{"topic orders: declined column sum (float64)"}, "columns", "decline", "-c", file)
+	l.wants(exit.Done, []string{"orders  id      int64", "orders  sum     float64  pending `twgd columns accept`"}, "columns", "show", "-c", file)
+	l.wants(exit.Done, []string{"topic orders: declined column sum (float64)"}, "columns", "decline", "-c", file)
 	l.within(time.Minute, "the sink proposes it again", func() bool {
-		got := decode[[]topicColumns](l, exitDone, "columns", "show", "-c", file)
+		got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file)
 		return len(got) == 1 && len(got[0].Proposed) == 1
 	})
-	l.wants(exitDone, []string{"topic orders: accepted column sum (float64)"}, "columns", "accept", "-c", file)
+	l.wants(exit.Done, []string{"topic orders: accepted column sum (float64)"}, "columns", "accept", "-c", file)
 	l.within(time.Minute, "the sink has all", func() bool { return l.status().Sinks[0].Covered == 3 })
-	if got := decode[[]topicColumns](l, exitDone, "columns", "show", "-c", file); len(got) != 1 || len(got[0].Columns) != 3 || len(got[0].Proposed) != 0 {
+	if got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file); len(got) != 1 || len(got[0].Columns) != 3 || len(got[0].Proposed) != 0 {
 		t.Errorf("the columns are %+v", got)
 	}
-	l.wants(exitDone, []string{"accounted for"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"accounted for"}, "audit", "-c", file, "--rows")
 }
 
 // A file that is written again has the records that could not be decoded before.
@@ -152,7 +153,7 @@ func TestRecoverWhatCanBeDecodedSince(t *testing.T) {
 		return file
 	}
 	rows := func(file string) int64 {
-		return decode[[]audit.Report](l, exitDone, "audit", "-c", file, "--rows")[0].Partitions[0].Sinks[0].Rows.Rows
+		return decode[[]audit.Report](l, exit.Done, "audit", "-c", file, "--rows")[0].Partitions[0].Sinks[0].Rows.Rows
 	}
 	file := config("one", "decimal(4,2)")
 	l.produce(`{"total": 12.5}`, `{"total": 1000.5}`)
@@ -166,7 +167,7 @@ func TestRecoverWhatCanBeDecodedSince(t *testing.T) {
 	l.start(file)
 	l.until("the node reads the partition", func() bool { return len(l.status().Partitions) > 0 })
 	l.must(os.Remove(l.parquet()[0]))
-	l.wants(exitDone, nil, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "2")
+	l.wants(exit.Done, nil, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "2")
 	if n := rows(file); n != 2 {
 		t.Errorf("%d rows after the file was written again", n)
 	}

@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // deduped adds lines to the stream of a configuration.
@@ -18,7 +20,7 @@ func (l *lab) deduped(file, lines string) string {
 // unchecked.
 func (l *lab) leads() {
 	l.Helper()
-	l.until("the node leads", func() bool { return l.node.part.node.Status().State == "ok" })
+	l.until("the node leads", func() bool { return l.clusterStatus(l.node).State == "ok" })
 }
 
 func TestMeasuringCountsAndDropsNothing(t *testing.T) {
@@ -48,9 +50,9 @@ func TestDroppingIsAccountedForAndOutlivesTheProcess(t *testing.T) {
 	if d := l.status().Dedup; d == nil || d.Dropped != 2 || d.Circuit != "closed" {
 		t.Errorf("five records of three contents: %+v", d)
 	}
-	l.wants(exitDone, []string{"duplicates: 2 of 5 records checked, 2 dropped"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"duplicates: 2 of 5 records checked, 2 dropped"}, "status", "-c", file)
 	stop()
-	l.wants(exitDone, []string{"duplicate"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"duplicate"}, "audit", "-c", file, "--rows")
 	l.start(file)
 	l.leads()
 	l.produce("c", "d")
@@ -62,7 +64,7 @@ func TestWithoutAClusterNothingIsRemembered(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.deduped(l.config("one", "", ""), "    dedup: {mode: measure}\n")
-	l.wants(exitDone, []string{"cluster.size is 0"}, "validate", "-c", file)
+	l.wants(exit.Done, []string{"cluster.size is 0"}, "validate", "-c", file)
 	l.start(file)
 	l.produce("a", "a")
 	l.covered(2)
@@ -74,5 +76,5 @@ func TestWithoutAClusterNothingIsRemembered(t *testing.T) {
 func TestValidateSaysWhatRememberingTakes(t *testing.T) {
 	l := newLab(t)
 	file := l.clustered(l.deduped(l.config("one", "", ""), "    dedup: {mode: measure, window: 5m, max_entries: 5000000}\n"))
-	l.wants(exitDone, []string{"5,000,000 entries", "MiB of memory", "16,666 records per second"}, "validate", "-c", file)
+	l.wants(exit.Done, []string{"5,000,000 entries", "MiB of memory", "16,666 records per second"}, "validate", "-c", file)
 }

@@ -16,13 +16,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
-func demoCommand() *cobra.Command {
+func (prog *Program) demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Try twgd with an in-memory broker and generated orders",
 		Long: "Starts an in-memory broker, a generator that produces orders, and a node that stores them in raw and in Parquet\n" +
@@ -32,7 +35,7 @@ func demoCommand() *cobra.Command {
 		Example: "  twgd demo\n  twgd demo --seconds 20 --dir /tmp/twgd-demo\n  twgd demo --nodes 3",
 		Args:    usage(cobra.NoArgs),
 	}
-	d := &demo{}
+	d := &demo{prog: prog}
 	f := cmd.Flags()
 	f.IntVar(&d.seconds, "seconds", 0, "stop after this many seconds; 0 runs until Ctrl-C")
 	f.StringVar(&d.dir, "dir", "", "write into this new directory and keep it; default: a temporary one, removed at the end")
@@ -41,10 +44,10 @@ func demoCommand() *cobra.Command {
 	f.IntVar(&d.nodes, "nodes", 1, "number of nodes: 1, or 3 to 5 for a cluster with three voters")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if d.seconds < 0 || d.rate < 1 || d.rate > 100_000 || d.repeat < 0 || d.repeat > 100 {
-			return fail(exitUsage, fmt.Errorf("--seconds must be at least 0, --rate between 1 and 100000, and --repeat between 0 and 100"))
+			return exit.With(exit.Usage, fmt.Errorf("--seconds must be at least 0, --rate between 1 and 100000, and --repeat between 0 and 100"))
 		}
 		if d.nodes != 1 && (d.nodes < 3 || d.nodes > 5) {
-			return fail(exitUsage, fmt.Errorf("--nodes %d: use 1, or 3 to 5 for a cluster", d.nodes))
+			return exit.With(exit.Usage, fmt.Errorf("--nodes %d: use 1, or 3 to 5 for a cluster", d.nodes))
 		}
 		d.out = cmd.ErrOrStderr()
 		if !asJSON(cmd) {
@@ -57,6 +60,8 @@ func demoCommand() *cobra.Command {
 
 // demo runs a broker, a generator and nodes in one process.
 type demo struct {
+	prog *Program
+
 	seconds, rate, repeat, nodes int
 
 	dir       string
@@ -89,7 +94,7 @@ type demoProgress struct {
 }
 
 // ordersProgress ignores streams and sinks that the user has added.
-func ordersProgress(st *nodeStatus) (p demoProgress) {
+func ordersProgress(st *node.Status) (p demoProgress) {
 	for _, s := range st.Streams {
 		if s.Name != "orders" {
 			continue
@@ -136,13 +141,13 @@ func (d *demo) run(cmd *cobra.Command) (err error) {
 	return d.work(cmd)
 }
 
-func (d *demo) newNode(file string, log *slog.Logger) (*node, error) {
-	load := func() (*Config, error) { return loadConfig(file) }
+func (d *demo) newNode(file string, log *slog.Logger) (*node.Node, error) {
+	load := func() (*nodeconfig.Config, error) { return d.prog.loadConfig(file) }
 	cfg, err := load()
 	if err != nil {
 		return nil, err
 	}
-	return newNode(cfg, log, joining{load: load})
+	return node.New(cfg, node.Options{Build: d.prog.Build, Load: load, Log: log})
 }
 
 // place makes the directory, and returns a function that removes it if it is temporary.
@@ -160,7 +165,7 @@ func (d *demo) place() (remove func() error, err error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case len(entries) > 0:
-		return nil, fail(exitRefused, fmt.Errorf("%s is not empty: each demo has a new broker, which does not match the files of an earlier one; choose another directory with --dir", d.dir))
+		return nil, exit.With(exit.Refused, fmt.Errorf("%s is not empty: each demo has a new broker, which does not match the files of an earlier one; choose another directory with --dir", d.dir))
 	}
 	return func() error { return nil }, os.MkdirAll(d.dir, 0o755)
 }
@@ -311,7 +316,7 @@ type demoSummary struct {
 
 // conclude audits the stream, counts its rows and prints the summary.
 func (d *demo) conclude(cmd *cobra.Command) error {
-	cfg, err := loadConfig(d.started.file()) // somebody may have added a sink
+	cfg, err := d.prog.loadConfig(d.started.file()) // somebody may have added a sink
 	if err != nil {
 		return err
 	}
@@ -345,7 +350,7 @@ func (d *demo) conclude(cmd *cobra.Command) error {
 		return err
 	}
 	if report.Verdict != audit.Accounted || sum.Raw != sum.Produced {
-		return fail(exitAudit, fmt.Errorf("%d records were produced, raw has %d; audit: %s", sum.Produced, sum.Raw, report.Verdict))
+		return exit.With(exit.Audit, fmt.Errorf("%d records were produced, raw has %d; audit: %s", sum.Produced, sum.Raw, report.Verdict))
 	}
 	return nil
 }

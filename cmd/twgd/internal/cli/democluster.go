@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
@@ -101,7 +102,7 @@ func (c *demoCluster) start(m demoMember) error {
 		return err
 	}
 	c.running.Go(func() {
-		if err := n.run(context.Background()); err != nil {
+		if err := n.Run(context.Background()); err != nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.failed = errors.Join(c.failed, fmt.Errorf("%s: %w", m.id, err))
@@ -167,10 +168,10 @@ func (c *demoCluster) progress() (p demoProgress) {
 	return p
 }
 
-func (m demoMember) status(ctx context.Context) (st nodeStatus, err error) {
+func (m demoMember) status(ctx context.Context) (st node.Status, err error) {
 	client, err := admin.Dial(m.dataDir)
 	if err == nil {
-		st, _, err = get[nodeStatus](ctx, client, "status")
+		st, _, err = get[node.Status](ctx, client, "status")
 	}
 	return st, err
 }

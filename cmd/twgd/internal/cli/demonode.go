@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 )
 
 // demoNode is a node without peers.
 type demoNode struct {
-	node   *node
+	node   *node.Node
 	config string
 	ended  chan error
 }
@@ -28,21 +30,21 @@ func newDemoNode(d *demo) (*demoNode, error) {
 		return nil, err
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(context.Background()) }()
+	go func() { ended <- n.Run(context.Background()) }()
 	return &demoNode{n, file, ended}, nil
 }
 
 func (n *demoNode) file() string { return n.config }
-func (n *demoNode) page() string { return n.node.server.Address() }
+func (n *demoNode) page() string { return n.node.Address() }
 func (n *demoNode) drain() error { return nil }
 
 func (n *demoNode) commands(program string) string {
 	return fmt.Sprintf("  %[1]s status -c %[2]s\n  %[1]s raw cat -c %[2]s --limit 3\n  %[1]s sql -c %[2]s --table sales\n  %[1]s audit -c %[2]s --rows\n", program, shellWord(n.config))
 }
 
-func (n *demoNode) progress() demoProgress { return ordersProgress(new(n.node.status())) }
+func (n *demoNode) progress() demoProgress { return ordersProgress(new(n.node.Status())) }
 
 func (n *demoNode) stop() error {
-	n.node.end()
+	n.node.Stop()
 	return <-n.ended
 }

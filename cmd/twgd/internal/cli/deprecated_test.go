@@ -87,7 +87,7 @@ func TestWatchRepeatsUntilInterrupted(t *testing.T) {
 	l.start(file)
 	for _, name := range []string{"status", "members"} {
 		ctx, cancel := context.WithCancel(t.Context())
-		out, cmd := &secondWrite{cancel: cancel}, root()
+		out, cmd := &secondWrite{cancel: cancel}, standard.root()
 		cmd.SetArgs([]string{name, "-c", file, "--watch", "-o", "json"})
 		cmd.SetOut(out)
 		if err := cmd.ExecuteContext(ctx); err != nil || out.writes != 2 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -25,7 +26,7 @@ func (l *lab) derivedLake(table string) string {
 func (l *lab) auditsAs(file string, want tables.Counts) {
 	l.Helper()
 	for _, flag := range []string{"--rows", "--values"} {
-		r := decode[[]audit.Report](l, exitDone, "audit", "-c", file, flag)[0]
+		r := decode[[]audit.Report](l, exit.Done, "audit", "-c", file, flag)[0]
 		if len(r.Tables) == 0 || !reflect.DeepEqual(r.Tables[len(r.Tables)-1].Counts, want) || r.Values != nil && r.Values.Rows != want.Written {
 			l.Errorf("audit %s: got %+v and %+v, want %+v", flag, r.Tables, r.Values, want)
 		}
@@ -53,34 +54,34 @@ func TestEditedQueryAppliesFromAnOffsetUntilRebuilt(t *testing.T) {
 	}
 	l.produceNumbers(6, 100)
 	l.covered(4)
-	l.wants(exitDone, []string{"use --rows"}, "audit", "-c", file)
+	l.wants(exit.Done, []string{"use --rows"}, "audit", "-c", file)
 	l.auditsAs(file, tables.Counts{Written: 3, Filtered: 6, Rejected: 1, Rules: map[string]int64{"small": 1}})
 
 	l.edited(file, "n > 5", "n < 5 and e <> 10")
-	l.wants(exitRefused, []string{"applies other queries", "twgd reload"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Refused, []string{"applies other queries", "twgd reload"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.auditsAs(file, tables.Counts{Written: 3, Filtered: 6, Rejected: 1, Rules: map[string]int64{"small": 1}})
-	l.wants(exitDone, nil, "reload", "-c", file)
-	l.wants(exitDone, []string{"4 rows rebuilt (1 previously rejected)"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, nil, "reload", "-c", file)
+	l.wants(exit.Done, []string{"4 rows rebuilt (1 previously rejected)"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.produceNumbers(3, 7)
 	l.covered(6)
 	l.auditsAs(file, tables.Counts{Written: 6, Filtered: 12})
-	l.wants(exitDone, nil, "audit", "-c", file, "--strict")
+	l.wants(exit.Done, nil, "audit", "-c", file, "--strict")
 
 	l.edited(file, "select e from", "select e, n * 2 as twice from")
 	l.edited(file, "n < 5 and e <> 10", "n <> 100")
-	l.wants(exitDone, nil, "reload", "-c", file)
+	l.wants(exit.Done, nil, "reload", "-c", file)
 	l.produceNumbers(8)
 	l.covered(7)
 	l.auditsAs(file, tables.Counts{Written: 9, Filtered: 12})
-	if r := decode[pipeline.RebuildResult](l, exitDone, "sink", "rebuild", "-c", file, "orders/lake"); r.Sinks[0].Rows != 18 || r.Sinks[0].Filtered != 1 {
+	if r := decode[pipeline.RebuildResult](l, exit.Done, "sink", "rebuild", "-c", file, "orders/lake"); r.Sinks[0].Rows != 18 || r.Sinks[0].Filtered != 1 {
 		t.Errorf("got %+v, want 18 rows and one filtered record", r.Sinks)
 	}
 	l.auditsAs(file, tables.Counts{Written: 18, Filtered: 3})
 	stop()
 
-	l.hidden(l.parquet()[0], func() { l.wants(exitAudit, []string{"has lost [0, "}, "audit", "-c", file) })
+	l.hidden(l.parquet()[0], func() { l.wants(exit.Audit, []string{"has lost [0, "}, "audit", "-c", file) })
 	l.edited(file, "from: t,", "")
-	l.wants(exitRefused, []string{"has rows of a derived table"}, "run", "-c", file, "--once")
+	l.wants(exit.Refused, []string{"has rows of a derived table"}, "run", "-c", file, "--once")
 }
 
 func TestAuditNoticesRowsOfAnotherPlan(t *testing.T) {
@@ -88,13 +89,13 @@ func TestAuditNoticesRowsOfAnotherPlan(t *testing.T) {
 	l := newLab(t)
 	file := l.derivedLake(`sql: "select e + 1 as v from elements where e <> 10"`)
 	l.produceNumbers(1)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	old, err := os.ReadFile(l.parquet()[0])
 	l.must(err)
 	l.edited(file, "e + 1 as v from elements where e <> 10", "e + 2 as v from elements where e <> 20")
-	l.wants(exitDone, nil, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, nil, "sink", "rebuild", "-c", file, "orders/lake")
 	l.must(os.WriteFile(l.parquet()[0], old, 0o644))
-	l.wants(exitAudit, []string{"column v: raw has 3, the sink has 2", "the query of its range does not yield it", "the record has no row"}, "audit", "-c", file, "--values")
+	l.wants(exit.Audit, []string{"column v: raw has 3, the sink has 2", "the query of its range does not yield it", "the record has no row"}, "audit", "-c", file, "--values")
 
 	plans, err := filepath.Glob(l.dir + "/raw/orders/_plans/*.json")
 	l.must(err)
@@ -102,8 +103,8 @@ func TestAuditNoticesRowsOfAnotherPlan(t *testing.T) {
 	for _, plan := range plans {
 		l.must(os.Remove(plan))
 	}
-	l.wants(exitIncomplete, []string{"were not counted", "is missing"}, "audit", "-c", file, "--rows")
-	l.wants(exitDone, []string{"2 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Incomplete, []string{"were not counted", "is missing"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"2 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 1})
 }
 
@@ -115,7 +116,7 @@ func TestCorrectedQueryTakesOverBlockedRecords(t *testing.T) {
 	l.produce(`{"n": 1, "amount": 2}`)
 	stop := l.start(file)
 	l.until("the sink is blocked", func() bool { return l.status().Sinks[0].State == "blocked" })
-	l.wants(exitDone, []string{`did you mean "amount"?`}, "status", "-c", file)
+	l.wants(exit.Done, []string{`did you mean "amount"?`}, "status", "-c", file)
 	stop()
 	l.edited(file, "amuont", "amount")
 	l.start(file)
@@ -132,7 +133,7 @@ func TestForgetRemovesDerivedRows(t *testing.T) {
 	l.covered(1) // without a file, which is not a missing one
 	l.produceNumbers(6, 7)
 	l.covered(3)
-	l.wants(exitDone, []string{"2 records were removed from raw, and their rows from the sinks: lake 3"}, "forget", "-c", file, "--key", "k0", "--yes")
+	l.wants(exit.Done, []string{"2 records were removed from raw, and their rows from the sinks: lake 3"}, "forget", "-c", file, "--key", "k0", "--yes")
 	l.auditsAs(file, tables.Counts{Written: 3})
 }
 
@@ -145,7 +146,7 @@ func TestDuplicatesOfARecordThatFailsARuleAreNoFinding(t *testing.T) {
 	l.leads()
 	l.produceNumbers(1, 100, 1, 100)
 	l.covered(4)
-	l.wants(exitDone, []string{"dq 1, duplicate 2"}, "audit", "-c", file)
+	l.wants(exit.Done, []string{"dq 1, duplicate 2"}, "audit", "-c", file)
 	l.auditsAs(file, tables.Counts{Written: 3, Rejected: 1, Rules: map[string]int64{"small": 1}})
 }
 
@@ -157,12 +158,12 @@ func TestDerivedTableWithoutRaw(t *testing.T) {
     tables: [{name: t, sql: "select n from orders where n > 5"}]
     sinks: [{name: lake, from: t,`)
 	l.produceNumbers(1, 2)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.produceNumbers(3, 6)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.edited(file, "n > 5", "n < 5")
 	l.produceNumbers(4, 7, 8)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 5})
 }
 
@@ -177,7 +178,7 @@ func TestQueryIsUnblockedWhenItsFieldAppears(t *testing.T) {
 	l.until("the sink is blocked", func() bool { return l.status().Sinks[1].State == "blocked" })
 	l.produce(`{"n": 2, "coupon": "SPRING"}`)
 	l.until("the sink has both rows", func() bool { return l.status().Tables[1].Written == 2 })
-	l.wants(exitDone, []string{"0 differences"}, "audit", "-c", file, "--values")
+	l.wants(exit.Done, []string{"0 differences"}, "audit", "-c", file, "--values")
 }
 
 func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
@@ -186,11 +187,11 @@ func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
 	file := l.derivedLake(`sql: "select e from elements"`)
 	l.start(file)
 	l.edited(file, "select e from", "select e + 1 as v from")
-	if out := l.wants(exitDone, []string{"in effect"}, "reload", "-c", file); strings.Contains(out, "warning") {
+	if out := l.wants(exit.Done, []string{"in effect"}, "reload", "-c", file); strings.Contains(out, "warning") {
 		t.Errorf("got %q for a valid query", out)
 	}
 	l.edited(file, "e + 1", "ee + 1")
-	l.wants(exitDone, []string{"warning: ", `has no column "ee"`, "will block"}, "reload", "-c", file)
+	l.wants(exit.Done, []string{"warning: ", `has no column "ee"`, "will block"}, "reload", "-c", file)
 }
 
 func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
@@ -199,9 +200,9 @@ func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
 	file := l.derivedLake(`sql: "select n from orders where n > 5"`)
 	l.edited(file, "from: t, parquet: {", "from: t, parquet: {rows: typed, ")
 	l.produceNumbers(1, 6)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.edited(file, "{name: lake, from: t,", "{name: lake,")
-	l.wants(exitRefused, []string{"has rows of a derived table"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Refused, []string{"has rows of a derived table"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.edited(file, "{name: lake,", "{name: lake, from: t,")
 	l.auditsAs(file, tables.Counts{Written: 1, Filtered: 1})
 }
@@ -214,9 +215,9 @@ func TestRebuildIsRefusedWhileANodeHasOtherFunctions(t *testing.T) {
 	l.produceNumbers(1)
 	l.start(file)
 	l.covered(1)
-	l.wants(exitDone, []string{"3 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, []string{"3 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.edited(file, "returns: bigint", "returns: text")
-	l.wants(exitRefused, []string{"applies other queries"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Refused, []string{"applies other queries"}, "sink", "rebuild", "-c", file, "orders/lake")
 }
 
 func TestRetypeRebuildsADerivedTable(t *testing.T) {
@@ -225,8 +226,8 @@ func TestRetypeRebuildsADerivedTable(t *testing.T) {
 	file := l.derivedLake(`sql: "select v from orders"`)
 	l.edited(file, "list: json}", "list: json}, others: infer")
 	l.produce(`{"v": 1}`, `{"v": "x"}`)
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
-	l.wants(exitDone, []string{"2 rows rebuilt"}, "columns", "retype", "-c", file, "--column", "v", "--type", "text")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, []string{"2 rows rebuilt"}, "columns", "retype", "-c", file, "--column", "v", "--type", "text")
 	l.auditsAs(file, tables.Counts{Written: 2})
 }
 
@@ -239,12 +240,12 @@ func TestAuditComparesNestedDerivedValues(t *testing.T) {
 	file := l.decoding("one", `{format: avro, schema: "file://`+schema+`"}`, "")
 	l.edited(file, "    sinks: [{name: lake,", "    tables: [{name: t, sql: 'select m, l, l[1] as v from orders'}]\n    sinks: [{name: lake, from: t,")
 	l.produce("\x02\x02k\x0e\x00" + "\x04\xcd\xcc\xcc\x3d\x02a\xcd\xcc\xcc\x3d\x02b\x00") // {k: 7}, [{0.1, a}, {0.1, b}]
-	l.wants(exitDone, nil, "run", "-c", file, "--once")
+	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.auditsAs(file, tables.Counts{Written: 1})
 	old, err := os.ReadFile(l.parquet()[0])
 	l.must(err)
 	l.edited(file, "l[1]", "l[2]")
-	l.wants(exitDone, nil, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, nil, "sink", "rebuild", "-c", file, "orders/lake")
 	l.must(os.WriteFile(l.parquet()[0], old, 0o644))
-	l.wants(exitAudit, []string{`column v: at .s raw has "b", the sink has "a"`}, "audit", "-c", file, "--values")
+	l.wants(exit.Audit, []string{`column v: at .s raw has "b", the sink has "a"`}, "audit", "-c", file, "--values")
 }

@@ -36,7 +36,7 @@ func current(t *testing.T, file string, want []byte) {
 
 // TestReferenceIsCurrent compares docs/configuration.md with the kinds that this program has.
 func TestReferenceIsCurrent(t *testing.T) {
-	current(t, "../../../../docs/configuration.md", fileFormat.Reference())
+	current(t, "../../../../docs/configuration.md", standard.Format.Reference())
 }
 
 const metricsPreface = `# Metrics
@@ -56,7 +56,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	l := newLab(t)
 	l.start(l.clustered(l.deduped(l.config("one", "", ""), "    dedup: {mode: measure}\n")))
 	l.until("the stream is open", func() bool { return l.status().State == "running" })
-	families, err := l.node.registry.Gather()
+	families, err := l.node.Metrics().Gather()
 	l.must(err)
 	kinds := map[string]string{}
 	for _, f := range families {
@@ -64,7 +64,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	shape := regexp.MustCompile(`^Desc\{fqName: "(twg_\w+)", help: "(.*?)", (?:unit: ".*", )?constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
 	var lines []string
-	for d := range everyDesc(l.node.registry) {
+	for d := range everyDesc(l.node.Metrics()) {
 		m := shape.FindStringSubmatch(d.String())
 		if m == nil {
 			continue

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 const commandsPreface = "# Commands\n\n" +
@@ -19,13 +21,13 @@ const commandsPreface = "# Commands\n\n" +
 	"## Exit codes\n\n| Code | Meaning |\n|---|---|\n"
 
 var exitMeanings = [...]string{
-	exitDone:       "Success",
-	exitFailed:     "Runtime failure",
-	exitUsage:      "Invalid usage or configuration; nothing was changed",
-	exitAudit:      "Audit findings, no match for an erasure, or rows that were not erased or rebuilt",
-	exitDamaged:    "Corrupt data",
-	exitRefused:    "Refused as unsafe, or a reload needs a node restart",
-	exitIncomplete: "A check found no problem but could not be completed",
+	exit.Done:       "Success",
+	exit.Failed:     "Runtime failure",
+	exit.Usage:      "Invalid usage or configuration; nothing was changed",
+	exit.Audit:      "Audit findings, no match for an erasure, or rows that were not erased or rebuilt",
+	exit.Damaged:    "Corrupt data",
+	exit.Refused:    "Refused as unsafe, or a reload needs a node restart",
+	exit.Incomplete: "A check found no problem but could not be completed",
 }
 
 func TestCommandReferenceIsCurrent(t *testing.T) {
@@ -34,7 +36,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 	for code, meaning := range exitMeanings {
 		fmt.Fprintf(&page, "| %d | %s |\n", code, meaning)
 	}
-	for _, cmd := range root().Commands() {
+	for _, cmd := range standard.root().Commands() {
 		fmt.Fprintf(&page, "\n## %s\n", cmd.Name())
 		describeCommand(&page, cmd)
 	}
@@ -64,7 +66,7 @@ func TestManualCommandsExist(t *testing.T) {
 	invocation := regexp.MustCompile("(?m)(?:^    |`)(?:bin/)?twgd ([a-z][^`#|;\n]*)")
 	for name, page := range manualPages(t) {
 		for _, m := range invocation.FindAllStringSubmatch(page, -1) {
-			cmd, args, err := root().Find(strings.Fields(m[1]))
+			cmd, args, err := standard.root().Find(strings.Fields(m[1]))
 			if err != nil || cmd.HasSubCommands() && len(args) > 0 {
 				t.Errorf("%s: unknown command: twgd %s", name, m[1])
 				continue

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
@@ -38,12 +39,12 @@ func manualPages(t *testing.T) map[string]string {
 // validateExample loads a configuration with placeholders for its secrets.
 func validateExample(name, text string) error {
 	env := map[string]string{"PG_DSN": "postgres://localhost/shop", "REGISTRY_PASSWORD": "placeholder", "N": "1"}
-	format := fileFormat
+	format := standard.Format
 	format.ReadFile = func(string) ([]byte, error) { return []byte("placeholder-for-a-secret"), nil }
-	_, err := readConfig(format, []config.Text{{Name: name, Data: []byte(text)}}, func(key string) (string, bool) {
+	_, err := nodeconfig.Parse(format, []config.Text{{Name: name, Data: []byte(text)}}, func(key string) (string, bool) {
 		value, ok := env[key]
 		return value, ok
-	}, peer{})
+	}, nodeconfig.Peer{})
 	return err
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
@@ -37,7 +39,7 @@ func TestEmptySecretsDoNotTurnAuthenticationOff(t *testing.T) {
 		streamWith(`rest: {url: "http://h", user: key, password: "${E}", token: "${E}"}`, ""):          "",
 		streamWith(`kafka: {brokers: ["h:1"], topics: [t], group: g, sasl: {password: "${E:-}"}}`, ""): "",
 	} {
-		_, err := readConfig(fileFormat, []config.Text{{Name: "c.yaml", Data: []byte(text)}}, func(string) (string, bool) { return "", true }, peer{})
+		_, err := nodeconfig.Parse(standard.Format, []config.Text{{Name: "c.yaml", Data: []byte(text)}}, func(string) (string, bool) { return "", true }, nodeconfig.Peer{})
 		if refused == "" && err != nil || refused != "" && !strings.Contains(fmt.Sprint(err), refused+": ") {
 			t.Errorf("%s\n%v", text, err)
 		}
@@ -53,7 +55,7 @@ streams: [{name: s, source: {http: {listen: "127.0.0.1:0", token: "${file:%s}"}}
 `, filepath.Join(l.dir, "data"), token, l.dir), 0o600))
 	l.start(file)
 	l.must(os.WriteFile(token, nil, 0o600))
-	l.wants(exitUsage, []string{"http.token: the reference gives an empty secret"}, "reload", "-c", file)
+	l.wants(exit.Usage, []string{"http.token: the reference gives an empty secret"}, "reload", "-c", file)
 }
 
 func TestValidateNotesOpenListeners(t *testing.T) {
@@ -65,6 +67,6 @@ func TestValidateNotesOpenListeners(t *testing.T) {
 		`flight: {listen: "0.0.0.0:8815", token: t}`: "stream s: source.flight.token is sent unencrypted",
 	} {
 		l.must(os.WriteFile(file, []byte(strings.Replace(streamWith(source, ""), "///raw", "//"+l.dir+"/raw", 1)), 0o600))
-		l.wants(exitDone, []string{note}, "validate", "-c", file)
+		l.wants(exit.Done, []string{note}, "validate", "-c", file)
 	}
 }

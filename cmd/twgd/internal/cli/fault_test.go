@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 )
 
 // faulty is a log handler that panics when one stream logs its first reject: a fault while a sink
@@ -44,16 +46,16 @@ func TestFaultD1OneStreamEndsAlone(t *testing.T) {
 			"     sinks: [{name: lake, max_record: 100B, parquet: {to: \"file://%[3]s/%[1]s\", roll: {age: 1s}}}]}\n", name, l.broker.ListenAddrs()[0], l.dir)
 	}
 	l.must(os.WriteFile(file, []byte(text), 0o644))
-	cfg, err := loadConfig(file)
+	cfg, err := standard.loadConfig(file)
 	l.must(err)
-	l.node, err = newNode(cfg, slog.New(faulty{slog.NewTextHandler(&l.lines, nil), "bad", false}), joining{})
+	l.node, err = node.New(cfg, node.Options{Log: slog.New(faulty{slog.NewTextHandler(&l.lines, nil), "bad", false})})
 	l.must(err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- l.node.run(ctx) }()
+	go func() { ended <- l.node.Run(ctx) }()
 	l.produce("1", strings.Repeat("x", 200))
 	l.until("the stream says that it has ended", func() bool {
-		st := l.node.status().Streams[0]
+		st := l.node.Status().Streams[0]
 		return st.State == "stopped" && strings.Contains(st.Reason, "internal error: no way")
 	})
 	l.until("all of it has", func() bool {
@@ -68,7 +70,7 @@ func TestFaultD1OneStreamEndsAlone(t *testing.T) {
 	}
 	l.produce("2", "3")
 	l.until("the other stream has all", func() bool {
-		return l.node.status().Streams[1].Sinks[0].Covered == 4
+		return l.node.Status().Streams[1].Sinks[0].Covered == 4
 	})
 	cancel()
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "internal error") {
@@ -85,13 +87,13 @@ func TestFaultD1NothingLeftToDo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", ", max_record: 100B")
-	cfg, err := loadConfig(file)
+	cfg, err := standard.loadConfig(file)
 	l.must(err)
 	cfg.Node.ShutdownGrace = cfg.Node.ShutdownGrace / 5
-	l.node, err = newNode(cfg, slog.New(faulty{slog.NewTextHandler(&l.lines, nil), "orders", false}), joining{})
+	l.node, err = node.New(cfg, node.Options{Log: slog.New(faulty{slog.NewTextHandler(&l.lines, nil), "orders", false})})
 	l.must(err)
 	ended := make(chan error, 1)
-	go func() { ended <- l.node.run(t.Context()) }()
+	go func() { ended <- l.node.Run(t.Context()) }()
 	l.produce("1", strings.Repeat("x", 200))
 	select {
 	case err := <-ended:
@@ -124,17 +126,4 @@ func TestASinkWithoutADirectory(t *testing.T) {
 		l.must(os.Remove(filepath.Join(l.dir, name)))
 	}
 	l.within(time.Minute, "the sink has all", func() bool { return l.status().Sinks[0].Covered == 2 })
-}
-
-func TestAnEmptyInstanceFile(t *testing.T) {
-	cfg := &Config{}
-	cfg.Node.ID, cfg.Node.DataDir = "one", t.TempDir()
-	if err := os.WriteFile(filepath.Join(cfg.Node.DataDir, "instance"), make([]byte, 9), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	first, err := instance(cfg)
-	again, errAgain := instance(cfg)
-	if err != nil || errAgain != nil || len(first) != len("one~01234567") || again != first {
-		t.Errorf("the instance is %q, %v, then %q, %v", first, err, again, errAgain)
-	}
 }

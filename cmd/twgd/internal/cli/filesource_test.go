@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // csvStream writes a CSV file and a configuration that loads it, and returns both paths.
@@ -29,31 +31,31 @@ func TestForgetReportsMalformedLines(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	_, file := l.csvStream("id,mail\n1,a@example.com\n2,b@example.com\n3,c@example.com\n2,b@example.com,extra\n4,d@example.com\n")
-	l.wants(exitDone, []string{"loaded 5 new records", "rejected 1 record"}, "run", "--once", "-c", file)
-	l.wants(exitAudit, []string{"1 record would be removed", "could not be decoded or searched"}, "forget", "--key", "2", "-c", file)
-	l.wants(exitDone, []string{"0 records would be removed"}, "forget", "--to", "2001-01-01T00:00:00Z", "-c", file)
+	l.wants(exit.Done, []string{"loaded 5 new records", "rejected 1 record"}, "run", "--once", "-c", file)
+	l.wants(exit.Audit, []string{"1 record would be removed", "could not be decoded or searched"}, "forget", "--key", "2", "-c", file)
+	l.wants(exit.Done, []string{"0 records would be removed"}, "forget", "--to", "2001-01-01T00:00:00Z", "-c", file)
 }
 
 func TestAuditNeedsReadableFiles(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	csv, file := l.csvStream("id,mail\n1,a@example.com\n")
-	l.wants(exitDone, []string{"loaded 1 new record"}, "run", "--once", "-c", file)
-	l.wants(exitDone, []string{"raw and sinks only"}, "audit", "--values", "-c", file)
+	l.wants(exit.Done, []string{"loaded 1 new record"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"raw and sinks only"}, "audit", "--values", "-c", file)
 	l.must(os.RemoveAll(filepath.Dir(csv)))
-	l.wants(exitIncomplete, []string{"INCOMPLETE"}, "audit", "-c", file)
-	l.wants(exitDone, []string{"(source skipped)"}, "audit", "--skip-source", "-c", file)
+	l.wants(exit.Incomplete, []string{"INCOMPLETE"}, "audit", "-c", file)
+	l.wants(exit.Done, []string{"(source skipped)"}, "audit", "--skip-source", "-c", file)
 }
 
 func TestValidateComparesColumnsIfTheSourceListsNoTopics(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	_, file := l.csvStream("id,mail\n1,a@example.com\n")
-	l.wants(exitDone, []string{"sink lake: ok"}, "validate", "--connect", "-c", file)
+	l.wants(exit.Done, []string{"sink lake: ok"}, "validate", "--connect", "-c", file)
 	l.edited(file, "    sinks:", "    decode: {value: {columns: {id: bigint}}}\n    sinks:")
-	l.wants(exitDone, []string{"→ id"}, "validate", "--connect", "-c", file)
-	l.wants(exitDone, nil, "run", "--once", "-c", file)
-	l.wants(exitDone, []string{"→ id", "→ mail"}, "validate", "--connect", "-c", file)
+	l.wants(exit.Done, []string{"→ id"}, "validate", "--connect", "-c", file)
+	l.wants(exit.Done, nil, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"→ id", "→ mail"}, "validate", "--connect", "-c", file)
 }
 
 func TestMistypedTokenIsNotPrinted(t *testing.T) {
@@ -62,7 +64,7 @@ func TestMistypedTokenIsNotPrinted(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := loadConfig(file)
+	_, err := standard.loadConfig(file)
 	if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "a colon and a space") {
 		t.Errorf("got %v", err)
 	}

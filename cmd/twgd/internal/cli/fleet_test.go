@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/lease"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -45,22 +48,17 @@ streams:
 }
 
 // join starts a node of a fleet.
-func (l *lab) join(e *lease.Client, name, mode string) (n *node, stop func()) {
+func (l *lab) join(e *lease.Client, name, mode string) (n *node.Node, stop func()) {
 	l.Helper()
-	cfg, err := loadConfig(l.fleetConfig(name))
+	cfg, err := standard.loadConfig(l.fleetConfig(name))
 	l.must(err)
 	cfg.Node.Mode = mode
-	n, err = newNode(cfg, slog.New(slog.NewTextHandler(l.Output(), nil)), joining{})
+	share := func(o *pipeline.Options) { o.Leases, o.Shared = e, true }
+	n, err = node.New(cfg, node.Options{Log: slog.New(slog.NewTextHandler(l.Output(), nil)), AdjustStreams: share})
 	l.must(err)
-	o, err := n.streamOptions()
-	l.must(err)
-	o.Leases, o.Shared = e, true
-	n.streams.opt = o
-	n.streams.list = nil
-	n.streams.add(cfg.Streams)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(ctx) }()
+	go func() { ended <- n.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -73,9 +71,9 @@ func (l *lab) join(e *lease.Client, name, mode string) (n *node, stop func()) {
 }
 
 // backlog returns twg_recovery_backlog_windows of a node; absent if it has no such series.
-func (l *lab) backlog(n *node) (windows float64, shown bool) {
+func (l *lab) backlog(n *node.Node) (windows float64, shown bool) {
 	l.Helper()
-	families, err := n.registry.Gather()
+	families, err := n.Metrics().Gather()
 	l.must(err)
 	for _, f := range families {
 		if f.GetName() == "twg_recovery_backlog_windows" {
@@ -96,19 +94,19 @@ func TestFleetScalesFromZero(t *testing.T) {
 	e := l.shareLeases()
 	lake := filepath.Join(l.dir, "lake")
 	l.must(os.WriteFile(lake, nil, 0o644)) // the sink fails
-	ingest, _ := l.join(e, "ingest", modeIngest)
+	ingest, _ := l.join(e, "ingest", nodeconfig.ModeIngest)
 	l.until("the stream is open", func() bool { return l.status().State == "running" })
 	l.produce("a", "b", "c")
 	l.until("the gap shows", func() bool { n, shown := l.backlog(ingest); return shown && n > 0 })
 	l.must(os.Remove(lake))
-	worker, stop := l.join(e, "worker", modeRecovery)
+	worker, stop := l.join(e, "worker", nodeconfig.ModeRecovery)
 	l.within(time.Minute, "the gap is filled", func() bool { // not before the deadline of the other writer: 13 s after the record was stored
 		k := l.status().Sinks[0]
 		return k.Covered == 3 && k.Behind == 0
 	})
-	st := worker.status()
-	if !slices.Equal(st.Node.Roles, []string{"recovery"}) || st.Streams[0].State != "running" || len(worker.ready()) > 0 || worker.live() != nil {
-		t.Errorf("%+v, not ready: %v", st, worker.ready())
+	st := worker.Status()
+	if !slices.Equal(st.Node.Roles, []string{"recovery"}) || st.Streams[0].State != "running" || len(worker.Ready()) > 0 || worker.Live() != nil {
+		t.Errorf("%+v, not ready: %v", st, worker.Ready())
 	}
 	if p := st.Streams[0].Partitions; len(p) != 1 || p[0].Position >= 0 || p[0].Lag >= 0 || p[0].RawNext != 3 {
 		t.Errorf("%+v", p)
@@ -121,7 +119,7 @@ func TestFleetScalesFromZero(t *testing.T) {
 	if _, body := l.get("/metrics"); code != 200 || strings.Contains(body, "twg_source_buffered_bytes{") || !strings.Contains(body, `twg_recovery_windows_total{reason="done"`) {
 		t.Errorf("%d, %s", code, body)
 	}
-	if _, err := worker.streams.all()[0].Replay(t.Context(), pipeline.ReplayRequest{Sink: "lake", To: 3}, func(pipeline.ReplayProgress) {}); err != nil {
+	if _, err := worker.Streams()[0].Replay(t.Context(), pipeline.ReplayRequest{Sink: "lake", To: 3}, func(pipeline.ReplayProgress) {}); err != nil {
 		t.Errorf("a replay by a node that reads nothing: %v", err)
 	}
 	stop()
@@ -133,14 +131,14 @@ func TestFleetScalesFromZero(t *testing.T) {
 // Mode recovery is refused if raw is not shared.
 func TestRecoveryNeedsASharedRaw(t *testing.T) {
 	l := newLab(t)
-	cfg, err := loadConfig(l.config("one", "", ""))
+	cfg, err := standard.loadConfig(l.config("one", "", ""))
 	l.must(err)
-	cfg.Node.Mode = modeRecovery
-	n, err := newNode(cfg, slog.New(slog.NewTextHandler(l.Output(), nil)), joining{})
+	cfg.Node.Mode = nodeconfig.ModeRecovery
+	n, err := node.New(cfg, node.Options{Log: slog.New(slog.NewTextHandler(l.Output(), nil))})
 	l.must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if err := n.run(ctx); report(io.Discard, err) != exitRefused || !strings.Contains(err.Error(), "needs a shared raw store") {
+	if err := n.Run(ctx); report(io.Discard, err) != exit.Refused || !strings.Contains(err.Error(), "needs a shared raw store") {
 		t.Errorf("it ended with %v", err)
 	}
 }
@@ -149,8 +147,11 @@ func TestRecoveryNeedsASharedRaw(t *testing.T) {
 func TestShareOfTheBudget(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.start(l.config("one", "", ""))
-	l.node.streams.setShare(0.5)
+	file := l.config("one", "", "")
+	cfg, err := standard.loadConfig(file)
+	l.must(err)
+	l.start(file)
+	l.node.SetShare(0.5)
 	l.covered(0)
 	f := func(want int64) {
 		t.Helper()
@@ -158,7 +159,7 @@ func TestShareOfTheBudget(t *testing.T) {
 			return l.status().Budget == want
 		})
 	}
-	f(int64(l.node.cfg.Streams[0].Budget) / 2)
-	l.node.streams.setShare(1)
-	f(int64(l.node.cfg.Streams[0].Budget))
+	f(int64(cfg.Streams[0].Budget) / 2)
+	l.node.SetShare(1)
+	f(int64(cfg.Streams[0].Budget))
 }

@@ -5,6 +5,10 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/pipeline"
 )
 
 func TestSizesFollowTheMemoryLimit(t *testing.T) {
@@ -12,10 +16,10 @@ func TestSizesFollowTheMemoryLimit(t *testing.T) {
 	file := l.config("one", "", ", queue: 4GiB")
 	l.edited(file, "id: one", "id: one, memory_limit: 1GiB, flow: {warm_up: 0s}")
 	const sum = "budgets 64 MiB + sink queues 4096 MiB + quarantine 64 MiB + dedup 0 MiB = 4224 MiB"
-	l.wants(exitDone, []string{sum, "limit of 1024 MiB"}, "validate", "-c", file)
+	l.wants(exit.Done, []string{sum, "limit of 1024 MiB"}, "validate", "-c", file)
 	l.start(file)
 	l.until("the budget is scaled", func() bool { return l.status().Budget>>20 == 6 })
-	l.wants(exitDone, []string{"of 1024 MiB; budgets and queues are scaled to 10.", "configured sizes do not fit", "bottleneck: source; flow control: normal"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"of 1024 MiB; budgets and queues are scaled to 10.", "configured sizes do not fit", "bottleneck: source; flow control: normal"}, "status", "-c", file)
 	_, metrics := l.get("/metrics")
 	for _, want := range []string{"twg_memory_limit_bytes 1.073741824e+09", `twg_bottleneck{sink="",stage="source",stream="orders"} 1`, `twg_ingest_pressure{stream="orders"} 0`} {
 		if !strings.Contains(metrics, want+"\n") {
@@ -23,7 +27,7 @@ func TestSizesFollowTheMemoryLimit(t *testing.T) {
 		}
 	}
 	l.edited(file, "queue: 4GiB", "queue: 4MiB")
-	l.wants(exitDone, nil, "reload", "-c", file)
+	l.wants(exit.Done, nil, "reload", "-c", file)
 	l.until("the budget is restored", func() bool { return l.status().Budget == 64<<20 })
 }
 
@@ -38,7 +42,7 @@ func TestInvalidFlowSettings(t *testing.T) {
 	} {
 		file := l.config("one", "", "")
 		l.edited(file, "id: one", "id: one, "+setting)
-		if _, err := loadConfig(file); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := standard.loadConfig(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", setting, err, want)
 		}
 	}
@@ -46,13 +50,14 @@ func TestInvalidFlowSettings(t *testing.T) {
 
 func TestStuckStreamFailsTheNode(t *testing.T) {
 	l := newLab(t)
-	cfg, err := loadConfig(l.config("one", "", ""))
+	cfg, err := standard.loadConfig(l.config("one", "", ""))
 	l.must(err)
-	n, err := newNode(cfg, l.log, joining{})
+	var exitStuck func(error)
+	n, err := node.New(cfg, node.Options{Log: l.log, AdjustStreams: func(o *pipeline.Options) { exitStuck = o.Flow.Exit }})
 	l.must(err)
 	stuck := errors.New("stuck")
-	n.streams.opt.Flow.Exit(stuck)
-	if err := n.run(t.Context()); !errors.Is(err, stuck) || report(io.Discard, err) != exitFailed {
+	exitStuck(stuck)
+	if err := n.Run(t.Context()); !errors.Is(err, stuck) || report(io.Discard, err) != exit.Failed {
 		t.Errorf("the node ended with %v", err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/keylist"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -34,9 +35,9 @@ type forgetFlags struct {
 	yes, noWaiting bool
 }
 
-func forgetCommand() *cobra.Command {
+func (prog *Program) forgetCommand() *cobra.Command {
 	var f forgetFlags
-	cmd := reading(&cobra.Command{
+	cmd := prog.reading(&cobra.Command{
 		Use: "forget -c FILE [--key K | --keys FILE | --where FIELD=VALUE | --file NAME] [--yes]", Short: "Erase a person's records from raw, the sinks and the quarantine",
 		Long: "Erases the matching records from raw, the sinks and the quarantine. Without --yes it is a dry run.\n" +
 			"The running nodes do the work, so the command is safe to interrupt. Without a selection it lists all requests.\n\n" +
@@ -62,7 +63,7 @@ func forgetCommand() *cobra.Command {
 func (f *forgetFlags) run(cmd *cobra.Command, r *pipeline.RawReader, partitions []record.Partition) error {
 	keys, err := f.read(cmd)
 	if err != nil {
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	s, asked, err := f.selection(cmd, keys)
 	if asked && r.Config.Sole() {
@@ -70,11 +71,11 @@ func (f *forgetFlags) run(cmd *cobra.Command, r *pipeline.RawReader, partitions 
 	}
 	switch {
 	case err != nil:
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	case f.file != "" && r.Config.Dedup.Mode == "drop":
-		return fail(exitUsage, errors.New("--file cannot be combined with dedup.mode: drop, because the file's rows may be the only copies of records that were dropped as duplicates; select them by key or --where"))
+		return exit.With(exit.Usage, errors.New("--file cannot be combined with dedup.mode: drop, because the file's rows may be the only copies of records that were dropped as duplicates; select them by key or --where"))
 	case cmd.Flags().Changed("request") && asked:
-		return fail(exitUsage, errors.New("--request cannot be combined with a selection"))
+		return exit.With(exit.Usage, errors.New("--request cannot be combined with a selection"))
 	case cmd.Flags().Changed("request"):
 		return followForgotten(cmd, r, f.request, nil)
 	case !asked:
@@ -246,7 +247,7 @@ func followForgotten(cmd *cobra.Command, r *pipeline.RawReader, id string, keys 
 		}
 		request, err := forget.Get(cmd.Context(), r.Bucket, r.Config.Name, id)
 		if errors.Is(err, objstore.ErrNotFound) {
-			return fail(exitUsage, fmt.Errorf("request %q not found; `%s` without a selection lists all requests", id, cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("request %q not found; `%s` without a selection lists all requests", id, cmd.CommandPath()))
 		}
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -59,28 +60,28 @@ func forgets(t *testing.T, raw string) {
 	if found := l.holding(personal); len(found) < 3 {
 		t.Fatalf("only %q have the data, so the test proves nothing", found)
 	}
-	l.wants(exitDone, []string{"orders/0: 2 records", "nothing was changed. Add --yes"}, "forget", "-c", file, "--key", "k0")
-	l.wants(exitUsage, []string{"--yes requires a selection"}, "forget", "-c", file, "--yes")
-	l.wants(exitUsage, []string{`--from "yesterday"`, "2026-01-31"}, "forget", "-c", file, "--from", "yesterday")
-	l.wants(exitUsage, []string{"--from must be before --to"}, "forget", "-c", file, "--from", "2026-02-01", "--to", "2026-01-01")
+	l.wants(exit.Done, []string{"orders/0: 2 records", "nothing was changed. Add --yes"}, "forget", "-c", file, "--key", "k0")
+	l.wants(exit.Usage, []string{"--yes requires a selection"}, "forget", "-c", file, "--yes")
+	l.wants(exit.Usage, []string{`--from "yesterday"`, "2026-01-31"}, "forget", "-c", file, "--from", "yesterday")
+	l.wants(exit.Usage, []string{"--from must be before --to"}, "forget", "-c", file, "--from", "2026-02-01", "--to", "2026-01-01")
 	keys := filepath.Join(l.dir, "keys")
 	l.must(os.WriteFile(keys, append(bytes.Repeat([]byte("x"), 100_000), "\r\nk0\r\n"...), 0o600))
-	l.wants(exitAudit, []string{"orders/0: 2 records", "no match for 1 of 2 keys"}, "forget", "-c", file, "--keys", keys)
+	l.wants(exit.Audit, []string{"orders/0: 2 records", "no match for 1 of 2 keys"}, "forget", "-c", file, "--keys", keys)
 	l.must(os.WriteFile(keys, []byte("\ufeffk0\nk1 \n"), 0o600))
-	l.wants(exitAudit, []string{"orders/0: 2 records", `no match for 1 of 2 keys: ["k1 "]`}, "forget", "-c", file, "--keys", keys, "--keys-verbatim")
-	l.wants(exitDone, []string{"orders/0: 4 records"}, "forget", "-c", file, "--keys", keys)
-	l.wants(exitDone, []string{"orders/0: 5 records", "records of all keys"}, "forget", "-c", file, "--from", "2000-01-01")
-	l.wants(exitDone, []string{"2 records were removed from raw, and their rows from the sinks: lake 2"}, "forget", "-c", file, "--key", "k0", "--reason", "request 1", "--yes")
+	l.wants(exit.Audit, []string{"orders/0: 2 records", `no match for 1 of 2 keys: ["k1 "]`}, "forget", "-c", file, "--keys", keys, "--keys-verbatim")
+	l.wants(exit.Done, []string{"orders/0: 4 records"}, "forget", "-c", file, "--keys", keys)
+	l.wants(exit.Done, []string{"orders/0: 5 records", "records of all keys"}, "forget", "-c", file, "--from", "2000-01-01")
+	l.wants(exit.Done, []string{"2 records were removed from raw, and their rows from the sinks: lake 2"}, "forget", "-c", file, "--key", "k0", "--reason", "request 1", "--yes")
 	l.within(20*time.Second, "no file has the data", func() bool { return len(l.holding(personal)) == 0 })
-	l.wants(exitDone, []string{"request 1", "lake 2", "removed everywhere on "}, "forget", "-c", file)
+	l.wants(exit.Done, []string{"request 1", "lake 2", "removed everywhere on "}, "forget", "-c", file)
 	if found := l.holding("azA="); len(found) > 0 { // k0 in base64
 		t.Errorf("%q still have the key", found)
 	}
 	l.produce("new") // with the same key
 	l.covered(6)
 	stop()
-	l.wants(exitDone, []string{"4 of 4", "forget request of 20", "(request 1): 2 records removed from raw\n"}, "audit", "-c", file, "--rows")
-	l.wants(exitDone, []string{"1 partition is intact"}, "raw", "verify", "-c", file)
+	l.wants(exit.Done, []string{"4 of 4", "forget request of 20", "(request 1): 2 records removed from raw\n"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"1 partition is intact"}, "raw", "verify", "-c", file)
 	if found := l.holding("stays too"); len(found) == 0 {
 		t.Error("other records are gone too")
 	}
@@ -96,22 +97,22 @@ func TestForgetRowsOlderThanRaw(t *testing.T) {
 	}
 	const unsearched = "sink lake cannot be searched in orders/0 at offsets [0, 2)"
 	node(false)
-	l.wants(exitAudit, []string{"older than raw (lake 1;", unsearched}, "forget", "-c", file, "--key", personal)
+	l.wants(exit.Audit, []string{"older than raw (lake 1;", unsearched}, "forget", "-c", file, "--key", personal)
 	if found := l.holding(personal); len(found) != 1 {
 		t.Fatalf("%q have the key, want one file", found)
 	}
 	node(true)
-	out := l.wants(exitDone, []string{"lake 1", "rows may be left", unsearched}, "forget", "-c", file)
+	out := l.wants(exit.Done, []string{"lake 1", "rows may be left", unsearched}, "forget", "-c", file)
 	if found := l.holding(personal); len(found) > 0 || strings.Contains(out, "everywhere") {
 		t.Errorf("%q have the key, and the command says: %s", found, out)
 	}
-	id := decode[[]forgotten](l, exitDone, "forget", "-c", file)[0].ID
-	if ended := decode[forgotten](l, exitAudit, "forget", "-c", file, "--request", id); ended.NoMatch || ended.Keys != 1 {
+	id := decode[[]forgotten](l, exit.Done, "forget", "-c", file)[0].ID
+	if ended := decode[forgotten](l, exit.Audit, "forget", "-c", file, "--request", id); ended.NoMatch || ended.Keys != 1 {
 		t.Errorf("the key matched a row that is older than raw, but the result is %+v", ended)
 	}
-	l.wants(exitDone, []string{"rows may be left in sinks"}, "audit", "-c", file, "--skip-source")
+	l.wants(exit.Done, []string{"rows may be left in sinks"}, "audit", "-c", file, "--skip-source")
 	l.must(os.WriteFile(l.dir+l.holding("stays")[0], []byte("damaged"), 0o644))
-	l.wants(exitFailed, []string{"sink lake: rows that are older than raw were not counted"}, "forget", "-c", file, "--key", "k")
+	l.wants(exit.Failed, []string{"sink lake: rows that are older than raw were not counted"}, "forget", "-c", file, "--key", "k")
 }
 
 // olderThanRaw writes the offsets below 4 into the lake, and begins raw at 4. If forgets is set,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/keylist"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -68,12 +69,12 @@ func (c *forgetCount) write(to io.Writer) error {
 func forgetOutcome(t *forget.Totals) error {
 	switch {
 	case t.Incomplete():
-		return fail(exitAudit, errors.New("incomplete: rows may be left in the places listed"))
+		return exit.With(exit.Audit, errors.New("incomplete: rows may be left in the places listed"))
 	case len(t.Unmatched) > 0:
-		return fail(exitAudit, fmt.Errorf("no match for %d of %s; check the spelling and --key-format (a dry run suggests one), "+
+		return exit.With(exit.Audit, fmt.Errorf("no match for %d of %s; check the spelling and --key-format (a dry run suggests one), "+
 			"or use --where if the person is in the value, as with a source whose `key` option is unset", len(t.Unmatched), plural.Count(t.Keys, "key")))
 	case t.NoMatch:
-		return fail(exitAudit, errors.New("no match for --where or --file; compare the field and value, or the header __twg_origin, with `twgd raw cat --decode`"))
+		return exit.With(exit.Audit, errors.New("no match for --where or --file; compare the field and value, or the header __twg_origin, with `twgd raw cat --decode`"))
 	}
 	return nil
 }

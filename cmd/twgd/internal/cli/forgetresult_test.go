@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -57,35 +58,35 @@ func TestForgetResults(t *testing.T) {
 	l.must(os.Rename(l.dir+l.holding("Freiburg")[0], l.dir+"/lake/orders/dt=2026-12-25/part-0.parquet"))
 
 	command := func(flags string) []string { return append([]string{"forget", "-c", file}, strings.Fields(flags)...) }
-	l.wants(exitAudit, []string{"no match", "1 other record has one of the keys in --key-format avro"}, command("--key customer-17")...)
+	l.wants(exit.Audit, []string{"no match", "1 other record has one of the keys in --key-format avro"}, command("--key customer-17")...)
 	for _, flags := range []string{"--where visit.city= --yes", "--key x --key-format int64 --yes", "--keys= --from 2000-01-01 --yes", "--request unknown"} {
-		l.wants(exitUsage, nil, command(flags)...)
+		l.wants(exit.Usage, nil, command(flags)...)
 	}
 	cases := []struct {
 		flags string
 		code  int
 		texts []string
 	}{
-		{"--dropped-sink old --key customer-17 --key-format avro", exitDone, []string{"1 record "}},
-		{"--dropped-sink old --key moved", exitAudit, []string{"rows may be left", "dt=2026-12-25/part-0.parquet", "sink lake has no file for 1 offset in"}},
-		{"--dropped-sink old --where visit.city=Mannheim", exitAudit, []string{"1 record in orders/0 at offsets [6, 7) could not be decoded"}},
-		{"--dropped-sink old --key order-2 --where visit.city=Ulm", exitAudit, []string{"no match"}},
-		{"--key former", exitAudit, []string{"rows may be left", "former sink old"}},
+		{"--dropped-sink old --key customer-17 --key-format avro", exit.Done, []string{"1 record "}},
+		{"--dropped-sink old --key moved", exit.Audit, []string{"rows may be left", "dt=2026-12-25/part-0.parquet", "sink lake has no file for 1 offset in"}},
+		{"--dropped-sink old --where visit.city=Mannheim", exit.Audit, []string{"1 record in orders/0 at offsets [6, 7) could not be decoded"}},
+		{"--dropped-sink old --key order-2 --where visit.city=Ulm", exit.Audit, []string{"no match"}},
+		{"--key former", exit.Audit, []string{"rows may be left", "former sink old"}},
 	}
 	var ids []string
 	for _, c := range cases {
 		l.wants(c.code, c.texts, command(c.flags)...)
-		ids = append(ids, decode[forgotten](l, exitDone, command(c.flags+" --yes --no-wait")...).ID)
+		ids = append(ids, decode[forgotten](l, exit.Done, command(c.flags+" --yes --no-wait")...).ID)
 	}
-	l.wants(exitAudit, []string{"lake 1", `no match for 1 of 2 keys: ["10"]`, "twgd: no match"},
+	l.wants(exit.Audit, []string{"lake 1", `no match for 1 of 2 keys: ["10"]`, "twgd: no match"},
 		command("--dropped-sink old --key 269 --key 10 --key-format int64 --yes")...)
 	for i, c := range cases {
 		l.wants(c.code, c.texts, command("--request "+ids[i])...)
 	}
-	if out := l.wants(exitDone, []string{"positions [2]"}, command("")...); strings.Count(out, "removed everywhere") != 1 {
+	if out := l.wants(exit.Done, []string{"positions [2]"}, command("")...); strings.Count(out, "removed everywhere") != 1 {
 		t.Errorf("exactly one request is complete:\n%s", out)
 	}
-	inRaw := l.wants(exitDone, nil, "raw", "cat", "-c", file)
+	inRaw := l.wants(exit.Done, nil, "raw", "cat", "-c", file)
 	for _, city := range []string{"Augsburg", "Dortmund", "Mannheim", "Duisburg", "Chemnitz"} {
 		inLake := slices.ContainsFunc(l.holding(city), func(path string) bool { return strings.HasPrefix(path, "/lake/") })
 		if want := city == "Chemnitz"; inLake != want || strings.Contains(inRaw, city) != want {
@@ -137,15 +138,15 @@ func TestArchivedAndVersionedRaw(t *testing.T) {
 	defer server.Close()
 	l.edited(file, `shared: true, to: "file://`+l.dir+"/raw", `to: "s3://bucket?use_path_style=true&endpoint=`+server.URL)
 
-	if out := l.wants(exitIncomplete, []string{first, last, "2 archived segments"}, "raw", "verify", "-c", file); strings.Count(out, "\n") != 2 {
+	if out := l.wants(exit.Incomplete, []string{first, last, "2 archived segments"}, "raw", "verify", "-c", file); strings.Count(out, "\n") != 2 {
 		t.Errorf("want exactly two findings:\n%s", out)
 	}
-	l.wants(exitAudit, []string{"orders/0: 1 record\n", first, last, "raw: the bucket is versioned"}, "forget", "-c", file, "--key", "k")
-	got := decode[forget.Totals](l, exitAudit, "forget", "-c", file, "--key", "k")
+	l.wants(exit.Audit, []string{"orders/0: 1 record\n", first, last, "raw: the bucket is versioned"}, "forget", "-c", file, "--key", "k")
+	got := decode[forget.Totals](l, exit.Audit, "forget", "-c", file, "--key", "k")
 	if fmt.Sprint(got.Unsearched, got.Versioned) != "[{orders/0 [0, 1) archived} {orders/0 [2, 3) archived}] [raw]" {
 		t.Errorf("%+v", got)
 	}
-	l.wants(exitFailed, []string{"warning: the bucket is versioned", "ExpiredObjectDeleteMarker"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Failed, []string{"warning: the bucket is versioned", "ExpiredObjectDeleteMarker"}, "validate", "-c", file, "--connect")
 }
 
 // foldedRaw writes n segments, each with one record that has the key k.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestSinksBelowASidecar(t *testing.T) {
@@ -41,7 +43,7 @@ func TestValidateChecksFunctions(t *testing.T) {
 		return l.deriving("{format: json, columns: {id: bigint}}", "    functions: [{name: f, "+where+", takes: [bigint], returns: text}]\n"+
 			"    tables: [{name: a, sql: select f(id) as name from orders}, {name: b, sql: select name from a}]\n", "b")
 	}
-	l.wants(exitDone, []string{"table b: ok: name text"}, "validate", "-c", config(`flight: {to: "grpc://127.0.0.1:0"}`))
+	l.wants(exit.Done, []string{"table b: ok: name text"}, "validate", "-c", config(`flight: {to: "grpc://127.0.0.1:0"}`))
 	l.must(os.WriteFile(module, []byte("\x00asm\x01\x00\x00\x00"), 0o600))
-	l.wants(exitFailed, []string{`f.wasm: the module exports no function "f"`}, "validate", "-c", config("wasm: "+module))
+	l.wants(exit.Failed, []string{`f.wasm: the module exports no function "f"`}, "validate", "-c", config("wasm: "+module))
 }

@@ -23,6 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/builtin"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -34,6 +38,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// standard is the program with the built-in connectors.
+var standard = &Program{Build: node.Build{Version: "dev", Commit: "unknown"}, Format: nodeconfig.Format(builtin.Kinds())}
+
 // lab runs commands in this process, as main does, with an in-memory broker and a temporary
 // directory.
 type lab struct {
@@ -41,7 +48,7 @@ type lab struct {
 	broker *kfake.Cluster
 	client *kgo.Client
 	dir    string
-	node   *node
+	node   *node.Node
 	log    *slog.Logger // of all nodes, because one handler writes one line after the other
 	lines  bytes.Buffer // what log has; read it after the nodes have ended
 }
@@ -125,13 +132,13 @@ func (l *lab) broken(n int32) {
 // start runs a node until the returned function is called, or the test ends.
 func (l *lab) start(file string) (stop func()) {
 	l.Helper()
-	cfg, err := loadConfig(file)
+	cfg, err := standard.loadConfig(file)
 	l.must(err)
-	n, err := newNode(cfg, l.log, joining{load: func() (*Config, error) { return loadConfig(file) }})
+	n, err := node.New(cfg, node.Options{Build: standard.Build, Log: l.log, Load: func() (*nodeconfig.Config, error) { return standard.loadConfig(file) }})
 	l.must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(ctx) }()
+	go func() { ended <- n.Run(ctx) }()
 	l.node = n
 	done := false
 	stop = func() {
@@ -163,7 +170,14 @@ func (l *lab) within(bound time.Duration, what string, f func() bool) {
 	}
 }
 
-func (l *lab) status() pipeline.Status { return l.node.status().Streams[0] }
+func (l *lab) status() pipeline.Status { return l.node.Status().Streams[0] }
+
+// clusterStatus returns a node's view of its cluster.
+func (l *lab) clusterStatus(n *node.Node) (s cluster.Status) {
+	l.Helper()
+	l.must(json.Unmarshal(n.Status().Cluster, &s))
+	return s
+}
 
 // covered waits until the sink covers n offsets.
 func (l *lab) covered(n int64) {
@@ -177,7 +191,7 @@ func (l *lab) covered(n int64) {
 func (l *lab) get(path string) (int, string) {
 	l.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + l.node.server.Address() + path)
+	resp, err := client.Get("http://" + l.node.Address() + path)
 	l.must(err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
@@ -189,7 +203,7 @@ func (l *lab) get(path string) (int, string) {
 func (l *lab) twgd(args ...string) (code int, stdout, stderr string) {
 	l.Helper()
 	var out, errs bytes.Buffer
-	cmd := root()
+	cmd := standard.root()
 	cmd.SetArgs(args)
 	cmd.SetOut(&out)
 	cmd.SetErr(&errs)

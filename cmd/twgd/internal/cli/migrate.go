@@ -12,8 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/move"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -21,8 +23,9 @@ import (
 
 // migration is what a planner gets. The node's data directory is locked, unless a dry run finds it in use.
 type migration struct {
+	prog     *Program
 	file     string // as given with -c
-	cfg      *Config
+	cfg      *nodeconfig.Config
 	stream   string             // as given with --stream; empty for all
 	streams  []*pipeline.Config // the selected ones
 	progress *migrate.Progress  // for notes
@@ -35,7 +38,7 @@ type planner func(context.Context, *migration) ([]migrate.Step, error)
 // planners convert what earlier releases stored. Their steps run in this order.
 var planners = []planner{planFormat1}
 
-func migrateCommand() *cobra.Command {
+func (prog *Program) migrateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "migrate -c FILE [--from OLD] [--dry-run]", Short: "Convert the data of an earlier release, or move data to new locations",
 		Long: "Converts data that an earlier release stored, or a raw directory that has become shared. With --from, it moves raw,\n" +
@@ -52,7 +55,7 @@ func migrateCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		line := newProgress(cmd)
 		defer line.done()
-		m, err := loadMigration(*file, *stream, &migrate.Progress{Show: line.tell})
+		m, err := prog.loadMigration(*file, *stream, &migrate.Progress{Show: line.tell})
 		if err != nil {
 			return err
 		}
@@ -93,12 +96,12 @@ func migrateCommand() *cobra.Command {
 	return cmd
 }
 
-func loadMigration(file, stream string, p *migrate.Progress) (*migration, error) {
-	cfg, err := loadConfig(file)
+func (prog *Program) loadMigration(file, stream string, p *migrate.Progress) (*migration, error) {
+	cfg, err := prog.loadConfig(file)
 	if err != nil {
 		return nil, err
 	}
-	m := &migration{file: file, cfg: cfg, stream: stream, progress: p}
+	m := &migration{prog: prog, file: file, cfg: cfg, stream: stream, progress: p}
 	if len(cfg.Streams) > 0 || stream != "" { // a voter may have no streams
 		m.streams, err = chosen(cfg, stream)
 	}
@@ -147,10 +150,10 @@ func lockStopped(m *migration) (unlock func(), err error) {
 		return func() {}, nil
 	}
 	if errors.Is(err, objstore.ErrLocked) {
-		return nil, fail(exitRefused, fmt.Errorf("the node or another migration is running: %w; stop the node with `twgd stop -c %s`", err, m.file))
+		return nil, exit.With(exit.Refused, fmt.Errorf("the node or another migration is running: %w; stop the node with `twgd stop -c %s`", err, m.file))
 	}
 	if err != nil {
-		return nil, fail(exitRefused, fmt.Errorf("locking the data directory: %w; run the command as the user that runs twgd", err))
+		return nil, exit.With(exit.Refused, fmt.Errorf("locking the data directory: %w; run the command as the user that runs twgd", err))
 	}
 	return func() { lock.Unlock() }, nil
 }
@@ -158,7 +161,7 @@ func lockStopped(m *migration) (unlock func(), err error) {
 // migrationExit returns the error of a planner or step with its exit code.
 func migrationExit(err error) error {
 	if errors.Is(err, migrate.ErrRefused) || errors.Is(err, objstore.ErrLocked) || errors.Is(err, objstore.ErrMigration) {
-		return fail(exitRefused, err)
+		return exit.With(exit.Refused, err)
 	}
 	return damagedExit(err)
 }

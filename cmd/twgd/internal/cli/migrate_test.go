@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestMigrateLeavesCurrentDataAlone(t *testing.T) {
@@ -11,14 +13,14 @@ func TestMigrateLeavesCurrentDataAlone(t *testing.T) {
 	l.produce("1")
 	stop := l.start(file)
 	l.covered(1)
-	l.wants(exitDone, []string{"before a real run", "twgd stop -c " + file, "data is current"}, "migrate", "-c", file, "--dry-run")
+	l.wants(exit.Done, []string{"before a real run", "twgd stop -c " + file, "data is current"}, "migrate", "-c", file, "--dry-run")
 	l.produce("2")
 	l.covered(2)
-	l.wants(exitRefused, []string{"is running", "twgd stop"}, "migrate", "-c", file)
+	l.wants(exit.Refused, []string{"is running", "twgd stop"}, "migrate", "-c", file)
 	stop()
-	l.wants(exitDone, []string{"nothing to do: the stored data is current"}, "migrate", "-c", file)
-	l.wants(exitUsage, []string{`no stream "typo"`}, "migrate", "-c", file, "--stream", "typo")
-	if got := decode[migrationResult](l, exitDone, "migrate", "-c", file, "--dry-run"); !got.DryRun || got.Steps == nil || len(got.Steps) > 0 {
+	l.wants(exit.Done, []string{"nothing to do: the stored data is current"}, "migrate", "-c", file)
+	l.wants(exit.Usage, []string{`no stream "typo"`}, "migrate", "-c", file, "--stream", "typo")
+	if got := decode[migrationResult](l, exit.Done, "migrate", "-c", file, "--dry-run"); !got.DryRun || got.Steps == nil || len(got.Steps) > 0 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -26,7 +28,7 @@ func TestMigrateLeavesCurrentDataAlone(t *testing.T) {
 func TestMigrateSaysWhenItFindsNoData(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)
 	check := func() {
-		if out := m.wants(exitDone, []string{"no stored data found at file://" + m.dir + "/nfs/raw/orders"}, "migrate", "-c", m.new); strings.Contains(out, "is current") {
+		if out := m.wants(exit.Done, []string{"no stored data found at file://" + m.dir + "/nfs/raw/orders"}, "migrate", "-c", m.new); strings.Contains(out, "is current") {
 			t.Error(out)
 		}
 	}
@@ -43,5 +45,5 @@ func TestValidateBlamesTheDataAndNotTheConnection(t *testing.T) {
 	l.covered(1)
 	stop()
 	l.edited(file, `/raw"`, `/raw", shared: true`)
-	l.wants(exitFailed, []string{"twgd migrate -c", "a node would refuse the stored data"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Failed, []string{"twgd migrate -c", "a node would refuse the stored data"}, "validate", "-c", file, "--connect")
 }

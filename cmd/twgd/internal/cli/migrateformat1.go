@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/format1"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -33,7 +34,7 @@ const formatTimeout = 3 * time.Second
 
 // checkStoredFormat lists the local data that a node would refuse because of its format or layout. With
 // connect, it also looks into buckets.
-func checkStoredFormat(ctx context.Context, cfg *Config, connect bool) (failed []connection) {
+func checkStoredFormat(ctx context.Context, cfg *nodeconfig.Config, connect bool) (failed []connection) {
 	if err := format1.CheckNode(ctx, cfg.Node.DataDir, cfg.Streams); err != nil {
 		failed = append(failed, connection{Stream: "node", What: "data", Error: err.Error()})
 	}

@@ -8,19 +8,21 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/move"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
 // loadOrigin loads the configuration of --from, and keeps its node from starting.
 func (m *migration) loadOrigin(file string) (old *migration, unlock func(), err error) {
-	if old, err = loadMigration(file, m.stream, m.progress); err != nil {
+	if old, err = m.prog.loadMigration(file, m.stream, m.progress); err != nil {
 		return nil, nil, err
 	}
 	old.dryRun = m.dryRun
 	if old.cfg.Cluster.Peers() {
-		return nil, nil, fail(exitRefused, fmt.Errorf("--from %s describes a cluster of several nodes, and only a single node's data can be moved; "+
+		return nil, nil, exit.With(exit.Refused, fmt.Errorf("--from %s describes a cluster of several nodes, and only a single node's data can be moved; "+
 			"check that -c names the new configuration and --from the old one", file))
 	}
 	for _, s := range old.streams {
@@ -55,7 +57,7 @@ func (m *migration) plan(ctx context.Context, old *migration) (steps []migrate.S
 		}
 		if s.Sole() || was.Sole() {
 			if old != m && (was.Raw.To != s.Raw.To || was.Raw.Shared != s.Raw.Shared || was.Sole() != s.Sole()) {
-				return nil, fail(exitRefused, fmt.Errorf("stream %s: the state of a stream without raw cannot be moved or converted; keep its store as it is, or migrate the other streams with --stream", s.Name))
+				return nil, exit.With(exit.Refused, fmt.Errorf("stream %s: the state of a stream without raw cannot be moved or converted; keep its store as it is, or migrate the other streams with --stream", s.Name))
 			}
 			m.progress.Note("%s: a stream without raw is not migrated, and the files of its sink are not moved", s.Name)
 			continue
@@ -125,7 +127,7 @@ func (m *migration) command(old *migration) string {
 }
 
 // existingSpool returns the first spool directory that a node has created, or else an empty path.
-func existingSpool(configs ...*Config) string {
+func existingSpool(configs ...*nodeconfig.Config) string {
 	for _, c := range configs {
 		dir := filepath.Join(c.Node.DataDir, "spool")
 		if _, err := os.Stat(dir); err == nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/move"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -116,7 +117,7 @@ func (m *mover) hasOnly(dir string, want ...string) {
 // history describes all that the raw store of a configuration holds.
 func (m *mover) history(file string) string {
 	m.Helper()
-	cfg, err := loadConfig(file)
+	cfg, err := standard.loadConfig(file)
 	m.must(err)
 	ctx := m.Context()
 	bucket, err := objstore.Open(ctx, string(cfg.Streams[0].Raw.To), objstore.Options{})
@@ -149,11 +150,11 @@ func (m *mover) history(file string) string {
 // interrupt runs the first n steps of the move.
 func (m *mover) interrupt(n int, from string) {
 	m.Helper()
-	next, err := loadMigration(m.new, "", new(migrate.Progress))
+	next, err := standard.loadMigration(m.new, "", new(migrate.Progress))
 	m.must(err)
 	old := next
 	if from != "" {
-		old, err = loadMigration(from, "", next.progress)
+		old, err = standard.loadMigration(from, "", next.progress)
 		m.must(err)
 	}
 	steps, err := next.plan(m.Context(), old)
@@ -176,9 +177,9 @@ func TestMoveResumes(t *testing.T) {
 		history, lake, rejected := m.history(m.old), m.tree("lake"), m.tree("old/quarantine")
 		m.interrupt(n, m.old)
 		command := "twgd migrate -c " + m.new + " --from " + m.old
-		m.wants(exitFailed, []string{"unfinished", command}, "raw", "ls", "-c", m.new)
-		m.wants(exitRefused, []string{command}, "migrate", "-c", m.new)
-		m.wants(exitDone, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
+		m.wants(exit.Failed, []string{"unfinished", command}, "raw", "ls", "-c", m.new)
+		m.wants(exit.Refused, []string{command}, "migrate", "-c", m.new)
+		m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
 		if got := m.history(m.new); got != history {
 			t.Fatalf("interrupted after step %d, raw has\n%s\nwant\n%s", n, got, history)
 		}
@@ -191,7 +192,7 @@ func TestMoveResumes(t *testing.T) {
 		m.hasOnly("raw", "orders/_layout", "orders/_migration", "orders/lock")
 		m.hasOnly("lake", "orders/_migration")
 		m.hasOnly("old/quarantine")
-		m.wants(exitDone, []string{"nothing to do"}, "migrate", "-c", m.new, "--from", m.old)
+		m.wants(exit.Done, []string{"nothing to do"}, "migrate", "-c", m.new, "--from", m.old)
 	}
 }
 
@@ -200,27 +201,27 @@ func TestSharingADirectoryResumes(t *testing.T) {
 	for _, n := range []int{2, 5} {
 		m := newMover(t, `to: "file://DIR/raw", shared: true`, `to: "file://DIR/lake", shared: true`)
 		history, lake := m.history(m.old), m.tree("lake")
-		m.wants(exitRefused, []string{"twgd migrate -c"}, "run", "-c", m.new)
+		m.wants(exit.Refused, []string{"twgd migrate -c"}, "run", "-c", m.new)
 		m.interrupt(n, "")
-		m.wants(exitRefused, []string{"unfinished", "twgd migrate -c " + m.new}, "run", "-c", m.new)
-		m.wants(exitDone, []string{"migration complete"}, "migrate", "-c", m.new)
+		m.wants(exit.Refused, []string{"unfinished", "twgd migrate -c " + m.new}, "run", "-c", m.new)
+		m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new)
 		if got := m.history(m.new); got != history || !maps.Equal(m.tree("lake"), lake) {
 			t.Fatalf("interrupted after step %d, raw has\n%s\nwant\n%s", n, got, history)
 		}
 		if left := m.holding(personal); len(left) > 0 && !strings.Contains(left[0], "/segments/") || len(left) > 1 {
 			t.Errorf("records are left in %q", left)
 		}
-		m.wants(exitFailed, []string{"marks a shared directory"}, "raw", "ls", "-c", m.old)
-		m.wants(exitDone, []string{"nothing to do"}, "migrate", "-c", m.new)
+		m.wants(exit.Failed, []string{"marks a shared directory"}, "raw", "ls", "-c", m.old)
+		m.wants(exit.Done, []string{"nothing to do"}, "migrate", "-c", m.new)
 	}
 }
 
 func TestMoveDryRunChangesNothing(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)
 	before := m.tree(".")
-	m.wants(exitDone, []string{"copy raw from file://" + m.dir + "/raw/orders to file://" + m.dir + "/nfs/raw/orders", "copy sink lake", "nothing was changed"},
+	m.wants(exit.Done, []string{"copy raw from file://" + m.dir + "/raw/orders to file://" + m.dir + "/nfs/raw/orders", "copy sink lake", "nothing was changed"},
 		"migrate", "-c", m.new, "--from", m.old, "--dry-run")
-	m.wants(exitDone, []string{"raw has no data", "--from OLD.yaml"}, "migrate", "-c", m.new)
+	m.wants(exit.Done, []string{"raw has no data", "--from OLD.yaml"}, "migrate", "-c", m.new)
 	if _, err := os.Stat(m.dir + "/nfs"); !maps.Equal(m.tree("."), before) || err == nil {
 		t.Error("files have changed")
 	}
@@ -231,7 +232,7 @@ func TestMoveRemovesNothingIfACopyDiffers(t *testing.T) {
 	m.interrupt(4, m.old)
 	before := m.tree("raw")
 	m.write("nfs/lake/"+movedChain+"/merged.parquet", "damaged")
-	m.wants(exitFailed, []string{"merged.parquet differs", "unfinished"}, "migrate", "-c", m.new, "--from", m.old)
+	m.wants(exit.Failed, []string{"merged.parquet differs", "unfinished"}, "migrate", "-c", m.new, "--from", m.old)
 	after := m.tree("raw")
 	delete(before, "orders/lock") // it names the last holder
 	delete(after, "orders/lock")
@@ -244,7 +245,7 @@ func TestMoveStopsAtCorruptRaw(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)
 	name := "raw/" + movedChain + "/00000000000000000004.avro"
 	m.write(name, strings.Replace(m.tree(".")[name], personal, strings.ToUpper(personal), 1))
-	m.wants(exitDamaged, []string{"00000000000000000004.avro"}, "migrate", "-c", m.new, "--from", m.old)
+	m.wants(exit.Damaged, []string{"00000000000000000004.avro"}, "migrate", "-c", m.new, "--from", m.old)
 	if len(m.holding(personal+" 5")) == 0 {
 		t.Error("the originals were removed")
 	}
@@ -275,7 +276,7 @@ func TestMoveRefuses(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			m := newMover(t, toSharedRaw, toSharedLake)
 			prepare(m)
-			m.wants(exitRefused, []string{want}, "migrate", "-c", m.new, "--from", m.old)
+			m.wants(exit.Refused, []string{want}, "migrate", "-c", m.new, "--from", m.old)
 			if len(m.holding(personal)) != 3 {
 				t.Error("the originals were changed")
 			}
@@ -303,7 +304,7 @@ func TestMoveOfADirectoryWithoutItsLock(t *testing.T) {
 		m := newMover(t, to, toSharedLake)
 		history := m.history(m.old)
 		m.must(os.Remove(m.dir + "/raw/orders/lock"))
-		m.wants(exitDone, nil, "migrate", "-c", m.new, "--from", m.old)
+		m.wants(exit.Done, nil, "migrate", "-c", m.new, "--from", m.old)
 		if got := m.history(m.new); got != history {
 			t.Errorf("raw has\n%s\nwant\n%s", got, history)
 		}
@@ -314,7 +315,7 @@ func TestMoveNamesWhatStays(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)
 	m.edited(m.new, "name: lake", "name: other")
 	m.write("raw/"+movedChain+"/00000000000000000009-1-00000000.torn", personal)
-	m.wants(exitDone, []string{"its files stay in file://" + m.dir + "/lake/orders", "1 file is left", ".torn"}, "migrate", "-c", m.new, "--from", m.old)
+	m.wants(exit.Done, []string{"its files stay in file://" + m.dir + "/lake/orders", "1 file is left", ".torn"}, "migrate", "-c", m.new, "--from", m.old)
 }
 
 // TestOldConfigurationAfterAMove moves a real node's lake, and then its raw.
@@ -329,20 +330,20 @@ func TestOldConfigurationAfterAMove(t *testing.T) {
 	l.edited(second, "/lake", "/lake2")
 	l.edited(third, "/lake", "/lake2")
 	l.edited(third, `/raw"`, `/raw2", shared: true`)
-	l.wants(exitDone, nil, "migrate", "-c", second, "--from", first)
+	l.wants(exit.Done, nil, "migrate", "-c", second, "--from", first)
 	stop = l.start(first)
 	l.until("the old lake is blocked", func() bool {
 		return strings.Contains(l.status().Sinks[0].LastError, "moved this data to file://"+l.dir+"/lake2")
 	})
 	stop()
 
-	l.wants(exitDone, nil, "migrate", "-c", third, "--from", second)
-	l.wants(exitRefused, []string{"moved this data to file://" + l.dir + "/raw2"}, "run", "-c", second)
+	l.wants(exit.Done, nil, "migrate", "-c", third, "--from", second)
+	l.wants(exit.Refused, []string{"moved this data to file://" + l.dir + "/raw2"}, "run", "-c", second)
 	l.produce("3")
 	stop = l.start(third)
 	l.covered(3)
 	stop()
-	l.wants(exitDone, nil, "audit", "-c", third, "--values")
+	l.wants(exit.Done, nil, "audit", "-c", third, "--values")
 }
 
 // TestMoveRefusesAnUnmountedOrigin hides an old location before the move, and after an interruption.
@@ -355,7 +356,7 @@ func TestMoveRefusesAnUnmountedOrigin(t *testing.T) {
 			m.must(os.Rename(path, path+".disk"))
 			before := m.tree(".")
 			for range 2 { // missing, then empty
-				m.wants(exitRefused, []string{"file://" + path + "/orders", "mounted", advice}, "migrate", "-c", m.new, "--from", m.old)
+				m.wants(exit.Refused, []string{"file://" + path + "/orders", "mounted", advice}, "migrate", "-c", m.new, "--from", m.old)
 				m.must(os.MkdirAll(path, 0o755))
 			}
 			if !maps.Equal(m.tree("."), before) {
@@ -363,12 +364,12 @@ func TestMoveRefusesAnUnmountedOrigin(t *testing.T) {
 			}
 			m.must(os.Remove(path))
 			m.must(os.Rename(path+".disk", path))
-			m.wants(exitDone, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
+			m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
 			if m.history(m.new) != history || !maps.Equal(m.tree("nfs/lake"), lake) {
 				t.Errorf("with %s mounted again after %d steps, the copy differs", dir, steps)
 			}
 			m.must(os.RemoveAll(path)) // the advice must not be to delete the only copy
-			m.wants(exitRefused, []string{"mounted"}, "migrate", "-c", m.new, "--from", m.old)
+			m.wants(exit.Refused, []string{"mounted"}, "migrate", "-c", m.new, "--from", m.old)
 		}
 	}
 }
@@ -385,8 +386,8 @@ func TestMoveOfASinkWithoutFiles(t *testing.T) {
 			m := newMover(t, toSharedRaw, toSharedLake)
 			m.must(os.RemoveAll(m.dir + "/lake"))
 			prepare(m)
-			m.wants(exitDone, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
-			m.wants(exitDone, []string{"data is current"}, "migrate", "-c", m.new, "--from", m.old)
+			m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
+			m.wants(exit.Done, []string{"data is current"}, "migrate", "-c", m.new, "--from", m.old)
 		})
 	}
 }
@@ -403,9 +404,9 @@ func TestMoveBesideAStreamWithoutData(t *testing.T) {
 `, m.dir, to), 0o644))
 	}
 	before := m.tree(".")
-	m.wants(exitRefused, []string{"stream idle has no data", "--stream"}, "migrate", "-c", m.new, "--from", m.old)
+	m.wants(exit.Refused, []string{"stream idle has no data", "--stream"}, "migrate", "-c", m.new, "--from", m.old)
 	if !maps.Equal(m.tree("."), before) {
 		t.Error("files have changed")
 	}
-	m.wants(exitDone, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old, "--stream", "orders")
+	m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old, "--stream", "orders")
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
@@ -13,7 +15,7 @@ import (
 
 func TestStatusAndTopShowMisfitsAndEscapeFieldNames(t *testing.T) {
 	const field = "a\x1b[2J\nforged"
-	st := &overview{nodeStatus: nodeStatus{Streams: []pipeline.Status{{Name: "orders", Verdict: pipeline.Verdict{Text: field},
+	st := &node.Overview{Status: node.Status{Streams: []pipeline.Status{{Name: "orders", Verdict: pipeline.Verdict{Text: field},
 		Sinks: []pipeline.SinkStatus{{Name: "db", LastError: "column " + field, LeftOut: []string{field},
 			Misfits: []pipeline.MisfitStatus{{Topic: "t", Field: field, Values: 2606, Outcome: "extra"}}}}}}}}
 	happened := []events.Event{{Text: "new columns", About: map[string]string{"columns": field}}}
@@ -71,12 +73,12 @@ func TestMisfitsOfARunningNode(t *testing.T) {
 		_, metrics := l.get("/metrics")
 		return strings.Contains(metrics, `twg_sink_misfit_values{field="paid",outcome="extra",sink="lake",stream="orders",topic="orders"} 2`+"\n")
 	})
-	l.wants(exitDone, []string{"lake: misfits in field paid of topic orders: 2, stored in _extra"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"lake: misfits in field paid of topic orders: 2, stored in _extra"}, "status", "-c", file)
 	for _, command := range [][]string{{"status"}, {"columns", "show"}, {"validate", "--connect"}} {
-		if out := l.wants(exitDone, []string{"forged"}, append(command, "-c", file)...); strings.Contains(out, "\x1b") || strings.Contains(out, "\nforged") {
+		if out := l.wants(exit.Done, []string{"forged"}, append(command, "-c", file)...); strings.Contains(out, "\x1b") || strings.Contains(out, "\nforged") {
 			t.Errorf("twgd %s prints control characters: %q", command, out)
 		}
 	}
 	l.edited(file, "others: infer", "others: infer, columns: {paid: text}")
-	l.wants(exitDone, []string{"warning: stream orders: ", "twgd columns retype"}, "reload", "-c", file)
+	l.wants(exit.Done, []string{"warning: stream orders: ", "twgd columns retype"}, "reload", "-c", file)
 }

@@ -3,13 +3,9 @@ package cli
 import (
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
-
-	"github.com/stream-arrow/twgd/pipeline"
 )
 
 // systemd is told when the node answers, how its streams are, and that it stops.
@@ -45,12 +41,4 @@ func TestNotifiesSystemd(t *testing.T) {
 	told("STATUS=orders: caught up with the source")
 	stop()
 	told("STOPPING=1")
-}
-
-func TestSystemdStatusFitsADatagram(t *testing.T) {
-	streams := slices.Repeat([]pipeline.Status{{Name: "s", Verdict: pipeline.Verdict{Level: "warn", Text: strings.Repeat("東", 60)}}}, 100)
-	got := statusMessage(append(streams, pipeline.Status{Name: "last", Verdict: pipeline.Verdict{Level: "bad", Text: "a\nSTOPPING=1"}}))
-	if len(got) >= 4096 || !utf8.ValidString(got) || !strings.HasPrefix(got, `STATUS=last: a\nSTOPPING=1; s: `) {
-		t.Errorf("%d bytes: %q", len(got), got)
-	}
 }

@@ -1,104 +1,39 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
-	"github.com/stream-arrow/twgd/sources"
 )
-
-// loadLogEvery is the interval between the progress lines of `run --once`.
-const loadLogEvery = 2 * time.Second
 
 // runOnce runs a node until its streams have loaded what their sources have now. With strict, any
 // reject, gap or misfit of this run is a failure.
-func runOnce(cmd *cobra.Command, cfg *Config, how joining, strict bool) error {
-	if err := checkOnce(cfg); err != nil {
-		return fail(exitUsage, fmt.Errorf("--once: %w", err))
-	}
-	var results []pipeline.LoadProgress
-	var loadErr error
-	how.load = func() (*Config, error) { return nil, errors.New("a node that runs with --once cannot reload") }
-	how.once = func(ctx context.Context, n *node) { results, loadErr = n.awaitLoads(ctx) }
-	if err := runNode(cmd.Context(), cfg, how); err != nil {
+func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict bool) error {
+	defer reloadOnHangup(&o)()
+	loads, err := node.Once(cmd.Context(), cfg, o)
+	if err != nil {
 		return err
 	}
-	if loadErr != nil {
-		return fail(exitFailed, fmt.Errorf("%w\nthe load is incomplete; the next run continues where this one stopped", loadErr))
-	}
-	failures := make([]error, len(results))
-	for i, p := range results {
-		stream := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == p.Stream })
-		failures[i] = pipeline.CheckLoad(cmd.Context(), &cfg.Streams[stream], p)
-	}
-	if err := show(cmd, results, func(to io.Writer) error { return writeLoads(to, results, failures) }); err != nil {
+	if err := show(cmd, loads.Progress, func(to io.Writer) error { return writeLoads(to, loads.Progress, loads.Failures) }); err != nil {
 		return err
 	}
-	if err := errors.Join(failures...); err != nil {
-		return fail(exitFailed, err)
+	if err := errors.Join(loads.Failures...); err != nil {
+		return exit.With(exit.Failed, err)
 	}
-	if strict && slices.ContainsFunc(results, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
-		return fail(exitAudit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input; the rest is loaded"))
-	}
-	return nil
-}
-
-func checkOnce(cfg *Config) error {
-	if cfg.Node.Mode == modeRecovery || len(cfg.Streams) == 0 {
-		return errors.New("this node reads no source")
-	}
-	for i := range cfg.Streams {
-		if s := &cfg.Streams[i]; sources.Describe(s.Source.Options).Position == sources.PositionInSender {
-			return fmt.Errorf("the %s source of stream %s waits for senders and has no end; run without --once", s.Source.Kind, s.Name)
-		} else if sources.Describe(s.Source.Options).Endless {
-			return fmt.Errorf("the %s source of stream %s is a live feed and has no end; run without --once", s.Source.Kind, s.Name)
-		}
+	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
+		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input; the rest is loaded"))
 	}
 	return nil
-}
-
-// awaitLoads waits for all streams. One that fails does not interrupt the others.
-func (n *node) awaitLoads(ctx context.Context) ([]pipeline.LoadProgress, error) {
-	streams := n.streams.all()
-	results, errs := make([]pipeline.LoadProgress, len(streams)), make([]error, len(streams))
-	var waiting sync.WaitGroup
-	for i, s := range streams {
-		waiting.Go(func() {
-			logged := time.Now()
-			results[i], errs[i] = s.AwaitLoad(ctx, func(p pipeline.LoadProgress) {
-				if time.Since(logged) >= loadLogEvery {
-					logged = time.Now()
-					n.logLoad(p)
-				}
-			})
-			if errs[i] != nil && ctx.Err() != nil {
-				errs[i] = fmt.Errorf("stream %s was interrupted before it was loaded", s.Name())
-			}
-		})
-	}
-	waiting.Wait()
-	return results, errors.Join(errs...)
-}
-
-func (n *node) logLoad(p pipeline.LoadProgress) {
-	log := n.log.With("stream", p.Stream, "records", p.Records)
-	if p.Unread > 1 { // a source that only knows that it has more reports 1
-		log = log.With("unread", int64(p.Unread))
-	}
-	for _, k := range p.Sinks {
-		log = log.With("pending_"+k.Name, k.Pending)
-	}
-	log.Info("loading")
 }
 
 // writeLoads writes the summary. failures has an error for each load that has not done its job.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -17,17 +18,17 @@ func TestRunOnceLoadsKafkaAndExits(t *testing.T) {
 	text, err := os.ReadFile(file)
 	l.must(err)
 	l.must(os.WriteFile(file, []byte(strings.Replace(string(text), "age: 1s", "age: 1h", 1)), 0o644))
-	l.wants(exitDone, []string{"orders: source kafka: exactly once"}, "validate", "-c", file)
-	l.wants(exitDone, []string{"orders: loaded 0 new records"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"orders: source kafka: exactly once"}, "validate", "-c", file)
+	l.wants(exit.Done, []string{"orders: loaded 0 new records"}, "run", "--once", "-c", file)
 	l.produce("a", "b", "c")
-	l.wants(exitDone, []string{"orders: loaded 3 new records; all sinks are up to date"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"orders: loaded 3 new records; all sinks are up to date"}, "run", "--once", "-c", file)
 	l.produce("d")
-	l.wants(exitDone, []string{"orders: loaded 1 new record;"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"orders: loaded 1 new record;"}, "run", "--once", "-c", file)
 	report := decode[[]struct {
 		Partitions []struct {
 			Sinks []struct{ Rows struct{ Rows int64 } }
 		}
-	}](l, exitDone, "audit", "--rows", "-c", file)
+	}](l, exit.Done, "audit", "--rows", "-c", file)
 	if rows := report[0].Partitions[0].Sinks[0].Rows.Rows; rows != 4 {
 		t.Errorf("the lake has %d rows", rows)
 	}
@@ -37,11 +38,11 @@ func TestRunOnceFailsIfEveryRecordIsRejected(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	_, file := l.csvStream("id,name,approve,reject\n1,a\n2,b\n")
-	out := l.wants(exitFailed, []string{"sink lake: 0 rows written, 2 records rejected", "rejected every record (2)"}, "run", "--once", "-c", file)
+	out := l.wants(exit.Failed, []string{"sink lake: 0 rows written, 2 records rejected", "rejected every record (2)"}, "run", "--once", "-c", file)
 	if strings.Contains(out, "up to date") {
 		t.Errorf("the summary claims success:\n%s", out)
 	}
-	l.wants(exitFailed, []string{"loaded 0 new records", "rejected every record (2)"}, "run", "--once", "-c", file)
+	l.wants(exit.Failed, []string{"loaded 0 new records", "rejected every record (2)"}, "run", "--once", "-c", file)
 }
 
 func TestStrictLoadFailsOnlyForWhatThisRunLeftOut(t *testing.T) {
@@ -53,24 +54,24 @@ func TestStrictLoadFailsOnlyForWhatThisRunLeftOut(t *testing.T) {
 		l.must(os.WriteFile(filepath.Join(filepath.Dir(csv), name), []byte(content), 0o644))
 	}
 	strict := []string{"run", "--once", "--strict", "-c", file}
-	l.wants(exitUsage, []string{"--strict needs --once"}, "run", "--strict", "-c", file)
+	l.wants(exit.Usage, []string{"--strict needs --once"}, "run", "--strict", "-c", file)
 	add("notes.txt", "text")
-	l.wants(exitDone, []string{"files: 1 read, 1 ignored, 0 skipped", "notes.txt", "sink lake: 1 row written, 0 records rejected, 0 misfits"}, strict...)
+	l.wants(exit.Done, []string{"files: 1 read, 1 ignored, 0 skipped", "notes.txt", "sink lake: 1 row written, 0 records rejected, 0 misfits"}, strict...)
 
 	add("reject.csv", "id,n\n2,2\n3,2,2\n")
-	l.wants(exitAudit, []string{"1 row written, 1 record rejected, 0 misfits"}, strict...)
+	l.wants(exit.Audit, []string{"1 row written, 1 record rejected, 0 misfits"}, strict...)
 	add("misfit.ndjson", `{"id":"four","n":2}`+"\n")
-	l.wants(exitAudit, []string{"1 row written, 0 records rejected, 1 misfit"}, strict...)
+	l.wants(exit.Audit, []string{"1 row written, 0 records rejected, 1 misfit"}, strict...)
 	add("good.csv", "id,n\n5,2\n")
 	add("broken.csv.gz", "\x1f\x8b\x08\x00")
-	p := decode[[]pipeline.LoadProgress](l, exitAudit, strict...)[0]
+	p := decode[[]pipeline.LoadProgress](l, exit.Audit, strict...)[0]
 	if p.Gaps != 1 || p.Files.Skipped != 1 || p.Files.Read != 1 || p.Sinks[0] != (pipeline.SinkProgress{Name: "lake", Rows: 1}) {
 		t.Errorf("got %+v with %+v", p, p.Files)
 	}
-	l.wants(exitDone, []string{"loaded 0 new records"}, strict...)
+	l.wants(exit.Done, []string{"loaded 0 new records"}, strict...)
 
 	add("broken2.csv.gz", "\x1f\x8b\x08\x01")
-	l.wants(exitFailed, []string{"nothing was loaded, and 1 file was skipped", "broken2.csv.gz"}, "run", "--once", "-c", file)
+	l.wants(exit.Failed, []string{"nothing was loaded, and 1 file was skipped", "broken2.csv.gz"}, "run", "--once", "-c", file)
 }
 
 func TestFirstLoadFailsIfItSelectsNoFile(t *testing.T) {
@@ -78,9 +79,9 @@ func TestFirstLoadFailsIfItSelectsNoFile(t *testing.T) {
 	l := newLab(t)
 	csv, file := l.csvStream("id\n1\n")
 	l.must(os.Rename(csv, csv+".txt"))
-	l.wants(exitFailed, []string{"selects none of the 1 file there", "people.csv.txt"}, "run", "--once", "-c", file)
+	l.wants(exit.Failed, []string{"selects none of the 1 file there", "people.csv.txt"}, "run", "--once", "-c", file)
 	l.must(os.Remove(csv + ".txt"))
-	l.wants(exitDone, []string{"loaded 0 new records"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"loaded 0 new records"}, "run", "--once", "-c", file)
 }
 
 func TestRunOnceFailsIfASinkHasNoneOfItsRows(t *testing.T) {
@@ -88,13 +89,13 @@ func TestRunOnceFailsIfASinkHasNoneOfItsRows(t *testing.T) {
 	l := newLab(t)
 	_, file := l.csvStream("id\n1\n2\n")
 	l.edited(file, "    sinks: [", "    tables: [{name: none, sql: 'select id from people where id < 0'}]\n    sinks: [{name: filtered, from: none, parquet: {to: \"file://"+l.dir+"/filtered\"}}, ")
-	l.wants(exitDone, []string{"sink filtered: 0 rows written", "sink lake: 2 rows written"}, "run", "--once", "-c", file)
-	l.wants(exitDone, []string{"all sinks are up to date"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"sink filtered: 0 rows written", "sink lake: 2 rows written"}, "run", "--once", "-c", file)
+	l.wants(exit.Done, []string{"all sinks are up to date"}, "run", "--once", "-c", file)
 	l.must(filepath.WalkDir(filepath.Join(l.dir, "lake"), func(name string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(name, ".parquet") {
 			return os.Remove(name)
 		}
 		return err
 	}))
-	l.wants(exitFailed, []string{"sink lake has none of the rows that were written to it"}, "run", "--once", "-c", file)
+	l.wants(exit.Failed, []string{"sink lake has none of the rows that were written to it"}, "run", "--once", "-c", file)
 }

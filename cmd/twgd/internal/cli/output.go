@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -21,9 +23,9 @@ import (
 func offsets(from, to int64) error {
 	switch {
 	case from < 0 || to < 0:
-		return fail(exitUsage, fmt.Errorf("--from %d --to %d: offsets must not be negative", from, to))
+		return exit.With(exit.Usage, fmt.Errorf("--from %d --to %d: offsets must not be negative", from, to))
 	case to <= from:
-		return fail(exitUsage, fmt.Errorf("--to %d must be greater than --from %d: the range is [from, to)", to, from))
+		return exit.With(exit.Usage, fmt.Errorf("--to %d must be greater than --from %d: the range is [from, to)", to, from))
 	}
 	return nil
 }
@@ -53,7 +55,7 @@ func streamFlag(cmd *cobra.Command) *string {
 }
 
 // chosen returns the streams that a command is for: the named one, or all.
-func chosen(cfg *Config, name string) ([]*pipeline.Config, error) {
+func chosen(cfg *nodeconfig.Config, name string) ([]*pipeline.Config, error) {
 	var out []*pipeline.Config
 	var names []string
 	for i := range cfg.Streams {
@@ -63,16 +65,16 @@ func chosen(cfg *Config, name string) ([]*pipeline.Config, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, fail(exitUsage, fmt.Errorf("the configuration has no stream %q; it has %s", name, strings.Join(names, ", ")))
+		return nil, exit.With(exit.Usage, fmt.Errorf("the configuration has no stream %q; it has %s", name, strings.Join(names, ", ")))
 	}
 	return out, nil
 }
 
 // one returns the stream that a command is for. If there are several, name must not be empty.
-func one(cfg *Config, name string) (*pipeline.Config, error) {
+func one(cfg *nodeconfig.Config, name string) (*pipeline.Config, error) {
 	all, err := chosen(cfg, name)
 	if err == nil && len(all) > 1 {
-		err = fail(exitUsage, fmt.Errorf("the configuration has %d streams: select one with --stream", len(all)))
+		err = exit.With(exit.Usage, fmt.Errorf("the configuration has %d streams: select one with --stream", len(all)))
 	}
 	if err != nil {
 		return nil, err
@@ -130,8 +132,8 @@ func (p *progress) done() {
 
 // dial connects to the node that runs with a configuration. It reads only the section node, since
 // whoever asks may lack the secrets.
-func dial(file string) (*admin.Client, *Node, error) {
-	cfg, err := loadNode(file)
+func (prog *Program) dial(file string) (*admin.Client, *nodeconfig.Node, error) {
+	cfg, err := nodeconfig.LoadNode(prog.Format, file)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestProtobufOffline(t *testing.T) {
@@ -42,15 +44,15 @@ tests:
 `
 	}
 	write("fixtures.yaml", tests)
-	l.wants(exitDone, []string{"a file", "registry a"}, "test", "fixtures.yaml")
+	l.wants(exit.Done, []string{"a file", "registry a"}, "test", "fixtures.yaml")
 
 	config(file)
-	l.wants(exitFailed, []string{"decode.value.message", "the schema has shop.Refund, shop.Order"}, "validate", "-c", "twgd.yaml")
+	l.wants(exit.Failed, []string{"decode.value.message", "the schema has shop.Refund, shop.Order"}, "validate", "-c", "twgd.yaml")
 	config(file + ", message: Order")
 	l.must(os.Rename("lib", "elsewhere"))
-	l.wants(exitFailed, []string{"type Money of field shop.Order.price is not defined"}, "validate", "-c", "twgd.yaml")
+	l.wants(exit.Failed, []string{"type Money of field shop.Order.price is not defined"}, "validate", "-c", "twgd.yaml")
 	l.must(os.Mkdir("root", 0o755))
 	l.must(os.Rename("elsewhere", "root/lib"))
 	config(file + ", message: Order, import_paths: [" + dir + "/root]")
-	l.wants(exitDone, nil, "validate", "-c", "twgd.yaml")
+	l.wants(exit.Done, nil, "validate", "-c", "twgd.yaml")
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -23,18 +24,18 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-func quarantineCommand() *cobra.Command {
-	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", quarantineList(), quarantineCat())
+func (prog *Program) quarantineCommand() *cobra.Command {
+	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", prog.quarantineList(), prog.quarantineCat())
 }
 
 // rejected makes a command that reads the quarantine of one stream.
-func rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error) *cobra.Command {
+func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error) *cobra.Command {
 	cmd.Args = usage(cobra.NoArgs)
 	file, stream := configFlag(cmd), streamFlag(cmd)
 	sink := cmd.Flags().String("sink", "", "this sink only")
 	since := cmd.Flags().String("since", "0", "only files closed within this period, such as 24h or 7d")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		cfg, err := loadFor(cmd, *file)
+		cfg, err := prog.loadFor(cmd, *file)
 		if err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b objstore.Bucket, 
 		}
 		within, err := config.ParseDuration(*since)
 		if err != nil {
-			return fail(exitUsage, fmt.Errorf("--since %s: %w", *since, err))
+			return exit.With(exit.Usage, fmt.Errorf("--since %s: %w", *since, err))
 		}
 		var begin time.Time
 		if within > 0 {
@@ -63,7 +64,7 @@ func rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b objstore.Bucket, 
 func openQuarantine(ctx context.Context, s *pipeline.Config, sink string, since time.Time) (objstore.Bucket, []quarantine.File, error) {
 	if sink != "" {
 		if names := s.SinkNames(); !slices.Contains(names, sink) {
-			return nil, nil, fail(exitUsage, fmt.Errorf("stream %s has no sink %q; it has %s", s.Name, sink, strings.Join(names, ", ")))
+			return nil, nil, exit.With(exit.Usage, fmt.Errorf("stream %s has no sink %q; it has %s", s.Name, sink, strings.Join(names, ", ")))
 		}
 	}
 	if err := pipeline.MustExist(s.Quarantine.To, "the quarantine of stream "+s.Name); err != nil {
@@ -89,8 +90,8 @@ type quarantineFile struct {
 	Key   string `json:"key"`
 }
 
-func quarantineList() *cobra.Command {
-	return rejected(&cobra.Command{Use: "ls -c FILE", Short: "List quarantine files", Example: "  twgd quarantine ls -c twgd.yaml --since 24h"},
+func (prog *Program) quarantineList() *cobra.Command {
+	return prog.rejected(&cobra.Command{Use: "ls -c FILE", Short: "List quarantine files", Example: "  twgd quarantine ls -c twgd.yaml --since 24h"},
 		func(cmd *cobra.Command, _ objstore.Bucket, files []quarantine.File) error {
 			list := []quarantineFile{}
 			for _, f := range files {
@@ -121,9 +122,9 @@ type shownReject struct {
 	shown
 }
 
-func quarantineCat() *cobra.Command {
+func (prog *Program) quarantineCat() *cobra.Command {
 	var only rejectFilter
-	cmd := rejected(&cobra.Command{
+	cmd := prog.rejected(&cobra.Command{
 		Use: "cat -c FILE", Short: "Print rejected records, one JSON object per line",
 		Long: "Prints one JSON object per rejected record, with the reason. Keys and values may be truncated; their sizes are\n" +
 			"the original ones. `twgd raw cat` prints the whole record. A reject with reason dq also names its table and rule.",
@@ -153,7 +154,7 @@ func quarantineCat() *cobra.Command {
 	cmd.Flags().StringVar(&only.rule, "rule", "", "only records that this expect rule rejected")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if only.reason != "" && !slices.Contains(reasons, only.reason) {
-			return fail(exitUsage, fmt.Errorf("--reason %s: expected one of %s", only.reason, strings.Join(reasons, ", ")))
+			return exit.With(exit.Usage, fmt.Errorf("--reason %s: expected one of %s", only.reason, strings.Join(reasons, ", ")))
 		}
 		return nil
 	}

@@ -18,6 +18,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -26,20 +28,20 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-func rawCommand() *cobra.Command {
+func (prog *Program) rawCommand() *cobra.Command {
 	return group("raw", "Read the raw store, or resume a held partition", "  twgd raw ls -c twgd.yaml",
-		rawListCommand(), rawCatCommand(), rawVerifyCommand(), rawResumeCommand())
+		prog.rawListCommand(), prog.rawCatCommand(), prog.rawVerifyCommand(), prog.rawResumeCommand())
 }
 
 // reading makes a command that reads the raw store of one stream.
-func reading(cmd *cobra.Command, f func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error) *cobra.Command {
-	return readingWith(cmd, func(cmd *cobra.Command, _ *Config, s *pipeline.RawReader, partitions []record.Partition) error {
+func (prog *Program) reading(cmd *cobra.Command, f func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error) *cobra.Command {
+	return prog.readingWith(cmd, func(cmd *cobra.Command, _ *nodeconfig.Config, s *pipeline.RawReader, partitions []record.Partition) error {
 		return f(cmd, s, partitions)
 	})
 }
 
 // readingWith is reading for a command that also needs the whole configuration.
-func readingWith(cmd *cobra.Command, f func(*cobra.Command, *Config, *pipeline.RawReader, []record.Partition) error) *cobra.Command {
+func (prog *Program) readingWith(cmd *cobra.Command, f func(*cobra.Command, *nodeconfig.Config, *pipeline.RawReader, []record.Partition) error) *cobra.Command {
 	var topic string
 	var partition int32
 	cmd.Args = usage(cobra.NoArgs)
@@ -47,7 +49,7 @@ func readingWith(cmd *cobra.Command, f func(*cobra.Command, *Config, *pipeline.R
 	cmd.Flags().StringVar(&topic, "topic", "", "this topic only")
 	cmd.Flags().Int32Var(&partition, "partition", -1, "this partition only")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		cfg, err := loadFor(cmd, *file)
+		cfg, err := prog.loadFor(cmd, *file)
 		if err != nil {
 			return err
 		}
@@ -70,10 +72,10 @@ func readingWith(cmd *cobra.Command, f func(*cobra.Command, *Config, *pipeline.R
 }
 
 // readingRecords is reading for a command that is useless for a stream without raw.
-func readingRecords(cmd *cobra.Command, f func(*cobra.Command, *pipeline.RawReader, []record.Partition) error) *cobra.Command {
-	return reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
+func (prog *Program) readingRecords(cmd *cobra.Command, f func(*cobra.Command, *pipeline.RawReader, []record.Partition) error) *cobra.Command {
+	return prog.reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 		if err := s.Config.NeedsRaw(); err != nil {
-			return fail(exitUsage, err)
+			return exit.With(exit.Usage, err)
 		}
 		return f(cmd, s, partitions)
 	})
@@ -92,13 +94,13 @@ func partitionsOf(ctx context.Context, s *pipeline.RawReader, topic string, numb
 	}
 	if topic != "" && len(topics) > 0 && !slices.Contains(topics, topic) {
 		slices.Sort(topics)
-		return nil, fail(exitUsage, fmt.Errorf("raw of stream %s has no topic %q; it has %s", s.Config.Name, topic, strings.Join(slices.Compact(topics), ", ")))
+		return nil, exit.With(exit.Usage, fmt.Errorf("raw of stream %s has no topic %q; it has %s", s.Config.Name, topic, strings.Join(slices.Compact(topics), ", ")))
 	}
 	all = slices.DeleteFunc(all, func(p record.Partition) bool {
 		return topic != "" && topic != p.Topic || number >= 0 && number != p.Number
 	})
 	if len(all) == 0 && (topic != "" || number >= 0) {
-		return nil, fail(exitUsage, fmt.Errorf("raw of stream %s has no such partition; `twgd raw ls` lists the partitions", s.Config.Name))
+		return nil, exit.With(exit.Usage, fmt.Errorf("raw of stream %s has no such partition; `twgd raw ls` lists the partitions", s.Config.Name))
 	}
 	slices.SortFunc(all, record.Partition.Compare)
 	return slices.Compact(all), nil
@@ -122,9 +124,9 @@ type segmentInfo struct {
 	Bytes int64  `json:"bytes"`
 }
 
-func rawListCommand() *cobra.Command {
+func (prog *Program) rawListCommand() *cobra.Command {
 	var each *bool
-	cmd := readingRecords(&cobra.Command{Use: "ls -c FILE", Short: "List the partitions in raw", Example: "  twgd raw ls -c twgd.yaml --topic orders --segments"},
+	cmd := prog.readingRecords(&cobra.Command{Use: "ls -c FILE", Short: "List the partitions in raw", Example: "  twgd raw ls -c twgd.yaml --topic orders --segments"},
 		func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 			list := []chainInfo{}
 			for _, p := range partitions {
@@ -170,11 +172,11 @@ func writeChains(to io.Writer, list []chainInfo, each bool) error {
 	return w.Flush()
 }
 
-func rawCatCommand() *cobra.Command {
+func (prog *Program) rawCatCommand() *cobra.Command {
 	var from, to, limit *int64
 	var since *string
 	var decode *bool
-	cmd := readingRecords(&cobra.Command{
+	cmd := prog.readingRecords(&cobra.Command{
 		Use: "cat -c FILE", Short: "Print the records in raw, one JSON object per line",
 		Long: "Prints one JSON object per record, in offset order within each partition. Bytes that are not UTF-8 are\n" +
 			"printed as key_b64 or value_b64. Gaps in raw are reported on standard error.\n\n" +
@@ -186,7 +188,7 @@ func rawCatCommand() *cobra.Command {
 			return err
 		}
 		if *limit < 0 {
-			return fail(exitUsage, fmt.Errorf("--limit %d: expected a number of records, or 0 for no limit", *limit))
+			return exit.With(exit.Usage, fmt.Errorf("--limit %d: expected a number of records, or 0 for no limit", *limit))
 		}
 		c := &cat{out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), gaps: cmd.ErrOrStderr(), left: *limit}
 		if *decode {
@@ -225,7 +227,7 @@ func storedSince(ctx context.Context, r *raw.Store, p record.Partition, s record
 	}
 	d, err := config.ParseDuration(within)
 	if err != nil {
-		return s, fail(exitUsage, fmt.Errorf("--since: %w", err))
+		return s, exit.With(exit.Usage, fmt.Errorf("--since: %w", err))
 	}
 	first, err := r.Since(ctx, p, time.Now().Add(-time.Duration(d)))
 	s.From = max(s.From, first)
@@ -238,7 +240,7 @@ const registryPatience = 30 * time.Second
 func decoderOf(s *pipeline.RawReader) (*schema.Decoder, error) {
 	d, err := s.Config.Decode.Value.Decoder(s.Bucket, s.Config.Name, registryPatience)
 	if d == nil && err == nil {
-		err = fail(exitUsage, fmt.Errorf("--decode: no value format is configured for stream %s: "+
+		err = exit.With(exit.Usage, fmt.Errorf("--decode: no value format is configured for stream %s: "+
 			"set its decode.value to {registry: NAME}, {format: json} or {format: avro, schema: file:///…}", s.Config.Name))
 	}
 	return d, err
@@ -409,8 +411,8 @@ type verifyResult struct {
 	Findings   []findingInfo `json:"findings"`
 }
 
-func rawVerifyCommand() *cobra.Command {
-	return readingRecords(&cobra.Command{
+func (prog *Program) rawVerifyCommand() *cobra.Command {
+	return prog.readingRecords(&cobra.Command{
 		Use: "verify -c FILE", Short: "Check raw and the duplicate log for corruption",
 		Example: "  twgd raw verify -c twgd.yaml --topic orders",
 	}, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
@@ -441,9 +443,9 @@ func rawVerifyCommand() *cobra.Command {
 			return err
 		}
 		if damaged == 0 {
-			return fail(exitIncomplete, fmt.Errorf("verification incomplete: %s not checked; restore them and run the command again", plural.Phrase(archived, "archived segment was", "archived segments were")))
+			return exit.With(exit.Incomplete, fmt.Errorf("verification incomplete: %s not checked; restore them and run the command again", plural.Phrase(archived, "archived segment was", "archived segments were")))
 		}
-		return fail(exitDamaged, fmt.Errorf("raw is corrupt in %d places", damaged))
+		return exit.With(exit.Damaged, fmt.Errorf("raw is corrupt in %d places", damaged))
 	})
 }
 

@@ -7,10 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
-func rawResumeCommand() *cobra.Command {
+func (prog *Program) rawResumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "resume -c FILE --topic T --partition P --skip-to N", Short: "Resume a held partition, and skip the offsets that cannot be read",
 		Long: "Records a gap in raw up to offset N, and continues reading there. Records in the gap are lost permanently.\n" +
@@ -27,9 +28,9 @@ func rawResumeCommand() *cobra.Command {
 	f.BoolVar(&a.Force, "force", false, "skip records even if they can still be read")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if a.Stream = *stream; a.Topic == "" || a.Partition < 0 || a.SkipTo < 0 {
-			return fail(exitUsage, fmt.Errorf("--topic, --partition and --skip-to are required; see `%s --help`", cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("--topic, --partition and --skip-to are required; see `%s --help`", cmd.CommandPath()))
 		}
-		c, _, err := dial(*file)
+		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -21,7 +23,7 @@ const rebuildHelp = "Files are replaced and rows are updated in place, while nod
 	"run it again to finish. Run it as the same user as the node.\n\n" +
 	"Exit codes: 0 complete, 3 some rows were not rebuilt, 4 raw is corrupt, 5 refused."
 
-func sinkRebuild() *cobra.Command {
+func (prog *Program) sinkRebuild() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebuild -c FILE STREAM/SINK", Short: "Rewrite the rows of a sink from raw",
 		Long: "Decodes raw again with the current configuration, corrects the stored values, and retries rejected records.\n" +
@@ -29,11 +31,11 @@ func sinkRebuild() *cobra.Command {
 		Example: "  twgd sink rebuild -c twgd.yaml orders/db",
 		Args:    usage(cobra.ExactArgs(1)),
 	}
-	c := newRebuildCommand(cmd)
+	c := prog.newRebuildCommand(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, sink, ok := strings.Cut(args[0], "/")
 		if !ok {
-			return fail(exitUsage, fmt.Errorf("expected STREAM/SINK, got %q; see `%s --help`", args[0], cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("expected STREAM/SINK, got %q; see `%s --help`", args[0], cmd.CommandPath()))
 		}
 		return c.run(stream, func(nodes *streamNodes) (none pipeline.RebuildResult, err error) {
 			cfg := nodes.raw.Config
@@ -51,24 +53,24 @@ func sinkRebuild() *cobra.Command {
 	return cmd
 }
 
-func columnsRetype() *cobra.Command {
+func (prog *Program) columnsRetype() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retype -c FILE --column NAME [--type TYPE]", Short: "Change the type of a column and rebuild the typed sinks from raw",
 		Long:    "Alters the column in tables that twgd manages, restarts the stream on all nodes, and rebuilds every typed sink.\n" + rebuildHelp,
 		Example: "  twgd columns retype -c twgd.yaml --column discount --type 'decimal(12,2)'",
 		Args:    usage(cobra.NoArgs),
 	}
-	c, stream := newRebuildCommand(cmd), streamFlag(cmd)
+	c, stream := prog.newRebuildCommand(cmd), streamFlag(cmd)
 	var q pipeline.RetypeRequest
 	cmd.Flags().StringVar(&q.Column, "column", "", "the top-level column to change")
 	name := cmd.Flags().String("type", "", "the new type (default: the type in decode.value.columns)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if q.Column == "" {
-			return fail(exitUsage, fmt.Errorf("--column is required; see `%s --help`", cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("--column is required; see `%s --help`", cmd.CommandPath()))
 		}
 		if cmd.Flags().Changed("type") {
 			if q.Type, err = schema.ParseType(*name); err != nil {
-				return fail(exitUsage, fmt.Errorf("--type %q: %w", *name, err))
+				return exit.With(exit.Usage, fmt.Errorf("--type %q: %w", *name, err))
 			}
 		}
 		return c.run(*stream, func(nodes *streamNodes) (pipeline.RebuildResult, error) {
@@ -83,14 +85,15 @@ func columnsRetype() *cobra.Command {
 
 // rebuildCommand is what `sink rebuild` and `columns retype` have in common.
 type rebuildCommand struct {
+	prog    *Program
 	cmd     *cobra.Command
 	file    *string
 	options pipeline.RebuildOptions
 	stopped bool
 }
 
-func newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
-	c := &rebuildCommand{cmd: cmd, file: configFlag(cmd)}
+func (prog *Program) newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
+	c := &rebuildCommand{prog: prog, cmd: cmd, file: configFlag(cmd)}
 	f := cmd.Flags()
 	f.StringVar(&c.options.Topic, "topic", "", "this topic only")
 	f.BoolVar(&c.options.Partial, "partial", false, "start even if some rows cannot be rebuilt, and keep those rows")
@@ -103,12 +106,12 @@ func newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
 func (c *rebuildCommand) reopener(nodes *streamNodes) (func(context.Context) error, error) {
 	return func(ctx context.Context) error {
 		c.options.Progress("restarting the stream on running nodes")
-		return nodes.reachAll(ctx, actionReopen, c.stopped)
-	}, nodes.reachAll(c.cmd.Context(), actionPing, c.stopped)
+		return nodes.reachAll(ctx, node.ActionReopen, c.stopped)
+	}, nodes.reachAll(c.cmd.Context(), node.ActionPing, c.stopped)
 }
 
 func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.RebuildResult, error)) (err error) {
-	cfg, err := loadFor(c.cmd, *c.file)
+	cfg, err := c.prog.loadFor(c.cmd, *c.file)
 	if err != nil {
 		return err
 	}
@@ -117,7 +120,7 @@ func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.Re
 		return err
 	}
 	if err := chosen.NeedsRaw(); err != nil {
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	raw, err := pipeline.OpenRaw(c.cmd.Context(), chosen)
 	if err != nil {
@@ -139,13 +142,13 @@ func rebuildExit(r pipeline.RebuildResult, err error) error {
 	var refused *pipeline.RequestError
 	switch {
 	case errors.As(err, &refused) && refused.Unsafe:
-		return fail(exitRefused, err)
+		return exit.With(exit.Refused, err)
 	case refused != nil:
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	case err != nil:
 		return damagedExit(err)
 	case !r.Complete:
-		return fail(exitAudit, errors.New("rebuild incomplete: some rows keep their old values or types"))
+		return exit.With(exit.Audit, errors.New("rebuild incomplete: some rows keep their old values or types"))
 	}
 	return nil
 }

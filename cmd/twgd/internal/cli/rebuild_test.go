@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -34,15 +35,15 @@ func TestRetypeRefusesMistakes(t *testing.T) {
 		"_extra is fixed":              {"--column", "_extra", "--type", "text"},
 		`has no topic "x"`:             {"--column", "id", "--topic", "x"},
 	} {
-		l.wants(exitUsage, []string{want}, append([]string{"columns", "retype", "-c", file}, args...)...)
+		l.wants(exit.Usage, []string{want}, append([]string{"columns", "retype", "-c", file}, args...)...)
 	}
-	l.wants(exitUsage, []string{`has no sink "db"`}, "sink", "rebuild", "-c", file, "orders/db")
-	l.wants(exitDone, []string{`"a\x1b[2Jb"`}, "columns", "show", "-c", file)
+	l.wants(exit.Usage, []string{`has no sink "db"`}, "sink", "rebuild", "-c", file, "orders/db")
+	l.wants(exit.Done, []string{`"a\x1b[2Jb"`}, "columns", "show", "-c", file)
 
 	retype := []string{"columns", "retype", "-c", l.typedLake("two", "id: bigint"), "--column", "n", "--type", "text"}
-	l.wants(exitRefused, []string{"another data_dir"}, retype...)
+	l.wants(exit.Refused, []string{"another data_dir"}, retype...)
 	stop()
-	l.wants(exitDone, []string{"column n is now text (was decimal(38,18))", "1 row rebuilt"}, retype...)
+	l.wants(exit.Done, []string{"column n is now text (was decimal(38,18))", "1 row rebuilt"}, retype...)
 }
 
 func TestRetypeInAClusterLeavesOutDuplicates(t *testing.T) {
@@ -52,11 +53,11 @@ func TestRetypeInAClusterLeavesOutDuplicates(t *testing.T) {
 	l.leads()
 	l.produce(`{"n": 1}`, `{"n": 2}`, `{"n": 1}`)
 	l.covered(3)
-	r := decode[pipeline.RebuildResult](l, exitDone, "columns", "retype", "-c", file, "--column", "n", "--type", "text")
+	r := decode[pipeline.RebuildResult](l, exit.Done, "columns", "retype", "-c", file, "--column", "n", "--type", "text")
 	if len(r.Sinks) != 1 || r.Sinks[0].Rows != 2 {
 		t.Errorf("got %+v, want 2 rows", r)
 	}
-	l.wants(exitDone, []string{"2 of 2"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"2 of 2"}, "audit", "-c", file, "--rows")
 }
 
 func TestRebuildSuggestsNextSteps(t *testing.T) {

@@ -11,12 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
-func recoverCommand() *cobra.Command {
+func (prog *Program) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover -c FILE [--stream S --sink K --from A --to B]",
 		Short: "Show the recovery backlog, or replay offsets from raw into a sink",
@@ -43,15 +44,15 @@ func recoverCommand() *cobra.Command {
 		if a.Sink == "" {
 			for _, name := range []string{"from", "to", "topic", "partition", "skip-quarantine"} {
 				if f.Changed(name) {
-					return fail(exitUsage, fmt.Errorf("--%s needs --sink, the sink to fill; see `%s --help`", name, cmd.CommandPath()))
+					return exit.With(exit.Usage, fmt.Errorf("--%s needs --sink, the sink to fill; see `%s --help`", name, cmd.CommandPath()))
 				}
 			}
 		} else if !f.Changed("from") || !f.Changed("to") {
-			return fail(exitUsage, errors.New("--sink needs --from, the first offset to replay, and --to, the offset after the last one"))
+			return exit.With(exit.Usage, errors.New("--sink needs --from, the first offset to replay, and --to, the offset after the last one"))
 		} else if err := offsets(a.From, a.To); err != nil {
 			return err
 		}
-		c, _, err := dial(*file)
+		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}

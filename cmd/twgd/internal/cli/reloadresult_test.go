@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // addStream adds the stream bills, with a raw store of its own. source is added to its source.
@@ -18,21 +20,21 @@ func TestReloadReportsAndRestartsAStoppedStream(t *testing.T) {
 	l.edited(rival, "name: orders", "name: bills")
 	l.edited(rival, "/raw", "/bills")
 	stopRival := l.start(rival)
-	l.must(l.node.streams.all()[0].AwaitStart(t.Context()))
+	l.must(l.node.Streams()[0].AwaitStart(t.Context()))
 	file := l.config("one", "", "")
 	l.start(file)
-	orders := l.node.streams.all()[0]
+	orders := l.node.Streams()[0]
 	l.must(orders.AwaitStart(t.Context()))
 
 	l.addStream(file, "") // the rival holds the lock of this store
-	l.wants(exitFailed, []string{"streams[bills]: added, pending until the stream starts", "stream bills: stopped: "}, "reload", "-c", file)
-	l.wants(exitFailed, []string{"configuration unchanged", "stream bills is not running"}, "reload", "-c", file)
+	l.wants(exit.Failed, []string{"streams[bills]: added, pending until the stream starts", "stream bills: stopped: "}, "reload", "-c", file)
+	l.wants(exit.Failed, []string{"configuration unchanged", "stream bills is not running"}, "reload", "-c", file)
 	stopRival()
-	l.wants(exitDone, []string{"stream bills: restarted"}, "reload", "-c", file)
-	l.wants(exitDone, []string{"configuration changed: streams[bills]"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"stream bills: restarted"}, "reload", "-c", file)
+	l.wants(exit.Done, []string{"configuration changed: streams[bills]"}, "status", "-c", file)
 	l.produce("1")
 	l.until("bills reads", func() bool { p := l.status().Partitions; return len(p) == 1 && p[0].RawNext == 1 })
-	if l.node.streams.all()[1] != orders {
+	if l.node.Streams()[1] != orders {
 		t.Error("the healthy stream was restarted")
 	}
 }
@@ -41,7 +43,7 @@ func TestReloadReportsAStreamThatIsStillRetrying(t *testing.T) {
 	l := newLab(t)
 	file := l.config("one", "", "")
 	l.start(file)
-	l.must(l.node.streams.all()[0].AwaitStart(t.Context()))
+	l.must(l.node.Streams()[0].AwaitStart(t.Context()))
 	l.addStream(file, ", tls: {enabled: true, ca_file: "+filepath.Join(l.dir, "missing.pem")+"}")
-	l.wants(exitFailed, []string{"stream bills: not started yet; retrying: ", "missing.pem"}, "reload", "-c", file)
+	l.wants(exit.Failed, []string{"stream bills: not started yet; retrying: ", "missing.pem"}, "reload", "-c", file)
 }

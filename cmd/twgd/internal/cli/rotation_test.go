@@ -2,6 +2,7 @@ package cli
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
 	"github.com/stream-arrow/twgd/test/servers"
 )
@@ -51,7 +53,10 @@ func TestKafkaUsesRotatedCertificates(t *testing.T) {
 	defer l.client.Close()
 	l.produce("1")
 	l.until("the record is in raw", func() bool { p := l.status().Partitions; return len(p) == 1 && p[0].RawNext == 1 })
-	if newest := l.node.events.List()[0]; newest.Level != "INFO" || newest.About["stream"] != "orders" {
+	var happened []events.Event
+	_, body := l.get("/events")
+	l.must(json.Unmarshal([]byte(body), &happened))
+	if newest := happened[0]; newest.Level != "INFO" || newest.About["stream"] != "orders" {
 		t.Errorf("the newest event is not the recovery: %+v", newest)
 	}
 }

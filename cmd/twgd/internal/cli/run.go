@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"os/signal"
 	"sync"
@@ -12,11 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/format1"
-	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 )
 
-func runCommand() *cobra.Command {
+func (prog *Program) runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run -c FILE [--once [--strict]]",
 		Short: "Run a node",
@@ -34,53 +34,39 @@ func runCommand() *cobra.Command {
 	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input or misfitted a value")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *strict && !*once {
-			return fail(exitUsage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))
+			return exit.With(exit.Usage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))
 		}
-		cfg, err := loadConfig(*file)
+		cfg, err := prog.loadConfig(*file)
 		if err != nil {
 			return err
 		}
 		if *found && cfg.Cluster.Size == 0 {
-			return fail(exitUsage, errors.New("--found: cluster.size is 0, so there is no cluster to create"))
+			return exit.With(exit.Usage, errors.New("--found: cluster.size is 0, so there is no cluster to create"))
 		}
+		o := node.Options{Build: prog.Build, Found: *found, Load: func() (*nodeconfig.Config, error) { return prog.loadConfig(*file) }}
 		if *once {
-			return runOnce(cmd, cfg, joining{found: *found}, *strict)
+			return runOnce(cmd, cfg, o, *strict)
 		}
-		return runNode(cmd.Context(), cfg, joining{found: *found, load: func() (*Config, error) { return loadConfig(*file) }})
+		return runNode(cmd.Context(), cfg, o)
 	}
 	return cmd
 }
 
-// runNode runs a node until ctx ends.
-func runNode(ctx context.Context, cfg *Config, how joining) error {
-	if err := format1.CheckNode(ctx, cfg.Node.DataDir, cfg.Streams); err != nil {
-		return fail(exitRefused, err)
-	}
-	level := new(slog.LevelVar)
-	log := newLog(cfg, level)
-	for _, w := range cfg.loaded.Warnings {
-		log.Warn(w)
-	}
-	var started atomic.Pointer[node]
-	defer onHangup(func() {
+// runNode runs a node until ctx is canceled, and reloads its configuration on SIGHUP.
+func runNode(ctx context.Context, cfg *nodeconfig.Config, o node.Options) error {
+	defer reloadOnHangup(&o)()
+	return node.Run(ctx, cfg, o)
+}
+
+// reloadOnHangup handles SIGHUP for the node that starts with o, until stop is called.
+func reloadOnHangup(o *node.Options) (stop func()) {
+	var started atomic.Pointer[node.Node]
+	o.Started = func(_ context.Context, n *node.Node) { started.Store(n) }
+	return onHangup(func() {
 		if n := started.Load(); n != nil {
-			n.onHangup()
+			n.ReloadOrLog()
 		}
-	})()
-	first := cfg.demand().Fit(memoryLimit(&cfg.Node, "/"))
-	defer followHeap(goMemLimit, func() flow.Plan {
-		if n := started.Load(); n != nil {
-			return *n.plan.Load()
-		}
-		return first
-	})()
-	n, err := newNode(cfg, log, how)
-	if err != nil {
-		return err
-	}
-	n.level = level
-	started.Store(n)
-	return n.run(ctx)
+	})
 }
 
 // onHangup calls f for each SIGHUP until stop is called. stop waits for f.
@@ -98,17 +84,4 @@ func onHangup(f func()) (stop func()) {
 		close(hangups)
 		running.Wait()
 	}
-}
-
-// newLog makes the configured logger, which writes one line per event to standard error. It sets the
-// level, which may change later.
-func newLog(cfg *Config, level *slog.LevelVar) *slog.Logger {
-	if err := level.UnmarshalText([]byte(cfg.Node.Log.Level)); err != nil {
-		level.Set(slog.LevelInfo)
-	}
-	o := &slog.HandlerOptions{Level: level}
-	if cfg.Node.Log.Format == "json" {
-		return slog.New(slog.NewJSONHandler(os.Stderr, o))
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, o))
 }

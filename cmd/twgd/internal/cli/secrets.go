@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -35,7 +37,7 @@ func credentialsOf(cmd *cobra.Command) credentials {
 
 // sections returns the path prefixes of these credentials for one stream, or for all streams if the
 // name is empty.
-func (c credentials) sections(cfg *Config, stream string) (prefixes []string) {
+func (c credentials) sections(cfg *nodeconfig.Config, stream string) (prefixes []string) {
 	add := func(used bool, prefix string) {
 		if used {
 			prefixes = append(prefixes, prefix)
@@ -55,21 +57,21 @@ func (c credentials) sections(cfg *Config, stream string) (prefixes []string) {
 
 // loadFor loads a configuration for a command that does not run a node. Credentials that the
 // command does not use may be unavailable.
-func loadFor(cmd *cobra.Command, path string) (*Config, error) {
-	files, err := readFiles(path)
+func (prog *Program) loadFor(cmd *cobra.Command, path string) (*nodeconfig.Config, error) {
+	files, err := nodeconfig.ReadFiles(path)
 	if err != nil {
 		return nil, err
 	}
 	var required []string
-	format := fileFormat
+	format := prog.Format
 	format.Unused = func(key string) bool {
 		return !slices.ContainsFunc(required, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	}
-	cfg, err := readConfig(format, files, os.LookupEnv, peer{}) // the first pass finds the streams and their registries
+	cfg, err := nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{}) // the first pass finds the streams and their registries
 	if err == nil {
 		stream, _ := cmd.Flags().GetString("stream") // empty if the command has no such flag
 		required = credentialsOf(cmd).sections(cfg, stream)
-		cfg, err = readConfig(format, files, os.LookupEnv, peer{})
+		cfg, err = nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{})
 	}
-	return cfg, fail(exitUsage, err)
+	return cfg, exit.With(exit.Usage, err)
 }

@@ -31,12 +31,12 @@ streams:
 		"raw ls": "", "raw verify": "", "quarantine cat": "", "columns show": "", "sink accept-rejects": "",
 		"audit": "USER SASL DSN", "audit --stream b": "", "forget --stream a": "DSN", "backup ls": "CLUSTER",
 	} {
-		cmd, flags, err := root().Find(strings.Fields(line))
+		cmd, flags, err := standard.root().Find(strings.Fields(line))
 		if err != nil || cmd.ParseFlags(flags) != nil {
 			t.Fatalf("%s is not a command: %v", line, err)
 		}
 		var missing []string
-		if _, err := loadFor(cmd, file); err != nil {
+		if _, err := standard.loadFor(cmd, file); err != nil {
 			missing = strings.Split(regexp.MustCompile(`.*UNSET_([A-Z]+).*`).ReplaceAllString(err.Error(), "$1"), "\n")
 		}
 		if got := strings.Join(missing, " "); got != want {

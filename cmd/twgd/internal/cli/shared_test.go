@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // TestTwoNodesShareARawDirectory: two nodes read one partition and race for one chain. No record is
@@ -43,7 +45,7 @@ func TestTwoNodesShareARawDirectory(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(l.dir, "raw", "orders", "lock")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the lock of a shared directory: %v", err)
 	}
-	l.wants(exitDone, nil, "audit", "-c", one, "--rows")
-	l.wants(exitDone, nil, "raw", "verify", "-c", two)
-	l.wants(exitRefused, []string{"marks a shared directory"}, "run", "-c", l.config("three", "", ""))
+	l.wants(exit.Done, nil, "audit", "-c", one, "--rows")
+	l.wants(exit.Done, nil, "raw", "verify", "-c", two)
+	l.wants(exit.Refused, []string{"marks a shared directory"}, "run", "-c", l.config("three", "", ""))
 }

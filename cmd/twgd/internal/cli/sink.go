@@ -9,12 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 )
 
-func sinkCommand() *cobra.Command {
-	return group("sink", "Manage sinks", "  twgd sink accept-rejects -c twgd.yaml orders/db --topic customers", acceptRejects(), sinkKeepEarlierRows(), sinkRebuild(), sinkPause(), sinkResume())
+func (prog *Program) sinkCommand() *cobra.Command {
+	return group("sink", "Manage sinks", "  twgd sink accept-rejects -c twgd.yaml orders/db --topic customers", prog.acceptRejects(), prog.sinkKeepEarlierRows(), prog.sinkRebuild(), prog.sinkPause(), prog.sinkResume())
 }
 
 // acceptedRejects is the result of `sink accept-rejects`.
@@ -25,7 +27,7 @@ type acceptedRejects struct {
 	Accepted bool   `json:"accepted"`
 }
 
-func acceptRejects() *cobra.Command {
+func (prog *Program) acceptRejects() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "accept-rejects -c FILE STREAM/SINK --topic T", Short: "Allow a sink to reject all records of a topic",
 		Long: "If a sink rejects all records of a topic for the same reason, the topic is blocked. This command unblocks it:\n" +
@@ -39,9 +41,9 @@ func acceptRejects() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		stream, sink, ok := strings.Cut(args[0], "/")
 		if !ok || *topic == "" {
-			return fail(exitUsage, fmt.Errorf("STREAM/SINK and --topic are required; see `%s --help`", cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("STREAM/SINK and --topic are required; see `%s --help`", cmd.CommandPath()))
 		}
-		_, s, err := openRawOfSink(cmd, *file, stream, sink)
+		_, s, err := prog.openRawOfSink(cmd, *file, stream, sink)
 		if err != nil {
 			return err
 		}
@@ -65,8 +67,8 @@ func acceptRejects() *cobra.Command {
 }
 
 // openRawOfSink loads the configuration, and opens the raw store of a stream that has the sink.
-func openRawOfSink(cmd *cobra.Command, file, stream, sink string) (*Config, *pipeline.RawReader, error) {
-	cfg, err := loadFor(cmd, file)
+func (prog *Program) openRawOfSink(cmd *cobra.Command, file, stream, sink string) (*nodeconfig.Config, *pipeline.RawReader, error) {
+	cfg, err := prog.loadFor(cmd, file)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,7 +77,7 @@ func openRawOfSink(cmd *cobra.Command, file, stream, sink string) (*Config, *pip
 		return nil, nil, err
 	}
 	if names := c.SinkNames(); !slices.Contains(names, sink) {
-		return nil, nil, fail(exitUsage, fmt.Errorf("stream %s has no sink %q; it has %s", stream, sink, strings.Join(names, ", ")))
+		return nil, nil, exit.With(exit.Usage, fmt.Errorf("stream %s has no sink %q; it has %s", stream, sink, strings.Join(names, ", ")))
 	}
 	raw, err := pipeline.OpenRaw(cmd.Context(), c)
 	return cfg, raw, err

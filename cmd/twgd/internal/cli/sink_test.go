@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // TestFaultN3AcceptRejects: a topic that a sink refuses entirely waits in raw until an operator lets
@@ -22,11 +24,11 @@ func TestFaultN3AcceptRejects(t *testing.T) {
 	}
 	stop()
 	args := strings.Fields(strings.Replace(command, "FILE", file, 1))[1:]
-	l.wants(exitUsage, []string{`has no sink "db"; it has lake`}, "sink", "accept-rejects", "orders/db", "--topic", "orders", "-c", file)
-	l.wants(exitUsage, []string{`raw of stream orders has no topic "bills"; it has orders`}, "sink", "accept-rejects", "orders/lake", "--topic", "bills", "-c", file)
-	l.wants(exitUsage, []string{"--topic are required"}, "sink", "accept-rejects", "orders/lake", "-c", file)
-	l.wants(exitDone, []string{"may reject all records of topic orders; this takes effect within a minute"}, args...)
+	l.wants(exit.Usage, []string{`has no sink "db"; it has lake`}, "sink", "accept-rejects", "orders/db", "--topic", "orders", "-c", file)
+	l.wants(exit.Usage, []string{`raw of stream orders has no topic "bills"; it has orders`}, "sink", "accept-rejects", "orders/lake", "--topic", "bills", "-c", file)
+	l.wants(exit.Usage, []string{"--topic are required"}, "sink", "accept-rejects", "orders/lake", "-c", file)
+	l.wants(exit.Done, []string{"may reject all records of topic orders; this takes effect within a minute"}, args...)
 	l.start(file)
 	l.until("the records are rejected", func() bool { st := l.status(); return st.Quarantine.Records == 150 && st.Sinks[0].Covered == 150 })
-	l.wants(exitDone, []string{"may no longer reject all records of topic orders"}, append(args, "--undo")...)
+	l.wants(exit.Done, []string{"may no longer reject all records of topic orders"}, append(args, "--undo")...)
 }

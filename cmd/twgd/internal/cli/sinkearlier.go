@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -18,7 +19,7 @@ type keptRows struct {
 	Kept   bool   `json:"kept"`
 }
 
-func sinkKeepEarlierRows() *cobra.Command {
+func (prog *Program) sinkKeepEarlierRows() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "keep-earlier-rows -c FILE STREAM/SINK", Short: "Allow a sink to add to the rows of an earlier raw store",
 		Long: "After raw is deleted or replaced, a source other than Kafka starts over, and a sink that has rows of the earlier\n" +
@@ -32,15 +33,15 @@ func sinkKeepEarlierRows() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		stream, sink, ok := strings.Cut(args[0], "/")
 		if !ok {
-			return fail(exitUsage, fmt.Errorf("STREAM/SINK is required; see `%s --help`", cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("STREAM/SINK is required; see `%s --help`", cmd.CommandPath()))
 		}
-		_, s, err := openRawOfSink(cmd, *file, stream, sink)
+		_, s, err := prog.openRawOfSink(cmd, *file, stream, sink)
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, s.Close()) }()
 		if _, numbered := s.Config.Source.Options.(sources.Described); !numbered {
-			return fail(exitUsage, fmt.Errorf("stream %s reads Kafka, whose records keep their ids in a new raw store, so this command does not apply; see `twgd status` for why a sink is blocked", stream))
+			return exit.With(exit.Usage, fmt.Errorf("stream %s reads Kafka, whose records keep their ids in a new raw store, so this command does not apply; see `twgd status` for why a sink is blocked", stream))
 		}
 		if err := s.KeepEarlierRows(cmd.Context(), sink, !*undo); err != nil {
 			return err

@@ -10,11 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/pipeline"
 )
-
-// actionPauses makes a node apply the pause markers. It is busy until its paused sinks have stopped writing.
-const actionPauses = "pauses"
 
 // pauseResult is the result of `sink pause` and `sink resume`.
 type pauseResult struct {
@@ -25,8 +24,8 @@ type pauseResult struct {
 	Unconfirmed []string `json:"unconfirmed"`
 }
 
-func sinkPause() *cobra.Command {
-	return pauseCommand(true, &cobra.Command{
+func (prog *Program) sinkPause() *cobra.Command {
+	return prog.pauseCommand(true, &cobra.Command{
 		Use: "pause -c FILE STREAM/SINK", Short: "Stop writing to a sink on all nodes",
 		Long: "Stops writes to a sink, and waits until those in progress have ended. Records stay in raw, and other sinks continue.\n" +
 			"The pause lasts across restarts until you run `twgd sink resume`. Exit code 6 means that it is stored, but that a node\n" +
@@ -35,23 +34,23 @@ func sinkPause() *cobra.Command {
 	})
 }
 
-func sinkResume() *cobra.Command {
-	return pauseCommand(false, &cobra.Command{
+func (prog *Program) sinkResume() *cobra.Command {
+	return prog.pauseCommand(false, &cobra.Command{
 		Use: "resume -c FILE STREAM/SINK", Short: "Resume a paused sink, which then catches up",
 		Example: "  twgd sink resume -c twgd.yaml orders/db",
 	})
 }
 
-func pauseCommand(pause bool, cmd *cobra.Command) *cobra.Command {
+func (prog *Program) pauseCommand(pause bool, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = usage(cobra.ExactArgs(1))
 	file := configFlag(cmd)
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for the nodes to confirm")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		stream, sink, ok := strings.Cut(args[0], "/")
 		if !ok {
-			return fail(exitUsage, fmt.Errorf("expected STREAM/SINK; see `%s --help`", cmd.CommandPath()))
+			return exit.With(exit.Usage, fmt.Errorf("expected STREAM/SINK; see `%s --help`", cmd.CommandPath()))
 		}
-		cfg, raw, err := openRawOfSink(cmd, *file, stream, sink)
+		cfg, raw, err := prog.openRawOfSink(cmd, *file, stream, sink)
 		if err != nil {
 			return err
 		}
@@ -69,7 +68,7 @@ func pauseCommand(pause bool, cmd *cobra.Command) *cobra.Command {
 func (s *streamNodes) confirmPauses(ctx context.Context, timeout time.Duration) []string {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := s.send(waiting, actionPauses)
+	r, err := s.send(waiting, node.ActionPauses)
 	switch {
 	case err != nil && waiting.Err() != nil:
 		return []string{fmt.Sprintf("a node was still writing or starting after %v", timeout)}
@@ -93,6 +92,6 @@ func showPause(cmd *cobra.Command, r pauseResult) error {
 	if err != nil || len(r.Unconfirmed) == 0 {
 		return err
 	}
-	return fail(exitIncomplete, fmt.Errorf("the change is stored, but not confirmed: %s; running nodes of this version apply it within %v, and `twgd status` shows it",
+	return exit.With(exit.Incomplete, fmt.Errorf("the change is stored, but not confirmed: %s; running nodes of this version apply it within %v, and `twgd status` shows it",
 		strings.Join(r.Unconfirmed, "; "), pipeline.PausePoll))
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
@@ -45,11 +47,11 @@ func TestStreamWithoutRawCommitsWhatItsSinkHas(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.soleConfig("state", "", "1h")
-	l.wants(exitDone, []string{"no raw store: offsets are committed when sink lake has the rows"}, "validate", "-c", file)
+	l.wants(exit.Done, []string{"no raw store: offsets are committed when sink lake has the rows"}, "validate", "-c", file)
 	l.produce("secret-a", "secret-b", "secret-c")
 	stop := l.start(file)
 	l.until("the sink has queued the records", func() bool { st := l.status(); return st.Sole && st.Sinks[0].Behind == 3 })
-	l.wants(exitDone, []string{"partition  read  committed"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"partition  read  committed"}, "status", "-c", file)
 	if at := l.groupOffset(); at > 0 {
 		t.Errorf("offset %d was committed before a file was written", at)
 	}
@@ -57,7 +59,7 @@ func TestStreamWithoutRawCommitsWhatItsSinkHas(t *testing.T) {
 	if at := l.groupOffset(); at != 3 {
 		t.Errorf("the shutdown committed offset %d, want 3", at)
 	}
-	l.wants(exitDone, []string{"every offset is accounted for (no raw store", "3 rows compared with the source, 0 differences"}, "audit", "-c", file, "--rows", "--values")
+	l.wants(exit.Done, []string{"every offset is accounted for (no raw store", "3 rows compared with the source, 0 differences"}, "audit", "-c", file, "--rows", "--values")
 	l.must(filepath.WalkDir(filepath.Join(l.dir, "store"), func(path string, _ os.DirEntry, err error) error {
 		if body, _ := os.ReadFile(path); strings.Contains(string(body), "secret-") {
 			t.Errorf("%s contains a record", path)
@@ -70,15 +72,15 @@ func TestStreamWithoutRawCommitsWhatItsSinkHas(t *testing.T) {
 		t.Fatalf("files: %q, %v", files, err)
 	}
 	l.must(os.Remove(files[0]))
-	l.wants(exitAudit, []string{"sink lake has lost [0, 3)"}, "audit", "-c", file)
+	l.wants(exit.Audit, []string{"sink lake has lost [0, 3)"}, "audit", "-c", file)
 	l.start(file)
 	l.covered(3)
-	l.wants(exitDone, []string{"replayed 3 rows"}, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "3")
-	l.wants(exitDone, []string{"3 rows compared"}, "audit", "-c", file, "--values")
+	l.wants(exit.Done, []string{"replayed 3 rows"}, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "3")
+	l.wants(exit.Done, []string{"3 rows compared"}, "audit", "-c", file, "--values")
 	for _, command := range [][]string{{"raw", "cat"}, {"raw", "verify"}, {"tap"}, {"sink", "rebuild", "orders/lake"}} {
-		l.wants(exitUsage, []string{"has state instead of raw"}, append(command, "-c", file)...)
+		l.wants(exit.Usage, []string{"has state instead of raw"}, append(command, "-c", file)...)
 	}
-	l.wants(exitUsage, []string{"neither can be skipped"}, "audit", "-c", file, "--skip-source")
+	l.wants(exit.Usage, []string{"neither can be skipped"}, "audit", "-c", file, "--skip-source")
 }
 
 func TestStreamWithoutRawRecordsGaps(t *testing.T) {
@@ -92,20 +94,20 @@ func TestStreamWithoutRawRecordsGaps(t *testing.T) {
 		stop()
 		l.produce("c", "d", "e")
 		l.deleteRecords(1)
-		l.wants(exitDone, []string{"1 row compared", "no longer in the source"}, "audit", "-c", file, "--rows", "--values")
+		l.wants(exit.Done, []string{"1 row compared", "no longer in the source"}, "audit", "-c", file, "--rows", "--values")
 		l.deleteRecords(4)
-		l.wants(exitAudit, []string{"[2, 4) of", "before reaching the sink"}, "audit", "-c", file)
+		l.wants(exit.Audit, []string{"[2, 4) of", "before reaching the sink"}, "audit", "-c", file)
 		l.start(file)
 		if onGap == "stop" {
 			l.until("the partition is held", func() bool { return l.status().State == "blocked" })
-			l.wants(exitDone, nil, "raw", "resume", "-c", file, "--topic", "orders", "--partition", "0", "--skip-to", "4")
+			l.wants(exit.Done, nil, "raw", "resume", "-c", file, "--topic", "orders", "--partition", "0", "--skip-to", "4")
 		}
 		l.covered(5)
-		r := decode[[]audit.Report](l, exitAudit, "audit", "-c", file, "--rows")[0]
+		r := decode[[]audit.Report](l, exit.Audit, "audit", "-c", file, "--rows")[0]
 		if len(r.Findings) != 1 || r.Findings[0].Kind != "gap" || r.Findings[0].Span.String() != "[2, 4)" {
 			t.Errorf("on_gap %s: findings %+v", onGap, r.Findings)
 		}
-		l.wants(exitDone, nil, "audit", "-c", file, "--accept-gaps", "--values")
+		l.wants(exit.Done, nil, "audit", "-c", file, "--accept-gaps", "--values")
 	}
 }
 
@@ -116,10 +118,10 @@ func TestForgetInStreamWithoutRaw(t *testing.T) {
 	l.produce("a", "b", "c")
 	l.start(file)
 	l.covered(3)
-	l.wants(exitDone, []string{"1 row would be removed from the sink", "the source may still have"}, "forget", "-c", file, "--key", "k1")
-	l.wants(exitDone, []string{"1 row was removed from the sink", "the source may still have"}, "forget", "-c", file, "--key", "k1", "--yes")
-	l.wants(exitAudit, []string{"no match"}, "forget", "-c", file, "--key", "k1")
-	l.wants(exitIncomplete, []string{"may have been erased", ": 1 row removed from the sink\n"}, "audit", "-c", file, "--rows", "--values")
+	l.wants(exit.Done, []string{"1 row would be removed from the sink", "the source may still have"}, "forget", "-c", file, "--key", "k1")
+	l.wants(exit.Done, []string{"1 row was removed from the sink", "the source may still have"}, "forget", "-c", file, "--key", "k1", "--yes")
+	l.wants(exit.Audit, []string{"no match"}, "forget", "-c", file, "--key", "k1")
+	l.wants(exit.Incomplete, []string{"may have been erased", ": 1 row removed from the sink\n"}, "audit", "-c", file, "--rows", "--values")
 }
 
 func TestStoreKeepsItsTopology(t *testing.T) {
@@ -135,7 +137,7 @@ func TestStoreKeepsItsTopology(t *testing.T) {
 		stop()
 		file := l.soleConfig(c.then, "", "1s")
 		for _, command := range [][]string{{"validate", "--connect"}, {"audit"}, {"run", "--once"}} {
-			if code, out, errs := l.twgd(append(command, "-c", file)...); code == exitDone || !strings.Contains(out+errs, c.text) {
+			if code, out, errs := l.twgd(append(command, "-c", file)...); code == exit.Done || !strings.Contains(out+errs, c.text) {
 				t.Errorf("%s after %s: %s ended with %d: %s%s", c.then, c.first, command, code, out, errs)
 			}
 		}
@@ -167,7 +169,7 @@ func TestUnsoundDeliveryIsRefused(t *testing.T) {
 		if err := os.WriteFile(file, []byte("streams: [{name: s, "+stream+"}]"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := loadConfig(file); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := standard.loadConfig(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", stream, err, want)
 		}
 	}
@@ -182,7 +184,7 @@ func TestAckPerRecordWithRaw(t *testing.T) {
 		l.produce("a")
 		l.until("the offset is committed", func() bool { return l.groupOffset() == n })
 	}
-	if r := decode[[]audit.Report](l, exitDone, "audit", "-c", file)[0]; r.Partitions[0].Raw.Commits != 3 {
+	if r := decode[[]audit.Report](l, exit.Done, "audit", "-c", file)[0]; r.Partitions[0].Raw.Commits != 3 {
 		t.Errorf("raw has %d commits, want one for each record", r.Partitions[0].Raw.Commits)
 	}
 }
@@ -194,17 +196,17 @@ func TestStopFailsIfRecordsWereNotStored(t *testing.T) {
 	text, err := os.ReadFile(file)
 	l.must(err)
 	l.must(os.WriteFile(file, []byte(strings.Replace(string(text), "60s", "2s", 1)), 0o644))
-	cfg, err := loadConfig(file)
+	cfg, err := standard.loadConfig(file)
 	l.must(err)
-	l.node, err = newNode(cfg, l.log, joining{})
+	l.node, err = node.New(cfg, node.Options{Log: l.log})
 	l.must(err)
 	ended := make(chan error, 1)
-	go func() { ended <- l.node.run(l.Context()) }()
+	go func() { ended <- l.node.Run(l.Context()) }()
 	l.produce("a")
 	l.until("the sink has queued the record", func() bool { return l.status().Sinks[0].Behind == 1 })
 	l.must(os.Rename(filepath.Join(l.dir, "lake"), filepath.Join(l.dir, "gone")))
 	l.must(os.WriteFile(filepath.Join(l.dir, "lake"), nil, 0o644))
-	l.wants(exitFailed, []string{"the rest will be reread"}, "stop", "-c", file)
+	l.wants(exit.Failed, []string{"the rest will be reread"}, "stop", "-c", file)
 	if err := <-ended; err == nil || l.groupOffset() > 0 {
 		t.Errorf("the node ended with %v and committed offset %d", err, l.groupOffset())
 	}

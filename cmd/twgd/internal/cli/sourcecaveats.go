@@ -4,12 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sources"
 )
 
 // sourceCaveats returns notes on the losses that the reachable sources could not detect.
-func sourceCaveats(ctx context.Context, cfg *Config, tried []connection) (notes []string) {
+func sourceCaveats(ctx context.Context, cfg *nodeconfig.Config, tried []connection) (notes []string) {
 	ctx, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
 	for i := range cfg.Streams {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -28,9 +30,9 @@ type sqlOptions struct {
 	unmask      bool
 }
 
-func sqlCommand() *cobra.Command {
+func (prog *Program) sqlCommand() *cobra.Command {
 	var o sqlOptions
-	cmd := readingWith(&cobra.Command{
+	cmd := prog.readingWith(&cobra.Command{
 		Use: "sql [QUERY] -c FILE", Short: "Run a query or a configured table over recent records in raw",
 		Long: "Prints the rows and rejects that a query makes of the last records in raw. The query may read the stream or its\n" +
 			"tables, and has the dialect of tables. The command stores nothing and needs no running node.",
@@ -39,7 +41,7 @@ func sqlCommand() *cobra.Command {
 			"  twgd sql -c twgd.yaml --file clean.sql --expect 'positive=total > 0' -o json",
 	}, o.run)
 	cmd.Args = usage(cobra.MaximumNArgs(1))
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return fail(exitUsage, o.check(len(args))) }
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(len(args))) }
 	f := cmd.Flags()
 	f.StringVar(&o.table, "table", "", "run this table of the configuration instead of a query")
 	f.StringVar(&o.file, "file", "", "read the query from this file")
@@ -97,17 +99,17 @@ func (o *sqlOptions) query(d tables.Definitions, args []string) (t tables.Config
 	return t, nil
 }
 
-func (o *sqlOptions) run(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader, partitions []record.Partition) (err error) {
+func (o *sqlOptions) run(cmd *cobra.Command, cfg *nodeconfig.Config, s *pipeline.RawReader, partitions []record.Partition) (err error) {
 	if err := s.Config.NeedsRaw(); err != nil {
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	decode := &s.Config.Decode
 	if !decode.Value.Given() {
-		return fail(exitUsage, fmt.Errorf("queries need decode.value in stream %s, such as decode: {value: {format: json, others: infer}}", s.Config.Name))
+		return exit.With(exit.Usage, fmt.Errorf("queries need decode.value in stream %s, such as decode: {value: {format: json, others: infer}}", s.Config.Name))
 	}
 	table, err := o.query(s.Config.Definitions(), cmd.Flags().Args())
 	if err != nil {
-		return fail(exitUsage, err)
+		return exit.With(exit.Usage, err)
 	}
 	trial := s.Config.NewTrial(s)
 	defer func() { err = errors.Join(err, trial.Close()) }()
@@ -119,7 +121,7 @@ func (o *sqlOptions) run(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader,
 		return damagedExit(err)
 	}
 	if len(recent) == 0 {
-		return fail(exitIncomplete, fmt.Errorf("the query was not run: raw of stream %s has no matching records; `twgd raw ls` lists its offsets", s.Config.Name))
+		return exit.With(exit.Incomplete, fmt.Errorf("the query was not run: raw of stream %s has no matching records; `twgd raw ls` lists its offsets", s.Config.Name))
 	}
 	// A query can compute any column from a masked field, so one mask hides all values.
 	out := newSQLResult(table.Name, !o.unmask && len(decode.Value.Mask)+len(decode.Key.Mask) > 0)
@@ -134,7 +136,7 @@ func (o *sqlOptions) run(cmd *cobra.Command, cfg *Config, s *pipeline.RawReader,
 }
 
 // explain returns an error of a run, with the place if it is a mistake in a query.
-func (o *sqlOptions) explain(cfg *Config, stream *pipeline.Config, table tables.Config, err error) error {
+func (o *sqlOptions) explain(cfg *nodeconfig.Config, stream *pipeline.Config, table tables.Config, err error) error {
 	mistake, ok := errors.AsType[*tables.TableError](err)
 	switch {
 	case !ok:
@@ -145,9 +147,9 @@ func (o *sqlOptions) explain(cfg *Config, stream *pipeline.Config, table tables.
 		if rule, ok := strings.CutPrefix(in.Path, "expect."); ok {
 			where = "rule " + rule
 		}
-		return fail(exitUsage, fmt.Errorf("%s, line %d, column %d: %s\n%s", where, in.Line, in.Column, in.Text, pointAt(in)))
+		return exit.With(exit.Usage, fmt.Errorf("%s, line %d, column %d: %s\n%s", where, in.Line, in.Column, in.Text, pointAt(in)))
 	}
-	return config.Problems{cfg.problemOf(stream, mistake)}
+	return config.Problems{cfg.ProblemOf(stream, mistake)}
 }
 
 // pointAt returns the line of a mistake, and a second one with a mark below its column.

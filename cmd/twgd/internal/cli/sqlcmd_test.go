@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 const (
@@ -61,7 +63,7 @@ func TestSQL(t *testing.T) {
 	l.covered(4)
 
 	const query = "select id, upper(country) as country, total from orders where id > 1"
-	out := l.wants(exitDone, nil, "sql", "-c", file, "--last", "4", "--expect", "positive=total > 0", query)
+	out := l.wants(exit.Done, nil, "sql", "-c", file, "--last", "4", "--expect", "positive=total > 0", query)
 	if guide := manualPages(t)["../../../../docs/guide/sql-command.md"]; !strings.Contains(guide, `"`+query+"\"\n"+out+"```") {
 		t.Errorf("the guide does not have\n%s", out)
 	}
@@ -70,13 +72,13 @@ func TestSQL(t *testing.T) {
 	l.covered(7)
 	stop()
 	before := l.snapshot()
-	l.wants(exitDone, []string{"orders/0   1       2   7    -33    0\norders/0   1       2   8    -33    1\n", "4       dq: table tags, column share: division by zero", "5       decode: ",
+	l.wants(exit.Done, []string{"orders/0   1       2   7    -33    0\norders/0   1       2   8    -33    1\n", "4       dq: table tags, column share: division by zero", "5       decode: ",
 		"7 records read, 1 rejected by decoding\nclean: 4 rows, 1 filtered, 1 rejected (rule positive: 1)\ntags: 2 rows, 0 filtered, 1 rejected (failed expressions: 1)\n"},
 		"sql", "-c", file, "--table", "tags")
-	l.wants(exitDone, []string{`"a\x1b[2J\tb\n\u202e"`, `"\x1b"`, ` "null" `, " " + strings.Repeat("é", 60) + "…"}, "sql", "-c", file, "--last", "1", "select * from orders")
-	l.wants(exitDone, []string{"query: 6 rows"}, "sql", "-c", file, "select late from orders") // only the last record has it
+	l.wants(exit.Done, []string{`"a\x1b[2J\tb\n\u202e"`, `"\x1b"`, ` "null" `, " " + strings.Repeat("é", 60) + "…"}, "sql", "-c", file, "--last", "1", "select * from orders")
+	l.wants(exit.Done, []string{"query: 6 rows"}, "sql", "-c", file, "select late from orders") // only the last record has it
 
-	got := decode[sqlResult](l, exitDone, "sql", "-c", file, "--to", "3", "--last", "2", "select total * 2 as twice from clean")
+	got := decode[sqlResult](l, exit.Done, "sql", "-c", file, "--to", "3", "--last", "2", "select total * 2 as twice from clean")
 	if text := strings.Join(strings.Fields(string(got.Results[0].Rows[0].Row)), ""); text != `{"twice":25.00}` || got.Results[0].Rows[0].Offset != 1 || got.Records != 2 {
 		t.Errorf("got %s in %+v", text, got)
 	}
@@ -86,7 +88,7 @@ func TestSQL(t *testing.T) {
 
 	saved := filepath.Join(t.TempDir(), "q.sql")
 	l.must(os.WriteFile(saved, []byte("select id from orders -- a comment\rwhere id = 1\r"), 0o644))
-	l.wants(exitDone, []string{"query: 1 row, 5 filtered"}, "sql", "-c", file, "--file", saved)
+	l.wants(exit.Done, []string{"query: 1 row, 5 filtered"}, "sql", "-c", file, "--file", saved)
 	l.must(os.WriteFile(saved, []byte("\ufeff-- a comment\r\nselect id,\r\n\tcuontry\r\nfrom orders;\r\n"), 0o644))
 	for want, args := range map[string][]string{
 		`q.sql, line 3, column 2: table orders has no column "cuontry"; did you mean "country"?` + "\n   cuontry\n   ^\n": {"--file", saved},
@@ -100,21 +102,21 @@ func TestSQL(t *testing.T) {
 		"--last 0: expected a number":  {"--table", "clean", "--last", "0"},
 		"reading the query: open none": {"--file", "none"},
 	} {
-		l.wants(exitUsage, []string{want}, append([]string{"sql", "-c", file}, args...)...)
+		l.wants(exit.Usage, []string{want}, append([]string{"sql", "-c", file}, args...)...)
 	}
-	l.wants(exitDone, []string{"orders  tag         text", "orders  _twg_index"}, "columns", "show", "-c", file, "--table", "tags")
-	l.wants(exitDone, []string{"orders: table clean: ok: id "}, "validate", "-c", file) // from sampled records
+	l.wants(exit.Done, []string{"orders  tag         text", "orders  _twg_index"}, "columns", "show", "-c", file, "--table", "tags")
+	l.wants(exit.Done, []string{"orders: table clean: ok: id "}, "validate", "-c", file) // from sampled records
 	if after := l.snapshot(); !maps.Equal(before, after) {
 		t.Errorf("the files were\n%v\nand are\n%v", before, after)
 	}
 
 	l.edited(file, "upper(country)", "upper(total)")
-	l.wants(exitUsage, []string{"one.yaml:12:22: streams[0].tables[0].sql: "}, "sql", "-c", file, "--table", "tags")
+	l.wants(exit.Usage, []string{"one.yaml:12:22: streams[0].tables[0].sql: "}, "sql", "-c", file, "--table", "tags")
 	l.edited(file, "others: infer", "others: infer, mask: [country]")
-	if out := l.wants(exitDone, []string{"***", "--unmask"}, "sql", "-c", file, "select upper(country) as c from orders"); strings.Contains(out, "FR") {
+	if out := l.wants(exit.Done, []string{"***", "--unmask"}, "sql", "-c", file, "select upper(country) as c from orders"); strings.Contains(out, "FR") {
 		t.Errorf("a masked field is printed:\n%s", out)
 	}
-	l.wants(exitDone, []string{"FR"}, "sql", "-c", file, "--unmask", "select upper(country) as c from orders")
+	l.wants(exit.Done, []string{"FR"}, "sql", "-c", file, "--unmask", "select upper(country) as c from orders")
 }
 
 func TestSQLSharesRecordsAmongPartitions(t *testing.T) {
@@ -124,7 +126,7 @@ func TestSQLSharesRecordsAmongPartitions(t *testing.T) {
 	l.edited(file, "{orders: [0]}", "{wide: [0, 1, 2]}")
 	l.start(file)
 	l.until("the partitions are in raw", func() bool { return len(l.status().Partitions) == 3 })
-	l.wants(exitIncomplete, []string{"the query was not run"}, "sql", "-c", file, "select total from orders")
+	l.wants(exit.Incomplete, []string{"the query was not run"}, "sql", "-c", file, "select total from orders")
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.broker.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableClientMetrics())
 	l.must(err)
@@ -137,7 +139,7 @@ func TestSQLSharesRecordsAmongPartitions(t *testing.T) {
 	l.covered(12)
 	for last, want := range map[string]string{"1": "0/5 ", "7": "0/3 0/4 0/5 1/0 2/2 2/3 2/4 "} {
 		got := ""
-		for _, row := range decode[sqlResult](l, exitDone, "sql", "-c", file, "--last", last, "select total from orders").Results[0].Rows {
+		for _, row := range decode[sqlResult](l, exit.Done, "sql", "-c", file, "--last", last, "select total from orders").Results[0].Rows {
 			got += fmt.Sprintf("%d/%d ", row.Partition, row.Offset)
 		}
 		if got != want {
@@ -153,7 +155,7 @@ func TestCountsOfTables(t *testing.T) {
 	file := l.deriving(inferredOrders, orderTables+"      - {name: idle, sql: select id from orders}\n", "tags")
 	l.start(file)
 	l.until("the counts are complete", func() bool { tables := l.status().Tables; return len(tables) > 0 && tables[1].Rejected == 1 })
-	l.wants(exitDone, []string{`
+	l.wants(exit.Done, []string{`
   table  from    sinks  written  filtered  rejected
   clean  orders  -      3        1         1 (rule positive: 1)
   tags   clean   lake   2        0         1 (failed expressions: 1)
@@ -172,7 +174,7 @@ func TestCountsOfTables(t *testing.T) {
 			}
 		}
 	}
-	l.wants(exitDone, []string{"orders: sink lake: ok\n  orders  id ", "  orders  tag text ", "→ share\n"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Done, []string{"orders: sink lake: ok\n  orders  id ", "  orders  tag text ", "→ share\n"}, "validate", "-c", file, "--connect")
 
 	cat := func(args ...string) string {
 		_, out, _ := l.twgd(append([]string{"quarantine", "cat", "-c", file}, args...)...)
@@ -185,5 +187,5 @@ func TestCountsOfTables(t *testing.T) {
 	if got := cat("--table", "tags"); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"offset":4,`) || cat("--reason", "decode") != "" {
 		t.Errorf("by table: %s", got)
 	}
-	l.wants(exitUsage, []string{"expected one of decode, contract, dq"}, "quarantine", "cat", "-c", file, "--reason", "quality")
+	l.wants(exit.Usage, []string{"expected one of decode, contract, dq"}, "quarantine", "cat", "-c", file, "--reason", "quality")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -107,7 +108,7 @@ func (r *sqlResult) add(s tables.Slice) error {
 		to.Rows, r.bytes = append(to.Rows, sqlRow{originOf(s.Rows.Partition, s.Rows.Records[i].Offset), row}), r.bytes+overhead+len(row)
 	}
 	if r.bytes > maxSQLResult {
-		return fail(exitUsage, fmt.Errorf("the result exceeds %d MiB; lower --last, or select fewer columns", maxSQLResult>>20))
+		return exit.With(exit.Usage, fmt.Errorf("the result exceeds %d MiB; lower --last, or select fewer columns", maxSQLResult>>20))
 	}
 	return nil
 }

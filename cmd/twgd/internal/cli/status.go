@@ -10,21 +10,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
-func statusCommand() *cobra.Command {
-	return watchable(asking(&cobra.Command{
+func (prog *Program) statusCommand() *cobra.Command {
+	return watchable(prog.asking(&cobra.Command{
 		Use: "status -c FILE", Short: "Show the status of streams, sinks and the cluster",
 		Example: "  twgd status -c twgd.yaml",
 	}, showStatus))
@@ -34,11 +34,11 @@ func statusCommand() *cobra.Command {
 const answerFor = 10 * time.Second
 
 // asking makes a command that shows something of the running node.
-func asking(cmd *cobra.Command, show func(context.Context, *cobra.Command, *admin.Client) error) *cobra.Command {
+func (prog *Program) asking(cmd *cobra.Command, show func(context.Context, *cobra.Command, *admin.Client) error) *cobra.Command {
 	cmd.Args = usage(cobra.NoArgs)
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := dial(*file)
+		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func get[T any](ctx context.Context, c *admin.Client, view string) (v T, body js
 func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, answerFor)
 	defer cancel()
-	st, body, err := get[overview](ctx, c, "overview")
+	st, body, err := get[node.Overview](ctx, c, "overview")
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error 
 // shownEvents is how many events `twgd status` ends with.
 const shownEvents = 5
 
-func writeStatus(to io.Writer, st *overview, happened []events.Event) error {
+func writeStatus(to io.Writer, st *node.Overview, happened []events.Event) error {
 	fmt.Fprintf(to, "node %s, twgd %s, up %s\n", st.Node.ID, st.Version, time.Duration(st.Node.Uptime)*time.Second)
 	if st.Node.Memory != nil {
 		fmt.Fprintln(to, " ", st.Node.Memory)
@@ -266,96 +266,9 @@ func because(reason string) string {
 	return " (" + reason + ")"
 }
 
-// nodeStatus is the answer of /status. Unknown values are null, never 0.
-type nodeStatus struct {
-	Version string            `json:"version"`
-	Node    processStatus     `json:"node"`
-	Cluster json.RawMessage   `json:"cluster"` // null at cluster.size 0
-	Streams []pipeline.Status `json:"streams"`
-}
-
-type processStatus struct {
-	ID     string   `json:"id"`
-	Mode   string   `json:"mode"`     // ingest, both, recovery
-	Roles  []string `json:"roles"`    // worker, recovery, voter, standby
-	Uptime int64    `json:"uptime_s"` // seconds
-	Flow   *string  `json:"flow"`     // nil while pressure is not measured
-
-	Memory *memoryStatus `json:"memory,omitempty"` // nil without a limit
-
-	// Waiting are keys of the configuration whose changes wait for a restart.
-	Waiting []string `json:"waiting_for_restart,omitempty"`
-}
-
-// status builds the answer of /status. It asks the streams concurrently, each with a timeout, so
-// that a stuck one does not hide the others.
-func (n *node) status() nodeStatus {
-	st := nodeStatus{
-		Version: version,
-		Node:    processStatus{ID: n.cfg.Node.ID, Mode: n.cfg.Node.Mode, Roles: n.roles(), Uptime: int64(time.Since(n.started).Seconds())},
-		Streams: n.streamStatuses(),
+func writeFlow(to io.Writer, f *pipeline.FlowStatus) {
+	if f != nil {
+		fmt.Fprintf(to, "  bottleneck: %s; flow control: %s%s; ingest pressure: %.0f%%\n",
+			strings.TrimSpace(f.Bottleneck+" "+f.Sink), f.State, because(f.Reason), 100*f.Pressure)
 	}
-	st.Node.Flow, st.Node.Memory = worstFlow(st.Streams), n.memoryStatus()
-	var err error
-	if st.Cluster, err = n.part.status(); err != nil {
-		n.log.Error("cannot get the cluster status", "error", err)
-	}
-	n.mu.Lock()
-	st.Node.Waiting = n.waiting
-	n.mu.Unlock()
-	return st
-}
-
-func (n *node) streamStatuses() []pipeline.Status {
-	all := n.streams.all()
-	st := make([]pipeline.Status, len(all))
-	var asking sync.WaitGroup
-	for i, s := range all {
-		asking.Go(func() { st[i] = s.Status() })
-	}
-	asking.Wait()
-	return st
-}
-
-// roles returns what this node does now.
-func (n *node) roles() []string {
-	roles := []string{}
-	if n.part != nil {
-		return append(roles, n.part.node.Roles()...)
-	}
-	if n.ingests() {
-		roles = append(roles, "worker")
-	}
-	if n.recovers() {
-		roles = append(roles, "recovery")
-	}
-	return roles
-}
-
-// ready returns the reasons why the node is not ready. It asks the streams concurrently.
-func (n *node) ready() (reasons []string) {
-	all := n.streams.all()
-	why := make([]string, len(all))
-	var asking sync.WaitGroup
-	for i, s := range all {
-		asking.Go(func() { why[i] = s.NotReady() })
-	}
-	asking.Wait()
-	if n.part != nil {
-		reasons = n.part.node.Ready()
-	}
-	for i, r := range why {
-		if r != "" {
-			reasons = append(reasons, all[i].Name()+": "+r)
-		}
-	}
-	return reasons
-}
-
-// live returns an error if the process should be replaced.
-func (n *node) live() (err error) {
-	for _, s := range n.streams.all() {
-		err = errors.Join(err, s.Stuck())
-	}
-	return err
 }

@@ -12,24 +12,25 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-func tapCommand() *cobra.Command {
+func (prog *Program) tapCommand() *cobra.Command {
 	var where *[]string
 	var key *string
 	var limit *int64
-	cmd := readingRecords(&cobra.Command{
+	cmd := prog.readingRecords(&cobra.Command{
 		Use: "tap [STREAM] -c FILE", Short: "Follow incoming records as JSON lines",
 		Long: "Prints records as they reach raw, in the format of `twgd raw cat --decode`, until interrupted. It reads raw directly\n" +
 			"and puts no load on the node. Fields in decode.value.mask are shown as ***.",
 		Example: "  twgd tap orders -c twgd.yaml --where country=CH --where items.sku=A7",
 	}, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 		if *limit < 0 {
-			return fail(exitUsage, fmt.Errorf("--limit %d: it must be a number of records, or 0 for no limit", *limit))
+			return exit.With(exit.Usage, fmt.Errorf("--limit %d: it must be a number of records, or 0 for no limit", *limit))
 		}
 		c := &cat{out: bufio.NewWriter(cmd.OutOrStdout()), gaps: cmd.ErrOrStderr(), left: *limit}
 		if cmd.Flags().Changed("key") {
@@ -38,7 +39,7 @@ func tapCommand() *cobra.Command {
 		for _, w := range *where {
 			field, value, ok := strings.Cut(w, "=")
 			if !ok || field == "" {
-				return fail(exitUsage, fmt.Errorf("--where %s: expected FIELD=VALUE; use dots for nested fields", w))
+				return exit.With(exit.Usage, fmt.Errorf("--where %s: expected FIELD=VALUE; use dots for nested fields", w))
 			}
 			c.where = append(c.where, condition{strings.Split(field, "."), value})
 		}

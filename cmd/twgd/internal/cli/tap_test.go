@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestTap(t *testing.T) {
@@ -34,10 +36,10 @@ func TestTap(t *testing.T) {
 			}
 		}
 	}
-	f(exitDone, `"value":{"card":{"number":"***","year":30},"country":"CH","id":3,"lines":[{"sku":"a"},{"name":"***","sku":"b"}]}}`, "--where", "country=CH", "--where", "lines.sku=b", "--limit", "1")
-	f(exitDone, `"value":{"id":2,"paid":true}}`, "orders", "--where", "paid=true", "--limit", "1")
-	f(exitDone, `"value":{"id":2,"paid":true}}`, "--key", "k0", "--limit", "1")
-	f(exitDone, `"value_error":"the value is not JSON"}`, "--limit", "6")
-	f(exitUsage, "--where x: expected FIELD=VALUE", "--where", "x")
-	f(exitUsage, `no stream "bills"`, "bills")
+	f(exit.Done, `"value":{"card":{"number":"***","year":30},"country":"CH","id":3,"lines":[{"sku":"a"},{"name":"***","sku":"b"}]}}`, "--where", "country=CH", "--where", "lines.sku=b", "--limit", "1")
+	f(exit.Done, `"value":{"id":2,"paid":true}}`, "orders", "--where", "paid=true", "--limit", "1")
+	f(exit.Done, `"value":{"id":2,"paid":true}}`, "--key", "k0", "--limit", "1")
+	f(exit.Done, `"value_error":"the value is not JSON"}`, "--limit", "6")
+	f(exit.Usage, "--where x: expected FIELD=VALUE", "--where", "x")
+	f(exit.Usage, `no stream "bills"`, "bills")
 }

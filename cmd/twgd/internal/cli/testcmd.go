@@ -9,12 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline/expect"
 )
 
-func testCommand() *cobra.Command {
+func (prog *Program) testCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test FILE...", Short: "Test a configuration against fixtures",
 		Long: "Decodes, deduplicates and derives each test's records as the stream would, and compares the rows. Stores nothing,\n" +
@@ -26,7 +28,7 @@ func testCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		out := testResult{Tests: []testedCase{}}
 		for _, name := range names {
-			tests, err := runTests(cmd.Context(), name, *conf)
+			tests, err := prog.runTests(cmd.Context(), name, *conf)
 			if err != nil {
 				return err
 			}
@@ -36,7 +38,7 @@ func testCommand() *cobra.Command {
 			return err
 		}
 		if n := out.failed(); n > 0 {
-			return fail(exitFailed, fmt.Errorf("%d of %s failed", n, plural.Count(len(out.Tests), "test")))
+			return exit.With(exit.Failed, fmt.Errorf("%d of %s failed", n, plural.Count(len(out.Tests), "test")))
 		}
 		return nil
 	}
@@ -62,14 +64,14 @@ type testedRecord struct {
 }
 
 // runTests runs the tests of one file. conf replaces the configuration that the file names.
-func runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
+func (prog *Program) runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return nil, fail(exitUsage, fmt.Errorf("reading the tests: %w", err))
+		return nil, exit.With(exit.Usage, fmt.Errorf("reading the tests: %w", err))
 	}
 	file, err := expect.Read(name, data, os.LookupEnv)
 	if err != nil {
-		return nil, fail(exitUsage, err)
+		return nil, exit.With(exit.Usage, err)
 	}
 	if conf == "" && file.Config != "" {
 		conf = file.Config
@@ -77,7 +79,7 @@ func runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
 			conf = filepath.Join(filepath.Dir(name), conf)
 		}
 	}
-	cfg, err := loadWith(conf, file.Env)
+	cfg, err := prog.loadWith(conf, file.Env)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +87,7 @@ func runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
 	for i := range file.Tests {
 		t := &file.Tests[i]
 		if t.Stream == "" && len(cfg.Streams) > 1 {
-			return nil, fail(exitUsage, fmt.Errorf("%s: test %q: the configuration has %d streams: name one with stream: NAME", name, t.Name, len(cfg.Streams)))
+			return nil, exit.With(exit.Usage, fmt.Errorf("%s: test %q: the configuration has %d streams: name one with stream: NAME", name, t.Name, len(cfg.Streams)))
 		}
 		stream, err := one(cfg, t.Stream)
 		if err != nil {
@@ -93,7 +95,7 @@ func runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
 		}
 		got, err := t.Run(ctx, stream, filepath.Dir(name))
 		if err != nil {
-			return nil, fail(exitUsage, fmt.Errorf("%s: test %q: %w", name, t.Name, err))
+			return nil, exit.With(exit.Usage, fmt.Errorf("%s: test %q: %w", name, t.Name, err))
 		}
 		c := testedCase{name, t.Name, nil}
 		for j, o := range got {
@@ -106,26 +108,26 @@ func runTests(ctx context.Context, name, conf string) ([]testedCase, error) {
 }
 
 // loadWith reads a configuration where secrets may be missing: env has others for them.
-func loadWith(path string, env map[string]string) (*Config, error) {
-	files, err := readFiles(path)
+func (prog *Program) loadWith(path string, env map[string]string) (*nodeconfig.Config, error) {
+	files, err := nodeconfig.ReadFiles(path)
 	if err != nil {
 		return nil, err
 	}
-	f := fileFormat
+	f := prog.Format
 	f.ReadFile = func(path string) ([]byte, error) {
 		if text, ok := env["file:"+path]; ok {
 			return []byte(text), nil
 		}
 		return config.ReadFile(path)
 	}
-	cfg, err := readConfig(f, files, func(name string) (string, bool) {
+	cfg, err := nodeconfig.Parse(f, files, func(name string) (string, bool) {
 		if text, ok := os.LookupEnv(name); ok {
 			return text, true
 		}
 		text, ok := env[name]
 		return text, ok
-	}, peer{})
-	return cfg, fail(exitUsage, err)
+	}, nodeconfig.Peer{})
+	return cfg, exit.With(exit.Usage, err)
 }
 
 func (c *testedCase) passed() bool {

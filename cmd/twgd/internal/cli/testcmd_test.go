@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline/expect"
 )
 
@@ -26,7 +27,7 @@ func TestGuideToTests(t *testing.T) {
 		l.must(os.WriteFile(string(block[1]), text, 0o644))
 	}
 	code, out, said := l.twgd("test", "orders_test.yaml")
-	if shown := "```\n$ twgd test orders_test.yaml\n" + out + said + "```\n"; code != exitFailed || !bytes.Contains(guide, []byte(shown)) {
+	if shown := "```\n$ twgd test orders_test.yaml\n" + out + said + "```\n"; code != exit.Failed || !bytes.Contains(guide, []byte(shown)) {
 		t.Errorf("%s does not have\n%s", testingGuide, shown)
 	}
 	if keys := expect.Format.Keys("The file"); !bytes.Contains(guide, keys) {
@@ -89,7 +90,7 @@ tests:
       - {value: text}
       - {value: text, duplicate: true}
 `)
-	l.wants(exitDone, []string{"ok    " + passing + ": two schemas of a registry\n", "ok    " + passing + ": duplicates have none\n"}, "test", passing)
+	l.wants(exit.Done, []string{"ok    " + passing + ": two schemas of a registry\n", "ok    " + passing + ": duplicates have none\n"}, "test", passing)
 
 	const fails = `
 config: twgd.yaml
@@ -106,7 +107,7 @@ tests:
       - {value: {id: 6}}
 `
 	failing := write("failing.yaml", fails)
-	l.wants(exitFailed, []string{
+	l.wants(exit.Failed, []string{
 		":8: record 1: id is 1, expected 2\n", ":8: record 1: of is null, expected 1\n", ":8: record 1: on is true, expected null\n",
 		":9: record 2: unexpected duplicate; to expect it, add duplicate: true\n",
 		":10: record 3: expected a duplicate, but no earlier record matches\n",
@@ -115,7 +116,7 @@ tests:
 		`:13: record 6: no expectation set; got row: {"id":6}`,
 	}, "test", failing)
 
-	l.wants(exitUsage, []string{`test "all wrong": the configuration has 5 streams: name one with stream: NAME`}, "test", write("which.yaml", strings.Replace(fails, "    stream: counted\n", "", 1)))
+	l.wants(exit.Usage, []string{`test "all wrong": the configuration has 5 streams: name one with stream: NAME`}, "test", write("which.yaml", strings.Replace(fails, "    stream: counted\n", "", 1)))
 	for problem, test := range map[string]string{
 		":5:5: tests[0].records[0].value: missing required key: for a tombstone, use value: null": "{row: null}",
 		"only one outcome is allowed: row, rejected are given":                                    "{value: 1, row: {}, rejected: decode}",
@@ -125,6 +126,6 @@ tests:
 		"not a JSON number":                                                                       "{value: {id: [0x10]}, schema: visit.avsc}",
 	} {
 		file := write("bad.yaml", "env: {\"file:/no/such\": hidden}\ntests:\n- {name: n, stream: framed, records: [\n\n    "+test+"]}\n")
-		l.wants(exitUsage, []string{problem}, "test", "-c", dir+"/twgd.yaml", file)
+		l.wants(exit.Usage, []string{problem}, "test", "-c", dir+"/twgd.yaml", file)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 func TestTestsOfTables(t *testing.T) {
@@ -15,7 +17,7 @@ func TestTestsOfTables(t *testing.T) {
 		l.must(os.WriteFile(file, []byte("tests:\n- name: tables\n  records:\n"+records), 0o644))
 		l.wants(code, want, "test", "-c", conf, file)
 	}
-	run(exitDone, `
+	run(exit.Done, `
   - {value: {id: 9}, tables: {clean: {blocked: has no column "country"}}}
   - {value: {id: 1, country: de, tags: []}, row: {id: 1, country: de, tags: []}}
   - {value: {id: 0}, tables: {clean: {filtered: true}, tags: {filtered: true}}}
@@ -29,7 +31,7 @@ func TestTestsOfTables(t *testing.T) {
   - {value: {id: 5, total: 1, tags: [1]}, duplicate: true, tables: {clean: {rows: []}}}
   - {value: "{", tables: {clean: {rejected: decode}}}
 `)
-	run(exitFailed, `  - {value: {id: 7, country: fr, total: 1, tags: [7]}}
+	run(exit.Failed, `  - {value: {id: 7, country: fr, total: 1, tags: [7]}}
   - {value: {id: 6, total: 1, tags: [7]}, tables: {clean: {rows: [{id: 6, total: 2, tags: [7]}]}, tags: {rows: [{id: 6, tag: "7", share: 100, _twg_index: 1}]}}}
   - {value: {id: 4, total: 1}, tables: {clean: {rows: []}, tags: {filtered: true}}}
   - {value: {id: 3, total: 0}, tables: {clean: {rows: []}, tags: {rule: other}}}
@@ -46,6 +48,6 @@ func TestTestsOfTables(t *testing.T) {
 		"{clean: {rows: [], filtered: true}}": "only one outcome is allowed: rows, filtered are given",
 		"{clean: {row: {id: 1}}}":             "did you mean rows",
 	} {
-		run(exitUsage, "  - {value: {id: 1}, tables: "+tables+"}\n", want)
+		run(exit.Usage, "  - {value: {id: 1}, tables: "+tables+"}\n", want)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -20,8 +22,8 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/history"
 )
 
-func topCommand() *cobra.Command {
-	return asking(&cobra.Command{
+func (prog *Program) topCommand() *cobra.Command {
+	return prog.asking(&cobra.Command{
 		Use: "top -c FILE", Short: "Watch streams and sinks live in the terminal",
 		Long: "Shows the streams of all nodes: sink lag, throughput over the last hour, the partitions with the highest lag,\n" +
 			"and recent events. Use the arrow keys to scroll and q to quit.",
@@ -39,7 +41,7 @@ const (
 func runTop(ctx context.Context, cmd *cobra.Command, c *admin.Client) error {
 	in, out := int(os.Stdin.Fd()), int(os.Stdout.Fd())
 	if !term.IsTerminal(in) || !term.IsTerminal(out) {
-		return fail(exitUsage, errors.New("twgd top needs a terminal; `twgd status` prints a snapshot"))
+		return exit.With(exit.Usage, errors.New("twgd top needs a terminal; `twgd status` prints a snapshot"))
 	}
 	before, err := term.MakeRaw(in)
 	if err != nil {
@@ -105,7 +107,7 @@ func terminal(fd int) size {
 func topLines(ctx context.Context, c *admin.Client, width int) []string {
 	ctx, cancel := context.WithTimeout(ctx, answerFor)
 	defer cancel()
-	st, _, err := get[overview](ctx, c, "overview")
+	st, _, err := get[node.Overview](ctx, c, "overview")
 	if err != nil {
 		return []string{"node unreachable: " + termtext.Line(err.Error())}
 	}
@@ -119,7 +121,7 @@ func topLines(ctx context.Context, c *admin.Client, width int) []string {
 
 // topView is one picture of `twgd top`.
 type topView struct {
-	st       *overview
+	st       *node.Overview
 	was      *history.History
 	happened []events.Event
 	width    int

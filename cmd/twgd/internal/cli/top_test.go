@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
@@ -24,11 +25,11 @@ func TestTop(t *testing.T) {
 		was.Add(time.Unix(1_800_000_000, 0).Add(time.Duration(i)*history.Step), []pipeline.Status{st})
 	}
 	h := was.History()
-	view := &topView{st: &overview{
-		nodeStatus: nodeStatus{Version: "v1", Node: processStatus{ID: "a", Uptime: 61}, Streams: []pipeline.Status{{
+	view := &topView{st: &node.Overview{
+		Status: node.Status{Version: "v1", Node: node.ProcessStatus{ID: "a", Uptime: 61}, Streams: []pipeline.Status{{
 			Name: "orders", State: "running", Verdict: pipeline.Verdict{Level: "warn", Text: "sink db takes no rows\x1b[2J and is tried again: commit to public.orders: connection refused by the server at this moment; 3 records safe in raw"}, Rate: 1000, Delay: sec(0.2), Done: sec(0), Partitions: parts,
 			Sinks: []pipeline.SinkStatus{{Name: "lake", State: "live", Behind: 900, Delay: sec(3), Done: sec(1), Rate: 990}, {Name: "db", State: "behind", Behind: 70_000, Delay: sec(70), Rate: 3000, Done: sec(35)}}}}},
-		Nodes: []nodeView{{ID: "a"}, {ID: "b"}, {ID: "c", Error: "silent"}}},
+		Nodes: []node.Summary{{ID: "a"}, {ID: "b"}, {ID: "c", Error: "silent"}}},
 		was: &h, happened: []events.Event{{Time: time.Unix(0, 0), Count: 1, Level: "WARN", Text: "the sink does not take rows", About: map[string]string{"sink": "db"}, Node: "b"}}, width: 110}
 	got := regexp.MustCompile(`\x1b\[[0-9]*m|Jan 01 \S+  `).ReplaceAllString(strings.Join(view.lines(), "\n"), "")
 	want := `twgd v1 on a, 2/3 nodes, up 1m1s   (q to quit, arrows to scroll)
@@ -60,7 +61,7 @@ func TestTopShowsTheNewestRateAtAnyWidth(t *testing.T) {
 	log.Add(time.Unix(1_800_000_000, 0), streams)
 	was := log.History()
 	for _, width := range []int{66, 80, 100, 200} {
-		view := &topView{st: &overview{nodeStatus: nodeStatus{Streams: streams}}, was: &was, width: width}
+		view := &topView{st: &node.Overview{Status: node.Status{Streams: streams}}, was: &was, width: width}
 		if got := strings.Join(view.lines(), "\n"); !strings.HasSuffix(got, "█") {
 			t.Errorf("at %d columns:\n%s", width, got)
 		}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -31,7 +33,7 @@ func TestFaultN1SameWordsEverywhere(t *testing.T) {
 			if code, body := l.get("/ready"); code != 503 || !strings.HasPrefix(body, "orders: "+words) {
 				t.Errorf("/ready: %d %s", code, body)
 			}
-			if got := decode[nodeStatus](l, exitDone, "status", "-c", file); !strings.HasPrefix(got.Streams[0].Verdict.Text, words) {
+			if got := decode[node.Status](l, exit.Done, "status", "-c", file); !strings.HasPrefix(got.Streams[0].Verdict.Text, words) {
 				t.Errorf("twgd status: %+v", got.Streams[0].Verdict)
 			}
 			_, metrics := l.get("/metrics")

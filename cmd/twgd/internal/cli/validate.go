@@ -14,6 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -21,7 +24,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-func validateCommand() *cobra.Command {
+func (prog *Program) validateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate -c FILE [--connect]", Short: "Check a configuration and, with --connect, its connections",
 		Long: "Lists all mistakes with their positions, and type-checks the queries and rules of tables. It exits with code 6 if a\n" +
@@ -32,7 +35,7 @@ func validateCommand() *cobra.Command {
 	file := configFlag(cmd)
 	connect := cmd.Flags().Bool("connect", false, "test brokers, databases, registries and storage permissions; creates missing directories and the table _twg_coverage")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := loadConfig(*file)
+		cfg, err := prog.loadConfig(*file)
 		if problems := (config.Problems)(nil); errors.As(err, &problems) {
 			return invalid(cmd, err, problems)
 		}
@@ -44,8 +47,8 @@ func validateCommand() *cobra.Command {
 		if out.Tables, mistakes = checkTables(cmd.Context(), cfg, *connect); len(mistakes) > 0 {
 			return invalid(cmd, mistakes, mistakes)
 		}
-		out.Notes = append(append(out.Notes, cfg.foldedComments()...), cfg.Node.notes()...)
-		if warning := cfg.demand().Fit(int64(cfg.Node.MemoryLimit)).Warning(); warning != "" {
+		out.Notes = append(append(out.Notes, cfg.FoldedComments()...), cfg.Node.Notes()...)
+		if warning := cfg.Demand().Fit(int64(cfg.Node.MemoryLimit)).Warning(); warning != "" {
 			out.Notes = append(out.Notes, warning)
 		}
 		for i := range cfg.Streams {
@@ -54,7 +57,7 @@ func validateCommand() *cobra.Command {
 			out.Notes = append(out.Notes, keyNotes(&cfg.Streams[i], out.Tables)...)
 		}
 		notes, unusable := checkDecoding(cmd.Context(), cfg, *connect)
-		out.Notes = append(append(out.Notes, cfg.loaded.Warnings...), notes...)
+		out.Notes = append(append(out.Notes, cfg.Loaded().Warnings...), notes...)
 		out.Connections = append(out.Connections, unusable...)
 		if *connect {
 			out.Connections = tryAll(cmd.Context(), cfg)
@@ -66,17 +69,17 @@ func validateCommand() *cobra.Command {
 			return err
 		}
 		if n := out.failed(); len(refused) > 0 {
-			return fail(exitFailed, fmt.Errorf("%s is well formed, but a node would refuse the stored data", *file))
+			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but a node would refuse the stored data", *file))
 		} else if n > 0 && !*connect {
-			return fail(exitFailed, fmt.Errorf("%s names a schema file that cannot be used", *file))
+			return exit.With(exit.Failed, fmt.Errorf("%s names a schema file that cannot be used", *file))
 		} else if n > 0 {
-			return fail(exitFailed, fmt.Errorf("%s is well formed, but %d of %d connections failed", *file, n, len(out.Connections)))
+			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but %d of %d connections failed", *file, n, len(out.Connections)))
 		}
 		if i := slices.IndexFunc(out.Tables, func(t checkedTable) bool { return t.unusable }); i >= 0 {
-			return fail(exitFailed, fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", *file, out.Tables[i].Table))
+			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", *file, out.Tables[i].Table))
 		}
 		if streams := out.unchecked(); len(streams) > 0 {
-			return fail(exitIncomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))
+			return exit.With(exit.Incomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))
 		}
 		return nil
 	}
@@ -91,7 +94,7 @@ func invalid(cmd *cobra.Command, err error, problems config.Problems) error {
 	if err := show(cmd, validation{Problems: problems, Notes: []string{}, Connections: []connection{}}, nil); err != nil {
 		return err
 	}
-	return fail(exitUsage, fmt.Errorf("%d configuration errors", len(problems)))
+	return exit.With(exit.Usage, fmt.Errorf("%d configuration errors", len(problems)))
 }
 
 // validation is the result of `validate`.
@@ -192,7 +195,7 @@ func (v *validation) text(to io.Writer, file string) error {
 const connectPatience = 30 * time.Second
 
 // tryAll tries all connections of a configuration concurrently.
-func tryAll(ctx context.Context, cfg *Config) []connection {
+func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	ctx, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
 	var out []connection
@@ -202,12 +205,12 @@ func tryAll(ctx context.Context, cfg *Config) []connection {
 	}
 	if t := cfg.Node.HTTPTLS; t.CertFile != "" {
 		add("node", "http_tls", func(context.Context) ([]pipeline.TopicPlace, error) {
-			_, err := t.files().Serve(func(error) {})
+			_, err := t.Files().Serve(func(error) {})
 			return nil, err
 		})
 	}
 	if c := &cfg.Cluster; c.Size > 0 && c.Backup.To != "" {
-		add("", "backup", func(ctx context.Context) ([]pipeline.TopicPlace, error) { return nil, tryBackups(ctx, c) })
+		add("", "backup", func(ctx context.Context) ([]pipeline.TopicPlace, error) { return nil, node.ProbeBackups(ctx, c) })
 	}
 	for i := range cfg.Streams {
 		for _, p := range cfg.Streams[i].Probes() {

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
 // checkDecoding reads the schema files and returns warnings about each stream's decode section.
 // Without connect it reads only local files; with connect, the probes report an unusable schema.
-func checkDecoding(ctx context.Context, cfg *Config, connect bool) (notes []string, failed []connection) {
+func checkDecoding(ctx context.Context, cfg *nodeconfig.Config, connect bool) (notes []string, failed []connection) {
 	for i := range cfg.Streams {
 		s := &cfg.Streams[i]
 		warnings, err := s.Decode.CheckFiles()

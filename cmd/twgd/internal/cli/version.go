@@ -8,15 +8,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func versionCommand() *cobra.Command {
+func (prog *Program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print version and build information", Example: "  twgd version -o json", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := map[string]any{"version": version, "commit": commit, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
-				"sources": kinds("source"),
-				"sinks":   kinds("sink")}
+			v := map[string]any{"version": prog.Version, "commit": prog.Commit, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
+				"sources": prog.kinds("source"),
+				"sinks":   prog.kinds("sink")}
 			return show(cmd, v, func(to io.Writer) error {
-				_, err := fmt.Fprintf(to, "twgd %s (%s), %s %s/%s\nsources: %v\nsinks:   %v\n", version, commit, v["go"], v["os"], v["arch"], v["sources"], v["sinks"])
+				_, err := fmt.Fprintf(to, "twgd %s (%s), %s %s/%s\nsources: %v\nsinks:   %v\n", prog.Version, prog.Commit, v["go"], v["os"], v["arch"], v["sources"], v["sinks"])
 				return err
 			})
 		},
@@ -24,8 +24,8 @@ func versionCommand() *cobra.Command {
 }
 
 // kinds lists the sources or the sinks that a stream can have.
-func kinds(what string) (names []string) {
-	for _, k := range fileFormat.Kinds[what] {
+func (prog *Program) kinds(what string) (names []string) {
+	for _, k := range prog.Format.Kinds[what] {
 		names = append(names, k.Name)
 	}
 	return names

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -26,8 +26,8 @@ func openBackups(ctx context.Context, c *cluster.Config, spool string, log *slog
 	return place, bucket, nil
 }
 
-// tryBackups checks the connection to the backup store, and reads the identity file.
-func tryBackups(ctx context.Context, c *cluster.Config) error {
+// ProbeBackups checks the connection to the backup store, and reads the identity file.
+func ProbeBackups(ctx context.Context, c *cluster.Config) error {
 	_, bucket, err := openBackups(ctx, c, "", slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/fsm/settings"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -23,20 +24,9 @@ type clusterNode struct {
 	store objstore.Bucket // backups; nil if none are configured
 }
 
-// joining holds what the command line says about how the node gets its cluster.
-type joining struct {
-	found bool // run --found
-	join  bool // twgd join
-
-	load func() (*Config, error) // reads the configuration again, with the options of the command line
-
-	// once is set by run --once. It runs beside the streams, and the node stops when it returns.
-	once func(context.Context, *node)
-}
-
 // openCluster creates the cluster node. It listens, but takes no part before run. At cluster.size 0
 // it returns nil.
-func openCluster(n *node, how joining) (_ *clusterNode, err error) {
+func openCluster(n *Node) (_ *clusterNode, err error) {
 	if n.cfg.Cluster.Size == 0 {
 		return nil, nil
 	}
@@ -46,11 +36,11 @@ func openCluster(n *node, how joining) (_ *clusterNode, err error) {
 			err = errors.Join(err, p.close())
 		}
 	}()
-	o := clusterOptions(n.cfg, n.log)
-	o.Instance, o.Found, o.Joining, o.Registerer = n.random(), how.found, how.join, n.registry
+	o := ClusterOptions(n.cfg, n.log)
+	o.Instance, o.Found, o.Joining, o.Registerer = n.random(), n.options.Found, n.options.Join, n.registry
 	o.Answer = n.answer
 	o.Stop = func(reason error) { n.log.Info("node shutting down", "reason", reason); n.end() }
-	if o.Backups, p.store, err = backupPlace(n.cfg, n.log); err != nil {
+	if o.Backups, p.store, err = BackupPlace(n.cfg, n.log); err != nil {
 		return nil, err
 	}
 	p.node, err = cluster.New(o)
@@ -82,28 +72,28 @@ func (p *clusterNode) close() error {
 	return p.store.Close()
 }
 
-// clusterOptions makes the options that the configuration file determines, for a running node and
+// ClusterOptions makes the options that the configuration file determines, for a running node and
 // for commands on a stopped one.
-func clusterOptions(cfg *Config, log *slog.Logger) cluster.Options {
+func ClusterOptions(cfg *nodeconfig.Config, log *slog.Logger) cluster.Options {
 	return cluster.Options{Config: cfg.Cluster, Node: cfg.Node.ID, Ordinal: ordinal(cfg), Mode: cfg.Node.Mode, Dir: cfg.Node.DataDir,
 		Grace: time.Duration(cfg.Node.ShutdownGrace), Log: log}
 }
 
 // ordinal returns the node's number. A node of mode recovery has one only if node.ordinal sets it,
 // because such nodes come and go with the work.
-func ordinal(cfg *Config) int {
-	if cfg.Node.Mode == modeRecovery && cfg.Node.Ordinal == (cluster.Ordinal{}) {
+func ordinal(cfg *nodeconfig.Config) int {
+	if cfg.Node.Mode == nodeconfig.ModeRecovery && cfg.Node.Ordinal == (cluster.Ordinal{}) {
 		return -1
 	}
 	return cfg.Node.Ordinal.Of(cfg.Node.ID)
 }
 
-// backupPlace opens the configured backup store. It returns nil if there is none.
-func backupPlace(cfg *Config, log *slog.Logger) (*backup.Place, objstore.Bucket, error) {
+// BackupPlace opens the configured backup store. It returns nil if there is none.
+func BackupPlace(cfg *nodeconfig.Config, log *slog.Logger) (*backup.Place, objstore.Bucket, error) {
 	if cfg.Cluster.Backup.To == "" {
 		return nil, nil, nil
 	}
-	spool, err := spoolDir(cfg)
+	spool, err := cfg.SpoolDir()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"cmp"
@@ -82,7 +82,7 @@ func ending(ctx context.Context, err error) error {
 }
 
 func (p *clusterNode) handleLeave(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
-	var a leaveArgs
+	var a LeaveArgs
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 	}
@@ -93,7 +93,7 @@ func (p *clusterNode) handleLeave(ctx context.Context, args json.RawMessage, _ f
 }
 
 func (p *clusterNode) handleTune(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
-	var a tuneArgs
+	var a TuneArgs
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 	}

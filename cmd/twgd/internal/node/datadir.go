@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
@@ -23,5 +24,5 @@ func lockFailure(dir string, err error) error {
 	default:
 		err = fmt.Errorf("cannot write to the data directory %s: %w; check the disk, or change node.data_dir", dir, err)
 	}
-	return fail(exitRefused, err)
+	return exit.With(exit.Refused, err)
 }

@@ -1,11 +1,14 @@
-package cli
+package node
 
 import (
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
@@ -31,5 +34,18 @@ func TestLockFailureNamesTheCause(t *testing.T) {
 		if got := lockFailure(dir, err).Error(); !strings.HasPrefix(got, want) || strings.Contains(got, "another process") {
 			t.Errorf("%v: got %q, want %q", errno, got, want)
 		}
+	}
+}
+
+func TestAnEmptyInstanceFile(t *testing.T) {
+	cfg := &nodeconfig.Config{}
+	cfg.Node.ID, cfg.Node.DataDir = "one", t.TempDir()
+	if err := os.WriteFile(filepath.Join(cfg.Node.DataDir, "instance"), make([]byte, 9), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	first, err := instance(cfg)
+	again, errAgain := instance(cfg)
+	if err != nil || errAgain != nil || len(first) != len("one~01234567") || again != first {
+		t.Errorf("the instance is %q, %v, then %q, %v", first, err, again, errAgain)
 	}
 }

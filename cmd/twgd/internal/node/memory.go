@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"math"
@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/flow"
 )
 
@@ -122,15 +121,4 @@ func lowest(mount, group, file string) int64 {
 			return least
 		}
 	}
-}
-
-// remembering returns the memory that the dedup sets of this configuration may use on a node with a
-// replica. It is outside of the Go heap.
-func remembering(cfg *Config) (bytes int64) {
-	for i := range cfg.Streams {
-		if d := &cfg.Streams[i].Dedup; d.Active() && cfg.Cluster.Size > 0 {
-			bytes += dedupset.Memory(int64(d.MaxEntries))
-		}
-	}
-	return bytes
 }

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -74,27 +74,12 @@ func resident() int64 {
 	return pages * int64(os.Getpagesize())
 }
 
-// memoryStatus is the memory of a node with a limit.
-type memoryStatus struct {
-	Used  int64   `json:"used_bytes"`
-	Limit int64   `json:"limit_bytes"`
-	Scale float64 `json:"scale"` // applied to budgets and queues
-}
-
-func (n *node) memoryStatus() *memoryStatus {
+func (n *Node) memoryStatus() *MemoryStatus {
 	plan := n.plan.Load()
 	if plan == nil || plan.Limit == 0 {
 		return nil
 	}
-	return &memoryStatus{n.memory.used.Load(), plan.Limit, plan.Scale}
-}
-
-func (m *memoryStatus) String() string {
-	text := fmt.Sprintf("memory: %d of %d MiB", m.Used>>20, m.Limit>>20)
-	if m.Scale < 1 {
-		text += fmt.Sprintf("; budgets and queues are scaled to %.1f%%", 100*m.Scale)
-	}
-	return text
+	return &MemoryStatus{n.memory.used.Load(), plan.Limit, plan.Scale}
 }
 
 func (m *memoryMeter) register(r prometheus.Registerer) {

@@ -1,4 +1,6 @@
-package cli
+// Package node is the daemon. It runs the streams of a configuration, takes part in the cluster, and serves the
+// status, the metrics and the commands of the socket.
+package node
 
 import (
 	"bytes"
@@ -21,6 +23,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/events"
@@ -32,10 +36,10 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 )
 
-// node is the running process. It locks the data directory, serves HTTP and the socket, and runs
-// the streams.
-type node struct {
-	cfg      *Config
+// Node locks a data directory, serves HTTP and the socket, and runs the streams.
+type Node struct {
+	cfg      *nodeconfig.Config
+	options  Options
 	log      *slog.Logger
 	started  time.Time
 	instance string // <node id>~<random, kept in the data directory>
@@ -47,8 +51,6 @@ type node struct {
 	leases   *lease.Client // used at cluster.size 0
 	streams  *streams
 	level    *slog.LevelVar
-	load     func() (*Config, error)      // reads the configuration again
-	once     func(context.Context, *node) // see joining
 	events   *events.Log
 	traces   *tracing.Tracer // nil: none
 	history  history.Log
@@ -59,18 +61,25 @@ type node struct {
 	reopened sync.Map              // by token: whether that restart of a stream has finished
 
 	mu      sync.Mutex
-	current *Config         // what was applied last; cfg is what the process has begun with
-	waiting []string        // keys that wait for a restart
-	ended   context.Context // ends when the node must stop
+	current *nodeconfig.Config // what was applied last; cfg is what the process has begun with
+	waiting []string           // keys that wait for a restart
+	ended   context.Context    // ends when the node must stop
 	end     context.CancelFunc
 
 	departure departure
 }
 
-// newNode locks the data directory and listens. It connects to nothing yet, so that /live answers
+// New locks the data directory and listens. It connects to nothing yet, so that /live answers
 // immediately.
-func newNode(cfg *Config, log *slog.Logger, how joining) (_ *node, err error) {
-	n := &node{cfg: cfg, current: cfg, load: how.load, once: how.once, level: new(slog.LevelVar), log: log, started: time.Now(), registry: prometheus.NewRegistry()}
+func New(cfg *nodeconfig.Config, options Options) (_ *Node, err error) {
+	n := &Node{cfg: cfg, current: cfg, options: options, level: new(slog.LevelVar), started: time.Now(), registry: prometheus.NewRegistry()}
+	log := options.Log
+	if log == nil {
+		log = NewLog(cfg, n.level)
+	}
+	for _, w := range cfg.Loaded().Warnings {
+		log.Warn(w)
+	}
 	n.departure.done = make(chan struct{})
 	n.ended, n.end = context.WithCancel(context.Background())
 	if err := os.MkdirAll(cfg.Node.DataDir, 0o755); err != nil {
@@ -86,8 +95,8 @@ func newNode(cfg *Config, log *slog.Logger, how joining) (_ *node, err error) {
 	if n.instance, err = instance(cfg); err != nil {
 		return nil, errors.Join(err, n.lock.Unlock())
 	}
-	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
-	n.part, err = openCluster(n, how)
+	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(options.Build))
+	n.part, err = openCluster(n)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w; set cluster.listen or cluster.gossip to another address", err)
 	}
@@ -107,11 +116,11 @@ func newNode(cfg *Config, log *slog.Logger, how joining) (_ *node, err error) {
 	n.planMemory(cfg)
 	n.registry.MustRegister(&pipeline.Gauges{Streams: n.streams.all})
 	if n.part != nil {
-		n.part.node.Subscribe(func(_ bool, budget float64) { n.streams.setShare(budget) })
+		n.part.node.Subscribe(func(_ bool, budget float64) { n.SetShare(budget) })
 	}
 	n.server, err = listen(&cfg.Node, admin.Options{
-		DataDir: cfg.Node.DataDir, Live: n.live, Ready: n.ready, Views: map[string]func(context.Context) any{
-			"status": func(context.Context) any { return n.status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
+		DataDir: cfg.Node.DataDir, Live: n.Live, Ready: n.Ready, Views: map[string]func(context.Context) any{
+			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
 		Metrics: promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: log,
 	})
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -124,20 +133,20 @@ func newNode(cfg *Config, log *slog.Logger, how joining) (_ *node, err error) {
 }
 
 // listen opens the HTTP port and the socket of a node.
-func listen(c *Node, o admin.Options) (_ *admin.Server, err error) {
+func listen(c *nodeconfig.Node, o admin.Options) (_ *admin.Server, err error) {
 	o.Address, o.Password = string(c.HTTP), string(c.HTTPPassword)
 	if c.HTTPTLS.CertFile != "" {
-		if o.TLS, err = c.HTTPTLS.files().Serve(func(err error) {
+		if o.TLS, err = c.HTTPTLS.Files().Serve(func(err error) {
 			o.Log.Warn("cannot reload the node.http_tls certificate; using the previous one", "error", err)
 		}); err != nil {
-			return nil, fail(exitUsage, fmt.Errorf("node.http_%w", err))
+			return nil, exit.With(exit.Usage, fmt.Errorf("node.http_%w", err))
 		}
 	}
 	return admin.Listen(o)
 }
 
 // endTraces sends the last spans.
-func (n *node) endTraces() {
+func (n *Node) endTraces() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := n.traces.Close(ctx); err != nil {
@@ -145,30 +154,27 @@ func (n *node) endTraces() {
 	}
 }
 
-// Modes of a node, as node.mode sets them. The third one, both, does what the two do.
-const (
-	modeIngest   = "ingest"   // reads sources; recovers nothing
-	modeRecovery = "recovery" // recovers; reads no source
-)
-
-func (n *node) ingests() bool  { return n.cfg.Node.Mode != modeRecovery }
-func (n *node) recovers() bool { return n.cfg.Node.Mode != modeIngest }
+func (n *Node) ingests() bool  { return n.cfg.Node.Mode != nodeconfig.ModeRecovery }
+func (n *Node) recovers() bool { return n.cfg.Node.Mode != nodeconfig.ModeIngest }
 
 // streamOptions returns the options that all streams of this node have.
-func (n *node) streamOptions() (pipeline.Options, error) {
-	spool, err := spoolDir(n.cfg)
+func (n *Node) streamOptions() (pipeline.Options, error) {
+	spool, err := n.cfg.SpoolDir()
 	o := pipeline.Options{
 		Node: n.cfg.Node.ID, Instance: n.random(), Ordinal: ordinal(n.cfg), SpoolDir: spool, Grace: time.Duration(n.cfg.Node.ShutdownGrace),
-		Ingest: n.ingests(), Recover: n.recovers(), Once: n.once != nil, Leases: n.leases,
+		Ingest: n.ingests(), Recover: n.recovers(), Once: n.options.once != nil, Leases: n.leases,
 		Metrics: n.metrics, Log: n.log,
-		Flow: &pipeline.FlowControl{Settings: n.cfg.Node.Flow.settings(), Memory: n.memory.fraction, Exit: n.exitStuck},
+		Flow: &pipeline.FlowControl{Settings: n.cfg.Node.Flow.Settings(), Memory: n.memory.fraction, Exit: n.exitStuck},
 	}
 	if n.part != nil {
 		n.part.coordinate(&o)
 	}
 	if t := n.cfg.Node.Traces; err == nil && t.To != "" {
-		o.Traces, err = tracing.New(context.Background(), string(t.To), t.Share, n.cfg.Node.ID, version, n.log)
+		o.Traces, err = tracing.New(context.Background(), string(t.To), t.Share, n.cfg.Node.ID, n.options.Version, n.log)
 		n.traces = o.Traces
+	}
+	if adjust := n.options.AdjustStreams; adjust != nil {
+		adjust(&o)
 	}
 	return o, err
 }
@@ -179,20 +185,20 @@ func refusedExit(err error) error {
 	case !errors.Is(err, pipeline.ErrRefused):
 		return err
 	case errors.Is(err, avrofile.ErrDamaged):
-		return fail(exitDamaged, err)
+		return exit.With(exit.Damaged, err)
 	}
-	return fail(exitRefused, err)
+	return exit.With(exit.Refused, err)
 }
 
 // random returns the part of the instance id that differs between processes with one node id.
-func (n *node) random() string {
+func (n *Node) random() string {
 	_, random, _ := strings.Cut(n.instance, "~")
 	return random
 }
 
 // instance returns the node's id with a random suffix, which stays in the data directory. It tells
 // apart two processes with one node id.
-func instance(cfg *Config) (string, error) {
+func instance(cfg *nodeconfig.Config) (string, error) {
 	path := filepath.Join(cfg.Node.DataDir, "instance")
 	b, err := os.ReadFile(path)
 	// A power failure can leave an empty file.
@@ -208,9 +214,9 @@ func instance(cfg *Config) (string, error) {
 	return cfg.Node.ID + "~" + strings.TrimSpace(string(b)), nil
 }
 
-func buildInfo() prometheus.Collector {
+func buildInfo(b Build) prometheus.Collector {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "twg_build_info", Help: "Build information; always 1.",
-		ConstLabels: prometheus.Labels{"version": version, "commit": commit, "go": goVersion()}})
+		ConstLabels: prometheus.Labels{"version": b.Version, "commit": b.Commit, "go": goVersion()}})
 	g.Set(1)
 	return g
 }
@@ -222,15 +228,15 @@ func goVersion() string {
 	return "unknown"
 }
 
-// run serves HTTP and runs the streams until ctx ends, then stops them within the grace period. A node
+// Run serves HTTP and runs the streams until ctx ends, then stops them within the grace period. A node
 // of a cluster keeps running when its last stream has ended, because it may have a vote.
-func (n *node) run(ctx context.Context) error {
+func (n *Node) Run(ctx context.Context) error {
 	defer n.lock.Unlock()
 	defer n.events.Save()
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() { served <- n.server.Run(serving) }()
-	n.log.Info("twgd started", "version", version, "node", n.instance, "http", n.server.URL(), "streams", len(n.cfg.Streams), "event", true)
+	n.log.Info("twgd started", "version", n.options.Version, "node", n.instance, "http", n.server.URL(), "streams", len(n.cfg.Streams), "event", true)
 
 	moving, stop := context.WithCancel(ctx)
 	defer stop()
@@ -239,17 +245,21 @@ func (n *node) run(ctx context.Context) error {
 	var leasing, notifying sync.WaitGroup
 	leasing.Go(func() { n.leases.Run(serving) })
 	notifying.Go(func() { n.notify(moving) })
-	notifying.Go(func() { n.remember(moving) })
+	notifying.Go(func() { n.recordHistory(moving) })
 	notifying.Go(func() { n.memory.run(moving, n.cfg.Node.Flow.MemoryDegraded) })
-	if n.once != nil {
-		notifying.Go(func() { n.once(moving, n); stop() })
+	if n.options.once != nil {
+		notifying.Go(func() { n.options.once(moving, n); stop() })
 	}
 	leasing.Go(func() { n.events.Run(serving) })
 	if to := string(n.cfg.Node.Webhook); to != "" {
 		send := n.events.Webhook(to, n.cfg.Node.ID, events.Format(n.cfg.Node.WebhookFormat), n.log)
 		leasing.Go(func() { send(serving) })
 	}
-	err := n.streams.run(moving)
+	n.streams.startAll(moving)
+	if started := n.options.Started; started != nil {
+		notifying.Go(func() { started(moving, n) })
+	}
+	err := n.streams.wait()
 	err = errors.Join(leaveCluster(), err)
 	n.departure.err = err
 	close(n.departure.done)
@@ -267,3 +277,25 @@ func (n *node) run(ctx context.Context) error {
 	}
 	return err
 }
+
+// exitStuck shuts the node down and makes Run return err.
+func (n *Node) exitStuck(err error) {
+	n.log.Error("shutting down because a stream is stuck", "error", err)
+	n.stuck.CompareAndSwap(nil, &err)
+	n.end()
+}
+
+// Stop makes Run shut the node down. It does not wait.
+func (n *Node) Stop() { n.end() }
+
+// Address returns the address of the HTTP server.
+func (n *Node) Address() string { return n.server.Address() }
+
+// Metrics returns the registry of the node's metrics.
+func (n *Node) Metrics() *prometheus.Registry { return n.registry }
+
+// Streams returns the current streams, in the order of the configuration.
+func (n *Node) Streams() []*pipeline.Stream { return n.streams.all() }
+
+// SetShare sets the fraction of their byte budgets that the streams may use.
+func (n *Node) SetShare(share float64) { n.streams.setShare(share) }

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const notifyEvery = 10 * time.Second
 // notify tells systemd that the node runs, how its streams are, and while it lives that it does, until
 // ctx ends. Without systemd it does nothing. Ready means that the node answers, not that it reads: a
 // broker that is away is no reason to start the node again.
-func (n *node) notify(ctx context.Context) {
+func (n *Node) notify(ctx context.Context) {
 	if under, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil || !under {
 		if err != nil {
 			n.log.Warn("cannot notify systemd", "error", err)
@@ -40,7 +40,7 @@ func (n *node) notify(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if n.live() == nil {
+		if n.Live() == nil {
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog)
 		}
 	}

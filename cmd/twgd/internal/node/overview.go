@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"cmp"
@@ -11,26 +11,11 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/events"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
 )
-
-// overview is the answer of /overview: the status of this node, with the streams as all nodes see them.
-type overview struct {
-	nodeStatus
-	Nodes []nodeView `json:"nodes"`
-}
-
-// nodeView is a node that was asked.
-type nodeView struct {
-	ID      string   `json:"id"`
-	Version string   `json:"version,omitempty"`
-	Mode    string   `json:"mode,omitempty"`
-	Uptime  int64    `json:"uptime_s,omitempty"`
-	Error   string   `json:"error,omitempty"` // why it did not answer
-	Waiting []string `json:"waiting_for_restart,omitempty"`
-}
 
 // mergers remember what streams were like at the last question.
 type mergers struct {
@@ -46,23 +31,23 @@ const (
 )
 
 // answer is cluster.Options.Answer.
-func (n *node) answer(ctx context.Context, question string) ([]byte, error) {
-	if words := strings.SplitN(question, " ", 4); len(words) == 4 && words[0] == askStream {
+func (n *Node) answer(ctx context.Context, question string) ([]byte, error) {
+	if words := strings.SplitN(question, " ", 4); len(words) == 4 && words[0] == StreamCommand {
 		return n.answerAction(ctx, words[1], words[2], words[3])
 	}
 	switch question {
 	case askStatus:
-		return json.Marshal(n.status())
+		return json.Marshal(n.Status())
 	case askHistory:
 		return json.Marshal(n.history.History())
 	case askEvents:
 		return json.Marshal(n.events.List())
 	}
-	return nil, fmt.Errorf("this node (twgd %s) does not support the query %q", version, question)
+	return nil, fmt.Errorf("this node (twgd %s) does not support the query %q", n.options.Version, question)
 }
 
 // ask asks all nodes, this one first.
-func (n *node) ask(ctx context.Context, question string) []cluster.Reply {
+func (n *Node) ask(ctx context.Context, question string) []cluster.Reply {
 	if n.part != nil {
 		return n.part.node.Ask(ctx, question)
 	}
@@ -71,7 +56,7 @@ func (n *node) ask(ctx context.Context, question string) []cluster.Reply {
 }
 
 // askAll returns what the nodes have answered, and why others have not.
-func askAll[T any](ctx context.Context, n *node, question string, add func(node string, v T, err error)) {
+func askAll[T any](ctx context.Context, n *Node, question string, add func(node string, v T, err error)) {
 	for _, r := range n.ask(ctx, question) {
 		var v T
 		if r.Err == nil {
@@ -81,24 +66,24 @@ func askAll[T any](ctx context.Context, n *node, question string, add func(node 
 	}
 }
 
-func (n *node) overview(ctx context.Context) any {
-	out := overview{Nodes: []nodeView{}}
+func (n *Node) overview(ctx context.Context) any {
+	out := Overview{Nodes: []Summary{}}
 	var names []string
 	streams := map[string][]pipeline.NodeStatus{}
-	askAll(ctx, n, askStatus, func(node string, st nodeStatus, err error) {
+	askAll(ctx, n, askStatus, func(node string, st Status, err error) {
 		if err != nil {
-			out.Nodes = append(out.Nodes, nodeView{ID: node, Error: err.Error()})
+			out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error()})
 			return
 		}
 		if len(out.Nodes) == 0 {
-			out.nodeStatus = st
+			out.Status = st
 		}
-		out.Nodes = append(out.Nodes, nodeView{ID: node, Version: st.Version, Mode: st.Node.Mode, Uptime: st.Node.Uptime, Waiting: st.Node.Waiting})
+		out.Nodes = append(out.Nodes, Summary{ID: node, Version: st.Version, Mode: st.Node.Mode, Uptime: st.Node.Uptime, Waiting: st.Node.Waiting})
 		for _, s := range st.Streams {
 			if streams[s.Name] == nil {
 				names = append(names, s.Name)
 			}
-			streams[s.Name] = append(streams[s.Name], pipeline.NodeStatus{Node: node, Recovers: st.Node.Mode == modeRecovery, Status: s})
+			streams[s.Name] = append(streams[s.Name], pipeline.NodeStatus{Node: node, Recovers: st.Node.Mode == nodeconfig.ModeRecovery, Status: s})
 		}
 	})
 	out.Streams = []pipeline.Status{}
@@ -115,7 +100,7 @@ func (n *node) overview(ctx context.Context) any {
 	return &out
 }
 
-func (n *node) allHistory(ctx context.Context) any {
+func (n *Node) allHistory(ctx context.Context) any {
 	var all []history.History
 	askAll(ctx, n, askHistory, func(_ string, h history.History, err error) {
 		if err == nil {
@@ -125,10 +110,10 @@ func (n *node) allHistory(ctx context.Context) any {
 	return history.Merge(all)
 }
 
-// mostEvents is how many events the page and `twgd events` show.
+// mostEvents is how many events /events returns.
 const mostEvents = 500
 
-func (n *node) allEvents(ctx context.Context) any {
+func (n *Node) allEvents(ctx context.Context) any {
 	all := []events.Event{}
 	askAll(ctx, n, askEvents, func(node string, list []events.Event, err error) {
 		for _, e := range list {
@@ -140,8 +125,8 @@ func (n *node) allEvents(ctx context.Context) any {
 	return all[:min(len(all), mostEvents)]
 }
 
-// remember notes how the streams are, until ctx ends.
-func (n *node) remember(ctx context.Context) {
+// recordHistory samples the status of each stream until ctx is canceled.
+func (n *Node) recordHistory(ctx context.Context) {
 	for {
 		now := time.Now()
 		select {
@@ -149,6 +134,6 @@ func (n *node) remember(ctx context.Context) {
 			return
 		case <-time.After(now.Truncate(history.Step).Add(history.Step).Sub(now)):
 		}
-		n.history.Add(time.Now(), n.status().Streams)
+		n.history.Add(time.Now(), n.Status().Streams)
 	}
 }

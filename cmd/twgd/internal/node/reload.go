@@ -1,17 +1,15 @@
-package cli
+package node
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -53,21 +51,15 @@ func effectOf(path string) effect {
 	return takesReopening
 }
 
-// applied is a change with its effect.
-type applied struct {
-	config.Change
-	Effect effect `json:"effect"`
-}
-
 // effectTexts words effects for people. The values themselves are part of the JSON output.
 var effectTexts = map[effect]effect{takesReopening: "in effect (stream restarted)", takesRestart: "requires a node restart"}
 
-func (a applied) String() string {
+func (a Change) String() string {
 	return fmt.Sprintf("%s: %s, %s", a.Path, a.How, cmp.Or(effectTexts[a.Effect], a.Effect))
 }
 
 // concerns reports whether a change belongs to a stream, or to a registry that it uses.
-func (a applied) concerns(s *pipeline.Config) bool {
+func (a Change) concerns(s *pipeline.Config) bool {
 	rest, ofRegistry := strings.CutPrefix(a.Path, "registries[")
 	registry, _, _ := strings.Cut(rest, "]")
 	return strings.HasPrefix(a.Path, "streams["+s.Name+"]") || ofRegistry && s.Decode.UsesRegistry(registry)
@@ -75,9 +67,9 @@ func (a applied) concerns(s *pipeline.Config) bool {
 
 // judged returns the changes with their effects, or an error if one cannot be made under a running
 // program, or at all under the old name.
-func judged(changes []config.Change) (out []applied, err error) {
+func judged(changes []config.Change) (out []Change, err error) {
 	for _, c := range changes {
-		a := applied{c, effectOf(c.Path)}
+		a := Change{c, effectOf(c.Path)}
 		if wholeStream.MatchString(c.Path) {
 			a.Effect = takesNothing
 		}
@@ -90,20 +82,23 @@ func judged(changes []config.Change) (out []applied, err error) {
 	return out, err
 }
 
-// reload reads the configuration again and applies what has changed. A mistake changes nothing.
-func (n *node) reload() (*reloaded, error) {
+// Reload applies the differences to the configuration that load returns. If it returns an error, nothing has changed.
+func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, error) {
 	n.streams.changing.Lock()
 	defer n.streams.changing.Unlock()
 	if n.streams.ctx == nil || n.streams.ctx.Err() != nil {
 		return nil, errors.New("the node is starting or stopping")
 	}
-	to, err := n.load()
+	if n.options.once != nil {
+		return nil, errors.New("a node that runs with --once cannot reload")
+	}
+	to, err := load()
 	if err != nil {
 		return nil, err
 	}
 	// Streams change from what they have now, and the rest from what the process has begun with.
-	fresh := slices.DeleteFunc(config.Compare(n.current.loaded, to.loaded), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
-	late := slices.DeleteFunc(config.Compare(n.cfg.loaded, to.loaded), func(c config.Change) bool { return effectOf(c.Path) != takesRestart })
+	fresh := slices.DeleteFunc(config.Compare(n.current.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
+	late := slices.DeleteFunc(config.Compare(n.cfg.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) != takesRestart })
 	changes, err := judged(append(fresh, late...))
 	if err != nil {
 		return nil, err
@@ -124,24 +119,35 @@ func (n *node) reload() (*reloaded, error) {
 	n.mu.Lock()
 	n.current, n.waiting = to, waiting
 	n.mu.Unlock()
-	out := &reloaded{Changes: changes, Waiting: waiting}
+	out := &ReloadResult{Changes: changes, Waiting: waiting}
 	out.verify(n.streams.ctx, n.streams.all(), to.Streams, stopped)
 	out.Warnings = append(out.Warnings, queryWarnings(n.streams.ctx, to)...)
 	n.logReload(out)
 	return out, nil
 }
 
+// ReloadOrLog reloads with Options.Load, and logs a failure.
+func (n *Node) ReloadOrLog() {
+	if _, err := n.Reload(n.options.Load); err != nil {
+		n.log.Error("reload failed; keeping the previous configuration", "error", err)
+	}
+}
+
 // queryWarnings describes the queries that do not fit their columns, as far as local files tell.
-func queryWarnings(ctx context.Context, cfg *Config) (warnings []string) {
-	_, problems := checkTables(ctx, cfg, false)
-	for _, p := range problems {
-		warnings = append(warnings, p.String()+"; the sinks below this table will block")
+func queryWarnings(ctx context.Context, cfg *nodeconfig.Config) (warnings []string) {
+	for i := range cfg.Streams {
+		s := &cfg.Streams[i]
+		checking, cancel := context.WithTimeout(ctx, reloadTimeout)
+		for _, p := range cfg.TableProblems(s, s.CheckTables(checking, false)) {
+			warnings = append(warnings, p.String()+"; the sinks below this table will block")
+		}
+		cancel()
 	}
 	return warnings
 }
 
 // logReload logs the result of a reload. Streams that fail to start log that themselves.
-func (n *node) logReload(r *reloaded) {
+func (n *Node) logReload(r *ReloadResult) {
 	for _, a := range r.Changes {
 		n.log.Info("configuration changed", "key", a.Path, "change", a.How, "effect", string(a.Effect), "event", true)
 	}
@@ -157,7 +163,7 @@ func (n *node) logReload(r *reloaded) {
 }
 
 // keeps reports whether a stream goes on as it is, with new limits if they have changed.
-func (n *node) keeps(name string, to *Config, changes []applied) bool {
+func (n *Node) keeps(name string, to *nodeconfig.Config, changes []Change) bool {
 	var c *pipeline.Config
 	for i := range to.Streams {
 		if to.Streams[i].Name == name {
@@ -178,44 +184,4 @@ func (n *node) keeps(name string, to *Config, changes []applied) bool {
 		tuned = true
 	}
 	return !tuned || n.streams.tune(c)
-}
-
-// onHangup reads the configuration again.
-func (n *node) onHangup() {
-	if _, err := n.reload(); err != nil {
-		n.log.Error("reload failed; keeping the previous configuration", "error", err)
-	}
-}
-
-func reloadCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "reload -c FILE", Short: "Reload the running node's configuration (same as SIGHUP)",
-		Long: "Applies configuration changes and restarts stopped streams. Other streams run without interruption.\n\n" +
-			"Exit codes: 0 applied, 1 a stream did not start, 2 invalid configuration (nothing applied),\n5 some keys require a node restart.",
-		Example: "  twgd reload -c twgd.yaml",
-		Args:    usage(cobra.NoArgs),
-	}
-	file := configFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := dial(*file)
-		if err != nil {
-			return err
-		}
-		p := newProgress(cmd)
-		p.tell("waiting for streams to restart")
-		body, err := c.Call(cmd.Context(), "reload", nil, nil)
-		p.done()
-		if err != nil {
-			return err
-		}
-		var out reloaded
-		if err := json.Unmarshal(body, &out); err != nil {
-			return fmt.Errorf("reading the node's response: %w", err)
-		}
-		if err := show(cmd, out, out.write); err != nil {
-			return err
-		}
-		return out.err()
-	}
-	return cmd
 }

@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
 // commands returns the socket's commands.
-func (n *node) commands() []admin.Command {
+func (n *Node) commands() []admin.Command {
 	return append(n.part.commands(), []admin.Command{
 		{Name: "windows", Reads: true, Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
 			out := []pipeline.BacklogStatus{}
@@ -39,9 +40,9 @@ func (n *node) commands() []admin.Command {
 			out, err := s.Resume(ctx, r)
 			return out, requestExit(err)
 		}},
-		{Name: askStream, Handle: n.relayAction},
+		{Name: StreamCommand, Handle: n.relayAction},
 		{Name: "reload", Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
-			result, err := n.reload()
+			result, err := n.Reload(n.options.Load)
 			if err != nil {
 				return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 			}
@@ -53,7 +54,7 @@ func (n *node) commands() []admin.Command {
 
 // request decodes the arguments of a command, and returns the stream that they name. The name may
 // be empty if there is only one stream.
-func (n *node) request(args json.RawMessage, into any, name *string) (*pipeline.Stream, error) {
+func (n *Node) request(args json.RawMessage, into any, name *string) (*pipeline.Stream, error) {
 	if err := json.Unmarshal(args, into); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 	}
@@ -82,4 +83,32 @@ func requestExit(err error) error {
 		return &admin.Error{Exit: admin.ExitRefused, Text: refused.Text}
 	}
 	return &admin.Error{Exit: admin.ExitUsage, Text: refused.Text}
+}
+
+// departure is the outcome of stopping the streams and leaving the cluster. err is set before done is closed.
+type departure struct {
+	done chan struct{}
+	err  error
+}
+
+func (n *Node) handleStop(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
+	var a StopArgs
+	if len(args) > 0 {
+		if err := json.Unmarshal(args, &a); err != nil {
+			return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
+		}
+	}
+	n.end()
+	if !a.Wait {
+		return struct{}{}, nil
+	}
+	select {
+	case <-n.departure.done:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if err := n.departure.err; err != nil {
+		return nil, &admin.Error{Exit: exit.Failed, Text: "the node has stopped with an error: " + err.Error()}
+	}
+	return struct{}{}, nil
 }

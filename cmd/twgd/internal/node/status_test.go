@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"encoding/json"
@@ -9,8 +9,8 @@ import (
 
 func TestStatusJSON(t *testing.T) {
 	unknown := pipeline.Unknown
-	got, err := json.Marshal(nodeStatus{
-		Version: "v1", Node: processStatus{ID: "node-1", Mode: "both", Roles: []string{"worker", "recovery"}, Uptime: 12},
+	got, err := json.Marshal(Status{
+		Version: "v1", Node: ProcessStatus{ID: "node-1", Mode: "both", Roles: []string{"worker", "recovery"}, Uptime: 12},
 		Streams: []pipeline.Status{{
 			Name: "orders", Verdict: pipeline.Verdict{Level: "good", Text: "fine"}, State: "running",
 			Partitions: []pipeline.PartitionStatus{{Topic: "orders", Number: 3, Position: 1200, Committed: 1200, RawNext: 1200, End: unknown, Lag: unknown}},
@@ -27,7 +27,7 @@ func TestStatusJSON(t *testing.T) {
 	if err != nil || string(got) != want {
 		t.Errorf("%v, got\n%s\nwant\n%s", err, got, want)
 	}
-	var back nodeStatus
+	var back Status
 	if err := json.Unmarshal(got, &back); err != nil || back.Streams[0].Partitions[0].End != unknown || back.Streams[0].Sinks[0].Covered != 1200 {
 		t.Errorf("%v, read back as %+v", err, back)
 	}

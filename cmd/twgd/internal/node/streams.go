@@ -1,4 +1,4 @@
-package cli
+package node
 
 import (
 	"context"
@@ -83,15 +83,19 @@ func (s *streams) setScale(scale float64) {
 	}
 }
 
-// run runs the streams until ctx ends and all have stopped, and returns their errors.
-func (s *streams) run(ctx context.Context) (err error) {
+// startAll runs the streams until ctx ends.
+func (s *streams) startAll(ctx context.Context) {
 	s.changing.Lock()
+	defer s.changing.Unlock()
 	s.ctx = ctx
 	for _, r := range s.list {
 		s.start(r)
 	}
-	s.changing.Unlock()
-	<-ctx.Done()
+}
+
+// wait waits until the context of startAll has ended and all streams have stopped, and returns their errors.
+func (s *streams) wait() (err error) {
+	<-s.ctx.Done()
 	s.changing.Lock() // a change that is under way ends soon, since its streams do
 	defer s.changing.Unlock()
 	for _, r := range s.list {

@@ -1,15 +1,11 @@
-package cli
+package nodeconfig
 
 import (
 	"fmt"
-	"io"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/flow"
-	"github.com/stream-arrow/twgd/pipeline"
 )
 
 // Flow holds the thresholds of flow control.
@@ -28,7 +24,8 @@ type Flow struct {
 	StuckAfter      config.Duration `yaml:"stuck_after" default:"1m" min:"10s" doc:"Time until a stuck stream is logged. /live fails after twice, and the node exits after three times as long."`
 }
 
-func (f *Flow) settings() flow.Settings {
+// Settings returns the thresholds as package flow takes them.
+func (f *Flow) Settings() flow.Settings {
 	return flow.Settings{
 		MemoryDegraded: f.MemoryDegraded, MemoryCritical: f.MemoryCritical, FailedWrites: f.FailedWrites,
 		BuffersEmpty: f.BuffersEmpty, BuffersDegraded: f.BuffersDegraded, BuffersCritical: f.BuffersCritical,
@@ -54,28 +51,4 @@ func (n *Node) checkFlow(d *config.File) {
 	ordered("memory_degraded", f.MemoryDegraded, "memory_critical", f.MemoryCritical)
 	ordered("buffers_empty", f.BuffersEmpty, "buffers_degraded", f.BuffersDegraded)
 	ordered("buffers_degraded", f.BuffersDegraded, "buffers_critical", f.BuffersCritical)
-}
-
-// exitStuck shuts the node down and makes run return err.
-func (n *node) exitStuck(err error) {
-	n.log.Error("shutting down because a stream is stuck", "error", err)
-	n.stuck.CompareAndSwap(nil, &err)
-	n.end()
-}
-
-// worstFlow returns the state of the most throttled stream, or nil if no stream reads a source.
-func worstFlow(streams []pipeline.Status) (state *string) {
-	for i := range streams {
-		if f := streams[i].Flow; f != nil && (state == nil || slices.Index(flow.States, f.State) > slices.Index(flow.States, *state)) {
-			state = &f.State
-		}
-	}
-	return state
-}
-
-func writeFlow(to io.Writer, f *pipeline.FlowStatus) {
-	if f != nil {
-		fmt.Fprintf(to, "  bottleneck: %s; flow control: %s%s; ingest pressure: %.0f%%\n",
-			strings.TrimSpace(f.Bottleneck+" "+f.Sink), f.State, because(f.Reason), 100*f.Pressure)
-	}
 }

@@ -1,4 +1,4 @@
-package cli
+package nodeconfig
 
 import (
 	"fmt"

@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/admin"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+)
+
+// QueriesDigest returns a digest of a stream's tables, their functions, and the sinks that take them.
+func QueriesDigest(s *pipeline.Config) string {
+	from := map[string]string{}
+	for i := range s.Sinks {
+		if table := s.TableOf(&s.Sinks[i]); table != "" {
+			from[s.Sinks[i].Name] = table
+		}
+	}
+	text := fmt.Appendf(nil, "%q %q", s.Tables, from)
+	if s.TableMisfits == tables.RejectMisfits { // otherwise the digest is that of nodes without this option
+		text = append(text, " reject"...)
+	}
+	for _, f := range s.Functions { // a module's folder and a sidecar's address may differ between nodes
+		text = fmt.Appendf(text, " %q %q %q %q %q %d %d", f.Name, f.Takes, f.Returns, filepath.Base(f.Wasm), f.Export, f.Fuel, f.Memory)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// relayAction is the socket command. It returns when no node is busy with the action any more.
+func (n *Node) relayAction(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
+	var a StreamAction
+	if err := json.Unmarshal(args, &a); err != nil {
+		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
+	}
+	question := strings.Join([]string{StreamCommand, a.Action, rand.Text(), a.Stream}, " ")
+	for {
+		report, busy := StreamReport{Cluster: n.part != nil, Queries: map[string]string{}}, false
+		askAll(ctx, n, question, func(node string, answer streamAnswer, err error) {
+			if err != nil {
+				report.Unreachable = append(report.Unreachable, fmt.Sprintf("node %s: %v", node, err))
+			}
+			if answer.Runs {
+				report.Queries[node] = answer.Queries
+			}
+			report.Runs, busy = report.Runs || answer.Runs, busy || answer.Busy
+		})
+		if !busy {
+			return report, nil
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// answerAction carries out an action on this node.
+func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]byte, error) {
+	all := n.streams.all()
+	i := slices.IndexFunc(all, func(s *pipeline.Stream) bool { return s.Name() == name })
+	answer := streamAnswer{Runs: i >= 0}
+	switch {
+	case i < 0:
+	case action == ActionPing:
+		n.mu.Lock()
+		streams := n.current.Streams
+		n.mu.Unlock()
+		if j := slices.IndexFunc(streams, func(s pipeline.Config) bool { return s.Name == name }); j >= 0 {
+			answer.Queries = QueriesDigest(&streams[j])
+		}
+	case action == ActionSync:
+		if err := all[i].SyncCounts(ctx); err != nil {
+			return nil, err
+		}
+	case action == ActionPauses:
+		settled, err := all[i].SyncPauses(ctx)
+		if err != nil {
+			return nil, err
+		}
+		answer.Busy = !settled
+	case action == ActionReopen:
+		// Draining a stream can take longer than a call between nodes may.
+		done, started := n.reopened.LoadOrStore(token, false)
+		if !started {
+			go func() { n.reopened.Store(token, n.reopen(name)) }()
+		}
+		answer.Busy = !done.(bool)
+	default:
+		return nil, fmt.Errorf("twgd %s does not support the action %q", n.options.Version, action)
+	}
+	return json.Marshal(answer)
+}
+
+// reopen restarts one stream. It returns false if the node is stopping, since the stream may still be
+// draining then.
+func (n *Node) reopen(name string) bool {
+	n.streams.changing.Lock()
+	defer n.streams.changing.Unlock()
+	if ctx := n.streams.ctx; ctx == nil || ctx.Err() != nil {
+		return ctx == nil // no stream has started yet
+	}
+	n.streams.replace(n.current.Streams, func(other string) bool { return other != name })
+	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)
+	return true
+}

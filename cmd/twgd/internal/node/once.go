@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// loadLogEvery is the interval between the progress lines of `run --once`.
+const loadLogEvery = 2 * time.Second
+
+// Loads is the outcome of Once. Both slices have one element per stream.
+type Loads struct {
+	Progress []pipeline.LoadProgress
+	Failures []error // not nil if the stream has finished without doing its job, as when a sink rejected every record
+}
+
+// Once runs a node until its streams have loaded what their sources have now. It returns an error, and no
+// Failures, if a stream has not finished.
+func Once(ctx context.Context, cfg *nodeconfig.Config, o Options) (loads Loads, err error) {
+	if err := checkOnce(cfg); err != nil {
+		return loads, exit.With(exit.Usage, fmt.Errorf("--once: %w", err))
+	}
+	var loadErr error
+	o.once = func(ctx context.Context, n *Node) { loads.Progress, loadErr = n.awaitLoads(ctx) }
+	if err := Run(ctx, cfg, o); err != nil {
+		return loads, err
+	}
+	if loadErr != nil {
+		return loads, exit.With(exit.Failed, fmt.Errorf("%w\nthe load is incomplete; the next run continues where this one stopped", loadErr))
+	}
+	for _, p := range loads.Progress {
+		stream := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == p.Stream })
+		loads.Failures = append(loads.Failures, pipeline.CheckLoad(ctx, &cfg.Streams[stream], p))
+	}
+	return loads, nil
+}
+
+func checkOnce(cfg *nodeconfig.Config) error {
+	if cfg.Node.Mode == nodeconfig.ModeRecovery || len(cfg.Streams) == 0 {
+		return errors.New("this node reads no source")
+	}
+	for i := range cfg.Streams {
+		if s := &cfg.Streams[i]; sources.Describe(s.Source.Options).Position == sources.PositionInSender {
+			return fmt.Errorf("the %s source of stream %s waits for senders and has no end; run without --once", s.Source.Kind, s.Name)
+		} else if sources.Describe(s.Source.Options).Endless {
+			return fmt.Errorf("the %s source of stream %s is a live feed and has no end; run without --once", s.Source.Kind, s.Name)
+		}
+	}
+	return nil
+}
+
+// awaitLoads waits for all streams. One that fails does not interrupt the others.
+func (n *Node) awaitLoads(ctx context.Context) ([]pipeline.LoadProgress, error) {
+	streams := n.streams.all()
+	results, errs := make([]pipeline.LoadProgress, len(streams)), make([]error, len(streams))
+	var waiting sync.WaitGroup
+	for i, s := range streams {
+		waiting.Go(func() {
+			logged := time.Now()
+			results[i], errs[i] = s.AwaitLoad(ctx, func(p pipeline.LoadProgress) {
+				if time.Since(logged) >= loadLogEvery {
+					logged = time.Now()
+					n.logLoad(p)
+				}
+			})
+			if errs[i] != nil && ctx.Err() != nil {
+				errs[i] = fmt.Errorf("stream %s was interrupted before it was loaded", s.Name())
+			}
+		})
+	}
+	waiting.Wait()
+	return results, errors.Join(errs...)
+}
+
+func (n *Node) logLoad(p pipeline.LoadProgress) {
+	log := n.log.With("stream", p.Stream, "records", p.Records)
+	if p.Unread > 1 { // a source that only knows that it has more reports 1
+		log = log.With("unread", int64(p.Unread))
+	}
+	for _, k := range p.Sinks {
+		log = log.With("pending_"+k.Name, k.Pending)
+	}
+	log.Info("loading")
+}
