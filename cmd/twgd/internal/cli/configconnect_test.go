@@ -12,7 +12,7 @@ import (
 )
 
 func TestConvertedConnectorsLoad(t *testing.T) {
-	inputs, _ := filepath.Glob("internal/fromconnect/testdata/*.[jp]*")
+	inputs, _ := filepath.Glob("../fromconnect/testdata/*.[jp]*")
 	if len(inputs) == 0 {
 		t.Fatal("no samples")
 	}
