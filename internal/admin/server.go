@@ -27,7 +27,7 @@ import (
 // Options configure a server. Callbacks are called concurrently and must not block, because /live
 // must answer even if everything else is stuck.
 type Options struct {
-	Address  string                               // host:port to listen on
+	Address  string                               // host:port to listen on; empty: only the socket is served
 	TLS      *tls.Config                          // nil: plain HTTP
 	Password string                               // of everything but the answers of /live and /ready; empty: none
 	DataDir  string                               // an existing directory; the socket in it is twgd.sock
@@ -45,27 +45,31 @@ type Options struct {
 // Server listens from the moment it is created.
 type Server struct {
 	options Options
-	web     net.Listener
+	web     net.Listener // nil without an address
 	socket  net.Listener
 	busy    sync.WaitGroup // running handlers
 }
 
 // Listen returns a server that already listens. Connections that arrive before Run wait instead of
 // being refused. The caller must call Run or Close.
-func Listen(o Options) (*Server, error) {
-	web, err := net.Listen("tcp", o.Address)
-	if err != nil {
-		return nil, fmt.Errorf("listening for HTTP: %w", err)
+func Listen(o Options) (_ *Server, err error) {
+	s := &Server{options: o}
+	if o.Address != "" {
+		if s.web, err = net.Listen("tcp", o.Address); err != nil {
+			return nil, fmt.Errorf("listening for HTTP: %w", err)
+		}
 	}
-	socket, err := listenSocket(o.DataDir)
-	if err != nil {
-		return nil, errors.Join(err, web.Close())
+	if s.socket, err = listenSocket(o.DataDir); err != nil {
+		return nil, errors.Join(err, s.Close())
 	}
-	return &Server{options: o, web: web, socket: socket}, nil
+	return s, nil
 }
 
-// URL returns the address of the status page.
+// URL returns the address of the status page, or "" without HTTP.
 func (s *Server) URL() string {
+	if s.web == nil {
+		return ""
+	}
 	if s.options.TLS != nil {
 		return "https://" + s.Address()
 	}
@@ -73,11 +77,23 @@ func (s *Server) URL() string {
 }
 
 // Address returns the address of HTTP. If the options have port 0, it has the port that the system
-// has chosen.
-func (s *Server) Address() string { return s.web.Addr().String() }
+// has chosen. It is empty without HTTP.
+func (s *Server) Address() string {
+	if s.web == nil {
+		return ""
+	}
+	return s.web.Addr().String()
+}
 
 // Close closes a server that was not run.
-func (s *Server) Close() error { return errors.Join(s.web.Close(), s.socket.Close()) }
+func (s *Server) Close() (err error) {
+	for _, l := range []net.Listener{s.web, s.socket} {
+		if l != nil {
+			err = errors.Join(err, l.Close())
+		}
+	}
+	return err
+}
 
 // Run serves until ctx ends. Running requests may continue for the grace period, then they are
 // cancelled and their connections closed. Run returns when everything it started has ended, or an
@@ -89,11 +105,14 @@ func (s *Server) Run(ctx context.Context) error {
 	web.WriteTimeout, web.TLSConfig = 30*time.Second, s.options.TLS
 	socket := s.server(requests, s.socketHandler())
 	ended := make(chan error, 2)
-	go func() { ended <- serve(web, s.web) }()
 	go func() { ended <- serve(socket, s.socket) }()
+	running := 1
+	if s.web != nil {
+		running++
+		go func() { ended <- serve(web, s.web) }()
+	}
 
 	var err error
-	running := 2
 	select {
 	case <-ctx.Done():
 	case err = <-ended:

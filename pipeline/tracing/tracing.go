@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/propagation"
@@ -35,17 +34,28 @@ type Tracer struct {
 // New returns a tracer that sends spans to a collector by OTLP over HTTP, of the given share of the
 // traces. What the collector does not take is dropped.
 func New(ctx context.Context, to string, share float64, node, version string, log *slog.Logger) (*Tracer, error) {
-	var told sync.Once
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		told.Do(func() { log.Warn("span export failed; further errors are not logged", "error", Plain(err)) })
-	}))
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(strings.TrimSuffix(to, "/")+"/v1/traces"))
 	if err != nil {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
 	about := resource.NewSchemaless(attribute.String("service.name", "twgd"), attribute.String("service.instance.id", node), attribute.String("service.version", version))
-	p := trace.NewTracerProvider(trace.WithBatcher(exporter), trace.WithResource(about))
+	p := trace.NewTracerProvider(trace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: log}), trace.WithResource(about))
 	return &Tracer{p, p.Tracer("twgd"), below(share)}, nil
+}
+
+// loggingExporter logs the first failed export. The SDK would pass errors to its global handler, which belongs to
+// the program.
+type loggingExporter struct {
+	trace.SpanExporter
+	log    *slog.Logger
+	logged sync.Once
+}
+
+func (e *loggingExporter) ExportSpans(ctx context.Context, spans []trace.ReadOnlySpan) error {
+	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
+		e.logged.Do(func() { e.log.Warn("span export failed; further errors are not logged", "error", Plain(err)) })
+	}
+	return nil
 }
 
 // Plain returns the cause of a fault without the URL, which may hold a secret.
