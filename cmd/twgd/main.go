@@ -2,12 +2,7 @@
 // Postgres and more.
 package main
 
-import (
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/builtin"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/cli"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
-)
+import "github.com/stream-arrow/twgd/cmd/twgd/app"
 
 //go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
 
@@ -18,6 +13,7 @@ var (
 )
 
 func main() {
-	p := cli.Program{Build: node.Build{Version: version, Commit: commit}, Format: nodeconfig.Format(builtin.Kinds())}
+	p := app.Standard()
+	p.Version, p.Commit = version, commit
 	p.Main()
 }

@@ -63,6 +63,13 @@ func TestGoAPI(t *testing.T) {
 	})
 }
 
+// A recording covers the packages that publicPackages returns, and app is the only one below cmd.
+func TestAppIsRecorded(t *testing.T) {
+	if !slices.ContainsFunc(publicPackages(t), func(p *packages.Package) bool { return p.PkgPath == module+"/cmd/twgd/app" }) {
+		t.Error("a recording of the Go API would leave out cmd/twgd/app")
+	}
+}
+
 func incompatible(released, current []*types.Package) (changes []string) {
 	report := apidiff.ModuleChanges(&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, c := range report.Changes {

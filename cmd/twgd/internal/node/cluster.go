@@ -43,8 +43,10 @@ func openCluster(n *Node) (_ *clusterNode, err error) {
 	if o.Backups, p.store, err = BackupPlace(n.cfg, n.log); err != nil {
 		return nil, err
 	}
-	p.node, err = cluster.New(o)
-	return p, err
+	if p.node, err = cluster.New(o); err != nil {
+		return nil, err
+	}
+	return p, nil
 }
 
 // run takes part in the cluster until ctx ends, and calls end when that is over. The caller calls
@@ -63,6 +65,14 @@ func (p *clusterNode) run(ctx context.Context, end func()) (wait func() error) {
 		close(drained)
 		return errors.Join(<-ended, p.close())
 	}
+}
+
+// abandon releases a cluster node that will not be run.
+func (p *clusterNode) abandon() error {
+	if p == nil {
+		return nil
+	}
+	return errors.Join(p.node.Close(), p.close())
 }
 
 func (p *clusterNode) close() error {

@@ -29,5 +29,7 @@ func (n *Node) planMemory(cfg *nodeconfig.Config) {
 		n.log.Warn("configured sizes do not fit the memory limit", "reason", plan.Warning())
 	}
 	n.streams.setScale(plan.Scale)
-	readmem.SetProcess(plan.Limit, plan.Spare())
+	if !n.options.Embedded {
+		readmem.SetProcess(plan.Limit, plan.Spare())
+	}
 }

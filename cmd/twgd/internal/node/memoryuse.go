@@ -76,7 +76,7 @@ func resident() int64 {
 
 func (n *Node) memoryStatus() *MemoryStatus {
 	plan := n.plan.Load()
-	if plan == nil || plan.Limit == 0 {
+	if plan == nil || plan.Limit == 0 || n.options.Embedded {
 		return nil
 	}
 	return &MemoryStatus{n.memory.used.Load(), plan.Limit, plan.Scale}

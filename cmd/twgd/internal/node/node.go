@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,7 @@ type Node struct {
 	instance string // <node id>~<random, kept in the data directory>
 	lock     *objstore.FileLock
 	registry *prometheus.Registry
+	shared   prometheus.Registerer // has the registry as a collector; may be nil
 	metrics  *pipeline.Metrics
 	server   *admin.Server
 	part     *clusterNode  // nil at cluster.size 0
@@ -77,7 +79,7 @@ func New(cfg *nodeconfig.Config, options Options) (_ *Node, err error) {
 	if log == nil {
 		log = NewLog(cfg, n.level)
 	}
-	for _, w := range cfg.Loaded().Warnings {
+	for _, w := range slices.Concat(cfg.Loaded().Warnings, n.ignoredKeys(cfg)) {
 		log.Warn(w)
 	}
 	n.departure.done = make(chan struct{})
@@ -91,49 +93,67 @@ func New(cfg *nodeconfig.Config, options Options) (_ *Node, err error) {
 	}
 	n.events = events.Open(filepath.Join(cfg.Node.DataDir, "events.jsonl"))
 	n.log, n.mergers.all = slog.New(n.events.Handler(log.Handler())), map[string]*pipeline.Merger{}
-	log = n.log
-	if n.instance, err = instance(cfg); err != nil {
-		return nil, errors.Join(err, n.lock.Unlock())
+	if err := n.open(); err != nil {
+		n.unshareMetrics()
+		n.endTraces()
+		return nil, errors.Join(err, n.part.abandon(), n.lock.Unlock())
 	}
-	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo(options.Build))
+	return n, nil
+}
+
+// open creates the cluster node, the streams and the listeners.
+func (n *Node) open() (err error) {
+	if n.instance, err = instance(n.cfg); err != nil {
+		return err
+	}
+	n.registry.MustRegister(buildInfo(n.options.Build))
 	n.part, err = openCluster(n)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w; set cluster.listen or cluster.gossip to another address", err)
 	}
 	if err != nil {
-		return nil, errors.Join(err, n.lock.Unlock())
+		return err
 	}
-	n.leases = lease.NewLocal(lease.Options{Holder: n.instance, Log: log})
+	n.leases = lease.NewLocal(lease.Options{Holder: n.instance, Log: n.log})
 	n.metrics = pipeline.NewMetrics(n.registry)
 	opt, err := n.streamOptions()
 	if err != nil {
-		return nil, errors.Join(err, n.part.close(), n.lock.Unlock())
+		return err
 	}
-	n.streams = &streams{opt: opt, log: log, end: n.end, alone: n.part == nil}
-	n.streams.add(cfg.Streams)
-	n.memory.limit = memoryLimit(&cfg.Node, "/")
-	n.memory.register(n.registry)
-	n.planMemory(cfg)
+	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil}
+	n.streams.add(n.cfg.Streams)
+	n.memory.limit = int64(n.cfg.Node.MemoryLimit)
+	if !n.options.Embedded {
+		n.memory.limit = memoryLimit(&n.cfg.Node, "/")
+		n.memory.register(n.registry)
+		n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	}
+	n.planMemory(n.cfg)
 	n.registry.MustRegister(&pipeline.Gauges{Streams: n.streams.all})
 	if n.part != nil {
 		n.part.node.Subscribe(func(_ bool, budget float64) { n.SetShare(budget) })
 	}
-	n.server, err = listen(&cfg.Node, admin.Options{
-		DataDir: cfg.Node.DataDir, Live: n.Live, Ready: n.Ready, Views: map[string]func(context.Context) any{
-			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
-		Metrics: promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: log,
-	})
+	if err := n.shareMetrics(); err != nil {
+		return err
+	}
+	n.server, err = n.listen()
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w; set node.http to another address", err)
 	}
-	if err != nil {
-		return nil, errors.Join(err, n.part.close(), n.lock.Unlock())
-	}
-	return n, nil
+	return err
 }
 
-// listen opens the HTTP port and the socket of a node.
-func listen(c *nodeconfig.Node, o admin.Options) (_ *admin.Server, err error) {
+// listen opens the HTTP port and the socket.
+func (n *Node) listen() (_ *admin.Server, err error) {
+	c := &n.cfg.Node
+	o := admin.Options{
+		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Views: map[string]func(context.Context) any{
+			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
+		Metrics: promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
+	}
+	if !n.servesHTTP() {
+		return admin.Listen(o)
+	}
 	o.Address, o.Password = string(c.HTTP), string(c.HTTPPassword)
 	if c.HTTPTLS.CertFile != "" {
 		if o.TLS, err = c.HTTPTLS.Files().Serve(func(err error) {
@@ -233,6 +253,7 @@ func goVersion() string {
 func (n *Node) Run(ctx context.Context) error {
 	defer n.lock.Unlock()
 	defer n.events.Save()
+	defer n.unshareMetrics()
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() { served <- n.server.Run(serving) }()
@@ -244,9 +265,11 @@ func (n *Node) Run(ctx context.Context) error {
 	leaveCluster := n.part.run(moving, stop)
 	var leasing, notifying sync.WaitGroup
 	leasing.Go(func() { n.leases.Run(serving) })
-	notifying.Go(func() { n.notify(moving) })
 	notifying.Go(func() { n.recordHistory(moving) })
-	notifying.Go(func() { n.memory.run(moving, n.cfg.Node.Flow.MemoryDegraded) })
+	if !n.options.Embedded {
+		notifying.Go(func() { n.notify(moving) })
+		notifying.Go(func() { n.memory.run(moving, n.cfg.Node.Flow.MemoryDegraded) })
+	}
 	if n.options.once != nil {
 		notifying.Go(func() { n.options.once(moving, n); stop() })
 	}
@@ -288,7 +311,7 @@ func (n *Node) exitStuck(err error) {
 // Stop makes Run shut the node down. It does not wait.
 func (n *Node) Stop() { n.end() }
 
-// Address returns the address of the HTTP server.
+// Address returns the address of the HTTP server, or "" if there is none.
 func (n *Node) Address() string { return n.server.Address() }
 
 // Metrics returns the registry of the node's metrics.

@@ -26,8 +26,12 @@ type Loads struct {
 // Once runs a node until its streams have loaded what their sources have now. It returns an error, and no
 // Failures, if a stream has not finished.
 func Once(ctx context.Context, cfg *nodeconfig.Config, o Options) (loads Loads, err error) {
-	if err := checkOnce(cfg); err != nil {
-		return loads, exit.With(exit.Usage, fmt.Errorf("--once: %w", err))
+	name, advice := "--once", "run without --once"
+	if o.Embedded {
+		name, advice = "a single load", "use Run instead of Once"
+	}
+	if err := checkOnce(cfg, advice); err != nil {
+		return loads, exit.With(exit.Usage, fmt.Errorf("%s: %w", name, err))
 	}
 	var loadErr error
 	o.once = func(ctx context.Context, n *Node) { loads.Progress, loadErr = n.awaitLoads(ctx) }
@@ -44,15 +48,16 @@ func Once(ctx context.Context, cfg *nodeconfig.Config, o Options) (loads Loads, 
 	return loads, nil
 }
 
-func checkOnce(cfg *nodeconfig.Config) error {
+// checkOnce refuses a configuration whose load would never end.
+func checkOnce(cfg *nodeconfig.Config, advice string) error {
 	if cfg.Node.Mode == nodeconfig.ModeRecovery || len(cfg.Streams) == 0 {
 		return errors.New("this node reads no source")
 	}
 	for i := range cfg.Streams {
 		if s := &cfg.Streams[i]; sources.Describe(s.Source.Options).Position == sources.PositionInSender {
-			return fmt.Errorf("the %s source of stream %s waits for senders and has no end; run without --once", s.Source.Kind, s.Name)
+			return fmt.Errorf("the %s source of stream %s waits for senders and has no end; %s", s.Source.Kind, s.Name, advice)
 		} else if sources.Describe(s.Source.Options).Endless {
-			return fmt.Errorf("the %s source of stream %s is a live feed and has no end; run without --once", s.Source.Kind, s.Name)
+			return fmt.Errorf("the %s source of stream %s is a live feed and has no end; %s", s.Source.Kind, s.Name, advice)
 		}
 	}
 	return nil

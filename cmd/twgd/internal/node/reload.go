@@ -34,9 +34,9 @@ var effects = []struct {
 	{regexp.MustCompile(`^node\.log\.level$`), takesNothing},
 	{regexp.MustCompile(`^(node|cluster)\.`), takesRestart},
 	{regexp.MustCompile(`^streams\[[^]]+\]\.(raw|state)\.to$`), impossible},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.[a-z]+\.(to|table|rows)$`), impossible},
+	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.\w+\.(to|table|rows)$`), impossible},
 	{regexp.MustCompile(`^streams\[[^]]+\]\.(budget|raw\.flush\.[a-z]+)$`), takesNothing},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.(queue|deadline|[a-z]+\.(roll|batch)\.[a-z]+)$`), takesNothing},
+	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.(queue|deadline|\w+\.(roll|batch)\.[a-z]+)$`), takesNothing},
 }
 
 // wholeStream is the path of a stream that was added or removed.
@@ -121,7 +121,7 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	n.mu.Unlock()
 	out := &ReloadResult{Changes: changes, Waiting: waiting}
 	out.verify(n.streams.ctx, n.streams.all(), to.Streams, stopped)
-	out.Warnings = append(out.Warnings, queryWarnings(n.streams.ctx, to)...)
+	out.Warnings = append(out.Warnings, slices.Concat(queryWarnings(n.streams.ctx, to), n.ignoredKeys(to))...)
 	n.logReload(out)
 	return out, nil
 }

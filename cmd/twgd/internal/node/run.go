@@ -6,6 +6,8 @@ import (
 	"os"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/format1"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
@@ -29,6 +31,13 @@ type Options struct {
 	// Log replaces the logger that node.log configures.
 	Log *slog.Logger
 
+	// Embedded is set if the node is part of another program. It then leaves the process alone: it does not manage or
+	// measure memory, notify systemd or export the runtime's metrics, and it serves HTTP only if node.http is given.
+	Embedded bool
+
+	// Registerer also receives the node's metrics, until the node has stopped.
+	Registerer prometheus.Registerer
+
 	// Started is called in its own goroutine after the streams were started. ctx is canceled when the node begins
 	// to stop, and the node waits for the call to return.
 	Started func(ctx context.Context, n *Node)
@@ -40,20 +49,22 @@ type Options struct {
 	once func(context.Context, *Node)
 }
 
-// Run checks the format of the stored data, and runs a node until ctx is canceled. Meanwhile it manages the Go
-// memory limit.
+// Run checks the format of the stored data, and runs a node until ctx is canceled. Unless the node is embedded,
+// it manages the Go memory limit meanwhile.
 func Run(ctx context.Context, cfg *nodeconfig.Config, o Options) error {
 	if err := format1.CheckNode(ctx, cfg.Node.DataDir, cfg.Streams); err != nil {
 		return exit.With(exit.Refused, err)
 	}
 	var started atomic.Pointer[Node]
-	first := cfg.Demand().Fit(memoryLimit(&cfg.Node, "/"))
-	defer followHeap(goMemLimit, func() flow.Plan {
-		if n := started.Load(); n != nil {
-			return *n.plan.Load()
-		}
-		return first
-	})()
+	if !o.Embedded {
+		first := cfg.Demand().Fit(memoryLimit(&cfg.Node, "/"))
+		defer followHeap(goMemLimit, func() flow.Plan {
+			if n := started.Load(); n != nil {
+				return *n.plan.Load()
+			}
+			return first
+		})()
+	}
 	n, err := New(cfg, o)
 	if err != nil {
 		return err

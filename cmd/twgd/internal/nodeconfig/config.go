@@ -24,6 +24,7 @@ type Config struct {
 	Streams    []pipeline.Config       `yaml:"streams" doc:"Streams to run. May be empty if cluster.size is above 0."`
 
 	loaded *config.Loaded
+	file   *config.File
 }
 
 // Node describes the process.
@@ -119,3 +120,6 @@ const (
 
 // Loaded returns the parsed files, for their warnings, the positions of keys and the effective configuration.
 func (c *Config) Loaded() *config.Loaded { return c.loaded }
+
+// Given reports whether the files set the key at path.
+func (c *Config) Given(path string) bool { return c.file.Given(path) }

@@ -39,6 +39,7 @@ func Parse(f config.Format, files []config.Text, env func(string) (string, bool)
 			c.Cluster.Secret = config.Secret(j.Secret)
 			d.Secret(j.Secret)
 		}
+		c.file = d
 		c.complete(d)
 		c.check(d)
 	})
