@@ -43,9 +43,9 @@ func TestFaultKafka1AnUpgradeGivesIDs(t *testing.T) {
 	stop()
 }
 
-// TestFaultD6TheWayOnLosesNothing: the command in the reason of a diverged log reads on at the first
+// TestResumingADivergedLogLosesNothing: the command in the reason of a diverged log reads on at the first
 // offset that raw does not have.
-func TestFaultD6TheWayOnLosesNothing(t *testing.T) {
+func TestResumingADivergedLogLosesNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", "")

@@ -82,7 +82,7 @@ func TestValidate(t *testing.T) {
 }
 
 // Whoever asks a running node may lack what only the node needs.
-func TestFaultN11AskWithoutSecrets(t *testing.T) {
+func TestCommandsReachTheNodeWithoutSecrets(t *testing.T) {
 	l := newLab(t)
 	file := l.config("one", "", "")
 	stop := l.start(file)
@@ -276,7 +276,7 @@ func (l *lab) flipped(path string, f func()) {
 	l.must(os.WriteFile(path, b, 0o644))
 }
 
-func TestCaseD17TheQuarantineKeepsCounting(t *testing.T) {
+func TestQuarantineKeepsCounting(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", ", max_record: 100B")
@@ -325,7 +325,7 @@ func TestRawCat(t *testing.T) {
 	}
 }
 
-func TestCaseD25HeldUntilAnOperatorDecides(t *testing.T) {
+func TestPartitionIsHeldUntilAnOperatorDecides(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", ", on_gap: stop", "")
@@ -374,7 +374,7 @@ func TestCaseD25HeldUntilAnOperatorDecides(t *testing.T) {
 }
 
 // A batch that cannot be read holds only its own partition. The command in the reason skips it.
-func TestFaultD1TheWayBehindABatch(t *testing.T) {
+func TestUnreadableBatchCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", "")
@@ -432,7 +432,7 @@ streams: []
 
 // Others may merge files of the lake, rename them or let them expire. They do not come back, rows are not
 // doubled, and an audit tells what is gone.
-func TestFaultD4ALakeThatOthersKeep(t *testing.T) {
+func TestLakeFilesChangedByOthersAreNotRewritten(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", "")

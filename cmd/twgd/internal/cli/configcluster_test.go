@@ -13,9 +13,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
-// TestCaseK05SizesThatWork: odd sizes up to 7 are valid, and 0 for a node without a cluster. All
+// TestValidClusterSizes: odd sizes up to 7 are valid, and 0 for a node without a cluster. All
 // others are refused, with the reason and the valid sizes.
-func TestCaseK05SizesThatWork(t *testing.T) {
+func TestValidClusterSizes(t *testing.T) {
 	for size := -1; size <= 10; size++ {
 		text := strings.Replace(minimal(t), "streams:", fmt.Sprintf("cluster: {name: prod, size: %d, secret: 0123456789abcdef}\nstreams:", size), 1)
 		text = strings.Replace(text, "file:///var/lib/twgd/raw", "s3://bucket/raw", 1)

@@ -34,9 +34,9 @@ func (f faulty) Handle(ctx context.Context, r slog.Record) error {
 	return f.Handler.Handle(ctx, r)
 }
 
-// TestFaultD1OneStreamEndsAlone: a panic in one stream ends that stream alone. Status, metrics and
+// TestPanicStopsOnlyItsStream: a panic in one stream ends that stream alone. Status, metrics and
 // log give the reason.
-func TestFaultD1OneStreamEndsAlone(t *testing.T) {
+func TestPanicStopsOnlyItsStream(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := filepath.Join(l.dir, "two.yaml")
@@ -81,9 +81,9 @@ func TestFaultD1OneStreamEndsAlone(t *testing.T) {
 	}
 }
 
-// TestFaultD1NothingLeftToDo: a node stops when its only stream has ended. Its next start runs the
+// TestNodeStopsWithItsLastStream: a node stops when its only stream has ended. Its next start runs the
 // stream again.
-func TestFaultD1NothingLeftToDo(t *testing.T) {
+func TestNodeStopsWithItsLastStream(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", ", max_record: 100B")

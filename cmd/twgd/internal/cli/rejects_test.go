@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFaultD5FirstRejectIsLogged(t *testing.T) {
+func TestFirstRejectIsLogged(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	stop := l.start(l.config("one", "", ", max_record: 100B"))

@@ -8,9 +8,9 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
-// TestFaultN3AcceptRejects: a topic that a sink refuses entirely waits in raw until an operator lets
+// TestRefusedTopicWaitsUntilRejectsAreAccepted: a topic that a sink refuses entirely waits in raw until an operator lets
 // the sink reject it.
-func TestFaultN3AcceptRejects(t *testing.T) {
+func TestRefusedTopicWaitsUntilRejectsAreAccepted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.decoding("one", "{format: json, columns: {id: bigint}}", "")
