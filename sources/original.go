@@ -79,4 +79,8 @@ type Original struct {
 	// MayRepeat says that one record in raw accounts for any number of Originals with this content.
 	// Otherwise each needs its own.
 	MayRepeat bool
+
+	// Altered says that the stream has not read this version of the data, as with a file that was
+	// edited afterwards. If raw lacks the record, neither erasure nor retention explains that.
+	Altered bool
 }

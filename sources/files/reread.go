@@ -32,7 +32,8 @@ type review struct {
 	opt     discover.Options
 	schemas filerows.Schemas
 
-	byName  map[string]*catalog.File
+	intact  map[string]*catalog.File // by the name of the entry that begins with its content
+	byName  map[string]*catalog.File // the others
 	byInode map[uint64]*catalog.File
 	unread  map[uint64]catalog.Part // the first part of each file that raw may lack, from the cursor on
 	overdue time.Time               // an unknown file that is older should have been loaded
@@ -59,6 +60,7 @@ func (c *Config) Review(ctx context.Context, r sources.Review) error {
 			r.Unchecked(fmt.Sprintf("%s: %v", name, listing.Unreadable[name]))
 		}
 	}
+	v.locate(ctx, listing.Entries)
 	for _, e := range listing.Entries {
 		var stopped stoppedError
 		if err := v.file(ctx, e); errors.As(err, &stopped) || ctx.Err() != nil {
@@ -113,28 +115,62 @@ func (v *review) learnProgress(ctx context.Context, delay time.Duration) error {
 	return nil
 }
 
-// known returns what the catalog has for an entry, also if it was renamed after the last scan.
-func (v *review) known(e folder.Entry) *catalog.File {
-	if f := v.byInode[e.Inode]; f != nil && e.Inode != 0 && f.Stat == e.Stat {
-		return f
+// locate finds the entries that still have the content of a known file, also if it was renamed or
+// rotated after the last scan.
+func (v *review) locate(ctx context.Context, entries []folder.Entry) {
+	v.intact = map[string]*catalog.File{}
+	try := func(e folder.Entry, f *catalog.File) {
+		if f != nil && v.intact[e.Name] == nil && v.byName[f.Name] == f && v.beginsWith(ctx, e, f) {
+			v.intact[e.Name] = f
+			delete(v.byName, f.Name)
+		}
 	}
-	return v.byName[e.Name]
+	for _, e := range entries {
+		try(e, v.byName[e.Name])
+	}
+	for _, e := range entries {
+		if family := folder.Family(e.Name); v.folder.Local() {
+			if try(e, v.byInode[e.Inode]); family != e.Name {
+				try(e, v.byName[family])
+			}
+		}
+	}
+}
+
+// beginsWith returns false for a file that cannot be read. Reading its rows reports that.
+func (v *review) beginsWith(ctx context.Context, e folder.Entry, f *catalog.File) bool {
+	if e.Stat == f.Stat || !v.folder.Local() || e.Size < f.End {
+		return e.Stat == f.Stat
+	}
+	data, err := v.folder.Open(ctx, e.Name, e.Stat)
+	if err != nil {
+		return false
+	}
+	defer data.Close()
+	sum, err := folder.Checksum(0, io.NewSectionReader(data, 0, f.End), f.End)
+	return err == nil && sum == f.Sum
 }
 
 // file passes on the rows of a file that raw should have.
 func (v *review) file(ctx context.Context, e folder.Entry) error {
-	f := v.known(e)
+	f := cmp.Or(v.intact[e.Name], v.byName[e.Name])
 	switch {
 	case e.Size == 0 || v.opt.Excludes(e.Name):
 		return nil
+	case v.intact[e.Name] != nil:
 	case f != nil:
+		v.Note(e.Name + " was changed or replaced after it was loaded")
 	case !v.opt.Matches(e) || v.opt.FormatOf(e.Name) == "":
 		return nil
 	case time.Unix(0, e.Modified).Before(v.overdue):
 		v.Note(e.Name + " has never been loaded, although it is older than the last load")
-		f = &catalog.File{Stat: e.Stat, End: e.Size, Format: v.opt.FormatOf(e.Name), Whole: true}
+		f = &catalog.File{Format: v.opt.FormatOf(e.Name)}
 	default:
 		v.pending = append(v.pending, e.Name)
+		return nil
+	}
+	size, until := v.extent(e, f)
+	if size == 0 || until == 0 {
 		return nil
 	}
 	data, err := v.folder.Open(ctx, e.Name, e.Stat)
@@ -143,37 +179,26 @@ func (v *review) file(ctx context.Context, e folder.Entry) error {
 	}
 	defer data.Close()
 	tracked := &trackedFile{File: data}
-	content, until := v.extent(e, f, tracked)
-	if content.Size > 0 && until > 0 {
-		err = v.rows(ctx, e, content, until)
-	}
+	err = v.rows(ctx, e, format.File{Name: e.Name, Data: tracked, Size: size, Buffer: data.Buffer(), Format: cmp.Or(v.opt.Format, f.Format), Sample: f.Sample}, until)
 	return cmp.Or(tracked.failure(), err)
 }
 
-// extent returns the content that the stream has read of a file, and the position after its last row.
-func (v *review) extent(e folder.Entry, f *catalog.File, data folder.File) (content format.File, until int64) {
-	content = format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(v.opt.Format, f.Format), Sample: f.Sample}
-	unchanged := e.Stat == f.Stat
-	if !unchanged && v.folder.Local() && e.Size >= f.End {
-		sum, err := folder.Checksum(0, io.NewSectionReader(data, 0, f.End), f.End)
-		unchanged = err == nil && sum == f.Sum
-	}
-	if until = math.MaxInt64; unchanged {
-		content.Size = f.End
-	} else {
-		v.Note(e.Name + " was changed or replaced after it was loaded")
+// extent returns how many stored bytes of a file the stream has read, and the position after its last row.
+func (v *review) extent(e folder.Entry, f *catalog.File) (size, until int64) {
+	if size, until = e.Size, math.MaxInt64; v.intact[e.Name] != nil {
+		size = f.End
 	}
 	part, unread := v.unread[f.ID]
 	switch {
 	case unread && part.After > 0:
-		content.Size = min(content.Size, part.After)
+		size = min(size, part.After)
 	case unread:
 		until = part.From.Offset
 	}
-	if unread || unchanged && e.Size > f.End {
+	if unread || size < e.Size {
 		v.pending = append(v.pending, e.Name)
 	}
-	return content, until
+	return size, until
 }
 
 func (v *review) rows(ctx context.Context, e folder.Entry, content format.File, until int64) error {
@@ -187,6 +212,7 @@ func (v *review) rows(ctx context.Context, e folder.Entry, content format.File, 
 		return err
 	}
 	var row format.Row
+	original := sources.Original{Arrived: time.Unix(0, e.Modified), Altered: v.intact[e.Name] == nil}
 	for b := filerows.NewBatch(1, 1); decoder.Position().Offset < until; b.Records = b.Records[:0] {
 		if err := decoder.Next(&row); err == io.EOF || err == nil && decoder.Position().Offset > until {
 			return nil
@@ -194,7 +220,8 @@ func (v *review) rows(ctx context.Context, e folder.Entry, content format.File, 
 			return err
 		}
 		b.Add(e.Name, &row, schema)
-		if err := v.Found(&sources.Original{Record: b.Records[0], Arrived: time.Unix(0, e.Modified)}); err != nil {
+		original.Record = b.Records[0]
+		if err := v.Found(&original); err != nil {
 			return stoppedError{err}
 		}
 	}

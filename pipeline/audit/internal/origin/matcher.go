@@ -69,6 +69,7 @@ type item struct {
 const (
 	isOriginal = 1 << iota
 	mayRepeat
+	isAltered
 	isOld // it arrived before the horizon
 
 	flagBits = iota
@@ -114,7 +115,9 @@ func (m *Matcher) Original(ctx context.Context, o *sources.Original) error {
 	if o.MayRepeat {
 		i.flags |= mayRepeat
 	}
-	if !o.Arrived.IsZero() && o.Arrived.Before(m.Horizon) {
+	if o.Altered {
+		i.flags |= isAltered
+	} else if !o.Arrived.IsZero() && o.Arrived.Before(m.Horizon) {
 		i.flags |= isOld
 	}
 	m.count++
@@ -138,7 +141,7 @@ func (m *Matcher) placeOf(i item) (string, error) {
 type Scan func(f func(record.Partition, *record.Record) error) error
 
 // Match compares the originals with raw. It scans raw once, and again if there are differences, to
-// tell changed records from missing ones. All differences are Excusable.
+// tell changed records from missing ones.
 func (m *Matcher) Match(ctx context.Context, raw Scan) (Result, error) {
 	if m.count == 0 {
 		return Result{}, nil
@@ -160,7 +163,15 @@ func (m *Matcher) Match(ctx context.Context, raw Scan) (Result, error) {
 	p.endContent()
 	p.keepFirst()
 	named, err := m.name(p.first, raw)
-	return Result{Compared: m.count - p.expired, Expired: p.expired, Excusable: Differences{p.unmatched, named}}, err
+	r := Result{Compared: m.count - p.expired, Expired: p.expired, Certain: Differences{Count: p.certain}, Excusable: Differences{Count: p.unmatched - p.certain}}
+	for n, d := range named {
+		if p.first[n].flags&isAltered != 0 {
+			r.Certain.Named = append(r.Certain.Named, d)
+		} else {
+			r.Excusable.Named = append(r.Excusable.Named, d)
+		}
+	}
+	return r, err
 }
 
 // name describes originals that have no match.
@@ -194,6 +205,7 @@ func (m *Matcher) name(items []item, raw Scan) ([]Difference, error) {
 type pairing struct {
 	group
 	unmatched, expired int64
+	certain            int64  // the unmatched ones that are altered
 	first              []item // unmatched ones, among them the first MaxNamed in the order of the source
 }
 
@@ -207,6 +219,7 @@ type group struct {
 
 	repeats     bool
 	recent, old int64  // originals without a record of their own identity
+	altered     int64  // among the recent ones
 	waiting     []item // the first of the recent ones
 }
 
@@ -226,6 +239,9 @@ func (p *pairing) add(i item) {
 	case i.flags&isOld != 0:
 		p.old++
 	default:
+		if i.flags&isAltered != 0 {
+			p.altered++
+		}
 		if p.recent++; len(p.waiting) < MaxNamed {
 			p.waiting = append(p.waiting, i)
 		}
@@ -237,6 +253,8 @@ func (p *pairing) endContent() {
 		spare := p.spare + p.here
 		unmatched := max(p.recent-spare, 0)
 		p.unmatched, p.expired = p.unmatched+unmatched, p.expired+max(p.old-max(spare-p.recent, 0), 0)
+		p.certain += min(unmatched, p.altered)
+		slices.SortStableFunc(p.waiting, func(a, b item) int { return cmp.Compare(b.flags&isAltered, a.flags&isAltered) })
 		if p.first = append(p.first, p.waiting[:min(unmatched, int64(len(p.waiting)))]...); len(p.first) > 2*MaxNamed {
 			p.keepFirst()
 		}

@@ -150,6 +150,16 @@ func TestRecordsBeforeTheHorizonHaveExpired(t *testing.T) {
 	}
 }
 
+func TestNothingExcusesAnAlteredRecord(t *testing.T) {
+	horizon := time.Unix(1000, 0)
+	r := match(t, MatchOptions{Horizon: horizon}, []sources.Original{
+		{Record: row("a:1", "kept"), Altered: true}, {Record: row("a:2", "new"), Altered: true, Arrived: horizon.Add(-time.Second)}, {Record: row("b:1", "erased")},
+	}, row("a:1", "kept"))
+	if got := fmt.Sprint(r.Certain, "; ", r.Excusable); got != "1 | a:2@0; 1 | b:1@0" {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestDifferencesEqualThoseOfAMultiset(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var source []sources.Original
