@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -27,6 +28,9 @@ type LoadProgress struct {
 
 	Gaps  int64          `json:"gaps"`            // recorded in raw by this process
 	Files *sources.Tally `json:"files,omitempty"` // nil unless the source reads files
+
+	// ErasureOpen says that a forget request is unfinished. A load does not wait for it.
+	ErasureOpen bool `json:"erasure_open,omitempty"`
 
 	empty   bool   // raw has never had an offset
 	stored  bool   // raw has everything
@@ -151,6 +155,13 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 	}
 	if p.stored {
 		s.finishFiles()
+	}
+	if p.Done {
+		var err error
+		if p.ErasureOpen, err = forget.Pending(ctx, o.bucket, s.cfg.Name); err != nil {
+			p.Done = false
+			p.note("waiting", err.Error())
+		}
 	}
 	return p
 }

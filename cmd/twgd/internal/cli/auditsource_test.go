@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
@@ -42,7 +44,12 @@ func TestEndToEndAuditComparesFilesWithRaw(t *testing.T) {
 	renamed, late := filepath.Join(filepath.Dir(csv), "renamed.csv"), filepath.Join(filepath.Dir(csv), "late.csv")
 	l.must(os.Rename(csv, renamed))
 	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased")
-	l.must(os.Rename(renamed, csv))
+	l.must(os.WriteFile(csv, []byte("id,state\n8,open\n"), 0o644))
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased") // rotated by renaming
+	l.must(os.WriteFile(csv+".1", []byte(rows), 0o644))
+	l.must(os.Remove(renamed))
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased") // and by copying
+	l.must(os.Remove(csv + ".1"))
 
 	l.must(os.WriteFile(csv, []byte(rows+"4,open\n"), 0o644))
 	l.must(os.WriteFile(late, []byte("id,state\n9,open\n"), 0o644))
@@ -68,8 +75,17 @@ func TestEndToEndAuditAccountsForErasedRecords(t *testing.T) {
 	l.start(file)
 	l.covered(3)
 	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 0 erased")
-	l.wants(exit.Done, nil, "forget", "--key", "k1", "--yes", "-c", file)
-	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 1 erased")
+	l.wants(exit.Done, nil, "forget", "--key", "k0", "--key", "k1", "--yes", "-c", file)
+	l.wantsSource(exit.Done, file, "3 compared, 0 differ, 2 erased")
+
+	var first kadm.Offsets
+	first.AddOffset("orders", 0, 1, -1)
+	_, err := kadm.NewClient(l.client).DeleteRecords(t.Context(), first)
+	l.must(err)
+	l.wantsSource(exit.Done, file, "2 compared, 0 differ, 1 erased")
+
+	l.must(os.RemoveAll(filepath.Join(l.dir, "raw/orders/_forget/erased"))) // as after a request of release 0.2.0
+	l.wants(exit.Incomplete, []string{"raw lacks 1 record of orders/0", "cannot be told from the 2"}, "audit", "--end-to-end", "-c", file)
 }
 
 func TestEndToEndAuditIsIncompleteForASourceThatCannotBeReread(t *testing.T) {

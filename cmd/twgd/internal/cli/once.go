@@ -73,6 +73,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 	if p.Gaps > 0 {
 		lines = append(lines, plural.Count(p.Gaps, "gap")+" recorded: some records were not loaded (see `twgd audit`)")
 	}
+	if p.ErasureOpen {
+		lines = append(lines, "an erasure request is still open; start `twgd run` without --once to finish it")
+	}
 	for _, k := range p.Sinks {
 		line := fmt.Sprintf("sink %s: %s written, %s rejected, %s", k.Name, plural.Count(k.Rows, "row"), plural.Count(k.Rejected, "record"), plural.Count(k.Misfits, "misfit"))
 		if k.Misfits > 0 {

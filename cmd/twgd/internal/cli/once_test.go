@@ -99,3 +99,11 @@ func TestRunOnceFailsIfASinkHasNoneOfItsRows(t *testing.T) {
 	}))
 	l.wants(exit.Failed, []string{"sink lake has none of the rows that were written to it"}, "run", "--once", "-c", file)
 }
+
+func TestLoadSummaryNamesAnOpenErasure(t *testing.T) {
+	for _, open := range []bool{false, true} {
+		if got := loadDetails(pipeline.LoadProgress{ErasureOpen: open}); (len(got) == 1 && strings.Contains(got[0], "without --once")) != open {
+			t.Errorf("with an open request %v: %q", open, got)
+		}
+	}
+}
