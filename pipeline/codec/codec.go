@@ -1,6 +1,6 @@
 // Package codec turns encoded values into columns. A Format compiles the schema that a value was
 // written with into a Program, and the program appends values to a batch. Nothing here does I/O or
-// starts a goroutine: whoever has bytes and a schema can use it.
+// starts a goroutine, so it works without a node. Package codec/arrow converts the columns to Apache Arrow.
 package codec
 
 import (

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	codecarrow "github.com/stream-arrow/twgd/pipeline/codec/arrow"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -159,28 +160,15 @@ func (f Format) parent(kind column.Kind, children []node) node {
 	return n
 }
 
-var leafTypes = map[column.Kind]arrow.DataType{
-	column.Bool: arrow.FixedWidthTypes.Boolean, column.Int32: arrow.PrimitiveTypes.Int32, column.Int64: arrow.PrimitiveTypes.Int64,
-	column.Float32: arrow.PrimitiveTypes.Float32, column.Float64: arrow.PrimitiveTypes.Float64,
-	column.Bytes: arrow.BinaryTypes.Binary, column.Text: arrow.BinaryTypes.String, column.JSON: arrow.BinaryTypes.String,
-	column.UUID: &arrow.FixedSizeBinaryType{ByteWidth: 16}, column.Date: arrow.FixedWidthTypes.Date32, column.Time: arrow.FixedWidthTypes.Time64us,
-	column.Timestamp: arrow.FixedWidthTypes.Timestamp_us, column.LocalTimestamp: &arrow.TimestampType{Unit: arrow.Microsecond},
-}
-
 var deltaTypes = map[column.Kind]arrow.DataType{
 	column.Bytes: arrow.BinaryTypes.LargeBinary, column.Text: arrow.BinaryTypes.LargeString, column.JSON: arrow.BinaryTypes.LargeString,
 	column.Time: arrow.PrimitiveTypes.Int64,
 }
 
 func (f Format) leaf(t column.Type) node {
-	n := node{buffer: t, field: arrow.Field{Type: leafTypes[t.Kind]}, fixed: 9}
-	switch {
-	case f.Delta && deltaTypes[t.Kind] != nil:
+	n := node{buffer: t, field: codecarrow.Field(column.Field{Type: t}), fixed: 9}
+	if f.Delta && deltaTypes[t.Kind] != nil {
 		n.field.Type = deltaTypes[t.Kind]
-	case t.Kind == column.Decimal:
-		n.field.Type = &arrow.Decimal128Type{Precision: int32(t.Precision), Scale: int32(t.Scale)}
-	case t.Kind == column.UUID:
-		n.field.Metadata = arrow.NewMetadata([]string{ipc.ExtensionTypeKeyName, ipc.ExtensionMetadataKeyName}, []string{"arrow.uuid", ""})
 	}
 	if fixed, ok := n.field.Type.(arrow.FixedWidthDataType); ok {
 		n.fixed = 1 + int64(fixed.BitWidth()/8)
