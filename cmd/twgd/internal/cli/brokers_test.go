@@ -13,9 +13,9 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
-// TestFaultKafka1AnUpgradeGivesIDs: the brokers give an existing topic an id while the node is
+// TestBrokerUpgradeGivesTopicIDs: the brokers give an existing topic an id while the node is
 // stopped. Its chain goes on, and every record is in the sink once.
-func TestFaultKafka1AnUpgradeGivesIDs(t *testing.T) {
+func TestBrokerUpgradeGivesTopicIDs(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	l := newLab(t, kfake.DataDir(data), kfake.ClusterID("lab"), kfake.MaxVersions(kversion.V2_7_0()))
