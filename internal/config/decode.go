@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -293,6 +294,9 @@ func (d *File) scalar(f *field, n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	if d.note(f, path, value, file); err != nil {
+		if name, ok := errors.AsType[unsetError](err); ok && f.empty == emptyRefused {
+			err = fmt.Errorf("environment variable %s is not set; set it%s", string(name), f.orRemove())
+		}
 		d.Problem(path, Problem{Text: err.Error()})
 		return
 	}
@@ -365,6 +369,9 @@ func (f *field) fits(value string, m meaning, expanded bool) (hint string, ok bo
 		return "wrong type", m == isText || m == isInt || expanded
 	}
 	if m == isNull && value == "" {
+		if f.empty == emptyRefused {
+			return "missing value; set the secret" + f.orRemove(), false
+		}
 		return `missing value; write "" for an empty string`, false
 	}
 	return "expected a string, not " + m.String() + "; put the value in quotes", m == isText || expanded

@@ -240,9 +240,16 @@ func (e expander) lookup(inner string) (value string, file bool, err error) {
 	case !ok && name == "topic":
 		return "", false, errors.New(`environment variable topic is not set; for the name of a record's topic, write "{topic}" without the $`)
 	case !ok:
-		return "", false, fmt.Errorf("environment variable %s is not set; use ${%s:-...} for a default", name, name)
+		return "", false, unsetError(name)
 	}
 	return value, false, nil
+}
+
+// unsetError is the name of an environment variable that is not set.
+type unsetError string
+
+func (e unsetError) Error() string {
+	return fmt.Sprintf("environment variable %[1]s is not set; use ${%[1]s:-...} for a default", string(e))
 }
 
 func (e expander) content(path string) (string, error) {

@@ -34,15 +34,20 @@ func (f *field) emptiedBy(written, value string) bool {
 // filled yet, or a misspelled variable in a template, must not turn authentication off.
 func (d *File) checkEmptied(f *field, v reflect.Value, path string) {
 	for _, c := range f.fields {
-		key, advice := join(path, c.name), ", or remove the key to go without authentication"
+		key := join(path, c.name)
 		if !d.emptied[key] || c.empty != emptyRefused && slices.Contains(logins, c.name) && f.logsInWithout(c, v) {
 			continue
 		}
-		if c.required != "" {
-			advice = ""
-		}
-		d.Problem(key, Problem{Text: "the reference gives an empty secret; fill the file or variable" + advice})
+		d.Problem(key, Problem{Text: "the reference gives an empty secret; fill the file or variable" + c.orRemove()})
 	}
+}
+
+// orRemove ends the advice to fill the secret f with the alternative, if there is one.
+func (f *field) orRemove() string {
+	if f.required != "" {
+		return ""
+	}
+	return ", or remove the key to go without authentication"
 }
 
 // logsInWithout reports whether the mapping v has a login apart from its key secret.

@@ -54,3 +54,22 @@ func TestReferenceMustNotEmptyASecret(t *testing.T) {
 		t.Errorf("a secret that the command does not use: %v", err)
 	}
 }
+
+func TestHintsDoNotSuggestAnEmptySecretForAListener(t *testing.T) {
+	type file struct {
+		Sent    Secret `yaml:"sent" default:"" secret:"true"`
+		Checked Secret `yaml:"checked" default:"" secret:"true" empty:"refused"`
+	}
+	format := Format{File: &file{}}
+	for text, want := range map[string]string{
+		`checked: ${U}`: "environment variable U is not set; set it, or remove the key to go without authentication",
+		`checked:`:      "missing value; set the secret, or remove the key to go without authentication",
+		`sent: ${U}`:    "environment variable U is not set; use ${U:-...} for a default",
+		`sent:`:         `missing value; write "" for an empty string`,
+	} {
+		_, err := format.Load([]Text{{Name: "c.yaml", Data: []byte(text)}}, func(string) (string, bool) { return "", false }, new(file), func(*File) {})
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
