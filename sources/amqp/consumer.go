@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -19,6 +20,7 @@ type consumer struct {
 	conn     *goamqp.Conn
 	receiver *goamqp.Receiver
 	rabbitMQ bool
+	prefetch int
 
 	mu        sync.Mutex
 	unsettled []*goamqp.Message // oldest first
@@ -37,7 +39,7 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	if err != nil {
 		return nil, explainLogin(err)
 	}
-	c := &consumer{conn: connection, rabbitMQ: connection.Properties()["product"] == "RabbitMQ"}
+	c := &consumer{conn: connection, prefetch: opt.Prefetch, rabbitMQ: connection.Properties()["product"] == "RabbitMQ"}
 	if c.rabbitMQ && (strings.HasPrefix(opt.Queue, "/exchange/") || strings.HasPrefix(opt.Queue, "/topic/")) {
 		connection.Close()
 		return nil, driver.Blocked(errors.New("RabbitMQ would create a new queue for each connection; bind a queue to the exchange, and set address to /queues/NAME"))
@@ -45,6 +47,9 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	session, err := connection.NewSession(ctx, nil)
 	if err == nil {
 		c.receiver, err = session.NewReceiver(ctx, opt.Queue, c.linkOptions(opt))
+	}
+	if err == nil && opt.Prefetch > 0 {
+		err = c.receiver.IssueCredit(1)
 	}
 	if err != nil {
 		connection.Close()
@@ -54,10 +59,8 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 }
 
 func (c *consumer) linkOptions(opt broker.Options) *goamqp.ReceiverOptions {
-	link := &goamqp.ReceiverOptions{Credit: int32(opt.Prefetch), RequestedSenderSettleMode: goamqp.SenderSettleModeUnsettled.Ptr()}
-	if opt.Prefetch == 0 {
-		link.Credit = -1 // none is issued
-	}
+	// The client issues no credit by itself.
+	link := &goamqp.ReceiverOptions{Credit: -1, RequestedSenderSettleMode: goamqp.SenderSettleModeUnsettled.Ptr()}
 	// A topic would give a temporary subscription, which loses all that is sent between connections.
 	// Artemis's address::queue names an existing queue of either kind.
 	if !strings.Contains(opt.Queue, "::") {
@@ -79,6 +82,11 @@ func (c *consumer) Receive(ctx context.Context) (broker.Message, error) {
 		return broker.Message{}, err
 	}
 	r := broker.Message{Record: toRecord(message), Delivery: c.delivery(message.Header)}
+	// RabbitMQ counts every return in an annotation, but only failures in the header.
+	r.Returns, _ = strconv.ParseInt(string(broker.Text(message.Annotations[broker.HeaderReturns])), 10, 64)
+	if message.Header != nil {
+		r.Returns = max(r.Returns, int64(message.Header.DeliveryCount))
+	}
 	message.Data, message.Value, message.Sequence = nil, nil, nil // settling does not need the body
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +108,9 @@ func (c *consumer) delivery(h *goamqp.MessageHeader) broker.Delivery {
 	return broker.Redelivered
 }
 
-// Acknowledge accepts each message, since the client cannot settle a range.
+func (c *consumer) Widen() { _ = c.receiver.IssueCredit(uint32(c.prefetch - 1)) }
+
+// Acknowledge accepts each message, since the client cannot settle a range, and renews their credit.
 func (c *consumer) Acknowledge(n int) error {
 	c.mu.Lock()
 	stored := c.unsettled[:n]
@@ -112,7 +122,7 @@ func (c *consumer) Acknowledge(n int) error {
 		}
 	}
 	clear(stored)
-	return nil
+	return c.receiver.IssueCredit(uint32(n))
 }
 
 func (c *consumer) Backlog() int64 { return 0 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,11 +22,19 @@ import (
 // countEvery is the interval between requests for the queue's length.
 const countEvery = time.Second
 
+// Tags of the two subscriptions. A prefetch is fixed when one starts, so Widen replaces the first.
+const (
+	narrowTag = "twgd-first"
+	wideTag   = "twgd"
+)
+
 // consumer implements broker.Consumer.
 type consumer struct {
 	conn       *amqp091.Connection
 	channel    *amqp091.Channel
-	prefetched chan broker.Message
+	queue      string
+	prefetched chan broker.Message // its capacity is the full prefetch
+	wide       chan (<-chan amqp091.Delivery)
 	closed     chan *amqp091.Error // of the channel
 	settled    uint64              // a channel numbers its deliveries from 1
 
@@ -51,7 +60,7 @@ func consume(ctx context.Context, conn net.Conn, opt broker.Options, client stri
 	if err != nil {
 		return nil, explainLogin(err)
 	}
-	c := &consumer{conn: connection, stop: make(chan struct{})}
+	c := &consumer{conn: connection, queue: opt.Queue, wide: make(chan (<-chan amqp091.Delivery), 1), stop: make(chan struct{})}
 	if err := c.subscribe(ctx, opt); err != nil {
 		return nil, explain(err)
 	}
@@ -62,7 +71,7 @@ func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error
 	if c.channel, err = c.conn.Channel(); err != nil {
 		return err
 	}
-	if err := c.channel.Qos(max(opt.Prefetch, 1), 0, false); err != nil {
+	if err := c.channel.Qos(1, 0, false); err != nil {
 		return err
 	}
 	if opt.Prefetch == 0 {
@@ -76,15 +85,37 @@ func (c *consumer) subscribe(ctx context.Context, opt broker.Options) (err error
 	}
 	// The reply to a later request may wait behind prefetched messages.
 	c.count(side, opt.Queue)
-	// A stream would deliver only what is published from now on. It refuses the default priority as an argument.
-	deliveries, err := c.channel.Consume(opt.Queue, "twgd", false, false, false, false, amqp091.Table{"x-priority": int32(0)})
+	deliveries, err := c.start(narrowTag)
 	if err != nil {
 		return err
 	}
 	c.prefetched = make(chan broker.Message, opt.Prefetch)
-	guard.Go(ctx, &c.running, func() { c.prefetch(deliveries) })
+	guard.Go(ctx, &c.running, func() {
+		defer close(c.prefetched)
+		c.prefetch(deliveries)
+		if len(c.wide) > 0 {
+			c.prefetch(<-c.wide)
+		}
+	})
 	guard.Go(ctx, &c.running, func() { c.keepCounting(side, opt.Queue) })
 	return nil
+}
+
+func (c *consumer) start(tag string) (<-chan amqp091.Delivery, error) {
+	// A stream would deliver only what is published from now on. It refuses the default priority as an argument.
+	return c.channel.Consume(c.queue, tag, false, false, false, false, amqp091.Table{"x-priority": int32(0)})
+}
+
+// Widen subscribes again before it cancels, because an auto-delete queue ends with its last consumer.
+// The first subscription gets nothing meanwhile, since its message is not settled. An error closes the channel.
+func (c *consumer) Widen() {
+	if c.channel.Qos(cap(c.prefetched)-1, 0, false) != nil {
+		return
+	}
+	if deliveries, err := c.start(wideTag); err == nil {
+		c.wide <- deliveries
+		_ = c.channel.Cancel(narrowTag, true) // a reply would wait behind prefetched messages
+	}
 }
 
 // probe checks that the queue exists and may be read. The broker checks the permission before the
@@ -99,12 +130,12 @@ func (c *consumer) probe(queue string) error {
 
 // prefetch takes the deliveries from the client, which does not say how many it buffers.
 func (c *consumer) prefetch(deliveries <-chan amqp091.Delivery) {
-	defer close(c.prefetched)
 	for delivery := range deliveries {
 		c.arrived.Add(1)
 		message := broker.Message{Record: toRecord(&delivery)}
 		if delivery.Redelivered {
 			message.Delivery = broker.Redelivered
+			message.Returns, _ = strconv.ParseInt(string(message.Header(broker.HeaderReturns)), 10, 64)
 		}
 		select {
 		case c.prefetched <- message:

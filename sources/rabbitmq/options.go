@@ -27,7 +27,7 @@ type Config struct {
 	MaxMessage  config.Size      `yaml:"max_message" default:"16MiB" min:"1KiB" max:"120MiB" doc:"Largest message, with its headers. A larger one blocks the stream and stays in the queue."`
 	Window      int64            `yaml:"window" default:"50000" min:"2" max:"10000000" doc:"Number of latest records among which a redelivery is recognized. They are read from raw on each connection, and take up to 200 bytes of memory each."`
 	DropRepeats string           `yaml:"drop_repeats" default:"redelivered" enum:"redelivered|all" doc:"Which repeats of a stored message are dropped: only those that the broker marks as redelivered, or all, which includes a publisher's retries."`
-	RateLimit   float64          `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
+	RateLimit   float64          `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit. A limit also lowers prefetch to the records of five seconds."`
 }
 
 func (c *Config) options(report sources.Report) broker.Options {

@@ -73,11 +73,11 @@ func TestRabbitMQLagIncludesPrefetchedMessages(t *testing.T) {
 }
 
 func lagIncludesPrefetchedMessages(t *testing.T, b *bed) {
-	b.options.Prefetch, b.options.RateLimit = 400, 1
+	b.options.RateLimit = 1 // which prefetches 5
 	b.send(0, 300)
 	r := b.read()
 	p := r.Only()
-	for _, end := range []int64{300, 500} { // all are prefetched; some are still in the queue
+	for _, end := range []int64{300, 500} {
 		r.Until(fmt.Sprint("the end ", end), func() bool { return r.Ends[p] == end })
 		if r.Next[p] > 200 {
 			t.Fatalf("the end %d was reported only after %d records", end, r.Next[p])

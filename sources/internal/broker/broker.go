@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"regexp"
 	"strings"
@@ -27,13 +28,19 @@ const (
 
 	connectTimeout = 30 * time.Second
 	closeTimeout   = 5 * time.Second
+
+	prefetchSeconds = 5 // how far the prefetch may be ahead of a rate limit
 )
 
 // Message is one delivery of a message.
 type Message struct {
 	sources.Record
 	Delivery Delivery
+	Returns  int64 // earlier deliveries that the broker has counted; 0 if it does not say
 }
+
+// HeaderReturns is the header or annotation in which a RabbitMQ quorum queue counts a message's returns.
+const HeaderReturns = "x-delivery-count"
 
 // Delivery is what the broker says about earlier deliveries of a message.
 type Delivery int
@@ -46,10 +53,15 @@ const (
 )
 
 // Consumer receives the messages of one queue over one connection. Closing that connection ends
-// every call. Receive and Acknowledge are each called by one goroutine.
+// every call. One goroutine calls Receive and Widen, and another Acknowledge.
+//
+// It starts with a prefetch of 1, so that the first message can show what earlier connections have cost.
 type Consumer interface {
 	// Receive returns the next message, or ctx.Err() if ctx ends first.
 	Receive(ctx context.Context) (Message, error)
+	// Widen raises the prefetch to Options.Prefetch, without returning a message. It is called at most
+	// once, while one received message is not settled. Receive reports a failure.
+	Widen()
 	// Acknowledge settles the n oldest messages that were received and are not settled yet.
 	Acknowledge(n int) error
 	// Backlog estimates the messages that Receive has not returned yet, including prefetched ones.
@@ -159,9 +171,10 @@ func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (dr
 	if err != nil {
 		return nil, fmt.Errorf("reading recent message ids from raw: %w", err)
 	}
-	opt, singly := o.opt, o.failures.singly()
-	if singly {
-		opt.Prefetch = 1
+	o.failures.worn = o.failures.worn || strings.HasPrefix(start.Cursor, wornMark)
+	opt := o.opt
+	if opt.Rate > 0 {
+		opt.Prefetch = int(min(float64(opt.Prefetch), math.Ceil(opt.Rate*prefetchSeconds)))
 	}
 	s, err := connect(ctx, opt, o.consume, o.deps.Client)
 	if o.refused = err != nil; o.refused {

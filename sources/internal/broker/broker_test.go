@@ -32,7 +32,7 @@ func newMemoryQueue() *memoryQueue { return &memoryQueue{messages: make(chan sou
 func (q *memoryQueue) Receive(ctx context.Context) (Message, error) {
 	select {
 	case r := <-q.messages:
-		return Message{r, Redelivered}, nil
+		return Message{Record: r, Delivery: Redelivered}, nil
 	case <-ctx.Done():
 		return Message{}, ctx.Err()
 	}
@@ -40,6 +40,7 @@ func (q *memoryQueue) Receive(ctx context.Context) (Message, error) {
 
 func (q *memoryQueue) Acknowledge(n int) error { q.acked.Add(int64(n)); return nil }
 func (q *memoryQueue) Backlog() int64          { return q.backlog.Load() }
+func (q *memoryQueue) Widen()                  {}
 func (q *memoryQueue) Close()                  {}
 
 func (q *memoryQueue) Append(_ *testing.T, records ...sources.Record) {

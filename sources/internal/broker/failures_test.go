@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -24,8 +26,14 @@ type returningQueue struct {
 	held          []string // delivered, but not acknowledged
 	next          int      // index in held
 	prefetch      int
+	full          int // the prefetch after Widen
+	rate          float64
+	stall         bool // Receive returns only as many messages as left says
+	left          int
+	log           bytes.Buffer
 	lost          bool
 	returns       map[string]int
+	gate          *sourcetest.Gate // outlives a source
 	rawErr        error
 	rawReads      int
 	down          bool
@@ -64,10 +72,11 @@ func (q *returningQueue) Receive(ctx context.Context) (m Message, err error) {
 				err = errors.New("the connection was lost")
 			case slices.Contains(q.held, "poison"):
 				err = Suspect(errors.New("internal error"))
-			case q.next < len(q.held):
+			case q.next < len(q.held) && (!q.stall || q.left > 0):
+				q.left--
 				id := q.held[q.next]
 				if m.Record, ok = message(id, id), true; q.returns[id] > 0 {
-					m.Delivery = Redelivered
+					m.Delivery, m.Returns = Redelivered, int64(q.returns[id])
 				}
 				q.next++
 			}
@@ -87,10 +96,13 @@ func (q *returningQueue) Acknowledge(n int) error {
 	q.locked(func() {
 		if !q.lost {
 			q.held, q.next = q.held[n:], q.next-n
+			q.deliver()
 		}
 	})
 	return nil
 }
+
+func (q *returningQueue) Widen() { q.locked(func() { q.prefetch = q.full; q.deliver() }) }
 
 func (q *returningQueue) Backlog() int64 { return 0 }
 
@@ -104,8 +116,10 @@ func (q *returningQueue) Close() {
 }
 
 func (q *returningQueue) read(t *testing.T) *sourcetest.Reader {
-	q.returns = map[string]int{}
-	opt := Options{Kind: "memory", Queue: "q", Prefetch: 50, Buffer: 1 << 20, MaxMessage: 100, Window: 100,
+	if q.returns == nil {
+		q.returns, q.gate = map[string]int{}, sourcetest.NewGate()
+	}
+	opt := Options{Kind: "memory", Queue: "q", Prefetch: 50, Buffer: 1 << 20, MaxMessage: 100, Window: 100, Rate: q.rate,
 		dial: func(context.Context) (conn net.Conn, err error) {
 			conn, _ = net.Pipe()
 			q.locked(func() {
@@ -116,13 +130,13 @@ func (q *returningQueue) read(t *testing.T) *sourcetest.Reader {
 			return conn, err
 		}}
 	source := New(opt, func(_ context.Context, _ net.Conn, opt Options, _ string) (Consumer, error) {
-		q.locked(func() { q.prefetch, q.lost = opt.Prefetch, false; q.deliver() })
+		q.locked(func() { q.prefetch, q.full, q.lost = 1, opt.Prefetch, false; q.deliver() })
 		return q, nil
-	}, sources.Deps{Recent: func(context.Context, sources.Partition, int64, func(*sources.Record)) (err error) {
+	}, sources.Deps{Log: slog.New(slog.NewTextHandler(&q.log, nil)), Recent: func(context.Context, sources.Partition, int64, func(*sources.Record)) (err error) {
 		q.locked(func() { q.rawReads++; err = q.rawErr })
 		return err
 	}})
-	return sourcetest.Read(t, source, sourcetest.NewGate())
+	return sourcetest.Read(t, source, q.gate)
 }
 
 // mostReturns ignores the poison.
@@ -166,6 +180,7 @@ func TestRawIsNotReadAgainWhileTheBrokerIsUnreachable(t *testing.T) {
 		q.locked(func() { q.down, q.lost = true, true })
 		r.For(time.Hour)
 		q.locked(func() { q.down = false })
+		q.publish(1, 2)
 		r.For(time.Minute)
 		q.locked(func() {
 			if q.rawReads != 2 || q.prefetch != 50 {
@@ -184,7 +199,7 @@ func TestMessageThatEndsConnectionsIsIsolated(t *testing.T) {
 		r := q.read(t)
 		defer r.Close()
 		r.For(24 * time.Hour)
-		if held := r.Held[r.Only()]; r.Total() != 40 || q.mostReturns() != 2 || !strings.Contains(held, "move the message") {
+		if held := r.Held[r.Only()]; r.Total() != 40 || q.mostReturns() > 2 || !strings.Contains(held, "move the message") {
 			t.Errorf("%d records are stored after %d returns; held: %s", r.Total(), q.mostReturns(), held)
 		}
 		q.locked(func() {
@@ -224,4 +239,76 @@ func TestLosingIdleConnectionsDoesNotBlock(t *testing.T) {
 			}
 		})
 	})
+}
+
+// run starts a new source, which ends after it has stored n messages.
+func (q *returningQueue) run(t *testing.T, n int) {
+	q.stall, q.left = true, n
+	r := q.read(t)
+	r.For(3 * time.Second)
+	for range n {
+		r.For(time.Second)
+	}
+	if r.Close(); r.Total() != n {
+		t.Fatalf("%d records are stored, want %d", r.Total(), n)
+	}
+}
+
+// Each stop returns one message, which is at worst every second one. Six such rounds drain a prefetch of 50.
+func TestRestartsDoNotUseUpDeliveries(t *testing.T) {
+	for _, each := range []int{1, 2, 3, 6} {
+		synctest.Test(t, func(t *testing.T) {
+			q := new(returningQueue)
+			q.publish(0, 2000)
+			for range 300 {
+				q.run(t, each)
+			}
+			if n := q.mostReturns(); n > wornAfter+6 || !strings.Contains(q.log.String(), "level=WARN msg=\"messages keep returning") {
+				t.Errorf("with %d messages per run, one was returned %d times, or the warning is missing", each, n)
+			}
+		})
+	}
+}
+
+func TestCrashesBeforeTheFirstWriteCostOneMessageADelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := new(returningQueue)
+		q.publish(0, 100)
+		for range 30 {
+			q.run(t, 0)
+		}
+		if len(q.returns) != 1 {
+			t.Errorf("returned were %v", q.returns)
+		}
+	})
+}
+
+func TestOrdinaryRestartUsesTheFullPrefetchAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := new(returningQueue)
+		q.publish(0, 100)
+		for i := range wornAfter {
+			if q.run(t, 1); q.prefetch != 50 || q.returned[0] != fmt.Sprint(i+1) || strings.Contains(q.log.String(), "WARN") {
+				t.Fatalf("run %d has the prefetch %d, returns %v and logs %s", i, q.prefetch, q.returned, &q.log)
+			}
+		}
+		if q.run(t, 1); q.prefetch != 1 {
+			t.Errorf("the prefetch is %d for messages with many returns", q.prefetch)
+		}
+		if q.run(t, 60); q.prefetch != 50 {
+			t.Errorf("the prefetch is %d after the returned messages", q.prefetch)
+		}
+	})
+}
+
+func TestRateLimitsThePrefetch(t *testing.T) {
+	for rate, want := range map[float64]int{0.01: 1, 2: 10, 1e300: 50} {
+		synctest.Test(t, func(t *testing.T) {
+			q := &returningQueue{rate: rate}
+			q.publish(0, 100)
+			if q.run(t, 1); q.prefetch != want {
+				t.Errorf("the prefetch is %d at %g per second", q.prefetch, rate)
+			}
+		})
+	}
 }

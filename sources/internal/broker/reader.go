@@ -26,6 +26,8 @@ type reader struct {
 	session session
 	seen    *window
 
+	wide     bool  // the connection has its full prefetch
+	warned   bool  // about a message with many returns
 	quiet    bool  // the connection has lasted quietAfter without a message
 	idle     bool  // the previous piece had End
 	last     int   // records in the previous piece
@@ -39,7 +41,7 @@ type reader struct {
 }
 
 func newReader(ctx context.Context, o *origin, opt Options, s session, seen *window) *reader {
-	r := &reader{origin: o, opt: opt, session: s, seen: seen, wake: make(chan struct{}, 1)}
+	r := &reader{origin: o, opt: opt, session: s, seen: seen, wide: opt.Prefetch == 1, wake: make(chan struct{}, 1)}
 	guard.Go(ctx, &r.acknowledging, r.acknowledge)
 	return r
 }
@@ -56,7 +58,7 @@ func (r *reader) acknowledge() {
 
 func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 	for r.err == nil {
-		piece, redelivered, err := r.collect(ctx)
+		piece, last, err := r.collect(ctx)
 		if ctx.Err() != nil {
 			return driver.Piece{}, ctx.Err()
 		}
@@ -66,12 +68,15 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		news = news && !r.session.conn.broken.Load()
 		failures := &r.origin.failures
 		if news && piece.Done != nil {
-			failures.received(redelivered)
+			if failures.received(last); failures.worn && piece.Cursor != "" {
+				piece.Cursor = wornMark + piece.Cursor
+			}
+			if !r.wide && !failures.singly() {
+				r.widen(ctx)
+			}
 		}
 		if err != nil {
 			r.err = failures.failed(r.opt.place(err), isSuspect(err) || !r.quiet, time.Now())
-		} else if r.opt.Prefetch < r.origin.opt.Prefetch && !failures.singly() {
-			r.err = driver.ErrReopen // with the full prefetch
 		}
 		if news {
 			r.idle, r.last = piece.End, len(piece.Records)
@@ -81,14 +86,27 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 	return driver.Piece{}, r.err
 }
 
-// collect waits for a message, and adds those that follow at once. redelivered describes the last one.
+// widen gives the connection its full prefetch.
+func (r *reader) widen(ctx context.Context) {
+	conn := r.session.conn
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	conn.wait() // the broker's replies must pass the valve
+	r.session.Widen()
+	conn.took(0)
+	r.wide = true
+}
+
+// collect waits for a message, and adds those that follow at once. It also returns the last of them.
 // Beside an error, it returns the messages before it.
-func (r *reader) collect(ctx context.Context) (piece driver.Piece, redelivered bool, err error) {
+func (r *reader) collect(ctx context.Context) (piece driver.Piece, last Message, err error) {
 	wait, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer := time.AfterFunc(quietAfter, cancel)
 	defer timer.Stop()
-	most := r.opt.pieceMessages()
+	most := 1
+	if r.wide {
+		most = r.opt.pieceMessages()
+	}
 	var messages int
 	var bytes int64
 	for messages < most && bytes < driver.PieceBytes {
@@ -100,7 +118,7 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, redelivered b
 			timer.Reset(linger)
 			piece.Records = make([]sources.Record, 0, r.last)
 		}
-		bytes, redelivered = bytes+message.Size(), message.Delivery == Redelivered
+		bytes, last = bytes+message.Size(), message
 		if r.opt.Repeats == "all" {
 			message.Delivery = Redelivered
 		}
@@ -120,7 +138,7 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, redelivered b
 		// Done follows that of all earlier pieces, so a redelivery is settled only once its first copy is durable.
 		piece.Done = func(stored bool) { r.done(messages, repeats, stored) }
 	}
-	return piece, redelivered, err
+	return piece, last, err
 }
 
 // pieceMessages lets several pieces fit into the prefetch, so that the broker keeps sending during a
@@ -142,6 +160,11 @@ func (r *reader) receive(ctx context.Context) (Message, error) {
 		return message, err
 	}
 	r.session.conn.took(message.Size())
+	if message.worn() && !r.warned {
+		r.warned = true
+		r.origin.deps.Log.Warn("messages keep returning to the queue, and the broker drops them at its delivery limit; "+
+			"new connections take them one at a time; look for restarts or lost connections", "queue", opt.Queue, "returns", message.Returns)
+	}
 	if size := message.Payload(); size > opt.MaxMessage {
 		name := "a message"
 		if id := message.Header(HeaderID); id != nil {

@@ -127,5 +127,5 @@ func (w *window) identify(r *sources.Record) (id identity) {
 }
 
 func changesOnRedelivery(header string) bool {
-	return header == "x-delivery-count" || header == "x-acquired-count" || header == "JMSXDeliveryCount" || strings.HasPrefix(header, AnnotationPrefix)
+	return header == HeaderReturns || header == "x-acquired-count" || header == "JMSXDeliveryCount" || strings.HasPrefix(header, AnnotationPrefix)
 }
