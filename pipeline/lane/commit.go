@@ -114,6 +114,9 @@ func (l *Lane) reserveWithin(p record.Partition) time.Duration {
 	if l.opt.Moved != nil { // without raw there is no commit to wait for
 		return 0
 	}
+	if slices.ContainsFunc(l.ready, func(next *load) bool { return next.key == p }) { // the next file is queued
+		return 0
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if g := l.mu.progress[p]; g == nil || g.behind || l.mu.draining || l.overfull() {
