@@ -129,7 +129,7 @@ func TestJoining(t *testing.T) {
 		}
 		return c
 	}
-	c := f("cluster: {name: prod, size: 3, join: [a], secret: the-old-one-of-all}\n", nodeconfig.Peer{"b:7", "hunter2-hunter2-hunter2"}, "")
+	c := f("cluster: {name: prod, size: 3, join: [a], secret: the-old-one-of-all}\n", nodeconfig.Peer{Address: "b:7", Secret: "hunter2-hunter2-hunter2"}, "")
 	if c == nil || strings.Join(c.Cluster.Join, " ") != "a:7481 b:7" || c.Cluster.Secret != "hunter2-hunter2-hunter2" {
 		t.Errorf("%+v", c)
 	}
