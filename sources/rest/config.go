@@ -21,18 +21,18 @@ import (
 type Config struct {
 	URL          string          `yaml:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size."`
 	Records      string          `yaml:"records" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
-	OmitsEmpty   bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty. Otherwise such a response is an error."`
+	OmitsEmpty   bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty, or ends the list with null. Otherwise such a response is an error."`
 	Pages        string          `yaml:"pages" default:"link" enum:"link|cursor|offset|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, or the highest watermark."`
 	Next         string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
 	Param        string          `yaml:"param" default:"" doc:"Query parameter for the token or the offset. If empty, cursor or offset is used."`
 	More         string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
 	TrustPaging  bool            `yaml:"trust_paging" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
-	TrustOrder   bool            `yaml:"trust_order" default:"false" doc:"Set to true to poll only the last page, without checking that the list grows there. Otherwise new records on the first page block a stream without watermark or delta."`
-	IgnoreErrors bool            `yaml:"ignore_errors" default:"false" doc:"Set to true to accept a page that reports a failure in ok, success, status, error or errors. Otherwise it is requested again."`
+	TrustOrder   bool            `yaml:"trust_order" default:"false" doc:"Set to true to request no earlier page again. Otherwise twgd checks that offsets and page numbers have not shifted and, without watermark, that the list grows at its end."`
+	IgnoreErrors bool            `yaml:"ignore_errors" default:"false" doc:"Set to true to accept a page that reports a failure in a field such as ok, status, error or errcode, or that is empty and has unusual fields. Otherwise it is requested again."`
 	Delta        DeltaConfig     `yaml:"delta" doc:"Makes each poll continue with a link or token from the last page of the previous one."`
 	Watermark    WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
 	ID           string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
-	OnExpired    string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410: block, or restart at the first page and store records again."`
+	OnExpired    string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410, or the list has shifted too far: block, or restart at the first page and store records again."`
 	Poll         config.Duration `yaml:"poll" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
 	Timeout      config.Duration `yaml:"timeout" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
 	MaxResponse  config.Size     `yaml:"max_response" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
@@ -100,7 +100,7 @@ func (c *Config) Check(report sources.Report) {
 		{byWatermark && w.Overlap != 0, "watermark.overlap", "needs pages: link, cursor or offset, because the overlap may fill more than one page"},
 		{c.Delta.Param != "" && c.Delta.Field == "", "delta.field", "missing required key: set the path of the token in the last page"},
 		{c.Delta.Field != "" && (incremental || c.Pages == "offset"), "delta.field", "applies only to pages: link and pages: cursor, without watermark"},
-		{c.TrustOrder && !c.followsEnd(), "trust_order", "applies only without watermark and delta"},
+		{c.TrustOrder && (byWatermark || c.Delta.Field != ""), "trust_order", "applies only without delta and pages: watermark"},
 	} {
 		if rule.broken {
 			report(rule.key, "", rule.problem)
@@ -112,12 +112,14 @@ func (c *Config) Check(report sources.Report) {
 func (c *Config) Describe() sources.Description {
 	d := sources.Description{Traits: sources.Traits{Kind: "rest", Replayable: true}, Position: sources.PositionInRaw}
 	switch {
-	case c.Watermark.Field != "":
+	case c.Pages == "watermark":
 		d.Condition = "no record appears below the watermark"
+	case c.Watermark.Field != "": // a token can hide an offset, and shifts can cancel each other
+		d.Condition = "no record appears below the watermark, and no change during a poll shifts the pages"
 	case c.Delta.Field != "":
 		d.Condition = "the API's delta has each change once"
 	default:
-		d.Condition = "the list grows only at its end"
+		d.Condition = "the list grows only at its end, and no deletion shifts the pages"
 	}
 	return d
 }

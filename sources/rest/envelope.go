@@ -25,6 +25,14 @@ var (
 
 func vocabulary(words string) []string { return strings.Fields(words) }
 
+// wordsOf splits a name into words in lower case.
+func wordsOf(name string) (words []string) {
+	for _, w := range word.FindAllString(name, -1) {
+		words = append(words, strings.ToLower(w))
+	}
+	return words
+}
+
 // field is a part of a response's envelope: everything but the records.
 type field struct {
 	path, name string
@@ -61,9 +69,7 @@ func appendEnvelope(fields []field, object []byte, prefix string, records jsonpa
 		case len(records) > 0 && name == records[0]:
 			fields = appendEnvelope(fields, f.value, f.path+".", records[1:])
 		case len(name) <= maxFieldName:
-			for _, w := range word.FindAllString(name, -1) {
-				f.words = append(f.words, strings.ToLower(w))
-			}
+			f.words = wordsOf(name)
 			if fields = append(fields, f); f.has(envelopeWords) && strings.Count(prefix, ".") < maxEnvelopeDepth {
 				fields = appendEnvelope(fields, f.value, f.path+".", nil)
 			}

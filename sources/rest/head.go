@@ -33,12 +33,15 @@ func shortHash(text string) uint32 {
 	return binary.BigEndian.Uint32(sum[:])
 }
 
-func (c *Config) headOf(first page) head {
-	h := head{ID: shortHash(c.ID), Next: shortHash(first.next)}
-	for _, it := range first.items[:min(len(first.items), headRecords)] {
-		h.Records = binary.BigEndian.AppendUint32(h.Records, uint32(it.hash>>32))
+func shortHashes(items []item) (hashes []byte) {
+	for _, it := range items {
+		hashes = binary.BigEndian.AppendUint32(hashes, uint32(it.hash>>32))
 	}
-	return h
+	return hashes
+}
+
+func (c *Config) headOf(first page) head {
+	return head{Records: shortHashes(first.items[:min(len(first.items), headRecords)]), ID: shortHash(c.ID), Next: shortHash(first.next)}
 }
 
 // nextHead returns the head after a step from p. moves says whether the step leaves p's page.
@@ -57,10 +60,14 @@ func (c *Config) nextHead(p position, pg page, s step, moves bool) head {
 // followsEnd reports whether new records are expected on the last page.
 func (c *Config) followsEnd() bool { return c.Watermark.Field == "" && c.Delta.Field == "" }
 
+const trust = ", or set trust_order if nothing is missing"
+
+var errNewestFirst = errors.New("has new records on the first page, but twgd polls only the last one; " +
+	"use a new stream with watermark, or one whose url asks for the oldest records first" + trust)
+
 // compareHeads fails if the first page has changed in a way that hides records from the stream. Records
-// may leave it, and later ones move up, unless that shifts the offsets.
-func (c *Config) compareHeads(old, now head) error {
-	const trust = ", or set trust_order if nothing is missing"
+// may leave it, and later ones move up.
+func compareHeads(old, now head) error {
 	known := slices.Collect(slices.Chunk(old.Records, headHash))
 	var next, kept int // the index in known after the last match, and the number of matches
 	for i, hash := range slices.Collect(slices.Chunk(now.Records, headHash)) {
@@ -69,22 +76,16 @@ func (c *Config) compareHeads(old, now head) error {
 		case skipped < 0:
 			continue
 		case next+skipped < i:
-			return errors.New("has new records on the first page, but twgd polls only the last one; " +
-				"use a new stream with watermark, or one whose url asks for the oldest records first" + trust)
+			return errNewestFirst
 		case kept < i:
 			return errors.New("has a changed record on the first page, but twgd polls only the last one; " +
 				"use a new stream with watermark to store changes, or set id to ignore them" + trust)
 		}
 		next, kept = next+skipped+1, kept+1
 	}
-	switch {
-	case kept == len(known) || len(now.Records) == 0:
-	case kept == 0:
+	if kept == 0 && len(known) > 0 && len(now.Records) > 0 {
 		return errors.New("has only new or changed records on the first page, but twgd polls only the last one; " +
 			"use a new stream with watermark, or one whose url asks for the oldest records first; set id if records have changing fields" + trust)
-	case c.Pages == "offset":
-		return errors.New("lacks an earlier record of the first page, which shifts the offsets and skips a record; " +
-			"use a new stream with watermark or another kind of pages; set id if records have changing fields" + trust)
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func (r *reader) checkHead(ctx context.Context, s *step) error {
 		h.Next, h.Before = now.Next, uncounted
 	}
 	if h.ID == now.ID {
-		if err := r.compareHeads(*h, now); err != nil {
+		if err := compareHeads(*h, now); err != nil {
 			return r.invalid(err)
 		}
 	}
@@ -141,7 +142,7 @@ func (r *reader) countList(ctx context.Context) (records int, err error) {
 		r.countIn--
 		return 0, nil
 	}
-	err = r.walk(ctx, position{}, func(_ position, pg page, _ step) error {
+	err = r.walk(ctx, position{}, false, func(_ position, pg page, _ step) error {
 		records += len(pg.items)
 		r.countIn++
 		return nil

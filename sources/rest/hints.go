@@ -1,9 +1,12 @@
 package rest
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,31 +126,30 @@ func (c *Config) checkEnd(p position, pg page, header http.Header) error {
 		hint, c.Pages, place)
 }
 
-// reportedError is a failure that a response with a successful status reports in its body.
-type reportedError struct{ path string }
+// pagingHeader matches the names of headers that describe paging, in lower case and without hyphens.
+var pagingHeader = regexp.MustCompile(`^x?(?:wp|ms|pagination|paging)?(?:` +
+	`(total(?:count|items|records|results|entries)?)|(totalpages|pagecount|lastpage)|` +
+	`(next(?:page|link|offset|cursor)?(?:token)?|continuation(?:token)?)|(has(?:more|next|nextpage)))$`)
 
-func (e reportedError) Error() string {
-	return fmt.Sprintf("reports a failure at %q; retrying; if the API sends that with complete pages, set ignore_errors", e.path)
-}
-
-// checkSuccess returns a reportedError if a field beside the records, or beside an object that contains them, says so.
-func checkSuccess(fields []field) error {
-	for _, f := range fields {
-		if !f.beside || len(f.words) != 1 {
-			continue
+// addHeaders adds the signs in a response's headers. Their names take the place of paths.
+func (s *signs) addHeaders(header http.Header) {
+	for _, name := range slices.Sorted(maps.Keys(header)) {
+		text := header.Get(name)
+		kind := pagingHeader.FindStringSubmatch(strings.ToLower(strings.ReplaceAll(name, "-", "")))
+		if name == "Content-Range" && !strings.HasPrefix(text, "bytes") { // such as items 0-9/25
+			_, text, _ = strings.Cut(text, "/")
+			kind = pagingHeader.FindStringSubmatch("total")
 		}
-		var failed bool
-		switch f.words[0] {
-		case "ok", "success":
-			failed = f.value.Kind() == 'f'
-		case "error", "errors":
-			failed = !isEmpty(f.value)
-		case "status":
-			failed = slices.Contains([]string{"error", "fail", "failed", "failure"}, strings.ToLower(jsonpath.Text(f.value)))
-		}
-		if failed {
-			return reportedError{f.path}
+		switch n, _ := strconv.Atoi(text); {
+		case kind == nil:
+		case kind[1] != "" && n > s.total.n:
+			s.total = count{name, n}
+		case kind[2] != "" && n > s.pages.n:
+			s.pages = count{name, n}
+		case kind[3] != "" && !slices.Contains([]string{"", "0", "-1", "null", "false"}, text):
+			s.next = cmp.Or(s.next, name)
+		case kind[4] != "" && strings.EqualFold(text, "true"):
+			s.more = cmp.Or(s.more, name)
 		}
 	}
-	return nil
 }

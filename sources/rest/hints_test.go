@@ -75,3 +75,37 @@ func TestOnePageIsACompleteList(t *testing.T) {
 		})
 	}
 }
+
+func TestPagingHeaders(t *testing.T) {
+	for header, want := range map[[2]string]string{
+		{"X-Total-Count", "25"}:           `has a total of 25 at "X-Total-Count"`,
+		{"X-WP-Total", "25"}:              "has a total of 25",
+		{"Content-Range", "items 0-1/25"}: "has a total of 25",
+		{"X-Total-Pages", "3"}:            "has 3 pages",
+		{"X-WP-TotalPages", "3"}:          "has 3 pages",
+		{"X-Next-Page", "2"}:              `has a next page at "X-Next-Page"`,
+		{"X-Has-More", "true"}:            "has true",
+		{"X-Total-Count", "2"}:            "",
+		{"X-Total-Pages", "1"}:            "",
+		{"X-Next-Page", ""}:               "",
+		{"X-RateLimit-Total", "5000"}:     "",
+		{"X-Next-Cache-Tags", "a"}:        "",
+		{"Content-Range", "bytes 0-4/5"}:  "",
+	} {
+		bubble(t, fmt.Sprint(header), "link", func(t *testing.T, a *api) {
+			a.Records = ""
+			a.answer(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set(header[0], header[1])
+				fmt.Fprint(w, "[1,2]")
+			})
+			if want != "" {
+				r := a.start()
+				r.ExpectHeld(want)
+				r.Expect()
+				r.Close()
+				a.TrustPaging = true
+			}
+			a.visit("1", "2")
+		})
+	}
+}

@@ -29,6 +29,13 @@ type page struct {
 	delta   string // the token or link for the next poll; empty if there is none
 	signs   signs
 	size    int // of the response, in bytes
+
+	shape    shape
+	null     bool // the response has null instead of the array
+	doubtful bool // see doubtEnd
+	numbered bool // the next page is found by an offset or a page number
+	shift    shift
+
 	// The API's clock was at least asked when the request began, and at most answered when it ended.
 	asked, answered time.Time
 }
@@ -56,7 +63,10 @@ func (c *Config) parsePage(body []byte, paths paths, query url.Values) (p page, 
 		return p, fmt.Errorf("has data after the JSON value that ends at byte %d; a page must be one JSON value", d.InputOffset())
 	}
 	envelope := appendEnvelope(nil, body, "", paths.records)
-	if err := checkSuccess(envelope); err != nil && !c.IgnoreErrors {
+	array := f.Find(body, paths.records)
+	empty := array.Kind() != '[' || bytes.TrimLeft(array[1:], " \t\r\n")[0] == ']'
+	p.shape, p.null = shapeOf(envelope), array.Kind() == 'n'
+	if err := checkSuccess(envelope, empty); err != nil && !c.IgnoreErrors {
 		return p, err
 	}
 	p.signs, p.delta = readSigns(envelope, query), jsonpath.Text(f.Find(body, paths.delta))
@@ -73,7 +83,7 @@ func (c *Config) parsePage(body []byte, paths paths, query url.Values) (p page, 
 	default:
 		p.next, p.hasNext = jsonpath.Text(next), next != nil
 	}
-	switch array := f.Find(body, paths.records); {
+	switch {
 	case array.Kind() == '[':
 		p.items, err = parseItems(array, paths)
 	case array.Kind() == 'n', array == nil && c.OmitsEmpty:

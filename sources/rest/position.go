@@ -17,7 +17,11 @@ type position struct {
 	Previous uint64   `json:"previous,omitempty"` // digest of the preceding page in this pass
 	Seen     memories `json:"seen,omitempty"`     // stored records that this pass may return again
 	Head     head     `json:"head,omitzero"`
-	Sync     string   `json:"sync,omitempty"` // the token for delta.param
+	Tail     tail     `json:"tail,omitzero"`
+	Shape    shape    `json:"shape,omitempty"` // of the preceding page in this pass
+	Sync     string   `json:"sync,omitempty"`  // the token for delta.param
+
+	Restarted bool `json:"restarted,omitempty"` // Seen is from a page that has expired
 
 	Since string   `json:"since,omitempty"` // the highest watermark of earlier passes
 	High  string   `json:"high,omitempty"`  // the highest one so far
@@ -39,6 +43,15 @@ type memory struct {
 // memories may list equal records several times.
 type memories []memory
 
+// memoriesOf returns the memories of records without their watermarks.
+func memoriesOf(items []item) memories {
+	ms := make(memories, len(items))
+	for i, it := range items {
+		ms[i].hash = it.hash
+	}
+	return ms
+}
+
 // step is the outcome of a page.
 type step struct {
 	fresh []item // the records to store
@@ -49,14 +62,17 @@ type step struct {
 // advance applies a page that was requested at p. It does not modify p.
 func (c *Config) advance(p position, pg page) (s step, err error) {
 	digest := digestOf(pg.items)
-	if digest != 0 && digest == p.Previous {
+	if digest != 0 && digest == p.Previous && pg.shift.repeats == 0 {
 		return s, errors.New("repeats the previous page; check that the API accepts the paging parameter (option param)")
 	}
 	s.next = p
+	s.next.Restarted, s.next.Shape = false, 0
+	unread := pg
+	unread.items = slices.Concat(pg.shift.missed, pg.items[pg.shift.repeats:])
 	if c.Watermark.Field != "" {
-		err = c.passWatermark(&s, pg)
+		err = c.passWatermark(&s, unread)
 	} else {
-		s.fresh, _ = unseen(pg.items, p.Seen)
+		s.fresh, _ = unseen(unread.items, p.Seen)
 	}
 	if err != nil {
 		return s, err
@@ -75,9 +91,10 @@ func (c *Config) advance(p position, pg page) (s step, err error) {
 		return s, errors.New("announces more records but does not lead to another page; check the options next and more")
 	}
 	s.end = !moves || pg.more != nil && !*pg.more
-	if s.next.Previous = digest; s.end {
-		s.next.Previous = 0
+	if s.next.Previous, s.next.Shape = digest, pg.shape; s.end {
+		s.next.Previous, s.next.Shape = 0, 0
 	}
+	s.next.Tail = c.nextTail(p, pg, following, moves)
 	if c.Delta.Field != "" && s.end {
 		if pg.delta == "" {
 			return s, fmt.Errorf("is a last page without a link or token at %q; check delta.field", c.Delta.Field)
@@ -98,16 +115,15 @@ func (c *Config) advance(p position, pg page) (s step, err error) {
 	case moves:
 		s.next.Page, s.next.Seen = following, nil
 	case len(pg.items) > 0: // an empty response does not make the records new again
-		s.next.Seen = make(memories, len(pg.items))
-		for i, it := range pg.items {
-			s.next.Seen[i].hash = it.hash
-		}
+		s.next.Seen = memoriesOf(pg.items)
 	}
 	return s, nil
 }
 
 // restart returns the start of p's pass.
-func (p position) restart() position { return position{Since: p.Since, High: p.Since, Seen: p.Seen} }
+func (p position) restart() position {
+	return position{Since: p.Since, High: p.Since, Seen: p.Seen, Restarted: true}
+}
 
 // unseen returns the items that are not in seen, and what remains of seen.
 func unseen(items []item, seen memories) (fresh []item, rest memories) {
@@ -163,5 +179,8 @@ func (c *Config) turnByWatermark(s *step, pg page) error {
 			c.Watermark.Field)
 	}
 	s.next, s.end = c.nextPass(s.next), !advanced || pg.more != nil && !full
+	if !s.end {
+		s.next.Shape = pg.shape
+	}
 	return nil
 }

@@ -115,6 +115,7 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 		pg.next, err = nextLink(response.Header.Values("Link"))
 	}
 	if err == nil {
+		pg.signs.addHeaders(response.Header)
 		err = o.checkEnd(p, pg, response.Header)
 	}
 	if size := max(len(pg.next), len(pg.delta)); err == nil && size > maxNext {
@@ -139,6 +140,7 @@ func (o *origin) fetch(ctx context.Context, p position) (page, error) {
 	if o.client.Reveals(pg.next) || o.client.Reveals(pg.delta) {
 		return page{}, o.invalid(errors.New("has the token or password inside its link or page token, which would be stored in raw; use another kind of pages"))
 	}
+	pg.numbered = o.numbered(target.Query(), pg)
 	return pg, nil
 }
 
@@ -203,10 +205,20 @@ func (r *reader) turn(ctx context.Context) (step, error) {
 		return step{}, err
 	}
 	pg, err := r.fetch(ctx, r.at)
-	if (r.at.Page != "" || r.at.Sync != "") && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, webclient.Status(err)) {
-		if r.OnExpired != "restart" {
-			return step{}, fmt.Errorf("%w; if the page has expired, on_expired: restart reads the list again", err)
-		}
+	expired := (r.at.Page != "" || r.at.Sync != "") && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, webclient.Status(err))
+	if expired && r.OnExpired != "restart" {
+		return step{}, fmt.Errorf("%w; if the page has expired, on_expired: restart reads the list again", err)
+	}
+	if err == nil {
+		pg, err = r.confirmEnd(ctx, r.at, pg)
+	}
+	if err == nil {
+		pg.shift, err = r.checkShift(ctx, r.at, pg)
+	}
+	if r.followsEnd() && (errors.Is(err, errInserted) || errors.Is(err, errLostPlace)) {
+		err = cmp.Or(r.checkHead(ctx, &step{next: r.at}), err) // the first page may show the cause
+	}
+	if expired || errors.Is(err, errLostPlace) && r.OnExpired == "restart" {
 		r.client.Log.Warn("a page has expired; restarting at the first page, so records may be stored again", "status", webclient.Status(err))
 		r.client.Delay(time.Duration(r.Poll))
 		r.visited = nil
@@ -216,7 +228,11 @@ func (r *reader) turn(ctx context.Context) (step, error) {
 		return step{}, err
 	}
 	s, err := r.apply(pg)
-	if err == nil && r.followsEnd() && !r.TrustOrder && r.at.Page != "" && (s.end || r.at.Head.Ended) {
+	checked := r.followsEnd() && !r.TrustOrder
+	if err == nil && checked && s.next.Page != r.at.Page {
+		err = r.checkOverflow(ctx, pg, s)
+	}
+	if err == nil && checked && r.at.Page != "" && (s.end || r.at.Head.Ended) {
 		err = r.checkHead(ctx, &s)
 	}
 	if err != nil {
@@ -267,7 +283,7 @@ func (r *reader) visit(s step) error {
 
 // checkOrder warns once if the last of several pages has got a new first record.
 func (r *reader) checkOrder(pg page, s step) {
-	if r.warned || r.Watermark.Field != "" || r.at.Page == "" || len(r.at.Seen) == 0 || len(s.fresh) == 0 || pg.items[0].hash == r.at.Seen[0].hash {
+	if r.warned || r.Watermark.Field != "" || r.at.Page == "" || len(r.at.Seen) == 0 || len(s.fresh) == 0 || len(pg.items) == 0 || pg.items[0].hash == r.at.Seen[0].hash {
 		return
 	}
 	r.warned = true

@@ -200,7 +200,11 @@ func TestIdlePollsWriteNothing(t *testing.T) {
 			if r.For(time.Minute); r.Next[r.Partition] != before {
 				t.Fatalf("the offset moved from %d to %d", before, r.Next[r.Partition])
 			}
-			if a.edit(func() { before = int64(len(a.requests)) }); before > 2*70 { // offsets with a watermark end with an empty page
+			perPoll := int64(2) // the last and the first page; offsets with a watermark end with an empty page
+			if style == "offset" || style == "cursor never ends" || style == "cursor with more" {
+				perPoll++ // an empty page shows no shift, so the one before it is requested too
+			}
+			if a.edit(func() { before = int64(len(a.requests)) }); before > perPoll*70 {
 				t.Fatalf("%d requests in 65 polls", before)
 			}
 		})

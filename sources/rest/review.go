@@ -58,18 +58,41 @@ type review struct {
 
 	unread map[uint64]int // the records that a poll would store, by hash
 	queued int            // their number
-	listed int            // records of the list so far
-	later  int            // those among them that were left out
+	pages  int            // of the list so far
+	later  int            // records of those that were left out
+}
+
+// listed is a record with its place in the list. Both numbers start at 1.
+type listed struct {
+	item
+	page, number int
+}
+
+// list calls f with each page of the list. It fails at the end if the last page may be an error.
+func (v *review) list(ctx context.Context, f func(position, []listed, page, step) error) error {
+	return v.walk(ctx, position{}, false, func(p position, pg page, s step) error {
+		v.pages++
+		records := make([]listed, len(pg.items))
+		for i, it := range pg.items {
+			records[i] = listed{it, v.pages, i + 1}
+		}
+		err := f(p, records, pg, s)
+		if err == nil && pg.doubtful && pg.shape&^p.Shape != 0 {
+			err = v.invalid(fmt.Errorf("for page %d has no records, and a field that the previous page lacks, so it may be an error; "+
+				"if the API ends its list that way, set ignore_errors", v.pages))
+		}
+		return err
+	})
 }
 
 // report passes on the next record of the list, if raw should have it.
-func (v *review) report(it item, expected bool) error {
-	if v.listed++; !expected {
+func (v *review) report(it listed, expected bool) error {
+	if !expected {
 		v.later++
 		return nil
 	}
 	original := sources.Original{Record: sources.Record{Key: keyfield.Of(it.value, v.Key), Value: it.value},
-		Place: fmt.Sprintf("number %d of the list", v.listed),
+		Place: fmt.Sprintf("number %d on page %d of the list", it.number, it.page),
 		// A change during the review can shift pages and repeat a record. Only a record without an identity may really occur twice.
 		MayRepeat: v.ID != "" || v.Watermark.Field != ""}
 	if m := parseMark(it.watermark); m.layout != "" {
@@ -85,12 +108,12 @@ func (v *review) belowWatermark(ctx context.Context) error {
 	for _, m := range slices.Concat(v.at.Seen, v.at.Ties) {
 		stored[m.hash] = true
 	}
-	return v.walk(ctx, position{}, func(p position, pg page, _ step) error {
+	return v.list(ctx, func(p position, records []listed, _ page, _ step) error {
 		repeated := map[uint64]bool{} // pages: watermark starts each page with the ties of the previous one
 		for _, m := range p.Seen {
 			repeated[m.hash] = true
 		}
-		for _, it := range pg.items {
+		for _, it := range records {
 			if repeated[it.hash] {
 				continue
 			}
@@ -106,10 +129,10 @@ func (v *review) belowWatermark(ctx context.Context) error {
 // beforePosition reports the list, except for what a poll from the stream's position returns. That poll
 // is continued after each part of the list, so that it includes every record that has arrived meanwhile.
 func (v *review) beforePosition(ctx context.Context) error {
-	var items []item
+	var items []listed
 	var size int
-	return v.walk(ctx, position{}, func(_ position, pg page, s step) error {
-		if items, size = append(items, pg.items...), size+pg.size; size < reviewBytes && !s.end {
+	return v.list(ctx, func(_ position, records []listed, pg page, s step) error {
+		if items, size = append(items, records...), size+pg.size; size < reviewBytes && !s.end {
 			return nil
 		}
 		if err := v.poll(ctx); err != nil {
@@ -131,7 +154,7 @@ func (v *review) beforePosition(ctx context.Context) error {
 
 // poll notes the records that the stream would store next, and moves the review's copy of its position past them.
 func (v *review) poll(ctx context.Context) error {
-	return v.walk(ctx, v.at, func(_ position, _ page, s step) error {
+	return v.walk(ctx, v.at, true, func(_ position, _ page, s step) error {
 		for _, it := range s.fresh {
 			v.unread[it.hash]++
 		}

@@ -135,3 +135,22 @@ func TestReviewDoesNotPassWithoutReading(t *testing.T) {
 		}
 	})
 }
+
+func TestReviewNamesPageAndPosition(t *testing.T) {
+	for _, style := range []string{"link", "watermark, link"} {
+		bubble(t, style, style, func(t *testing.T, a *api) {
+			a.add(numbers(0, 17)...)
+			cursor, places := a.visit(a.list()...), map[string]string{}
+			o := a.origin(t)
+			defer o.Close()
+			err := o.review(t.Context(), sources.Review{Logs: []sources.StoredLog{{Partition: sources.Partition{Topic: o.topic}, Cursor: cursor}},
+				Found: func(o *sources.Original) error {
+					places[string(o.Value)] = o.Place
+					return nil
+				}})
+			if err != nil || places["0"] != "number 1 on page 1 of the list" || places["15"] != "number 2 on page 3 of the list" {
+				t.Fatal(places, err)
+			}
+		})
+	}
+}

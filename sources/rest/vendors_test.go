@@ -211,12 +211,7 @@ func TestChangedFirstPage(t *testing.T) {
 		a.add(numbers(0, 10)...)
 		a.visit(numbers(0, 10)...)
 		a.edit(func() { a.records = numbers(1, 12) })
-		r := a.start()
-		r.ExpectHeld("shifts the offsets")
-		r.Expect()
-		r.Close()
-		a.TrustOrder = true
-		a.visit("11")
+		a.visit("10", "11")
 	})
 }
 
@@ -404,8 +399,9 @@ func (a *api) hash(record string) uint64 {
 
 func TestGuaranteeNamesItsCondition(t *testing.T) {
 	for want, c := range map[string]*Config{
-		"exactly once if the list grows only at its end:":        {},
-		"exactly once if no record appears below the watermark:": {Watermark: WatermarkConfig{Field: "at"}},
+		"exactly once if the list grows only at its end, and no deletion shifts the pages:":                    {},
+		"exactly once if no record appears below the watermark:":                                               {Pages: "watermark", Watermark: WatermarkConfig{Field: "at"}},
+		"exactly once if no record appears below the watermark, and no change during a poll shifts the pages:": {Watermark: WatermarkConfig{Field: "at"}},
 	} {
 		if got := sources.Describe(c).Guarantee(); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -32,10 +33,19 @@ func (o *origin) fetchPatiently(ctx context.Context, p position) (page, error) {
 }
 
 // walk calls f with each page of the list, from a position to the end, and the position that requested it.
-func (o *origin) walk(ctx context.Context, from position, f func(position, page, step) error) error {
+// With shifts, the steps include the records that a poll would find on the previous page.
+func (o *origin) walk(ctx context.Context, from position, shifts bool, f func(position, page, step) error) error {
 	r := reader{origin: o, at: from}
 	for {
 		pg, err := o.fetchPatiently(ctx, r.at)
+		if err == nil {
+			pg, err = o.confirmEnd(ctx, r.at, pg)
+		}
+		if err == nil && shifts {
+			if pg.shift, err = o.checkShift(ctx, r.at, pg); errors.Is(err, errInserted) || errors.Is(err, errLostPlace) {
+				err = nil // the stream is blocked, so it will not store those records
+			}
+		}
 		if err != nil {
 			return err
 		}

@@ -52,5 +52,5 @@ func TestRESTEndToEndAudit(t *testing.T) {
 	audit(0, "12 records read again", "0 differences", "1 records of the API are after the stream's position")
 
 	edit(func() { records[6], records[8] = order(6, "changed"), order(99, "skipped") })
-	audit(3, "2 differences", "record number 7 of the list", "record number 9 of the list")
+	audit(3, "2 differences", "record number 2 on page 2 of the list", "record number 4 on page 2 of the list")
 }
