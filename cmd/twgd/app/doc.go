@@ -21,10 +21,10 @@
 // have now. Both take the same YAML as the command, and give the same delivery guarantees. They differ from the
 // command in that the process stays the caller's:
 //
-//   - They install no signal handler, never exit, and do not notify systemd. If a stream is stuck, they return an error.
+//   - They install no signal handler, never exit, and do not notify systemd.
 //   - They leave the Go memory limit and OpenTelemetry's and Prometheus's globals unchanged.
 //   - They do not measure the process's memory. Only the configured budgets and queues apply backpressure, and
-//     node.memory_limit only scales these down.
+//     node.memory_limit only scales these down. A stream that is stuck for lack of memory is not detected.
 //   - They serve HTTP only if the configuration sets node.http.
 //
 // A node locks node.data_dir and listens on the Unix socket in it, so commands such as `twgd status` work. Several

@@ -35,9 +35,9 @@ type Options struct {
 // node.shutdown_grace, and Run returns nil. References to environment variables and files are expanded, and relative
 // paths start at the working directory.
 //
-// Run returns an error if the configuration is invalid, the node cannot start, a stream is stuck, or all streams of a
-// node without a cluster have stopped. A configuration error lists every mistake with its line. An unreachable source
-// or sink is not an error: the node retries, and reports it in [Node.Status].
+// Run returns an error if the configuration is invalid, the node cannot start, or all streams of a node without a
+// cluster have stopped. A configuration error lists every mistake with its line. An unreachable source or sink is not
+// an error: the node retries, and reports it in [Node.Status].
 func (p *Program) Run(ctx context.Context, yaml []byte, o Options) error {
 	cfg, err := p.parse(yaml)
 	if err != nil {
@@ -98,9 +98,6 @@ func (n *Node) Ready() error {
 	}
 	return nil
 }
-
-// Live returns an error if a stream is stuck, as /live would.
-func (n *Node) Live() error { return n.node.Live() }
 
 // Address returns the host and port on which the node serves HTTP, or "" if node.http is not set.
 func (n *Node) Address() string { return n.node.Address() }

@@ -142,8 +142,8 @@ func TestTwoNodesRunInOneProcess(t *testing.T) {
 	second, _ := b.start(p, b.yaml(), options(b))
 	awaitRows(t, first, 0, 2)
 	awaitRows(t, second, 0, 3)
-	if first.Address() != "" || first.Ready() != nil || first.Live() != nil {
-		t.Errorf("address %q, ready: %v, live: %v", first.Address(), first.Ready(), first.Live())
+	if first.Address() != "" || first.Ready() != nil {
+		t.Errorf("address %q, ready: %v", first.Address(), first.Ready())
 	}
 
 	wantError(t, p.Run(t.Context(), a.yaml(), Options{}), "another process is using the data directory")
@@ -237,7 +237,7 @@ func TestProcessIsLeftAlone(t *testing.T) {
 	}
 
 	before := globals()
-	_, err = Standard().Once(t.Context(), s.yaml("id: a", `id: a, memory_limit: 1GiB, log: {level: error}, traces: {to: "`+collector.URL+`"}`), s.options())
+	_, err = Standard().Once(t.Context(), s.yaml("id: a", `id: a, memory_limit: 1GiB, flow: {stuck_after: 5m}, log: {level: error}, traces: {to: "`+collector.URL+`"}`), s.options())
 	must(t, err)
 	if after := globals(); after != before {
 		t.Errorf("the process had %s, and now has %s", before, after)
@@ -248,7 +248,9 @@ func TestProcessIsLeftAlone(t *testing.T) {
 	if n, _, err := systemd.ReadFrom(message); err != nil || string(message[:n]) != "first" {
 		t.Errorf("systemd was told %q, %v", message[:n], err)
 	}
-	if !strings.Contains(s.log.String(), "node.log has no effect") {
-		t.Error("the log does not warn of node.log")
+	for _, key := range []string{"node.log", "node.flow.stuck_after"} {
+		if !strings.Contains(s.log.String(), key+" has no effect") {
+			t.Errorf("the log does not warn of %s", key)
+		}
 	}
 }
