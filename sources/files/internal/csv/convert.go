@@ -54,7 +54,11 @@ func (l *Layout) check(r *Record) (problem string) {
 		return "the line is " + text.NotUTF8
 	}
 	n := len(l.columns)
-	if r.width() < l.required || r.width() > n && (n == 0 || len(bytes.TrimSpace(r.cells[r.ends[n-1]:])) > 0) {
+	miscounted := r.width() < l.required || r.width() > n && (n == 0 || len(bytes.TrimSpace(r.cells[r.ends[n-1]:])) > 0)
+	if (miscounted || n == 1) && l.hasBareCR(r.Raw) { // in a single column, joined rows have the right count
+		return "the line has a carriage return outside quotes, but the file's other lines end with a line feed; give all lines the same ending"
+	}
+	if miscounted {
 		return fmt.Sprintf("expected %d fields separated by %q, found %d", n, l.delimiter, r.width())
 	}
 	if len(l.header) < 2 || r.width() != len(l.header) {
@@ -66,6 +70,18 @@ func (l *Layout) check(r *Record) (problem string) {
 		}
 	}
 	return "the line repeats the header"
+}
+
+// hasBareCR reports whether a carriage return is inside a record and outside quotes.
+func (l *Layout) hasBareCR(raw []byte) bool {
+	quoted := false
+	for _, c := range bytes.TrimSpace(raw) {
+		if c == '\r' && !quoted {
+			return true
+		}
+		quoted = quoted != (l.quotes && c == '"')
+	}
+	return false
 }
 
 func (l *Layout) appendValue(dst []byte, c *column, v []byte) ([]byte, error) {

@@ -23,6 +23,16 @@ type lineFile struct {
 	opt    Options
 }
 
+func (c *content) encoding(o Options) text.Encoding {
+	syntax := text.Fields
+	if c.Format == NDJSON {
+		syntax = text.JSON
+	} else if o.CSV.Quotes {
+		syntax = text.QuotedFields
+	}
+	return text.Detect(c.head, o.CodePage, syntax)
+}
+
 func openLines(c *content, at text.Position, o Options) (lineFile, error) {
 	r, err := c.stream(at.Offset, c.Limit, c.Buffer)
 	if err != nil {
@@ -32,7 +42,7 @@ func openLines(c *content, at text.Position, o Options) (lineFile, error) {
 	if !IsCompressed(c.magic) {
 		buffer = min(int64(c.Buffer), cmp.Or(c.Limit, c.Size)-at.Offset+1)
 	}
-	return lineFile{text.NewLines(r, text.Detect(c.head, o.CodePage), at, o.MaxLine, int(buffer)), r, o}, nil
+	return lineFile{text.NewLines(r, c.encoding(o), at, o.MaxLine, int(buffer)), r, o}, nil
 }
 
 func (f lineFile) Position() text.Position { return f.lines.Position() }
@@ -73,7 +83,7 @@ func openNDJSON(c *content, at text.Position, o Options) (Decoder, error) {
 }
 
 func isDocument(c *content, o Options) bool {
-	lines := text.NewLines(bytes.NewReader(c.head), text.Detect(c.head, o.CodePage), text.Position{}, len(c.head), 512)
+	lines := text.NewLines(bytes.NewReader(c.head), c.encoding(o), text.Position{}, len(c.head), 512)
 	var first []byte
 	for len(first) == 0 {
 		line, err := lines.Next()
@@ -126,7 +136,7 @@ type csvFile struct {
 
 func openCSV(c *content, at text.Position, o Options) (*csvFile, error) {
 	tabs := strings.Contains(strings.ToLower(path.Base(c.Name)), ".tsv") // also before .gz
-	layout, err := csv.Detect(c.head, c.whole, tabs, text.Detect(c.head, o.CodePage), o.CSV)
+	layout, err := csv.Detect(c.head, c.whole, tabs, c.encoding(o), o.CSV)
 	if err != nil {
 		return nil, err
 	}

@@ -23,16 +23,17 @@ var codePages = map[string]*charmap.Charmap{
 	"macintosh": charmap.Macintosh,
 }
 
-// Encoding is a file's character encoding and line terminator.
+// Encoding is a file's character encoding and line terminators.
 type Encoding struct {
 	order binary.ByteOrder // of UTF-16, or nil
 	page  *charmap.Charmap
-	eol   []byte
+	lf    []byte
+	cr    []byte // nil unless it also ends lines by itself
 }
 
 // Detect returns the encoding of a file that begins with head. The configured code page applies
 // unless the file is recognizably Unicode.
-func Detect(head []byte, codePage string) Encoding {
+func Detect(head []byte, codePage string, syntax Syntax) Encoding {
 	var e Encoding
 	switch {
 	case bytes.HasPrefix(head, []byte{0xff, 0xfe}) || mostlyZero(head, 1) && !mostlyZero(head, 0):
@@ -44,12 +45,9 @@ func Detect(head []byte, codePage string) Encoding {
 			e.page = codePages[codePage]
 		}
 	}
-	e.eol = e.unit('\n')
-	if cr := e.unit('\r'); e.index(head, e.eol) < 0 {
-		// A carriage return at the very end may be half of a CRLF.
-		if i := e.index(head, cr); i >= 0 && i+len(cr) < len(head) {
-			e.eol = cr
-		}
+	e.lf = e.unit('\n')
+	if endsLinesWithCR(e.decode(head, new([]byte)), syntax) {
+		e.cr = e.unit('\r')
 	}
 	return e
 }

@@ -63,13 +63,13 @@ func (l *Lines) keepFrom() int {
 // Next returns a line in UTF-8, with its terminator and without a byte order mark. It is valid
 // until the next call. The rest of the input is a line only if the reader ends with io.EOF.
 func (l *Lines) Next() ([]byte, error) {
-	eol := l.encoding.eol
+	unit := len(l.encoding.lf)
 	for searched := 0; ; {
 		rest := l.buf[l.next:]
-		i := l.encoding.index(rest[searched:], eol)
+		i := l.encoding.lineEnd(rest[searched:], l.err != nil)
 		n := len(rest)
 		if i >= 0 {
-			n = searched + i + len(eol)
+			n = searched + i
 		}
 		switch {
 		case l.next-l.keepFrom()+n > l.limit:
@@ -83,7 +83,7 @@ func (l *Lines) Next() ([]byte, error) {
 		case l.err != nil:
 			return nil, l.err
 		}
-		searched = n - n%len(eol)
+		searched = max(n-n%unit-unit, 0) // the last unit may be an undecided carriage return
 		l.fill()
 	}
 }
