@@ -16,7 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
 )
 
-// errReturned means that a part marks the loss of a file that has been found again.
+// errReturned means that a part marks the loss or refusal of a file that has been found again, or has become readable.
 var errReturned = errors.New("the file has returned")
 
 // contentError is caused by a file's bytes, so reading them again does not help.
@@ -48,7 +48,7 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 	switch {
 	case file == nil || file.Gone != 0:
 		return nil, folder.ErrChanged
-	case part.Lost:
+	case part.Lost || part.Refused && !file.Refused:
 		return nil, errReturned
 	}
 	data, err := o.folder.Open(ctx, file.Name, file.Stat)
@@ -72,6 +72,11 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 func (p *openPart) start(ctx context.Context, at text.Position, formatName string, opt format.Options) error {
 	content := format.File{Name: p.file.Name, Data: p.data, Size: p.file.End, Limit: p.part.To, Buffer: p.data.Buffer(), Format: formatName, Sample: p.file.Sample,
 		Memory: readmem.Process().Hold(ctx)}
+	if p.part.Refused {
+		content.Limit = 0
+		// If the file is readable now, the next scan gives it another part.
+		return cmp.Or(p.explain(format.Probe(content, opt)), folder.ErrChanged)
+	}
 	if p.part.Whole {
 		content.Size, content.Limit = p.part.To, 0
 	}

@@ -179,8 +179,10 @@ func (r *reader) resolve(part catalog.Part, cause error) (gap string, err error)
 		return "", fmt.Errorf("%s: %w", file.Name, cause)
 	case errors.Is(cause, errReturned), errors.As(cause, &bad) && !errors.Is(bad.error, sources.ErrSchemaRefused) && o.wasIncomplete(r.life, part, r.cursor.at):
 		return "", nil
-	case o.opt.Excludes(file.Name) || bad.error != nil && o.opt.Skip:
+	case o.opt.Excludes(file.Name):
 		return fmt.Sprintf("skipped %s: %v", rest, cause), nil
+	case bad.error != nil && o.opt.Skip:
+		return fmt.Sprintf("skipped %s: %v. %s", rest, cause, o.afterSkip(part)), nil
 	case bad.error != nil:
 		return "", driver.Permanent(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; fix, replace or delete the file, or set on_error: skip", file.Name, cause))
 	case errors.As(cause, new(readmem.TooLargeError)):
@@ -189,6 +191,17 @@ func (r *reader) resolve(part catalog.Part, cause error) (gap string, err error)
 		return "", o.needsOperator(fmt.Errorf("cannot read %s: %w. Later files of this shard wait; grant access, or list the file in exclude", file.Name, cause))
 	}
 	return "", fmt.Errorf("reading %s: %w", file.Name, cause)
+}
+
+// afterSkip says how to load a part that was skipped.
+func (o *origin) afterSkip(part catalog.Part) string {
+	switch {
+	case part.Refused:
+		return "The file is read again when it or the options are corrected"
+	case o.folder.Local():
+		return "It is not read again; correct the cause, and save the skipped rows as a new file"
+	}
+	return "It is not read again; correct the cause, and upload the skipped rows as a new file"
 }
 
 func describeRest(name string, part catalog.Part, c cursor) string {

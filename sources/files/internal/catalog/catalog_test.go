@@ -83,6 +83,15 @@ func TestStoredBytes(t *testing.T) {
 	}
 }
 
+func TestRefusedFlagsNeedVersion2(t *testing.T) {
+	o := object{Change: Change{Files: []*File{{Refused: true}}, Parts: []Part{{Refused: true}}}}
+	want := "TWGF\x02\x00\x00\x00\x00\x00" + "\x01" + string(make([]byte, 14)) + "\x08" + "\x01" + string(make([]byte, 6)) + "\x08"
+	b := o.encode()
+	if got, err := decode(b); string(b[:len(b)-4]) != want || err != nil || !reflect.DeepEqual(*got, o) {
+		t.Fatalf("%q decodes to %+v, %v", b, got, err)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	b := sample.encode()
 	f.Add(b[:len(b)-4])

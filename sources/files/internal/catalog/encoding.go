@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/binenc"
 )
 
 const (
 	magic   = "TWGF"
-	version = 1
+	version = 2 // the latest
 )
 
 // object is a change, which in a snapshot starts from nothing.
@@ -42,18 +43,26 @@ func flags(bits ...bool) (b byte) {
 	return b
 }
 
+// version returns the lowest version that can hold the object. Version 1 lacks the Refused flags.
+func (o *object) version() byte {
+	if slices.ContainsFunc(o.Files, func(f *File) bool { return f.Refused }) || slices.ContainsFunc(o.Parts, func(p Part) bool { return p.Refused }) {
+		return version
+	}
+	return 1
+}
+
 func (o *object) encode() []byte {
-	b := appendNumbers(append([]byte(magic), version), o.catalog, o.sequence, o.nextPart, o.nextFile, uint64(len(o.floors)))
+	b := appendNumbers(append([]byte(magic), o.version()), o.catalog, o.sequence, o.nextPart, o.nextFile, uint64(len(o.floors)))
 	b = appendNumbers(appendNumbers(b, o.floors...), uint64(len(o.Files)))
 	for _, f := range o.Files {
 		b = appendNumbers(b, f.ID, uint64(f.Shard), f.Inode, uint64(f.Print.Head), uint64(f.Print.Tail), uint64(f.Sum))
 		b = appendNumbers(b, f.Size, f.Modified, f.End, f.Lines, f.Sample, f.Gone)
-		b = append(binenc.AppendText(binenc.AppendText(b, f.Name), f.Format), flags(f.Whole, f.Torn, f.Replaced))
+		b = append(binenc.AppendText(binenc.AppendText(b, f.Name), f.Format), flags(f.Whole, f.Torn, f.Replaced, f.Refused))
 	}
 	b = appendNumbers(b, uint64(len(o.Parts)))
 	for _, p := range o.Parts {
 		b = appendNumbers(appendNumbers(b, p.Number, p.File), p.From.Offset, p.From.Line, p.To, p.After)
-		b = append(b, flags(p.Whole, p.Torn, p.Lost))
+		b = append(b, flags(p.Whole, p.Torn, p.Lost, p.Refused))
 	}
 	return binary.BigEndian.AppendUint32(b, checksum(b))
 }
@@ -63,7 +72,7 @@ func decode(b []byte) (*object, error) {
 	switch {
 	case end <= len(magic) || !bytes.HasPrefix(b, []byte(magic)):
 		return nil, errors.New("not a discovery object")
-	case b[len(magic)] != version:
+	case b[len(magic)] == 0 || b[len(magic)] > version:
 		return nil, fmt.Errorf("format version %d is not supported; a newer twgd wrote it", b[len(magic)])
 	case binary.BigEndian.Uint32(b[end:]) != checksum(b[:end]):
 		return nil, errors.New("wrong checksum")
@@ -99,7 +108,7 @@ func decodeFile(r *binenc.Reader) *File {
 	f.Name = string(r.Take(r.Uvarint())) // not always UTF-8
 	f.Format = r.Text(16)
 	bits := r.Byte()
-	f.Whole, f.Torn, f.Replaced = bits&1 != 0, bits&2 != 0, bits&4 != 0
+	f.Whole, f.Torn, f.Replaced, f.Refused = bits&1 != 0, bits&2 != 0, bits&4 != 0, bits&8 != 0
 	return f
 }
 
@@ -107,6 +116,6 @@ func decodePart(r *binenc.Reader) Part {
 	p := Part{Number: r.Uvarint(), File: r.Uvarint()}
 	p.From.Offset, p.From.Line, p.To, p.After = size(r), size(r), size(r), size(r)
 	bits := r.Byte()
-	p.Whole, p.Torn, p.Lost = bits&1 != 0, bits&2 != 0, bits&4 != 0
+	p.Whole, p.Torn, p.Lost, p.Refused = bits&1 != 0, bits&2 != 0, bits&4 != 0, bits&8 != 0
 	return p
 }

@@ -38,6 +38,7 @@ type File struct {
 	Whole    bool  // it is binary, compressed or in a bucket, so parts cannot end at lines
 	Torn     bool  // End is not after a line terminator
 	Replaced bool  // its name has other content now
+	Refused  bool  // it was skipped before its first row, so all its parts are Refused
 	Gone     int64 // when it was found missing, in seconds since 1970; 0 if it exists
 }
 
@@ -53,6 +54,8 @@ type Part struct {
 	Whole bool
 	Torn  bool // it begins inside a line
 	Lost  bool // the file went missing before this became complete
+	// Refused parts yield no rows. If the file becomes readable, a later part starts it over.
+	Refused bool
 }
 
 // Change is stored atomically. Its files replace those with the same ID.

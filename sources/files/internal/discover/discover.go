@@ -40,6 +40,7 @@ type Finder struct {
 
 	watched map[string]observation // files that are not completely assigned to parts
 	checks  map[uint64]check       // files that have changed since this process started
+	refused map[uint64]bool        // files that this process could not read from their start
 	warned  bool
 	repeats atomic.Int64
 }
@@ -52,7 +53,7 @@ type observation struct {
 
 // New returns a Finder.
 func New(f folder.Folder, c *catalog.Catalog, opt Options, log *slog.Logger) *Finder {
-	return &Finder{folder: f, catalog: c, opt: opt, log: log, checks: map[uint64]check{}}
+	return &Finder{folder: f, catalog: c, opt: opt, log: log, checks: map[uint64]check{}, refused: map[uint64]bool{}}
 }
 
 // Result describes a finished scan.

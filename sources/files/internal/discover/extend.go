@@ -21,8 +21,8 @@ func magicOf(data io.ReaderAt, size int64) ([]byte, error) {
 	return head, err
 }
 
-// extend records where a file is now, and makes a part of its new, complete content.
-func (s *scan) extend(f catalog.File, e folder.Entry) error {
+// addContent is extend for a file that continues at f.End.
+func (s *scan) addContent(f catalog.File, e folder.Entry) error {
 	if e.Size == f.End {
 		return s.record(f, e, nil, f.End, nil)
 	}
@@ -50,8 +50,12 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 	if s.unsettled(e) {
 		return s.record(f, e, nil, f.End, nil)
 	}
-	if data != nil && f.End == 0 && !s.opt.Skip { // a file without a part does not hold up its shard
-		d, err := format.Open(format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format)}, text.Position{}, s.opt.Text)
+	switch {
+	case data == nil || f.End > 0:
+	case s.opt.Skip:
+		f.Refused = s.refuses(&f, e, data)
+	default: // a file without a part does not hold up its shard
+		d, err := format.Open(s.content(&f, e, data), text.Position{}, s.opt.Text)
 		if err != nil {
 			return err
 		}
@@ -62,7 +66,7 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 
 func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) error {
 	quiet, waiting := s.observe(e)
-	file := format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: cmp.Or(s.opt.Format, f.Format), Sample: f.Sample}
+	file := s.content(&f, e, data)
 	smallCSV := f.End == 0 && file.Format == format.CSV && e.Size < format.SampleBytes // more rows show the layout better
 	if smallCSV && !s.opt.Once && waiting < s.opt.Settle {
 		return nil
@@ -76,6 +80,7 @@ func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) erro
 	end, terminated, problem := format.Complete(file, endOf(&f), boundary, s.opt.Text)
 	if problem != nil && s.opt.Skip && quiet >= s.opt.Settle {
 		end.Offset, problem = e.Size, nil // the reader meets the same error, and records a gap
+		f.Refused = f.Refused || f.End == 0 && s.refuses(&f, e, data)
 	}
 	if waiting < s.opt.Settle {
 		problem = nil // it may be half-written
@@ -90,7 +95,9 @@ func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) erro
 		return cmp.Or(s.record(f, e, nil, f.End, nil), problem)
 	}
 	part := &catalog.Part{From: endOf(&f), To: end.Offset, Torn: f.Torn}
-	f.Lines, f.Torn, f.Sample = end.Line, !terminated, cmp.Or(f.Sample, min(end.Offset, format.SampleBytes))
+	if f.Lines, f.Torn = end.Line, !terminated; !f.Refused {
+		f.Sample = cmp.Or(f.Sample, min(end.Offset, format.SampleBytes))
+	}
 	return cmp.Or(s.record(f, e, data, end.Offset, part), problem)
 }
 
@@ -110,7 +117,7 @@ func (s *scan) record(f catalog.File, e folder.Entry, data folder.File, end int6
 	}
 	f.Name, f.Stat, f.End, f.Gone, f.Replaced = e.Name, e.Stat, end, 0, false
 	if part != nil {
-		part.File = f.ID
+		part.File, part.Refused = f.ID, f.Refused
 		s.change.Parts = append(s.change.Parts, *part)
 	}
 	if known := s.catalog.File(f.ID); known == nil || *known != f {

@@ -16,7 +16,7 @@ func (s *scan) unchanged(e folder.Entry) (bool, error) {
 		return false, nil
 	}
 	s.claimed[f.ID] = true
-	if f.Gone == 0 && f.End == f.Size {
+	if f.Gone == 0 && f.End == f.Size && !f.Refused {
 		return true, nil
 	}
 	return true, s.extend(*f, e)

@@ -29,7 +29,7 @@ func (f *Finder) Repeats() int64 { return f.repeats.Load() }
 // noteRepeat examines a file that has just been added to the change.
 func (s *scan) noteRepeat(f *catalog.File, e folder.Entry) {
 	original := s.originalOf(f, e)
-	if earlier := s.byName[f.Name]; earlier != nil && !s.claimed[earlier.ID] {
+	if earlier := s.byName[f.Name]; earlier != nil && !s.claimed[earlier.ID] && !earlier.Refused {
 		s.repeats = append(s.repeats, repeat{name: f.Name})
 	} else if original != "" {
 		s.repeats = append(s.repeats, repeat{f.Name, original})
@@ -38,20 +38,22 @@ func (s *scan) noteRepeat(f *catalog.File, e folder.Entry) {
 
 // originalOf returns the name of an earlier file with the same content, or an empty string.
 func (s *scan) originalOf(f *catalog.File, e folder.Entry) (name string) {
-	if !s.folder.Local() {
-		return "" // objects have no checksums
+	if !s.folder.Local() || f.Refused {
+		return "" // objects have no checksums, and a refused file has no rows
 	}
 	if s.contents == nil {
 		s.contents = make(map[content]string, len(s.known))
 		for _, known := range s.known {
-			s.contents[contentOf(known)] = known.Name
+			if !known.Refused {
+				s.contents[contentOf(known)] = known.Name
+			}
 		}
 	}
 	if name = s.contents[contentOf(f)]; name != "" {
 		return name
 	}
 	s.contents[contentOf(f)] = f.Name
-	if plain := s.plainVersion(f); plain != nil {
+	if plain := s.plainVersion(f); plain != nil && !plain.Refused {
 		_ = s.read(e, func(data folder.File) error { // the reader reports errors
 			if unpacksTo(plain, data, e.Size) {
 				name = plain.Name

@@ -196,10 +196,15 @@ func (s *scan) addNew(e folder.Entry) (bool, error) {
 		return true, nil
 	}
 	s.nextID++
+	return true, s.addFromStart(catalog.File{ID: s.nextID - 1, Shard: ShardOf(e.Name, s.opt.Shards), Format: formatByName(e.Name)}, e)
+}
+
+// addFromStart adds a file of which no row has been read.
+func (s *scan) addFromStart(f catalog.File, e folder.Entry) error {
 	had := len(s.change.Files)
-	err := s.extend(catalog.File{ID: s.nextID - 1, Shard: ShardOf(e.Name, s.opt.Shards), Format: formatByName(e.Name)}, e)
+	err := s.addContent(f, e)
 	if len(s.change.Files) > had {
 		s.noteRepeat(s.change.Files[had], e)
 	}
-	return true, err
+	return err
 }

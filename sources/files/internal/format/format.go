@@ -89,6 +89,19 @@ func Open(f File, at text.Position, o Options) (d Decoder, err error) {
 	return c.open(at, o)
 }
 
+// Probe returns the error that precedes the first row of a file, if there is one.
+func Probe(f File, o Options) error {
+	d, err := Open(f, text.Position{}, o)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	if err := d.Next(new(Row)); err != io.EOF {
+		return err
+	}
+	return nil
+}
+
 func (c *content) open(at text.Position, o Options) (Decoder, error) {
 	if err := c.checkFormat(); err != nil {
 		return nil, err
