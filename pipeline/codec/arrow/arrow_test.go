@@ -218,3 +218,18 @@ func TestOtherCodecsDoNotDependOnArrow(t *testing.T) {
 		t.Errorf("these packages depend on Arrow: %v", dependent)
 	}
 }
+
+func TestIncompleteTypesAreRefused(t *testing.T) {
+	for want, incomplete := range map[string]column.Type{
+		`field "a": its type has no valid Kind`:            {},
+		`field "a": a decimal needs a Precision`:           {Kind: column.Decimal},
+		`field "a": a list needs one field`:                {Kind: column.List},
+		`field "a": a map needs two fields`:                {Kind: column.Map},
+		`field "a": field "b": its type has no valid Kind`: {Kind: column.Struct, Fields: []column.Field{{Name: "b"}}},
+	} {
+		_, err := codecarrow.NewDecoder(json.Format{Columns: []column.Field{{Name: "a", Type: incomplete}}}, codec.Schema{})
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

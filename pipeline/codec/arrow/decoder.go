@@ -1,9 +1,9 @@
 // Package arrow decodes Avro, JSON, Protobuf and XML values into Apache Arrow record batches. It needs no
 // running node, and is the only codec package that depends on Arrow.
 //
-// Use a [Decoder] for values with one schema. For schemas that evolve, decode into a column.Batch as the
-// examples of package codec do, and convert it with [Schema] and [View]. The same two functions convert the
-// Values of a sinks.Batch.
+// Use a [Decoder] for values with one schema, and the type Format of package avro, json, protobuf or xml.
+// For schemas that evolve, decode into a column.Batch as the examples of package codec do, and convert it with
+// [Schema] and [View]. The same two functions convert the Values of a sinks.Batch.
 //
 // # Types
 //
@@ -26,6 +26,9 @@
 package arrow
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/stream-arrow/twgd/pipeline/codec"
@@ -40,7 +43,10 @@ type Decoder struct {
 }
 
 // NewDecoder returns a Decoder for values that were written with a schema. JSON and XML take their columns
-// from the format instead, and ignore the schema.
+// from the format instead, and ignore the schema. A Decoder adds no columns later, so infer them from a
+// sample first if you do not declare them:
+//
+//	format := json.Format{Columns: json.Format{}.Infer(sample)}
 //
 // The last column is always column.Extra. It holds a JSON object with the fields that have no column or do
 // not fit theirs, such as undeclared JSON members, and is null if there are none.
@@ -49,12 +55,38 @@ func NewDecoder(format codec.Format, schema codec.Schema) (*Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkFields(fields); err != nil {
+		return nil, err
+	}
 	shape, _ := new(column.Shape).Grow(fields, column.Rules{Extra: true}) // misfits go to column.Extra
 	program, err := format.Compile(schema, shape)
 	if err != nil {
 		return nil, err
 	}
 	return &Decoder{program: program, schema: Schema(shape), rows: column.NewBatch(shape)}, nil
+}
+
+// checkFields refuses declared types that are incomplete.
+func checkFields(fields []column.Field) error {
+	for _, f := range fields {
+		var err error
+		switch t := f.Type; {
+		case t.Kind < column.Bool || t.Kind > column.Map:
+			err = errors.New("its type has no valid Kind")
+		case t.Kind == column.Decimal && (t.Precision < 1 || t.Precision > column.MaxPrecision || t.Scale < 0 || t.Scale > t.Precision):
+			err = fmt.Errorf("a decimal needs a Precision from 1 to %d, and a Scale of at most that", column.MaxPrecision)
+		case t.Kind == column.List && len(t.Fields) != 1:
+			err = errors.New("a list needs one field, its element")
+		case t.Kind == column.Map && len(t.Fields) != 2:
+			err = errors.New("a map needs two fields, its key and its value")
+		default:
+			err = checkFields(t.Fields)
+		}
+		if err != nil {
+			return fmt.Errorf("field %q: %w", f.Name, err)
+		}
+	}
+	return nil
 }
 
 // Schema returns the schema of all record batches.
