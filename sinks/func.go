@@ -3,6 +3,8 @@ package sinks
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime/debug"
 	"slices"
 )
 
@@ -13,20 +15,23 @@ import (
 // Delivery is at least once. A batch counts as written when f returns nil. After an error, f is called
 // again with the same batch; return an *Error of kind Blocked if an operator must act. Records may also be
 // repeated after a restart, so use Batch.IDs to detect duplicates. The error's text appears in the status.
+// A panic in f counts as an error of kind Blocked.
 //
 // The calls for one configured sink do not overlap, and deliver each partition in offset order. f must
 // return when ctx is done, and must not modify or retain the batch.
 //
 // The sink has one option, rows. With typed, which is the default if the stream decodes its values or
 // the sink takes a derived table, the data is in Batch.Values. Record.Value is then empty, or nil for a
-// tombstone, because it would reveal masked fields. With bytes, Batch.Values is nil.
+// tombstone, because it would reveal masked fields. With bytes, Batch.Values is nil. Find a column by its name
+// with Values.Shape().Index, since columns are added as fields appear, or convert the batch with package
+// pipeline/codec/arrow.
 //
 // twgd cannot read or change what f has received, so the audit cannot compare it, and forget cannot erase it.
 func Func(f func(ctx context.Context, b *Batch) error) Config { return &funcConfig{f: f} }
 
 type funcConfig struct {
 	Defaults
-	Rows string `yaml:"rows" enum:"typed|bytes" auto:"typed if the stream decodes its values, otherwise bytes" doc:"Whether the function receives decoded values or the original bytes."`
+	Rows string `yaml:"rows" enum:"typed|bytes" auto:"typed if the stream decodes its values, otherwise bytes" example:"#typed" doc:"Whether the function receives decoded values or the original bytes."`
 
 	f func(context.Context, *Batch) error
 }
@@ -83,7 +88,7 @@ func (s *funcSink) Begin() (Writer, error) {
 		}
 		for _, b := range batches[delivered:] {
 			if len(b.Records) > 0 {
-				if err := s.f(ctx, withoutEncodedValues(b)); err != nil {
+				if err := s.call(ctx, withoutEncodedValues(b)); err != nil {
 					return err
 				}
 			}
@@ -91,6 +96,16 @@ func (s *funcSink) Begin() (Writer, error) {
 		}
 		return nil
 	}), nil
+}
+
+// call blocks the sink after a panic, which would otherwise stop the stream as an internal error.
+func (s *funcSink) call(ctx context.Context, b *Batch) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = &Error{Kind: Blocked, Reason: fmt.Sprintf("the sink's function panicked: %v", cause), Err: errors.New(string(debug.Stack()))}
+		}
+	}()
+	return s.f(ctx, b)
 }
 
 // withoutEncodedValues returns a typed batch with empty record values, and any other batch unchanged.

@@ -98,6 +98,15 @@ func TestFuncContinuesWithTheBatchThatFailed(t *testing.T) {
 	}
 }
 
+func TestPanicInFuncBlocksItsSink(t *testing.T) {
+	sink := must(sinks.Func(func(context.Context, *sinks.Batch) error { panic("oops") }).New(t.Context(), sinks.Deps{}))
+	var fault *sinks.Error
+	_, err := writerOf(t, sink, batchAt(0, nil)).Commit(t.Context(), nil)
+	if !errors.As(err, &fault) || fault.Kind != sinks.Blocked || fault.Reason != "the sink's function panicked: oops" {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestFuncCallsDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		entered, proceed := make(chan struct{}, 2), make(chan struct{})

@@ -9,6 +9,7 @@ import (
 type (
 	// Record is one record. Its main fields are Key and Value ([]byte), Headers ([]Header), Offset, and
 	// Timestamp (milliseconds since 1970 UTC). A nil Key or Value is null, which differs from an empty one.
+	// [RecordRow] also needs TimestampType (int8), LeaderEpoch (int32), ProducerID (int64) and ProducerEpoch (int16).
 	Record = record.Record
 	// Header is one header of a record, with a Key (string) and a Value ([]byte).
 	Header = record.Header
@@ -22,8 +23,8 @@ type (
 	Partition = record.Partition
 	// Span is the half-open range of offsets [From, To).
 	Span = record.Span
-	// SpanSet is a set of offsets, with methods such as Add, Union, Overlaps, Covers, Clone and Spans. The
-	// zero value is empty.
+	// SpanSet is a set of offsets, whose zero value is empty. Its methods include Add(Span), Union(SpanSet),
+	// Overlaps(Span) bool, Covers(Span) bool, Clone() SpanSet and Spans() []Span.
 	SpanSet = record.SpanSet
 	// ConfigReport records a configuration error. key is the path below the connector's options, found is the
 	// offending value or "", and problem says what is expected.
