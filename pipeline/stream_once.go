@@ -274,9 +274,9 @@ func (w *stallWatch) check(p LoadProgress, now time.Time) error {
 	return nil
 }
 
-// Clean reports whether this process has loaded its input without a gap, a reject or a misfit.
+// Clean reports whether this process has finished the load without a gap, a reject or a misfit.
 func (p *LoadProgress) Clean() bool {
-	return p.Gaps == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
+	return p.Done && p.Gaps == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
 		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits > 0 })
 }
 
