@@ -75,7 +75,7 @@ func (a *auditor) compareSource(ctx context.Context) {
 	var err error
 	switch {
 	case a.Source.Read == nil && a.Source.Review == nil:
-		err = fmt.Errorf("a source of type %s cannot be read again; without --end-to-end, the audit compares raw and the sinks", a.Source.Kind)
+		err = fmt.Errorf("a source of type %s cannot be read again for an audit; without --end-to-end, the audit compares raw and the sinks", a.Source.Kind)
 	case slices.ContainsFunc(a.chains(), func(f PartitionFacts) bool { return len(f.Chain.Damage) > 0 }):
 		err = errors.New("raw is corrupt")
 	case a.facts.Broker != "": // reported already

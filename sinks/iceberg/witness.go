@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
 )
 
-// removal is the offsets whose rows a snapshot removes for good.
+// removal is the offsets whose rows a snapshot removes permanently.
 type removal map[datafile.Origin]record.SpanSet
 
 func (r removal) add(o datafile.Origin, offsets record.SpanSet) {
