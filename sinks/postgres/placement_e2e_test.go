@@ -187,9 +187,9 @@ func TestChangedTypesInACreatedTable(t *testing.T) {
 		{Name: "xmin", Type: column.Number()}, {Name: "wide", Type: column.Type{Kind: column.Text, Numeric: true}}}
 	wide := strings.Repeat("9", 62) + ".50"
 	b := decodedBatch(t, 0, fields, `{"n":2.5,"after":{"zip":"E1"}}`, `{"n":"x","xmin":1.5}`, `{"n":3,"city":"Bonn","wide":"`+wide+`"}`)
-	wantMisfits(t, commits(t, typedLoad(t, s, b)), "[{orders n 2 false} {orders xmin 1 false} {orders city 1 false}]")
+	wantMisfits(t, commits(t, typedLoad(t, s, b)), "[{orders n 2 false } {orders xmin 1 false } {orders city 1 false }]")
 	b.ExtraExpected = true
-	wantMisfits(t, commits(t, typedLoad(t, s, b)), "[{orders n 2 false} {orders xmin 1 false}]")
+	wantMisfits(t, commits(t, typedLoad(t, s, b)), "[{orders n 2 false } {orders xmin 1 false }]")
 	d.exec("ALTER TABLE orders ADD city text")
 	commits(t, typedLoad(t, s, decodedBatch(t, 3, fields, `{"City":"Köln"}`)))
 	d.shows("n, after, -wide, city, _extra", `{"zip": "E1"} {"n": 2.5}`, `{"n": "x", "xmin": 1.5}`, "3 -"+wide+` {"city": "Bonn"}`, "Köln")
@@ -200,7 +200,7 @@ func TestDroppedFieldsAreCounted(t *testing.T) {
 	s := d.designed("price numeric CONSTRAINT positive CHECK (price > 0), __kafka_key text")
 	b := decodedBatch(t, 0, []column.Field{field("price", column.Int64)}, `{"price":20,"a":1}`, `{"price":19.99,"__kafka_key":"k"}`, `{"price":-1,"a":1}`)
 	b.ExtraExpected = true
-	wantMisfits(t, commits(t, typedLoad(t, s, b), "2: 23514 check_violation, constraint positive"), "[{orders a 1 true} {orders __kafka_key 1 true}]")
+	wantMisfits(t, commits(t, typedLoad(t, s, b), "2: 23514 check_violation, constraint positive"), "[{orders a 1 true } {orders __kafka_key 1 true }]")
 	d.shows("price, __kafka_key", "20", "19.99")
 	if got := s.LeftOut(); !slices.Equal(got, []string{"__kafka_key", "a"}) {
 		t.Errorf("left out: %q", got)

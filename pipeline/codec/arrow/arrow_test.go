@@ -64,7 +64,7 @@ func expect(t *testing.T, got arrow.RecordBatch, columns ...want) {
 		t.Fatalf("got %v, want %d fields", got.Schema(), len(columns))
 	}
 	for i, c := range columns {
-		values, _, err := array.FromJSON(memory.DefaultAllocator, c.typ, strings.NewReader(c.values), array.WithUseNumber())
+		values, _, err := array.FromJSON(memory.DefaultAllocator, c.typ, strings.NewReader(c.values))
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
