@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // docs/formats/postgres.md describes carriedTable.
@@ -53,9 +55,9 @@ type carrier struct {
 	found   moves // in the load
 	moves   moves
 	values  []heldValue
-	rows    map[keyHash]int    // a row of the load for each of its keys
-	reached map[keyHash]string // move.key for the keys that moves lead to
-	entries []byte             // to be inserted, in COPY's binary format
+	rows    map[latest.KeyHash]int    // a row of the load for each of its keys
+	reached map[latest.KeyHash]string // move.key for the keys that moves lead to
+	entries []byte                    // to be inserted, in COPY's binary format
 }
 
 // collect stores the load's moves, and holds the values of the rows that they are about to delete.
@@ -72,14 +74,14 @@ func (c *carrier) collect(ctx context.Context) error {
 		}
 	}
 	c.addUnnamedDeletes()
-	leaving := map[keyHash]bool{}
+	leaving := map[latest.KeyHash]bool{}
 	for i := range c.load.changes {
 		change := &c.load.changes[i]
 		switch {
-		case !c.keys.keyed[i] || len(c.moves[change.key]) == 0:
+		case !c.keys.keyed[i] || len(c.moves[change.Key]) == 0:
 		case c.load.isDelete(i):
-			leaving[change.key] = true
-		case c.moves.deleteAfter(change.key, &change.version) != nil:
+			leaving[change.Key] = true
+		case c.moves.deleteAfter(change.Key, &change.Version) != nil:
 			c.holdRecord(i)
 		}
 	}
@@ -102,13 +104,13 @@ func (c *carrier) movesOfLoad() moves {
 		switch other, ok := c.table.hashHeader(header); {
 		case !ok:
 		case deleted:
-			found[change.key] = append(found[change.key], move{at: change.version, to: other})
+			found[change.Key] = append(found[change.Key], move{at: change.Version, to: other})
 		default:
-			m := move{create: true, at: change.version, to: change.key}
-			for _, name := range change.unchanged {
-				c.addEntry(change.key, kindValue, make(lineage, versionSize).via(change.version), []byte(name), nil, nil)
+			m := move{create: true, at: change.Version, to: change.Key}
+			for _, name := range change.Unchanged {
+				c.addEntry(change.Key, kindValue, make(lineage, versionSize).via(change.Version), []byte(name), nil, nil)
 			}
-			if len(change.unchanged) > 0 {
+			if len(change.Unchanged) > 0 {
 				m.key = c.keyLiteral(i)
 			}
 			found[other] = append(found[other], m)
@@ -121,13 +123,13 @@ func (c *carrier) movesOfLoad() moves {
 func (c *carrier) addUnnamedDeletes() {
 	for i := range c.load.changes {
 		change := &c.load.changes[i]
-		if c.keys.keyed[i] && c.load.isDelete(i) && c.load.header(i, newKeyHeader) == nil && c.moves.createAfter(change.key, &move{at: change.version}) != nil {
-			c.addMove(change.key, move{at: change.version})
+		if c.keys.keyed[i] && c.load.isDelete(i) && c.load.header(i, newKeyHeader) == nil && c.moves.createAfter(change.Key, &move{at: change.Version}) != nil {
+			c.addMove(change.Key, move{at: change.Version})
 		}
 	}
 }
 
-func (c *carrier) addMove(key keyHash, m move) {
+func (c *carrier) addMove(key latest.KeyHash, m move) {
 	if slices.ContainsFunc(c.moves[key], func(known move) bool { return known.at == m.at }) {
 		return
 	}
@@ -143,7 +145,7 @@ func (c *carrier) addMove(key keyHash, m move) {
 
 const entryColumns = "table_name, key_hash, kind, version, name, value, new_key_hash"
 
-func (c *carrier) addEntry(key keyHash, kind string, at lineage, name, value, to []byte) {
+func (c *carrier) addEntry(key latest.KeyHash, kind string, at lineage, name, value, to []byte) {
 	cells := [...][]byte{[]byte(c.table.name.table), key[:], []byte(kind), at, name, value, to}
 	c.entries = binary.BigEndian.AppendUint16(c.entries, uint16(len(cells)))
 	for _, cell := range cells {
@@ -162,8 +164,8 @@ func (c *carrier) holdRecord(i int) {
 		if textFault(text) != "" || f == formatJSONB && jsonFault(text) != "" {
 			text = nil
 		}
-		if !slices.Contains(change.unchanged, name) && textFault([]byte(name)) == "" {
-			c.addEntry(change.key, kindValue, change.version[:], []byte(name), text, nil)
+		if !slices.Contains(change.Unchanged, name) && textFault([]byte(name)) == "" {
+			c.addEntry(change.Key, kindValue, change.Version[:], []byte(name), text, nil)
 		}
 	}
 	p.seek(i)
@@ -181,19 +183,19 @@ func (c *carrier) holdRecord(i int) {
 		items := itemsOf(object)
 		for key, value := items.pair(); value != nil; key, value = items.pair() {
 			name, _ := unquoteJSON(&p.name, key)
-			hold(extraPrefix+string(name), formatJSONB, append([]byte{1}, value...))
+			hold(latest.ExtraPrefix+string(name), formatJSONB, append([]byte{1}, value...))
 		}
 	}
 }
 
 // holdRows holds the values in the rows of some keys, if a move follows these rows. It skips those that
 // only stand in for a value.
-func (c *carrier) holdRows(ctx context.Context, keys []keyHash) error {
+func (c *carrier) holdRows(ctx context.Context, keys []latest.KeyHash) error {
 	stored, err := c.readKeys(ctx, keys)
 	if err != nil {
 		return err
 	}
-	keys = slices.DeleteFunc(slices.Clone(keys), func(key keyHash) bool {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key latest.KeyHash) bool {
 		return c.moves.deleteAfter(key, cmp.Or(stored[key].row, foreignLineage.head())) == nil
 	})
 	var values []string
@@ -203,7 +205,7 @@ func (c *carrier) holdRows(ctx context.Context, keys []keyHash) error {
 		}
 	}
 	if c.plan.extra != nil {
-		values = append(values, "SELECT '"+extraPrefix+"' || key, value::text, NULL FROM jsonb_each(t._extra::jsonb)")
+		values = append(values, "SELECT '"+latest.ExtraPrefix+"' || key, value::text, NULL FROM jsonb_each(t._extra::jsonb)")
 	}
 	if len(values) == 0 || len(keys) == 0 {
 		return nil
@@ -229,16 +231,16 @@ func (c *carrier) insert(ctx context.Context) error {
 
 // read loads the entries of the load's keys, of the old keys in its moves, and of all keys that these lead to.
 func (c *carrier) read(ctx context.Context) error {
-	c.moves, c.values, c.rows, c.reached = moves{}, nil, map[keyHash]int{}, map[keyHash]string{}
-	var next []keyHash
-	seen := map[keyHash]bool{}
-	visit := func(key keyHash) {
+	c.moves, c.values, c.rows, c.reached = moves{}, nil, map[latest.KeyHash]int{}, map[latest.KeyHash]string{}
+	var next []latest.KeyHash
+	seen := map[latest.KeyHash]bool{}
+	visit := func(key latest.KeyHash) {
 		if !seen[key] {
 			seen[key], next = true, append(next, key)
 		}
 	}
 	for i := range c.load.changes {
-		if key := c.load.changes[i].key; c.keys.keyed[i] {
+		if key := c.load.changes[i].Key; c.keys.keyed[i] {
 			c.rows[key] = i
 			visit(key)
 		}
@@ -271,17 +273,17 @@ func (c *carrier) read(ctx context.Context) error {
 }
 
 // readKeys returns what the table has for some keys.
-func (c *carrier) readKeys(ctx context.Context, keys []keyHash) (map[keyHash]storedKey, error) {
+func (c *carrier) readKeys(ctx context.Context, keys []latest.KeyHash) (map[latest.KeyHash]storedKey, error) {
 	rows, err := c.query(ctx, "SELECT encode(uuid_send(l.hash), 'hex'), encode(t._twg_version, 'hex'), encode(d.version, 'hex'), t._twg_unchanged"+
 		" FROM unnest($2::uuid[], $3::text[]) l (hash, key) LEFT JOIN "+c.table.name.sql()+" t ON "+c.hasKey()+
 		" LEFT JOIN "+c.table.side(deletedTable)+" d ON d.key_hash = l.hash AND d.table_name = $1", c.table.name.table, hashArray(keys), c.keyArray(keys))
-	versionIn := func(cell []byte) *version {
+	versionIn := func(cell []byte) *latest.Version {
 		if l := lineageOf(cell); len(l) == versionSize {
 			return l.head()
 		}
 		return nil
 	}
-	stored := map[keyHash]storedKey{}
+	stored := map[latest.KeyHash]storedKey{}
 	for _, r := range rows {
 		stored[hashOf(r[0])] = storedKey{row: versionIn(r[1]), deleted: versionIn(r[2]), unchanged: lineagesOf(r[3])}
 	}
@@ -293,7 +295,7 @@ const keysAtOnce = 1000
 
 // eachKey calls f with some keys at a time. If the server refuses a key or one of its values, the effects
 // of f for that key are undone and the others continue. The audit then reports the row.
-func (c *carrier) eachKey(ctx context.Context, keys []keyHash, f func(context.Context, []keyHash) error) error {
+func (c *carrier) eachKey(ctx context.Context, keys []latest.KeyHash, f func(context.Context, []latest.KeyHash) error) error {
 	for rest := slices.Collect(slices.Chunk(keys, keysAtOnce)); len(rest) > 0; {
 		some, end := rest[len(rest)-1], "RELEASE SAVEPOINT _twg_carry"
 		rest = rest[:len(rest)-1]
@@ -327,7 +329,7 @@ func (c *carrier) keyLiteral(i int) string {
 }
 
 // keyArray returns an array of keyLiteral. It has an empty one for a key whose columns are unknown.
-func (c *carrier) keyArray(keys []keyHash) string {
+func (c *carrier) keyArray(keys []latest.KeyHash) string {
 	literals := make([]string, len(keys))
 	for n, key := range keys {
 		if i, ok := c.rows[key]; ok {
@@ -348,7 +350,7 @@ func (c *carrier) hasKey() string {
 	return strings.Join(equal, " AND ")
 }
 
-func hashArray(keys []keyHash) string {
+func hashArray(keys []latest.KeyHash) string {
 	texts := make([]string, len(keys))
 	for i := range keys {
 		texts[i] = hex.EncodeToString(keys[i][:])
@@ -356,7 +358,7 @@ func hashArray(keys []keyHash) string {
 	return "{" + strings.Join(texts, ",") + "}"
 }
 
-func hashOf(digits []byte) (h keyHash) {
+func hashOf(digits []byte) (h latest.KeyHash) {
 	copy(h[:], lineageOf(digits))
 	return h
 }

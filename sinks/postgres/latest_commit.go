@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // upserter writes the rows of one attempt to a table of latest rows. Every statement compares
@@ -132,7 +133,7 @@ func (u *upserter) put(ctx context.Context, rows []int) error {
 	if u.group.vacates {
 		changes = u.keys.vacated
 	}
-	for _, round := range foldChanges(changes, rows) {
+	for _, round := range latest.Fold(changes, rows) {
 		if err := u.stage(ctx, round); err != nil {
 			return err
 		}
@@ -175,7 +176,7 @@ func (u *upserter) apply(ctx context.Context, rows []int) error {
 	case u.group.deletes:
 		m.from, m.columns = stagingDeletes, nil
 		script = m.delete()
-	case slices.ContainsFunc(rows, func(i int) bool { return len(u.load.changes[i].unchanged) > 0 }):
+	case slices.ContainsFunc(rows, func(i int) bool { return len(u.load.changes[i].Unchanged) > 0 }):
 		script = m.update() + "; " + m.insert()
 	default:
 		script = m.upsert()
@@ -200,34 +201,34 @@ func (u *upserter) affected(ctx context.Context, script string) (n int64, err er
 
 func (u *upserter) appendUpsert(b []byte, i int) []byte {
 	if u.plan == nil {
-		return u.load.changes[i].appendTo(append(b, u.load.row(i)...))
+		return appendChange(append(b, u.load.row(i)...), &u.load.changes[i])
 	}
-	return u.load.changes[i].appendTo(u.survey.placer.appendRow(b, i, u.group.columns))
+	return appendChange(u.survey.placer.appendRow(b, i, u.group.columns), &u.load.changes[i])
 }
 
 func (u *upserter) appendDelete(b []byte, i int) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(u.table.key)))
 	if u.group.vacates {
 		b, _ = u.keys.appendKeyBefore(b, i)
-		return u.keys.vacated[i].appendTo(b)
+		return appendChange(b, &u.keys.vacated[i])
 	}
 	b, _ = u.keys.appendKey(b, i)
-	return u.load.changes[i].appendTo(b)
+	return appendChange(b, &u.load.changes[i])
 }
 
-// appendTo adds sendColumns to a row in COPY's binary format. No unchanged value has a source yet.
-func (c *change) appendTo(row []byte) []byte {
+// appendChange adds sendColumns to a row in COPY's binary format. No unchanged value has a source yet.
+func appendChange(row []byte, c *latest.Change) []byte {
 	binary.BigEndian.PutUint16(row, binary.BigEndian.Uint16(row)+uint16(len(sendColumns)))
-	row = appendBytes(row, c.version[:])
-	if len(c.unchanged) == 0 {
-		return appendBytes(appendBytes(row, nil), c.key[:])
+	row = appendBytes(row, c.Version[:])
+	if len(c.Unchanged) == 0 {
+		return appendBytes(appendBytes(row, nil), c.Key[:])
 	}
 	row = sized(row, formatJSONB, func(b []byte) []byte {
 		b = append(b, '{')
-		for _, name := range c.unchanged {
+		for _, name := range c.Unchanged {
 			b = append(column.AppendQuoted(b, []byte(name)), `:"",`...)
 		}
 		return append(b[:len(b)-1], '}')
 	})
-	return appendBytes(row, c.key[:])
+	return appendBytes(row, c.Key[:])
 }

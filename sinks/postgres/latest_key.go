@@ -11,36 +11,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
-
-// wholeKey is the only field of a decoded key that is not a record or an object.
-const wholeKey = "value"
-
-// envelopeField returns the index of a column that the decoder adds, such as column.Key, or noField.
-// A field of the value with the same name has a lower id.
-func envelopeField(s *column.Shape, name string) int {
-	if s == nil {
-		return noField
-	}
-	return slices.IndexFunc(s.Fields, func(f column.Field) bool { return f.Name == name && f.ID >= column.FirstAddedID })
-}
-
-// keyMembers returns the known fields of the decoded key.
-func keyMembers(s *column.Shape) []column.Field {
-	at := envelopeField(s, column.Key)
-	if at == noField {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(s.Fields[at].Type.Fields), func(f column.Field) bool { return f.Name == column.Extra })
-}
-
-// fieldFor returns the field that has the name of a column, in any case if none has it exactly.
-func fieldFor(fields []column.Field, name string) int {
-	if i := slices.IndexFunc(fields, func(f column.Field) bool { return f.Name == name }); i >= 0 {
-		return i
-	}
-	return slices.IndexFunc(fields, func(f column.Field) bool { return strings.EqualFold(f.Name, name) })
-}
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
 type envelope struct {
@@ -60,8 +32,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 	if o == nil {
 		return nil
 	}
-	e := &envelope{key: envelopeField(s, column.Key), operation: envelopeField(s, column.Operation),
-		unchanged: envelopeField(s, column.Unchanged), before: envelopeField(s, column.Before), refusal: envelopeField(s, column.Refusal)}
+	e := &envelope{key: latest.EnvelopeField(s, column.Key), operation: latest.EnvelopeField(s, column.Operation),
+		unchanged: latest.EnvelopeField(s, column.Unchanged), before: latest.EnvelopeField(s, column.Before), refusal: latest.EnvelopeField(s, column.Refusal)}
 	if o.FromValue || p.table.keyedByBytes() || len(p.table.key) == 0 {
 		return e
 	}
@@ -72,14 +44,14 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 	e.sources = map[int]source{}
 	used := make([]bool, len(members))
 	for _, c := range p.table.key {
-		from := source{field: fieldFor(members, c.name)}
+		from := source{field: latest.FieldFor(members, c.name)}
 		if from.field == noField && len(p.table.key) == 1 {
-			from.field = fieldFor(members, wholeKey)
+			from.field = latest.FieldFor(members, latest.WholeKey)
 		}
 		if from.field != noField {
 			t := members[from.field].Type
 			used[from.field], from.direct, from.document = true, c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
-		} else if len(keyMembers(s)) > 0 && len(o.Key) > 0 {
+		} else if len(latest.KeyMembers(s)) > 0 && len(o.Key) > 0 {
 			p.faults = append(p.faults, fmt.Sprintf("the record key has no field for key column %s, so check the option key", c.name))
 		}
 		k := p.plan.index[c.name]
@@ -115,7 +87,7 @@ func (p *placer) changeCell(b []byte, k int) (out []byte, m mismatch, ok bool) {
 		}
 		return out, m, true
 	}
-	if !slices.Contains(p.load.changes[p.row].unchanged, c.name) {
+	if !slices.Contains(p.load.changes[p.row].Unchanged, c.name) {
 		return nil, exact, false
 	}
 	if !c.required() {
@@ -180,7 +152,7 @@ type identifier struct {
 
 	keyed   []bool                      // for each row: its change has a key
 	runs    map[record.Partition]keyRun // of the rows that were not rejected before
-	vacated []change                    // for each row: the delete of its key before an update; nil if no update changes a key
+	vacated []latest.Change             // for each row: the delete of its key before an update; nil if no update changes a key
 
 	cells, identity []byte // scratch space
 }
@@ -192,13 +164,13 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 	upserts, x.keyed, x.runs = make([]int, 0, len(l.rows)), make([]bool, len(l.rows)), map[record.Partition]keyRun{}
 	for i := range l.rows {
 		var f keyFault
-		l.changes[i].unchanged = nil
+		l.changes[i].Unchanged = nil
 		if x.cells, f = x.appendKey(x.cells[:0], i); f.code == "" {
-			l.changes[i].key, x.keyed[i] = hashKey(&x.identity, x.table.key, x.cells), true
+			l.changes[i].Key, x.keyed[i] = hashKey(&x.identity, x.table.key, x.cells), true
 		}
 		deleted := l.isDelete(i)
 		if x.keyed[i] && !deleted && x.placer != nil {
-			l.changes[i].unchanged = x.unchanged()
+			l.changes[i].Unchanged = x.unchanged()
 		}
 		x.refuseUndecoded(i)
 		if x.keyed[i] && x.vacates(i) { // even if it is rejected, because no later record has the old key
@@ -253,13 +225,13 @@ func (x *identifier) vacates(i int) bool {
 		return false
 	}
 	key := hashKey(&x.identity, x.table.key, x.cells)
-	if key == x.load.changes[i].key {
+	if key == x.load.changes[i].Key {
 		return false
 	}
 	if x.vacated == nil {
-		x.vacated = make([]change, len(x.load.rows))
+		x.vacated = make([]latest.Change, len(x.load.rows))
 	}
-	x.vacated[i] = change{version: x.load.changes[i].version, key: key}
+	x.vacated[i] = latest.Change{Version: x.load.changes[i].Version, Key: key}
 	return true
 }
 
@@ -269,7 +241,7 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 	if p != nil {
 		p.seek(i)
 	}
-	undecoded := p != nil && p.at.envelope.key == noField && (p.at.envelope.sources != nil || o.takesUndecodedKey(p.at.shape))
+	undecoded := p != nil && p.at.envelope.key == noField && (p.at.envelope.sources != nil || o.options().TakesUndecodedKey(p.at.shape))
 	switch {
 	case x.operation() == 't':
 		return b, truncated
@@ -283,7 +255,7 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 		return appendBytes(b, raw), keyFault{}
 	case o.FromValue && x.load.isDelete(i):
 		return x.appendKeyBefore(b, i)
-	case undecoded && len(x.table.key) == 1 && namesField(raw, x.table.key[0].name):
+	case undecoded && len(x.table.key) == 1 && latest.NamesField(raw, x.table.key[0].name):
 		return b, objectKey(x.table.key[0].name)
 	}
 	if key, ok := p.envelopeValue(p.at.envelope.key); ok {
@@ -334,20 +306,7 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 // isObject reports whether an undecoded key is a JSON object.
 func isObject(key []byte) bool { return bytes.HasPrefix(key, []byte("{")) && jsonFault(key) == "" }
 
-// namesField reports whether an undecoded key looks like a JSON object that has a field.
-func namesField(key []byte, name string) bool {
-	if !bytes.HasPrefix(key, []byte("{")) {
-		return false
-	}
-	for part := range bytes.SplitSeq(key, []byte(`"`)) {
-		if bytes.EqualFold(part, []byte(name)) {
-			return true
-		}
-	}
-	return false
-}
-
-// unchanged returns change.unchanged for the placer's row. A field may get its column only later, and
+// unchanged returns Change.Unchanged for the placer's row. A field may get its column only later, and
 // its stored value may be in _extra.
 func (x *identifier) unchanged() (names []string) {
 	p := x.placer
@@ -357,7 +316,7 @@ func (x *identifier) unchanged() (names []string) {
 		if strings.IndexByte(field, 0) >= 0 {
 			continue
 		}
-		names = append(names, extraPrefix+field)
+		names = append(names, latest.ExtraPrefix+field)
 		k, known := p.at.owned[field]
 		if !known || k == noField {
 			name := x.table.columnNames([]string{field})[0]
@@ -374,7 +333,7 @@ func (x *identifier) unchanged() (names []string) {
 }
 
 // hashKey hashes the cells of the key columns.
-func hashKey(scratch *[]byte, key []found, cells fields) keyHash {
+func hashKey(scratch *[]byte, key []found, cells fields) latest.KeyHash {
 	b := (*scratch)[:0]
 	for i := range key {
 		var start int
@@ -383,37 +342,18 @@ func hashKey(scratch *[]byte, key []found, cells fields) keyHash {
 	}
 	*scratch = b
 	sum := sha256.Sum256(b)
-	return keyHash(sum[:])
+	return latest.KeyHash(sum[:])
 }
 
 // appendIdentity appends a form that is the same for equal values, even after a number's column was widened.
 func appendIdentity(b []byte, c *found, v []byte) []byte {
 	switch f := c.typ.format; {
 	case f == formatInt2, f == formatInt4, f == formatInt8:
-		return normalizeNumber(strconv.AppendInt(b, decodeInt(v), 10), len(b))
+		return latest.NormalizeNumber(strconv.AppendInt(b, decodeInt(v), 10), len(b))
 	case f == formatNumeric:
-		return normalizeNumber(appendNumericText(b, v), len(b))
+		return latest.NormalizeNumber(appendNumericText(b, v), len(b))
 	case c.receive == "bpcharrecv":
 		v = bytes.TrimRight(v, " ")
 	}
 	return append(b, v...)
-}
-
-// normalizeNumber rewrites b[start:], such as -001200e-2, without leading and trailing zeros: -12e0.
-func normalizeNumber(b []byte, start int) []byte {
-	if b[start] == '-' {
-		start++
-	}
-	digits, power, _ := bytes.Cut(b[start:], []byte("e"))
-	exponent := 0
-	if len(power) > 0 {
-		exponent, _ = strconv.Atoi(string(power))
-	}
-	digits = bytes.TrimLeft(digits, "0")
-	short := bytes.TrimRight(digits, "0")
-	if len(short) == 0 {
-		return append(b[:start], '0')
-	}
-	exponent += len(digits) - len(short)
-	return strconv.AppendInt(append(append(b[:start], short...), 'e'), int64(exponent), 10)
 }

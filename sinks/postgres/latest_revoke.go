@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 var (
@@ -17,19 +18,19 @@ var (
 // revoke clears the values that rows have from records which leave them unchanged, so that earlier records
 // can supply them. Such a value is a placeholder that was not recognized when its record was written.
 func (c *carrier) revoke(ctx context.Context) error {
-	rowsOf := map[keyHash][]int{}
+	rowsOf := map[latest.KeyHash][]int{}
 	for i := range c.load.changes {
-		if change := &c.load.changes[i]; c.keys.keyed[i] && len(change.unchanged) > 0 {
-			rowsOf[change.key] = append(rowsOf[change.key], i)
+		if change := &c.load.changes[i]; c.keys.keyed[i] && len(change.Unchanged) > 0 {
+			rowsOf[change.Key] = append(rowsOf[change.Key], i)
 		}
 	}
-	return c.eachKey(ctx, slices.Collect(maps.Keys(rowsOf)), func(ctx context.Context, keys []keyHash) error {
+	return c.eachKey(ctx, slices.Collect(maps.Keys(rowsOf)), func(ctx context.Context, keys []latest.KeyHash) error {
 		literals, versions := map[string][]string{}, map[string][]string{} // by the name of a value
 		for _, key := range keys {
 			text := c.keyLiteral(rowsOf[key][0])
 			for _, i := range rowsOf[key] {
-				for _, name := range c.load.changes[i].unchanged {
-					literals[name], versions[name] = append(literals[name], text), append(versions[name], hex.EncodeToString(c.load.changes[i].version[:]))
+				for _, name := range c.load.changes[i].Unchanged {
+					literals[name], versions[name] = append(literals[name], text), append(versions[name], hex.EncodeToString(c.load.changes[i].Version[:]))
 				}
 			}
 		}

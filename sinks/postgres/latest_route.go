@@ -3,6 +3,8 @@ package postgres
 import (
 	"bytes"
 	"slices"
+
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // An update may leave a value unchanged that its key's row does not have: the record that set the value
@@ -13,7 +15,7 @@ import (
 // version while that record is unknown, and is empty if nothing is known.
 type lineage []byte
 
-const versionSize = len(version{})
+const versionSize = len(latest.Version{})
 
 // maxLineage is the most versions in a lineage. It loses those before the last.
 const maxLineage = 8
@@ -22,10 +24,10 @@ const maxLineage = 8
 var foreignLineage = append(make(lineage, versionSize-1), 1)
 
 // head returns the version at which the value entered its current key.
-func (l lineage) head() *version { return (*version)(l) }
+func (l lineage) head() *latest.Version { return (*latest.Version)(l) }
 
 // via returns the lineage after a change of the key.
-func (l lineage) via(create version) lineage {
+func (l lineage) via(create latest.Version) lineage {
 	if len(l) >= maxLineage*versionSize {
 		return slices.Concat(create[:], l[:(maxLineage-2)*versionSize], l[len(l)-versionSize:])
 	}
@@ -34,7 +36,7 @@ func (l lineage) via(create version) lineage {
 
 // unknown reports whether no record has supplied the value.
 func (l lineage) unknown() bool {
-	return len(l) < versionSize || version(l[len(l)-versionSize:]) == version{}
+	return len(l) < versionSize || latest.Version(l[len(l)-versionSize:]) == latest.Version{}
 }
 
 // after reports whether a value replaces that of another lineage. What a create event carries itself
@@ -45,7 +47,7 @@ func (l lineage) after(m lineage) bool {
 	}
 	for ; len(l) >= versionSize && len(m) >= versionSize; l, m = l[versionSize:], m[versionSize:] {
 		if *l.head() != *m.head() {
-			return *m.head() == version{} || l.head().after(m.head())
+			return *m.head() == latest.Version{} || l.head().After(m.head())
 		}
 	}
 	return len(l) < len(m)
@@ -54,28 +56,28 @@ func (l lineage) after(m lineage) bool {
 // move is one of the two events that a change of the key consists of. Both are filed under the old key.
 type move struct {
 	create bool // or else the delete
-	at     version
-	to     keyHash // the new key; zero if a delete does not name it
+	at     latest.Version
+	to     latest.KeyHash // the new key; zero if a delete does not name it
 	// key has the columns of the new key as an array literal, if the create event needs values.
 	key string
 }
 
 // precedes reports whether a delete may be the first half of a change that ends with a create. Across
 // partitions, the two often have the same timestamp.
-func precedes(deleted, created *version) bool {
-	if bytes.Equal(deleted[versionLog:versionPosition], created[versionLog:versionPosition]) {
-		return created.after(deleted)
+func precedes(deleted, created *latest.Version) bool {
+	if bytes.Equal(deleted[latest.VersionLog:latest.VersionPosition], created[latest.VersionLog:latest.VersionPosition]) {
+		return created.After(deleted)
 	}
-	return bytes.Compare(deleted[:versionLog], created[:versionLog]) <= 0
+	return bytes.Compare(deleted[:latest.VersionLog], created[:latest.VersionLog]) <= 0
 }
 
 // moves has the moves of some keys.
-type moves map[keyHash][]move
+type moves map[latest.KeyHash][]move
 
 // first returns the earliest of a key's moves that match, or nil.
-func (ms moves) first(key keyHash, match func(*move) bool) (first *move) {
+func (ms moves) first(key latest.KeyHash, match func(*move) bool) (first *move) {
 	for i := range ms[key] {
-		if m := &ms[key][i]; match(m) && (first == nil || first.at.after(&m.at)) {
+		if m := &ms[key][i]; match(m) && (first == nil || first.at.After(&m.at)) {
 			first = m
 		}
 	}
@@ -83,25 +85,25 @@ func (ms moves) first(key keyHash, match func(*move) bool) (first *move) {
 }
 
 // deleteAfter returns the delete by which the values that a key has at a version leave it, or nil.
-func (ms moves) deleteAfter(key keyHash, at *version) *move {
-	return ms.first(key, func(m *move) bool { return !m.create && m.at.after(at) })
+func (ms moves) deleteAfter(key latest.KeyHash, at *latest.Version) *move {
+	return ms.first(key, func(m *move) bool { return !m.create && m.at.After(at) })
 }
 
 // createAfter returns the create event that belongs to a delete, or nil if it has not arrived.
-func (ms moves) createAfter(key keyHash, deleted *move) *move {
+func (ms moves) createAfter(key latest.KeyHash, deleted *move) *move {
 	return ms.first(key, func(m *move) bool {
-		return m.create && (deleted.to == m.to || deleted.to == keyHash{}) && precedes(&deleted.at, &m.at)
+		return m.create && (deleted.to == m.to || deleted.to == latest.KeyHash{}) && precedes(&deleted.at, &m.at)
 	})
 }
 
 // heldValue describes a value in carriedTable.
 type heldValue struct {
 	id      string
-	filed   keyHash // the key under which it is stored
-	name    string  // as in change.unchanged
-	key     keyHash // that it has reached
+	filed   latest.KeyHash // the key under which it is stored
+	name    string         // as in change.Unchanged
+	key     latest.KeyHash // that it has reached
 	lineage lineage
-	waits   version // the delete whose create it waits for; zero if it is for the key's row
+	waits   latest.Version // the delete whose create it waits for; zero if it is for the key's row
 }
 
 // maxHops ends the route of a value if forged events form a cycle.
@@ -129,18 +131,18 @@ func (ms moves) route(v heldValue) (_ heldValue, needed bool) {
 
 // storedKey is what a table has for a key.
 type storedKey struct {
-	row, deleted *version           // nil if there is none
+	row, deleted *latest.Version    // nil if there is none
 	unchanged    map[string]lineage // of the row
 }
 
 // settled reports whether the key has a record after the value's own, or its own. Any later record then
 // takes unchanged values from the row, so the value need not be held.
 func (s storedKey) settled(v *heldValue) bool {
-	return s.row != nil && !v.lineage.head().after(s.row) || s.wasDeleted(v)
+	return s.row != nil && !v.lineage.head().After(s.row) || s.wasDeleted(v)
 }
 
 func (s storedKey) wasDeleted(v *heldValue) bool {
-	return s.deleted != nil && !v.lineage.head().after(s.deleted)
+	return s.deleted != nil && !v.lineage.head().After(s.deleted)
 }
 
 // takes reports whether the row needs the value. With again, it also takes one that it has.
@@ -154,15 +156,15 @@ func (s storedKey) takes(v *heldValue, again bool) bool {
 func (s storedKey) sift(values []heldValue, again bool) (taken, held []heldValue) {
 	type place struct {
 		name  string
-		waits version
+		waits latest.Version
 		taken bool
 	}
 	index := map[place]int{}
 	for _, v := range values {
-		list, at := &held, place{v.name, v.waits, v.waits == version{} && s.takes(&v, again)}
+		list, at := &held, place{v.name, v.waits, v.waits == latest.Version{} && s.takes(&v, again)}
 		if at.taken {
 			list = &taken
-		} else if v.waits == (version{}) && s.settled(&v) {
+		} else if v.waits == (latest.Version{}) && s.settled(&v) {
 			continue
 		}
 		if i, ok := index[at]; !ok {

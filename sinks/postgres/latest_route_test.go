@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
-func versionAt(offset int64) version {
-	return versionOf(record.Partition{Topic: "t"}).with(&record.Record{Offset: offset})
+func versionAt(offset int64) latest.Version {
+	return latest.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
 }
 
 func lineageAt(offsets ...int64) (l lineage) {

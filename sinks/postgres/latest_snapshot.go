@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 var (
@@ -24,7 +25,7 @@ func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) (resu
 		return err
 	}
 	err = s.session(ctx, "read "+t.name.String(), func(ss *session) error {
-		v := &snapshot{sink: s, table: t, session: ss, deleted: map[[8]byte]version{}}
+		v := &snapshot{sink: s, table: t, session: ss, deleted: map[[8]byte]latest.Version{}}
 		if _, err := ss.batch(ctx, beginRead()...); err != nil {
 			return err
 		}
@@ -54,15 +55,15 @@ type snapshot struct {
 	sink    *Sink
 	table   *table
 	session *session
-	deleted map[[8]byte]version // by the hash of the key's bytes, or with key_from: value, of its columns
+	deleted map[[8]byte]latest.Version // by the hash of the key's bytes, or with key_from: value, of its columns
 }
 
 func (v *snapshot) readDeleted(ctx context.Context) error {
 	result := v.session.conn.ExecParams(ctx, "SELECT version, key_hash FROM "+v.table.side(deletedTable)+" WHERE table_name = $1 AND length(version) = 40",
 		[][]byte{[]byte(v.table.name.table)}, nil, nil, []int16{1})
 	for result.NextRow() {
-		at := version(result.Values()[0])
-		hash := at[versionKey:]
+		at := latest.Version(result.Values()[0])
+		hash := at[latest.VersionKey:]
 		if v.table.latest.FromValue {
 			hash = result.Values()[1]
 		}
@@ -73,8 +74,8 @@ func (v *snapshot) readDeleted(ctx context.Context) error {
 }
 
 func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...string) bool {
-	at := versionOf(p).with(r)
-	hash := at[versionKey:]
+	at := latest.VersionOf(p).With(r)
+	hash := at[latest.VersionKey:]
 	if v.table.latest.FromValue {
 		key, ok := hashFields(v.table.key, fields)
 		if !ok {
@@ -83,13 +84,13 @@ func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 		hash = key[:]
 	}
 	deleted, ok := v.deleted[[8]byte(hash)]
-	return ok && deleted.after(&at)
+	return ok && deleted.After(&at)
 }
 
 // hashFields is hashKey for the fields of sinks.Snapshot.DeletedAfter. It returns false if they do not fit the key.
-func hashFields(key []found, fields []string) (_ keyHash, ok bool) {
+func hashFields(key []found, fields []string) (_ latest.KeyHash, ok bool) {
 	if len(fields) != len(key) {
-		return keyHash{}, false
+		return latest.KeyHash{}, false
 	}
 	var c converter
 	var cells, scratch []byte
@@ -98,7 +99,7 @@ func hashFields(key []found, fields []string) (_ keyHash, ok bool) {
 		if t := &key[i].typ; t.format == formatBytea {
 			cells = appendString(cells, []byte(field))
 		} else if cells, m = c.fromString(cells, t, []byte(field)); m != exact {
-			return keyHash{}, false
+			return latest.KeyHash{}, false
 		}
 	}
 	return hashKey(&scratch, key, cells), true

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // mergeSQL builds the statements that apply a temporary table l, in which no key repeats, to a table t
@@ -21,6 +22,11 @@ type mergeSQL struct {
 	fed     []found  // columns that a newer record replaces, even if l lacks them
 	extra   bool     // the table has _extra
 	after   string   // the operator for afterSQL
+}
+
+// afterSQL is Version.After for SQL expressions. op is > or >=. An empty w precedes all versions.
+func afterSQL(v, op, w string) string {
+	return fmt.Sprintf("CASE WHEN substr(%[1]s, 9, 12) = substr(%[3]s, 9, 12) THEN substr(%[1]s, 21, 12) %[2]s substr(%[3]s, 21, 12) ELSE %[1]s > %[3]s END", v, op, w)
 }
 
 func literal(s string) string {
@@ -106,7 +112,7 @@ func (m mergeSQL) insert() string {
 
 // mixExtra returns the members of _extra that the object names has from one row, and the rest from another.
 func (m mergeSQL) mixExtra(names, named, rest string) string {
-	members := "SELECT key, value FROM jsonb_each(%s._extra::jsonb) WHERE %s " + names + " ? ('" + extraPrefix + "' || key)"
+	members := "SELECT key, value FROM jsonb_each(%s._extra::jsonb) WHERE %s " + names + " ? ('" + latest.ExtraPrefix + "' || key)"
 	all := fmt.Sprintf(members, rest, "NOT")
 	if named != "" {
 		all += " UNION ALL " + fmt.Sprintf(members, named, "")

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // Latest configures a table with one row per key.
@@ -19,6 +19,8 @@ type Latest struct {
 	FromValue     bool     // they are fields of the value, not of the key
 	IgnoreDeletes bool
 }
+
+func (o *Latest) options() *latest.Options { return (*latest.Options)(o) }
 
 // KeepsLatest implements sinks.Folder.
 func (s *Sink) KeepsLatest() bool { return s.opts.Latest != nil }
@@ -284,8 +286,12 @@ func (s *Sink) ensureKey(ctx context.Context, l *load) error {
 // If the option key names them, that is more likely its fault than the records', and blocks the sink.
 func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 	o := l.sink.opts
-	if shape, members := l.usualKey(); len(members) > 0 && len(o.Latest.Key) == 0 {
-		return o.Latest.keyFields(shape, members), nil
+	decoded := func(yield func(*column.Batch, int) bool) {
+		for i := 0; i < len(l.rows) && len(l.values) > 0 && yield(l.values[l.rows[i].shape], int(l.rows[i].at)); i++ {
+		}
+	}
+	if shape, members := latest.UsualKey(decoded); len(members) > 0 && len(o.Latest.Key) == 0 {
+		return o.Latest.options().KeyFields(shape, members), nil
 	}
 	for i := range l.rows {
 		if l.rawKey(i) == nil && !o.Latest.FromValue {
@@ -295,12 +301,12 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		if o.ValueAs == Typed {
 			shape = l.values[l.rows[i].shape].Shape()
 		}
-		fields := o.Latest.keyFields(shape, keyMembers(shape))
+		fields := o.Latest.options().KeyFields(shape, latest.KeyMembers(shape))
 		if len(fields) == 1 && fields[0].Name == recordKey.name && t.layout[colKey] == 0 {
 			return nil, l.sink.blocks("table %s: metadata: key leaves out the key; set decode.key, or metadata: all", t.name)
 		}
 		switch {
-		case o.Latest.takesUndecodedKey(shape) && isObject(l.rawKey(i)): // see keyRun
+		case o.Latest.options().TakesUndecodedKey(shape) && isObject(l.rawKey(i)): // see keyRun
 		case len(fields) > 0:
 			return fields, nil
 		case unmatched == nil && len(o.Latest.Key) > 0 && !l.isDelete(i):
@@ -310,72 +316,11 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 	return nil, unmatched
 }
 
-// usualKey returns the fields that the first two decoded keys with the same fields have, or else those of
-// the first key. A shape has the fields of all keys, so one odd key would otherwise add to the primary key.
-func (l *load) usualKey() (shape *column.Shape, members []column.Field) {
-	seen := map[string]bool{}
-	for i := 0; i < len(l.rows) && len(l.values) > 0; i++ {
-		values := l.values[l.rows[i].shape]
-		at := envelopeField(values.Shape(), column.Key)
-		if at == noField || values.Column(at).Value(int(l.rows[i].at)).Null() {
-			continue
-		}
-		key, names := values.Column(at).Value(int(l.rows[i].at)), ""
-		var present []column.Field
-		for n, f := range values.Shape().Fields[at].Type.Fields {
-			if f.Name != column.Extra && !key.At(n).Null() {
-				present, names = append(present, f), names+strconv.Quote(f.Name)
-			}
-		}
-		if seen[names] {
-			return values.Shape(), present
-		}
-		if seen[names] = len(present) > 0; members == nil {
-			shape, members = values.Shape(), present
-		}
-	}
-	return shape, members
-}
-
 // unmatchedKey is the error for an option key that names fields which the records lack.
 func (s *Sink) unmatchedKey(t *table) error {
 	place := map[bool]string{false: "key", true: "value"}[t.latest.FromValue]
 	return s.blocks("table %s: no record %s has the fields (%s); correct the option key, or declare them under decode.%[2]s",
 		t.name, place, strings.Join(t.latest.Key, ", "))
-}
-
-// takesUndecodedKey reports whether the option key names a column for the text of the whole key.
-func (o *Latest) takesUndecodedKey(shape *column.Shape) bool {
-	return !o.FromValue && len(o.Key) == 1 && o.Key[0] != recordKey.name && envelopeField(shape, column.Key) == noField
-}
-
-// keyFields returns the key's fields in a shape, which is nil for rows of bytes. members are those of its decoded key.
-func (o *Latest) keyFields(shape *column.Shape, members []column.Field) (out []column.Field) {
-	var fields []column.Field
-	switch at := envelopeField(shape, column.Key); {
-	case o.FromValue:
-		fields = shape.Fields
-	case at == noField && len(o.Key) == 0, slices.Equal(o.Key, []string{recordKey.name}):
-		return []column.Field{{Name: recordKey.name, Type: column.Type{Kind: column.Bytes}}}
-	case at == noField && len(o.Key) == 1:
-		return []column.Field{{Name: o.Key[0], Type: column.Type{Kind: column.Text}}}
-	case at != noField:
-		fields = members
-		if len(fields) == 1 && fields[0].Name == wholeKey && len(o.Key) <= 1 {
-			return []column.Field{{Name: append(slices.Clone(o.Key), column.Key)[0], Type: fields[0].Type}}
-		}
-		if len(o.Key) == 0 {
-			return fields
-		}
-	}
-	for _, name := range o.Key {
-		i := fieldFor(fields, name)
-		if i == noField {
-			return nil
-		}
-		out = append(out, column.Field{Name: name, Type: fields[i].Type})
-	}
-	return out
 }
 
 // notAdopted is the error of a read-only Open for a table that the sink has yet to alter.

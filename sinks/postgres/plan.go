@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/shortname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 // home says where the values of a kind go: the type of a column that twgd adds, which is wide enough
@@ -108,7 +109,7 @@ type source struct {
 	document document
 }
 
-const noField = -1
+const noField = latest.NoField
 
 // planner makes a plan.
 type planner struct {

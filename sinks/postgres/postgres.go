@@ -32,6 +32,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
@@ -292,26 +293,18 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	}
 }
 
-// keyColumns returns Key, which is a pointer so that Config stays comparable.
-func (c *Config) keyColumns() []string {
-	if c.Key == nil {
-		return nil
+// latest returns the options of keep: latest. Key is a pointer so that Config stays comparable.
+func (c *Config) latest() *latest.Options {
+	o := &latest.Options{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	if c.Key != nil {
+		o.Key = *c.Key
 	}
-	return *c.Key
+	return o
 }
 
 func (c *Config) checkKeep(report func(key, found, problem string)) {
-	key, fromValue := c.keyColumns(), c.KeyFrom == "value"
-	switch {
-	case !c.KeepsLatest() && (len(key) > 0 || fromValue || c.Deletes == "ignore"):
-		report("keep", "", "key, key_from and deletes need keep: latest")
-	case !c.Typed() && (fromValue || len(key) > 0 && !slices.Equal(key, []string{recordKey.name})):
-		report("key", "", "key columns need rows: typed; with rows: bytes, the bytes of the record's key identify a row")
-	case fromValue && len(key) == 0:
-		report("key_from", "", "value needs key, the list of fields that identify a row")
-	case slices.Contains(key, "") || len(slices.Compact(slices.Sorted(slices.Values(key)))) < len(key):
-		report("key", "", "a column name is empty or repeated")
-	case c.KeepsLatest() && strings.ContainsAny(strings.ReplaceAll(c.Table, topicPlaceholder, ""), "{}"):
+	c.latest().Check(c.KeepsLatest(), c.Typed(), report)
+	if c.KeepsLatest() && strings.ContainsAny(strings.ReplaceAll(c.Table, topicPlaceholder, ""), "{}") {
 		// Topics would share one table, and overwrite each other's rows.
 		report("table", "", "unknown placeholder; only {topic} is replaced")
 	}
@@ -321,12 +314,7 @@ func (c *Config) checkKeep(report func(key, found, problem string)) {
 func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 
 // DeletesBy implements sinks.ValueKeyed.
-func (c *Config) DeletesBy() []string {
-	if c.KeyFrom != "value" || c.Deletes == "ignore" {
-		return nil
-	}
-	return c.keyColumns()
-}
+func (c *Config) DeletesBy() []string { return c.latest().DeletesBy() }
 
 // Relaxed implements sinks.Relaxable.
 func (c *Config) Relaxed() string {
@@ -360,12 +348,12 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if c.Typed() {
 		as = Typed
 	}
-	var latest *Latest
+	var keep *Latest
 	if c.KeepsLatest() {
-		latest = &Latest{Key: c.keyColumns(), FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+		keep = (*Latest)(c.latest())
 	}
 	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
-		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: latest, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace"})
+		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace"})
 	if err != nil {
 		return nil, err
 	}
