@@ -20,7 +20,7 @@ import (
 const (
 	firstVersion = 1
 	// budgetVersion limits the work of a record in a table with unnest, and adds storedPlan.Misfits and
-	// storedPlan.Unpadded.
+	// storedPlan.Unpadded. It also ends the meaning that sql.Query.Original keeps.
 	budgetVersion = 2
 )
 
@@ -70,7 +70,7 @@ type node struct {
 }
 
 func newPlan(stored storedPlan) (*plan, error) {
-	p, unpadded := &plan{stored: stored}, false
+	p, unpadded, revised := &plan{stored: stored}, false, false
 	for i, t := range stored.Tables {
 		q, err := sql.Parse(t.SQL, t.Expect)
 		if err != nil {
@@ -79,21 +79,24 @@ func newPlan(stored storedPlan) (*plan, error) {
 		if stored.Unpadded && q.ShowsScale() {
 			q, unpadded = q.WithoutPadding(), true
 		}
+		if revised = revised || q.Revised(); stored.Version == firstVersion {
+			q = q.Original()
+		}
 		p.indexed = p.indexed || q.Unnests()
 		options := sql.Options{RejectMisfits: stored.Misfits == RejectMisfits}
 		if q.Unnests() && stored.Version >= budgetVersion {
 			options.Work = sql.MaxWork
 		}
-		_, key := storedPlan{min(stored.Version, versionFor(stored.Misfits, p.indexed, unpadded)), stored.Misfits, unpadded, stored.Tables[:i+1]}.encode()
+		_, key := storedPlan{min(stored.Version, versionFor(stored.Misfits, p.indexed || revised, unpadded)), stored.Misfits, unpadded, stored.Tables[:i+1]}.encode()
 		p.nodes = append(p.nodes, node{t, key, q, options, p.indexed})
 	}
 	_, p.hash = stored.encode()
 	return p, nil
 }
 
-// versionFor returns the version of a new plan.
-func versionFor(misfits string, unnests, unpadded bool) int {
-	if misfits != "" || unnests || unpadded {
+// versionFor returns the version of a new plan. revised says that a query unnests, or is sql.Query.Revised.
+func versionFor(misfits string, revised, unpadded bool) int {
+	if misfits != "" || revised || unpadded {
 		return budgetVersion
 	}
 	return firstVersion
@@ -106,7 +109,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 		stored.Misfits = RejectMisfits
 	}
 	stored.Unpadded = g.Infers && slices.ContainsFunc(steps, func(s step) bool { return s.query.ShowsScale() })
-	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return s.query.Unnests() }), stored.Unpadded)
+	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return s.query.Unnests() || s.query.Revised() }), stored.Unpadded)
 	for _, s := range steps {
 		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect}
 		for _, f := range g.Functions {

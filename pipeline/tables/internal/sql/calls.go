@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,16 +39,24 @@ type form struct {
 
 var (
 	overloads = map[string][]overload{}
-	forms     map[string]form
+	forms     = map[string]form{}
 )
+
+// addOverloads registers functions and operators. Of those that fit equally well, the one registered first is chosen.
+func addOverloads(more map[string][]overload) {
+	for name, list := range more {
+		overloads[name] = append(overloads[name], list...)
+	}
+}
+
+// addForms registers forms. A form hides the overloads of its name, and can pass a call on to them with overloaded.
+func addForms(more map[string]form) { maps.Copy(forms, more) }
 
 func init() {
 	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(), jsonFunctions()} {
-		for name, list := range more {
-			overloads[name] = append(overloads[name], list...)
-		}
+		addOverloads(more)
 	}
-	forms = map[string]form{
+	addForms(map[string]form{
 		"and":              {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(0, a[0], a[1]) }},
 		"or":               {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(1, a[0], a[1]) }},
 		"not":              {1, 1, func(c *compiler, a []*expr) *expr { return c.not(a[0]) }},
@@ -70,19 +79,25 @@ func init() {
 		"list_sum":         {1, 1, (*compiler).listSum},
 		"list_min":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(-1, a[0]) }},
 		"list_max":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(1, a[0]) }},
-	}
+	})
 	for operator := range outcomes {
 		forms[operator] = form{2, 2, func(c *compiler, a []*expr) *expr { return c.compare(operator, a[0], a[1]) }}
 	}
 	overloads["header"] = []overload{with((*compiler).header, text)}
 }
 
-// BuiltIn reports whether the dialect has a function of this name.
-func BuiltIn(name string) bool { return overloads[name] != nil || forms[name].build != nil }
+// reserved are the functions of the first release. A configured function may have the name of any later one, and hides it.
+var reserved = strings.Fields(`abs and between btrim ceil ceiling char_length coalesce concat convert_from convert_to date_trunc decode element_at
+	encode extract floor greatest header ilike in json_elements json_valid least left length like list_contains list_length list_max list_min list_sum
+	lower lpad ltrim md5 mod not nullif octet_length or regexp_match regexp_replace repeat replace right round rpad rtrim sha256 split_part starts_with
+	strpos substr substring to_char to_date to_json to_timestamp trim trunc upper`)
+
+// BuiltIn reports whether a configured function cannot have this name.
+func BuiltIn(name string) bool { return slices.Contains(reserved, name) }
 
 // isOperator reports whether a call is written without its name before parentheses.
 func isOperator(name string) bool {
-	return BuiltIn(name) && (strings.ContainsAny(name, " +-*/%<=>|~") || slices.Contains([]string{"and", "or", "not", "in", "between", "like", "ilike"}, name))
+	return strings.ContainsAny(name, " +-*/%<=>|~#?@^&") || slices.Contains([]string{"and", "or", "not", "in", "between", "like", "ilike"}, name)
 }
 
 // functionNames lists the built-in functions.
@@ -103,6 +118,12 @@ var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeata
 	"date_part": "use extract(year from x)", "ifnull": "use coalesce", "nvl": "use coalesce", "if": "use case when"}
 
 func (c *compiler) call(name string, args []*expr) *expr {
+	var known []string
+	for _, f := range c.functions {
+		if known = append(known, f.Name); f.Name == name {
+			return c.overloaded(name, []overload{{f.Takes, f.compile}}, args)
+		}
+	}
 	if f, ok := forms[name]; ok {
 		if len(args) < f.least || f.most >= 0 && len(args) > f.most {
 			c.fail("%s does not take %d arguments", name, len(args))
@@ -112,17 +133,16 @@ func (c *compiler) call(name string, args []*expr) *expr {
 	if e := c.shifted(name, args); e != nil {
 		return e
 	}
-	candidates, known := overloads[name], []string(nil)
-	for _, f := range c.functions {
-		if known = append(known, f.Name); f.Name == name {
-			candidates = []overload{{f.Takes, f.compile}}
-		}
-	}
-	if why := absent[name]; candidates == nil && why != "" {
+	if why := absent[name]; overloads[name] == nil && why != "" {
 		c.fail("%s is not available: %s", name, why)
-	} else if candidates == nil {
+	} else if overloads[name] == nil {
 		c.fail("unknown function %s%s", syntax.Quote(name), suggest(name, append(known, functionNames()...)))
 	}
+	return c.overloaded(name, overloads[name], args)
+}
+
+// overloaded calls the candidate that fits the arguments best.
+func (c *compiler) overloaded(name string, candidates []overload, args []*expr) *expr {
 	for i := range args {
 		args[i] = c.value(args[i])
 	}

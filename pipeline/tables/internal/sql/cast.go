@@ -19,13 +19,14 @@ import (
 var float32Type = column.Type{Kind: column.Float32}
 
 var typeNames = map[string]column.Type{
-	"boolean": boolean, "bool": boolean, "integer": integer, "int": integer, "int4": integer, "bigint": bigint, "int8": bigint,
+	"boolean": boolean, "bool": boolean, "integer": integer, "int": integer, "int4": integer, "smallint": integer, "int2": integer,
+	"bigint": bigint, "int8": bigint,
 	"real": float32Type, "float4": float32Type, "double": double, "float8": double, "float": double, "numeric": anyNumeric, "decimal": anyNumeric,
 	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz, "json": jsonText,
 }
 
 // otherTypes has replacements for well-known types.
-var otherTypes = map[string]string{"smallint": "integer", "int2": "integer", "long": "bigint", "string": "text", "char": "text", "jsonb": "json",
+var otherTypes = map[string]string{"timetz": "time or timestamptz", "long": "bigint", "string": "text", "char": "text", "jsonb": "json",
 	"datetime": "timestamp", "interval": "a constant such as interval '1 day'"}
 
 var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
@@ -49,7 +50,10 @@ func ParseType(name string) (t column.Type, err error) {
 		return t, err
 	}
 	defer syntax.Catch(&err)
-	return stored(typeOf(n)), nil
+	if t = typeOf(n); n.List || isSmallint(n) || len(n.Args) > 0 && t.Kind != column.Decimal {
+		syntax.Fail(n.Pos, "a function cannot have the type %s; use %s", name, TypeName(t))
+	}
+	return stored(t), nil
 }
 
 func typeOf(n syntax.TypeName) column.Type {
@@ -60,6 +64,10 @@ func typeOf(n syntax.TypeName) column.Type {
 	case !ok:
 		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
 	case len(n.Args) == 0:
+	case n.Name == "varchar":
+		if len(n.Args) > 1 || n.Args[0] < 1 {
+			syntax.Fail(n.Pos, "varchar takes one length, of at least 1")
+		}
 	case t.Kind != column.Decimal:
 		syntax.Fail(n.Pos, "%s takes no length or precision", n.Name)
 	default:
@@ -74,14 +82,38 @@ func typeOf(n syntax.TypeName) column.Type {
 // cast converts explicitly. With try, a value that cannot be converted becomes null.
 func (c *compiler) cast(e *expr, name syntax.TypeName, try bool) *expr {
 	to, original := typeOf(name), e.name
+	if name.List {
+		c.fail("a value cannot be converted to a list; use array[…] or string_to_array")
+	}
+	convert := func(x *expr) *expr { return c.limited(c.convert(x, to), name) }
 	if e = c.value(e); try {
-		e = c.tolerate(e, func(x *expr) *expr { return c.convert(x, to) })
+		e = c.tolerate(e, convert)
 	} else {
-		e = c.convert(e, to)
+		e = convert(e)
 	}
 	named := *e
 	named.name = original
 	return &named
+}
+
+func isSmallint(n syntax.TypeName) bool { return n.Name == "smallint" || n.Name == "int2" }
+
+var errSmallint = errors.New("smallint out of range")
+
+// limited applies what a type's name says beyond the type of its column.
+func (c *compiler) limited(e *expr, name syntax.TypeName) *expr {
+	switch {
+	case isSmallint(name):
+		return apply1(c, e.typ, e, func(_ *frame, n int64) (int64, error) {
+			if int64(int16(n)) != n {
+				return 0, errSmallint
+			}
+			return n, nil
+		})
+	case name.Name == "varchar" && len(name.Args) > 0:
+		return apply1(c, e.typ, e, func(_ *frame, s string) (string, error) { return s[:skip(s, int64(name.Args[0]))], nil })
+	}
+	return e
 }
 
 // tolerate makes the failures of body, but not those of e, yield null.

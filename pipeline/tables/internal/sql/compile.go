@@ -18,6 +18,7 @@ type compiler struct {
 	scope
 	functions []Function
 	trims     bool       // see Query.WithoutPadding
+	original  bool       // see Query.Original
 	pos       syntax.Pos // of the node that is being compiled
 	vectors   int        // made so far
 	folding   frame      // of one row, for constant expressions

@@ -27,7 +27,7 @@ func TestSyntaxErrors(t *testing.T) {
 	f("select ‸'a from orders", "the closing ' is missing")
 	f("select ‸`i` from orders", `use ' for strings and " for names`)
 	f("select i ‸/* a /* b */ */ from orders", "comments cannot be nested")
-	f(`select ‸e'\n' as v from orders`, "escape strings are not supported")
+	f(`select ‸e'\xff' as v from orders`, "not valid UTF-8")
 	f("select ‸1st from orders", "quote a name that begins with a digit")
 	f("select (i + 1 ‸as v from orders", `expected ), found "as"`)
 	f("select i ‸isnull from orders", "write is null")

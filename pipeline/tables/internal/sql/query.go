@@ -19,6 +19,8 @@ type Query struct {
 	tree  *syntax.Select
 	rules []rule // by name
 	trims bool   // see WithoutPadding
+
+	original bool // see Original
 }
 
 type rule struct {
@@ -110,7 +112,7 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 		in = in[:len(in)-1] // so that * leaves it out
 	}
 	c := newCompiler(scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions)
-	c.trims = q.trims
+	c.trims, c.original = q.trims, q.original
 	p := &Program{indexed: indexed || q.Unnests()}
 	err := within("", func() error {
 		for _, u := range q.tree.Unnests {

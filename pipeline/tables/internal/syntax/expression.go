@@ -31,8 +31,21 @@ func (p *parser) binary(operand func() *Node, operators ...string) *Node {
 		if op == "" {
 			return left
 		}
-		left = p.node(Call, pos, op, left, operand())
+		left = p.operation(pos, op, left, operand)
 	}
+}
+
+// operation reads what follows a binary operator: an operand, or any or all with a list.
+func (p *parser) operation(pos Pos, op string, left *Node, operand func() *Node) *Node {
+	quantifier, _ := p.operator("any (", "some (", "all (")
+	if quantifier == "" {
+		return p.node(Call, pos, op, left, operand())
+	}
+	n := p.node(Call, pos, Any, left, p.node(String, pos, op), p.expression())
+	if p.expect(")"); quantifier == "all (" {
+		n.Text = All
+	}
+	return n
 }
 
 func (p *parser) conjunction() *Node { return p.binary(p.negation, "and") }
@@ -76,7 +89,7 @@ func (p *parser) comparison() *Node {
 	if op == "!=" {
 		op = "<>"
 	}
-	return p.node(Call, pos, op, left, p.membership())
+	return p.operation(pos, op, left, p.membership)
 }
 
 func (p *parser) membership() *Node {
@@ -86,27 +99,36 @@ func (p *parser) membership() *Node {
 	if op == "" {
 		return left
 	}
-	n := p.node(Call, pos, op, left)
+	var n *Node
 	switch op {
 	case "in":
 		p.expect("(")
-		n.Args = append(n.Args, p.expression())
-		n.Args = p.moreArguments(n.Args)
+		n = p.node(Call, pos, op, p.moreArguments([]*Node{left, p.expression()})...)
 	case "between":
-		n.Args = append(n.Args, p.other())
+		low := p.other()
 		p.expect("and")
-		fallthrough
+		n = p.node(Call, pos, op, left, low, p.other())
 	default:
-		n.Args = append(n.Args, p.other())
+		// x not like any (…) is not (x like all (…)), and the reverse.
+		if n = p.operation(pos, op, left, p.other); not && n.Text == Any {
+			n.Text = All
+		} else if not && n.Text == All {
+			n.Text = Any
+		}
 	}
 	return p.notIf(not, n)
 }
 
-func (p *parser) other() *Node { return p.binary(p.sum, "||", "->", "->>", "~", "~*", "!~", "!~*") }
+var otherOperators = []string{"||", "->", "->>", "#>", "#>>", "#-", "?", "?|", "?&", "@>", "<@", "&&",
+	"~", "~*", "!~", "!~*", "<<", "<<=", ">>", ">>=", "&", "|", "#"}
+
+func (p *parser) other() *Node { return p.binary(p.sum, otherOperators...) }
 
 func (p *parser) sum() *Node { return p.binary(p.product, "+", "-") }
 
-func (p *parser) product() *Node { return p.binary(p.zoned, "*", "/", "%") }
+func (p *parser) product() *Node { return p.binary(p.power, "*", "/", "%") }
+
+func (p *parser) power() *Node { return p.binary(p.zoned, "^") }
 
 func (p *parser) zoned() *Node { return p.binary(p.signed, "at time zone") }
 
@@ -131,6 +153,9 @@ func (p *parser) postfix() *Node {
 			n.Type = p.typeName()
 		case "[":
 			n = p.node(Call, pos, "element_at", n, p.expression())
+			if p.at(":") {
+				Fail(p.peek().pos, "slices are not supported; use unnest with ordinality, and a condition on the position")
+			}
 			p.expect("]")
 		case ". *":
 			return p.node(Star, pos, "", n)
@@ -169,7 +194,9 @@ func (p *parser) primary() *Node {
 		return n
 	case !p.atName() && !p.at("left (") && !p.at("right ("):
 		p.unexpected("an expression")
-	case t.kind == word && p.tokens[1].kind == text:
+	case p.accept("array ["):
+		return p.array(t.pos)
+	case p.atTypedString():
 		return p.typedString()
 	}
 	n := p.label()
@@ -180,17 +207,12 @@ func (p *parser) primary() *Node {
 	return n
 }
 
-// typedString reads a constant such as date '2026-01-31'.
-func (p *parser) typedString() *Node {
-	kind, value := p.next(), p.next()
-	if kind.text == "interval" {
-		return p.node(Interval, kind.pos, value.text)
+func (p *parser) array(pos Pos) *Node {
+	n := p.node(Call, pos, Array)
+	for more := !p.at("]"); more; more = p.accept(",") {
+		n.Args = append(n.Args, p.expression())
 	}
-	if kind.text == "e" {
-		Fail(kind.pos, "escape strings are not supported; write the characters themselves")
-	}
-	n := p.node(Cast, kind.pos, "cast", p.node(String, value.pos, value.text))
-	n.Type = TypeName{Name: kind.text, Pos: kind.pos}
+	p.expect("]")
 	return n
 }
 
@@ -237,6 +259,8 @@ func (p *parser) arguments(n *Node) {
 			if n.Args = append(n.Args, p.expression()); p.accept("for") {
 				n.Args = append(n.Args, p.expression())
 			}
+		} else if n.Text == "substring" && p.accept("for") {
+			n.Args = append(n.Args, p.node(Number, n.Pos, "1"), p.expression())
 		}
 	}
 	n.Args = p.moreArguments(n.Args)

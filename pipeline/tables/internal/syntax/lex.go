@@ -38,7 +38,8 @@ func (t token) String() string {
 }
 
 // symbols has the longer ones first.
-var symbols = []string{"->>", "!~*", "->", "::", "<=", ">=", "<>", "!=", "||", "!~", "~*", "~", "(", ")", "[", "]", ",", ".", ";", "+", "-", "*", "/", "%", "=", "<", ">"}
+var symbols = []string{"->>", "#>>", "!~*", "<<=", ">>=", "->", "#>", "#-", "::", "<=", ">=", "<>", "!=", "||", "!~", "~*", "?|", "?&", "@>", "<@", "<<", ">>", "&&",
+	"~", "?", "^", "&", "|", "#", "(", ")", "[", "]", ",", ".", ";", ":", "+", "-", "*", "/", "%", "=", "<", ">"}
 
 type lexer struct {
 	rest string
@@ -130,6 +131,8 @@ func (l *lexer) next(table bool) token {
 		return token{end, "", pos}
 	case table && streamName.MatchString(l.rest):
 		return token{quotedName, strings.ToLower(l.take(len(streamName.FindString(l.rest)))), pos}
+	case (r == 'e' || r == 'E') && strings.HasPrefix(l.rest[1:], "'"):
+		return token{text, l.escaped(), pos}
 	case isLetter(r):
 		return token{word, strings.ToLower(l.take(l.span(0, func(r rune) bool { return isLetter(r) || isDigit(r) || r == '$' }))), pos}
 	case isDigit(r) || r == '.' && l.span(1, isDigit) > 1:

@@ -3,7 +3,6 @@ package syntax
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -200,35 +199,4 @@ func (p *parser) unnest() (u Unnest) {
 		p.expect(")")
 	}
 	return u
-}
-
-func (p *parser) typeName() TypeName {
-	if p.peek().kind != word {
-		p.unexpected("a type")
-	}
-	first := p.next()
-	t := TypeName{Name: first.text, Pos: first.pos}
-	switch {
-	case t.Name == "double":
-		p.accept("precision")
-	case t.Name == "character" && p.accept("varying"):
-		t.Name = "varchar"
-	case t.Name == "timestamp" && p.accept("with time zone"):
-		t.Name = "timestamptz"
-	default:
-		p.accept("without time zone")
-	}
-	if !p.accept("(") {
-		return t
-	}
-	for more := true; more; more = p.accept(",") {
-		n, err := strconv.Atoi(p.peek().text)
-		if p.peek().kind != number || err != nil {
-			p.unexpected("a whole number")
-		}
-		p.next()
-		t.Args = append(t.Args, n)
-	}
-	p.expect(")")
-	return t
 }

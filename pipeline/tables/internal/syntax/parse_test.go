@@ -39,6 +39,15 @@ func TestPrecedence(t *testing.T) {
 	f("a -- c\r+ b", "(+ a b)")
 	f("trim(leading 'x' from a)", "(ltrim a x)")
 	f("a::timestamp with time zone", "(cast timestamptz a)")
+	f("a #> b #>> c ? d = e @> f - g", "(= (? (#>> (#> a b) c) d) (@> e (- f g)))")
+	f("a<@b or a?|b or a<<=b", "(or (or (<@ a b) (?| a b)) (<<= a b))")
+	f("2 * -a ^ b ^ c", "(* 2 (^ (^ (- a) b) c))")
+	f("a = any (array[1, b]) and c", "(and (op any a = (array [] 1 b)) c)")
+	f("a not like any (b)", "(not (op all a like b))")
+	f(`E'a\tb\'c''\\\x41\101\u00e9\ud83d\ude00\q'`, "a\tb'c'\\AAé😀q")
+	f("timestamp(3) with time zone 'x' < double precision '1'", "(< (cast timestamptz x) (cast double 1))")
+	f("character varying(3) 'x' || left(a, 1)", "(|| (cast varchar x) (left a 1))")
+	f("a + interval '2' day", "(+ a 2 day)")
 }
 
 func TestTableName(t *testing.T) {

@@ -62,6 +62,13 @@ const (
 	Star          // all columns, or Args[0].*
 )
 
+// Names of calls that have a syntax of their own.
+const (
+	Array = "array []" // array[Args]
+	Any   = "op any"   // Args[0] op any (Args[2]), where Args[1] is a String with the operator
+	All   = "op all"   // like Any
+)
+
 // Node is an expression.
 type Node struct {
 	Kind   Kind
@@ -76,6 +83,7 @@ type Node struct {
 type TypeName struct {
 	Name string
 	Args []int
+	List bool // as in text[]
 	Pos  Pos
 }
 

@@ -1,0 +1,20 @@
+package sql
+
+import "github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+
+// A recorded plan keeps the results that it had when it was recorded. Code whose result differs from that of
+// the first version of the dialect tests compiler.original, and revised must match the nodes that reach it.
+
+// Original returns the query with the meaning that it has in the first version of the dialect.
+func (q *Query) Original() *Query {
+	out := *q
+	out.original = true
+	return &out
+}
+
+// Revised reports whether the query or a rule may have another result than its Original.
+func (q *Query) Revised() bool { return q.has(revised) }
+
+func revised(n *syntax.Node) bool {
+	return n.Kind == syntax.Call && n.Text == "substring" && len(n.Args) == 2 && n.Args[1].Kind == syntax.String
+}
