@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/arrowput"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -20,6 +21,7 @@ import (
 type Config struct {
 	To               string               `yaml:"to" required:"set the address of the Flight server" example:"grpc://localhost:8815" doc:"Server address, as grpc://host:port or grpc+tls://host:port."`
 	Path             string               `yaml:"path" auto:"the stream's name" example:"orders" doc:"Path descriptor. Slashes separate its elements; write a literal slash as %2F. {topic} is replaced with the record's topic."`
+	RenameTopic      *topicname.Rules     `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
 	Command          string               `yaml:"command" default:"" doc:"Command descriptor, as an alternative to path."`
 	Token            config.Secret        `yaml:"token" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/flight}" doc:"Bearer token that is sent with each call."`
 	TLS              TLSConfig            `yaml:"tls" doc:"Encryption for grpc+tls:// addresses."`
@@ -68,6 +70,7 @@ func (*Config) CheckDerived(bool) string { return "" }
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
 	c.TLS.files().Check(report)
+	c.RenameTopic.Check(c.Path, report)
 	c.metadata().Check(c.Typed(), report)
 	switch connection, err := c.connection(); {
 	case c.To == "":

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
@@ -18,22 +19,23 @@ import (
 
 // Config is the section iceberg of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Catalog          catalog.Config  `yaml:"catalog" doc:"Connection to the REST catalog."`
-	Table            string          `yaml:"table" required:"set the destination table" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Destination table. {topic} stands for the topic's name, and gives each topic its own table. Without a namespace, default is used."`
-	Create           bool            `yaml:"create" default:"true" doc:"Create the namespace and table if they are missing, and add and widen columns. If false, the sink blocks until the table fits."`
-	Location         string          `yaml:"location" default:"" pattern:"^([a-z0-9]+://[^?#]+)?$" form:"a URL without a query, such as s3://bucket/warehouse" example:"#s3://lake/warehouse" doc:"Folder below which new tables are stored, as namespace/table. If empty, the catalog decides; Glue then needs a database that has a location."`
-	FormatVersion    int             `yaml:"format_version" default:"2" min:"2" max:"3" doc:"Iceberg format version of a table that the sink creates. Version 3 has row lineage and default values, and fewer engines read it. An existing table keeps its own."`
-	Types            string          `yaml:"types" auto:"portable on Unity Catalog, otherwise native" enum:"native|portable" example:"#portable" doc:"Types of the metadata columns that the sink creates. portable: those that every major catalog accepts, with _twg_record_id as binary and no required nested fields. native: _twg_record_id is a uuid. Existing columns keep their types. The default in version 2 is portable."`
-	Rows             string          `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
-	Metadata         string          `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
-	MetadataPosition string          `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	PartitionBy      []string        `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own."`
-	Roll             RollConfig      `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
-	Compression      string          `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
-	Snapshots        SnapshotsConfig `yaml:"snapshots" doc:"Snapshot expiry."`
-	Compact          bool            `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written. On S3 Tables and Unity Catalog, which compact their tables, the default is false."`
-	MergeManifests   bool            `yaml:"merge_manifests" default:"true" doc:"Merge small manifests."`
-	LostCoverage     string          `yaml:"lost_coverage" default:"block" enum:"block|rebuild|trust" doc:"What to do if the sink's snapshots have expired and the table does not show whether its latest rows were deleted or rolled back: block; rebuild the coverage from the remaining rows and write all others again; or trust the recorded coverage and write none again."`
+	Catalog          catalog.Config   `yaml:"catalog" doc:"Connection to the REST catalog."`
+	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Destination table. {topic} stands for the topic's name, and gives each topic its own table. Without a namespace, default is used."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	Create           bool             `yaml:"create" default:"true" doc:"Create the namespace and table if they are missing, and add and widen columns. If false, the sink blocks until the table fits."`
+	Location         string           `yaml:"location" default:"" pattern:"^([a-z0-9]+://[^?#]+)?$" form:"a URL without a query, such as s3://bucket/warehouse" example:"#s3://lake/warehouse" doc:"Folder below which new tables are stored, as namespace/table. If empty, the catalog decides; Glue then needs a database that has a location."`
+	FormatVersion    int              `yaml:"format_version" default:"2" min:"2" max:"3" doc:"Iceberg format version of a table that the sink creates. Version 3 has row lineage and default values, and fewer engines read it. An existing table keeps its own."`
+	Types            string           `yaml:"types" auto:"portable on Unity Catalog, otherwise native" enum:"native|portable" example:"#portable" doc:"Types of the metadata columns that the sink creates. portable: those that every major catalog accepts, with _twg_record_id as binary and no required nested fields. native: _twg_record_id is a uuid. Existing columns keep their types. The default in version 2 is portable."`
+	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
+	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own."`
+	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
+	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
+	Snapshots        SnapshotsConfig  `yaml:"snapshots" doc:"Snapshot expiry."`
+	Compact          bool             `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written. On S3 Tables and Unity Catalog, which compact their tables, the default is false."`
+	MergeManifests   bool             `yaml:"merge_manifests" default:"true" doc:"Merge small manifests."`
+	LostCoverage     string           `yaml:"lost_coverage" default:"block" enum:"block|rebuild|trust" doc:"What to do if the sink's snapshots have expired and the table does not show whether its latest rows were deleted or rolled back: block; rebuild the coverage from the remaining rows and write all others again; or trust the recorded coverage and write none again."`
 
 	stream metacol.Stream
 }
@@ -95,6 +97,7 @@ func (c *Config) Check(report config.Report) {
 	if _, err := catalog.ParseName(c.Table); c.Table != "" && err != nil {
 		report("table", "", "invalid table name: "+err.Error())
 	}
+	c.RenameTopic.Check(c.Table, report)
 	c.checkService(report)
 	c.metadata().Check(c.Typed(), report)
 	for i, text := range c.PartitionBy {

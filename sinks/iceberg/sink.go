@@ -128,7 +128,7 @@ func (s *Sink) perTopic() bool { return strings.Contains(s.config.Table, topicVa
 func (s *Sink) tableOf(topic string) *table {
 	name := make(catalog.Name, len(s.name))
 	for i, part := range s.name {
-		name[i] = strings.ReplaceAll(part, topicVariable, s.known.NamePart(topic))
+		name[i] = strings.ReplaceAll(part, topicVariable, s.known.NamePart(s.config.RenameTopic.Apply(topic)))
 	}
 	key := name.String()
 	s.mu.Lock()

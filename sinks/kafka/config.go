@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -16,6 +17,7 @@ import (
 type Config struct {
 	Brokers        []config.Address `yaml:"brokers" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
 	Topic          string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to. {topic} stands for the topic that a record was read from."`
+	RenameTopic    *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create         bool             `yaml:"create" default:"true" doc:"Create a missing topic."`
 	TopicSettings  string           `yaml:"topic_settings" default:"broker" enum:"broker|source" doc:"Settings of a created topic: the brokers' defaults, or the partition count, cleanup policy, retention and max.message.bytes of the Kafka topic that it copies."`
 	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others."`
@@ -51,14 +53,15 @@ type SASLConfig = kafkaconn.SASLConfig
 var _ sinks.Config = (*Config)(nil)
 
 // placeholder in Topic is replaced with the source topic.
-const placeholder = "{topic}"
+const placeholder = topicname.Placeholder
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
 	c.connection().Check(report)
-	if c.Topic != "" && !kafkaconn.ValidTopic(c.TopicFor("t")) {
+	if c.Topic != "" && !kafkaconn.ValidTopic(strings.ReplaceAll(c.Topic, placeholder, "t")) {
 		report("topic", c.Topic, kafkaconn.InvalidTopic+", and optionally "+placeholder)
 	}
+	c.RenameTopic.Check(c.Topic, report)
 	if c.withholds() && c.Partitioner == "key" {
 		report("partitioner", c.Partitioner, "messages have no key with metadata: key; remove one of the two options")
 	}
@@ -105,7 +108,7 @@ func (c *Config) connection() kafkaconn.Options {
 
 // TopicFor returns the topic that receives the records of a source topic.
 func (c *Config) TopicFor(source string) string {
-	return strings.ReplaceAll(c.Topic, placeholder, source)
+	return c.RenameTopic.Expand(c.Topic, source)
 }
 
 // TopicPattern returns a regular expression for the topics that the sink may write.
@@ -116,7 +119,9 @@ func (c *Config) TopicPattern() string {
 func (c *Config) fixedTopic() bool { return !strings.Contains(c.Topic, placeholder) }
 
 // Target implements sinks.Config. It includes the stream, because several streams may share a topic.
-func (c *Config) Target(stream string) string { return c.address() + " from " + stream }
+func (c *Config) Target(stream string) string {
+	return c.address() + c.RenameTopic.String() + " from " + stream
+}
 
 func (c *Config) address() string {
 	var brokers []string

@@ -164,10 +164,12 @@ func (s *sink) createTopic(ctx context.Context, name string, like blueprint) (cr
 // likeSource asks the source's brokers for the settings of the topics that feed a new one.
 func (s *sink) likeSource(ctx context.Context, name, source string) (blueprint, error) {
 	from := *s.config.source
-	if !s.config.fixedTopic() {
+	if !s.config.fixedTopic() && s.config.RenameTopic.Empty() {
 		from.Topics, from.TopicsRegex = []string{source}, ""
+	} else if feeding := slices.DeleteFunc(slices.Clone(from.Topics), func(t string) bool { return s.config.TopicFor(t) != name }); len(feeding) > 0 {
+		from.Topics = feeding
 	}
-	found, err := s.describeSource(ctx, from)
+	found, err := s.describeSource(ctx, from, name)
 	switch {
 	case err != nil:
 		cause := classify(err).(*sinks.Error)
@@ -180,8 +182,8 @@ func (s *sink) likeSource(ctx context.Context, name, source string) (blueprint, 
 	return resemble(found, from.TopicsRegex == "" && len(from.Topics) == 1 && !s.config.withholds() && !s.deps.Indexed), nil
 }
 
-// describeSource returns those of the source's topics that exist.
-func (s *sink) describeSource(ctx context.Context, from Source) (found []blueprint, err error) {
+// describeSource returns those of the source's topics that exist and feed a destination.
+func (s *sink) describeSource(ctx context.Context, from Source, destination string) (found []blueprint, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/2)
 	defer cancel()
 	pattern, err := regexp.Compile(from.TopicsRegex)
@@ -207,7 +209,7 @@ func (s *sink) describeSource(ctx context.Context, from Source) (found []bluepri
 	}
 	for _, t := range resp.Topics {
 		failed := kerr.ErrorForCode(t.ErrorCode)
-		if t.Topic == nil || !pattern.MatchString(*t.Topic) || from.TopicsRegex != "" && t.IsInternal || failed == kerr.UnknownTopicOrPartition {
+		if t.Topic == nil || !pattern.MatchString(*t.Topic) || s.config.TopicFor(*t.Topic) != destination || from.TopicsRegex != "" && t.IsInternal || failed == kerr.UnknownTopicOrPartition {
 			continue
 		}
 		if failed != nil {

@@ -61,12 +61,15 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	if c.Types == "native" && (lake.Partitionings[c.PartitionBy] != 0 || c.Glue.Database != "") {
 		report("types", "", "partition_by and glue need portable types; remove types: native")
 	}
-	switch g := c.Glue; {
-	case g.Database == "" && g != glue.Config{} && g != glue.Config{Table: "{topic}", Manage: true}:
+	g := c.Glue
+	g.RenameTopic = nil
+	switch {
+	case g.Database == "" && (g != glue.Config{} && g != glue.Config{Table: "{topic}", Manage: true} || !c.Glue.RenameTopic.Empty()):
 		report("glue.database", "", "required if any other glue key is set")
 	case g.Database != "" && c.To != "" && c.To.Scheme() != "s3":
 		report("glue", "", "Glue tables need files in S3; set to: s3://bucket/prefix")
 	}
+	c.Glue.RenameTopic.Check(c.Glue.Table, func(key, found, problem string) { report("glue."+key, found, problem) })
 	c.Glue.AWS.Check(func(key, found, problem string) { report("glue.aws."+key, found, problem) })
 }
 

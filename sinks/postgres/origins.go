@@ -30,7 +30,7 @@ func (s *Sink) Origins(ctx context.Context, topic string) (origins []sinks.Origi
 	}
 	target := t.name
 	if target.perTopic() {
-		target, err = target.forTopic(topic)
+		target, err = target.forTopic(s.opts.rename.Apply(topic))
 	}
 	if err != nil || s.KeepsLatest() { // Commit reports a topic that cannot have a table
 		return nil, nil

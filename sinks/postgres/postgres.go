@@ -31,6 +31,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/latest"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -66,6 +67,7 @@ type Options struct {
 	Log *slog.Logger
 
 	metadata metacol.Policy
+	rename   *topicname.Rules
 }
 
 // ValueAs is the type of the column __kafka_value.
@@ -251,20 +253,21 @@ func (s *Sink) lend(c *conn, f func(*session) error) (answered bool, err error) 
 
 // Config is the section postgres of a stream's configuration. Package config explains the tags.
 type Config struct {
-	DSN              string      `yaml:"dsn" required:"set the database connection string" secret:"true" pattern:"^(postgres|postgresql)://|=" form:"postgres://user:password@host:5432/database or host=… dbname=…" example:"${PG_DSN:-postgres://localhost:5432/postgres}" doc:"Connection string, as a URL or key=value pairs."`
-	PasswordFile     string      `yaml:"password_file" default:"" example:"#/run/secrets/token" doc:"File with the password or token, which is read for each new connection. It replaces a password in dsn or the environment."`
-	Table            string      `yaml:"table" required:"set the destination table" pattern:"." form:"a name, or schema.name" example:"orders" doc:"Destination table, optionally qualified with a schema. {topic} in the table's name gives each topic its own table. If it has rows but no unique index on _twg_record_id, only the sink that wrote them can use it, under the same name."`
-	Create           bool        `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
-	Rows             string      `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
-	Metadata         string      `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
-	MetadataPosition string      `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	ValueAs          string      `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
-	Keep             string      `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
-	Key              *[]string   `yaml:"key" doc:"Columns that identify a row with keep: latest. Default: the table's primary key; for a new table, all fields of decode.key, or else the bytes of the key."`
-	KeyFrom          string      `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
-	Deletes          string      `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
-	NUL              string      `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
-	Batch            BatchConfig `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
+	DSN              string           `yaml:"dsn" required:"set the database connection string" secret:"true" pattern:"^(postgres|postgresql)://|=" form:"postgres://user:password@host:5432/database or host=… dbname=…" example:"${PG_DSN:-postgres://localhost:5432/postgres}" doc:"Connection string, as a URL or key=value pairs."`
+	PasswordFile     string           `yaml:"password_file" default:"" example:"#/run/secrets/token" doc:"File with the password or token, which is read for each new connection. It replaces a password in dsn or the environment."`
+	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"a name, or schema.name" example:"orders" doc:"Destination table, optionally qualified with a schema. {topic} in the table's name gives each topic its own table. If it has rows but no unique index on _twg_record_id, only the sink that wrote them can use it, under the same name."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	Create           bool             `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
+	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
+	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	ValueAs          string           `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
+	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
+	Key              *[]string        `yaml:"key" doc:"Columns that identify a row with keep: latest. Default: the table's primary key; for a new table, all fields of decode.key, or else the bytes of the key."`
+	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
+	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	NUL              string           `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
+	Batch            BatchConfig      `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
 
 	derived bool // the sink takes a derived table
 	stream  metacol.Stream
@@ -283,6 +286,7 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	} else if strings.Contains(n.schema, topicPlaceholder) {
 		report("table", "", "{topic} can only be part of the table's name, not of its schema")
 	}
+	c.RenameTopic.Check(c.Table, report)
 	c.checkKeep(report)
 	c.metadata().Check(c.Typed(), report)
 	if c.NUL == "replace" && !c.Typed() {
@@ -352,7 +356,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if c.KeepsLatest() {
 		keep = (*Latest)(c.latest())
 	}
-	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
+	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace"})
 	if err != nil {
 		return nil, err

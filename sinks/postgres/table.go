@@ -167,16 +167,17 @@ func (s *Sink) ensureCoverage(ctx context.Context, ss *session, t *table) error 
 		return err
 	}
 	// $4 may be a pattern. The sink of one topic checks only that topic.
-	const expected = "replace($4, '" + topicPlaceholder + "', topic) AND table_name <> $4 AND $5 IN ('', topic)"
-	other, err := ss.query(ctx, "SELECT table_name FROM "+t.coverage.sql()+" WHERE stream = $1 AND sink = $2 AND stream_id = $3 AND table_name <> "+expected+" LIMIT 1",
+	others, err := ss.query(ctx, "SELECT DISTINCT table_name, topic FROM "+t.coverage.sql()+" WHERE stream = $1 AND sink = $2 AND stream_id = $3 AND table_name <> $4 AND $5 IN ('', topic)",
 		s.opts.Stream, s.opts.Sink, t.stream, t.name.table, s.topic)
-	if err == nil && len(other) == 0 && s.topic != "" {
-		return s.refuseOtherTopics(ctx, ss, t)
+	for _, other := range others {
+		if string(other[0]) != s.opts.rename.Expand(t.name.table, string(other[1])) {
+			return s.blocks("%s says that this sink writes to %s.%s: use a new sink name to write to a different table", t.coverage, t.name.schema, other[0])
+		}
 	}
-	if err != nil || len(other) == 0 {
+	if err != nil || s.topic == "" {
 		return err
 	}
-	return s.blocks("%s says that this sink writes to %s.%s: use a new sink name to write to a different table", t.coverage, t.name.schema, other[0][0])
+	return s.refuseOtherTopics(ctx, ss, t)
 }
 
 // ensureTable creates the target if that is allowed.

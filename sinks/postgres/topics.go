@@ -12,12 +12,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // topicPlaceholder in a table's name stands for the name of a topic.
-const topicPlaceholder = "{topic}"
+const topicPlaceholder = topicname.Placeholder
 
 func (n name) perTopic() bool { return strings.Contains(n.table, topicPlaceholder) }
 
@@ -36,14 +37,16 @@ func (n name) forTopic(topic string) (name, error) {
 	return n, nil
 }
 
-// refuseOtherTopics returns an error if a topic's table holds a topic of another name, for example
-// because of a sink with a fixed table or another prefix.
+// refuseOtherTopics returns an error if a topic's table holds a topic that this sink would write elsewhere,
+// for example because of a sink with a fixed table or another prefix. Topics that rename_topic gives one name share it.
 func (s *Sink) refuseOtherTopics(ctx context.Context, ss *session, t *table) error {
-	rows, err := ss.query(ctx, "SELECT topic, stream, sink FROM "+t.coverage.sql()+" WHERE table_name = $1 AND topic <> $2 AND spans <> '{}' LIMIT 1", t.name.table, s.topic)
-	if err != nil || len(rows) == 0 {
-		return err
+	rows, err := ss.query(ctx, "SELECT DISTINCT topic, stream, sink FROM "+t.coverage.sql()+" WHERE table_name = $1 AND topic <> $2 AND spans <> '{}'", t.name.table, s.topic)
+	for _, r := range rows {
+		if s.opts.rename.Apply(string(r[0])) != s.opts.rename.Apply(s.topic) {
+			return s.blocks("table %s already holds topic %s, written by sink %s/%s; change the prefix or schema in table", t.name, r[0], r[1], r[2])
+		}
 	}
-	return s.blocks("table %s already holds topic %s, written by sink %s/%s; change the prefix or schema in table", t.name, rows[0][0], rows[0][1], rows[0][2])
+	return err
 }
 
 // topicTables is a sink with a table for each topic. Each table has a Sink of its own, and all share
@@ -117,7 +120,7 @@ func (m *topicTables) sink(topic string) *Sink {
 	s := m.byTopic[topic]
 	if s == nil {
 		s = &Sink{opts: m.root.opts, target: m.root.target, pool: m.root.pool, accepts: m.root.accepts, topic: topic}
-		s.name, s.badName = m.root.name.forTopic(topic)
+		s.name, s.badName = m.root.name.forTopic(s.opts.rename.Apply(topic))
 		s.mu.collisions, s.mu.stale = map[collision]bool{}, true
 		m.byTopic[topic] = s
 	}

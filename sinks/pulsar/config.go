@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -16,21 +17,22 @@ import (
 type Config struct {
 	sinks.Defaults
 
-	URL              string       `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
-	Topic            string       `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
-	Namespace        string       `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
-	Create           bool         `yaml:"create" default:"true" doc:"Let the broker create a missing topic, as its policy for automatic creation says."`
-	Rows             string       `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Message format. bytes forwards each value, with the schema that its source has given it. typed decodes it and sends Avro. With from, the default is typed."`
-	Partitioner      string       `yaml:"partitioner" default:"key" enum:"key|key_murmur3|source" doc:"key hashes the key like the Java client (JavaStringHash), and key_murmur3 like any client with Murmur3_32Hash. source, and both for records without a key, use the source partition's number modulo the topic's partitions."`
-	Metadata         string       `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the properties of record_id_property, as other sinks keep only the columns that identify a row."`
-	RecordIDProperty bool         `yaml:"record_id_property" default:"true" doc:"Add the property _twg_record_id, by which consumers can recognize repeats."`
-	Compression      string       `yaml:"compression" default:"lz4" enum:"none|lz4|zstd" doc:"Codec of batches."`
-	Batch            BatchConfig  `yaml:"batch" doc:"Send thresholds; the first one reached applies."`
-	AdminURL         string       `yaml:"admin_url" default:"" example:"#http://localhost:8080" doc:"Address of the admin API, where twgd validate --connect asks whether the topic has deduplication. A running sink finds out without it."`
-	Token            string       `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
-	TokenFile        string       `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
-	OAuth2           OAuth2Config `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
-	TLS              TLSConfig    `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
+	URL              string           `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	Topic            string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	Namespace        string           `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
+	Create           bool             `yaml:"create" default:"true" doc:"Let the broker create a missing topic, as its policy for automatic creation says."`
+	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Message format. bytes forwards each value, with the schema that its source has given it. typed decodes it and sends Avro. With from, the default is typed."`
+	Partitioner      string           `yaml:"partitioner" default:"key" enum:"key|key_murmur3|source" doc:"key hashes the key like the Java client (JavaStringHash), and key_murmur3 like any client with Murmur3_32Hash. source, and both for records without a key, use the source partition's number modulo the topic's partitions."`
+	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the properties of record_id_property, as other sinks keep only the columns that identify a row."`
+	RecordIDProperty bool             `yaml:"record_id_property" default:"true" doc:"Add the property _twg_record_id, by which consumers can recognize repeats."`
+	Compression      string           `yaml:"compression" default:"lz4" enum:"none|lz4|zstd" doc:"Codec of batches."`
+	Batch            BatchConfig      `yaml:"batch" doc:"Send thresholds; the first one reached applies."`
+	AdminURL         string           `yaml:"admin_url" default:"" example:"#http://localhost:8080" doc:"Address of the admin API, where twgd validate --connect asks whether the topic has deduplication. A running sink finds out without it."`
+	Token            string           `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
+	TokenFile        string           `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
+	OAuth2           OAuth2Config     `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
+	TLS              TLSConfig        `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
 }
 
 // BatchConfig limits how long records are collected, and how they are grouped.
@@ -55,7 +57,7 @@ var (
 )
 
 // Placeholder in Topic is replaced with the source topic.
-const Placeholder = "{topic}"
+const Placeholder = topicname.Placeholder
 
 func (c *Config) connection() pulsarconn.Options {
 	return pulsarconn.Options{URL: c.URL, Token: c.Token, TokenFile: c.TokenFile, OAuth2: pulsarconn.OAuth2Config(c.OAuth2), TLS: pulsarconn.TLSConfig(c.TLS)}
@@ -79,6 +81,7 @@ func (c *Config) Check(report config.Report) {
 	case c.Topic != "" && err != nil:
 		report("topic", c.Topic, err.Error())
 	}
+	c.RenameTopic.Check(c.Topic, report)
 	if c.withholds() && c.Partitioner == "key_murmur3" {
 		report("partitioner", c.Partitioner, "messages have no key with metadata: key; remove one of the two options")
 	}
@@ -101,22 +104,30 @@ func (*Config) CheckVolatile() string { return "" }
 // withholds reports whether messages lack the key and the headers of their records.
 func (c *Config) withholds() bool { return c.Metadata == "key" }
 
+// template returns the option topic, with its Placeholder.
+func (c *Config) template() pulsarconn.Topic {
+	t, _ := pulsarconn.ParseTopic(c.Topic, c.Namespace) // Check has reported an error
+	return t
+}
+
 // topicFor returns the topic that receives the records of a source topic.
 func (c *Config) topicFor(source string) pulsarconn.Topic {
-	t, _ := pulsarconn.ParseTopic(c.Topic, c.Namespace) // Check has reported an error
-	t.Name = strings.ReplaceAll(t.Name, Placeholder, source)
+	t := c.template()
+	t.Name = c.RenameTopic.Expand(t.Name, source)
 	return t
 }
 
 func (c *Config) fixedTopic() bool { return !strings.Contains(c.Topic, Placeholder) }
 
 // Target implements sinks.Config. It includes the stream, because several streams may share a topic.
-func (c *Config) Target(stream string) string { return c.address() + " from " + stream }
+func (c *Config) Target(stream string) string {
+	return c.address() + c.RenameTopic.String() + " from " + stream
+}
 
 func (c *Config) address() string {
 	s, _ := pulsarconn.ParseService(strings.ToLower(c.URL))
 	slices.Sort(s.Addresses)
-	t := c.topicFor(Placeholder)
+	t := c.template()
 	return s.String() + "/" + t.Namespace + "/" + t.Name
 }
 

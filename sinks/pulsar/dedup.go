@@ -90,7 +90,7 @@ func (d *dedupReport) resumed(ctx context.Context, p *record.Partition, forgotte
 // Caveats implements sinks.Inspectable. The binary protocol shows deduplication only to a producer that has
 // written, so it asks the admin API.
 func (c *Config) Caveats(ctx context.Context) ([]string, error) {
-	t := c.topicFor(Placeholder)
+	t := c.template()
 	if c.AdminURL == "" {
 		return []string{dedupUnknown.warning(t) + "; set admin_url, or see twgd status after the first message"}, nil
 	}

@@ -26,7 +26,7 @@ const renameAdvice = "give the sink a new name, which sends all of raw again"
 // that the sink is about to continue. It is safe for concurrent use.
 type history struct {
 	notes   sinks.Notes // may be nil
-	topic   string      // with its namespace and Placeholder
+	topic   string      // with its namespace, Placeholder and rename_topic
 	added   sync.Map    // the notes that are known to exist
 	checked sync.Map    // the routeKeys whose sequence ids are known to be offsets of this raw
 }
@@ -67,7 +67,7 @@ func (h *history) check(ctx context.Context) error {
 	for _, name := range names {
 		if hash, is := strings.CutPrefix(name, topicNote); is && hash != shortHash(h.topic) {
 			return failure(sinks.Blocked, nil, "the sink has written to another topic, so %s would lack the earlier records; "+
-				"restore topic and namespace, or %s", h.topic, renameAdvice)
+				"restore topic, namespace and rename_topic, or %s", h.topic, renameAdvice)
 		}
 	}
 	return err

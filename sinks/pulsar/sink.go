@@ -55,7 +55,7 @@ func newSink(c Config, d sinks.Deps) (*sink, error) {
 	}
 	s := &sink{config: c, deps: d, dialer: dialer, stop: stop, dedup: dedupReport{log: d.Log}, turn: make(chan struct{}, 1),
 		topics: map[pulsarconn.Topic]*topic{}, links: map[string]*link{}, routes: map[routeKey]*route{}, schemas: map[string]*pulsarconn.Schema{}}
-	s.history.notes, s.history.topic = d.Notes, c.topicFor(Placeholder).String()
+	s.history.notes, s.history.topic = d.Notes, c.template().String()+c.RenameTopic.String()
 	s.turn <- struct{}{} // the timer's function reads s.idle
 	s.idle = time.AfterFunc(idleAfter, func() { _ = s.exclusive(life, func() error { return nil }) })
 	<-s.turn
@@ -93,7 +93,7 @@ func (s *sink) Open(ctx context.Context) error {
 
 // CheckAccess implements sinks.AccessChecker.
 func (s *sink) CheckAccess(ctx context.Context) error {
-	if t := s.config.topicFor(Placeholder); s.config.AdminURL != "" {
+	if t := s.config.template(); s.config.AdminURL != "" {
 		if _, err := s.config.askDedup(ctx, t); errors.Is(err, errNoNamespace) { // Caveats reports other errors
 			return noNamespace(t)
 		}
@@ -161,7 +161,7 @@ func (s *sink) classify(topic string, err error) error {
 		kind, reason = sinks.Blocked, "the topic refuses the schema of the messages; change its schema compatibility strategy, or choose another topic "+
 			"(under a new sink name, if this one has written). The broker says: "+schemaRefusal(answer.Text)
 	case lacksNamespace(err):
-		return noNamespace(s.config.topicFor(Placeholder))
+		return noNamespace(s.config.template())
 	case refusal != nil:
 		kind, reason = sinks.Blocked, refusal.Error()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -35,7 +35,7 @@ func feedsBackToPulsar(from *pulsar.Config, to *pulsarsink.Config) bool {
 	written := &pulsar.Config{Subscription: "any", URL: to.URL, Namespace: target.Namespace}
 	for _, text := range from.Topics {
 		t, _ := pulsarconn.ParseTopic(text, from.Namespace)
-		if written.Topics = append(written.Topics, strings.ReplaceAll(target.Name, pulsarsink.Placeholder, t.Name)); t.Namespace == target.Namespace {
+		if written.Topics = append(written.Topics, to.RenameTopic.Expand(target.Name, t.Name)); t.Namespace == target.Namespace {
 			read.Topics = append(read.Topics, t.Name)
 		}
 	}
