@@ -10,7 +10,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
 
 // Files are merged with others of their size class, so that a row is rewritten only a few times.

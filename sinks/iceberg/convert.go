@@ -7,8 +7,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/convert"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/convert"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // conversions is what a load remembers of converting its rows to the types of their tables.

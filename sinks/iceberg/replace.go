@@ -7,7 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
 
 // addCopy stores a copy of one data file without the rows at some positions.

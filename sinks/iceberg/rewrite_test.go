@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
 
 // edited returns the records of rows with another header, which does not change their ids.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
 
 // commitPrefix starts the key of the property with a sink's coverage.Commit.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // adoptService sets the defaults that depend on the catalog's service.

@@ -24,9 +24,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/convert"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/convert"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 

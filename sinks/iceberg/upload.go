@@ -11,7 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
 
 // filePrefix starts the names of the data files that twgd writes.

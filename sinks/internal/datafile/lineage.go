@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // The columns of row lineage, which format version 3 reserves.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 func TestRequiredColumnWithADefaultNeedsNoField(t *testing.T) {

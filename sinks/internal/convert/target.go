@@ -6,7 +6,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // target describes how the values of a field, at any depth, are written.

@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/schema"
 	"github.com/apache/iceberg-go"
 
-	"github.com/stream-arrow/twgd/sinks/iceberg/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // chunkStatistics is what a footer says about one column of a row group.
