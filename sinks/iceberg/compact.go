@@ -11,46 +11,23 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-)
-
-// Files are merged with others of their size class, so that a row is rewritten only a few times.
-const (
-	tinyFile      = 1 << 20
-	smallFile     = 16 << 20 // larger files are left alone
-	compactAt     = 16       // files of one class
-	compactAtOnce = 32
-	compactedSize = 128 << 20 // input from which no further file is added
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // ours reports whether twgd has written a data file.
 func ours(location string) bool { return strings.HasPrefix(path.Base(location), filePrefix) }
 
+const compactAt = tablesink.CompactAt
+
 // compactable returns groups of files that are worth merging, each oldest first.
-func compactable(data, deletes []snapshots.Entry) (groups [][]snapshots.Entry) {
-	type class struct {
-		spec      int
-		partition string
-		columns   uint64
-		tiny      bool
-	}
-	classes := map[class][]snapshots.Entry{}
+func compactable(data, deletes []snapshots.Entry) [][]snapshots.Entry {
+	var files []tablesink.Candidate[snapshots.Entry]
 	for _, e := range data {
-		if e.Size < smallFile && ours(e.Location) && !slices.ContainsFunc(deletes, func(d snapshots.Entry) bool { return d.Affects(e) }) {
-			c := class{e.SpecID, fmt.Sprintf("%#v", e.Partition), e.Columns, e.Size < tinyFile}
-			classes[c] = append(classes[c], e)
+		if e.Size < tablesink.SmallFile && ours(e.Location) && !slices.ContainsFunc(deletes, func(d snapshots.Entry) bool { return d.Affects(e) }) {
+			files = append(files, tablesink.Candidate[snapshots.Entry]{File: e, Kind: fmt.Sprintf("%d %#v %d", e.SpecID, e.Partition, e.Columns), Size: e.Size, Age: e.Sequence})
 		}
 	}
-	for _, files := range classes {
-		slices.SortStableFunc(files, func(a, b snapshots.Entry) int { return int(a.Sequence - b.Sequence) })
-		for len(files) >= compactAt {
-			n, size := 0, int64(0)
-			for ; n < min(len(files), compactAtOnce) && size < compactedSize; n++ {
-				size += files[n].Size
-			}
-			groups, files = append(groups, files[:n]), files[n:]
-		}
-	}
-	return groups
+	return tablesink.Compactable(files)
 }
 
 // groupsPerCommit bounds the work that a conflict wastes.

@@ -114,14 +114,6 @@ func (c *Config) Check(report config.Report) {
 	}
 }
 
-// emptyShape returns the shape of rows that have only metadata columns, or nil for bytes.
-func (c *Config) emptyShape() *column.Shape {
-	if c.Typed() {
-		return &column.Shape{}
-	}
-	return nil
-}
-
 // Target implements sinks.Config.
 func (c *Config) Target(string) string {
 	name, err := catalog.ParseName(c.Table)

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"math"
 	"path"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // coveragePrefix starts the key of a sink's coverage, both in snapshot summaries and in table properties.
@@ -204,7 +204,7 @@ type sweep struct {
 
 const sweepAge = time.Second
 
-var allOffsets = record.Span{To: math.MaxInt64}
+var allOffsets = tablesink.AllOffsets
 
 func (t *table) covered(ctx context.Context, p record.Partition) (none record.SpanSet, err error) {
 	key, err := t.sink.coverageKey(ctx)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/sinktest"
 )
 
@@ -18,10 +19,10 @@ func TestDerivedTables(t *testing.T) {
 				return sinktest.DerivedFixture{Topic: "orders",
 					Sink: func(t *testing.T, indexed bool) sinks.Sink {
 						s := l.unopened("lake")
-						s.deps.Indexed = indexed
+						s.encoder.Deps.Indexed = indexed
 						return s
 					},
-					Spoil: func(r *record.Record) { r.Timestamp = maxTimestamp + 1 }}
+					Spoil: func(r *record.Record) { r.Timestamp = tablesink.MaxTimestamp + 1 }}
 			})
 		})
 	}

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/apache/arrow-go/v18/parquet/file"
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
@@ -15,76 +13,35 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 var _ sinks.Eraser = (*Sink)(nil)
 
 // erasure removes or counts the rows that find selects.
 type erasure struct {
-	table *table
-	// find returns the positions of the selected rows in a file, whether delete files hide them or not.
-	// current says whether the file is in the current snapshot.
-	find   func(ctx context.Context, v *view, in snapshots.Entry, current bool) ([]int64, error)
+	table  *table
+	find   tablesink.Selector
 	result *sinks.EraseResult
-}
-
-// erasureOf selects the rows of p that have one of the offsets and pass a test.
-func (s *Sink) erasureOf(p record.Partition, offsets record.SpanSet, result *sinks.EraseResult, test func(*view) rowTest) *erasure {
-	return &erasure{table: s.tableOf(p.Topic), result: result, find: func(ctx context.Context, v *view, in snapshots.Entry, _ bool) ([]int64, error) {
-		runs, err := v.runs(ctx, in, datafile.OriginOf(p), offsets)
-		if len(runs) == 0 {
-			return nil, err
-		}
-		return v.filter(ctx, in, runs, test(v))
-	}}
 }
 
 // Erase implements sinks.Eraser. It rewrites the files that have the rows. If older snapshots still reference
 // such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
 func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
-	var offsets record.SpanSet
-	ids := map[record.ID]bool{}
-	for _, r := range records {
-		ids[r.ID] = true
-		offsets.Add(record.Span{From: r.Offset, To: r.Offset + 1})
-	}
-	e := s.erasureOf(p, offsets, &result, func(v *view) rowTest { return v.hasID(ids) })
+	e := &erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), &result}
 	err := e.run(ctx)
 	return result, e.table.failure("erase rows from", err)
 }
 
 // Search implements sinks.Eraser.
 func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, err error) {
-	result.Keys = map[string]bool{}
-	test := passes(q.Filter, result.Keys, func(row parquetfile.RowAt) {
-		result.Unsearched = result.Unsearched.Hull(record.Span{From: row.Offset, To: row.Offset + 1})
-	})
-	e := s.erasureOf(p, record.NewSpanSet(record.Span{To: q.Below}), &result, func(*view) rowTest { return test })
+	e := &erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), &result}
 	if q.Erase {
 		err = e.run(ctx)
 	} else {
 		err = e.count(ctx)
 	}
 	return result, e.table.failure("search", err)
-}
-
-// passes selects the rows that pass a filter, and adds their keys to a set. It calls blind for the rows that
-// lack a column of the filter.
-func passes(f sinks.Filter, found map[string]bool, blind func(parquetfile.RowAt)) rowTest {
-	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
-		keys := map[int][]byte{}
-		matches, err := parquetfile.MatchRows(g, f, time.Microsecond, func(row int, key []byte) { keys[row] = key })
-		if errors.Is(err, parquetfile.ErrNoColumn) {
-			return func(row parquetfile.RowAt) bool { blind(row); return false }, nil
-		}
-		return func(row parquetfile.RowAt) bool {
-			if key := keys[row.Index]; key != nil {
-				found[string(key)] = true
-			}
-			return matches[row.Index]
-		}, err
-	}
 }
 
 // match is a data file with matching rows.
@@ -94,28 +51,17 @@ type match struct {
 	visible int64   // matching rows that readers see
 }
 
-func (e *erasure) matches(ctx context.Context, s *scan) (out []match, err error) {
-	for _, entry := range s.data {
-		found, err := e.find(ctx, s.view, entry, true)
-		if err != nil {
-			return nil, err
-		}
-		if len(found) == 0 {
-			continue
-		}
-		deleted, err := s.deletedIn(ctx, entry)
-		if err != nil {
-			return nil, err
-		}
-		m := match{Entry: entry, drop: slices.Concat(found, deleted)}
-		for _, position := range found {
-			if _, hidden := slices.BinarySearch(deleted, position); !hidden {
-				m.visible++
-			}
-		}
-		out = append(out, m)
+// withEntries adds the manifest entries to the matches of s.rows.
+func (s *scan) withEntries(matches []tablesink.Match) (out []match) {
+	for _, m := range matches {
+		out = append(out, match{s.data[m.File], m.Drop, m.Visible})
 	}
-	return out, nil
+	return out
+}
+
+func (e *erasure) matches(ctx context.Context, s *scan) ([]match, error) {
+	matches, err := s.rows.Select(ctx, e.find)
+	return s.withEntries(matches), err
 }
 
 func (e *erasure) count(ctx context.Context) error {
@@ -166,7 +112,7 @@ func (e *erasure) rewrite(ctx context.Context, s *scan, matches []match) error {
 	var rows int64
 	gone := removal{}
 	for _, m := range matches {
-		index, err := s.index(ctx, m.Entry, record.NewSpanSet(allOffsets))
+		index, err := s.rows.Index(ctx, fileOf(m.Entry), record.NewSpanSet(allOffsets))
 		if err == nil {
 			err = u.addCopy(ctx, m.Entry, m.drop)
 		}
@@ -282,7 +228,7 @@ func (e *erasure) matchesIn(ctx context.Context, v *view, files []snapshots.Entr
 		if entry.Content != ice.EntryContentData {
 			continue
 		}
-		found, err := e.find(ctx, v, entry, false)
+		found, err := e.find(ctx, v.finder(), fileOf(entry), false)
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, err
 		}

@@ -29,6 +29,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/sinktest"
 )
 
@@ -241,7 +242,7 @@ func runSuiteOn(t *testing.T, start func(*testing.T) *lake) {
 		l := start(t)
 		return sinktest.Fixture{Topic: "orders", Read: l.read,
 			Sink:  func(*testing.T) sinks.Sink { return l.forSuite() },
-			Spoil: func(r *record.Record) { r.Timestamp = maxTimestamp + 1 },
+			Spoil: func(r *record.Record) { r.Timestamp = tablesink.MaxTimestamp + 1 },
 			Break: func(*testing.T) func() {
 				l.gateway.Store(new(fault(func(func() int) int { return http.StatusServiceUnavailable })))
 				return func() { l.gateway.Store(nil) }

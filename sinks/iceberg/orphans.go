@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	ice "github.com/apache/iceberg-go"
-
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // fenceKey is a property that ends all uploads that began before its value changed. See fence.
@@ -152,7 +151,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 		if known.has(f.Key) {
 			continue
 		}
-		found, doubtful, err := s.search(ctx, v, snapshots.Entry{Location: f.Key, Size: f.Size, Format: ice.ParquetFile, Most: allOffsets.To}, false)
+		found, doubtful, err := s.Search(ctx, v.finder(), tablesink.File{Location: f.Key, Size: f.Size, Most: allOffsets.To}, false)
 		unreadable := unsearchable(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
@@ -166,13 +165,13 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 			s.report(f.Key, -1, v.whyUnreferenced()+"; it cannot be read")
 		case len(found) == 0:
 			s.doubtful[f.Key] = true
-		case s.query.Erase && ours(f.Key) && !v.meta.HiddenHistory && time.Since(f.Time).Abs() < orphanAge:
+		case s.Query.Erase && ours(f.Key) && !v.meta.HiddenHistory && time.Since(f.Time).Abs() < orphanAge:
 			return fmt.Errorf("%s has matching rows and is not committed; waiting for its writer", f.Key)
 		default:
 			s.report(f.Key, int64(len(found)), v.whyUnreferenced())
 		}
 	}
-	if !s.query.Erase {
+	if !s.Query.Erase {
 		return nil
 	}
 	if err := s.deleteOrphans(ctx, v, own); err != nil {

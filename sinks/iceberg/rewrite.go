@@ -7,15 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/apache/arrow-go/v18/parquet/file"
-
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 var _ sinks.BulkRewriter = (*Sink)(nil)
@@ -25,43 +23,25 @@ func (s *Sink) Rewrite() (sinks.Writer, error) { return s.Replace() }
 
 // Replace implements sinks.BulkRewriter.
 func (s *Sink) Replace() (sinks.Replacement, error) {
-	return &rewrite{load: &load{sink: s, spans: spans{}}, ids: map[record.ID]bool{}, removed: spans{}}, nil
+	l := s.newLoad()
+	return &rewrite{l, tablesink.NewReplacement(l.Load)}, nil
 }
 
 // rewrite is a load that takes the place of stored rows. For each table, one snapshot adds its files and
-// replaces those with the old rows by copies without them. Coverage stays as it is.
+// replaces those with the old rows by copies without them.
 type rewrite struct {
 	*load
-	ids     map[record.ID]bool // of the added and the removed records
-	removed spans
-}
-
-// Add implements sinks.Writer.
-func (r *rewrite) Add(b *sinks.Batch) error {
-	for _, id := range b.IDs {
-		r.ids[id] = true
-	}
-	return r.load.Add(b)
-}
-
-// Remove implements sinks.Replacement.
-func (r *rewrite) Remove(p record.Partition, records []sinks.Erased) {
-	t, set := r.tableFor(p), r.removed[p]
-	for _, gone := range records {
-		r.ids[gone.ID] = true
-		set.Add(record.Span{From: gone.Offset, To: gone.Offset + 1})
-	}
-	r.removed[p], t.spans[p] = set, r.spans[p] // the table now knows p, even if nothing is added
+	*tablesink.Replacement // whose Add takes precedence
 }
 
 // Commit implements sinks.Writer.
 func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
 	return r.commit(ctx, report, func(ctx context.Context, t *tableLoad) error {
-		key, err := t.finish(ctx)
+		key, err := t.table.sink.coverageKey(ctx)
 		if err != nil {
 			return err
 		}
-		o := &overwrite{tableLoad: t, rewrite: r, key: key, found: map[string][]int64{}}
+		o := &overwrite{tableLoad: t, rewrite: r, key: key}
 		return t.table.transact(ctx, t.table.load, func(v *view) (*catalog.Change, error) { return o.next(ctx, v) })
 	})
 }
@@ -70,8 +50,7 @@ func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receip
 type overwrite struct {
 	*tableLoad
 	rewrite *rewrite
-	key     string             // of the sink's coverage
-	found   map[string][]int64 // positions of the old rows, by data file
+	key     string // of the sink's coverage
 }
 
 // next looks for the old rows in each version of the table that it is given. The catalog applies a change
@@ -84,14 +63,14 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 	if err != nil {
 		return nil, err
 	}
-	if len(have.Missing(o.spans)) > 0 { // the lane will write these rows, and would duplicate ours
+	if len(have.Missing(o.Spans)) > 0 { // the lane will write these rows, and would duplicate ours
 		return nil, blocked("it was rolled back or replaced during the rebuild; let the sink catch up, and rebuild again")
 	}
-	if change, err := v.evolve(o.files); change != nil || err != nil {
+	if change, err := v.evolve(o.Files); change != nil || err != nil {
 		return change, err
 	}
 	old, err := o.oldRows(ctx, v)
-	if err != nil || len(old)+len(o.files) == 0 {
+	if err != nil || len(old)+len(o.Files) == 0 {
 		return nil, err
 	}
 	edit, purpose := snapshots.Edit{Operation: "overwrite"}, []string{fmt.Sprint(v.meta.CurrentSchemaID, v.meta.DefaultSpecID)}
@@ -105,7 +84,7 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 		o.uploadFor = strings.Join(purpose, " ")
 	}
 	gone := removal{}
-	for p, set := range o.rewrite.removed {
+	for p, set := range o.rewrite.Removed {
 		gone.add(datafile.OriginOf(p), set)
 	}
 	stated, err := v.restate(ctx, gone)
@@ -119,8 +98,8 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 func (o *overwrite) storeAll(ctx context.Context, v *view, old []match) error {
 	o.upload.abandon(ctx)
 	o.upload, o.uploadFor = &upload{view: v}, ""
-	for _, f := range o.files {
-		if err := o.store(ctx, v, f, o.rows); err != nil {
+	for _, f := range o.Files {
+		if err := o.store(ctx, v, f, o.Rows); err != nil {
 			return err
 		}
 	}
@@ -135,98 +114,14 @@ func (o *overwrite) storeAll(ctx context.Context, v *view, old []match) error {
 	return nil
 }
 
-// oldRows returns the data files with rows to replace. Each drop ascends, without repeats.
-func (o *overwrite) oldRows(ctx context.Context, v *view) (old []match, err error) {
+// oldRows returns the data files with rows to replace.
+func (o *overwrite) oldRows(ctx context.Context, v *view) ([]match, error) {
 	s, err := v.scan(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range s.data {
-		found, known := o.found[e.Location]
-		if !known {
-			if found, err = o.find(ctx, s, e); err != nil {
-				return nil, err
-			}
-			o.found[e.Location] = found
-		}
-		if len(found) == 0 {
-			continue
-		}
-		deleted, err := s.deletedIn(ctx, e)
-		if err != nil {
-			return nil, err
-		}
-		old = append(old, match{Entry: e, drop: slices.Compact(slices.Sorted(slices.Values(slices.Concat(found, deleted))))})
-	}
-	return old, nil
-}
-
-// find returns the positions of a file's old rows. Another topic of the same name may have their offsets.
-func (o *overwrite) find(ctx context.Context, s *scan, e snapshots.Entry) (all []int64, err error) {
-	for p := range o.spans {
-		for i, offsets := range []record.SpanSet{o.rows[p], o.rewrite.removed[p]} {
-			runs, err := s.visible(ctx, e, datafile.OriginOf(p), offsets)
-			if err != nil {
-				return nil, err
-			}
-			if len(runs) == 0 {
-				continue
-			}
-			found, err := s.filter(ctx, e, runs, s.hasID(o.rewrite.ids))
-			if replaced := i == 0; err == nil && replaced && len(found) > 0 && foreignRows(e.Location) {
-				err = o.checkOwnColumns(ctx, s.view, e, found)
-			}
-			if all = append(all, found...); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return all, nil
-}
-
-// checkOwnColumns refuses to replace rows that another engine has written with a value in a column that
-// the new rows lack. It may be the user's own data, which raw cannot restore.
-func (o *overwrite) checkOwnColumns(ctx context.Context, v *view, e snapshots.Entry, positions []int64) error {
-	written := map[int]bool{}
-	for _, f := range o.files {
-		fit, err := v.fit(f.layout, false)
-		if err != nil {
-			return err
-		}
-		for i := range fit.File.Root().NumFields() {
-			written[int(fit.File.Root().Field(i).FieldID())] = true
-		}
-	}
-	f, err := v.openFile(ctx, e)
-	if err != nil {
-		return err
-	}
-	checked := map[string]bool{}
-	for leaf := range f.MetaData().Schema.NumColumns() {
-		node := f.MetaData().Schema.ColumnRoot(leaf)
-		c, ok := v.meta.Schema().FindFieldByID(int(node.FieldID()))
-		if node.FieldID() <= 0 { // an imported file
-			c, ok = v.columns.Column(node.Name())
-		}
-		if !ok || written[c.ID] || checked[c.Name] || c.Name == column.Extra {
-			continue
-		}
-		checked[c.Name] = true
-		if filled, err := datafile.HasValue(f, leaf, positions); err != nil {
-			return err
-		} else if filled {
-			return blocked("another engine has written rows with values in column %s, which the sink does not fill, and a rebuild would discard them; drop the column, or use another table", c.Name)
-		}
-	}
-	return nil
-}
-
-// hasID selects the rows with one of these record ids.
-func (v *view) hasID(ids map[record.ID]bool) rowTest {
-	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
-		stored, err := v.recordIDs(g)
-		return func(row parquetfile.RowAt) bool { return ids[stored[row.Index]] }, err
-	}
+	old, err := o.rewrite.OldRows(ctx, s.rows, o.Part)
+	return s.withEntries(old), err
 }
 
 // seenTables returns the tables that the sink has used, ordered by name.
@@ -244,47 +139,16 @@ func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored rec
 	if len(records) == 0 {
 		return stored, nil
 	}
-	var offsets record.SpanSet
-	ids := map[record.ID]bool{}
-	for _, r := range records {
-		ids[r.ID] = true
-		offsets.Add(record.Span{From: r.Offset, To: r.Offset + 1})
-	}
 	for _, t := range s.seenTables() {
 		scan, err := t.current(ctx)
-		for i := 0; scan != nil && err == nil && i < len(scan.data); i++ {
-			err = scan.addStored(ctx, scan.data[i], offsets, ids, &stored)
+		if scan != nil && err == nil {
+			err = scan.rows.AddStored(ctx, records, &stored)
 		}
 		if err != nil {
 			return stored, t.failure("look up rows of", err)
 		}
 	}
 	return stored, nil
-}
-
-// addStored adds those offsets to stored that have a row with one of the ids in a file.
-func (s *scan) addStored(ctx context.Context, e snapshots.Entry, offsets record.SpanSet, ids map[record.ID]bool, stored *record.SpanSet) error {
-	index, err := s.index(ctx, e, offsets)
-	var runs []datafile.Run
-	for origin := range index {
-		more, err := s.visible(ctx, e, origin, offsets)
-		if runs = append(runs, more...); err != nil {
-			return err
-		}
-	}
-	if len(runs) == 0 {
-		return err
-	}
-	_, err = s.filter(ctx, e, runs, func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
-		hasID, err := s.hasID(ids)(g)
-		return func(row parquetfile.RowAt) bool {
-			if hasID(row) {
-				stored.Add(record.Span{From: row.Offset, To: row.Offset + 1})
-			}
-			return false
-		}, err
-	})
-	return err
 }
 
 // PlanRetype implements sinks.TableRewriter. A commit widens columns. Iceberg has no other change of a

@@ -38,13 +38,13 @@ func (v *view) verify(ctx context.Context, key string, claim coverage.Coverage) 
 		return none, err
 	}
 	for _, w := range claim.Witnesses {
-		if found, err := scan.offsets(ctx, originOf(w), offsetOf(w)); err != nil || found.Len() > 0 {
+		if found, err := scan.rows.Offsets(ctx, originOf(w), offsetOf(w)); err != nil || found.Len() > 0 {
 			return claim, err
 		}
 	}
 	present, rows := coverage.Coverage{Spans: spans{}}, int64(0)
 	for p, set := range claim.Spans {
-		found, err := scan.offsets(ctx, datafile.OriginOf(p), set)
+		found, err := scan.rows.Offsets(ctx, datafile.OriginOf(p), set)
 		if err != nil {
 			return none, err
 		}

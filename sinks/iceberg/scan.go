@@ -4,22 +4,21 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
-	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // scan finds rows in the current snapshot. It is used by one goroutine at a time.
 type scan struct {
 	*view
+	rows          *tablesink.Scan // its files are those of data
 	data, deletes []snapshots.Entry
 	deleted       map[string][]int64 // positions in the position delete files, by data file; nil until they are needed
 	vectors       map[string][]int64 // the deletion vectors that were read, by data file
@@ -30,61 +29,31 @@ func (v *view) scan(ctx context.Context) (s *scan, err error) {
 	if s.data, err = v.tree.Data(ctx, v.meta.Current()); err == nil {
 		s.deletes, err = v.tree.Deletes(ctx, v.meta.Current())
 	}
+	s.rows = &tablesink.Scan{Finder: v.finder(), Encoder: v.sink.encoder, HasTwin: v.hasTwin}
+	for _, e := range s.data {
+		s.rows.Files = append(s.rows.Files, s.file(e))
+	}
 	return s, err
 }
 
-func (v *view) openFile(ctx context.Context, e snapshots.Entry) (*parquetfile.File, error) {
+// file returns the file of a manifest entry with its deletes.
+func (s *scan) file(e snapshots.Entry) tablesink.File {
+	f := fileOf(e)
+	f.Deleted = func(ctx context.Context) ([]int64, error) { return s.deletedIn(ctx, e) }
+	return f
+}
+
+func (v *view) finder() tablesink.Finder {
+	return tablesink.Finder{Store: v.files, Columns: v.columns, Indexes: &v.sink.indexes}
+}
+
+// fileOf returns the file of a manifest entry, without its deletes.
+func fileOf(e snapshots.Entry) tablesink.File {
+	f := tablesink.File{Location: e.Location, Size: e.Size, Rows: e.Rows, Least: e.Least, Most: e.Most, Foreign: foreignRows(e.Location)}
 	if e.Format != ice.ParquetFile {
-		return nil, blocked("%s is in the format %s; rewrite the table's files as Parquet", e.Location, e.Format)
+		f.Format = string(e.Format)
 	}
-	return parquetfile.Open(ctx, v.files, e.Location, e.Size)
-}
-
-// runs returns the rows of a data file with these offsets, including those that delete files hide.
-func (v *view) runs(ctx context.Context, e snapshots.Entry, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
-	index, err := v.index(ctx, e, offsets)
-	return datafile.Within(index[o], offsets), err
-}
-
-// index returns the index of a data file, or nil if its bounds exclude the offsets.
-func (v *view) index(ctx context.Context, e snapshots.Entry, offsets record.SpanSet) (datafile.Index, error) {
-	if !offsets.Overlaps(record.Span{From: max(e.Least, 0), To: min(e.Most, allOffsets.To-1) + 1}) {
-		return nil, nil
-	}
-	index := v.sink.indexes.get(e.Location)
-	if index == nil {
-		f, err := v.openFile(ctx, e)
-		if err != nil {
-			return nil, err
-		}
-		if index, err = datafile.ReadIndex(f, v.columns); err != nil {
-			return nil, err
-		}
-		v.sink.indexes.put(e.Location, index)
-	}
-	return index, nil
-}
-
-// visible is runs without the deleted rows.
-func (s *scan) visible(ctx context.Context, e snapshots.Entry, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
-	runs, err := s.runs(ctx, e, o, offsets)
-	if len(runs) == 0 {
-		return nil, err
-	}
-	deleted, err := s.deletedIn(ctx, e)
-	return datafile.Without(runs, deleted), err
-}
-
-// offsets returns those of the offsets that have a row.
-func (s *scan) offsets(ctx context.Context, o datafile.Origin, among record.SpanSet) (found record.SpanSet, err error) {
-	for _, e := range s.data {
-		runs, err := s.visible(ctx, e, o, among)
-		if err != nil {
-			return record.SpanSet{}, err
-		}
-		found.Union(datafile.Offsets(runs))
-	}
-	return found, nil
+	return f
 }
 
 var errEqualityDeletes = blocked("it has equality deletes, which twgd cannot read; compact the table with rewrite_data_files")
@@ -126,7 +95,7 @@ const (
 )
 
 func (s *scan) readDeletes(ctx context.Context, e snapshots.Entry, into map[string][]int64) error {
-	f, err := s.openFile(ctx, e)
+	f, err := s.finder().Open(ctx, fileOf(e))
 	if err != nil {
 		return err
 	}
@@ -144,33 +113,4 @@ func (s *scan) readDeletes(ctx context.Context, e snapshots.Entry, into map[stri
 		}
 		return err
 	})
-}
-
-// indexCache saves reading a file again for each of its source partitions.
-type indexCache struct {
-	mu    sync.Mutex
-	runs  int
-	files map[string]datafile.Index
-}
-
-// maxCachedRuns bounds the cache to about 20 MB.
-const maxCachedRuns = 500_000
-
-func (c *indexCache) get(location string) datafile.Index {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.files[location]
-}
-
-func (c *indexCache) put(location string, index datafile.Index) {
-	n := 10
-	for _, runs := range index {
-		n += 3 + len(runs)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.runs += n; c.files == nil || c.runs > maxCachedRuns {
-		c.runs, c.files = n, map[string]datafile.Index{}
-	}
-	c.files[location] = index
 }

@@ -17,56 +17,11 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // partitionPending is a property of a table that was created before its partition columns were known.
 const partitionPending = "twgd.partitioning-pending"
-
-type layoutKey struct {
-	shape   *column.Shape
-	columns *mapping.Table // nil if the table is not known
-}
-
-// maxLayouts bounds the layouts that are kept. Each change of a shape or a table brings another.
-const maxLayouts = 1000
-
-// layout returns how rows of a shape are encoded. Their field ids are set when they are committed.
-func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
-	s, key := t.sink, layoutKey{shape: shape}
-	if v := t.known(); v != nil {
-		key.columns = v.columns
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if l := s.layouts[key]; l != nil {
-		return l, nil
-	}
-	columns := cmp.Or(key.columns, s.columnsOf(nil))
-	options := parquetfile.Options{Compression: s.config.Compression, Types: parquetfile.Iceberg, IDs: columns.IDKind()}
-	if shape != nil {
-		options.Metadata = s.config.metadata().ForTable(columns.Has)
-		options.Target = func(path []string) parquetfile.Target {
-			return parquetfile.Target{ID: -1, Type: columns.Stored(shape, path)}
-		}
-	}
-	l, err := parquetfile.NewLayout(shape, options)
-	if err != nil {
-		return nil, blocked("%v", err)
-	}
-	if len(s.layouts) >= maxLayouts {
-		clear(s.layouts)
-	}
-	s.layouts[key] = l
-	return l, nil
-}
-
-// emptyShape returns the shape of rows that have only the columns of every table, or nil for bytes.
-func (s *Sink) emptyShape() *column.Shape {
-	if s.deps.Indexed {
-		return &column.Shape{Fields: []column.Field{{ID: 1, Name: column.RowIndex, Type: column.Type{Kind: column.Int32}}}}
-	}
-	return s.config.emptyShape()
-}
 
 // open checks that the table can take the sink's metadata columns.
 func (t *table) open(ctx context.Context) error {
@@ -78,7 +33,7 @@ func (t *table) open(ctx context.Context) error {
 		t.sink.deps.Log.Warn("format_version is ignored because the Iceberg table has an older version; set its property format-version to upgrade it",
 			"table", t.name.String(), "version", have)
 	}
-	l, err := t.layout(t.sink.emptyShape())
+	l, err := t.layout(t.sink.encoder.EmptyShape())
 	if err == nil {
 		_, err = v.fit(l, t.sink.config.Typed())
 	}
@@ -106,7 +61,7 @@ func (t *table) loadOrCreate(ctx context.Context) (*view, error) {
 
 // create creates the table with the metadata columns.
 func (t *table) create(ctx context.Context) (*view, error) {
-	l, err := t.layout(t.sink.emptyShape())
+	l, err := t.layout(t.sink.encoder.EmptyShape())
 	if err != nil {
 		return nil, err
 	}
@@ -132,55 +87,31 @@ func (t *table) create(ctx context.Context) (*view, error) {
 	return v, nil
 }
 
-// fit maps a layout to the table, or says why the sink is blocked. partial means that the layout lacks
-// the columns of values.
+// layout returns how rows of a shape are encoded for the latest columns that were seen.
+func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
+	return t.sink.encoder.Layout(t.Columns(), shape)
+}
+
+// fit is Encoder.Fit, and also checks that the table's default values can be written.
 func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
-	bytes := v.columns.Has("__kafka_value")
-	typed := v.columns.Has(parquetfile.Tombstone) || !bytes && v.columns.Has(mapping.RecordID) && len(v.writers()) > 0
-	if typed != bytes && typed != v.sink.config.Typed() {
-		return mapping.Fit{}, blocked("it was written with rows: %s, and the row format cannot be changed; restore the setting, or use another table",
-			map[bool]string{false: "bytes", true: "typed"}[typed])
-	}
-	if _, indexed := v.columns.Column(column.RowIndex); indexed != v.sink.deps.Indexed && (indexed || len(v.writers()) > 0) {
-		return mapping.Fit{}, blocked("its rows are identified by %s, not %s, and adding or removing unnest would change that; restore the query, or use another table",
-			sinks.RowKey(indexed), sinks.RowKey(!indexed))
-	}
-	fit, err := v.columns.Fit(l.Schema())
-	switch {
-	case err != nil:
-		return fit, blocked("%v", err)
-	case len(fit.Unfilled) > 0 && !partial:
-		return fit, blocked("column %s is required, but the records have no such field; make it optional", fit.Unfilled[0])
-	case len(fit.Changes) > 0 && !v.sink.config.Create:
-		return fit, blocked("set create: true, or alter the table: %s", brief(fit.Changes))
-	case len(fit.Changes) > 0 && l.Metadata().Last:
-		fit.Table = v.columns.OwnLast(fit.Table)
-	}
-	if v.meta.FormatVersion >= 3 && !partial {
+	fit, err := v.sink.encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
+	if err == nil && v.meta.FormatVersion >= 3 && !partial {
 		if _, err := datafile.DefaultsFor(fit.File, fit.Table); err != nil {
 			return fit, blocked("%v", err)
 		}
 	}
-	return fit, nil
-}
-
-func brief(changes []string) string {
-	const most = 15
-	if len(changes) > most {
-		return fmt.Sprintf("%s; and %d more", strings.Join(changes[:most], "; "), len(changes)-most)
-	}
-	return strings.Join(changes, "; ")
+	return fit, err
 }
 
 // evolve returns the next change that the table needs before it can take files, or nil.
-func (v *view) evolve(files []*openFile) (*catalog.Change, error) {
+func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 	for _, f := range files {
-		fit, err := v.fit(f.layout, false)
+		fit, err := v.fit(f.Layout, false)
 		if err != nil {
 			return nil, err
 		}
 		if len(fit.Changes) > 0 {
-			v.sink.deps.Log.Info("altering Iceberg table", "table", v.name.String(), "changes", brief(fit.Changes))
+			v.sink.deps.Log.Info("altering Iceberg table", "table", v.name.String(), "changes", tablesink.Brief(fit.Changes))
 			return v.meta.Change().SetSchema(fit.Table), nil
 		}
 	}

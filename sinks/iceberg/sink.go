@@ -24,10 +24,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/convert"
-	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
-	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // topicVariable in a table's name stands for the topic.
@@ -35,25 +33,21 @@ const topicVariable = "{topic}"
 
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
-	config   Config
-	deps     sinks.Deps
-	name     catalog.Name // may contain topicVariable
-	terms    []mapping.Term
-	catalog  *catalog.Client
-	known    catalog.Service // as far as the configuration tells
-	unborn   *mapping.Table  // the columns of a table that does not exist
-	rewriter datafile.Rewriter
-	rowGroup int64 // memory for the rows of a load that are not encoded yet
+	config  Config
+	deps    sinks.Deps
+	name    catalog.Name // may contain topicVariable
+	terms   []mapping.Term
+	catalog *catalog.Client
+	known   catalog.Service // as far as the configuration tells
+	unborn  *mapping.Table  // the columns of a table that does not exist
+	encoder *tablesink.Encoder
 
-	ratio      parquetfile.Ratio
-	manifests  snapshots.Cache
-	indexes    indexCache
-	converters convert.Cache
-	upkeep     upkeep
+	manifests snapshots.Cache
+	indexes   tablesink.IndexCache
+	upkeep    upkeep
 
 	mu       sync.Mutex
 	tables   map[string]*table // by name
-	layouts  map[layoutKey]*parquetfile.Layout
 	streamID record.ID
 }
 
@@ -61,9 +55,8 @@ var _ sinks.Sink = (*Sink)(nil)
 
 func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
-	s = &Sink{config: c, deps: d, tables: map[string]*table{}, layouts: map[layoutKey]*parquetfile.Layout{},
-		rewriter: datafile.Rewriter{Compression: cmp.Or(c.Compression, "zstd"), Dir: d.SpoolDir, SortMemory: min(max(d.Queue/4, 8<<20), 64<<20)},
-		rowGroup: min(max(d.Queue/8, 1<<20), 32<<20)}
+	s = &Sink{config: c, deps: d, tables: map[string]*table{},
+		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
 	if s.name, err = catalog.ParseName(c.Table); err != nil {
 		return nil, fmt.Errorf("table: %w", err)
 	}
@@ -102,7 +95,7 @@ func (s *Sink) Open(ctx context.Context) error {
 }
 
 // Begin implements sinks.Sink.
-func (s *Sink) Begin() (sinks.Writer, error) { return &load{sink: s, spans: spans{}}, nil }
+func (s *Sink) Begin() (sinks.Writer, error) { return s.newLoad(), nil }
 
 // Coverage implements sinks.Sink.
 func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
@@ -157,7 +150,7 @@ func (s *Sink) coverageKey(ctx context.Context) (_ string, err error) {
 
 // blocked returns an error that persists until an operator acts.
 func blocked(format string, args ...any) error {
-	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf(format, args...)}
+	return tablesink.Blocked(format, args...)
 }
 
 // classify converts an error to a sinks.Error.

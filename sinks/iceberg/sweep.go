@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
@@ -14,8 +13,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 var _ sinks.Sweeper = (*Sink)(nil)
@@ -35,9 +34,10 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 	for p, sought := range q.Rows {
 		t := s.tableOf(p.Topic)
 		if sweeps[t] == nil {
-			sweeps[t] = &sweeper{erasure: erasure{table: t, result: &result}, query: q, rows: map[record.Partition]sinks.Sought{}, doubtful: map[string]bool{}}
+			sweeps[t] = &sweeper{erasure: erasure{table: t, result: &result}, doubtful: map[string]bool{},
+				Sweeper: tablesink.Sweeper{Query: q, Rows: map[record.Partition]sinks.Sought{}, Table: t.name.String(), Result: &result}}
 		}
-		sweeps[t].rows[p] = sought
+		sweeps[t].Rows[p] = sought
 	}
 	for t, one := range sweeps {
 		if err := one.run(ctx); err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -50,11 +50,8 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 // sweeper is an erasure of the rows that a request selects in all source partitions of one table.
 type sweeper struct {
 	erasure
-	query sinks.SweepQuery
-	rows  map[record.Partition]sinks.Sought
-
-	twins    map[record.Partition]bool // those whose rows only their ids tell from another partition's
-	doubtful map[string]bool           // files with rows that are older than raw and cannot be searched
+	tablesink.Sweeper
+	doubtful map[string]bool // files with rows that are older than raw and cannot be searched
 }
 
 func (s *sweeper) run(ctx context.Context) error {
@@ -62,20 +59,20 @@ func (s *sweeper) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.twins = map[record.Partition]bool{}
-	for p, sought := range s.rows {
-		if s.twins[p], err = v.hasTwin(ctx, p, record.Span{To: sought.Below}); err != nil {
+	s.Twins = map[record.Partition]bool{}
+	for p, sought := range s.Rows {
+		if s.Twins[p], err = v.hasTwin(ctx, p, record.Span{To: sought.Below}); err != nil {
 			return err
 		}
 	}
-	s.find = func(ctx context.Context, v *view, in snapshots.Entry, current bool) ([]int64, error) {
-		found, doubtful, err := s.search(ctx, v, in, current)
+	s.find = func(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
+		found, doubtful, err := s.Search(ctx, v, in, current)
 		if doubtful && !current { // Search reports the current ones
 			s.doubtful[in.Location] = true
 		}
 		return found, err
 	}
-	if s.query.Erase {
+	if s.Query.Erase {
 		err = s.erasure.run(ctx)
 	} else {
 		err = s.predict(ctx, v)
@@ -126,80 +123,6 @@ func (s *sweeper) predict(ctx context.Context, v *view) error {
 		s.report(m.Location, int64(len(m.drop)), why)
 	}
 	return err
-}
-
-// candidates are the rows of a file that a query concerns, named after the fields of sinks.Sought.
-type candidates struct{ all, known, below, older []datafile.Run }
-
-func (s *sweeper) candidates(ctx context.Context, v *view, in snapshots.Entry, current, reported bool) (c candidates, err error) {
-	for p, sought := range s.rows {
-		if current && (s.twins[p] || s.query.Partial && !reported) {
-			continue
-		}
-		below, older := record.NewSpanSet(record.Span{To: sought.Below}), record.NewSpanSet(record.Span{To: sought.Older})
-		if current && !s.query.Erase { // the caller has counted the others
-			below = below.Difference(older).Difference(sought.Offsets)
-		}
-		wanted := below.Clone()
-		if wanted.Union(sought.Offsets); reported {
-			wanted.Add(allOffsets)
-		}
-		runs, err := v.runs(ctx, in, datafile.OriginOf(p), wanted)
-		if err != nil {
-			return c, err
-		}
-		c.all, c.known = append(c.all, runs...), append(c.known, datafile.Within(runs, sought.Offsets)...)
-		c.below, c.older = append(c.below, datafile.Within(runs, below)...), append(c.older, datafile.Within(runs, older)...)
-	}
-	return c, nil
-}
-
-// search returns the positions of the selected rows in a file. doubtful means that it has rows that are
-// older than raw and may be selected too.
-//
-// The rows of a current file are about to be erased, so only an exact match counts there. In other files a
-// false match costs at most history.
-func (s *sweeper) search(ctx context.Context, v *view, in snapshots.Entry, current bool) (found []int64, doubtful bool, err error) {
-	reported := s.reported(in.Location)
-	c, err := s.candidates(ctx, v, in, current, reported)
-	if len(c.all) == 0 || err != nil {
-		return nil, false, err
-	}
-	// This opens the file even without such rows, and so notices if only its cached index is left.
-	found, blind, err := s.applyFilter(ctx, v, in, c.below)
-	if err != nil {
-		return nil, false, err
-	}
-	if doubtful = blind && len(c.older) > 0; s.query.Partial {
-		doubtful, found = doubtful || len(found) > 0, nil
-	}
-	suspect := reported && (blind || s.query.Partial)
-	switch {
-	case current && suspect:
-		s.report(in.Location, -1, "an earlier request has left it, and it is in the current snapshot of "+v.name.String()+" again")
-	case suspect:
-		found = datafile.Positions(c.all)
-	case !current:
-		found = slices.Compact(slices.Sorted(slices.Values(append(found, datafile.Positions(c.known)...))))
-	}
-	return found, doubtful, nil
-}
-
-// applyFilter returns the positions of the rows in runs that pass the filter. blind means that the file lacks
-// a column of the filter.
-func (s *sweeper) applyFilter(ctx context.Context, v *view, in snapshots.Entry, runs []datafile.Run) (passed []int64, blind bool, err error) {
-	keys := s.result.Keys
-	if s.query.Partial {
-		keys = map[string]bool{}
-	}
-	passed, err = v.filter(ctx, in, runs, passes(s.query.Filter, keys, func(parquetfile.RowAt) { blind = true }))
-	return passed, blind, err
-}
-
-// reported reports whether an earlier request has left a file.
-func (s *sweeper) reported(location string) bool {
-	i, _ := slices.BinarySearch(s.query.Reported, location+" (")
-	return i < len(s.query.Reported) && strings.HasPrefix(s.query.Reported[i], location+" (")
 }
 
 // unsearchable reports whether an error concerns one file, and trying again would not help.

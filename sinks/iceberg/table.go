@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/iceberg/storage"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
@@ -53,7 +54,20 @@ func (t *table) failure(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
+	return t.Failure(doing, err)
+}
+
+// Failure implements tablesink.Table.
+func (t *table) Failure(doing string, err error) *sinks.Error {
 	return classify(doing+" table "+t.name.String(), err)
+}
+
+// Columns returns the latest columns that were seen, which are none if the table does not exist.
+func (t *table) Columns() *mapping.Table {
+	if v := t.known(); v != nil {
+		return v.columns
+	}
+	return t.sink.unborn
 }
 
 // load returns the current version, or catalog.ErrNotFound.

@@ -55,7 +55,7 @@ func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at d
 		return u.store(ctx, prefix, s, at)
 	}
 	at.SortOrder = wanted.ID
-	return u.view.sink.rewriter.Sort(ctx, s, order, func(sorted *datafile.Spool) error { return u.store(ctx, prefix, sorted, at) })
+	return u.view.sink.encoder.Rewriter.Sort(ctx, s, order, func(sorted *datafile.Spool) error { return u.store(ctx, prefix, sorted, at) })
 }
 
 func (u *upload) store(ctx context.Context, prefix string, s *datafile.Spool, at datafile.Placement) error {

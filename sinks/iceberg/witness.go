@@ -50,7 +50,7 @@ func (v *view) witnesses(ctx context.Context, key string, have coverage.Coverage
 	slices.SortStableFunc(s.data, func(a, b snapshots.Entry) int { return cmp.Compare(b.Sequence, a.Sequence) })
 	var left []coverage.Row
 	for _, w := range have.Witnesses {
-		found, err := s.offsets(ctx, originOf(w), offsetOf(w).Difference(gone[originOf(w)]))
+		found, err := s.rows.Offsets(ctx, originOf(w), offsetOf(w).Difference(gone[originOf(w)]))
 		if err != nil && !errors.Is(err, errEqualityDeletes) {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func (s *scan) someRows(ctx context.Context, among spans, gone removal) ([]cover
 	for _, e := range s.data {
 		rows := spans{}
 		for p, set := range wanted {
-			runs, err := s.visible(ctx, e, datafile.OriginOf(p), set)
+			runs, err := s.rows.Visible(ctx, s.file(e), datafile.OriginOf(p), set)
 			if errors.Is(err, errEqualityDeletes) {
 				break
 			} else if err != nil {

@@ -1,4 +1,4 @@
-package iceberg
+package tablesink
 
 import (
 	"cmp"
@@ -8,31 +8,22 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
-	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // conversions is what a load remembers of converting its rows to the types of their tables.
 type conversions struct {
-	used    map[*convert.Converter]*table
+	used    map[*convert.Converter]Table
 	misfits map[sinks.Misfit]int64 // the keys have no count
 }
 
 // maxMisfitFields bounds the fields that a load counts separately, since producers choose their names.
 const maxMisfitFields = 1000
 
-// columns returns the latest columns that were seen, which are none if the table does not exist.
-func (t *table) columns() *mapping.Table {
-	if v := t.known(); v != nil {
-		return v.columns
-	}
-	return t.sink.unborn
-}
-
 // convert returns the rows of b in the types of the table's columns, without those that it rejects.
-func (l *load) convert(t *table, b *sinks.Batch) *sinks.Batch {
-	c, converter := &l.conversions, l.sink.converters.Get(b.Values.Shape(), t.columns(), l.sink.config.Create)
+func (l *Load) convert(t Table, b *sinks.Batch) *sinks.Batch {
+	c, converter := &l.conversions, l.converters.Get(b.Values.Shape(), t.Columns(), l.Alters)
 	if c.used == nil {
-		c.used, c.misfits = map[*convert.Converter]*table{}, map[sinks.Misfit]int64{}
+		c.used, c.misfits = map[*convert.Converter]Table{}, map[sinks.Misfit]int64{}
 	}
 	c.used[converter] = t
 	result := converter.Convert(b)
@@ -65,9 +56,9 @@ func (c *conversions) misfitList() (out []sinks.Misfit) {
 
 // explain replaces the error of a blocked commit if the rows were converted for other types than the table now
 // has. No retry could succeed, so the caller must discard the load and read its records again.
-func (c *conversions) explain(t *table, err error) error {
+func (c *conversions) explain(t Table, err error) error {
 	for converter, of := range c.used {
-		if of == t && sinks.KindOf(err) == sinks.Blocked && converter.Outdated(t.columns()) {
+		if of == t && sinks.KindOf(err) == sinks.Blocked && converter.Outdated(t.Columns()) {
 			return &sinks.Error{Kind: sinks.Fenced, Reason: "its columns were changed while the rows were waiting"}
 		}
 	}

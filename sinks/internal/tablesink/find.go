@@ -1,0 +1,180 @@
+package tablesink
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/parquet/file"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+)
+
+// File is a data file of a table.
+type File struct {
+	Location    string
+	Size, Rows  int64
+	Least, Most int64  // bounds of its offsets
+	Format      string // empty for Parquet
+	Foreign     bool   // another engine may have written its rows
+	// Deleted returns the positions of the rows that readers do not see, in ascending order. It may be nil.
+	Deleted func(context.Context) ([]int64, error)
+}
+
+func (f File) deleted(ctx context.Context) ([]int64, error) {
+	if f.Deleted == nil {
+		return nil, nil
+	}
+	return f.Deleted(ctx)
+}
+
+// AllOffsets spans every offset.
+var AllOffsets = record.Span{To: math.MaxInt64}
+
+// Finder finds rows in the data files of one version of a table.
+type Finder struct {
+	Store   parquetfile.Ranger
+	Columns *mapping.Table
+	Indexes *IndexCache
+}
+
+// Open opens a data file.
+func (v Finder) Open(ctx context.Context, e File) (*parquetfile.File, error) {
+	if e.Format != "" {
+		return nil, Blocked("%s is in the format %s; rewrite the table's files as Parquet", e.Location, e.Format)
+	}
+	return parquetfile.Open(ctx, v.Store, e.Location, e.Size)
+}
+
+// Runs returns the rows of a data file with these offsets, including those that delete files hide.
+func (v Finder) Runs(ctx context.Context, e File, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
+	index, err := v.Index(ctx, e, offsets)
+	return datafile.Within(index[o], offsets), err
+}
+
+// Index returns the index of a data file, or nil if its bounds exclude the offsets.
+func (v Finder) Index(ctx context.Context, e File, offsets record.SpanSet) (datafile.Index, error) {
+	if !offsets.Overlaps(record.Span{From: max(e.Least, 0), To: min(e.Most, AllOffsets.To-1) + 1}) {
+		return nil, nil
+	}
+	index := v.Indexes.get(e.Location)
+	if index == nil {
+		f, err := v.Open(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		if index, err = datafile.ReadIndex(f, v.Columns); err != nil {
+			return nil, err
+		}
+		v.Indexes.put(e.Location, index)
+	}
+	return index, nil
+}
+
+// Visible is Runs without the deleted rows.
+func (v Finder) Visible(ctx context.Context, e File, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
+	runs, err := v.Runs(ctx, e, o, offsets)
+	if len(runs) == 0 {
+		return nil, err
+	}
+	deleted, err := e.deleted(ctx)
+	return datafile.Without(runs, deleted), err
+}
+
+// RowTest reads the columns of a row group that it needs, and returns a predicate on its rows.
+type RowTest func(*file.RowGroupReader) (func(parquetfile.RowAt) bool, error)
+
+// Filter returns the positions of the rows in runs that pass a test, in ascending order.
+func (v Finder) Filter(ctx context.Context, e File, runs []datafile.Run, test RowTest) (positions []int64, err error) {
+	f, err := v.Open(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	var next int64
+	err = f.Groups(func(g *file.RowGroupReader) error {
+		first := next
+		next += g.NumRows()
+		rows := datafile.Rows(runs, first, g.NumRows())
+		if len(rows) == 0 {
+			return nil
+		}
+		passes, err := test(g)
+		if err != nil {
+			return err
+		}
+		for _, row := range rows {
+			if passes(row) {
+				positions = append(positions, first+int64(row.Index))
+			}
+		}
+		return nil
+	})
+	slices.Sort(positions)
+	return positions, err
+}
+
+func (v Finder) recordIDs(g *file.RowGroupReader) ([]record.ID, error) {
+	return datafile.RecordIDs(g, v.Columns.Leaf(g.MetaData().Schema, mapping.RecordID))
+}
+
+// HasID selects the rows with one of these record ids.
+func (v Finder) HasID(ids map[record.ID]bool) RowTest {
+	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		stored, err := v.recordIDs(g)
+		return func(row parquetfile.RowAt) bool { return ids[stored[row.Index]] }, err
+	}
+}
+
+// Passes selects the rows that pass a filter, and adds their keys to a set. It calls blind for the rows that
+// lack a column of the filter.
+func Passes(f sinks.Filter, found map[string]bool, blind func(parquetfile.RowAt)) RowTest {
+	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		keys := map[int][]byte{}
+		matches, err := parquetfile.MatchRows(g, f, time.Microsecond, func(row int, key []byte) { keys[row] = key })
+		if errors.Is(err, parquetfile.ErrNoColumn) {
+			return func(row parquetfile.RowAt) bool { blind(row); return false }, nil
+		}
+		return func(row parquetfile.RowAt) bool {
+			if key := keys[row.Index]; key != nil {
+				found[string(key)] = true
+			}
+			return matches[row.Index]
+		}, err
+	}
+}
+
+// IndexCache saves reading a file again for each of its source partitions.
+type IndexCache struct {
+	mu    sync.Mutex
+	runs  int
+	files map[string]datafile.Index
+}
+
+// maxCachedRuns bounds the cache to about 20 MB.
+const maxCachedRuns = 500_000
+
+func (c *IndexCache) get(location string) datafile.Index {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.files[location]
+}
+
+func (c *IndexCache) put(location string, index datafile.Index) {
+	n := 10
+	for _, runs := range index {
+		n += 3 + len(runs)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.runs += n; c.files == nil || c.runs > maxCachedRuns {
+		c.runs, c.files = n, map[string]datafile.Index{}
+	}
+	c.files[location] = index
+}

@@ -1,0 +1,250 @@
+package tablesink
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+)
+
+// Spans holds offsets by source partition.
+type Spans = map[record.Partition]record.SpanSet
+
+// Table is a sink's connection to one table. Each table must have one comparable value.
+type Table interface {
+	// Columns returns the latest columns that were seen, which are none if the table does not exist.
+	Columns() *mapping.Table
+	// Failure converts an error of an operation, such as "commit to", to a sinks.Error that names the table.
+	Failure(doing string, err error) *sinks.Error
+}
+
+// Load is a sinks.Writer without the commit protocol.
+type Load struct {
+	*Encoder
+	tableOf  func(topic string) Table
+	perTopic bool
+
+	spans       Spans
+	parts       []*Part
+	files       []*Encoded // of all parts
+	rejects     parquetfile.Rejects
+	sealed      bool // CommitWith was called
+	conversions conversions
+}
+
+// Begin returns an empty Load. perTopic says whether each topic has its own table.
+func (e *Encoder) Begin(tableOf func(topic string) Table, perTopic bool) *Load {
+	return &Load{Encoder: e, tableOf: tableOf, perTopic: perTopic, spans: Spans{}}
+}
+
+// Part is the part of a Load that one commit adds to one table.
+type Part struct {
+	Table Table
+	Spans Spans
+	Rows  Spans // the offsets that have a row in Files
+	Files []*Encoded
+	Holds Spans // the table's coverage of these partitions, which a successful commit sets
+
+	rewriter datafile.Rewriter
+}
+
+// Encoded holds the rows of one table and shape, from any source partitions and for any table partitions.
+type Encoded struct {
+	Layout *parquetfile.Layout
+	spool  datafile.Spool
+	writer *parquetfile.Writer
+	// sources has one partition per origin, so that a row's columns tell which one it belongs to.
+	sources map[datafile.Origin]record.Partition
+}
+
+// Add implements sinks.Writer.
+func (l *Load) Add(b *sinks.Batch) error {
+	switch {
+	case l.sealed:
+		return fmt.Errorf("add %v of %v: the writer was closed by Commit", b.Span, b.Partition)
+	case l.Typed && len(b.Records) > 0 && (b.Values == nil || b.Values.Rows() != len(b.Records)):
+		return fmt.Errorf("add %v of %v: the sink is typed, but the batch has no decoded values", b.Span, b.Partition)
+	}
+	if err := b.CheckIndex(l.Deps.Indexed); err != nil {
+		return err
+	}
+	if had := l.spans[b.Partition]; had.Overlaps(b.Span) {
+		b, _ = b.Filter(func(r *record.Record) bool { return had.Overlaps(record.Span{From: r.Offset, To: r.Offset + 1}) })
+	}
+	t := l.PartFor(b.Partition)
+	if len(b.Records) > 0 && l.Typed {
+		b = l.convert(t.Table, b)
+	}
+	if len(b.Records) > 0 {
+		f, err := l.fileFor(t, b)
+		if err != nil {
+			return t.Table.Failure("encode rows for", err)
+		}
+		before := len(l.rejects.List)
+		l.encode(f, b)
+		t.noteRows(b, l.rejects.List[before:])
+	}
+	set := l.spans[b.Partition].Clone() // Spans may have returned it
+	set.Add(b.Span)
+	l.spans[b.Partition], t.Spans[b.Partition] = set, set
+	l.limitMemory()
+	return nil
+}
+
+// PartFor returns the part that a partition belongs to, and adds it if necessary.
+func (l *Load) PartFor(p record.Partition) *Part {
+	for _, t := range l.parts {
+		if _, ok := t.Spans[p]; ok {
+			return t
+		}
+	}
+	table := l.tableOf(p.Topic)
+	i := slices.IndexFunc(l.parts, func(t *Part) bool { return t.Table == table })
+	if i < 0 {
+		i, l.parts = len(l.parts), append(l.parts, &Part{Table: table, Spans: Spans{}, Rows: Spans{}, rewriter: l.Rewriter})
+	}
+	return l.parts[i]
+}
+
+func (l *Load) fileFor(t *Part, b *sinks.Batch) (*Encoded, error) {
+	var shape *column.Shape
+	if l.Typed {
+		shape = b.Values.Shape()
+	}
+	for _, f := range t.Files {
+		if p, ok := f.sources[datafile.OriginOf(b.Partition)]; f.Layout.Shape() == shape && (!ok || p == b.Partition) {
+			return f, nil
+		}
+	}
+	layout, err := l.Layout(t.Table.Columns(), shape)
+	if err != nil {
+		return nil, err
+	}
+	f := &Encoded{Layout: layout, spool: datafile.Spool{Dir: l.Deps.SpoolDir}, sources: map[datafile.Origin]record.Partition{}}
+	f.writer = parquetfile.NewWriter(layout, &f.spool, l.RowGroup, &l.ratio)
+	t.Files, l.files = append(t.Files, f), append(l.files, f)
+	return f, nil
+}
+
+// MaxTimestamp is the latest time, in milliseconds, that a table's microseconds can express.
+const MaxTimestamp = math.MaxInt64 / 1000
+
+func (l *Load) encode(f *Encoded, b *sinks.Batch) {
+	f.sources[datafile.OriginOf(b.Partition)] = b.Partition
+	from := 0
+	for i := range b.Records {
+		r := &b.Records[i]
+		if (r.Timestamp > MaxTimestamp || r.Timestamp < -MaxTimestamp) && r.TimestampType != record.TimestampNone && f.Layout.Metadata().Has(record.PartTimestamp) {
+			f.writer.Add(b, from, i, &l.rejects)
+			l.rejects.Add(b, i, sinks.ReasonSink, "the timestamp is outside the range of Iceberg's timestamptz")
+			from = i + 1
+		}
+	}
+	f.writer.Add(b, from, len(b.Records), &l.rejects)
+}
+
+func (l *Part) noteRows(b *sinks.Batch, rejected []sinks.Reject) {
+	set, run := l.Rows[b.Partition], record.Span{}
+	for i := range b.EachRecord() {
+		if offset := b.Records[i].Offset; offset != run.To {
+			set.Add(run)
+			run = record.Span{From: offset, To: offset}
+		}
+		run.To++
+	}
+	set.Add(run)
+	for _, r := range rejected {
+		set.Remove(record.Span{From: r.Offset, To: r.Offset + 1})
+	}
+	l.Rows[b.Partition] = set
+}
+
+// limitMemory makes the files of a load share the memory of one row group.
+func (l *Load) limitMemory() {
+	if len(l.files) < 2 {
+		return
+	}
+	used := func(f *Encoded) int64 { n, _ := f.writer.Buffered(); return n }
+	var total int64
+	for _, f := range l.files {
+		total += used(f)
+	}
+	if total > 2*l.RowGroup {
+		slices.MaxFunc(l.files, func(a, b *Encoded) int { return cmp.Compare(used(a), used(b)) }).writer.Flush()
+	}
+}
+
+// Size implements sinks.Writer.
+func (l *Load) Size() sinks.Size {
+	total := sinks.Size{Held: l.rejects.Memory()}
+	for _, f := range l.files {
+		s := f.writer.Size()
+		total.Rows, total.Out, total.Held = total.Rows+s.Rows, total.Out+s.Out, total.Held+s.Held+f.spool.Memory()
+	}
+	return total
+}
+
+// Spans implements sinks.Writer.
+func (l *Load) Spans() map[record.Partition]record.SpanSet { return maps.Clone(l.spans) }
+
+// CommitWith implements Commit of sinks.Writer. Each table is committed on its own, with its own coverage.
+func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *Part) error) (sinks.Receipt, error) {
+	l.sealed = true
+	if err := l.rejects.Report(ctx, report); err != nil {
+		return sinks.Receipt{}, err
+	}
+	receipt := sinks.Receipt{Spans: l.Spans(), Holds: Spans{}, Rejected: int64(len(l.rejects.List)), Misfits: l.conversions.misfitList()}
+	for _, t := range l.parts {
+		err := t.finish()
+		if err == nil {
+			err = commit(ctx, t)
+		}
+		if err != nil {
+			return sinks.Receipt{}, l.failure(t, l.conversions.explain(t.Table, err))
+		}
+		maps.Copy(receipt.Holds, t.Holds)
+	}
+	size := l.Size()
+	receipt.Rows, receipt.Bytes = size.Rows, size.Out
+	return receipt, nil
+}
+
+// Discard implements sinks.Writer.
+func (l *Load) Discard() {
+	for _, f := range l.files {
+		f.writer.Discard()
+		f.spool.Close()
+	}
+	l.files, l.parts, l.rejects = nil, nil, parquetfile.Rejects{}
+}
+
+// finish completes the files.
+func (l *Part) finish() error {
+	l.Files = slices.DeleteFunc(l.Files, func(f *Encoded) bool { return f.writer.Rows() == 0 && f.writer.Err() == nil })
+	for _, f := range l.Files {
+		if _, err := f.writer.Finish(nil); err != nil {
+			return Blocked("encode the file: %v", err)
+		}
+	}
+	return nil
+}
+
+// failure blocks only the topic if it has a table of its own.
+func (l *Load) failure(t *Part, err error) error {
+	failure := t.Table.Failure("commit to", err)
+	if failure.Kind == sinks.Blocked && l.perTopic {
+		for p := range t.Spans {
+			return &sinks.TopicError{Partition: p, Err: failure}
+		}
+	}
+	return failure
+}

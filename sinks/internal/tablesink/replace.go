@@ -1,0 +1,115 @@
+package tablesink
+
+import (
+	"context"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+)
+
+// Replacement is what a Load takes the place of, when a sink is rebuilt. Coverage stays as it is.
+type Replacement struct {
+	Removed Spans // the records that lose their rows and get no others
+
+	load  *Load
+	ids   map[record.ID]bool // of the added and the removed records
+	found map[string][]int64 // positions of the old rows, by data file
+}
+
+// NewReplacement returns the Replacement of an empty Load, which must get its batches through it.
+func NewReplacement(l *Load) *Replacement {
+	return &Replacement{Removed: Spans{}, load: l, ids: map[record.ID]bool{}, found: map[string][]int64{}}
+}
+
+// Add implements sinks.Writer.
+func (r *Replacement) Add(b *sinks.Batch) error {
+	for _, id := range b.IDs {
+		r.ids[id] = true
+	}
+	return r.load.Add(b)
+}
+
+// Remove implements sinks.Replacement.
+func (r *Replacement) Remove(p record.Partition, records []sinks.Erased) {
+	t, set := r.load.PartFor(p), r.Removed[p]
+	for _, gone := range records {
+		r.ids[gone.ID] = true
+		set.Add(record.Span{From: gone.Offset, To: gone.Offset + 1})
+	}
+	r.Removed[p], t.Spans[p] = set, r.load.spans[p] // the table now knows p, even if nothing is added
+}
+
+// OldRows returns the data files with rows that a part replaces. The table must have the columns of the part's files.
+func (r *Replacement) OldRows(ctx context.Context, s *Scan, part *Part) ([]Match, error) {
+	return s.Matches(ctx, func(e File) (found []int64, err error) {
+		found, known := r.found[e.Location]
+		if !known {
+			if found, err = r.find(ctx, s, part, e); err == nil {
+				r.found[e.Location] = found
+			}
+		}
+		return found, err
+	})
+}
+
+// find returns the positions of a file's old rows. Another topic of the same name may have their offsets.
+func (r *Replacement) find(ctx context.Context, s *Scan, part *Part, e File) (all []int64, err error) {
+	for p := range part.Spans {
+		for i, offsets := range []record.SpanSet{part.Rows[p], r.Removed[p]} {
+			runs, err := s.Visible(ctx, e, datafile.OriginOf(p), offsets)
+			if err != nil {
+				return nil, err
+			}
+			if len(runs) == 0 {
+				continue
+			}
+			found, err := s.Filter(ctx, e, runs, s.HasID(r.ids))
+			if replaced := i == 0; err == nil && replaced && len(found) > 0 && e.Foreign {
+				err = s.checkOwnColumns(ctx, part, e, found)
+			}
+			if all = append(all, found...); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+// checkOwnColumns refuses to replace rows that another engine has written with a value in a column that
+// the new rows lack. It may be the user's own data, which raw cannot restore.
+func (v Finder) checkOwnColumns(ctx context.Context, part *Part, e File, positions []int64) error {
+	written := map[int]bool{}
+	for _, f := range part.Files {
+		fit, err := v.Columns.Fit(f.Layout.Schema())
+		if err != nil {
+			return err
+		}
+		for i := range fit.File.Root().NumFields() {
+			written[int(fit.File.Root().Field(i).FieldID())] = true
+		}
+	}
+	f, err := v.Open(ctx, e)
+	if err != nil {
+		return err
+	}
+	checked := map[string]bool{}
+	for leaf := range f.MetaData().Schema.NumColumns() {
+		node := f.MetaData().Schema.ColumnRoot(leaf)
+		c, ok := v.Columns.Schema().FindFieldByID(int(node.FieldID()))
+		if node.FieldID() <= 0 { // an imported file
+			c, ok = v.Columns.Column(node.Name())
+		}
+		if !ok || written[c.ID] || checked[c.Name] || c.Name == column.Extra {
+			continue
+		}
+		checked[c.Name] = true
+		if filled, err := datafile.HasValue(f, leaf, positions); err != nil {
+			return err
+		} else if filled {
+			return Blocked("another engine has written rows with values in column %s, which the sink does not fill, and a rebuild would discard them; drop the column, or use another table", c.Name)
+		}
+	}
+	return nil
+}
