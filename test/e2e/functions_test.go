@@ -164,6 +164,69 @@ func TestFunctionInRust_Long(t *testing.T) {
 	b.expect("iban", want...)
 }
 
+// probe reports what a Go function can reach, and exercises the runtime.
+const probe = `package main
+
+import ("os"; "runtime"; "time")
+
+var kept [][]byte
+
+//go:wasmexport probe
+func probe(what string) int64 {
+	switch what {
+	case "clock":
+		return time.Now().UnixNano()
+	case "environment":
+		return int64(len(os.Environ()))
+	case "file":
+		if _, err := os.ReadDir("/"); err != nil {
+			return -1
+		}
+	case "garbage":
+		for range 100 {
+			kept = append(kept[:0], make([]byte, 1<<18))
+		}
+		runtime.GC()
+	case "leak":
+		for {
+			kept = append(kept, make([]byte, 1<<20))
+		}
+	case "panic":
+		panic(what)
+	}
+	kept = append(kept, nil)
+	return int64(len(kept))
+}
+
+func main() {}`
+
+func TestFunctionsInGo_Long(t *testing.T) {
+	t.Parallel()
+	dir := harness.Dir(t)
+	build := func(source string) string {
+		module := filepath.Join(dir, filepath.Base(source)+".wasm")
+		compiler := exec.CommandContext(t.Context(), "go", "build", "-buildmode=c-shared", "-ldflags=-s", "-o", module, source)
+		compiler.Env, compiler.Stderr = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm"), os.Stderr
+		harness.Must(t, compiler.Run())
+		return module
+	}
+	harness.Must(t, os.WriteFile(filepath.Join(dir, "probe.go"), []byte(probe), 0o600))
+	example := build(functionExamples + "contact.go")
+	b := layFunctions(t, idAndText,
+		"select case when id < 4 then contact(text) ->> 'name' when id = 4 then words(text)::text else probe(text)::text end as result from s",
+		map[string]any{"name": "contact", "wasm": example, "takes": []string{"text"}, "returns": "json"},
+		map[string]any{"name": "words", "wasm": example, "takes": []string{"text"}, "returns": "integer"},
+		map[string]any{"name": "probe", "wasm": build(filepath.Join(dir, "probe.go")), "takes": []string{"text"}, "returns": "bigint"})
+	b.produceTexts("Maria <maria@example.com>", "=?utf-8?q?J=C3=B6rg?= <j@example.com>", "maria", "", strings.Repeat("wörd, ", 1000),
+		"clock", "environment", "file", "garbage", "leak", "panic", "state", "state")
+	b.node.Start()
+	b.expect("result", "Maria", "Jörg", "dq contact: not an email address", "null", "1000",
+		"1", "0", "-1", "2", "dq probe: it ran out of memory (16384 KiB)", "dq probe: it trapped: unreachable", "1", "1")
+	if code, printed := b.node.Ask("audit", "--values"); code != 0 {
+		t.Errorf("audit exits with code %d: %s", code, printed)
+	}
+}
+
 func startSidecar(t *testing.T, env []string, script string, args ...string) *servers.Sidecar {
 	s, err := servers.StartSidecar(t.Context(), env, script, args...)
 	harness.Must(t, err)

@@ -42,7 +42,10 @@ const (
 	opGlobalGet    = 0x23
 	opGlobalSet    = 0x24
 	opFirstLoad    = 0x28
+	opI32Load      = 0x28
 	opFirstStore   = 0x36
+	opI32Store     = 0x36
+	opI64Store     = 0x37
 	opI32Store8    = 0x3a
 	opLastStore    = 0x3e
 	opMemorySize   = 0x3f

@@ -10,6 +10,9 @@ const (
 
 // region is a function or a loop. It is charged at its start for all of its instructions outside nested
 // loops, each of which runs at most once before the next charge.
+//
+// Go compiles each function to one loop that every jump passes through, so a jump would cost the whole
+// function. In a module that imports WASI, each block's end and each else therefore starts another region.
 type region struct {
 	at   int // of its cost in the code
 	cost uint32
@@ -40,8 +43,11 @@ func (w *rewriter) body(r *reader, signature Signature) (out code) {
 	}
 	out.raw(1, byte(I32), 1, byte(I64), 1, byte(F32), 1, byte(F64), 2, byte(I32))
 	for f.openRegion(); len(f.blocks) > 0; {
-		f.regions[len(f.regions)-1].cost++
-		f.instruction(r.byte())
+		op := r.byte()
+		if op != opBlock || !f.chargesBlocks() { // Go's loop opens a block for each target
+			f.regions[len(f.regions)-1].cost++
+		}
+		f.instruction(op)
 	}
 	r.end()
 	if f.calls {
@@ -58,19 +64,41 @@ func (f *function) scratch(t Type) uint32 { return f.added(int(I32 - t)) }
 // costSize is the room for a cost, which is below MaxModule.
 const costSize = 4
 
-func (f *function) openRegion() {
+func (w *rewriter) chargesBlocks() bool { return len(w.imports) > 0 }
+
+// pushCost starts a region, and puts the fuel and the region's cost on the operand stack.
+func (f *function) pushCost() *code {
 	f.out.op(opGlobalGet, f.addedGlobal(fuelGlobal)).raw(opI64Const)
-	f.regions, f.blocks = append(f.regions, region{at: len(f.out)}), append(f.blocks, true)
-	f.charge(f.out.raw(make([]byte, costSize)...))
+	f.regions = append(f.regions, region{at: len(f.out)})
+	return f.out.raw(make([]byte, costSize)...)
+}
+
+func (f *function) openRegion() {
+	f.blocks = append(f.blocks, true)
+	f.charge(f.pushCost())
+}
+
+func (f *function) closeRegion() {
+	r := f.regions[len(f.regions)-1]
+	copy(f.out[r.at:], []byte{byte(r.cost) | 0x80, byte(r.cost>>7) | 0x80, byte(r.cost>>14) | 0x80, byte(r.cost >> 21)})
+	f.regions = f.regions[:len(f.regions)-1]
+}
+
+// splitRegion charges the following instructions only if they are reached. The next call or loop iteration
+// checks the fuel.
+func (f *function) splitRegion() {
+	if f.chargesBlocks() && len(f.blocks) > 0 {
+		f.closeRegion()
+		f.pushCost().raw(opI64Sub).op(opGlobalSet, f.addedGlobal(fuelGlobal))
+	}
 }
 
 func (f *function) closeBlock() {
 	if f.blocks[len(f.blocks)-1] {
-		r := f.regions[len(f.regions)-1]
-		copy(f.out[r.at:], []byte{byte(r.cost) | 0x80, byte(r.cost>>7) | 0x80, byte(r.cost>>14) | 0x80, byte(r.cost >> 21)})
-		f.regions = f.regions[:len(f.regions)-1]
+		f.closeRegion()
 	}
 	f.blocks = f.blocks[:len(f.blocks)-1]
+	f.splitRegion()
 }
 
 // charge takes the fuel and a cost from the operand stack.
@@ -114,8 +142,11 @@ func (f *function) instruction(op byte) {
 func (f *function) control(op byte) {
 	in, out := f.in, &f.out
 	switch op {
-	case opUnreachable, opUnreachable + 1, opElse, opReturn, opDrop, opSelect:
+	case opUnreachable, opUnreachable + 1, opReturn, opDrop, opSelect:
 		out.raw(op)
+	case opElse:
+		out.raw(op)
+		f.splitRegion()
 	case opBlock, opIf:
 		out.raw(op).raw(f.blockType()...)
 		f.blocks = append(f.blocks, false)

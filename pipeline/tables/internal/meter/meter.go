@@ -6,7 +6,8 @@
 //   - marks each block of memory that it writes in a map, which takes the first page. All of the module's own
 //     addresses are moved up by that page, so it cannot reach the map;
 //   - has a memory of fixed size, in which memory.size and memory.grow only work on a counter;
-//   - yields the same NaN on every processor.
+//   - yields the same NaN on every processor;
+//   - has stubs in place of its WASI imports.
 //
 // Its state is then only its memory and its globals. Instructions that change any other state are refused.
 //
@@ -115,6 +116,7 @@ type rewriter struct {
 
 	types     []Signature
 	functions []Signature
+	imports   []imported // the first functions
 	globals   int
 	mutable   []uint32
 	pages     uint32 // at the start

@@ -77,21 +77,36 @@ const (
 	globalKind   = 3
 )
 
+// imported is a function of WASI that the module imports.
+type imported struct {
+	name      string
+	typeIndex uint32
+}
+
 func (w *rewriter) importSection(r *reader) (out code) {
-	if r.count() > 0 {
-		refuse("the module imports %.80q, but a function may import nothing; build it for wasm32-unknown-unknown, without WASI",
-			string(r.bytes())+"."+string(r.bytes()))
+	for range r.count() {
+		module, name := string(r.bytes()), string(r.bytes())
+		if module != wasiModule || r.byte() != functionKind {
+			refuse("the module imports %.80q, but a function may import only WASI preview 1; "+
+				"build it for wasip1 or wasm32-unknown-unknown, without bindings to a host", module+"."+name)
+		}
+		w.imports = append(w.imports, imported{name, r.index(len(w.types))})
 	}
 	return *out.uint(1).bytes([]byte(HostModule)).bytes([]byte(HostFunction)).op(functionKind, w.addedType(refuelType))
 }
 
 func (w *rewriter) functionSection(r *reader) (out code) {
 	n := r.count()
-	out.uint(uint32(n + addedFunctions))
-	for range n {
-		t := r.index(len(w.types))
+	out.uint(uint32(len(w.imports) + n + addedFunctions))
+	declare := func(t uint32) {
 		w.functions = append(w.functions, w.types[t])
 		out.uint(t)
+	}
+	for _, f := range w.imports {
+		declare(f.typeIndex)
+	}
+	for range n {
+		declare(r.index(len(w.types)))
 	}
 	return *out.uint(w.addedType(bulkType)).uint(w.addedType(bulkType)).uint(w.addedType(growType))
 }
@@ -256,12 +271,16 @@ func (w *rewriter) elementSection(r *reader) (out code) {
 }
 
 func (w *rewriter) codeSection(r *reader) (out code) {
-	if r.count() != len(w.functions) {
+	if r.count() != len(w.functions)-len(w.imports) {
 		r.corrupt("a wrong number of function bodies")
 	}
 	out.uint(uint32(len(w.functions) + addedFunctions))
-	for _, signature := range w.functions {
-		out.bytes(w.body(r.part(), signature))
+	for i, signature := range w.functions {
+		if i < len(w.imports) {
+			out.bytes(w.body(&reader{data: stub(w.imports[i].name, signature)}, signature))
+		} else {
+			out.bytes(w.body(r.part(), signature))
+		}
 	}
 	return *out.bytes(w.bulkBody(memoryCopy)).bytes(w.bulkBody(memoryFill)).bytes(w.growBody())
 }

@@ -4,12 +4,14 @@ package wasmtest
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // Module has a memory of 1 to 8 pages, one mutable i32 global, and a table of its functions.
 type Module struct {
+	Imports   []Function // of WASI, without a body; they come before the other functions
 	Functions []Function
 	Data      string // at address 0
 }
@@ -77,9 +79,13 @@ func typeVector(names, prefix string) string {
 
 // Binary returns the module in the binary format.
 func (m Module) Binary() []byte {
-	var signatures, indexes, exports, bodies []string
-	for i, f := range m.Functions {
+	var signatures, imports, indexes, exports, bodies []string
+	for i, f := range slices.Concat(m.Imports, m.Functions) {
 		signatures = append(signatures, "\x60"+typeVector(f.Params, "")+typeVector(f.Results, ""))
+		if i < len(m.Imports) {
+			imports = append(imports, sized("wasi_snapshot_preview1")+sized(f.Name)+"\x00"+number(i))
+			continue
+		}
 		indexes, bodies = append(indexes, number(i)), append(bodies, sized(typeVector(f.Locals, "\x01")+string(f.Body)+"\x0b"))
 		if f.Name != "" {
 			exports = append(exports, sized(f.Name)+"\x00"+number(i))
@@ -87,7 +93,7 @@ func (m Module) Binary() []byte {
 	}
 	const zero = "\x41\x00\x0b"
 	out := "\x00asm\x01\x00\x00\x00"
-	for id, items := range [][]string{1: signatures, 3: indexes, 4: {"\x70\x00" + number(len(indexes))}, 5: {"\x01\x01\x08"}, 6: {"\x7f\x01" + zero},
+	for id, items := range [][]string{1: signatures, 2: imports, 3: indexes, 4: {"\x70\x00" + number(len(indexes))}, 5: {"\x01\x01\x08"}, 6: {"\x7f\x01" + zero},
 		7: exports, 9: {"\x00" + zero + vector(indexes...)}, 10: bodies, 11: {"\x00" + zero + sized(m.Data)}} {
 		if items != nil {
 			out += number(id) + sized(vector(items...))
