@@ -79,7 +79,7 @@ func newPlan(stored storedPlan) (*plan, error) {
 		if stored.Unpadded && q.ShowsScale() {
 			q, unpadded = q.WithoutPadding(), true
 		}
-		if revised = revised || q.Revised(); stored.Version == firstVersion {
+		if revised = revised || q.Revised(); stored.Version == firstVersion && q.Revised() {
 			q = q.Original()
 		}
 		p.indexed = p.indexed || q.Unnests()

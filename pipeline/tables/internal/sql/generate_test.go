@@ -1,16 +1,21 @@
 package sql
 
 import (
+	"maps"
 	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
 )
 
+type kindRules struct{ columns, constants, rules []string }
+
 // grammar has the expressions of each type. {x} is an expression of type x that uses a column, and {x?}
 // may also be a constant. Text in «» is only for PostgreSQL, and text in ‹› only for twgd: PostgreSQL
 // has no list functions, and computes with 32-bit integers unless it is told otherwise.
-var grammar = map[string]struct{ columns, constants, rules []string }{
+//
+// It is the first version of the dialect, whose results TestResultsAreStable records. Extend it with addRules.
+var grammar = map[string]kindRules{
 	"int": {[]string{"i", "j", "j"}, []string{"0", "1", "2", "-3", "10", "4294967296"}, []string{
 		"({int} + {int?})", "({int} - {int?})", "({int} * {int?})", "({int} / {int?})", "({int?} % {int})", "j + j * {int} - 7 / j", "(- {int})", "abs({int})", "mod({int}, {int?})",
 		"length({text})«::bigint»", "octet_length({text})«::bigint»", "strpos({text}, {text?})«::bigint»", "position('a' in {text})«::bigint»", "({date} - {date?})«::bigint»",
@@ -70,6 +75,16 @@ var grammar = map[string]struct{ columns, constants, rules []string }{
 		"to_timestamp({int} % 4000000000)", "to_timestamp(d / 7)", "«iso»({text})::timestamptz", "{date}::timestamptz"}},
 }
 
+// extended is grammar with the syntax of later versions.
+var extended = maps.Clone(grammar)
+
+// addRules adds expressions to a type of extended. Call it from init.
+func addRules(kind string, rules ...string) {
+	of := extended[kind]
+	of.rules = slices.Concat(of.rules, rules)
+	extended[kind] = of
+}
+
 // forEachType are rules that every type but json and small has. {T} is that type.
 var forEachType = []string{"coalesce({T}, {T?})", "nullif({T}, {T?})", "greatest({T}, {T?}, {T})", "least({T}, {T?})",
 	"case when {bool} then {T?} when {bool} then {T} else {T} end", "case when {bool} then {T} end", "case {int} when 1 then {T} when {int} then {T?} end"}
@@ -99,14 +114,27 @@ var laterals = []lateral{
 type generator struct {
 	*rand.Rand
 	lateral
+	grammar  map[string]kindRules
+	laterals []lateral
 }
 
-func newGenerator(seed uint64) generator { return generator{Rand: rand.New(rand.NewPCG(seed, 1))} }
+func newGenerator(seed uint64) generator {
+	return generator{Rand: rand.New(rand.NewPCG(seed, 1)), grammar: extended, laterals: laterals}
+}
+
+// firstLaterals is the number of laterals that the first version has.
+const firstLaterals = 6
+
+// original returns a generator of the first version's queries.
+func (g generator) original() generator {
+	g.grammar, g.laterals = grammar, laterals[:firstLaterals]
+	return g
+}
 
 func (g generator) one(of []string) string { return of[g.IntN(len(of))] }
 
 func (g generator) expression(kind string, depth int) string {
-	of := grammar[kind]
+	of := g.grammar[kind]
 	if depth == 0 || g.IntN(8) == 0 {
 		return g.one(slices.Concat(of.columns, g.lateral.columns[kind], g.lateral.columns[kind]))
 	}
@@ -116,7 +144,7 @@ func (g generator) expression(kind string, depth int) string {
 	}
 	return "(" + hole.ReplaceAllStringFunc(rule, func(h string) string {
 		m := hole.FindStringSubmatch(h)
-		if constants := grammar[m[1]].constants; m[2] != "" && constants != nil && g.IntN(2) == 0 {
+		if constants := g.grammar[m[1]].constants; m[2] != "" && constants != nil && g.IntN(2) == 0 {
 			return g.one(constants)
 		}
 		return g.expression(m[1], depth-1)
@@ -131,7 +159,7 @@ type generated struct {
 
 func (g generator) query() generated {
 	if g.IntN(3) == 0 {
-		g.lateral = laterals[g.IntN(len(laterals))]
+		g.lateral = g.laterals[g.IntN(len(g.laterals))]
 	}
 	q := generated{g.expression(g.one(strings.Fields("int int int num num num float float text text text text bool bool bool date ts tz json bytes uuid")), 1+g.IntN(3)), "true", g.lateral}
 	if g.IntN(3) == 0 {

@@ -32,7 +32,7 @@ func TestReferenceListsEveryFunction(t *testing.T) {
 func TestGeneratorUsesEveryFunction(t *testing.T) {
 	g := newGenerator(1)
 	var queries []*Query
-	for range 3000 {
+	for range 10_000 {
 		queries = append(queries, must(Parse(g.query().String(), nil)))
 	}
 	for _, name := range append(sortedKeys(overloads), sortedKeys(forms)...) {

@@ -59,9 +59,10 @@ func TestResultsAreStable(t *testing.T) {
 	if unicode.Version != "15.0.0" {
 		t.Errorf("upper, lower and patterns now follow Unicode %s", unicode.Version)
 	}
-	g, rows, hash := newGenerator(5), newTable(5, 25), sha256.New()
+	g, rows, hash := newGenerator(5).original(), newTable(5, 25), sha256.New()
 	for range 1000 {
-		r := run(t, compileChain(t, rows.Rows, nil, g.query().String())[0], rows.Rows)
+		q := must(Parse(g.query().String(), nil)).Original()
+		r := run(t, must(q.Compile(rows.Values.Shape().Fields, false, nil)), rows.Rows)
 		for row, i := range r.Origin {
 			fmt.Fprintf(hash, "%d %s\n", i, r.Values.Row(row).AppendJSON(nil))
 		}
