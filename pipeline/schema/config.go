@@ -49,7 +49,7 @@ type ValueConfig struct {
 
 	Message     string   `yaml:"message" default:"" example:"#shop.Order" doc:"Message type, for format: protobuf. Required if the file has several top-level messages."`
 	ImportPaths []string `yaml:"import_paths" pattern:"^/" form:"an absolute path" example:"#[/etc/twgd/protos]" doc:"Directories searched for Protobuf imports before the directory of schema."`
-	Nanoseconds string   `yaml:"nanoseconds" default:"extra" enum:"extra|truncate" doc:"Handling of timestamps finer than a microsecond, in Protobuf and with nano_timestamps: timestamp. extra: store null, and the whole field in _extra. truncate: drop the excess digits."`
+	Nanoseconds string   `yaml:"nanoseconds" default:"extra" enum:"extra|truncate" doc:"Handling of timestamps finer than a microsecond, in Protobuf, in Debezium's types and with nano_timestamps: timestamp. extra: store null, and the whole field in _extra. truncate: drop the excess digits."`
 
 	NanoTimestamps string `yaml:"nano_timestamps" default:"bigint" enum:"bigint|timestamp" doc:"Type of a new column for timestamps in nanoseconds from Avro, Arrow and Parquet, including INT96. bigint: nanoseconds since 1970. timestamp: microseconds, with finer values handled as nanoseconds says."`
 
@@ -65,6 +65,7 @@ type ValueConfig struct {
 
 	Unwrap           string `yaml:"unwrap" default:"" enum:"|connect|debezium" doc:"Envelope to remove. connect: the schema and payload of Kafka Connect's JSON. debezium: also a change event, whose row becomes the columns. With either, others defaults to infer."`
 	UnavailableValue string `yaml:"unavailable_value" default:"" example:"#__debezium_unavailable_value" doc:"The connector's unavailable.value.placeholder, if it is not Debezium's default. Without unwrap: debezium, it also marks values as flattened change events, whose rows get the column _unchanged."`
+	Truncates        string `yaml:"truncates" default:"reject" enum:"reject|apply" doc:"Handling of Debezium's truncate events by sinks with keep: latest. apply: remove the rows of all earlier records of the topic, unless the sink has deletes: ignore. reject: reject the event, and keep the rows. The default in version 2 is apply."`
 
 	SkipSchemas []string `yaml:"skip_schemas" pattern:"^([0-9]{1,10}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$" form:"a schema id or GUID" example:"#[\"17\"]" doc:"Registry schemas whose records typed sinks reject instead of blocking."`
 

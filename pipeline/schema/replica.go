@@ -3,6 +3,7 @@ package schema
 import (
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // ForReplica returns how values are decoded for a sink that keeps one row per key. The stored columns
@@ -12,6 +13,7 @@ import (
 //   - An unchanged value is taken from the event's field before, if that has it.
 //   - A record with fields that cannot be decoded has a row with the others, since a later record may
 //     leave them unchanged. Its column.Refusal tells the sink to reject it.
+//   - A truncate event has a column.Refusal too, unless Unwrapping.Truncates is set.
 //   - If valueKey names fields, the rows of change events have them in column.Before.
 func (v *Values) ForReplica(valueKey []string) *Values {
 	out := *v
@@ -22,6 +24,8 @@ func (v *Values) ForReplica(valueKey []string) *Values {
 }
 
 var refusalField = column.Field{ID: column.FirstAddedID + 3, Name: column.Refusal, Type: column.Type{Kind: column.Text}}
+
+const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and rebuild the sink"
 
 // beforeID is the id of column.Before. The ids of its fields are relative to it.
 const beforeID = column.FirstAddedID + 1<<29

@@ -59,3 +59,9 @@ func TestReplicaKeepsTheOtherFieldsOfARefusedRecord(t *testing.T) {
 		same(t, cells(t, v.ForReplica(nil).Decoder(false), b), `bio="long" _op="u" _unchanged=["note"] _refusal=`+strconv.Quote(refused[0]), refused[1])
 	}
 }
+
+func TestReplicaRefusesTruncatesUnlessTheyAreApplied(t *testing.T) {
+	b := keyed("", `{"op":"t"}`)
+	same(t, cells(t, valuesOf(t, `{value: {format: json, unwrap: debezium}}`).ForReplica(nil).Decoder(false), b), `_op="t" _refusal=`+strconv.Quote(truncateRefusal))
+	same(t, cells(t, valuesOf(t, `{value: {format: json, unwrap: debezium, truncates: apply}}`).ForReplica(nil).Decoder(false), b), `_op="t"`)
+}

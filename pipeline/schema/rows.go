@@ -176,6 +176,9 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
 		d.before.AppendNull() // a sink rejects a delete without a key
 	}
 	c := changes.Change()
+	if c.Operation == 't' && !d.Unwrap.Truncates {
+		refusal = truncateRefusal
+	}
 	c.Unchanged = append([]string(nil), c.Unchanged...)
 	d.changes = append(d.changes, change{row, c, refusal})
 }

@@ -32,6 +32,8 @@ type Unwrapping struct {
 	Flattened bool
 	// Replica means that the rows are for a table with one row per key; see Values.ForReplica.
 	Replica bool
+	// Truncates means that a replica applies truncate events. Otherwise their rows have a column.Refusal.
+	Truncates bool
 	// Placeholder is what change events have instead of an unchanged value.
 	Placeholder string
 	// Scalars means that JSON other than an object is the one field "value".
@@ -56,6 +58,9 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	} else if strings.HasPrefix(v.UnavailableValue, "hex:") {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "the hex: form is not supported; set a text placeholder in the connector"})
 	}
+	if d.Given(path+".truncates") && (v.key || v.Unwrap != "debezium") {
+		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
+	}
 	for name := range v.Columns {
 		if u := v.unwrapping(); u.reserves(name) {
 			d.Problem(path+".columns."+name, config.Problem{Text: "reserved column name with " + u.setting() + "; without a declaration, the field is stored in " + column.Extra})
@@ -66,7 +71,7 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
 		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
-		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text"}
+		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply"}
 }
 
 // FindsUnchanged reports whether the placeholder in a field marks an unchanged value.

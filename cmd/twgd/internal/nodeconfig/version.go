@@ -38,6 +38,7 @@ var version2 = []streamDefault{
 	{option: "decode.value.infer_numbers", value: "double"},
 	{option: "decode.value.infer_times", value: "timestamp"},
 	{option: "decode.value.infer_from_tables", value: "true"},
+	{option: "decode.value.truncates", value: "apply"},
 	{option: "decode.key.infer_numbers", value: "double"},
 	{option: "source.pulsar.key_value", value: "split"},
 	{option: "source.files.sample_types", value: "true"},
