@@ -28,7 +28,10 @@ type Snapshot interface {
 
 	// DeletedAfter reports whether the table remembers a deletion or erasure of the record's key at a
 	// later position. With Keying.FromValue, fields has the record's value for each of Keying.Columns,
-	// as text, or as the bytes of a binary field. It does no I/O, and may be called while rows are read.
+	// as text, or as the bytes of a binary field.
+	//
+	// It is called for few records, and not while rows are read. If it does I/O and that fails, it returns
+	// false, and Snapshot returns the error.
 	DeletedAfter(p Partition, r *Record, fields ...string) bool
 }
 

@@ -160,10 +160,7 @@ func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err erro
 	}
 	options.Share = a.Sample.share(chains, offsets)
 	s.sampled = options.Share < 1
-	m, err := origin.NewMatcher(options)
-	if err != nil {
-		return err
-	}
+	m := origin.NewMatcher(options)
 	defer func() { err = errors.Join(err, m.Close()) }()
 	if err := a.review(ctx, s, m, schemas); err != nil { // what it has read is still compared
 		s.unchecked.add(err.Error())

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
-	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/binenc"
+	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -26,7 +28,9 @@ type latestTable struct {
 
 	snapshot sinks.Snapshot
 	keying   sinks.Keying
-	keys     fold.Keys
+	keys     *fold.Keys
+	winners  *fold.Cursor // at the row that is being compared
+	ahead    *fold.Cursor // for suppliers
 }
 
 // latestPartition is one of the partitions that share a table.
@@ -34,8 +38,8 @@ type latestPartition struct {
 	*PartitionFacts
 	table   *latestTable
 	values  *valueFacts
-	covered record.SpanSet      // within raw
-	winners map[int64]*fold.Key // as in fold.Keys.Rows
+	covered record.SpanSet // within raw
+	rowless extsort.Sorter // latest records for which the snapshot has no row
 
 	suppliers *suppliers
 }
@@ -72,7 +76,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 				p.values.err = err
 			}
 		}
-		delete(tables, topic) // frees its keys
+		delete(tables, topic) // frees its buffers
 	}
 }
 
@@ -85,27 +89,50 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 	if !ok {
 		return errors.New("this type of sink cannot read its rows back")
 	}
+	var partitions []*record.Partition
+	for _, p := range t.partitions {
+		partitions = append(partitions, &p.Partition)
+	}
+	t.keys = fold.New(partitions)
+	defer t.keys.Close()
 	return source.Snapshot(ctx, func(s sinks.Snapshot) error {
 		t.snapshot, t.keying = s, s.Keying()
 		rejected, err := t.rejected(ctx)
 		if err != nil {
 			return fmt.Errorf("read the reject log: %w", err)
 		}
-		for _, p := range t.partitions {
-			if err := p.fold(ctx, rejected[p.Partition]); err != nil {
-				return err
-			}
+		if err := t.fold(ctx, rejected); err != nil {
+			return err
 		}
-		winners := t.keys.Rows()
+		t.winners, t.ahead = t.keys.Cursor(ctx), t.keys.Cursor(ctx)
 		for _, p := range t.partitions {
-			p.winners = winners[p.Partition]
-			p.reportRejected()
 			if err := p.compareRows(ctx); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// fold finds the latest record of each key, and reports those that the table has rejected, even outside a sample.
+func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]record.SpanSet) error {
+	for _, p := range t.partitions {
+		if err := p.fold(ctx, rejected[p.Partition]); err != nil {
+			return err
+		}
+	}
+	t.Progress("sorting the keys of sink " + t.Sinks[t.sink].Name)
+	if err := t.keys.Fold(ctx); err != nil {
+		return err
+	}
+	values := map[*record.Partition]*valueFacts{}
+	for _, p := range t.partitions {
+		values[&p.Partition] = p.values
+	}
+	for _, at := range t.keys.IgnoredTruncates() {
+		values[at.Partition].Add(compare.Untruncated, "", at.Offset)
+	}
+	return t.keys.Rejected(ctx, func(at fold.Position) { values[at.Partition].Add(compare.Stale, "", at.Offset) })
 }
 
 // rejected reads the reject log again, so that it is not older than the snapshot.
@@ -180,6 +207,7 @@ func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, reject
 func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, rejected bool) error {
 	t := p.table
 	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	switch {
 	case compare.IsUndecodable(err) && !rejected:
 		p.values.Add(compare.Skipped, "", r.Offset).Detail = "its key is unknown"
@@ -192,7 +220,6 @@ func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, reje
 		}
 		return nil
 	}
-	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	change := fold.Change{Unchanged: id.Unchanged, Rejected: rejected && !p.deletedSince(r, id)}
 	if id.Deleted {
 		t.keys.Leave(id.Row, at, id.Other)
@@ -205,7 +232,7 @@ func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, reje
 	if at.Deleted = true; id.Vacated != "" && !t.keying.IgnoreDeletes {
 		t.keys.Add(id.Vacated, at, fold.Change{})
 	}
-	return nil
+	return t.keys.Err()
 }
 
 // deletedSince reports whether the table has deleted a record's key at that record or later. That is the
@@ -221,51 +248,66 @@ func isStale(key *fold.Key) bool {
 	return rejected
 }
 
-// reportRejected reports the rejected records that are the latest of their keys, even outside a sample.
-func (p *latestPartition) reportRejected() {
-	var offsets []int64
-	for offset, key := range p.winners {
-		if at, rejected := key.Rejected(); rejected && *at.Partition == p.Partition && at.Offset == offset {
-			offsets = append(offsets, offset)
-		}
-	}
-	slices.Sort(offsets)
-	for _, offset := range offsets {
-		p.values.Add(compare.Stale, "", offset)
-	}
-}
-
 func (p *latestPartition) compareRows(ctx context.Context) error {
 	t, v := p.table, p.values
 	v.ranges = t.Sample.choose(p.covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 	if v.sampled = subtract(p.covered, v.ranges).Len() > 0; p.covered.Len() == 0 {
 		return nil
 	}
-	p.suppliers = newSuppliers(t.Raw, p.winners, v.ranges)
+	p.suppliers = newSuppliers(t.Raw, t.ahead, &p.Partition, v.ranges)
 	defer func() { p.suppliers = nil }()
-	next, stop := iter.Pull2(t.snapshot.ReadRows(ctx, p.Partition, v.ranges))
+	defer p.rowless.Close()
+	if err := p.joinRows(ctx); err != nil {
+		return err
+	}
+	return p.reportRowless(ctx)
+}
+
+func (p *latestPartition) joinRows(ctx context.Context) error {
+	t, v := p.table, p.values
+	rows := t.snapshot.ReadRows(ctx, p.Partition, v.ranges)
+	if _, unordered := t.snapshot.(sinks.UnorderedSnapshot); unordered {
+		rows = spool.ByOffset(ctx, rows)
+	}
+	next, stop := iter.Pull2(rows)
 	defer stop()
 	j := rowJoin{comparer: t.comparer, result: &v.Result, partition: p.Partition, ids: record.NewHasher(p.Partition), covered: p.covered, latest: p, next: next}
 	return t.join(ctx, &j, v.ranges, t.Sinks[t.sink].Name)
 }
 
-// needsRow reports whether r is the latest record of its key. It is not if the table remembers a later
-// record that raw no longer has.
-func (p *latestPartition) needsRow(ctx context.Context, r *record.Record) (bool, error) {
-	if key := p.winners[r.Offset]; key == nil || isStale(key) {
-		return false, nil
+// withoutRow notes a record that has no row, if it is the latest of its key.
+func (p *latestPartition) withoutRow(r *record.Record) error {
+	key, err := p.table.winners.At(&p.Partition, r.Offset)
+	if key == nil || isStale(key) {
+		return err
 	}
-	t := p.table
-	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
-	if compare.IsUndecodable(err) { // it was rejected, and its key deleted later
-		err = nil
+	return p.rowless.Add(spool.AppendRecord(nil, r))
+}
+
+// reportRowless reports the latest records without a row, unless the table remembers a later record that
+// raw no longer has. The snapshot can only be asked after its rows have been read.
+func (p *latestPartition) reportRowless(ctx context.Context) error {
+	t, c := p.table, p.rowless.Cursor(ctx)
+	for c.Next() {
+		r := spool.Record(binenc.NewReader(c.Entry()))
+		id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+		if err != nil && !compare.IsUndecodable(err) { // otherwise it was rejected, and its key deleted later
+			return err
+		}
+		if !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...) {
+			p.values.Add(compare.NoRow, "", r.Offset)
+		}
 	}
-	return err == nil && !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...), err
+	return c.Err()
 }
 
 // compareRow compares a row with its record, and with the earlier ones that have its unchanged values.
 func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row sinks.StoredRow) error {
-	t, key := p.table, p.winners[r.Offset]
+	t := p.table
+	key, err := t.winners.At(&p.Partition, r.Offset)
+	if err != nil {
+		return err
+	}
 	if key == nil {
 		p.values.Add(compare.Superseded, "", r.Offset)
 		return nil

@@ -13,46 +13,58 @@ import (
 // they are read in bulk: at first a few, and then as many as fit into supplierBytes at the size of those.
 const (
 	firstSuppliers = 256
-	supplierBytes  = 128 << 20
+	mostSuppliers  = 100_000
+	supplierBytes  = 64 << 20
 	supplierGap    = 5000 // offsets that are read over instead of starting a new read
 )
 
 // suppliers holds the records that the next rows of a partition take unchanged values from.
 type suppliers struct {
-	raw     Raw
-	winners map[int64]*fold.Key
-	pending []int64 // the offsets of the rows that need any, ascending
-	atOnce  int
-	records map[record.Partition]map[int64]*record.Record // nil if raw does not have it
+	raw       Raw
+	ahead     *fold.Cursor // after those rows
+	partition *record.Partition
+	within    record.SpanSet // the rows that are compared
+	atOnce    int
+	records   map[record.Partition]map[int64]*record.Record // nil if raw does not have it
+	until     int64                                         // the first row that records may not serve
 }
 
-func newSuppliers(raw Raw, winners map[int64]*fold.Key, within record.SpanSet) *suppliers {
-	s := &suppliers{raw: raw, winners: winners, atOnce: firstSuppliers}
-	for offset, key := range winners {
-		if len(key.Suppliers()) > 0 && within.Overlaps(only(offset)) {
-			s.pending = append(s.pending, offset)
-		}
-	}
-	slices.Sort(s.pending)
-	return s
+func newSuppliers(raw Raw, ahead *fold.Cursor, p *record.Partition, within record.SpanSet) *suppliers {
+	return &suppliers{raw: raw, ahead: ahead, partition: p, within: within, atOnce: firstSuppliers}
 }
 
-// get returns a supplier of the row at an offset. Rows must be asked for in ascending order.
-func (s *suppliers) get(ctx context.Context, row int64, at fold.Position) (*record.Record, error) {
-	if r, ok := s.records[*at.Partition][at.Offset]; ok {
-		return r, nil
-	}
-	next, _ := slices.BinarySearch(s.pending, row)
-	s.pending = s.pending[next:]
-	rows := s.pending[:min(len(s.pending), s.atOnce)]
+// want selects the suppliers of the next rows that need any, and returns the number of those rows.
+func (s *suppliers) want(row int64) (rows int, err error) {
 	s.records = map[record.Partition]map[int64]*record.Record{}
-	for _, offset := range rows {
-		for _, by := range s.winners[offset].Suppliers() {
+	for s.until = row; rows < s.atOnce; s.until++ {
+		var key *fold.Key
+		if s.until, key, err = s.ahead.From(s.partition, s.until); key == nil {
+			s.until = Never
+			return rows, err
+		}
+		needed := key.Suppliers()
+		if len(needed) == 0 || !s.within.Overlaps(only(s.until)) {
+			continue
+		}
+		rows++
+		for _, by := range needed {
 			if s.records[*by.Partition] == nil {
 				s.records[*by.Partition] = map[int64]*record.Record{}
 			}
 			s.records[*by.Partition][by.Offset] = nil
 		}
+	}
+	return rows, nil
+}
+
+// get returns a supplier of the row at an offset. Rows must be asked for in ascending order.
+func (s *suppliers) get(ctx context.Context, row int64, at fold.Position) (*record.Record, error) {
+	if row < s.until {
+		return s.records[*at.Partition][at.Offset], nil
+	}
+	rows, err := s.want(row)
+	if err != nil {
+		return nil, err
 	}
 	size := int64(1)
 	for p, wanted := range s.records {
@@ -61,7 +73,7 @@ func (s *suppliers) get(ctx context.Context, row int64, at fold.Position) (*reco
 			return nil, err
 		}
 	}
-	s.atOnce = int(max(1, supplierBytes*int64(len(rows))/size))
+	s.atOnce = int(min(max(1, supplierBytes*int64(rows)/size), mostSuppliers))
 	return s.records[*at.Partition][at.Offset], nil
 }
 

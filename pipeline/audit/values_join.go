@@ -50,10 +50,8 @@ func (j *rowJoin) batch(ctx context.Context, b *record.Batch) {
 			continue
 		}
 		if j.latest != nil {
-			var needed bool
-			if needed, j.err = j.latest.needsRow(ctx, r); !needed {
-				continue
-			}
+			j.err = j.latest.withoutRow(r)
+			continue
 		}
 		if _, duplicate := slices.BinarySearch(dropped, r.Offset); !duplicate && !j.isExcused(r.Offset) {
 			j.result.Add(compare.NoRow, "", r.Offset)

@@ -100,6 +100,8 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
 	case o == compare.Stale:
 		differs("rows_stale", "the latest record of its key was rejected, so the table lacks that change")
+	case o == compare.Untruncated:
+		differs("rows_stale", "the source table was truncated, but the sink has kept its earlier rows; set decode.value.truncates: apply")
 	case o == compare.Unsupplied:
 		differs("value", "the value is lost: the record leaves it unchanged, and "+t.Detail+"; have the source send the whole row again")
 	case o == compare.NoRow:

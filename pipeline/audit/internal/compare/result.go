@@ -31,6 +31,7 @@ const (
 	Stale                          // a table with one row per key has rejected the latest record of a key
 	Unsupplied                     // a record leaves a field unchanged, and neither raw nor the row has the value
 	ReadAsNull                     // a query has read a field as null, because its value does not fit its column
+	Untruncated                    // a table with one row per key has rows that a truncate event should have removed
 )
 
 // Limits of a Result. Producers choose field names, so their number and length are unbounded.

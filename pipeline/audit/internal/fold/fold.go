@@ -1,5 +1,8 @@
 // Package fold finds the latest record of each key, by the rules that a table with keep: latest
 // documents. It shares no code with the sink.
+//
+// Its memory does not grow with the number of keys: it sorts the records by key, folds one key at a time,
+// and sorts the results by offset.
 package fold
 
 import (
@@ -7,7 +10,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -72,7 +74,7 @@ func (k *Key) source(field string) supplied {
 	if i := slices.IndexFunc(k.unchanged, func(s supplied) bool { return s.field == field }); i >= 0 {
 		return k.unchanged[i]
 	}
-	return supplied{field: strings.Clone(field), by: k.latest} // the name may be a slice of a large value
+	return supplied{field: field, by: k.latest}
 }
 
 // Supplier returns the latest record that carries a field, which may be a delete or have an earlier key.
@@ -91,127 +93,37 @@ func (k *Key) Suppliers() (out []Position) {
 	return out
 }
 
-// Keys has the state of all keys. The zero value is empty.
-type Keys struct {
-	byHash map[hash]*Key
-	left   map[hash][]departure
-}
-
-// departure is a delete that may be the first half of a change of the key.
-type departure struct {
-	at     Position
-	newKey *hash // nil if the record does not name it
-	row    Key   // before the delete
-}
-
-// Add applies a record. Records may come in any order.
-func (ks *Keys) Add(key string, at Position, c Change) {
-	if ks.byHash == nil {
-		ks.byHash = map[hash]*Key{}
-	}
-	h := hashOf(key)
-	k := ks.byHash[h]
-	if k == nil {
-		k = &Key{}
-		ks.byHash[h] = k
-	}
-	var oldKey *hash
-	if c.OldKey != "" {
-		oldKey = new(hashOf(c.OldKey))
-	}
-	if !at.after(k.latest) {
-		k.addEarlier(at, c, oldKey)
+// add applies a record. Records may come in any order.
+func (k *Key) add(c change) {
+	if !c.at.after(k.latest) {
+		k.addEarlier(c)
 		return
 	}
-	next := Key{latest: at}
-	if c.Rejected {
+	next := Key{latest: c.at}
+	if c.rejected {
 		next.written = cmp.Or(k.written, new(k.latest))
 	}
-	for _, field := range c.Unchanged {
+	for _, field := range c.unchanged {
 		s := k.source(field)
-		if oldKey != nil {
-			s.by, s.oldKey = at, oldKey
+		if c.other != nil {
+			s.by, s.oldKey = c.at, c.other
 		}
 		next.unchanged = append(next.unchanged, s)
 	}
 	*k = next
 }
 
-func (k *Key) addEarlier(at Position, c Change, oldKey *hash) {
-	if k.written != nil && !c.Rejected && at.after(*k.written) {
-		k.written = &at
+func (k *Key) addEarlier(c change) {
+	if k.written != nil && !c.rejected && c.at.after(*k.written) {
+		k.written = &c.at
 	}
 	for i, s := range k.unchanged {
 		switch {
-		case !at.after(s.by):
-		case !slices.Contains(c.Unchanged, s.field):
-			k.unchanged[i] = supplied{s.field, at, nil}
-		case oldKey != nil:
-			k.unchanged[i] = supplied{s.field, at, oldKey}
+		case !c.at.after(s.by):
+		case !slices.Contains(c.unchanged, s.field):
+			k.unchanged[i] = supplied{s.field, c.at, nil}
+		case c.other != nil:
+			k.unchanged[i] = supplied{s.field, c.at, c.other}
 		}
 	}
-}
-
-// Leave notes the row that a delete removes, for a later record with Change.OldKey. newKey may be empty.
-// Call it after the key's earlier records were added, and before the delete is.
-func (ks *Keys) Leave(key string, at Position, newKey string) {
-	h := hashOf(key)
-	k := ks.byHash[h]
-	if k == nil || k.latest.Deleted || !at.after(k.latest) {
-		return
-	}
-	if ks.left == nil {
-		ks.left = map[hash][]departure{}
-	}
-	d, list := departure{at: at, row: *k}, ks.left[h]
-	if newKey != "" {
-		d.newKey = new(hashOf(newKey))
-	} else if last := len(list) - 1; last >= 0 && list[last].newKey == nil { // most deletes are no change of the key
-		list = list[:last]
-	}
-	ks.left[h] = append(list, d)
-}
-
-// resolve follows a field of a key back through the changes of that key.
-func (ks *Keys) resolve(key hash, s supplied) supplied {
-	for seen := map[Position]bool{}; s.oldKey != nil; {
-		var last *departure
-		for i, d := range ks.left[*s.oldKey] {
-			sameTime := d.at.Timestamp == s.by.Timestamp && *d.at.Partition != *s.by.Partition
-			if (d.newKey == nil || *d.newKey == key) && (sameTime || s.by.after(d.at)) {
-				last = &ks.left[*s.oldKey][i]
-			}
-		}
-		if last == nil || seen[s.by] {
-			return supplied{field: s.field}
-		}
-		seen[s.by] = true
-		key, s = *s.oldKey, last.row.source(s.field)
-	}
-	return s
-}
-
-// Rows returns the keys that are not deleted, by the partition and offset of their latest record. A key
-// whose latest record was rejected is there even if that is a delete, and also under its last written one.
-func (ks *Keys) Rows() map[record.Partition]map[int64]*Key {
-	rows := map[record.Partition]map[int64]*Key{}
-	add := func(at Position, k *Key) {
-		if rows[*at.Partition] == nil {
-			rows[*at.Partition] = map[int64]*Key{}
-		}
-		rows[*at.Partition][at.Offset] = k
-	}
-	for h, k := range ks.byHash {
-		k.unchanged = slices.Clone(k.unchanged) // a departure may share it
-		for i, s := range k.unchanged {
-			k.unchanged[i] = ks.resolve(h, s)
-		}
-		if !k.latest.Deleted || k.written != nil {
-			add(k.latest, k)
-		}
-		if k.written != nil && k.written.Partition != nil {
-			add(*k.written, k)
-		}
-	}
-	return rows
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/avrovalue"
 	"github.com/stream-arrow/twgd/sources"
@@ -32,8 +33,8 @@ type MatchOptions struct {
 type Matcher struct {
 	MatchOptions
 	digester digester
-	sorter   sorter
-	places   *scratch // the names of the originals, each after its length
+	sorter   extsort.Sorter
+	places   extsort.File // the names of the originals
 	seed     maphash.Seed
 	rotation uint64 // moves the sample's window over the digests
 	exact    bool
@@ -41,21 +42,13 @@ type Matcher struct {
 }
 
 // NewMatcher returns a Matcher that the caller must close.
-func NewMatcher(o MatchOptions) (*Matcher, error) {
-	entries, err := newScratch()
-	if err != nil {
-		return nil, err
-	}
-	places, err := newScratch()
-	if err != nil {
-		return nil, errors.Join(err, entries.close())
-	}
+func NewMatcher(o MatchOptions) *Matcher {
 	return &Matcher{MatchOptions: o, digester: digester{schemas: o.Schemas, parsed: map[string]*avrovalue.Schema{}},
-		sorter: sorter{file: entries, limit: runEntries}, places: places, seed: maphash.MakeSeed(), rotation: rand.Uint64()}, nil
+		seed: maphash.MakeSeed(), rotation: rand.Uint64()}
 }
 
 // Close removes the temporary files.
-func (m *Matcher) Close() error { return errors.Join(m.sorter.file.close(), m.places.close()) }
+func (m *Matcher) Close() error { return errors.Join(m.sorter.Close(), m.places.Close()) }
 
 // item is a record of either side. As an entry it sorts by content, then by identity, and raw's
 // records before originals.
@@ -76,14 +69,15 @@ const (
 	maxPlace = 1024 // bytes
 )
 
-func (i item) entry() (e entry) {
+func (i item) entry() []byte {
+	e := make([]byte, 32)
 	copy(e[:], i.content[:])
 	binary.BigEndian.PutUint64(e[16:], i.identity)
 	binary.BigEndian.PutUint64(e[24:], uint64(i.place)<<flagBits|i.flags)
 	return e
 }
 
-func itemOf(e entry) item {
+func itemOf(e []byte) item {
 	last := binary.BigEndian.Uint64(e[24:])
 	return item{digest(e[:16]), binary.BigEndian.Uint64(e[16:]), last & (1<<flagBits - 1), int64(last >> flagBits)}
 }
@@ -111,7 +105,7 @@ func (m *Matcher) Original(ctx context.Context, o *sources.Original) error {
 	if err != nil || !m.sampled(content) {
 		return err
 	}
-	i := item{content, m.identity(&o.Record), isOriginal, m.places.size}
+	i := item{content, m.identity(&o.Record), isOriginal, m.places.Size()}
 	if o.MayRepeat {
 		i.flags |= mayRepeat
 	}
@@ -123,18 +117,7 @@ func (m *Matcher) Original(ctx context.Context, o *sources.Original) error {
 	m.count++
 	place := cmp.Or(o.Place, string(o.Header(record.HeaderOrigin)))
 	place = place[max(len(place)-maxPlace, 0):]
-	m.digester.buffer = append(binary.BigEndian.AppendUint16(m.digester.buffer[:0], uint16(len(place))), place...)
-	return cmp.Or(m.places.write(m.digester.buffer), m.sorter.add(i.entry()))
-}
-
-func (m *Matcher) placeOf(i item) (string, error) {
-	var length [2]byte
-	if _, err := m.places.file.ReadAt(length[:], i.place); err != nil {
-		return "", scratchError(err)
-	}
-	place := make([]byte, binary.BigEndian.Uint16(length[:]))
-	_, err := m.places.file.ReadAt(place, i.place+int64(len(length)))
-	return string(place), scratchError(err)
+	return cmp.Or(m.places.Append([]byte(place)), m.sorter.Add(i.entry()))
 }
 
 // Scan calls f with every record in raw.
@@ -151,13 +134,17 @@ func (m *Matcher) Match(ctx context.Context, raw Scan) (Result, error) {
 		if err != nil || !m.sampled(content) {
 			return err
 		}
-		return m.sorter.add(item{content: content, identity: m.identity(r)}.entry())
+		return m.sorter.Add(item{content: content, identity: m.identity(r)}.entry())
 	})
 	if err != nil {
 		return Result{}, err
 	}
 	var p pairing
-	if err := m.sorter.each(func(e entry) error { p.add(itemOf(e)); return ctx.Err() }); err != nil {
+	sorted := m.sorter.Cursor(ctx)
+	for sorted.Next() {
+		p.add(itemOf(sorted.Entry()))
+	}
+	if err := sorted.Err(); err != nil {
 		return Result{}, err
 	}
 	p.endContent()
@@ -176,16 +163,16 @@ func (m *Matcher) Match(ctx context.Context, raw Scan) (Result, error) {
 
 // name describes originals that have no match.
 func (m *Matcher) name(items []item, raw Scan) ([]Difference, error) {
-	if err := m.places.flush(); err != nil || len(items) == 0 {
-		return nil, err
+	if len(items) == 0 {
+		return nil, nil
 	}
 	named, byIdentity := make([]Difference, len(items)), map[uint64]*Difference{}
 	for n, i := range items {
-		place, err := m.placeOf(i)
+		place, err := m.places.EntryAt(i.place)
 		if err != nil {
 			return nil, err
 		}
-		if named[n].Place = place; i.identity != 0 {
+		if named[n].Place = string(place); i.identity != 0 {
 			byIdentity[i.identity] = &named[n]
 		}
 	}

@@ -89,12 +89,9 @@ func match(t *testing.T, o MatchOptions, source []sources.Original, raw ...recor
 	if o.Schemas = (headerSchemas{}); o.Share == 0 {
 		o.Share = 1
 	}
-	m, err := NewMatcher(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := NewMatcher(o)
 	defer m.Close()
-	m.sorter.limit = 37
+	m.sorter.Memory = 2000
 	for i := range source {
 		if err := m.Original(t.Context(), &source[i]); err != nil {
 			t.Fatal(err)
