@@ -209,6 +209,11 @@ func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, reje
 	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
 	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	switch {
+	case id.Op == "t":
+		if !t.keying.IgnoreDeletes {
+			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
+		}
+		return nil
 	case compare.IsUndecodable(err) && !rejected:
 		p.values.Add(compare.Skipped, "", r.Offset).Detail = "its key is unknown"
 		return nil
