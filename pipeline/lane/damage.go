@@ -21,7 +21,7 @@ const firstStep = 1000
 
 // passOver makes the lane go on behind a place of raw that has been damaged for the deadline, so that
 // it does not keep all later records from the sink. at is the reserved file that cannot be written, or
-// an empty span where the damage begins. Other faults than damage end by themselves. An ordered sink
+// an empty span where the damage begins. Faults other than damage are temporary. An ordered sink
 // cannot have a hole, so its partition is blocked instead.
 func (l *Lane) passOver(p record.Partition, g *progress, at record.Span, err error) {
 	if !errors.Is(err, avrofile.ErrDamaged) {

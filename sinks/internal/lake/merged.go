@@ -9,7 +9,7 @@ import (
 )
 
 // mergedOffsets reads the offsets of the rows in files of a partition that have names of another form:
-// other programs merge small files into large ones, or write them anew without some rows. What cannot be
+// other programs merge small files into large ones, or rewrite them without some rows. What cannot be
 // read, or has no column of offsets, has no rows for anybody else either.
 func (s *Sink) mergedOffsets(ctx context.Context, p record.Partition, others []Entry) (out []int64, err error) {
 	for _, e := range others {

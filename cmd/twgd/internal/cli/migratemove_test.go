@@ -318,7 +318,7 @@ func TestMoveNamesWhatStays(t *testing.T) {
 	m.wants(exit.Done, []string{"its files stay in file://" + m.dir + "/lake/orders", "1 file is left", ".torn"}, "migrate", "-c", m.new, "--from", m.old)
 }
 
-// A move numbers the owner entries anew, so the old list of spent ones would name entries that fence running nodes.
+// A move renumbers the owner entries, so the old list of spent ones would name entries that fence running nodes.
 func TestMoveDropsTheListOfShortRuns(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)
 	m.wants(exit.Done, []string{"migration complete"}, "migrate", "-c", m.new, "--from", m.old)
