@@ -214,6 +214,10 @@ type Receipt struct {
 	// nil if that would take another request.
 	Holds map[Partition]SpanSet
 
+	// Waiting has the records of the load that are not in Spans, because they need rows that the destination
+	// does not have yet. The caller offers them again later. Only a Waiter that is not ordered may set it.
+	Waiting map[Partition]Wait
+
 	// Misfits is filled by a Selective sink, which decides for itself where a value goes. It includes
 	// the values that arrived in the column _extra and reached no other column.
 	Misfits []Misfit

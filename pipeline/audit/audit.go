@@ -335,6 +335,9 @@ func (a *auditor) holdings(ctx context.Context, f *PartitionFacts) error {
 		a.readNoted(ctx, i, f)
 		if s.answers() && s.Fresh == "" {
 			set, err := a.Sinks[i].Sink.Coverage(ctx, f.Partition)
+			if w, ok := a.Sinks[i].Sink.(sinks.Waiter); ok && err == nil {
+				h.waited, err = w.Waited(ctx, f.Partition)
+			}
 			h.Coverage = set
 			s.fault(err)
 			a.readDeleted(ctx, i, f)

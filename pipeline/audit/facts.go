@@ -131,7 +131,8 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
-	values      *valueFacts // nil if values were not compared
+	waited      record.SpanSet // as in sinks.Waiter
+	values      *valueFacts    // nil if values were not compared
 	tables      tables.Tally
 	underivable error // why the rows of a derived table could not be computed for counting
 }

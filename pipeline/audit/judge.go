@@ -301,6 +301,7 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 		out.LeftOut[duplicate] += named
 		out.Covered = max(0, out.Covered-named)
 	}
+	rest.Union(j.waiting(p, s, h.waited.Within(within).Difference(rest), &out))
 	j.missing(p, s, h, rest.Missing(within), &out)
 	j.expired(p, s, h, within)
 	j.rejectedOriginals(p, s, h.LackingContent.Within(within), &out)
@@ -357,6 +358,20 @@ func (s *SinkReport) Rejected() (n int64) {
 
 // duplicate is the reason of records that repeat others. It is the stream's, not the sink's.
 const duplicate = "duplicate"
+
+// waiting reports the records that a constraint keeps out of the sink, however young they are, and returns them.
+func (j *judge) waiting(p record.Partition, s SinkFacts, offsets record.SpanSet, out *SinkReport) record.SpanSet {
+	spans := offsets.Spans()
+	for _, t := range spans {
+		out.unaccounted(t)
+	}
+	if len(spans) > 0 {
+		j.found(p, "waiting", s.Name, &record.Span{From: spans[0].From, To: spans[len(spans)-1].To},
+			"sink %s lacks %s of %v (%s), because a foreign key or a unique index needs other rows first; a running node retries them, and its status names the constraint",
+			s.Name, plural.Count(offsets.Len(), "record"), p, firstOf(offsets))
+	}
+	return offsets
+}
 
 // missing separates the spans that the sink has lost, those that are pending, and those that it
 // never had.

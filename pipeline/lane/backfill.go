@@ -60,7 +60,7 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 	if err := c.commit(ctx); err != nil {
 		return c.failed(ctx, err)
 	}
-	return nil
+	return c.waits
 }
 
 // carrier is one Backfill.
@@ -72,6 +72,7 @@ type carrier struct {
 	open    *load
 	at      int64
 	leave   func(offset int64, id record.ID) bool // nil: nothing is left out
+	waits   error                                 // wraps ErrWaiting, or is nil
 }
 
 // errGrown says that a topic has got new columns in the middle of a file, which has one shape.
@@ -138,6 +139,9 @@ func (c *carrier) commit(ctx context.Context) error {
 		return err
 	}
 	c.l.covered(receipt, time.Since(begin))
+	if w, ok := receipt.Waiting[c.p]; ok && c.waits == nil {
+		c.waits = c.l.describeWait(c.p, w)
+	}
 	c.discard()
 	return nil
 }

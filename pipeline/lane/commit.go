@@ -253,6 +253,7 @@ func (r *commitOutcome) ended(l *Lane, now time.Time) {
 		l.took = now
 		l.keepPace(r.receipt.Rows, r.took)
 		l.covered(r.receipt, r.took)
+		l.park(r.receipt, now, r.took)
 		l.discard(r.load)
 		l.healthy()
 	case sinks.KindOf(r.err) == sinks.Fenced && l.InOrder():

@@ -58,13 +58,18 @@ func (l *Lane) blockedByDamage() (reason string, since time.Time) {
 }
 
 // unread returns what the reader has to fetch of p. The mutex is held.
-func (l *Lane) unread(p record.Partition, g *progress) (out []record.Span) {
+func (l *Lane) unread(p record.Partition, g *progress) []record.Span {
 	gaps := l.gaps(p, record.Span{From: g.from, To: g.raw.To})
-	if g.damage.passed.Len() == 0 {
-		return gaps
+	return outside(outside(gaps, g.damage.passed), g.wait.parked)
+}
+
+// outside returns the parts of spans that are not in a set.
+func outside(spans []record.Span, set record.SpanSet) (out []record.Span) {
+	if set.Len() == 0 {
+		return spans
 	}
-	for _, gap := range gaps {
-		out = append(out, g.damage.passed.Missing(gap)...)
+	for _, s := range spans {
+		out = append(out, set.Missing(s)...)
 	}
 	return out
 }

@@ -111,6 +111,7 @@ type Lane struct {
 		working    int64                     // beside bytes: decoded columns, blocks read from raw, and the loads of recovery
 		block      int64                     // size of the largest recent block read from raw
 		reading    map[record.Partition]bool // partitions whose turn is under way
+		parked     map[record.Partition]bool // partitions with records that the reader passes over; see wait
 		alone      pause                     // until when the reader does not ask whether others help
 		holding    map[record.Partition]*record.SpanSet
 		coverage   map[record.Partition]*coverage
@@ -205,7 +206,7 @@ func New(opt Options) *Lane {
 	l.mu.progress = map[record.Partition]*progress{}
 	l.mu.refusals = map[topic]*refusal{}
 	l.mu.close = map[record.Partition]int64{}
-	l.mu.reading = map[record.Partition]bool{}
+	l.mu.reading, l.mu.parked = map[record.Partition]bool{}, map[record.Partition]bool{}
 	l.mu.alone = newPause()
 	l.mu.health.state = live
 	l.values = newDecoding(opt.Values, opt.Table, l.traces())

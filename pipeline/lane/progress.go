@@ -10,7 +10,7 @@ import (
 
 // progress is how far the lane is with one partition that it fills.
 //
-// Invariant: while behind is false, each offset in [from, raw.To) is covered, held, or passed over
+// Invariant: while behind is false, each offset in [from, raw.To) is covered, held, parked, or passed over
 // because raw is damaged there, unless the coverage is not known yet.
 type progress struct {
 	raw     record.Span // what raw has
@@ -27,6 +27,7 @@ type progress struct {
 	refused bool   // a file that the sink did not take was let go
 	fault   string // why raw cannot be read
 	damage  damage
+	wait    wait
 	begun   time.Time // when the lane began to fill the partition
 }
 

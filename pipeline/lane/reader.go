@@ -43,6 +43,7 @@ func (l *Lane) nextTurn(now time.Time) (p record.Partition, g *progress, at time
 	if l.mu.draining || !l.mu.suspension.since.IsZero() || len(l.mu.reading) >= l.readers() || l.mu.empty && (l.opt.Ranges == nil || l.opt.Shared == nil) {
 		return p, nil, at
 	}
+	at = l.unpark(now, at)
 	for i := 0; i < len(l.mu.turns); {
 		p = l.mu.turns[i]
 		g = l.mu.progress[p]

@@ -13,7 +13,7 @@ import (
 const (
 	live    = "live"    // it takes batches from memory
 	behind  = "behind"  // it reads from raw what it has not taken
-	waiting = "waiting" // the destination does not answer
+	waiting = "waiting" // the destination does not answer, or records wait for other rows
 	blocked = "blocked" // an operator must act
 	paused  = "paused"  // an operator has stopped all writes
 )
@@ -310,6 +310,9 @@ func (l *Lane) Status() Status {
 	}
 	if r := l.blockedTopic(); r != nil && st.Reason == "" {
 		st.State, st.Reason, st.Since = blocked, r.text, r.blocked
+	}
+	if reason, since := l.longestWaiting(time.Now()); reason != "" && st.Reason == "" {
+		st.State, st.Reason, st.Since = waiting, reason, since
 	}
 	if l.mustNotSkip() && st.Reason == "" {
 		if reason, since := l.blockedByDamage(); reason != "" {

@@ -235,6 +235,10 @@ func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error
 			if destination(ferr) || errors.Is(ferr, errClaims) || ctx.Err() != nil {
 				return false, err
 			}
+			if errors.Is(ferr, lane.ErrWaiting) { // later windows may have the rows
+				a.held[a.claimName(w)] = time.Now().Add(waitingFor)
+				continue
+			}
 			bad[w.p], refused[w.p.Topic] = true, refused[w.p.Topic] || lane.OfTopic(ferr)
 			continue
 		}
@@ -244,6 +248,9 @@ func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error
 	}
 	return false, err
 }
+
+// waitingFor is how long an agent skips a window whose records wait for other rows.
+const waitingFor = 30 * time.Second
 
 // takeBack gives windows back to the lane, as far as it fills their partitions. Without leases nobody
 // else would fill them.

@@ -88,9 +88,14 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	if err != nil {
 		return sinks.Receipt{}, err
 	}
-	receipt := sinks.Receipt{Spans: l.Spans(), Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
+	receipt := sinks.Receipt{Spans: w.written, Waiting: w.waits, Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
 	if w.latest != nil {
 		s.noteKeyRuns(w.latest.keys.runs)
+		for i := range w.latest.faults {
+			if !l.isRefused(i) {
+				receipt.Rows--
+			}
+		}
 	}
 	if p != nil {
 		receipt.Misfits = s.tellMisfits(t, w.survey.count())
@@ -166,6 +171,9 @@ type writer struct {
 	// next is put before the next statement. It ends the savepoint of the last try.
 	next  string
 	holds map[record.Partition]record.SpanSet // the coverage that the commit writes
+
+	written map[record.Partition]record.SpanSet // the load's spans without waits
+	waits   map[record.Partition]sinks.Wait
 }
 
 func (w *writer) commit(ctx context.Context, report sinks.Report) error {
@@ -182,7 +190,11 @@ func (w *writer) commit(ctx context.Context, report sinks.Report) error {
 	if err := w.load.report(ctx, report); err != nil {
 		return err
 	}
-	return w.finish(ctx, cover)
+	steps, err := cover()
+	if err != nil {
+		return err
+	}
+	return w.finish(ctx, steps)
 }
 
 // errAltered means that columns were altered or added since Open looked at the table.
@@ -263,12 +275,12 @@ func (l *load) report(ctx context.Context, report sinks.Report) error {
 
 // finish writes the coverage and commits. If the server has rolled back instead, the command tag of
 // COMMIT says so.
-func (w *writer) finish(ctx context.Context, cover statement) error {
-	results, err := w.batch(ctx, cover, sql("COMMIT"))
+func (w *writer) finish(ctx context.Context, cover []statement) error {
+	results, err := w.batch(ctx, append(cover, sql("COMMIT"))...)
 	if err != nil {
 		return err
 	}
-	if tag := results[1].CommandTag.String(); tag != "COMMIT" {
+	if tag := results[len(cover)].CommandTag.String(); tag != "COMMIT" {
 		return fmt.Errorf("COMMIT failed: the server returned %s", tag)
 	}
 	return nil

@@ -15,7 +15,12 @@ import (
 )
 
 // Coverage implements sinks.Sink.
-func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.SpanSet, err error) {
+func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	return s.spansOf(ctx, s.opts.Sink, p)
+}
+
+// spansOf reads a row of the coverage table.
+func (s *Sink) spansOf(ctx context.Context, sink string, p record.Partition) (set record.SpanSet, err error) {
 	t := s.table()
 	if t == nil {
 		return set, s.notOpen()
@@ -25,16 +30,16 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 		return set, err
 	}
 	err = s.session(ctx, "read the coverage of "+p.String(), func(ss *session) (err error) {
-		set, err = s.readSpans(ctx, ss, t, id, p)
+		set, err = s.readSpans(ctx, ss, t, id, sink, p)
 		return err
 	})
 	return set, err
 }
 
-func (s *Sink) readSpans(ctx context.Context, ss *session, t *table, streamID string, p record.Partition) (record.SpanSet, error) {
+func (s *Sink) readSpans(ctx context.Context, ss *session, t *table, streamID, sink string, p record.Partition) (record.SpanSet, error) {
 	rows, err := ss.query(ctx, "SELECT spans FROM "+t.coverage.sql()+
 		" WHERE stream = $1 AND sink = $2 AND topic = $3 AND topic_id = $4 AND partition = $5 AND generation = $6 AND stream_id = $7",
-		s.opts.Stream, s.opts.Sink, p.Topic, topicID(p), number(p), generation(p), streamID)
+		s.opts.Stream, sink, p.Topic, topicID(p), number(p), generation(p), streamID)
 	if err != nil || len(rows) == 0 {
 		return record.SpanSet{}, err
 	}
@@ -60,16 +65,16 @@ func (s *Sink) streamID(ctx context.Context) (string, error) {
 }
 
 // lockCoverage begins the transaction and locks the coverage of the load's partitions, in one round
-// trip. It returns the statement that writes the new coverage, and whether part of the load is
-// covered already.
+// trip. It returns a function for the statements that write the new coverage, and whether part of the
+// load is covered already.
 //
 // Missing rows are inserted first, then all rows are locked, both in the order of the key. A writer
 // that waits for an insert holds only rows that it inserted earlier in that order, and no locks. A
 // writer that waits for a lock holds only earlier locks. So two writers cannot deadlock.
-func (w *writer) lockCoverage(ctx context.Context) (cover statement, overlaps bool, err error) {
+func (w *writer) lockCoverage(ctx context.Context) (cover func() ([]statement, error), overlaps bool, err error) {
 	id, err := w.load.sink.streamID(ctx)
 	if err != nil {
-		return statement{}, false, err
+		return nil, false, err
 	}
 	keys := w.load.coverageKeys()
 	o := w.load.sink.opts
@@ -90,21 +95,28 @@ func (w *writer) lockCoverage(ctx context.Context) (cover statement, overlaps bo
 			wanted+") ORDER BY topic, topic_id, partition, generation FOR UPDATE", params...))
 	results, err := w.batch(ctx, batch...)
 	if err != nil {
-		return statement{}, false, err
+		return nil, false, err
 	}
 	covered, err := readCoverage(results[len(results)-1])
 	if err != nil {
-		return statement{}, false, err
+		return nil, false, err
 	}
-	holds, overlaps := w.load.add(covered)
-	var spans []string
-	for _, p := range keys.partitions {
-		spans = append(spans, formatSpans(holds[p]))
-	}
-	w.holds = holds
-	return sql("UPDATE "+table+" c SET spans = u.s::int8range[] FROM unnest($3::text[], $4::uuid[], $5::integer[], $6::integer[], $8::text[]) AS u (t, i, p, g, s)"+
-		" WHERE c.stream_id = $7 AND c.stream = $1 AND c.sink = $2 AND c.topic = u.t AND c.topic_id = u.i AND c.partition = u.p AND c.generation = u.g",
-		append(params, array(spans))...), overlaps, nil
+	return func() ([]statement, error) {
+		w.waits, w.written, w.holds = w.waiting(), w.load.Spans(), map[record.Partition]record.SpanSet{}
+		var spans []string
+		for _, p := range keys.partitions {
+			if wait, ok := w.waits[p]; ok {
+				w.written[p] = w.written[p].Difference(wait.Offsets)
+			}
+			set := covered[keyOf(p)]
+			set.Union(w.written[p])
+			w.holds[p], spans = set, append(spans, formatSpans(set))
+		}
+		steps, err := w.noteWaits(ctx, id)
+		return append(steps, sql("UPDATE "+table+" c SET spans = u.s::int8range[] FROM unnest($3::text[], $4::uuid[], $5::integer[], $6::integer[], $8::text[]) AS u (t, i, p, g, s)"+
+			" WHERE c.stream_id = $7 AND c.stream = $1 AND c.sink = $2 AND c.topic = u.t AND c.topic_id = u.i AND c.partition = u.p AND c.generation = u.g",
+			append(params, array(spans))...)), err
+	}, w.load.overlaps(covered), nil
 }
 
 // coverageKey identifies a partition in the coverage table.
@@ -163,18 +175,14 @@ func readCoverage(r *pgconn.Result) (map[coverageKey]record.SpanSet, error) {
 	return covered, nil
 }
 
-// add returns the coverage after the load, and whether part of the load was covered before.
-func (l *load) add(covered map[coverageKey]record.SpanSet) (holds map[record.Partition]record.SpanSet, overlaps bool) {
-	holds = map[record.Partition]record.SpanSet{}
+// overlaps reports whether part of the load is covered.
+func (l *load) overlaps(covered map[coverageKey]record.SpanSet) bool {
 	for p, spans := range l.spans {
-		set := covered[keyOf(p)]
-		for _, s := range spans.Spans() {
-			overlaps = overlaps || set.Overlaps(s)
+		if set := covered[keyOf(p)]; slices.ContainsFunc(spans.Spans(), set.Overlaps) {
+			return true
 		}
-		set.Union(spans)
-		holds[p] = set
 	}
-	return holds, overlaps
+	return false
 }
 
 // formatSpans formats a set as int8range[].

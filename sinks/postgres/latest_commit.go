@@ -17,6 +17,12 @@ type upserter struct {
 	deletes []rowGroup
 	fed     []found         // non-key columns that records have ever filled
 	used    map[string]bool // temporary tables that may have rows
+
+	truncated latest.Truncates // that the table has applied
+	cascades  []cascade
+	singly    bool            // the rows of the current group are applied one at a time
+	faults    map[int]fault   // of the rows that wait
+	accepted  map[string]bool // by topic: its rows are rejected instead of waiting
 }
 
 // sendColumns follow the other columns of a row in the temporary table.
@@ -27,7 +33,7 @@ var (
 
 // prepareLatest finds the keys of the live rows, and returns those that are not deletes.
 func (w *writer) prepareLatest() []int {
-	u := &upserter{writer: w, keys: identifier{load: w.load, table: w.table}, used: map[string]bool{}}
+	u := &upserter{writer: w, keys: identifier{load: w.load, table: w.table}, used: map[string]bool{}, faults: map[int]fault{}, accepted: map[string]bool{}}
 	if w.plan != nil {
 		u.keys.placer = newPlacer(w.load, w.plan)
 	}
@@ -49,11 +55,17 @@ func lockLatest(t *table, columns []string) statement {
 }
 
 func (u *upserter) writeRows(ctx context.Context) error {
-	if err := u.keys.checkKeys(ctx, u.session); err != nil || !slices.Contains(u.keys.keyed, true) {
+	if err := u.keys.checkKeys(ctx, u.session); err != nil || !slices.Contains(u.keys.keyed, true) && len(u.keys.truncates) == 0 {
 		return err
 	}
 	carried, err := u.lock(ctx)
 	if err != nil {
+		return err
+	}
+	if err := u.findCascades(ctx); err != nil {
+		return err
+	}
+	if err := u.applyTruncates(ctx, carried); err != nil || !slices.Contains(u.keys.keyed, true) {
 		return err
 	}
 	c := &carrier{upserter: u, active: carried}
@@ -84,6 +96,7 @@ func (u *upserter) mergeRows(ctx context.Context) error {
 		if u.keys.vacated != nil && !g.vacates { // the server may have refused to delete the old row
 			g.rows = slices.DeleteFunc(slices.Clone(g.rows), u.load.isRefused)
 		}
+		u.singly = g.deletes && len(u.cascades) > 0
 		if err := u.writeGroup(ctx, g); err != nil {
 			return err
 		}
@@ -91,7 +104,7 @@ func (u *upserter) mergeRows(ctx context.Context) error {
 	return u.settle(ctx)
 }
 
-// lock locks the table, and reports whether it has carriedFormat.
+// lock locks the table, reads its truncates, and reports whether it has carriedFormat.
 func (u *upserter) lock(ctx context.Context) (carried bool, _ error) {
 	var written []string
 	if u.plan != nil {
@@ -99,10 +112,11 @@ func (u *upserter) lock(ctx context.Context) (carried bool, _ error) {
 			written = append(written, u.plan.columns[k].name)
 		}
 	}
-	results, err := u.batch(ctx, sql("SET LOCAL jit = off"), lockLatest(u.table, written))
+	results, err := u.batch(ctx, sql("SET LOCAL jit = off"), lockLatest(u.table, written), selectTruncates(u.table))
 	if err != nil {
 		return false, err
 	}
+	u.truncated = truncatesIn(results[2].Rows)
 	for _, row := range results[1].Rows {
 		if carried = string(row[1]) == carriedFormat; row[0] == nil {
 			break
@@ -129,6 +143,17 @@ func (u *upserter) deleteColumns() (columns []target) {
 
 // put is writer.put for a table of latest rows.
 func (u *upserter) put(ctx context.Context, rows []int) error {
+	if !u.singly {
+		err := u.putTogether(ctx, rows)
+		if _, u.singly = dependentFault(err); !u.singly {
+			return err
+		}
+		u.next = undo
+	}
+	return u.putSingly(ctx, rows)
+}
+
+func (u *upserter) putTogether(ctx context.Context, rows []int) error {
 	changes := u.load.changes
 	if u.group.vacates {
 		changes = u.keys.vacated
@@ -167,25 +192,35 @@ func (u *upserter) stage(ctx context.Context, rows []int) error {
 
 // apply merges the temporary table. Rows that lose against stored ones may still supply values.
 func (u *upserter) apply(ctx context.Context, rows []int) error {
-	m := mergeSQL{table: u.table, from: staging, columns: u.columns, fed: u.fed, after: ">", extra: u.plan != nil && u.plan.extra != nil}
-	if u.load.rewrite != nil {
-		m.after = ">="
-	}
-	var script string
-	switch {
-	case u.group.deletes:
-		m.from, m.columns = stagingDeletes, nil
-		script = m.delete()
-	case slices.ContainsFunc(rows, func(i int) bool { return len(u.load.changes[i].Unchanged) > 0 }):
-		script = m.update() + "; " + m.insert()
-	default:
-		script = m.upsert()
-	}
-	n, err := u.affected(ctx, script)
+	m := u.statements()
+	n, err := u.affected(ctx, u.script(m, rows))
 	if err == nil && u.plan != nil && n < int64(len(rows)) {
 		_, err = u.affected(ctx, m.supply())
 	}
 	return err
+}
+
+// statements returns the builder for the temporary table of the current group.
+func (u *upserter) statements() mergeSQL {
+	m := mergeSQL{table: u.table, from: staging, columns: u.columns, fed: u.fed, after: ">", extra: u.plan != nil && u.plan.extra != nil}
+	if u.load.rewrite != nil {
+		m.after = ">="
+	}
+	if u.group.deletes {
+		m.from, m.columns = stagingDeletes, nil
+	}
+	return m
+}
+
+// script returns the statements that apply some rows of the current group.
+func (u *upserter) script(m mergeSQL, rows []int) string {
+	switch {
+	case u.group.deletes:
+		return m.delete()
+	case slices.ContainsFunc(rows, func(i int) bool { return len(u.load.changes[i].Unchanged) > 0 }):
+		return m.update() + "; " + m.insert()
+	}
+	return m.upsert()
 }
 
 // affected runs a script that may take as long as the load's COPY, and returns the rows that it changed.

@@ -272,12 +272,10 @@ func TestLatestTakesOverTable(t *testing.T) {
 	if err := s.CheckAccess(t.Context()); err != nil {
 		t.Error(err)
 	}
-	truncate := event{offset: 16, op: "t"}
 	commits(t, changeLoad(t, s, shape, put(10, 1, "Body", "unchanged", "state", "paid"), remove(11, 2), put(12, 4, "Body", "unchanged"),
-		put(13, 5, "Body", "five"), put(14, 5, "Body", "bad"), put(15, 1<<40, "Body", "x"), truncate),
+		put(13, 5, "Body", "five"), put(14, 5, "Body", "bad"), put(15, 1<<40, "Body", "x")),
 		"14: 23514 check_violation, constraint orders_Body_check",
-		"15: 22003 numeric_value_out_of_range, column id: the value is out of range",
-		"16: 0A000: the source table was truncated; keep: latest does not apply that, so delete the older rows yourself")
+		"15: 22003 numeric_value_out_of_range, column id: the value is out of range")
 	const query = `SELECT id, "Body", state, note FROM orders ORDER BY id`
 	d.ask(query, "1|one|paid|mine", "3|three|old|mine", "4||<nil>|<nil>", "5|five|<nil>|<nil>")
 	commits(t, changeLoad(t, s, shape, put(8, 4, "Body", "four", "state", "stale"), put(9, 2, "Body", "stale")))

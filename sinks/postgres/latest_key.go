@@ -154,6 +154,8 @@ type identifier struct {
 	runs    map[record.Partition]keyRun // of the rows that were not rejected before
 	vacated []latest.Change             // for each row: the delete of its key before an update; nil if no update changes a key
 
+	truncates []int // the truncate events to apply
+
 	cells, identity []byte // scratch space
 }
 
@@ -165,6 +167,10 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 	for i := range l.rows {
 		var f keyFault
 		l.changes[i].Unchanged = nil
+		if l.isTruncate(i) {
+			x.noteTruncate(i)
+			continue
+		}
 		if x.cells, f = x.appendKey(x.cells[:0], i); f.code == "" {
 			l.changes[i].Key, x.keyed[i] = hashKey(&x.identity, x.table.key, x.cells), true
 		}
@@ -193,6 +199,17 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 		}
 	}
 	return upserts, deletes, vacating
+}
+
+// noteTruncate adds row i to the truncates, unless deletes are ignored or the decoder has refused it.
+func (x *identifier) noteTruncate(i int) {
+	if x.table.latest.IgnoreDeletes {
+		return
+	}
+	x.placer.seek(i)
+	if x.refuseUndecoded(i); !x.load.isRefused(i) {
+		x.truncates = append(x.truncates, i)
+	}
 }
 
 // refuseUndecoded rejects the placer's row, which is row i, if the decoder could not read all its fields.
@@ -243,8 +260,6 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 	}
 	undecoded := p != nil && p.at.envelope.key == noField && (p.at.envelope.sources != nil || o.options().TakesUndecodedKey(p.at.shape))
 	switch {
-	case x.operation() == 't':
-		return b, truncated
 	case raw == nil && !o.FromValue:
 		return b, noKey
 	case len(x.table.key) == 0 && undecoded && isObject(raw):

@@ -31,8 +31,6 @@ func contract(column, cause string) fault {
 }
 
 var (
-	truncated = keyFault{fault: fault{code: "0A000", reason: sinks.ReasonContract,
-		cause: "the source table was truncated; keep: latest does not apply that, so delete the older rows yourself"}}
 	noKey = keyFault{fault: contract("", "the record has no key, which keep: latest needs"),
 		advice: "the records have no key; give the source table a primary key, or set key to the fields that identify a row, with key_from: value"}
 	incompleteKey = keyFault{fault: contract("", "the record lacks a field of the key"),
@@ -134,8 +132,6 @@ type keyRun struct {
 // with returns the run after one more key.
 func (r keyRun) with(f keyFault) keyRun {
 	switch {
-	case f.advice == "" && f.code != "": // the record is not about a key
-		return r
 	case f.advice == "":
 		return keyRun{fitted: true}
 	case f.code == "":

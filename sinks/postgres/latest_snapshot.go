@@ -56,9 +56,16 @@ type snapshot struct {
 	table   *table
 	session *session
 	deleted map[[8]byte]latest.Version // by the hash of the key's bytes, or with key_from: value, of its columns
+
+	truncated latest.Truncates
 }
 
 func (v *snapshot) readDeleted(ctx context.Context) error {
+	truncates, err := v.session.scan(ctx, selectTruncates(v.table))
+	if err != nil {
+		return err
+	}
+	v.truncated = truncatesIn(truncates)
 	result := v.session.conn.ExecParams(ctx, "SELECT version, key_hash FROM "+v.table.side(deletedTable)+" WHERE table_name = $1 AND length(version) = 40",
 		[][]byte{[]byte(v.table.name.table)}, nil, nil, []int16{1})
 	for result.NextRow() {
@@ -69,12 +76,15 @@ func (v *snapshot) readDeleted(ctx context.Context) error {
 		}
 		v.deleted[[8]byte(hash)] = at
 	}
-	_, err := result.Close()
+	_, err = result.Close()
 	return err
 }
 
 func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...string) bool {
 	at := latest.VersionOf(p).With(r)
+	if v.truncated.Of(p.Topic).Removes(&at) {
+		return true
+	}
 	hash := at[latest.VersionKey:]
 	if v.table.latest.FromValue {
 		key, ok := hashFields(v.table.key, fields)
@@ -116,7 +126,7 @@ func (v *snapshot) Keying() sinks.Keying {
 }
 
 func (v *snapshot) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	set, err := v.sink.readSpans(ctx, v.session, v.table, v.table.stream, p)
+	set, err := v.sink.readSpans(ctx, v.session, v.table, v.table.stream, v.sink.opts.Sink, p)
 	if err != nil {
 		return set, v.sink.failure("read the coverage of "+p.String(), err)
 	}

@@ -18,7 +18,7 @@ import (
 type mergeSQL struct {
 	table   *table
 	from    string
-	columns []target // of l, without sendColumns
+	columns []target // of l, without sendColumns; nil for deletes
 	fed     []found  // columns that a newer record replaces, even if l lacks them
 	extra   bool     // the table has _extra
 	after   string   // the operator for afterSQL
@@ -126,7 +126,7 @@ func (m mergeSQL) mixExtra(names, named, rest string) string {
 
 // delete removes rows, and remembers the deletes of keys that have no row too.
 func (m mergeSQL) delete() string {
-	return "WITH remembered AS (" + m.remember("SELECT "+literal(m.table.name.table)+", _twg_key_hash, _twg_version FROM "+m.from) + ") " +
+	return "WITH remembered AS (" + m.remember("SELECT "+literal(m.table.name.table)+", _twg_key_hash, _twg_version FROM "+m.from+" l") + ") " +
 		"DELETE FROM " + m.table.name.sql() + " t USING " + m.from + " l WHERE " + m.sameKey() + " AND " + m.replaces("l")
 }
 
@@ -157,7 +157,7 @@ func (m mergeSQL) supply() string {
 		values = append(values, "CASE WHEN x.taken ? "+literal(c.name)+" THEN "+value+" ELSE t."+quote(c.name)+" END")
 	}
 	supplier, current := "l", m.notDeleted()
-	if m.from == stagingDeletes {
+	if m.columns == nil {
 		supplier, current = "", "true"
 	}
 	if m.extra {

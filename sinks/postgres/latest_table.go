@@ -294,7 +294,7 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		return o.Latest.options().KeyFields(shape, members), nil
 	}
 	for i := range l.rows {
-		if l.rawKey(i) == nil && !o.Latest.FromValue {
+		if l.rawKey(i) == nil && !o.Latest.FromValue || l.isTruncate(i) {
 			continue
 		}
 		var shape *column.Shape

@@ -62,7 +62,7 @@ func (w *topicLoads) Spans() map[record.Partition]record.SpanSet {
 // Commit runs a transaction for each topic. After an error, the next Commit repeats those that
 // succeeded, which changes nothing unless the server has lost them.
 func (w *topicLoads) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	sum := sinks.Receipt{Spans: w.Spans(), Holds: map[record.Partition]record.SpanSet{}}
+	sum := sinks.Receipt{Spans: w.Spans(), Holds: map[record.Partition]record.SpanSet{}, Waiting: map[record.Partition]sinks.Wait{}}
 	for _, topic := range slices.Sorted(maps.Keys(w.loads)) {
 		l := w.loads[topic]
 		r, err := l.Commit(ctx, report)
@@ -75,6 +75,8 @@ func (w *topicLoads) Commit(ctx context.Context, report sinks.Report) (sinks.Rec
 		sum.Rows, sum.Bytes, sum.Rejected = sum.Rows+r.Rows, sum.Bytes+r.Bytes, sum.Rejected+r.Rejected
 		sum.Misfits = append(sum.Misfits, r.Misfits...)
 		maps.Copy(sum.Holds, r.Holds)
+		maps.Copy(sum.Spans, r.Spans)
+		maps.Copy(sum.Waiting, r.Waiting)
 	}
 	return sum, nil
 }

@@ -38,6 +38,9 @@ func (v Version) With(r *record.Record) Version {
 	return v
 }
 
+// Offset returns that of the record.
+func (v *Version) Offset() int64 { return int64(binary.BigEndian.Uint64(v[versionOffset:])) }
+
 // After reports whether v replaces w: by position within a partition, and otherwise by timestamp.
 func (v *Version) After(w *Version) bool {
 	if bytes.Equal(v[VersionLog:VersionPosition], w[VersionLog:VersionPosition]) {

@@ -1,0 +1,108 @@
+package postgres
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+)
+
+// isTruncate reports whether row i is a truncate event.
+func (l *load) isTruncate(i int) bool {
+	if len(l.values) == 0 {
+		return false
+	}
+	values := l.values[l.rows[i].shape]
+	at := latest.EnvelopeField(values.Shape(), column.Operation)
+	if at == noField {
+		return false
+	}
+	op := values.Column(at).Value(int(l.rows[i].at))
+	return !op.Null() && string(op.Bytes()) == "t"
+}
+
+func (l *load) topic(i int) string { return l.parts[l.rows[i].part].Topic }
+
+// selectTruncates returns the statement whose rows truncatesIn parses.
+func selectTruncates(t *table) statement {
+	last := strings.Repeat("00", latest.TruncatePrefix) + strings.Repeat("ff", len(latest.KeyHash{})-latest.TruncatePrefix)
+	return sql("SELECT encode(uuid_send(key_hash), 'hex'), encode(version, 'hex') FROM "+t.side(deletedTable)+
+		" WHERE key_hash BETWEEN $3 AND $2 AND table_name = $1 AND length(version) = 40", t.name.table, last, strings.Repeat("0", len(last)))
+}
+
+func truncatesIn(rows [][][]byte) latest.Truncates {
+	found := latest.Truncates{}
+	for _, r := range rows {
+		found[hashOf(r[0])] = latest.Version(lineageOf(r[1]))
+	}
+	return found
+}
+
+// applyTruncates applies the load's truncate events, and drops its records that precede a truncate.
+func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
+	for _, i := range slices.Backward(u.keys.truncates) {
+		if !u.truncated.Has(u.load.topic(i), u.load.changes[i].Version) {
+			if err := u.truncate(ctx, i, carried); err != nil {
+				return err
+			}
+		}
+	}
+	if len(u.truncated) == 0 {
+		return nil
+	}
+	byTopic := map[string]latest.Truncations{}
+	for _, p := range u.load.parts {
+		if _, known := byTopic[p.Topic]; !known {
+			byTopic[p.Topic] = u.truncated.Of(p.Topic)
+		}
+	}
+	for i := range u.load.changes {
+		u.keys.keyed[i] = u.keys.keyed[i] && !byTopic[u.load.topic(i)].Removes(&u.load.changes[i].Version)
+	}
+	for _, groups := range [][]rowGroup{u.deletes, u.groups} {
+		for g := range groups {
+			groups[g].rows = slices.DeleteFunc(groups[g].rows, func(i int) bool { return !u.keys.keyed[i] })
+		}
+	}
+	return nil
+}
+
+// truncate deletes the rows that precede row i, and remembers that. Only ctx limits its time.
+func (u *upserter) truncate(ctx context.Context, i int, carried bool) error {
+	t, topic, v := u.table, u.load.topic(i), u.load.changes[i].Version
+	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", latest.TruncateKey(topic, v)
+	removed := func(row string) string {
+		return fmt.Sprintf("(%[1]s.__kafka_topic = %[2]s AND %[3]s OR %[1]s._twg_version IS NULL AND NOT EXISTS (SELECT FROM %[4]s WHERE table_name = %[5]s AND topic <> %[2]s))",
+			row, literal(topic), afterSQL(version, ">", row+"._twg_version"), t.coverage.sql(), literal(t.name.table))
+	}
+	script := savepoint + "SET LOCAL statement_timeout = 0; "
+	if len(u.cascades) > 0 {
+		script += "DO " + literal("BEGIN "+u.guardCascades(t.name.sql()+" t WHERE "+removed("t"), func(k cascade) string {
+			if k.own {
+				return removed("c") + " IS NOT TRUE"
+			}
+			return "true"
+		})+"END") + "; "
+	}
+	script += "DELETE FROM " + t.name.sql() + " t WHERE " + removed("t") + "; " +
+		mergeSQL{table: t}.remember(fmt.Sprintf("VALUES (%s, '%x', %s)", literal(t.name.table), key, version)) + "; "
+	if carried {
+		script += fmt.Sprintf("DELETE FROM %s WHERE table_name = %s AND kind = '%s' AND substr(version, 13, 8) = substr(%s, 13, 8) AND %s; ",
+			t.side(carriedTable), literal(t.name.table), kindValue, version, afterSQL(version, ">", "substr(version, 1, 40)"))
+	}
+	_, err := u.conn.Exec(ctx, script+fmt.Sprintf("SET LOCAL statement_timeout = %d; RELEASE SAVEPOINT _twg", u.copyTimeout(u.load.sent).Milliseconds())).ReadAll()
+	if f, ok := dependentFault(err); ok {
+		if err := u.exec(ctx, undo+"RELEASE SAVEPOINT _twg"); err != nil {
+			return err
+		}
+		return u.wait(ctx, i, f)
+	}
+	if err == nil {
+		u.truncated.Add(topic, v)
+	}
+	return err
+}
