@@ -19,6 +19,7 @@ type Table struct {
 	Files  bool
 	Typed  bool                      // it wants the decoded values, and compares them with the records
 	Reject func(*record.Record) bool // records that the sink rejects; set it before use
+	Waits  func(offset int64) bool   // records that a commit leaves out for now; likewise
 
 	mu       sync.Mutex
 	fault    func(ctx context.Context, op string) error
@@ -324,10 +325,30 @@ func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, 
 		}
 	}
 	receipt.Rejected = int64(len(rejects))
-	if err := l.land(&receipt); err != nil {
+	if err := l.withoutWaiting(&receipt).land(&receipt); err != nil {
 		return sinks.Receipt{}, err
 	}
 	return receipt, l.t.call(ctx, "landed")
+}
+
+// withoutWaiting returns the rest of the load, and moves the records that wait out of the receipt's spans.
+func (l *load) withoutWaiting(receipt *sinks.Receipt) *load {
+	if l.t.Waits == nil {
+		return l
+	}
+	rest := *l
+	rest.spans, receipt.Waiting = maps.Clone(l.spans), map[record.Partition]sinks.Wait{}
+	rest.rows = slices.DeleteFunc(slices.Clone(l.rows), func(r held) bool {
+		waits := l.t.Waits(r.offset)
+		if waits {
+			w := sinks.Wait{Offsets: receipt.Waiting[r.p].Offsets, Cause: "no parent"}
+			w.Offsets.Add(record.Span{From: r.offset, To: r.offset + 1})
+			receipt.Waiting[r.p], rest.spans[r.p] = w, rest.spans[r.p].Difference(w.Offsets)
+		}
+		return waits
+	})
+	receipt.Spans = rest.spans
+	return &rest
 }
 
 // land makes the rows durable.
