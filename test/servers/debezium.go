@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,22 +21,33 @@ const debeziumVersion = "3.6.0.Final" // as pinned in debezium.pom.xml
 var (
 	//go:embed debezium.pom.xml
 	debeziumPom []byte
+	//go:embed debezium-full.pom.xml
+	fullDebeziumPom []byte
 	//go:embed debezium.java
 	debeziumMain []byte
 )
 
 // installDebezium returns the folder with the jars of the embedded engine and the PostgreSQL connector.
 func installDebezium(ctx context.Context) (lib string, err error) {
+	return installDebeziumJars(ctx, "debezium-", debeziumPom)
+}
+
+// installFullDebezium is installDebezium with the MongoDB connector and Apicurio's Avro converter.
+func installFullDebezium(ctx context.Context) (lib string, err error) {
+	return installDebeziumJars(ctx, "debezium-full-", fullDebeziumPom)
+}
+
+func installDebeziumJars(ctx context.Context, name string, project []byte) (lib string, err error) {
 	if _, err := need("Debezium", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
 		return "", err
 	}
-	dir, err := installed(ctx, "debezium-"+debeziumVersion, func(ctx context.Context, dir string) error {
+	dir, err := installed(ctx, name+debeziumVersion, func(ctx context.Context, dir string) error {
 		mvn, err := need("Debezium", "mvn", "apt-get install maven")
 		if err != nil {
 			return err
 		}
 		pom := filepath.Join(dir, "pom.xml")
-		if err := os.WriteFile(pom, debeziumPom, 0o644); err != nil {
+		if err := os.WriteFile(pom, project, 0o644); err != nil {
 			return err
 		}
 		return runTool(ctx, nil, mvn, "-q", "-B", "-ntp", "-f", pom, mavenDependency+":copy-dependencies", "-DoutputDirectory="+filepath.Join(dir, "lib"))
@@ -43,8 +55,8 @@ func installDebezium(ctx context.Context) (lib string, err error) {
 	return filepath.Join(dir, "lib"), err
 }
 
-// DebeziumServer is Debezium's PostgreSQL connector with default settings. It sends a snapshot and
-// all later changes to the topics <prefix>.<schema>.<table>, as Connect's JsonConverter writes them.
+// DebeziumServer is a connector of Debezium with default settings. It sends a snapshot and all later
+// changes to the topics <prefix>.<schema>.<table>, by default as Connect's JsonConverter writes them.
 // Their headers are those of Connect's default converter.
 type DebeziumServer struct {
 	dir     string
@@ -54,7 +66,11 @@ type DebeziumServer struct {
 // Debezium captures a database whose server has wal_level=logical, and returns once it streams
 // changes. settings are further lines of the connector's properties. Close it.
 func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, settings ...string) (*DebeziumServer, error) {
-	lib, err := installDebezium(ctx)
+	install := installDebezium
+	if slices.Contains(settings, avroConverter) {
+		install = installFullDebezium
+	}
+	lib, err := install(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,13 +78,7 @@ func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, 
 	if err != nil {
 		return nil, err
 	}
-	s := &DebeziumServer{}
-	if s.dir, err = os.MkdirTemp("", "twgd-debezium-"); err != nil {
-		return nil, err
-	}
-	properties := fmt.Appendf(nil, `name=capture
-connector.class=io.debezium.connector.postgresql.PostgresConnector
-offset.storage=org.apache.kafka.connect.storage.MemoryOffsetBackingStore
+	properties := fmt.Sprintf(`connector.class=io.debezium.connector.postgresql.PostgresConnector
 plugin.name=pgoutput
 database.hostname=%s
 database.port=%d
@@ -76,11 +86,27 @@ database.user=%s
 database.password=%s
 database.dbname=%s
 slot.name=%[5]s
-topic.prefix=%s
-%s
-`, db.Host, db.Port, db.User, db.Password, db.Database, prefix, strings.Join(settings, "\n"))
-	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute,
-		ready: func(ctx context.Context) error { return streaming(ctx, db) },
+`, db.Host, db.Port, db.User, db.Password, db.Database)
+	return capture(ctx, lib, brokers, prefix, append([]string{properties}, settings...), func(ctx context.Context) error { return streaming(ctx, db) })
+}
+
+// AvroSettings returns the settings with which Debezium writes Avro, in Confluent's framing, by Apicurio's converter.
+func (s *RegistryServer) AvroSettings() []string {
+	const option = "converter.apicurio.registry."
+	return []string{avroConverter, option + "url=" + strings.TrimSuffix(s.URL(), "ccompat/v6") + "registry/v2", option + "auto-register=true",
+		option + "as-confluent=true", option + "headers.enabled=false", option + "use-id=contentId", "schema.name.adjustment.mode=avro"}
+}
+
+const avroConverter = "converter=io.apicurio.registry.utils.converter.AvroConverter"
+
+// capture runs the embedded engine with the jars in lib, and returns once it is ready.
+func capture(ctx context.Context, lib string, brokers []string, prefix string, settings []string, ready func(context.Context) error) (_ *DebeziumServer, err error) {
+	s := &DebeziumServer{}
+	if s.dir, err = os.MkdirTemp("", "twgd-debezium-"); err != nil {
+		return nil, err
+	}
+	properties := fmt.Appendf(nil, "name=capture\noffset.storage=org.apache.kafka.connect.storage.MemoryOffsetBackingStore\ntopic.prefix=%s\n%s\n", prefix, strings.Join(settings, "\n"))
+	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute, ready: ready,
 		command: func() *exec.Cmd {
 			cmd := exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", lib+"/*",
 				"Capture.java", "capture.properties", strings.Join(brokers, ","))
