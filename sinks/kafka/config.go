@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // Config is the section kafka of a sink. Package config explains the tags.
@@ -20,7 +21,7 @@ type Config struct {
 	RenameTopic    *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create         bool             `yaml:"create" default:"true" doc:"Create a missing topic."`
 	TopicSettings  string           `yaml:"topic_settings" default:"broker" enum:"broker|source" doc:"Settings of a created topic: the brokers' defaults, or the partition count, cleanup policy, retention and max.message.bytes of the Kafka topic that it copies."`
-	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others."`
+	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others. With key_column, auto and the default are key."`
 	Metadata       string           `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the headers of record_id_header, as other sinks keep only the columns that identify a row."`
 	RecordIDHeader bool             `yaml:"record_id_header" default:"true" doc:"Append the header _twg_record_id, by which consumers can recognize repeats."`
 	Compression    string           `yaml:"compression" default:"snappy" enum:"none|gzip|snappy|lz4|zstd" doc:"Codec of record batches (compression.type)."`
@@ -32,6 +33,11 @@ type Config struct {
 	Delivery            string `yaml:"delivery" default:"at_least_once" enum:"at_least_once|exactly_once" doc:"exactly_once writes in transactions, so that consumers with isolation.level=read_committed get no repeats."`
 	CoverageTopic       string `yaml:"coverage_topic" default:"_twgd_coverage" doc:"With exactly_once: the compacted topic that stores the sink's position. Sinks can share it."`
 	TransactionalPrefix string `yaml:"transactional_prefix" default:"twgd-" doc:"With exactly_once: the start of the sink's transactional ids, for ACLs."`
+
+	KeyColumn   string    `yaml:"key_column" default:"" doc:"Column of the row whose value replaces the record's key. It needs from."`
+	TopicColumn string    `yaml:"topic_column" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
+	TopicValues *[]string `yaml:"topic_values" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
+	MaxTopics   int       `yaml:"max_topics" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
 
 	derived  bool    // the sink takes a derived table
 	anyCodec bool    // compression is not set, so an oversized record may be sent with zstd
@@ -58,11 +64,15 @@ const placeholder = topicname.Placeholder
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
 	c.connection().Check(report)
-	if c.Topic != "" && !kafkaconn.ValidTopic(strings.ReplaceAll(c.Topic, placeholder, "t")) {
-		report("topic", c.Topic, kafkaconn.InvalidTopic+", and optionally "+placeholder)
+	if c.Topic != "" && !kafkaconn.ValidTopic(strings.NewReplacer(placeholder, "t", forward.ColumnPlaceholder, "t").Replace(c.Topic)) {
+		report("topic", c.Topic, kafkaconn.InvalidTopic+", and optionally "+placeholder+" or "+forward.ColumnPlaceholder)
 	}
-	c.RenameTopic.Check(c.Topic, report)
-	if c.withholds() && c.Partitioner == "key" {
+	needs := "from, the name of a derived table"
+	if c.derived {
+		needs = ""
+	}
+	c.routing().Check(needs, report)
+	if c.withholds() && c.KeyColumn == "" && c.Partitioner == "key" {
 		report("partitioner", c.Partitioner, "messages have no key with metadata: key; remove one of the two options")
 	}
 	c.checkTransactions(report)
@@ -106,7 +116,7 @@ func (c *Config) connection() kafkaconn.Options {
 	return kafkaconn.Options{Brokers: c.Brokers, TLS: c.TLS, SASL: c.SASL}
 }
 
-// TopicFor returns the topic that receives the records of a source topic.
+// TopicFor returns the topic that receives the records of a source topic. With topic_column, it still has {column}.
 func (c *Config) TopicFor(source string) string {
 	return c.RenameTopic.Expand(c.Topic, source)
 }
@@ -116,11 +126,25 @@ func (c *Config) TopicPattern() string {
 	return "^" + strings.ReplaceAll(regexp.QuoteMeta(c.Topic), regexp.QuoteMeta(placeholder), ".+") + "$"
 }
 
-func (c *Config) fixedTopic() bool { return !strings.Contains(c.Topic, placeholder) }
+func (c *Config) routing() forward.Routing {
+	r := forward.Routing{Topic: c.Topic, Rename: c.RenameTopic, KeyColumn: c.KeyColumn, TopicColumn: c.TopicColumn, MaxTopics: c.MaxTopics}
+	if c.TopicValues != nil {
+		r.TopicValues = *c.TopicValues
+	}
+	return r
+}
+
+// Reach returns the topics that the sink may write: some names, or else a regular expression. sources are the topics
+// of the stream, or nil if a pattern selects them.
+func (c *Config) Reach(sources []string) (names []string, pattern string) {
+	return c.routing().Reach(sources)
+}
+
+func (c *Config) fixedTopic() bool { return c.routing().Fixed() }
 
 // Target implements sinks.Config. It includes the stream, because several streams may share a topic.
 func (c *Config) Target(stream string) string {
-	return c.address() + c.RenameTopic.String() + " from " + stream
+	return c.address() + c.RenameTopic.String() + c.TopicColumn + " from " + stream
 }
 
 func (c *Config) address() string {

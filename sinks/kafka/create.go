@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // Source describes the Kafka source of the sink's stream, for topic_settings: source.
@@ -103,11 +104,13 @@ func (s *sink) create(ctx context.Context, name, source string) (err error) {
 	case s.isCoverageTopic(name):
 		return s.createCoverageTopic(ctx)
 	case s.deps.ReadOnly && s.transacted && s.config.ExactlyOnce():
-		return failure(sinks.Blocked, nil, "topic %s does not exist, although the sink has written before; restore the option topic, or, %s", name, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "topic %s does not exist, although the sink has written before; restore the option topic, or, %s", name, sendAgain)
+	case s.config.ExactlyOnce() && s.computed.Has(name):
+		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote to it, so those records are gone; create it to continue, or, %s", name, sendAgain)
 	case !s.config.Create:
-		return failure(sinks.Blocked, nil, "topic %s does not exist; create it, or set create: true", name)
+		return forward.Failure(sinks.Blocked, nil, "topic %s does not exist; create it, or set create: true", name)
 	case s.deps.ReadOnly:
-		return failure(sinks.Blocked, sinks.ErrNotCreated, "topic %s does not exist", name)
+		return forward.Failure(sinks.Blocked, sinks.ErrNotCreated, "topic %s does not exist", name)
 	}
 	like, remedy := blueprint{partitions: -1}, "create it, or grant CREATE on it"
 	if s.config.LikeSource() && s.config.source != nil {
@@ -134,7 +137,7 @@ func (s *sink) create(ctx context.Context, name, source string) (err error) {
 	case like.settings != nil && (err == kerr.PolicyViolation || err == kerr.InvalidConfig || err == kerr.InvalidPartitions):
 		remedy = "the brokers refuse the source's settings, so create it, or set topic_settings: broker"
 	}
-	return failure(sinks.Blocked, err, "topic %s does not exist and cannot be created; %s", name, remedy)
+	return forward.Failure(sinks.Blocked, err, "topic %s does not exist and cannot be created; %s", name, remedy)
 }
 
 // createTopic returns a broker's refusal as a *kerr.Error. An existing topic is not an error.
@@ -163,23 +166,23 @@ func (s *sink) createTopic(ctx context.Context, name string, like blueprint) (cr
 
 // likeSource asks the source's brokers for the settings of the topics that feed a new one.
 func (s *sink) likeSource(ctx context.Context, name, source string) (blueprint, error) {
-	from := *s.config.source
-	if !s.config.fixedTopic() && s.config.RenameTopic.Empty() {
+	from, template := *s.config.source, s.config.TopicFor(source)
+	if strings.Contains(s.config.Topic, placeholder) && s.config.RenameTopic.Empty() {
 		from.Topics, from.TopicsRegex = []string{source}, ""
-	} else if feeding := slices.DeleteFunc(slices.Clone(from.Topics), func(t string) bool { return s.config.TopicFor(t) != name }); len(feeding) > 0 {
+	} else if feeding := slices.DeleteFunc(slices.Clone(from.Topics), func(t string) bool { return s.config.TopicFor(t) != template }); len(feeding) > 0 {
 		from.Topics = feeding
 	}
-	found, err := s.describeSource(ctx, from, name)
+	found, err := s.describeSource(ctx, from, template)
 	switch {
 	case err != nil:
 		cause := classify(err).(*sinks.Error)
-		return blueprint{}, failure(cause.Kind, err, "cannot read the source's settings to create topic %s (%s); create it, or set topic_settings: broker", name, cause.Reason)
+		return blueprint{}, forward.Failure(cause.Kind, err, "cannot read the source's settings to create topic %s (%s); create it, or set topic_settings: broker", name, cause.Reason)
 	case len(found) == 0 && source == "":
 		return blueprint{}, errNoSourceYet
 	case len(found) == 0 || slices.ContainsFunc(found, func(b blueprint) bool { return len(b.settings) == 0 }):
 		s.deps.Log.Warn("the source topic is missing or its settings need DESCRIBE_CONFIGS, so the new topic may have the brokers' retention, cleanup policy and size limit", "topic", name)
 	}
-	return resemble(found, from.TopicsRegex == "" && len(from.Topics) == 1 && !s.config.withholds() && !s.deps.Indexed), nil
+	return resemble(found, from.TopicsRegex == "" && len(from.Topics) == 1 && !s.config.withholds() && !s.deps.Indexed && !s.config.routing().Computed()), nil
 }
 
 // describeSource returns those of the source's topics that exist and feed a destination.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // queue holds the unacknowledged rows of one partition, in order. One batch of it is in flight at a
@@ -127,7 +128,7 @@ func (w *writer) plan(ctx context.Context) (map[requestKey][]*shipment, error) {
 			q.head = s.encoder.encode(q.next(), t.batchBytes, s.compressor)
 		}
 		if q.by.transactional() && (to != q.to || !q.by.admits(to, q.head)) {
-			return nil, failure(sinks.Retry, errTransactionLost, "topic %s: the transaction must start again", to.topic)
+			return nil, forward.Failure(sinks.Retry, errTransactionLost, "topic %s: the transaction must start again", to.topic)
 		}
 		if bytes[broker] += batchHeader + len(q.head.records); len(plan[broker]) == 0 || bytes[broker] <= int(s.config.MaxRequest) {
 			plan[broker], taken[queueKey{q.by, to}] = append(plan[broker], &shipment{queue: q, to: to, err: errNoAnswer}), true
@@ -209,7 +210,7 @@ func (w *writer) conclude(h *shipment) error {
 		w.sent += int64(len(h.stamped))
 		q.rows, q.most = q.rows[q.head.rows:], min(2*q.most, len(q.rows))
 	case refused && s.isCoverageTopic(h.to.topic):
-		return failure(sinks.Blocked, h.err, "the coverage topic %s refuses the sink's position; check its settings and this machine's clock", h.to.topic)
+		return forward.Failure(sinks.Blocked, h.err, "the coverage topic %s refuses the sink's position; check its settings and this machine's clock", h.to.topic)
 	case refused:
 		if !h.repeated {
 			q.by.settle(h.to, 0)
@@ -220,7 +221,7 @@ func (w *writer) conclude(h *shipment) error {
 			s.deps.Log.Warn("the broker expected an earlier batch; after an unclean leader election, the topic may lack acknowledged records",
 				"topic", h.to.topic, "partition", h.to.partition)
 		}
-		return failure(sinks.Retry, h.err, "topic %s: the broker has lost the producer's state", h.to.topic)
+		return forward.Failure(sinks.Retry, h.err, "topic %s: the broker has lost the producer's state", h.to.topic)
 	default:
 		t.seen = time.Time{}
 		if _, answered := h.err.(*kerr.Error); answered {
@@ -252,8 +253,7 @@ func (w *writer) isolate(h *shipment, t *topic) {
 			cause = cmp.Or(cause, h.invalid[message])
 		}
 		if cause != nil {
-			w.reject(r, recordRefusals[cause])
-			w.refused += int64(r.messages())
+			w.refuse(r, recordRefusals[cause])
 		} else {
 			kept = append(kept, r)
 		}

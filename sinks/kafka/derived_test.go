@@ -57,7 +57,7 @@ func derived(s *sink, indexed bool, records ...[]string) sinks.Writer {
 	b := &sinks.Batch{Partition: record.Partition{Topic: "orders"}, Span: record.Span{To: int64(len(records))}, Values: column.NewBatch(shape)}
 	for offset, texts := range records {
 		for i, text := range texts {
-			r := record.Record{Offset: int64(offset), Value: []byte("original")}
+			r := record.Record{Offset: int64(offset), Key: []byte("old key"), Value: []byte("original")}
 			if text == "tombstone" {
 				r.Value = nil
 			}

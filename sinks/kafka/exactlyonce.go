@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // With delivery: exactly_once, each source partition has its own transactional id. A transaction holds rows
@@ -36,7 +37,7 @@ func (s *sink) session(ctx context.Context, p record.Partition) (*session, error
 	if s.streamID == (record.ID{}) && s.deps.StreamID != nil {
 		var err error
 		if s.streamID, err = s.deps.StreamID(ctx); err != nil || s.streamID == (record.ID{}) {
-			return nil, failure(sinks.Retry, err, "cannot read the stream's id from its store")
+			return nil, forward.Failure(sinks.Retry, err, "cannot read the stream's id from its store")
 		}
 	}
 	hash := sha256.Sum256(fmt.Appendf(nil, "%x %x %s", s.streamID[:], p.TopicID[:], p.Cluster))
@@ -200,7 +201,7 @@ func (s *sink) takeOver(ctx context.Context, parts []part) error {
 	for _, p := range parts {
 		if _, open := s.ledger.undecided(p.key); open { // such as one with another transactional_prefix
 			s.ledger.reset()
-			return failure(sinks.Retry, nil, "an earlier transaction for %v is still open in topic %s", p.source, s.config.CoverageTopic)
+			return forward.Failure(sinks.Retry, nil, "an earlier transaction for %v is still open in topic %s", p.source, s.config.CoverageTopic)
 		}
 		noted, err := s.deps.NotedEnd(ctx, p.source)
 		if err != nil {
@@ -232,6 +233,7 @@ func (w *writer) checkDestinations(ctx context.Context, parts []part) error {
 // acknowledgements do not count.
 func (w *writer) routeFromNext(ctx context.Context, parts []part) error {
 	clear(w.queues)
+	w.partlyRefused = false
 	if s := w.sink; s.config.fixedTopic() && len(parts) > 0 { // so that the topic exists whenever there is coverage
 		if _, err := s.topic(ctx, s.config.Topic, parts[0].source.Topic); err != nil {
 			return err
@@ -262,14 +264,17 @@ func (w *writer) writeRows(ctx context.Context, parts []part) error {
 		w.sink.expireTopics() // one of them may have been deleted
 		return err
 	}
-	return w.deliver(ctx)
+	if err := w.deliver(ctx); err != nil || !w.partlyRefused {
+		return err
+	}
+	return forward.Failure(sinks.Retry, errPartlyRefused, "the transaction must start again")
 }
 
 // commitParts writes the coverage, when all rows are acknowledged or reported as rejected, and commits.
 func (w *writer) commitParts(ctx context.Context, parts []part) error {
 	for _, p := range parts {
 		if w.sink.positionAt(p.source, p.end()) != p.after {
-			return failure(sinks.Retry, errTransactionLost, "topic %s was replaced during a transaction", p.after.Topic)
+			return forward.Failure(sinks.Retry, errTransactionLost, "topic %s was replaced during a transaction", p.after.Topic)
 		}
 	}
 	if err := w.checkDestinations(ctx, parts); err != nil {

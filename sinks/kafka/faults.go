@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,40 +11,37 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
-
-func failure(kind sinks.Kind, cause error, format string, args ...any) error {
-	return &sinks.Error{Kind: kind, Reason: fmt.Sprintf(format, args...), Err: cause}
-}
 
 // classify converts an error that concerns no particular topic.
 func classify(err error) error {
 	if refusal := kafkaconn.Refusal(err); refusal != nil {
-		return failure(sinks.Blocked, refusal, "%v", refusal)
+		return forward.Failure(sinks.Blocked, refusal, "%v", refusal)
 	}
 	answer, answered := errors.AsType[*kerr.Error](err)
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return failure(sinks.Blocked, err, "the broker's certificate is not trusted; check tls.ca_file and tls.server_name")
+		return forward.Failure(sinks.Blocked, err, "the broker's certificate is not trusted; check tls.ca_file and tls.server_name")
 	case answer == kerr.ClusterAuthorizationFailed:
-		return failure(sinks.Blocked, err, "not authorized to produce; grant WRITE on the topic, and before Kafka 2.8 also IDEMPOTENT_WRITE on the cluster")
+		return forward.Failure(sinks.Blocked, err, "not authorized to produce; grant WRITE on the topic, and before Kafka 2.8 also IDEMPOTENT_WRITE on the cluster")
 	case answered && !answer.Retriable && answer != kerr.UnknownServerError:
-		return failure(sinks.Blocked, err, "the broker returned %s", answer.Message)
+		return forward.Failure(sinks.Blocked, err, "the broker returned %s", answer.Message)
 	case answered:
-		return failure(sinks.Retry, err, "the broker returned %s", answer.Message)
+		return forward.Failure(sinks.Retry, err, "the broker returned %s", answer.Message)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return failure(sinks.Retry, err, "Kafka did not respond in time")
+		return forward.Failure(sinks.Retry, err, "Kafka did not respond in time")
 	}
-	return failure(sinks.Retry, err, "Kafka unreachable")
+	return forward.Failure(sinks.Retry, err, "Kafka unreachable")
 }
 
 // topicError converts a broker's error for a topic or one of its partitions.
 func topicError(name string, err error) error {
 	switch err {
 	case kerr.TopicAuthorizationFailed:
-		return failure(sinks.Blocked, err, "not authorized to write topic %s; grant WRITE on it", name)
+		return forward.Failure(sinks.Blocked, err, "not authorized to write topic %s; grant WRITE on it", name)
 	case kerr.UnsupportedCompressionType, kerr.UnsupportedForMessageFormat:
-		return failure(sinks.Blocked, err, "topic %s does not support the format of the batches; try compression: none", name)
+		return forward.Failure(sinks.Blocked, err, "topic %s does not support the format of the batches; try compression: none", name)
 	}
 	e := classify(err).(*sinks.Error)
 	e.Reason = "topic " + name + ": " + e.Reason
@@ -58,7 +54,7 @@ func (s *sink) topicError(name string, err error) error {
 		return err
 	}
 	if err == kerr.TopicAuthorizationFailed && s.isCoverageTopic(name) {
-		return failure(sinks.Blocked, err, "not authorized to use the coverage topic %s; grant READ and WRITE on it, %s", name, fallback)
+		return forward.Failure(sinks.Blocked, err, "not authorized to use the coverage topic %s; grant READ and WRITE on it, %s", name, fallback)
 	}
 	return topicError(name, err)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // Prefixes of the sink's notes. docs/formats/kafka-coverage.md describes them.
@@ -27,7 +28,7 @@ func (s *sink) loadHistory(ctx context.Context) error {
 	}
 	notes, _, err := s.deps.Notes.Load(ctx)
 	if err != nil {
-		return failure(sinks.Retry, err, "cannot read the stream's store")
+		return forward.Failure(sinks.Retry, err, "cannot read the stream's store")
 	}
 	period, mode := 0, "none"
 	for _, note := range notes {
@@ -45,7 +46,7 @@ func (s *sink) loadHistory(ctx context.Context) error {
 	if (period > 0 || s.config.ExactlyOnce()) && !slices.Contains(notes, name()) {
 		if period++; !s.deps.ReadOnly {
 			if err := s.deps.Notes.Add(ctx, name()); err != nil {
-				return failure(sinks.Retry, err, "cannot write to the stream's store")
+				return forward.Failure(sinks.Retry, err, "cannot write to the stream's store")
 			}
 		}
 	}
@@ -62,6 +63,8 @@ func (s *sink) positionAt(p record.Partition, next int64) position {
 	at, name := position{Version: 1, Next: next, Period: s.period}, s.config.TopicFor(p.Topic)
 	if t := s.topics[name]; t != nil {
 		at.Topic, at.TopicID = name, t.hexID()
+	} else if s.config.TopicColumn != "" {
+		at.Topic = name
 	}
 	return at
 }
@@ -83,11 +86,14 @@ func (s *sink) checkDestination(ctx context.Context, p record.Partition, at posi
 		return nil
 	}
 	if at.Topic != name {
-		return failure(sinks.Blocked, nil, "the sink has written %v to topic %q, so topic %s would lack its earlier records; restore the option topic, or, %s", p, at.Topic, name, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "the sink has written %v to topic %q, so topic %s would lack its earlier records; restore the option topic, or, %s", p, at.Topic, name, sendAgain)
+	}
+	if s.config.TopicColumn != "" { // create notices a deleted topic
+		return nil
 	}
 	t, err := s.existing(ctx, name)
 	if err == kerr.UnknownTopicOrPartition || err == nil && at.TopicID != "" && t.hexID() != "" && t.hexID() != at.TopicID {
-		return failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote %v to it, so those records are gone; %s", name, p, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote %v to it, so those records are gone; %s", name, p, sendAgain)
 	}
 	return s.topicError(name, err)
 }
@@ -98,6 +104,8 @@ func (s *sink) noteCreation(ctx context.Context, name, source string) {
 	var err error
 	switch p, routed := s.routed[source]; {
 	case s.deps.Notes == nil:
+	case s.config.TopicColumn != "":
+		written = s.computed.Has(name)
 	case s.config.fixedTopic():
 		_, written, err = s.deps.Notes.Load(ctx)
 	case routed && s.deps.Noted != nil:

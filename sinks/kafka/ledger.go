@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // ledger is what a sink has read of the coverage topic. docs/formats/kafka-coverage.md describes the records.
@@ -224,7 +225,7 @@ func (s *sink) fetchLedger(ctx context.Context, leader *kgo.Broker) error {
 	for _, r := range fetched.Records {
 		if err := l.apply(r, now); err != nil {
 			l.offset = r.Offset
-			return failure(sinks.Blocked, nil, "cannot read offset %d of the coverage topic %s: %v", r.Offset, s.config.CoverageTopic, err)
+			return forward.Failure(sinks.Blocked, nil, "cannot read offset %d of the coverage topic %s: %v", r.Offset, s.config.CoverageTopic, err)
 		}
 	}
 	l.offset = next
@@ -242,7 +243,7 @@ func (s *sink) noteTransactions(ctx context.Context) error {
 		return err
 	}
 	if err := s.deps.Notes.Add(ctx, transactionsNote); err != nil {
-		return failure(sinks.Retry, err, "cannot write to the stream's store")
+		return forward.Failure(sinks.Retry, err, "cannot write to the stream's store")
 	}
 	s.transacted = true
 	return nil
@@ -260,18 +261,18 @@ func (s *sink) createCoverageTopic(ctx context.Context) error {
 	if s.deps.Notes != nil {
 		notes, _, err := s.deps.Notes.Load(ctx)
 		if err != nil {
-			return failure(sinks.Retry, err, "cannot read the stream's store")
+			return forward.Failure(sinks.Retry, err, "cannot read the stream's store")
 		}
 		if slices.Contains(notes, transactionsNote) {
-			return failure(sinks.Blocked, nil, "the coverage topic %s is missing, although the sink has used one; check brokers and coverage_topic, or %s "+
+			return forward.Failure(sinks.Blocked, nil, "the coverage topic %s is missing, although the sink has used one; check brokers and coverage_topic, or %s "+
 				"to continue from the position in the stream's store, which may repeat the latest records", name, how)
 		}
 	}
 	switch {
 	case !s.config.Create:
-		return failure(sinks.Blocked, nil, "the coverage topic %s does not exist; %s, %s", name, how, fallback)
+		return forward.Failure(sinks.Blocked, nil, "the coverage topic %s does not exist; %s, %s", name, how, fallback)
 	case s.deps.ReadOnly:
-		return failure(sinks.Blocked, errNoCoverageTopic, "the coverage topic %s does not exist: it was deleted, or the sink has not run with delivery: exactly_once yet", name)
+		return forward.Failure(sinks.Blocked, errNoCoverageTopic, "the coverage topic %s does not exist: it was deleted, or the sink has not run with delivery: exactly_once yet", name)
 	}
 	// Each start reads the whole topic, and the defaults would keep a gigabyte of records and a day of markers.
 	_, err := s.createTopic(ctx, name, blueprint{1, map[string]string{cleanupPolicy: "compact", "segment.bytes": "52428800", "delete.retention.ms": "600000"}})
@@ -279,7 +280,7 @@ func (s *sink) createCoverageTopic(ctx context.Context) error {
 		_, err = s.createTopic(ctx, name, blueprint{1, map[string]string{cleanupPolicy: "compact"}})
 	}
 	if refusal, ok := err.(*kerr.Error); ok && !refusal.Retriable {
-		return failure(sinks.Blocked, err, "the coverage topic %s does not exist and cannot be created (%s); grant CREATE on it, %s, %s", name, refusal.Message, how, fallback)
+		return forward.Failure(sinks.Blocked, err, "the coverage topic %s does not exist and cannot be created (%s); grant CREATE on it, %s, %s", name, refusal.Message, how, fallback)
 	}
 	return err
 }
@@ -294,7 +295,7 @@ func (s *sink) openLedger(ctx context.Context) error {
 		return err
 	}
 	if policy, known := s.settingsOf(ctx, s.config.CoverageTopic, t)[cleanupPolicy]; known && policy != "compact" {
-		return failure(sinks.Blocked, nil, "the coverage topic %s has cleanup.policy=%s, so its records would expire; set it to compact", s.config.CoverageTopic, policy)
+		return forward.Failure(sinks.Blocked, nil, "the coverage topic %s has cleanup.policy=%s, so its records would expire; set it to compact", s.config.CoverageTopic, policy)
 	}
 	return nil
 }

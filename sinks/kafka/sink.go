@@ -23,6 +23,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // HeaderRecordID is the header that holds the record id, as the text of a UUID.
@@ -45,9 +46,10 @@ type sink struct {
 	// rejects. It guards the producers of the sessions. A session's position changes only with both.
 	transacting chan struct{}
 
-	turn     chan struct{} // held while talking to the brokers; guards the fields below
+	turn     forward.Turn // held while talking to the brokers; guards the fields below
 	cluster  string
 	topics   map[string]*topic
+	computed *forward.Topics
 	producer producer // for delivery without transactions
 	encoder  encoder
 
@@ -74,9 +76,10 @@ var codecs = map[string]kgo.CompressionCodec{
 func newSink(c Config, d sinks.Deps, dial kafkaconn.DialFunc) (_ *sink, err error) {
 	c.MaxRequest = cmp.Or(c.MaxRequest, 4<<20)
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
-	s := &sink{config: c, deps: d, dial: dial, turn: make(chan struct{}, 1), transacting: make(chan struct{}, 1), topics: map[string]*topic{},
+	s := &sink{config: c, deps: d, dial: dial, turn: forward.NewTurn(), transacting: make(chan struct{}, 1), topics: map[string]*topic{},
 		routed: map[string]record.Partition{}, sessions: map[record.Partition]*session{}, ledger: ledger{prefix: d.Stream + "." + d.Name + "."}}
 	s.ledger.reset()
+	s.computed = c.routing().NewTopics(d.Notes)
 	to := c.connection()
 	to.ClientID, to.Log, to.Dial = s.clientID(), d.Log, dial
 	if s.connector, err = kafkaconn.New(to); err != nil {
@@ -182,14 +185,11 @@ func (s *sink) checkTopicAccess(ctx context.Context, name string, needed int32) 
 
 // exclusive calls f with the turn, and converts its error to a *sinks.Error.
 func (s *sink) exclusive(ctx context.Context, f func() error) error {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
-		return classify(ctx.Err())
-	}
 	began := time.Now()
-	err := f()
+	err := s.turn.Do(ctx, func() error {
+		began = time.Now()
+		return f()
+	})
 	if err == nil || errors.As(err, new(*sinks.Error)) {
 		return err
 	}

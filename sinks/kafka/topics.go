@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // topic is what the brokers last said about a topic that the sink writes.
@@ -67,7 +68,7 @@ func (s *sink) refresh(ctx context.Context, name, source string) (*topic, error)
 // lookUp asks the brokers for a topic, and calls missing if they do not know it at first.
 func (s *sink) lookUp(ctx context.Context, name string, missing func() error) (*topic, error) {
 	if !kafkaconn.ValidTopic(name) {
-		return nil, failure(sinks.Blocked, nil, "%q is not a valid Kafka topic; set topic to a fixed name", name)
+		return nil, forward.Failure(sinks.Blocked, nil, "%q is not a valid Kafka topic; set topic to a fixed name", name)
 	}
 	for try := 0; ; try++ {
 		topics, err := s.metadata(ctx, name)
@@ -142,7 +143,7 @@ func (s *sink) checkLoop(source record.Partition) error {
 	if t == nil || t.id != source.TopicID || t.id == [16]byte{} && s.cluster != source.Cluster {
 		return nil
 	}
-	return failure(sinks.Blocked, nil, "the stream reads topic %s, so writing to it would copy records forever; choose another topic", source.Topic)
+	return forward.Failure(sinks.Blocked, nil, "the stream reads topic %s, so writing to it would copy records forever; choose another topic", source.Topic)
 }
 
 // attempts is how often a commit tries in a row before it leaves retrying to the lane. It covers a

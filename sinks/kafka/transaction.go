@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // session is the transactional producer of one source partition. It is used by one goroutine at a time.
@@ -151,7 +152,7 @@ func whileBusy(ctx context.Context, request func(context.Context) error) error {
 // transactionError classifies the errors that only transactions have, and returns others unchanged.
 func transactionError(transactionalID string, err error) error {
 	lost := func(kind sinks.Kind, format string, args ...any) error {
-		return failure(kind, fmt.Errorf("%w: %w", errTransactionLost, err), format, args...)
+		return forward.Failure(kind, fmt.Errorf("%w: %w", errTransactionLost, err), format, args...)
 	}
 	switch err {
 	case kerr.ProducerFenced, kerr.InvalidProducerEpoch:
@@ -192,7 +193,7 @@ func (s *sink) checkTransactions(ctx context.Context) error {
 		delete(missing, kmsg.Key(k.ApiKey))
 	}
 	if len(missing) > 0 {
-		return failure(sinks.Blocked, nil, "%s", noTransactions)
+		return forward.Failure(sinks.Blocked, nil, "%s", noTransactions)
 	}
 	_, err = findCoordinator(ctx, s.client, s.config.TransactionalPrefix+s.ledger.prefix)
 	return err

@@ -2,12 +2,14 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // writer implements sinks.Writer. Without transactions, it remembers what the brokers have acknowledged,
@@ -23,6 +25,8 @@ type writer struct {
 	reported int   // of rejects
 	refused  int64 // messages that a broker has refused
 	sent     int64 // bytes of acknowledged batches
+
+	partlyRefused bool // the open transactions have messages of a rejected record
 }
 
 // run is the copy of one sinks.Batch.
@@ -56,10 +60,10 @@ func (w *writer) Add(b *sinks.Batch) error {
 		return nil
 	}
 	added := &run{source: b.Partition, rows: make([]row, 0, len(b.Records))}
-	if w.sink.config.derived {
-		w.addDerived(added, b)
-	} else {
+	if !w.sink.config.derived {
 		w.addOriginals(added, b)
+	} else if err := w.addDerived(added, b); err != nil {
+		return err
 	}
 	w.runs = append(w.runs, added)
 	w.size.Held += int64(len(b.Records)) * int64(unsafe.Sizeof(row{})+8)
@@ -87,9 +91,11 @@ func (w *writer) newRow(in *run, b *sinks.Batch, i int) (row, record.Record) {
 	r := b.Records[i]
 	copied := row{source: &in.source, id: b.IDs[i], timestamp: r.Timestamp, offset: r.Offset, producerID: r.ProducerID,
 		headers: int32(len(r.Headers)), leaderEpoch: r.LeaderEpoch, producerEpoch: r.ProducerEpoch, timestampType: r.TimestampType, transactional: r.Transactional}
-	if w.sink.config.withholds() {
+	if w.sink.config.withholds() || w.sink.config.KeyColumn != "" {
 		copied.withheld = appendBody(nil, &record.Record{Key: r.Key, Headers: r.Headers}, nil)
 		w.size.Held += int64(cap(copied.withheld))
+	}
+	if w.sink.config.withholds() {
 		r.Key, r.Headers = nil, nil
 	}
 	return copied, r
@@ -103,18 +109,38 @@ func (w *writer) headerID(b *sinks.Batch, i int) *record.ID {
 	return nil
 }
 
-// accept appends a row to a run, unless no broker would take it.
-func (w *writer) accept(to *run, r row) {
-	w.size.Out += int64(r.size())
-	switch {
-	case r.timestamp < -1:
-		w.reject(&r, "Kafka cannot store a timestamp before 1970")
-	case r.size() > largestRecord:
-		w.reject(&r, "the record exceeds 96 MiB, the limit of the Kafka sink")
-	default:
-		to.rows = append(to.rows, r)
-		w.size.Rows += int64(r.messages())
+// accept appends the rows of one record to a run, unless no broker would take it.
+func (w *writer) accept(to *run, parts ...row) {
+	size, messages := 0, 0
+	for i := range parts {
+		size, messages = size+parts[i].size(), messages+parts[i].messages()
 	}
+	w.size.Out += int64(size)
+	switch {
+	case parts[0].timestamp < -1:
+		w.reject(&parts[0], "Kafka cannot store a timestamp before 1970")
+	case size > largestRecord:
+		w.reject(&parts[0], "the record exceeds 96 MiB, the limit of the Kafka sink")
+	default:
+		to.rows = append(to.rows, parts...)
+		w.size.Rows += int64(messages)
+	}
+}
+
+// errPartlyRefused aborts transactions that have some messages of a record whose others a broker has refused.
+var errPartlyRefused = errors.New("a broker has refused a part of a record")
+
+// refuse rejects a record for a row that a broker has refused.
+func (w *writer) refuse(r *row, detail string) {
+	messages := r.messages()
+	if whole := r.whole(); whole != nil {
+		if whole.rejected {
+			return
+		}
+		messages, whole.rejected, w.partlyRefused = whole.messages, true, true
+	}
+	w.reject(r, detail)
+	w.refused += int64(messages)
 }
 
 func (w *writer) reject(r *row, detail string) {
@@ -135,7 +161,9 @@ func (w *writer) Spans() map[record.Partition]record.SpanSet {
 func (w *writer) Commit(ctx context.Context, report sinks.Report) (_ sinks.Receipt, err error) {
 	var holds map[record.Partition]record.SpanSet
 	if w.sink.config.ExactlyOnce() {
-		holds, err = w.transact(ctx, report)
+		for again := true; again; again = errors.Is(err, errPartlyRefused) { // each attempt has fewer records
+			holds, err = w.transact(ctx, report)
+		}
 	} else if err = w.sink.exclusive(ctx, func() error { return w.send(ctx) }); err == nil {
 		err = w.report(ctx, report)
 	}
@@ -159,7 +187,7 @@ func (w *writer) send(ctx context.Context) error {
 func (w *writer) report(ctx context.Context, report sinks.Report) error {
 	if w.reported < len(w.rejects) {
 		if err := report(ctx, w.rejects[w.reported:]); err != nil {
-			return failure(sinks.Retry, err, "cannot store the rejected records")
+			return forward.Failure(sinks.Retry, err, "cannot store the rejected records")
 		}
 		w.reported = len(w.rejects)
 	}
@@ -172,41 +200,71 @@ func (w *writer) route(ctx context.Context, source record.Partition, rows []row,
 	if err := s.checkLoop(source); err != nil { // before a topic is created for the copies of copies
 		return err
 	}
-	name := s.config.TopicFor(source.Topic)
-	if s.isCoverageTopic(name) {
-		return failure(sinks.Blocked, nil, "the records of topic %s would be written to the coverage topic; exclude it from the source, or change coverage_topic", source.Topic)
-	}
 	s.routed[source.Topic] = source
+	if s.config.TopicColumn == "" {
+		return w.routeTo(ctx, s.config.TopicFor(source.Topic), source, rows, by)
+	}
+	// Every topic is opened before a row is queued, because after an error all rows are routed again.
+	partitions := map[string]int{}
+	for i := range rows {
+		if name := rows[i].derived.topic; partitions[name] == 0 {
+			if err := s.computed.Use(ctx, name, func() (err error) {
+				partitions[name], err = w.open(ctx, name, source, rows)
+				return err
+			}); err != nil {
+				return err
+			}
+		}
+	}
+	w.enqueue(source, rows, by, func(r *row) (string, int) { return r.derived.topic, partitions[r.derived.topic] })
+	return nil
+}
+
+func (w *writer) routeTo(ctx context.Context, name string, source record.Partition, rows []row, by *producer) error {
+	partitions, err := w.open(ctx, name, source, rows)
+	if err == nil {
+		w.enqueue(source, rows, by, func(*row) (string, int) { return name, partitions })
+	}
+	return err
+}
+
+// open finds or creates a topic for rows of a source partition.
+func (w *writer) open(ctx context.Context, name string, source record.Partition, rows []row) (partitions int, _ error) {
+	s := w.sink
+	if s.isCoverageTopic(name) {
+		return 0, forward.Failure(sinks.Blocked, nil, "the records of topic %s would be written to the coverage topic; exclude it from the source, or change coverage_topic", source.Topic)
+	}
 	t, err := s.topic(ctx, name, source.Topic)
 	if err == nil {
 		err = s.checkLoop(source)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	s.warnOfExpiry(ctx, name, t, rows)
-	w.enqueue(source, rows, by, name, len(t.leaders))
-	return nil
+	return len(t.leaders), nil
 }
 
-func (w *writer) enqueue(source record.Partition, rows []row, by *producer, topic string, partitions int) {
+// enqueue appends rows to their queues. topicOf returns a row's topic and the number of its partitions.
+func (w *writer) enqueue(source record.Partition, rows []row, by *producer, topicOf func(*row) (string, int)) {
 	var byKey kgo.TopicPartitioner
-	if p := w.sink.config.Partitioner; p == "key" || p == "auto" && record.SourceKind(source.Cluster) != "kafka" {
-		byKey = kgo.StickyKeyPartitioner(nil).ForTopic(topic)
+	if p := w.sink.config.Partitioner; p == "key" || p == "auto" && (record.SourceKind(source.Cluster) != "kafka" || w.sink.config.KeyColumn != "") {
+		byKey = kgo.StickyKeyPartitioner(nil).ForTopic("")
 	}
 	var q *queue
 	var keyed kgo.Record
 	for i := range rows {
-		if rows[i].rejected { // in an earlier transaction
+		if whole := rows[i].whole(); rows[i].rejected || whole != nil && whole.rejected { // in an earlier transaction
 			continue
 		}
+		topic, partitions := topicOf(&rows[i])
 		to := destination{topic, source.Number % int32(partitions)}
 		if byKey != nil {
 			if keyed.Key = rows[i].key(); keyed.Key != nil {
 				to.partition = int32(byKey.Partition(&keyed, partitions))
 			}
 		}
-		if q == nil || q.to.partition != to.partition {
+		if q == nil || q.to != to {
 			q = w.queue(by, to)
 			q.source = source.Topic
 		}

@@ -1,6 +1,7 @@
 package pulsar
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // Config is the section pulsar of a sink. Package config explains the tags.
@@ -33,6 +35,11 @@ type Config struct {
 	TokenFile        string           `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
 	OAuth2           OAuth2Config     `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
 	TLS              TLSConfig        `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
+
+	KeyColumn   string    `yaml:"key_column" default:"" doc:"Column of the row whose value replaces the record's key. It needs from or rows: typed."`
+	TopicColumn string    `yaml:"topic_column" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
+	TopicValues *[]string `yaml:"topic_values" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
+	MaxTopics   int       `yaml:"max_topics" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
 }
 
 // BatchConfig limits how long records are collected, and how they are grouped.
@@ -81,8 +88,12 @@ func (c *Config) Check(report config.Report) {
 	case c.Topic != "" && err != nil:
 		report("topic", c.Topic, err.Error())
 	}
-	c.RenameTopic.Check(c.Topic, report)
-	if c.withholds() && c.Partitioner == "key_murmur3" {
+	needs := "from, or rows: typed"
+	if c.Typed() {
+		needs = ""
+	}
+	c.routing().Check(needs, report)
+	if c.withholds() && c.KeyColumn == "" && c.Partitioner == "key_murmur3" {
 		report("partitioner", c.Partitioner, "messages have no key with metadata: key; remove one of the two options")
 	}
 	if u, err := url.Parse(c.AdminURL); c.AdminURL != "" && (err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http") {
@@ -91,15 +102,23 @@ func (c *Config) Check(report config.Report) {
 }
 
 // CheckDerived implements sinks.Deriving.
-func (c *Config) CheckDerived(bool) string {
+func (c *Config) CheckDerived(indexed bool) string {
 	if !c.Typed() {
 		return "it needs rows: typed"
+	}
+	if indexed && c.routing().Computed() {
+		return "key_column and topic_column cannot be used below unnest, because Pulsar stores a record's messages as a whole only within one partition"
 	}
 	return ""
 }
 
 // CheckVolatile implements sinks.VolatileChecker. The rows of a record are stored together or not at all.
-func (*Config) CheckVolatile() string { return "" }
+func (c *Config) CheckVolatile() string {
+	if c.routing().Computed() {
+		return "key_column and topic_column cannot be used with a sidecar: if a repeated record got another answer, its new partition could drop it as a duplicate"
+	}
+	return ""
+}
 
 // withholds reports whether messages lack the key and the headers of their records.
 func (c *Config) withholds() bool { return c.Metadata == "key" }
@@ -117,11 +136,25 @@ func (c *Config) topicFor(source string) pulsarconn.Topic {
 	return t
 }
 
-func (c *Config) fixedTopic() bool { return !strings.Contains(c.Topic, Placeholder) }
+func (c *Config) routing() forward.Routing {
+	r := forward.Routing{Topic: cmp.Or(c.template().Name, c.Topic), Rename: c.RenameTopic, KeyColumn: c.KeyColumn, TopicColumn: c.TopicColumn, MaxTopics: c.MaxTopics}
+	if c.TopicValues != nil {
+		r.TopicValues = *c.TopicValues
+	}
+	return r
+}
+
+// Reach returns the topics that the sink may write: some names, or else a regular expression. sources are the topics
+// of the stream, or nil if a pattern selects them.
+func (c *Config) Reach(sources []string) (names []string, pattern string) {
+	return c.routing().Reach(sources)
+}
+
+func (c *Config) fixedTopic() bool { return c.routing().Fixed() }
 
 // Target implements sinks.Config. It includes the stream, because several streams may share a topic.
 func (c *Config) Target(stream string) string {
-	return c.address() + c.RenameTopic.String() + " from " + stream
+	return c.address() + c.RenameTopic.String() + c.TopicColumn + " from " + stream
 }
 
 func (c *Config) address() string {

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // queue holds the unacknowledged rows of one route, in order.
@@ -41,7 +42,7 @@ func (w *writer) deliver(ctx context.Context, report sinks.Report) error {
 	for {
 		if w.reported < len(w.rejects) {
 			if err := report(ctx, w.rejects[w.reported:]); err != nil {
-				return failure(sinks.Retry, err, "cannot store the rejected records")
+				return forward.Failure(sinks.Retry, err, "cannot store the rejected records")
 			}
 			w.reported = len(w.rejects)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // The sink's notes beside raw. docs/formats/pulsar-notes.md describes them.
@@ -42,7 +43,7 @@ func (h *history) load(ctx context.Context) ([]string, error) {
 	}
 	names, _, err := h.notes.Load(ctx)
 	if err != nil {
-		return nil, failure(sinks.Retry, err, "cannot read the sink's notes beside raw")
+		return nil, forward.Failure(sinks.Retry, err, "cannot read the sink's notes beside raw")
 	}
 	return names, nil
 }
@@ -52,7 +53,7 @@ func (h *history) add(ctx context.Context, name string) error {
 		return nil
 	}
 	if err := h.notes.Add(ctx, name); err != nil {
-		return failure(sinks.Retry, err, "cannot store the sink's note beside raw")
+		return forward.Failure(sinks.Retry, err, "cannot store the sink's note beside raw")
 	}
 	h.added.Store(name, true)
 	return nil
@@ -66,7 +67,7 @@ func (h *history) check(ctx context.Context) error {
 	}
 	for _, name := range names {
 		if hash, is := strings.CutPrefix(name, topicNote); is && hash != shortHash(h.topic) {
-			return failure(sinks.Blocked, nil, "the sink has written to another topic, so %s would lack the earlier records; "+
+			return forward.Failure(sinks.Blocked, nil, "the sink has written to another topic, so %s would lack the earlier records; "+
 				"restore topic, namespace and rename_topic, or %s", h.topic, renameAdvice)
 		}
 	}
@@ -79,7 +80,7 @@ func (h *history) noteTopic(ctx context.Context) error {
 }
 
 func reassigned() error {
-	return failure(sinks.Blocked, nil, "the broker would drop new records as duplicates, because it has sequence ids for offsets that raw did not have, "+
+	return forward.Failure(sinks.Blocked, nil, "the broker would drop new records as duplicates, because it has sequence ids for offsets that raw did not have, "+
 		"as after raw is restored from an older copy; %s", renameAdvice)
 }
 

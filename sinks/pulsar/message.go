@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 	"github.com/stream-arrow/twgd/sinks/internal/rowfile"
 )
 
@@ -27,6 +28,7 @@ type row struct {
 	id     record.ID
 	schema *pulsarconn.Schema // nil if it has none
 	typed  []typedRow         // with rows: typed, these are sent instead of the value
+	route  forward.Route
 }
 
 type typedRow struct {
@@ -90,7 +92,7 @@ func (r *row) bytes() int {
 	if r.typed == nil {
 		return int(r.Payload())
 	}
-	return r.typedBytes() + len(r.typed)*(int(r.Payload())-len(r.Value))
+	return r.typedBytes() + len(r.route.Key) + len(r.typed)*(int(r.Payload())-len(r.Value))
 }
 
 // fromPulsar reports whether twgd's own source has set the headers that begin with __pulsar_.
@@ -98,6 +100,9 @@ func (r *row) fromPulsar() bool { return strings.HasPrefix(r.source.Cluster, "pu
 
 // keys returns the row's message with only its keys and its original value.
 func (r *row) keys(c *Config) (m pulsarconn.Message) {
+	if c.KeyColumn != "" { // the rows are typed, and the ordering key would reveal or override the key
+		return textKey(pulsarconn.Message{Key: r.route.Key})
+	}
 	from := r.Record
 	if c.withholds() {
 		from.Key = nil
@@ -112,7 +117,12 @@ func (r *row) keys(c *Config) (m pulsarconn.Message) {
 	if c.withholds() {
 		return pulsarconn.Message{Value: m.Value}
 	}
-	if !utf8.Valid(m.Key) { // as the Java client sends keyBytes
+	return textKey(m)
+}
+
+// textKey encodes a key that is not UTF-8, as the Java client sends keyBytes.
+func textKey(m pulsarconn.Message) pulsarconn.Message {
+	if !utf8.Valid(m.Key) {
 		m.Key, m.KeyBase64 = base64.StdEncoding.AppendEncode(nil, m.Key), true
 	}
 	return m

@@ -33,8 +33,12 @@ type routeKey struct {
 // received all earlier records that are meant for it, so the name depends on all that decides where a record
 // goes. A change then repeats records instead of losing them.
 func (s *sink) producerName(stream record.ID, source record.Partition, t *topic) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %q %x %d %d %d %s %t %t", stream[:], source.Cluster, source.Topic, source.TopicID, source.Number, source.Generation,
-		t.partitions, s.config.Partitioner, s.config.withholds(), s.config.Typed()))
+	text := fmt.Appendf(nil, "%x %q %q %x %d %d %d %s %t %t", stream[:], source.Cluster, source.Topic, source.TopicID, source.Number, source.Generation,
+		t.partitions, s.config.Partitioner, s.config.withholds(), s.config.Typed())
+	if c := &s.config; c.routing().Computed() {
+		text = fmt.Appendf(text, " %q %q", c.KeyColumn, c.TopicColumn)
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("twgd-%s-%s-%d-%x", s.deps.Stream, s.deps.Name, source.Number, sum[:8])
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // sink implements sinks.Sink.
@@ -32,12 +33,13 @@ type sink struct {
 	history history
 	idle    *time.Timer // closes unused producers
 
-	turn    chan struct{} // held while talking to the brokers; guards the fields below
-	stream  record.ID
-	topics  map[pulsarconn.Topic]*topic
-	links   map[string]*link // by partition
-	routes  map[routeKey]*route
-	schemas map[string]*pulsarconn.Schema // by the header that names them, or by their text
+	turn     forward.Turn // held while talking to the brokers; guards the fields below
+	stream   record.ID
+	topics   map[pulsarconn.Topic]*topic
+	computed *forward.Topics
+	links    map[string]*link // by partition
+	routes   map[routeKey]*route
+	schemas  map[string]*pulsarconn.Schema // by the header that names them, or by their text
 }
 
 var (
@@ -53,7 +55,7 @@ func newSink(c Config, d sinks.Deps) (*sink, error) {
 		stop()
 		return nil, fmt.Errorf("pulsar: %w", err)
 	}
-	s := &sink{config: c, deps: d, dialer: dialer, stop: stop, dedup: dedupReport{log: d.Log}, turn: make(chan struct{}, 1),
+	s := &sink{config: c, deps: d, dialer: dialer, stop: stop, dedup: dedupReport{log: d.Log}, turn: forward.NewTurn(), computed: c.routing().NewTopics(d.Notes),
 		topics: map[pulsarconn.Topic]*topic{}, links: map[string]*link{}, routes: map[routeKey]*route{}, schemas: map[string]*pulsarconn.Schema{}}
 	s.history.notes, s.history.topic = d.Notes, c.template().String()+c.RenameTopic.String()
 	s.turn <- struct{}{} // the timer's function reads s.idle
@@ -128,24 +130,17 @@ func (s *sink) tryProducer(ctx context.Context, t *topic) error {
 
 // exclusive calls f with the turn, and converts its error to a *sinks.Error.
 func (s *sink) exclusive(ctx context.Context, f func() error) error {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
-		return s.classify("", ctx.Err())
-	}
-	err := f()
-	if s.closeIdle(ctx); len(s.routes) > 0 {
-		s.idle.Reset(idleAfter)
-	}
+	err := s.turn.Do(ctx, func() error {
+		err := f()
+		if s.closeIdle(ctx); len(s.routes) > 0 {
+			s.idle.Reset(idleAfter)
+		}
+		return err
+	})
 	if err == nil {
 		return nil
 	}
 	return s.classify("", err)
-}
-
-func failure(kind sinks.Kind, cause error, format string, args ...any) error {
-	return &sinks.Error{Kind: kind, Reason: fmt.Sprintf(format, args...), Err: cause}
 }
 
 // classify converts the error of a request. topic may be empty.
@@ -188,7 +183,7 @@ func (s *sink) classify(topic string, err error) error {
 	if kind == sinks.Blocked || answered && strings.HasSuffix(reason, answer.Error()) {
 		err = nil // the reason has all of it
 	}
-	return failure(kind, err, "%s", reason)
+	return forward.Failure(kind, err, "%s", reason)
 }
 
 // javaException matches the class names in a broker's answer.
@@ -207,7 +202,7 @@ func lacksNamespace(err error) bool {
 }
 
 func noNamespace(t pulsarconn.Topic) error {
-	return failure(sinks.Blocked, nil, "the namespace %s does not exist; run pulsar-admin namespaces create %[1]s, or correct namespace or topic", t.Namespace)
+	return forward.Failure(sinks.Blocked, nil, "the namespace %s does not exist; run pulsar-admin namespaces create %[1]s, or correct namespace or topic", t.Namespace)
 }
 
 // Warnings implements sinks.Warner.

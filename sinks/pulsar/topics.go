@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 const (
@@ -39,7 +40,7 @@ func (s *sink) topic(ctx context.Context, name pulsarconn.Topic) (*topic, error)
 		return t, nil
 	}
 	if name.Name == "" || strings.Contains(name.Name, "/") {
-		return nil, failure(sinks.Blocked, nil, "%q is not a valid Pulsar topic; set topic to a fixed name", name.Name)
+		return nil, forward.Failure(sinks.Blocked, nil, "%q is not a valid Pulsar topic; set topic to a fixed name", name.Name)
 	}
 	n, err := s.partitions(ctx, name)
 	if err != nil {
@@ -73,13 +74,13 @@ func (s *sink) partitions(ctx context.Context, name pulsarconn.Topic) (int32, er
 	n, err := conn.Partitions(ctx, name.String(), s.config.Create && !s.deps.ReadOnly)
 	switch missing := pulsarconn.Is(err, pulsarconn.TopicNotFound) && !lacksNamespace(err); {
 	case missing && !s.config.Create:
-		return 0, failure(sinks.Blocked, nil, "%s does not exist; create it, or set create: true", name)
+		return 0, forward.Failure(sinks.Blocked, nil, "%s does not exist; create it, or set create: true", name)
 	case missing && s.deps.ReadOnly:
-		return 0, failure(sinks.Blocked, sinks.ErrNotCreated, "%s does not exist", name)
+		return 0, forward.Failure(sinks.Blocked, sinks.ErrNotCreated, "%s does not exist", name)
 	case err != nil:
 		return 0, s.classify(name.String(), err)
 	case n < 0 || n > maxPartitions:
-		return 0, failure(sinks.Blocked, nil, "%s has %d partitions, and the limit is %d", name, n, maxPartitions)
+		return 0, forward.Failure(sinks.Blocked, nil, "%s has %d partitions, and the limit is %d", name, n, maxPartitions)
 	}
 	return n, nil
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"strings"
 	"unsafe"
 
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
 // writer implements sinks.Writer. It remembers what the brokers have acknowledged, so a repeated Commit sends
@@ -34,13 +36,24 @@ func (w *writer) Add(b *sinks.Batch) error {
 	if len(b.Records) == 0 {
 		return nil
 	}
+	if err := b.CheckIndex(false); err != nil && w.sink.config.routing().Computed() {
+		return err
+	}
+	router, err := w.sink.config.routing().NewRouter(b, refuseTopic)
+	if err != nil {
+		return err
+	}
 	rows := copyRows(b, w.sink.config.Typed())
 	kept := rows[:0]
-	for _, r := range rows {
+	for i, r := range rows {
+		var refusal string
+		r.route, refusal = router.Route(i, r.Value == nil) // with computed routes, a record has one row
 		w.size.Out += int64(r.bytes())
-		w.size.Held += r.Size() + int64(unsafe.Sizeof(r)+8) + int64(r.typedBytes())
+		w.size.Held += r.Size() + int64(unsafe.Sizeof(r)+8) + int64(r.typedBytes()+len(r.route.Key))
 		if r.Timestamp < -1 {
 			w.reject(&r, sinks.ReasonSink, "Pulsar cannot store an event time before 1970")
+		} else if refusal != "" {
+			w.reject(&r, sinks.ReasonSink, refusal)
 		} else {
 			kept, w.size.Rows = append(kept, r), w.size.Rows+int64(r.messages())
 		}
@@ -49,6 +62,14 @@ func (w *writer) Add(b *sinks.Batch) error {
 		w.unrouted = append(w.unrouted, kept)
 	}
 	return nil
+}
+
+// refuseTopic returns why a computed topic cannot be written, or "".
+func refuseTopic(name string) string {
+	if strings.Contains(name, "-partition-") || strings.Trim(name, ".") == "" {
+		return "the value of topic_column gives the name of a partition, or one with only dots"
+	}
+	return ""
 }
 
 func (w *writer) reject(r *row, reason, detail string) {
@@ -89,13 +110,13 @@ func (w *writer) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt
 // enqueue appends rows to the queues of their routes: all of them, or none.
 func (w *writer) enqueue(ctx context.Context, rows []row) error {
 	s, source := w.sink, *rows[0].source
-	t, err := s.topic(ctx, s.config.topicFor(source.Topic))
+	topics, err := s.topicsOf(ctx, rows)
 	if err != nil {
 		return err
 	}
 	if s.stream == (record.ID{}) && s.deps.StreamID != nil {
 		if s.stream, err = s.deps.StreamID(ctx); err != nil {
-			return failure(sinks.Retry, err, "cannot read the stream's id")
+			return forward.Failure(sinks.Retry, err, "cannot read the stream's id")
 		}
 	}
 	if err := s.findSchemas(ctx, rows); err != nil {
@@ -104,26 +125,46 @@ func (w *writer) enqueue(ctx context.Context, rows []row) error {
 	if err := s.history.noteResumed(ctx, source, rows[0].Offset); err != nil {
 		return err
 	}
-	name, count := s.producerName(s.stream, source, t)+w.replay, uint32(len(t.links))
-	queues := map[uint32]*queue{}
+	queues := map[*link]*queue{}
 	for i := range rows {
-		to := uint32(source.Number) % count
+		t := topics[rows[i].route.Topic]
+		to, count := uint32(source.Number), uint32(len(t.links))
 		if count > 1 && s.config.Partitioner != "source" {
 			if key := rows[i].keys(&s.config).Key; key != nil {
-				to = keyHash(s.config.Partitioner, key) % count
+				to = keyHash(s.config.Partitioner, key)
 			}
 		}
-		q := queues[to]
-		if q == nil {
-			key := routeKey{t.links[to], name}
+		l := t.links[to%count]
+		if queues[l] == nil {
+			key := routeKey{l, s.producerName(s.stream, source, t) + w.replay}
 			if w.queues[key] == nil {
 				w.queues[key] = new(queue)
 			}
-			q, queues[to] = w.queues[key], w.queues[key]
+			queues[l] = w.queues[key]
 		}
-		q.rows = append(q.rows, &rows[i])
+		queues[l].rows = append(queues[l].rows, &rows[i])
 	}
 	return nil
+}
+
+// topicsOf finds or creates the topics of rows from one source partition, and returns them by their route.Topic.
+func (s *sink) topicsOf(ctx context.Context, rows []row) (map[string]*topic, error) {
+	topics, name := map[string]*topic{}, s.config.topicFor(rows[0].source.Topic)
+	if s.config.TopicColumn == "" {
+		t, err := s.topic(ctx, name)
+		return map[string]*topic{"": t}, err
+	}
+	for i := range rows {
+		if name.Name = rows[i].route.Topic; topics[name.Name] == nil {
+			if err := s.computed.Use(ctx, name.Name, func() (err error) {
+				topics[name.Name], err = s.topic(ctx, name)
+				return err
+			}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return topics, nil
 }
 
 // maxSchemas bounds the caches of schemas.
@@ -157,10 +198,10 @@ func (s *sink) findSchemas(ctx context.Context, rows []row) error {
 		if !known {
 			stored, err := s.deps.Schema(ctx, slices.Clone(id))
 			if err != nil {
-				return failure(sinks.Retry, err, "cannot read a schema from raw")
+				return forward.Failure(sinks.Retry, err, "cannot read a schema from raw")
 			}
 			if schema, err = pulsarconn.SchemaFrom(stored); err != nil && required {
-				return failure(sinks.Blocked, err, "the Pulsar schema of offset %d of %v is missing from raw", r.Offset, r.source)
+				return forward.Failure(sinks.Blocked, err, "the Pulsar schema of offset %d of %v is missing from raw", r.Offset, r.source)
 			}
 			s.schemas[string(id)] = schema
 		}

@@ -15,13 +15,17 @@ import (
 // keyNotes names the sinks of derived tables that still get the keys of records, which a query that drops
 // or masks a field does not suggest, and the sinks whose records consumers cannot decode.
 func keyNotes(s *pipeline.Config, checked []checkedTable) (notes []string) {
-	var asMetadata, asColumn []string
+	var asMetadata, headersOnly, asColumn []string
 	for i := range s.Sinks {
 		k := &s.Sinks[i]
 		table := s.TableOf(k)
 		metadata := nodeconfig.MetadataOf(k.Options)
 		if table != "" && metadata != "key" && (metadata != "source" || s.Parts()&(sources.PartKey|sources.PartHeaders) != 0) {
-			asMetadata = append(asMetadata, k.Name)
+			if key, _ := nodeconfig.RouteColumns(k.Options); key != "" {
+				headersOnly = append(headersOnly, k.Name)
+			} else {
+				asMetadata = append(asMetadata, k.Name)
+			}
 		}
 		if slices.ContainsFunc(checked, func(t checkedTable) bool { return t.Stream == s.Name && t.Table == table && t.has(column.Key) }) {
 			asColumn = append(asColumn, k.Name)
@@ -33,6 +37,7 @@ func keyNotes(s *pipeline.Config, checked []checkedTable) (notes []string) {
 		}
 	}
 	note(asMetadata, "will get each record's key and headers, whatever the query selects; set metadata: key in a sink to omit them")
+	note(headersOnly, "will get each record's headers, whatever the query selects; set metadata: key in a sink to omit them")
 	note(asColumn, "will get each record's key in the column _key; list the table's columns without it to omit it")
 	return append(notes, nodeconfig.BareAvroNotes(s)...)
 }

@@ -25,7 +25,7 @@ func (c *Config) checkKafkaLoops(d *config.File) {
 			}
 			if ok && feedsBack(from, to) {
 				d.Problem(fmt.Sprintf("streams[%d].%s.kafka.topic", i, path), config.Problem{
-					Text: "the stream also reads this topic from the same brokers, so records would be copied forever; choose another topic, or exclude it from the source"})
+					Text: "the stream also reads this topic from the same brokers, so records would be copied forever; choose another topic, or exclude it from the source" + computedAdvice(to)})
 			}
 		}
 		for j, k := range s.Sinks {
@@ -39,15 +39,10 @@ func (c *Config) checkKafkaLoops(d *config.File) {
 func feedsBack(from *kafka.Config, to *kafkasink.Config) bool {
 	read := &kafka.Config{Group: "any", Brokers: from.Brokers, TopicsRegex: from.TopicsRegex, Topics: topicsOf(from)}
 	written := &kafka.Config{Group: "any", Brokers: to.Brokers}
-	switch {
-	case to.TopicFor("") == to.Topic:
-		written.Topics = []string{to.Topic}
-	case from.TopicsRegex != "":
-		written.TopicsRegex = to.TopicPattern()
-	default:
-		for _, topic := range read.Topics {
-			written.Topics = append(written.Topics, to.TopicFor(topic))
-		}
+	if from.TopicsRegex != "" {
+		written.Topics, written.TopicsRegex = to.Reach(nil)
+	} else {
+		written.Topics, written.TopicsRegex = to.Reach(read.Topics)
 	}
 	_, shared := sources.Overlap(read, written)
 	return shared

@@ -2,8 +2,6 @@ package nodeconfig
 
 import (
 	"fmt"
-	"regexp"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
@@ -19,7 +17,7 @@ func (c *Config) checkPulsarLoops(d *config.File) {
 		for j, k := range s.Sinks {
 			if to, forwards := k.Options.(*pulsarsink.Config); ok && forwards && feedsBackToPulsar(from, to) {
 				d.Problem(fmt.Sprintf("streams[%d].sinks[%d].pulsar.topic", i, j), config.Problem{
-					Text: "the stream also reads this topic from the same brokers, so records would be copied forever; choose another topic, or exclude it from the source"})
+					Text: "the stream also reads this topic from the same brokers, so records would be copied forever; choose another topic, or exclude it from the source" + computedAdvice(to)})
 			}
 		}
 	}
@@ -33,19 +31,17 @@ func feedsBackToPulsar(from *pulsar.Config, to *pulsarsink.Config) bool {
 	}
 	read := &pulsar.Config{Subscription: "any", URL: from.URL, Namespace: target.Namespace}
 	written := &pulsar.Config{Subscription: "any", URL: to.URL, Namespace: target.Namespace}
+	var names []string // nil if a pattern selects them
 	for _, text := range from.Topics {
 		t, _ := pulsarconn.ParseTopic(text, from.Namespace)
-		if written.Topics = append(written.Topics, to.RenameTopic.Expand(target.Name, t.Name)); t.Namespace == target.Namespace {
+		if names = append(names, t.Name); t.Namespace == target.Namespace {
 			read.Topics = append(read.Topics, t.Name)
 		}
 	}
 	if from.TopicsRegex != "" && from.Namespace == target.Namespace {
-		if read.TopicsRegex = from.TopicsRegex; strings.Contains(target.Name, pulsarsink.Placeholder) {
-			written.TopicsRegex = "^" + strings.ReplaceAll(regexp.QuoteMeta(target.Name), regexp.QuoteMeta(pulsarsink.Placeholder), ".+") + "$"
-		} else {
-			written.Topics = []string{target.Name}
-		}
+		read.TopicsRegex, names = from.TopicsRegex, nil
 	}
+	written.Topics, written.TopicsRegex = to.Reach(names)
 	_, shared := sources.Overlap(read, written)
 	return shared
 }

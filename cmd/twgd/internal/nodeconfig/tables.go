@@ -31,7 +31,7 @@ func (c *Config) TableProblems(s *pipeline.Config, checks []pipeline.TableCheck)
 		}
 		problems = append(problems, p)
 	}
-	return problems
+	return append(problems, c.missingRouteColumns(s, checks)...)
 }
 
 // ProblemOf returns a mistake in a table of a stream with its position in the file.
