@@ -53,7 +53,7 @@ func addOverloads(more map[string][]overload) {
 func addForms(more map[string]form) { maps.Copy(forms, more) }
 
 func init() {
-	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(), jsonFunctions()} {
+	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), characterFunctions(), patternFunctions(), timeFunctions(), jsonFunctions()} {
 		addOverloads(more)
 	}
 	addForms(map[string]form{
@@ -72,6 +72,8 @@ func init() {
 		"least":            {1, -1, func(c *compiler, a []*expr) *expr { return c.extreme("<", a) }},
 		"||":               {2, 2, (*compiler).concatenate},
 		"concat":           {1, -1, (*compiler).concat},
+		"concat_ws":        {2, -1, (*compiler).concatWith},
+		"substring":        {2, 3, (*compiler).substring},
 		"to_json":          {1, 1, (*compiler).toJSON},
 		"element_at":       {2, 2, (*compiler).elementAt},
 		"list_length":      {1, 1, (*compiler).listLength},
@@ -114,8 +116,8 @@ const (
 var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeatable, "random": "a replay would give another result; use md5 of a column",
 	"gen_random_uuid": "a replay would give another result; every row has _twg_record_id", "unnest": "it belongs after from: from orders, unnest(items) as i",
 	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate,
-	"cardinality": "use list_length", "array_length": "use list_length", "json_array_elements": "use unnest(json_elements(x))",
-	"date_part": "use extract(year from x)", "ifnull": "use coalesce", "nvl": "use coalesce", "if": "use case when"}
+	"json_array_elements": "use unnest(json_elements(x))",
+	"date_part":           "use extract(year from x)", "ifnull": "use coalesce", "nvl": "use coalesce", "if": "use case when"}
 
 func (c *compiler) call(name string, args []*expr) *expr {
 	var known []string

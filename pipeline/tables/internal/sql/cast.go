@@ -83,7 +83,7 @@ func typeOf(n syntax.TypeName) column.Type {
 func (c *compiler) cast(e *expr, name syntax.TypeName, try bool) *expr {
 	to, original := typeOf(name), e.name
 	if name.List {
-		c.fail("a value cannot be converted to a list; use array[…] or string_to_array")
+		return c.castList(e, name, try)
 	}
 	convert := func(x *expr) *expr { return c.limited(c.convert(x, to), name) }
 	if e = c.value(e); try {

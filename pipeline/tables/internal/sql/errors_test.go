@@ -139,10 +139,10 @@ func TestFailureNamesItsPlace(t *testing.T) {
 // Failures go to the reject log, which forget does not erase. A cause that quotes a value differs from record
 // to record, so a small vocabulary shows that none does.
 func TestFailuresQuoteNoValue(t *testing.T) {
-	causes := strings.Split(`division by zero|bigint out of range|integer out of range|numeric out of range|real out of range|double precision out of range|`+
+	causes := strings.Split(`division by zero|smallint out of range|bigint out of range|integer out of range|numeric out of range|real out of range|double precision out of range|`+
 		`numeric value out of range|value out of range: overflow|value out of range: underflow|negative substring length not allowed|`+
 		`field position must not be zero|invalid hexadecimal data|invalid byte sequence for UTF8|unknown time zone|the JSON value is not an array|`+
-		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+errBytea.Error(), "|")
+		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+errBytea.Error()+"|"+errCodePoint.Error(), "|")
 	allowed := map[string]bool{}
 	for _, cause := range causes {
 		allowed[cause] = true

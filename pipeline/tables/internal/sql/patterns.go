@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"regexp"
 	resyntax "regexp/syntax"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -24,18 +26,78 @@ var errPatternLength = fmt.Errorf("a pattern, a replacement or a set of characte
 
 func patternFunctions() map[string][]overload {
 	matches := func(flags string, want bool) []overload {
-		return []overload{with(func(c *compiler, args []*expr) *expr {
-			re := c.regexp(args[1], flags)
-			return costing1(c, matching, boolean, args[0], func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
-		}, text, text)}
+		return []overload{with(func(c *compiler, args []*expr) *expr { return c.matches(args[0], c.regexp(args[1], flags), want) }, text, text)}
 	}
 	return map[string][]overload{
 		"~": matches("", true), "~*": matches("i", true), "!~": matches("", false), "!~*": matches("i", false),
-		"like":           {with(func(c *compiler, args []*expr) *expr { return c.like(args[0], args[1]) }, text, text)},
-		"ilike":          {with(func(c *compiler, args []*expr) *expr { return c.like(c.lower(args[0]), c.lower(args[1])) }, text, text)},
-		"regexp_match":   {with((*compiler).regexpMatch, text, text), with((*compiler).regexpMatch, text, text, text)},
-		"regexp_replace": {with((*compiler).regexpReplace, text, text, text), with((*compiler).regexpReplace, text, text, text, text)},
+		"like":                  {with(func(c *compiler, args []*expr) *expr { return c.like(args[0], args[1]) }, text, text)},
+		"ilike":                 {with(func(c *compiler, args []*expr) *expr { return c.like(c.lower(args[0]), c.lower(args[1])) }, text, text)},
+		"regexp_match":          {with((*compiler).regexpMatch, text, text), with((*compiler).regexpMatch, text, text, text)},
+		"regexp_replace":        {with((*compiler).regexpReplace, text, text, text), with((*compiler).regexpReplace, text, text, text, text)},
+		"regexp_like":           {with((*compiler).regexpLike, text, text), with((*compiler).regexpLike, text, text, text)},
+		"regexp_count":          {with((*compiler).regexpCount, text, text)},
+		"regexp_substr":         {with(func(c *compiler, args []*expr) *expr { return c.matched(args[0], c.regexp(args[1], ""), 0) }, text, text)},
+		"regexp_split_to_array": {with((*compiler).regexpSplit, text, text), with((*compiler).regexpSplit, text, text, text)},
 	}
+}
+
+func (c *compiler) matches(e *expr, re *regexp.Regexp, want bool) *expr {
+	return costing1(c, matching, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
+}
+
+func (c *compiler) regexpLike(args []*expr) *expr {
+	flags, _ := c.flags(args, 2, "i")
+	return c.matches(args[0], c.regexp(args[1], flags), true)
+}
+
+// matched returns a group of the first match. Group 0 is the whole match.
+func (c *compiler) matched(e *expr, re *regexp.Regexp, group int) *expr {
+	return costing1(c, matching, text, e, func(_ *frame, s string) (string, error) {
+		found := re.FindStringSubmatchIndex(s)
+		if found == nil || found[2*group] < 0 {
+			return "", errNull
+		}
+		return s[found[2*group]:found[2*group+1]], nil
+	})
+}
+
+// substring takes text in second place for a pattern. The first version of the dialect takes a literal for a position.
+func (c *compiler) substring(args []*expr) *expr {
+	if len(args) == 2 && !c.original && (args[1].typ.Kind == column.Text || args[1].typ.Kind == 0 && !isNullConstant(args[1])) {
+		re := c.regexp(args[1], "")
+		return c.matched(c.coerce(args[0], text), re, min(re.NumSubexp(), 1))
+	}
+	return c.overloaded("substring", overloads["substr"], args)
+}
+
+func isNullConstant(e *expr) bool { return e.constant != nil && e.constant.null[0] }
+
+func (c *compiler) regexpCount(args []*expr) *expr {
+	find := c.allMatches(c.regexp(args[1], ""))
+	return costing1(c, matching, integer, args[0], func(_ *frame, s string) (int64, error) {
+		if n := len(find(s)); n <= maxMatches {
+			return int64(n), nil
+		}
+		return 0, errMatches
+	})
+}
+
+func (c *compiler) regexpSplit(args []*expr) *expr {
+	flags, _ := c.flags(args, 2, "i")
+	re := c.regexp(args[1], flags)
+	return c.computedList(text, func(f *frame, rows []int32) appender {
+		v := args[0].eval(f, rows)
+		return func(i int32, elements *column.Column) error {
+			if v.null[i] || !f.afford(i, matching(length(v.texts, i), 0)) {
+				return errNull
+			}
+			parts := re.Split(v.texts[i], maxMatches+2)
+			if len(parts) > maxMatches+1 {
+				return errMatches
+			}
+			return appendParts(f, elements, slices.Values(parts), nil)
+		}
+	})
 }
 
 func (c *compiler) lower(e *expr) *expr {
@@ -44,32 +106,48 @@ func (c *compiler) lower(e *expr) *expr {
 
 // pattern returns a constant of limited length.
 func (c *compiler) pattern(e *expr) string {
-	pattern := c.fixed(e, "a pattern")
-	if len(pattern) > maxPattern {
+	source := c.fixed(e, "a pattern")
+	if len(source) > maxPattern {
 		syntax.Fail(e.pos, "%v", errPatternLength)
 	}
-	return pattern
+	return source
 }
 
 var lazyQuantifier = regexp.MustCompile(`[^\\][*+?}]\?`)
 
 // regexp compiles a pattern. As in PostgreSQL, a dot matches a newline and the longest match wins.
 func (c *compiler) regexp(e *expr, flags string) *regexp.Regexp {
-	pattern := c.pattern(e)
-	tree, err := resyntax.Parse("(?s"+flags+")"+pattern, resyntax.Perl)
+	source := c.pattern(e)
+	tree, err := resyntax.Parse("(?s"+flags+")"+source, resyntax.Perl)
 	if mistake, ok := errors.AsType[*resyntax.Error](err); ok {
-		syntax.Fail(e.pos, "invalid pattern: %s; patterns have RE2 syntax, without backreferences or lookaround", mistake.Code)
+		syntax.Fail(e.pos, "invalid pattern: %s; patterns have RE2 syntax, without backreferences or lookaround%s", mistake.Code, escapeAdvice[mistake.Expr])
 	}
 	if tree.MaxCap() > maxGroups {
 		syntax.Fail(e.pos, "a pattern may have %d groups; write the others as (?:...)", maxGroups)
 	}
 	c.reserve(instructionSize * instructions(tree))
-	re := regexp.MustCompile("(?s" + flags + ")" + pattern)
-	if !lazyQuantifier.MatchString(pattern) {
+	translated := source
+	if !c.original {
+		translated = pattern.Translate(source, flags != "" || strings.HasPrefix(source, "(?i)"))
+		c.reserve(classSize * int64(len(translated)-len(source)))
+	}
+	re, err := regexp.Compile("(?s" + flags + ")" + translated)
+	if err != nil {
+		syntax.Fail(e.pos, "the pattern is too large; use fewer character classes")
+	}
+	if !lazyQuantifier.MatchString(source) {
 		re.Longest()
 	}
 	return re
 }
+
+const wordBoundary = `; \b is a word boundary between ASCII characters, and (^|\W) or (\W|$) one in any script`
+
+// escapeAdvice has replacements for PostgreSQL's escapes.
+var escapeAdvice = map[string]string{`\y`: wordBoundary, `\m`: wordBoundary, `\M`: wordBoundary, `\Z`: `; write \z`, `\u`: `; write \x{00e9}`}
+
+// classSize estimates the memory for each byte that pattern.Translate adds.
+const classSize = 2
 
 // instructionSize estimates the memory that an instruction of a pattern takes, with its matchers.
 const instructionSize = 256
@@ -100,10 +178,10 @@ func (c *compiler) flags(args []*expr, at int, allowed string) (flags string, gl
 	return flags, strings.Contains(given, "g")
 }
 
-func (c *compiler) like(e, pattern *expr) *expr {
+func (c *compiler) like(e, like *expr) *expr {
 	var re strings.Builder
 	parts, escaped, single := []string{""}, false, false // the text between the % signs
-	for _, r := range c.pattern(pattern) {
+	for _, r := range c.pattern(like) {
 		switch {
 		case !escaped && r == '\\':
 			escaped = true
@@ -119,7 +197,7 @@ func (c *compiler) like(e, pattern *expr) *expr {
 		}
 	}
 	if escaped {
-		syntax.Fail(pattern.pos, "a pattern must not end with a backslash")
+		syntax.Fail(like.pos, "a pattern must not end with a backslash")
 	}
 	match, cost := func(s string) bool { return matchParts(s, parts) }, scanning
 	if single {

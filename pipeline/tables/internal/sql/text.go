@@ -25,10 +25,10 @@ func textFunctions() map[string][]overload {
 	return map[string][]overload{
 		"upper":  {fn1(text, text, changeCase('a', 'z', unicode.ToUpper))},
 		"lower":  {fn1(text, text, changeCase('A', 'Z', unicode.ToLower))},
-		"length": {characters, fn1(bytea, integer, size)}, "char_length": {characters},
+		"length": {characters, fn1(bytea, integer, size)}, "char_length": {characters}, "character_length": {characters},
 		"octet_length": {fn1(text, integer, size), fn1(bytea, integer, size)},
 		"trim":         trimming(strings.Trim), "btrim": trimming(strings.Trim), "ltrim": trimming(strings.TrimLeft), "rtrim": trimming(strings.TrimRight),
-		"substr": substring, "substring": substring,
+		"substr":      substring,
 		"left":        {fn2(text, bigint, text, func(_ *frame, s string, n int64) (string, error) { return s[:cut(s, n, n < 0)], nil })},
 		"right":       {fn2(text, bigint, text, func(_ *frame, s string, n int64) (string, error) { return s[cut(s, n, n >= 0):], nil })},
 		"replace":     {fn3(text, text, text, text, replace)},
@@ -206,14 +206,18 @@ func (c *compiler) concatenate(args []*expr) *expr {
 	return apply2(c, t, c.convert(a, t), c.convert(b, t), join)
 }
 
-// concat ignores nulls, and writes booleans as t and f.
-func (c *compiler) concat(args []*expr) *expr {
+// printed converts a value to text as concat does, which writes booleans as t and f.
+func (c *compiler) printed(e *expr) *expr {
+	if e = c.value(e); e.typ.Kind == column.Bool {
+		return apply1(c, text, e, func(_ *frame, b int64) (string, error) { return "ft"[b : b+1], nil })
+	}
+	return c.convert(e, text)
+}
+
+// concatWith is concat_ws, whose first argument is the separator. It ignores nulls among the others.
+func (c *compiler) concatWith(args []*expr) *expr {
 	for i, a := range args {
-		if a = c.value(a); a.typ.Kind == column.Bool {
-			args[i] = apply1(c, text, a, func(_ *frame, b int64) (string, error) { return "ft"[b : b+1], nil })
-		} else {
-			args[i] = c.convert(a, text)
-		}
+		args[i] = c.printed(a)
 	}
 	out, parts := new(vector), make([]*vector, len(args))
 	return c.made(text, func(f *frame, rows []int32) *vector {
@@ -222,19 +226,41 @@ func (c *compiler) concat(args []*expr) *expr {
 		}
 		result := fill[string](out, f.n)
 		for _, i := range rows {
-			size := 0
-			for _, p := range parts {
-				size += len(p.textOrEmpty(i))
+			err := errNull
+			if !parts[0].null[i] {
+				result[i], err = joinRow(f, parts[1:], i, parts[0].texts[i])
 			}
-			b, err := f.buffer(int64(size))
-			for n := 0; n < len(parts) && err == nil; n++ {
-				b = append(b, parts[n].textOrEmpty(i)...)
-			}
-			result[i] = view(b)
 			f.settle(out, i, err)
 		}
 		return out
 	}, args...)
+}
+
+func joinRow(f *frame, parts []*vector, i int32, separator string) (string, error) {
+	size := -len(separator)
+	for _, p := range parts {
+		if !p.null[i] {
+			size += len(separator) + len(p.texts[i])
+		}
+	}
+	return f.build(max(size, 0), func(b []byte) []byte {
+		before := ""
+		for _, p := range parts {
+			if !p.null[i] {
+				b, before = append(append(b, before...), p.texts[i]...), separator
+			}
+		}
+		return b
+	})
+}
+
+// concat ignores nulls.
+func (c *compiler) concat(args []*expr) *expr {
+	e := c.concatWith(append([]*expr{literal(c, text, "")}, args...))
+	if e.constant == nil {
+		c.vectors-- // the empty separator does not count against the memory of a record
+	}
+	return e
 }
 
 func (v *vector) textOrEmpty(i int32) string {

@@ -59,6 +59,7 @@ type expr struct {
 	reference bool    // its vector points into a column
 	constant  *vector // its value, if that is the same for all rows
 	interval  *interval
+	items     []*expr    // not nil if it is a list that the query spells out
 	ofElement bool       // it may differ between the elements of the last unnest
 	padded    bool       // see isPadded
 	isInput   bool       // it is the whole row of the input

@@ -1,6 +1,9 @@
 package sql
 
-import "github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+import (
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
 
 // A recorded plan keeps the results that it had when it was recorded. Code whose result differs from that of
 // the first version of the dialect tests compiler.original, and revised must match the nodes that reach it.
@@ -16,5 +19,14 @@ func (q *Query) Original() *Query {
 func (q *Query) Revised() bool { return q.has(revised) }
 
 func revised(n *syntax.Node) bool {
-	return n.Kind == syntax.Call && n.Text == "substring" && len(n.Args) == 2 && n.Args[1].Kind == syntax.String
+	if n.Kind != syntax.Call || len(n.Args) < 2 {
+		return false
+	}
+	switch second := n.Args[1]; n.Text {
+	case "substring":
+		return len(n.Args) == 2 && second.Kind == syntax.String
+	case "~", "~*", "!~", "!~*", "regexp_match", "regexp_replace":
+		return second.Kind != syntax.String || pattern.HasClasses(second.Text)
+	}
+	return false
 }

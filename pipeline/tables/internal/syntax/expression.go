@@ -247,6 +247,14 @@ func (p *parser) arguments(n *Node) {
 		field := p.next()
 		p.expect("from")
 		n.Args = []*Node{p.node(String, field.pos, field.text), p.expression()}
+	case n.Text == "overlay":
+		if n.Args = []*Node{p.expression()}; p.accept("placing") {
+			n.Args = append(n.Args, p.expression())
+			p.expect("from")
+			if n.Args = append(n.Args, p.expression()); p.accept("for") {
+				n.Args = append(n.Args, p.expression())
+			}
+		}
 	case n.Text == "trim":
 		p.trimArguments(n)
 	case n.Text == "position":
