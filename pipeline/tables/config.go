@@ -41,9 +41,13 @@ const (
 )
 
 // Names lists the tables in the order of the configuration.
-func (d Definitions) Names() (out []string) {
-	for _, t := range d.Tables {
-		out = append(out, t.Name)
+func (d Definitions) Names() []string {
+	return namesOf(d.Tables, func(t Config) string { return t.Name })
+}
+
+func namesOf[T any](all []T, name func(T) string) (out []string) {
+	for _, one := range all {
+		out = append(out, name(one))
 	}
 	return out
 }
@@ -97,7 +101,7 @@ type step struct {
 // chain returns the tables from the stream down to last.
 func (d Definitions) chain(last Config) (steps []step, err error) {
 	for t := last; ; {
-		q, err := sql.Parse(t.SQL, t.Expect)
+		q, err := sql.Parse(t.SQL, t.Expect, namesOf(d.Functions, func(f FunctionConfig) string { return f.Name })...)
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}

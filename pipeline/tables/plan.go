@@ -19,7 +19,7 @@ import (
 // as few plans as possible.
 const (
 	firstVersion = 1
-	// budgetVersion limits the work of a record in a table with unnest, and adds storedPlan.Misfits and
+	// budgetVersion limits the work of a record in a table that iterates over lists, and adds storedPlan.Misfits and
 	// storedPlan.Unpadded. It also ends the meaning that sql.Query.Original keeps.
 	budgetVersion = 2
 )
@@ -72,29 +72,29 @@ type node struct {
 func newPlan(stored storedPlan) (*plan, error) {
 	p, unpadded, revised := &plan{stored: stored}, false, false
 	for i, t := range stored.Tables {
-		q, err := sql.Parse(t.SQL, t.Expect)
+		q, err := sql.Parse(t.SQL, t.Expect, namesOf(t.Functions, func(f storedFunction) string { return f.Name })...)
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}
 		if stored.Unpadded && q.ShowsScale() {
 			q, unpadded = q.WithoutPadding(), true
 		}
-		if revised = revised || q.Revised(); stored.Version == firstVersion && q.Revised() {
+		if revised = revised || q.Revised() || !q.Plain(); stored.Version == firstVersion && q.Revised() {
 			q = q.Original()
 		}
 		p.indexed = p.indexed || q.Unnests()
 		options := sql.Options{RejectMisfits: stored.Misfits == RejectMisfits}
-		if q.Unnests() && stored.Version >= budgetVersion {
+		if q.Iterates() && stored.Version >= budgetVersion {
 			options.Work = sql.MaxWork
 		}
-		_, key := storedPlan{min(stored.Version, versionFor(stored.Misfits, p.indexed || revised, unpadded)), stored.Misfits, unpadded, stored.Tables[:i+1]}.encode()
+		_, key := storedPlan{min(stored.Version, versionFor(stored.Misfits, revised, unpadded)), stored.Misfits, unpadded, stored.Tables[:i+1]}.encode()
 		p.nodes = append(p.nodes, node{t, key, q, options, p.indexed})
 	}
 	_, p.hash = stored.encode()
 	return p, nil
 }
 
-// versionFor returns the version of a new plan. revised says that a query unnests, or is sql.Query.Revised.
+// versionFor returns the version of a new plan. revised says that a query is sql.Query.Revised, or is not sql.Query.Plain.
 func versionFor(misfits string, revised, unpadded bool) int {
 	if misfits != "" || revised || unpadded {
 		return budgetVersion
@@ -109,7 +109,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 		stored.Misfits = RejectMisfits
 	}
 	stored.Unpadded = g.Infers && slices.ContainsFunc(steps, func(s step) bool { return s.query.ShowsScale() })
-	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return s.query.Unnests() || s.query.Revised() }), stored.Unpadded)
+	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return !s.query.Plain() || s.query.Revised() }), stored.Unpadded)
 	for _, s := range steps {
 		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect}
 		for _, f := range g.Functions {

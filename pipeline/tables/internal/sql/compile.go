@@ -17,6 +17,7 @@ import (
 type compiler struct {
 	scope
 	functions []Function
+	lookups   []*Lookup
 	trims     bool       // see Query.WithoutPadding
 	original  bool       // see Query.Original
 	pos       syntax.Pos // of the node that is being compiled
@@ -112,7 +113,7 @@ func (c *compiler) compile(n *syntax.Node) *expr { return c.hoisted(n, c.term(n)
 
 // term compiles a node. If it depends on the elements of an unnest, the arguments that do not are hoisted.
 func (c *compiler) term(n *syntax.Node) *expr {
-	if e := c.qualified(n); e != nil {
+	if e := c.whole(n); e != nil {
 		return e
 	}
 	args, ofElement := make([]*expr, len(n.Args)), false

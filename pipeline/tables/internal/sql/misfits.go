@@ -63,7 +63,7 @@ func (p *Program) keepColumns() {
 	}
 	extra := slices.ContainsFunc(selected, func(u *columnUse) bool { return u.name == column.Extra })
 	for _, use := range selected {
-		if use.kept = extra || use.name == column.Key; use.kept {
+		if use.kept = extra && !hides(p.hidden, use.name) || use.name == column.Key; use.kept {
 			p.passed = append(p.passed, use.name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 // Program is a query that is compiled for the columns of its input. It has buffers, so it is not safe
@@ -23,11 +24,18 @@ type Program struct {
 	vectors int
 	held    int64
 
-	lists   []*expr
+	// inner computes the rows that the query reads, if that is a subquery. It uses the frame of the outermost program.
+	inner   *Program
+	between *column.Batch
+	isInner bool
+
+	early   *expr // the conditions of where that precede the joins
+	joins   []*joining
 	where   *expr
 	outputs []*expr
 	rules   []check
-	passed  []string // the columns whose misfits stay in the result
+	passed  []string       // the columns whose misfits stay in the result
+	hidden  []*syntax.Node // the fields that are removed from _extra
 
 	frame           frame
 	progress        progress
@@ -65,7 +73,7 @@ type Failure struct {
 	Record int
 	Index  int    // of the failing row, or -1
 	Rule   string // empty if the query itself failed
-	Part   string // of the query: unnest, where or column NAME
+	Part   string // of the query: unnest, join, where or column NAME
 	Cause  string // never quotes a value
 }
 
@@ -96,16 +104,7 @@ const cellSize = 16
 func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
 	f := p.begin(ctx, in)
 	defer func() { p.held = max(p.held, f.spent) }()
-	for _, list := range p.lists {
-		if f.err == nil {
-			p.unnest(list)
-		}
-	}
-	if f.err != nil {
-		return Result{}, f.err
-	}
-	rows, filtered := p.filter()
-	result := Result{Rows: p.project(rows, out), Filtered: filtered}
+	result := p.evaluate(f, in, out)
 	if f.err == nil && len(p.rules) > 0 {
 		p.expect(&result.Rows)
 	}
@@ -117,17 +116,45 @@ func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, 
 func (p *Program) begin(ctx context.Context, in Rows) *frame {
 	f := &p.frame
 	n := len(in.Records)
-	*f = frame{Options: p.Options, ctx: ctx, in: in, failed: resize(f.failed, n), worked: resize(f.worked, n), arena: f.arena[:0], progress: &p.progress}
+	*f = frame{Options: p.Options, ctx: ctx, failed: resize(f.failed, n), worked: resize(f.worked, n), arena: f.arena[:0], progress: &p.progress}
 	clear(f.failed)
 	clear(f.worked)
 	p.progress.set(0, int32(max(n-1, 0)))
-	p.read(in)
 	return f
 }
 
+// evaluate runs the query without its rules. The result is incomplete if it sets f.err.
+func (p *Program) evaluate(f *frame, in Rows, out *column.Batch) (r Result) {
+	if p.inner != nil {
+		p.between.Truncate(0)
+		if r = p.inner.evaluate(f, in, p.between); f.err != nil {
+			return r
+		}
+		in = r.Rows
+	}
+	if p.read(f, in); f.err != nil {
+		return r
+	}
+	p.kept = count(p.kept, f.n)
+	rows, filtered := filter(f, p.early, p.kept)
+	for _, j := range p.joins {
+		if f.place = (Failure{Part: "unnest"}); j.probe != nil {
+			f.place.Part = "join"
+		}
+		_, dropped := j.apply(f, rows, p.vectors)
+		if f.err != nil {
+			return r
+		}
+		p.kept = count(p.kept, f.n)
+		rows, filtered = p.kept, filtered+dropped
+	}
+	rows, dropped := filter(f, p.where, rows)
+	return Result{Rows: p.project(f, rows, out), Filtered: r.Filtered + filtered + dropped}
+}
+
 // read makes the frame's rows those of a table.
-func (p *Program) read(in Rows) {
-	f := &p.frame
+func (p *Program) read(f *frame, in Rows) {
+	f.in, f.parents = in, nil
 	p.all = count(p.all, in.Values.Rows())
 	f.n, f.origin, f.index, f.sources = len(p.all), in.Origin, in.Index, []source{{column: in.Values.Root(), rows: p.all}}
 	if f.misfits = in.Misfits; f.origin == nil {
@@ -152,15 +179,14 @@ func appendAt(to, values, rows []int32) []int32 {
 	return to
 }
 
-func (p *Program) filter() (rows []int32, filtered int) {
-	f := &p.frame
-	p.kept = count(p.kept, f.n)
-	if p.where == nil {
-		return p.kept, 0
+// filter returns the rows for which a condition is true, in the memory of rows. It may be nil.
+func filter(f *frame, condition *expr, rows []int32) (kept []int32, filtered int) {
+	if condition == nil {
+		return rows, 0
 	}
 	f.place = Failure{Part: "where"}
-	v := p.where.eval(f, p.kept)
-	rows = f.withoutFailed(p.kept)
+	v := condition.eval(f, rows)
+	rows = f.withoutFailed(rows)
 	before := len(rows)
 	rows = slices.DeleteFunc(rows, func(i int32) bool { return v.null[i] || v.ints[i] == 0 })
 	return rows, before - len(rows)
@@ -174,14 +200,13 @@ func (f *frame) withoutFailed(rows []int32) []int32 {
 }
 
 // project computes the columns of some rows, and appends the rows whose records have not failed.
-func (p *Program) project(rows []int32, out *column.Batch) Rows {
-	f := &p.frame
+func (p *Program) project(f *frame, rows []int32, out *column.Batch) Rows {
 	values := make([]*vector, len(p.outputs))
 	for n, e := range p.outputs {
 		f.place = Failure{Part: "column " + p.fields[n].Name}
 		values[n] = e.eval(f, rows)
 	}
-	if rows = f.withoutFailed(rows); p.indexed {
+	if rows = f.withoutFailed(rows); p.indexed && !p.isInner {
 		_ = f.spend(f.repeatedMetadata(rows)) // sets f.err
 	}
 	for n, v := range values {
@@ -230,7 +255,7 @@ var (
 func (p *Program) expect(rows *Rows) {
 	f := &p.frame
 	before := len(f.failures)
-	if p.read(*rows); f.err != nil {
+	if p.read(f, *rows); f.err != nil {
 		return
 	}
 	p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })

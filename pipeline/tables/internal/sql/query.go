@@ -55,10 +55,17 @@ func within(rule string, step func() error) error {
 	return err
 }
 
-// Parse parses a query, and the rules that each of its rows must satisfy. It returns an *Error.
-func Parse(query string, rules map[string]string) (*Query, error) {
+// Parse parses a query, and the rules that each of its rows must satisfy. functions are the names of the
+// configured functions. Parse returns an *Error.
+func Parse(query string, rules map[string]string, functions ...string) (*Query, error) {
 	q := new(Query)
-	err := within("", func() (err error) { q.tree, err = syntax.Parse(query); return err })
+	err := within("", func() (err error) {
+		q.tree, err = syntax.Parse(query)
+		for _, s := range q.tree.Chain() {
+			joinItems(s, functions)
+		}
+		return err
+	})
 	if err == nil && len(rules) > maxRules {
 		return nil, q.FromError(fmt.Sprintf("the table has %d rules, and the limit is %d", len(rules), maxRules))
 	}
@@ -74,15 +81,31 @@ func Parse(query string, rules map[string]string) (*Query, error) {
 }
 
 // From returns the name of the table that the query reads.
-func (q *Query) From() string { return q.tree.From.Text }
+func (q *Query) From() string { return q.tree.Chain()[0].From.Text }
 
 // FromError returns an error at the place of that name.
 func (q *Query) FromError(text string) *Error {
-	return &Error{Line: q.tree.From.Pos.Line, Column: q.tree.From.Pos.Column, Text: text}
+	pos := q.tree.Chain()[0].From.Pos
+	return &Error{Line: pos.Line, Column: pos.Column, Text: text}
 }
 
 // Unnests reports whether the query may make several rows of one.
-func (q *Query) Unnests() bool { return len(q.tree.Unnests) > 0 }
+func (q *Query) Unnests() bool { return slices.ContainsFunc(q.tree.Chain(), unnests) }
+
+func unnests(s *syntax.Select) bool {
+	return slices.ContainsFunc(s.Joins, func(j syntax.Join) bool { return j.Source.Kind != syntax.Lookup })
+}
+
+// Iterates reports whether the query or a rule evaluates expressions for each element of a list.
+func (q *Query) Iterates() bool {
+	return q.Unnests() || q.has(func(n *syntax.Node) bool { return n.Kind == syntax.Subquery })
+}
+
+// Plain reports whether the query only selects and filters, with expressions that have no subqueries.
+func (q *Query) Plain() bool {
+	return !q.Iterates() && q.tree.Inner == nil && q.tree.Joins == nil &&
+		!slices.ContainsFunc(q.tree.Items, func(i syntax.Item) bool { return i.Changes != nil })
+}
 
 // Calls reports whether the query or one of its rules calls a function.
 func (q *Query) Calls(function string) bool {
@@ -91,12 +114,7 @@ func (q *Query) Calls(function string) bool {
 
 // has reports whether a node of the query or of one of its rules matches.
 func (q *Query) has(matches func(*syntax.Node) bool) bool {
-	var has func(*syntax.Node) bool
-	has = func(n *syntax.Node) bool { return n != nil && (matches(n) || slices.ContainsFunc(n.Args, has)) }
-	return has(q.tree.Where) ||
-		slices.ContainsFunc(q.tree.Items, func(i syntax.Item) bool { return has(i.Node) }) ||
-		slices.ContainsFunc(q.tree.Unnests, func(u syntax.Unnest) bool { return has(u.List) }) ||
-		slices.ContainsFunc(q.rules, func(r rule) bool { return has(r.tree) })
+	return q.tree.Has(matches) || slices.ContainsFunc(q.rules, func(r rule) bool { return r.tree.Has(matches) })
 }
 
 // Limits of a table.
@@ -107,30 +125,17 @@ const (
 
 // Compile checks the query against the columns of its input, whose rows have an index if indexed is set.
 // Such rows have it in their last column too. Compile returns an *Error.
-func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (*Program, error) {
+func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, lookups ...*Lookup) (*Program, error) {
 	if indexed {
 		in = in[:len(in)-1] // so that * leaves it out
 	}
-	c := newCompiler(scope{table: cmp.Or(q.tree.Alias, q.From()), columns: in, indexed: indexed}, functions)
-	c.trims, c.original = q.trims, q.original
-	p := &Program{indexed: indexed || q.Unnests()}
-	err := within("", func() error {
-		for _, u := range q.tree.Unnests {
-			p.lists = append(p.lists, c.unnest(u))
-		}
-		if q.tree.Where != nil {
-			p.where = c.condition(q.tree.Where)
-		}
-		for _, item := range q.tree.Items {
-			p.addItem(c, item)
-		}
-		return nil
-	})
-	if err != nil {
+	c := newCompiler(scope{}, functions)
+	c.trims, c.original, c.lookups = q.trims, q.original, lookups
+	var p *Program
+	if err := within("", func() error { p = c.query(q.tree, in, indexed, false); return nil }); err != nil {
 		return nil, err
 	}
-	p.keepColumns()
-	c.columns, c.unnests, c.inRule = p.fields, nil, true
+	c.columns, c.joins, c.inRule = p.fields, nil, true
 	for _, r := range q.rules {
 		err := within(r.name, func() error {
 			p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
@@ -144,53 +149,76 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function) (
 		p.fields = append(slices.Clip(p.fields), numbered(column.Field{Name: column.RowIndex, Type: integer}, &p.columns))
 		p.outputs = append(p.outputs, c.metadata(column.RowIndex))
 	}
-	p.vectors = c.vectors + len(p.lists) + p.columns
+	p.vectors = c.vectors + len(p.joins) + p.columns
 	return p, nil
 }
 
-func (p *Program) addItem(c *compiler, item syntax.Item) {
-	if item.Kind != syntax.Star {
-		e := c.compile(item.Node)
-		name := cmp.Or(item.Alias, e.name)
-		if name == "" && item.Kind == syntax.Call && !isOperator(item.Text) {
-			name = item.Text
+// query compiles a query and those that it reads, and leaves its names in scope.
+func (c *compiler) query(s *syntax.Select, in []column.Field, indexed, isInner bool) *Program {
+	p := &Program{isInner: isInner}
+	if s.Inner != nil {
+		p.inner = c.query(s.Inner, in, indexed, true)
+		in, indexed, p.between = p.inner.fields, p.inner.indexed, column.NewBatch(&column.Shape{Fields: p.inner.fields})
+	}
+	c.scope, c.vectors = scope{table: cmp.Or(s.Alias, s.From.Text), columns: in, indexed: indexed}, 0
+	for _, j := range s.Joins {
+		p.joins = append(p.joins, c.join(j))
+	}
+	p.addWhere(c, s)
+	for _, item := range s.Items {
+		p.addItem(c, item)
+	}
+	if c.pos = s.Pos; len(p.fields) == 0 && s.Items[0].Changes != nil {
+		c.fail("the query excludes all columns")
+	}
+	p.keepColumns()
+	p.indexed, p.vectors = c.indexed, c.vectors+len(p.joins)+p.columns
+	return p
+}
+
+// addWhere compiles the where clause. A function that fails for some values needs a guard, as in
+// json_typeof(x) = 'array', so the first conditions precede such joins if they do not depend on them.
+func (p *Program) addWhere(c *compiler, s *syntax.Select) {
+	if !slices.ContainsFunc(s.Joins, func(j syntax.Join) bool {
+		return j.InItems || j.Source.Kind == syntax.Call && j.Source.Text != "unnest"
+	}) {
+		if s.Where != nil {
+			p.where = c.condition(s.Where)
 		}
-		c.pos = item.Pos
-		p.addColumn(c, name, e)
 		return
 	}
-	var all []*expr
-	switch c.pos = item.Pos; {
-	case len(item.Args) == 0:
-		all = c.children(c.row())
-		for i, u := range c.unnests {
-			if all = append(all, c.children(c.element(i))...); u.Ordinal != "" {
-				all = append(all, c.ofUnnest(i, &syntax.Node{Text: u.Ordinal}))
-			}
+	for _, n := range s.Where.Conjuncts() {
+		joins, uses, vectors := c.joins, c.uses(0), c.vectors
+		if e := c.condition(n); p.where != nil || c.uses(0) > uses {
+			p.where = c.both(p.where, e)
+			continue
 		}
-	case item.Args[0].Kind == syntax.Name && item.Args[0].Text == c.table:
-		all = c.children(c.row())
-	default:
-		all = c.children(c.compile(item.Args[0]))
-	}
-	for _, e := range all {
-		p.addColumn(c, e.name, e)
+		c.joins, c.vectors = nil, vectors
+		p.early, c.joins = c.both(p.early, c.condition(n)), joins
 	}
 }
 
-// children returns the fields of a struct, or else e itself.
-func (c *compiler) children(e *expr) (out []*expr) {
-	if e.typ.Kind != column.Struct {
-		return []*expr{e}
+func (p *Program) addItem(c *compiler, item syntax.Item) {
+	if item.Kind == syntax.Star {
+		p.addStar(c, item)
+		return
 	}
-	var current *vector // the first field evaluates e for all of them
-	first, later := *e, *e
-	first.eval = func(f *frame, rows []int32) *vector { current = e.eval(f, rows); return current }
-	later.eval = func(*frame, []int32) *vector { return current }
-	for i, parent := 0, &first; i < len(e.typ.Fields); i, parent = i+1, &later {
-		out = append(out, c.child(parent, i))
+	e := c.compile(item.Node)
+	name := nameOf(item, e.name)
+	if p.isInner && item.Kind != syntax.Cast && isMetadata(name) && name == e.name {
+		return // the next query has it anyway
 	}
-	return out
+	c.pos = item.Pos
+	p.addColumn(c, name, e)
+}
+
+// nameOf returns the name of an item's column, given that of its expression. It may be empty.
+func nameOf(item syntax.Item, own string) string {
+	name := cmp.Or(item.Alias, own)
+	if name == "" && (item.Kind == syntax.Call && !isOperator(item.Text) || item.Kind == syntax.Aggregate) {
+		return item.Text
+	}
+	return name
 }
 
 // special are the columns to which sinks attach a meaning. A query can pass them on, but not compute them.

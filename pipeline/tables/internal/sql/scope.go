@@ -9,19 +9,106 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
-// scope is the names that an expression may use. Source 0 of a frame is the table, and source i+1 is
-// the elements of unnests[i].
+// scope is the names that an expression may use. Source 0 of a frame is the table, and the others are those
+// of the joins that are not closed.
 type scope struct {
 	table   string
 	columns []column.Field
-	unnests []unnested
+	joins   []*joined
 	indexed bool
 	inRule  bool // the columns are those of the query's result
+
+	level     int // the number of subqueries around the expression
+	indexUses int
+	bound     map[*syntax.Node]*expr // nodes that have been compiled ahead
 }
 
-type unnested struct {
-	syntax.Unnest
-	element column.Type
+// joined is the elements of a list, or a lookup.
+type joined struct {
+	syntax.Join
+	typ     column.Type // of a row
+	element string      // the name of a row; empty for a lookup
+	ordinal string      // empty without "with ordinality"
+	single  bool        // element names the only field of a row instead
+	source  int
+	level   int
+	closed  bool // its rows have been aggregated
+	uses    int
+}
+
+// merges reports whether a column is one of those in using, which the rows to the left already have.
+func (j *joined) merges(name string) bool { return hides(j.Using, name) }
+
+// sources returns the number of the frame's sources.
+func (s *scope) sources() int {
+	for _, j := range slices.Backward(s.joins) {
+		if !j.closed {
+			return j.source + 1
+		}
+	}
+	return 1
+}
+
+// lastList returns the place of the last join that makes several rows of one, or -1.
+func (s *scope) lastList() int {
+	for i, j := range slices.Backward(s.joins) {
+		if !j.closed && j.Source.Kind != syntax.Lookup {
+			return i
+		}
+	}
+	return -1
+}
+
+// uses counts the references so far to _twg_index, and to the joins from a place on.
+func (s *scope) uses(from int) int {
+	n := s.indexUses
+	for _, j := range s.joins[from:] {
+		n += j.uses
+	}
+	return n
+}
+
+// enter brings a join into scope.
+func (s *scope) enter(j *joined) {
+	taken := s.level == 0 && j.Alias == s.table ||
+		slices.ContainsFunc(s.joins, func(other *joined) bool { return other.Alias == j.Alias && other.level == s.level })
+	if taken && !j.InItems {
+		syntax.Fail(j.Source.Pos, "the name %s is already used after from; give this one another with as", syntax.Quote(j.Alias))
+	}
+	j.source, j.level = s.sources(), s.level
+	s.joins = append(slices.Clip(s.joins), j)
+}
+
+// joinNamed returns the innermost join whose alias is n, or nil.
+func (s *scope) joinNamed(n *syntax.Node) *joined {
+	for _, j := range slices.Backward(s.joins) {
+		if n.Kind == syntax.Name && j.Alias == n.Text {
+			return j
+		}
+	}
+	return nil
+}
+
+// bind makes e the result of the next compilation of n.
+func (s *scope) bind(n *syntax.Node, e *expr) {
+	if s.bound == nil {
+		s.bound = map[*syntax.Node]*expr{}
+	}
+	s.bound[n] = e
+}
+
+// whole compiles a node that does not consist of its compiled arguments, and returns nil for any other.
+func (c *compiler) whole(n *syntax.Node) *expr {
+	switch e := c.bound[n]; {
+	case e != nil:
+		delete(c.bound, n)
+		return e
+	case n.Kind == syntax.Subquery:
+		return c.subquery(n)
+	case n.Kind == syntax.Aggregate:
+		syntax.Fail(n.Pos, "%s belongs in the select list of a subquery, and not inside another aggregate", n.Text)
+	}
+	return c.qualified(n)
 }
 
 // find returns the index of a field. An unquoted name also matches the only field that differs in case.
@@ -99,13 +186,13 @@ func (c *compiler) qualified(n *syntax.Node) *expr {
 		return nil
 	}
 	c.pos = n.Pos
-	for i, u := range c.unnests {
-		if u.Alias == n.Args[0].Text {
-			if e := c.ofUnnest(i, n); e != nil && (u.element.Kind != column.Struct || find(u.element.Fields, n) < 0) {
+	if j := c.joinNamed(n.Args[0]); j != nil {
+		if j.typ.Kind != column.Struct || find(j.typ.Fields, n) < 0 {
+			if e := c.ofJoin(j, n); e != nil {
 				return e
 			}
-			return c.field(c.element(i), n)
 		}
+		return c.field(c.element(j), n)
 	}
 	if n.Args[0].Text == c.table && (find(c.columns, n) >= 0 || find(c.columns, n.Args[0]) < 0) {
 		return c.ofTable(n)
@@ -113,39 +200,76 @@ func (c *compiler) qualified(n *syntax.Node) *expr {
 	return nil
 }
 
-func (c *compiler) element(i int) *expr {
-	e := c.source(i+1, c.unnests[i].element)
-	e.name, e.ofElement = c.unnests[i].Element, i == len(c.unnests)-1
+// use notes a reference to a join, and reports whether it may differ between the elements of the last list.
+func (c *compiler) use(j *joined) (ofElement bool) {
+	if j.uses++; j.closed {
+		c.fail("the subquery has an aggregate, so it can use %s only inside one", j.Alias)
+	}
+	last := c.lastList()
+	return last >= 0 && j.source >= c.joins[last].source
+}
+
+// element returns the whole row of a join.
+func (c *compiler) element(j *joined) *expr {
+	e := c.source(j.source, j.typ)
+	e.name, e.ofElement = cmp.Or(j.element, j.Alias), c.use(j)
 	return e
 }
 
-func (c *compiler) ofUnnest(i int, n *syntax.Node) *expr {
-	switch u := c.unnests[i]; n.Text {
-	case u.Element:
-		return c.element(i)
-	case u.Ordinal:
-		e := perRow(c, bigint, func(f *frame, row int32) (int64, bool) { return int64(f.sources[i+1].ordinals[row]), true })
-		e.name, e.ofElement = u.Ordinal, i == len(c.unnests)-1
-		return e
+// named returns what the name of a join's element stands for.
+func (c *compiler) named(j *joined) *expr {
+	e := c.element(j)
+	if j.single {
+		e = c.child(e, 0)
+		e.name = j.element
+	}
+	return e
+}
+
+func (c *compiler) ordinal(j *joined) *expr {
+	e := perRow(c, bigint, func(f *frame, row int32) (int64, bool) {
+		n := f.sources[j.source].ordinals[row]
+		return int64(n), n > 0
+	})
+	e.name, e.ofElement = j.ordinal, c.use(j)
+	return e
+}
+
+func (c *compiler) ofJoin(j *joined, n *syntax.Node) *expr {
+	switch n.Text {
+	case j.element:
+		return c.named(j)
+	case j.ordinal:
+		return c.ordinal(j)
 	}
 	return nil
 }
 
+// resolve finds a name. Those of a subquery hide those around it.
 func (c *compiler) resolve(n *syntax.Node) *expr {
 	var found []*expr
-	for i := range c.unnests {
-		if e := c.ofUnnest(i, n); e != nil {
-			return e
-		}
-		if t := c.unnests[i].element; t.Kind == column.Struct && find(t.Fields, n) >= 0 {
-			found = append(found, c.field(c.element(i), n))
+	level := c.level
+	for ; level >= 0 && found == nil; level-- {
+		for _, j := range c.joins {
+			if j.level != level || j.InItems {
+				continue
+			}
+			if e := c.ofJoin(j, n); e != nil {
+				return e
+			}
+			if j.typ.Kind != column.Struct {
+				continue
+			}
+			if i := find(j.typ.Fields, n); i >= 0 && !j.merges(j.typ.Fields[i].Name) {
+				found = append(found, c.child(c.element(j), i))
+			}
 		}
 	}
-	if len(found) == 0 || find(c.columns, n) >= 0 {
+	if found == nil || level < 0 && find(c.columns, n) >= 0 {
 		found = append(found, c.ofTable(n))
 	}
 	if len(found) > 1 {
-		c.fail("%s is ambiguous; put the name of the table or of the unnest before it", syntax.Quote(n.Text))
+		c.fail("%s is ambiguous; put the alias of its table, list or lookup before it", syntax.Quote(n.Text))
 	}
 	return found[0]
 }
@@ -155,6 +279,7 @@ func (c *compiler) ofTable(n *syntax.Node) *expr {
 		return c.child(c.row(), i)
 	}
 	if e := c.metadata(n.Text); e != nil {
+		c.indexUses += int(fromBool(e.ofElement))
 		return e
 	}
 	advice := suggest(n.Text, names(c.columns))

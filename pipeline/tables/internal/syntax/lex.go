@@ -2,6 +2,7 @@ package syntax
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -71,14 +72,19 @@ func beforeTable(tokens []token) bool {
 		return false
 	}
 	depth := 0
-	for _, t := range tokens {
-		if t.is("(") {
+	for i, t := range slices.Backward(tokens) {
+		switch {
+		case t.is(")"):
 			depth++
-		} else if t.is(")") {
+		case t.is("(") && depth == 0:
+			return false
+		case t.is("("):
 			depth--
+		case t.is("select") && depth == 0 && (i == 0 || !tokens[i-1].is(".")):
+			return true
 		}
 	}
-	return depth == 0
+	return false
 }
 
 // streamName matches a name with hyphens, or with a digit first. Two hyphens begin a comment.

@@ -1,7 +1,6 @@
 package syntax
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 )
@@ -10,7 +9,7 @@ import (
 func Parse(source string) (s *Select, err error) {
 	defer Catch(&err)
 	p := parser{tokens: lex(source)}
-	s = p.query()
+	s = p.query(nil)
 	p.accept(";")
 	p.finish()
 	return s, nil
@@ -37,6 +36,7 @@ func ParseType(source string) (t TypeName, err error) {
 type parser struct {
 	tokens       []token
 	depth, terms int
+	subqueries   int // around the next token
 }
 
 func (p *parser) peek() token { return p.tokens[0] }
@@ -74,23 +74,6 @@ func (p *parser) expect(words string) {
 		p.unexpected(words)
 	}
 }
-
-const acrossRecords = "is not supported: a row must depend on its own record only; use a query on the sink instead"
-
-// unsupported explains the parts of SQL that the dialect leaves out.
-var unsupported = map[string]string{
-	"group": "group by " + acrossRecords, "having": "having " + acrossRecords, "order": "order by " + acrossRecords,
-	"limit": "limit " + acrossRecords, "offset": "offset " + acrossRecords, "distinct": "distinct " + acrossRecords,
-	"over": "a window function " + acrossRecords, "window": "window " + acrossRecords,
-	"join": joins, "left": joins, "right": joins, "inner": joins, "full": joins, "cross": joins,
-	"union": "union is not supported; give each query a table", "with": subqueries, "select": subqueries,
-	"isnull": "write is null", "notnull": "write is not null", "escape": "the escape character is always a backslash",
-}
-
-const (
-	joins      = "joins are not supported, except with the elements of a list: from orders, unnest(items) as i"
-	subqueries = "subqueries are not supported; make the inner query a table of its own"
-)
 
 func (p *parser) unexpected(want string) {
 	t := p.peek()
@@ -150,53 +133,4 @@ func (p *parser) node(kind Kind, pos Pos, text string, args ...*Node) *Node {
 		Fail(pos, "the query has more than %d terms; split it into several tables", MaxTerms)
 	}
 	return &Node{Kind: kind, Pos: pos, Text: text, Args: args}
-}
-
-func (p *parser) query() *Select {
-	s := &Select{}
-	p.expect("select")
-	for more := true; more; more = p.accept(",") {
-		if pos := p.peek().pos; p.accept("*") {
-			s.Items = append(s.Items, Item{Node: p.node(Star, pos, "")})
-		} else if n := p.expression(); n.Kind == Star {
-			s.Items = append(s.Items, Item{Node: n})
-		} else {
-			s.Items = append(s.Items, Item{n, p.alias()})
-		}
-	}
-	p.expect("from")
-	if p.at("(") {
-		Fail(p.peek().pos, subqueries)
-	}
-	if s.From = p.name(); p.at("-") {
-		Fail(s.From.Pos, "this table name needs double quotes")
-	}
-	s.Alias = p.alias()
-	for p.accept(",") || p.accept("cross join") {
-		s.Unnests = append(s.Unnests, p.unnest())
-	}
-	if p.accept("where") {
-		s.Where = p.expression()
-	}
-	return s
-}
-
-func (p *parser) unnest() (u Unnest) {
-	p.accept("lateral")
-	if !p.accept("unnest (") {
-		Fail(p.peek().pos, joins)
-	}
-	u.List = p.expression()
-	p.expect(")")
-	if p.accept("with ordinality") {
-		u.Ordinal = "ordinality"
-	}
-	u.Alias = cmp.Or(p.alias(), "unnest")
-	if u.Element = u.Alias; p.accept("(") {
-		if u.Element = p.name().Text; u.Ordinal != "" && p.accept(",") {
-			u.Ordinal = p.name().Text
-		}
-		p.expect(")")
-	}
-	return u
 }

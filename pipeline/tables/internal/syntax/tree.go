@@ -8,9 +8,11 @@ import (
 
 // Limits of one query or rule.
 const (
-	MaxText    = 64 << 10
-	MaxNesting = 64
-	MaxTerms   = 4096
+	MaxText       = 64 << 10
+	MaxNesting    = 64
+	MaxTerms      = 4096
+	MaxQueries    = 16 // that read each other, by with or after from
+	MaxSubqueries = 8  // of expressions, inside each other
 )
 
 // Pos is a place in a query. Both numbers count from 1, and columns count characters.
@@ -48,18 +50,21 @@ type Kind uint8
 
 // Kinds, with the fields that they use.
 const (
-	Null     Kind = iota
-	Bool          // Text is true or false
-	Number        // Text
-	String        // Text
-	Interval      // Text
-	Name          // Text, Quoted
-	Field         // Args[0].Text
-	Call          // Text(Args), for functions and operators
-	Cast          // Args[0] as Type; Text is cast or try_cast
-	Case          // Args are conditions and results in turn, then the else value
-	CaseOf        // like Case, after the value that is compared
-	Star          // all columns, or Args[0].*
+	Null      Kind = iota
+	Bool           // Text is true or false
+	Number         // Text
+	String         // Text
+	Interval       // Text
+	Name           // Text, Quoted
+	Field          // Args[0].Text
+	Call           // Text(Args), for functions and operators
+	Cast           // Args[0] as Type; Text is cast or try_cast
+	Case           // Args are conditions and results in turn, then the else value
+	CaseOf         // like Case, after the value that is compared
+	Star           // all columns, or Args[0].*
+	Subquery       // Query; Text is empty for its value, or exists, array, or in with the operand Args[0]
+	Aggregate      // Text(Args); Query has its distinct, its order by, and its filter as Where
+	Lookup         // Text; only the Source of a Join
 )
 
 // Names of calls that have a syntax of their own.
@@ -77,6 +82,7 @@ type Node struct {
 	Quoted bool
 	Args   []*Node
 	Type   TypeName
+	Query  *Select
 }
 
 // TypeName is a type as written, such as numeric(12,2).
@@ -85,25 +91,4 @@ type TypeName struct {
 	Args []int
 	List bool // as in text[]
 	Pos  Pos
-}
-
-// Select is a query.
-type Select struct {
-	Items   []Item
-	From    *Node // a Name
-	Alias   string
-	Unnests []Unnest
-	Where   *Node // may be nil
-}
-
-// Item is an output column, or several.
-type Item struct {
-	*Node
-	Alias string
-}
-
-// Unnest joins each row with the elements of one of its lists.
-type Unnest struct {
-	List                    *Node
-	Alias, Element, Ordinal string // Ordinal is empty without "with ordinality"
 }

@@ -1,0 +1,98 @@
+package sql
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+// textRows returns a record for each list of cells. An empty cell is null.
+func textRows(fields []column.Field, cells ...[]string) Rows {
+	return newRows(fields, len(cells), func(c *column.Column, row, i int) {
+		if cells[row][i] == "" {
+			c.AppendNull()
+		} else {
+			appendSample(c, cells[row][i])
+		}
+	})
+}
+
+// payments has a card that fits its column, one that does not, and one under an earlier name.
+func payments() Rows {
+	in := textRows([]column.Field{field("id", bigint), {Name: "card", Type: text, Aliases: []string{"pan"}}, field("addr", address), field(column.Extra, jsonText)},
+		[]string{"1", "4111", `{"city":"Köln"}`, `{"new":1,"CVC":"123"}`},
+		[]string{"2", "", "", `{"c\u0061rd":{"n":"4222"}}`},
+		[]string{"3", "", "", `{"pan":["4333"],"a\"b":null}`})
+	in.Misfits = Misfits{"card": {false, true, true}}
+	return in
+}
+
+func TestStarWithChanges(t *testing.T) {
+	f := func(query string, want ...string) { t.Helper(); wantOutcomes(t, payments(), nil, query, want...) }
+	const third = `{"id":3,"_extra":{"a\"b":null}}`
+	for _, query := range []string{"select * except (card, addr, cvc) from t", "select t.* exclude (CARD, addr) except cvc from t",
+		"with a as (select * from t) select * except (card, addr, cvc) from a"} {
+		f(query, `{"id":1,"_extra":{"new":1}}`, `{"id":2}`, third)
+	}
+	f(`select * except (addr, "cvc") replace (left(card, 1) as card) from t`, `{"id":1,"card":"4","_extra":{"new":1,"CVC":"123"}}`, `{"id":2}`, third)
+	f("select * except (_extra, addr) rename (card as number) replace (id * 2 as id) from t", `{"id":2,"number":"4111"}`, `{"id":4}`, `{"id":6}`)
+	f("select * except (card, addr) replace ('*' as cvc) from t where id = 1", `{"id":1,"_extra":{"new":1},"cvc":"*"}`, "", "")
+	f("select id, addr.* except (geo) from t", `{"id":1,"city":"Köln"}`, `{"id":2}`, `{"id":3}`)
+	f("select id, addr.* except (city) replace (1 as geo) from t where id = 1", `{"id":1,"geo":1}`, "", "")
+}
+
+func TestStarCountsOnlyTheMisfitsThatItReads(t *testing.T) {
+	f := func(query string, misreads int, passed bool) {
+		t.Helper()
+		in := payments()
+		r := run(t, must(compileFor(in, query, nil)), in)
+		if len(r.Misreads) != misreads || slices.Contains(r.Misfits["card"], true) != passed {
+			t.Errorf("%s reads the misfits %v, and passes on %v", query, r.Misreads, r.Misfits)
+		}
+	}
+	f("select * except (card) from t", 0, false)
+	f("select * except (addr) from t", 0, true)
+	f("select * replace (md5(card) as card) from t", 2, false)
+	f("select * rename (card as number) from t", 2, false)
+	f("select * except (card), card from t", 2, false)
+	f("select id from (select * from t) as a", 0, false)
+	f("select card from (select * from t) as a", 2, false)
+}
+
+func TestStarErrors(t *testing.T) {
+	f := func(query, want string) { t.Helper(); wantMistake(t, query, want) }
+	f("select * except (‸secret) from orders", `* has no column "secret"`)
+	f("select * except (i, ‸i) from orders", "already excluded")
+	f("select * except (‸addr.city) from orders", "takes the name of a column alone")
+	f("select * rename (‸j as i) from orders", `two columns are named "i"`)
+	f("select * replace (i + 1‸) from orders", "expected as")
+	if _, err := compileFor(payments(), "select * except (crad) from t", nil); err == nil {
+		t.Error("a misspelled name is taken for a field in _extra")
+	}
+	if _, err := compileFor(payments(), "select * replace ('{}'::json as _extra) from t", nil); err == nil {
+		t.Error("_extra can be replaced")
+	}
+	if _, err := compileFor(rowsOf(text), "select * except (x) from t", nil); err == nil {
+		t.Error("a table can have no columns")
+	}
+}
+
+func TestNamedQueries(t *testing.T) {
+	in := rowsOf(column.ListOf(bigint), `["1","2"]`, `["0"]`, `["5"]`)
+	f := func(query string, filtered int, want ...string) {
+		t.Helper()
+		if got, n := compileChain(t, in, nil, query).derive(t, in); !slices.Equal(got, want) || n != filtered {
+			t.Errorf("%s\n got: %d filtered, %q\nwant: %d filtered, %q", query, n, got, filtered, want)
+		}
+	}
+	const failed = "column q: division by zero"
+	f("with a as (select 10 / x[1] as q, __kafka_offset from t), b as (select q + 1 as r from a where q > 2) select r, __kafka_offset as o from b where r > 0",
+		1, `{"r":11,"o":0}`, failed, "")
+	f("select a.q from (select 10 / x[1] as q from my-stream) as a where q < 5", 1, "", failed, `{"q":2}`)
+	f("with t as (select x[1] as x from t), unused as (select 1 as y from t) select * from (with t as (select x + 1 as x from t) select * from t)", 0, `{"x":2}`, `{"x":1}`, `{"x":6}`)
+	f("with a as (select e from t, unnest(x) as e where e <> 1) select * from a where e > 0", 2, `{"e":2,"_twg_index":1}`, "", `{"e":5,"_twg_index":0}`)
+	if q := must(Parse("with a as (select * from my-stream) select * from (select * from a) as b", nil)); q.From() != "my-stream" || q.Unnests() || q.Plain() {
+		t.Errorf("the query reads %s", q.From())
+	}
+}
