@@ -23,11 +23,12 @@ type Config struct {
 	Expect map[string]string `yaml:"expect" example:"#{positive: amount > 0}" doc:"Conditions on the table's columns, by rule name. A record with a row for which one is false or null is rejected with reason dq."`
 }
 
-// Definitions are the tables and functions of a stream.
+// Definitions are the tables, functions and lookups of a stream.
 type Definitions struct {
 	Stream    string
 	Tables    []Config
 	Functions []FunctionConfig
+	Lookups   []LookupConfig
 	// Misfits is RejectMisfits, or anything else to only count the misfits that queries read.
 	Misfits string
 	// Infers reports that the stream infers columns, so that the scale of a numeric(38,18) is only padding.
@@ -61,6 +62,7 @@ func (d Definitions) Check(report config.Report) {
 		return
 	}
 	d.checkFunctions(report)
+	d.checkLookups(report)
 	for i, t := range d.Tables {
 		key := fmt.Sprintf("tables[%d].", i)
 		if t.Name != "" && (t.Name == d.Stream || slices.Index(d.Names(), t.Name) < i) {
@@ -105,6 +107,9 @@ func (d Definitions) chain(last Config) (steps []step, err error) {
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}
+		if mistake := d.checkJoins(q); mistake != nil {
+			return nil, &TableError{t.Name, mistake}
+		}
 		steps = slices.Insert(steps, 0, step{t, q})
 		i := slices.Index(d.Names(), q.From())
 		switch {
@@ -122,6 +127,9 @@ func (d Definitions) chain(last Config) (steps []step, err error) {
 }
 
 func (d Definitions) unknown(table string) string {
+	if slices.Contains(d.lookupNames(), table) {
+		return fmt.Sprintf("%s is a lookup; start with the stream or a table, and use left join %[1]s on …", table)
+	}
 	all := append([]string{d.Stream}, d.Names()...)
 	if near := config.Near(table, all); near != "" {
 		return fmt.Sprintf("unknown table %s; did you mean %s?", config.Quote(table), near)

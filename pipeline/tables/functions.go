@@ -93,8 +93,8 @@ type functions struct {
 	callers sync.Map // the text of a storedFunction → *once[sql.Caller]
 }
 
-func moduleHash(module []byte) string {
-	sum := sha256.Sum256(module)
+func contentHash(content []byte) string {
+	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:])
 }
 
@@ -111,8 +111,8 @@ func (g *Graph) describe(f FunctionConfig) (storedFunction, error) {
 		if err != nil {
 			return s, err
 		}
-		g.functions.modules.Store(moduleHash(module), module)
-		hash, _ = g.functions.files.LoadOrStore(f.Wasm, moduleHash(module))
+		g.functions.modules.Store(contentHash(module), module)
+		hash, _ = g.functions.files.LoadOrStore(f.Wasm, contentHash(module))
 	}
 	s.Module, s.Fuel, s.Memory = hash.(string), f.Fuel, int64(f.Memory)
 	if _, err := g.openFunction(context.Background(), s); err != nil {
@@ -146,20 +146,20 @@ func (g *Graph) storeFunction(ctx context.Context, f storedFunction) error {
 
 const rebuildAdvice = "or apply the current queries to all records with `twgd sink rebuild`"
 
-// module returns a configured or a stored module.
-func (g *Graph) module(ctx context.Context, hash string) ([]byte, error) {
-	if module, configured := g.functions.modules.Load(hash); configured {
-		return module.([]byte), nil
+// content returns a module or a lookup by its hash: a configured one, or else the object at key.
+func (g *Graph) content(ctx context.Context, configured *sync.Map, hash, key string) ([]byte, error) {
+	if body, ok := configured.Load(hash); ok {
+		return body.([]byte), nil
 	}
-	switch module, err := g.bucket.Read(ctx, g.moduleKey(hash)); {
+	switch body, err := g.bucket.Read(ctx, key); {
 	case errors.Is(err, objstore.ErrNotFound):
-		return nil, blocked("%s is missing; restore it, %s", g.moduleKey(hash), rebuildAdvice)
+		return nil, blocked("%s is missing; restore it, %s", key, rebuildAdvice)
 	case err != nil:
-		return nil, fmt.Errorf("reading its module: %w", err)
-	case moduleHash(module) != hash:
-		return nil, blocked("%s is corrupt; restore it, %s", g.moduleKey(hash), rebuildAdvice)
+		return nil, fmt.Errorf("reading its stored copy: %w", err)
+	case contentHash(body) != hash:
+		return nil, blocked("%s is corrupt; restore it, %s", key, rebuildAdvice)
 	default:
-		return module, nil
+		return body, nil
 	}
 }
 
@@ -197,7 +197,7 @@ func (g *Graph) openSidecar(f storedFunction) (sql.Caller, error) {
 }
 
 func (g *Graph) openModule(ctx context.Context, f storedFunction, types sql.Function) (sql.Caller, error) {
-	module, err := g.module(ctx, f.Module)
+	module, err := g.content(ctx, &g.functions.modules, f.Module, g.moduleKey(f.Module))
 	if err != nil {
 		return nil, err
 	}

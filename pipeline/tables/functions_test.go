@@ -109,9 +109,9 @@ func TestOldRangesKeepTheirModuleAndFuel(t *testing.T) {
 	const exhausted = "dq: table t, column n: function f: it ran out of fuel (1000 units)"
 	b.expect(b.start(5).Worker(false), offsetBatch(7), "0", "1", exhausted, "3", "4", "-1", "-1")
 
-	stored := filepath.Join(b.dir, "orders/_plans/modules", moduleHash(first)+".wasm")
+	stored := filepath.Join(b.dir, "orders/_plans/modules", contentHash(first)+".wasm")
 	b.must(os.WriteFile(stored, first[1:], 0o600))
-	b.expect(b.start(5).Worker(false), offsetBatch(7), "blocked true: function f: orders/_plans/modules/"+moduleHash(first)+".wasm is corrupt")
+	b.expect(b.start(5).Worker(false), offsetBatch(7), "blocked true: function f: orders/_plans/modules/"+contentHash(first)+".wasm is corrupt")
 	b.must(os.Remove(stored))
 	w := b.start(5).Worker(false)
 	b.expect(w, offsetBatch(7), ".wasm is missing; restore it")

@@ -25,6 +25,7 @@ type Graph struct {
 	shared      sharing
 	runs        runs
 	functions   functions
+	lookups     lookups
 
 	mu      sync.Mutex
 	shapes  map[string]*column.Shape // by their fields
@@ -66,8 +67,8 @@ func (g *Graph) shapeOf(fields []column.Field, version int) *column.Shape {
 }
 
 // compile checks a node against the shape of its input.
-func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sql.Function) (*sql.Program, *column.Shape, error) {
-	program, err := n.query.Compile(in.Fields, inIndexed, functions)
+func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sql.Function, lookups ...*sql.Lookup) (*sql.Program, *column.Shape, error) {
+	program, err := n.query.Compile(in.Fields, inIndexed, functions, lookups...)
 	if err != nil {
 		return nil, nil, tableError(n.Name, err)
 	}
@@ -84,8 +85,12 @@ func (t *Tap) Shape(ctx context.Context, shape *column.Shape) (*column.Shape, er
 	indexed := false
 	for _, n := range t.plan.nodes {
 		functions, err := t.graph.functionsOf(ctx, n)
+		var lookups []*sql.Lookup
 		if err == nil {
-			_, shape, err = t.graph.compile(n, shape, indexed, functions)
+			lookups, err = t.graph.lookupsOf(ctx, n)
+		}
+		if err == nil {
+			_, shape, err = t.graph.compile(n, shape, indexed, functions, lookups...)
 		}
 		if indexed = n.indexed; err != nil {
 			return nil, err

@@ -37,6 +37,7 @@ type storedTable struct {
 	SQL       string            `json:"sql"`
 	Expect    map[string]string `json:"expect,omitempty"`
 	Functions []storedFunction  `json:"functions,omitempty"` // that it calls
+	Lookups   []storedLookup    `json:"lookups,omitempty"`   // that it joins
 }
 
 func (p storedPlan) encode() (body []byte, hash string) {
@@ -122,6 +123,10 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 			}
 			t.Functions = append(t.Functions, described)
 		}
+		var err error
+		if t.Lookups, err = g.describeLookups(s.query); err != nil {
+			return nil, err
+		}
 		stored.Tables = append(stored.Tables, t)
 	}
 	p, err := newPlan(stored)
@@ -133,7 +138,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 
 func (g *Graph) planKey(hash string) string { return g.Stream + "/_plans/" + hash + ".json" }
 
-// storePlan stores a plan, after its functions. It does so once in a process.
+// storePlan stores a plan, after its functions and lookups. It does so once in a process.
 func (g *Graph) storePlan(ctx context.Context, p *plan) error {
 	if _, done := g.storedPlans.Load(p.hash); done {
 		return nil
@@ -141,6 +146,11 @@ func (g *Graph) storePlan(ctx context.Context, p *plan) error {
 	for _, n := range p.nodes {
 		for _, f := range n.Functions {
 			if err := g.storeFunction(ctx, f); err != nil {
+				return err
+			}
+		}
+		for _, l := range n.Lookups {
+			if err := g.storeLookup(ctx, l); err != nil {
 				return err
 			}
 		}

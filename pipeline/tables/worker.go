@@ -52,6 +52,7 @@ type Worker struct {
 	live      bool
 	schedules map[record.Partition]*schedule // unless it is live
 	functions map[string][]sql.Function      // by node
+	lookups   map[string][]*sql.Lookup       // likewise
 	programs  map[programKey]*compiled
 	canonical map[*column.Shape]*column.Shape
 
@@ -74,7 +75,7 @@ type compiled struct {
 // other reads each schedule once, so it is made for one piece of work.
 func (t *Tap) Worker(live bool) *Worker {
 	return &Worker{tap: t, live: live, schedules: map[record.Partition]*schedule{}, functions: map[string][]sql.Function{},
-		programs: map[programKey]*compiled{}, canonical: map[*column.Shape]*column.Shape{}}
+		lookups: map[string][]*sql.Lookup{}, programs: map[programKey]*compiled{}, canonical: map[*column.Shape]*column.Shape{}}
 }
 
 // errUnprepared ends a Derive that Prepare, or the decoder's, must precede.
@@ -142,7 +143,11 @@ func (w *Worker) Trim(most int64) (held int64) {
 		_, bytes := c.out.Size()
 		held += bytes + c.Held()
 	}
-	if held > most || len(w.programs) > 4*MaxTables {
+	old := len(w.lookups) > MaxDepth // a stream may have had many versions of a file
+	if old {
+		clear(w.lookups)
+	}
+	if old || held > most || len(w.programs) > 4*MaxTables {
 		clear(w.programs)
 		clear(w.canonical)
 		return 0
@@ -193,11 +198,16 @@ func (w *Worker) planAt(p record.Partition, offset int64) (*plan, int64) {
 		return nil, 0
 	}
 	found, known := t.graph.plans.Load(hash)
-	if !known || slices.ContainsFunc(found.(*plan).nodes, func(n node) bool { return len(w.functions[n.key]) < len(n.Functions) }) {
+	if !known || slices.ContainsFunc(found.(*plan).nodes, w.lacks) {
 		w.pending = func(ctx context.Context) error { return w.open(ctx, p, hash) }
 		return nil, 0
 	}
 	return found.(*plan), until
+}
+
+// lacks reports whether the functions or the lookups of a node must be opened.
+func (w *Worker) lacks(n node) bool {
+	return len(w.functions[n.key]) < len(n.Functions) || len(w.lookups[n.key]) < len(n.Lookups)
 }
 
 func (w *Worker) schedule(p record.Partition) *schedule {
@@ -225,11 +235,14 @@ func (w *Worker) forget(p record.Partition) {
 	}
 }
 
-// open loads a plan and its functions.
+// open loads a plan with its functions and lookups.
 func (w *Worker) open(ctx context.Context, partition record.Partition, hash string) error {
 	p, err := w.tap.graph.loadPlan(ctx, hash)
 	for i := 0; err == nil && i < len(p.nodes); i++ {
-		w.functions[p.nodes[i].key], err = w.tap.graph.functionsOf(ctx, p.nodes[i])
+		n := p.nodes[i]
+		if w.functions[n.key], err = w.tap.graph.functionsOf(ctx, n); err == nil && n.Lookups != nil {
+			w.lookups[n.key], err = w.tap.graph.lookupsOf(ctx, n)
+		}
 	}
 	if err != nil {
 		w.forget(partition) // a rebuild may replace the plan
@@ -332,7 +345,7 @@ func (w *Worker) run(ctx context.Context, n node, above derived, d Decoding, own
 	c := w.programs[key]
 	if c == nil {
 		c = new(compiled)
-		if c.Program, c.shape, err = w.tap.graph.compile(n, key.in, above.Index != nil, w.functions[n.key]); err != nil {
+		if c.Program, c.shape, err = w.tap.graph.compile(n, key.in, above.Index != nil, w.functions[n.key], w.lookups[n.key]...); err != nil {
 			return out, err
 		}
 		c.out, w.programs[key] = column.NewBatch(c.shape), c

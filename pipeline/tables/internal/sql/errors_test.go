@@ -32,9 +32,8 @@ func TestSyntaxErrors(t *testing.T) {
 	f("select (i + 1 ‸as v from orders", `expected ), found "as"`)
 	f("select i ‸isnull from orders", "write is null")
 	f("select case when b then 1 ‸from orders", "expected end")
-	f("select i from orders; ‸select 1", "subqueries are not supported")
-	f("select i from ‸(select i from orders) o", "make the inner query a table of its own")
-	f("select i from orders ‸join other on true", "joins are not supported")
+	f("select i from orders; ‸select 1", "a table has one query")
+	f("select i from orders, ‸other", "joins are not supported")
 	f("select i from orders ‸group by i", "a row must depend on its own record only")
 	f("select i from orders ‸limit 5", "limit is not supported")
 	f("select ‸distinct i from orders", "distinct is not supported")
@@ -51,7 +50,7 @@ func TestNameErrors(t *testing.T) {
 	f("select ‸now() as v from orders", "use __kafka_timestamp")
 	f("select ‸current_date as v from orders", "use __kafka_timestamp")
 	f("select ‸sum(i) from orders", "list_sum")
-	f("select ‸unnest(ns) from orders", "it belongs after from")
+	f("select i from orders where ‸unnest(ns) > 0", "it belongs after from")
 	f("select ‸__kafka_ofset as v from orders", `did you mean "__kafka_offset"?`)
 	f("select ‸__kafka_headers as v from orders", "header('NAME')")
 	f("select ‸_twg_index as v from orders", "only the rows below an unnest")
@@ -61,7 +60,7 @@ func TestNameErrors(t *testing.T) {
 	f("select t at time zone ‸'Europe/Berln' as v from orders", `did you mean "Europe/Berlin"?`)
 	f("select t at time zone ‸'+02:00' as v from orders", "use UTC or a name such as Europe/Berlin")
 	f("select ‸sku from orders, unnest(items) as a, unnest(items) as c", "is ambiguous")
-	f("select 1 as v from orders, unnest(ns) as x, unnest(‸items) as x", "already used")
+	f("select 1 as v from orders, unnest(ns) as x, ‸unnest(items) as x", "already used")
 }
 
 func TestColumnErrors(t *testing.T) {
@@ -146,6 +145,9 @@ func TestFailuresQuoteNoValue(t *testing.T) {
 	allowed := map[string]bool{}
 	for _, cause := range causes {
 		allowed[cause] = true
+	}
+	for _, err := range []error{errSeveralRows, errObjectRows, errNullMember} {
+		allowed[err.Error()] = true
 	}
 	for _, t := range typeNames {
 		allowed["invalid input for type "+TypeName(t)] = true

@@ -15,9 +15,9 @@ import (
 // value. This file makes queries treat the two alike, where PostgreSQL would not.
 
 // ShowsScale reports whether the query or a rule may show the scale of a number: by converting it to
-// text, or in a quotient.
+// text, in a quotient, or in an aggregate.
 func (q *Query) ShowsScale() bool {
-	return q.has(func(n *syntax.Node) bool { return makesText(n) || divides(n) })
+	return q.has(func(n *syntax.Node) bool { return makesText(n) || divides(n) || n.Kind == syntax.Aggregate })
 }
 
 // WithoutPadding returns a query that omits the trailing zeros of numeric(38,18) columns, and of what it

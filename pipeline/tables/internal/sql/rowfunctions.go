@@ -78,7 +78,9 @@ func (c *compiler) rowsOf(j *joined) *expr {
 	}
 	list := c.compile(n.Args[0])
 	if c.pos, j.element = n.Pos, j.Alias; n.Text == "unnest" {
-		j.element = next(j.Alias)
+		if j.element = next(j.Alias); list.typ.Kind == column.JSON {
+			c.fail("unnest takes a list; for a JSON array, write json_array_elements or json_array_elements_text")
+		}
 	} else {
 		prefix, name, _ := strings.Cut(n.Text, "_")
 		fn, document := jsonRowFunctions[name], c.document(list, prefix == "jsonb")

@@ -37,12 +37,18 @@ func (p *parser) binary(operand func() *Node, operators ...string) *Node {
 
 // operation reads what follows a binary operator: an operand, or any or all with a list.
 func (p *parser) operation(pos Pos, op string, left *Node, operand func() *Node) *Node {
-	quantifier, _ := p.operator("any (", "some (", "all (")
-	if quantifier == "" {
+	if !slices.ContainsFunc([]string{"any (", "some (", "all ("}, p.at) {
 		return p.node(Call, pos, op, left, operand())
 	}
-	n := p.node(Call, pos, Any, left, p.node(String, pos, op), p.expression())
-	if p.expect(")"); quantifier == "all (" {
+	quantifier, n := p.next(), p.node(Call, pos, Any, left, p.node(String, pos, op))
+	if p.at("( select") {
+		n.Args = append(n.Args, p.subquery("array", quantifier.pos))
+	} else {
+		p.expect("(")
+		n.Args = append(n.Args, p.expression())
+		p.expect(")")
+	}
+	if quantifier.is("all") {
 		n.Text = All
 	}
 	return n
@@ -102,6 +108,9 @@ func (p *parser) membership() *Node {
 	var n *Node
 	switch op {
 	case "in":
+		if p.at("( select") {
+			return p.notIf(not, p.subquery(op, pos, left))
+		}
 		p.expect("(")
 		n = p.node(Call, pos, op, p.moreArguments([]*Node{left, p.expression()})...)
 	case "between":
@@ -180,6 +189,11 @@ func (p *parser) primary() *Node {
 		return p.node(Null, t.pos, "")
 	case p.accept("true"), p.accept("false"):
 		return p.node(Bool, t.pos, t.text)
+	case p.atSubquery():
+		kind, _ := p.operator("exists", "array")
+		return p.subquery(kind, t.pos)
+	case p.atAggregate():
+		return p.aggregate()
 	case p.accept("("):
 		n := p.expression()
 		p.expect(")")
