@@ -109,7 +109,8 @@ func functionNames() []string {
 
 const (
 	unrepeatable = "a replay would give another result; use __kafka_timestamp for the time of the record"
-	aggregate    = "a row must depend on its own record only; list_sum, list_min, list_max and list_length work on a record's lists"
+	aggregate    = "a row must depend on its own record only; use list_sum, list_min or list_max, or a subquery over the record's own array: " +
+		"(select sum((i ->> 'qty')::int) from json_array_elements(items) as i)"
 )
 
 // absent explains well-known functions that the dialect does not have.
