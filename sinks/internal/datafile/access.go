@@ -18,6 +18,8 @@ type access interface {
 	levels(g *file.RowGroupReader, leaf int) (defs, reps []int16, err error)
 	// plain calls visit for each row with the value as statistics encode it, or nil for null.
 	plain(g *file.RowGroupReader, leaf int, visit func(row int, value []byte)) error
+	// walk implements Walk.
+	walk(g *file.RowGroupReader, leaf int, visit func(def, rep int16, value []byte)) error
 	// scatter writes each row to the column that its route selects.
 	scatter(g *file.RowGroupReader, leaf int, route []int32, to map[int32]file.ColumnChunkWriter) error
 	// permute writes the rows of a whole file that have these positions, in this order.

@@ -18,6 +18,13 @@ import (
 // Drop is the route of a row that is written nowhere.
 const Drop = -1
 
+// The columns of a table with one row per key. docs/formats/iceberg.md describes them.
+const (
+	KeyHash   = "_twg_key_hash"
+	Version   = "_twg_version"
+	Unchanged = "_twg_unchanged"
+)
+
 // Input is a file to rewrite.
 type Input struct {
 	File  *parquetfile.File
@@ -186,19 +193,22 @@ func (w writeOnly) Write(p []byte) (int, error) { return w.s.Write(p) }
 
 func (p *pass) begin(i int32) (_ file.SerialRowGroupWriter, err error) {
 	if p.writers[i] == nil {
-		if p.writers[i], err = p.newWriter(&p.spools[i], p.schema); err != nil {
+		if p.writers[i], err = p.NewWriter(&p.spools[i], p.schema); err != nil {
 			return nil, err
 		}
 	}
 	return p.writers[i].AppendRowGroupChecked()
 }
 
-func (r Rewriter) newWriter(to *Spool, s *schema.Schema) (*file.Writer, error) {
+// NewWriter returns a writer of a Parquet file with this schema. Closing it leaves the spool open.
+func (r Rewriter) NewWriter(to *Spool, s *schema.Schema, more ...parquet.WriterProperty) (*file.Writer, error) {
 	codec := map[string]compress.Compression{"zstd": compress.Codecs.Zstd, "snappy": compress.Codecs.Snappy}[r.Compression]
 	options := []parquet.WriterProperty{parquet.WithCreatedBy("twgd"), parquet.WithCompression(codec), parquet.WithCompressionLevel(1),
 		parquet.WithRootRepetition(parquet.Repetitions.Required), parquet.WithMaxStatsSize(256),
 		parquet.WithDictionaryFor(mapping.RecordID, false), parquet.WithCompressionFor(mapping.RecordID, compress.Codecs.Uncompressed),
-		parquet.WithDictionaryFor("__kafka_offset", false), parquet.WithDictionaryFor("__kafka_value", false), parquet.WithDictionaryFor(rowIDName, false)}
+		parquet.WithDictionaryFor("__kafka_offset", false), parquet.WithDictionaryFor("__kafka_value", false), parquet.WithDictionaryFor(rowIDName, false),
+		parquet.WithDictionaryFor(KeyHash, false), parquet.WithCompressionFor(KeyHash, compress.Codecs.Uncompressed), parquet.WithStatsFor(KeyHash, false),
+		parquet.WithDictionaryFor(Version, false), parquet.WithStatsFor(Version, false)}
 	for i := range s.NumColumns() {
 		// arrow-go's bounds leave out NaN, which DuckDB sorts last and would then skip. Its
 		// dictionaries of floats do not keep the sign of zero.
@@ -206,7 +216,7 @@ func (r Rewriter) newWriter(to *Spool, s *schema.Schema) (*file.Writer, error) {
 			options = append(options, parquet.WithStatsFor(c.Path(), false), parquet.WithDictionaryFor(c.Path(), false))
 		}
 	}
-	return file.NewParquetWriterWithError(writeOnly{to}, s.Root(), file.WithWriterProps(parquet.NewWriterProperties(options...)))
+	return file.NewParquetWriterWithError(writeOnly{to}, s.Root(), file.WithWriterProps(parquet.NewWriterProperties(append(options, more...)...)))
 }
 
 func copyColumn(parts []part, from source, groups map[int32]file.SerialRowGroupWriter) (err error) {
@@ -279,6 +289,15 @@ func scatterValues[T any](values []T, route []int32, to map[int32]file.ColumnChu
 	const present = 1 // the writer of a required column ignores the levels
 	in := parquetfile.Levels[T]{Values: values, Defs: slices.Repeat([]int16{present}, len(values)), Reps: make([]int16, len(values))}
 	return scatterLevels(in, present, route, to)
+}
+
+// WriteColumn writes the next column of a row group, which must be required.
+func WriteColumn[T any](g file.SerialRowGroupWriter, values []T) error {
+	to, err := g.NextColumn()
+	if err != nil {
+		return err
+	}
+	return errors.Join(writeLevels(to, &parquetfile.Levels[T]{Values: values, Defs: make([]int16, len(values))}), to.Close())
 }
 
 func writeLevels[T any](to file.ColumnChunkWriter, l *parquetfile.Levels[T]) error {

@@ -31,7 +31,7 @@ func (r Rewriter) Sort(ctx context.Context, in *Spool, order Order, emit func(*S
 	if seen.sorted {
 		return emit(in)
 	}
-	if s.writer, err = r.newWriter(&s.out, f.MetaData().Schema); err != nil {
+	if s.writer, err = r.NewWriter(&s.out, f.MetaData().Schema); err != nil {
 		return err
 	}
 	if err := s.add(ctx, f, seen); err != nil {

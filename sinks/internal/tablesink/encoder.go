@@ -20,6 +20,7 @@ import (
 // Options are the settings of a sink that do not depend on its table format.
 type Options struct {
 	Typed       bool
+	Latest      bool // tables have one row per key, and StateFields
 	Alters      bool // the sink may create tables and change their columns
 	Compression string
 	Metadata    metacol.Policy
@@ -84,8 +85,18 @@ func (e *Encoder) Layout(columns *mapping.Table, shape *column.Shape) (*parquetf
 	return l, nil
 }
 
+// StateFields returns the fields that each row of a table with one row per key has after its own.
+func StateFields() []column.Field {
+	const first = column.FirstAddedID + 1<<28
+	return []column.Field{{ID: first, Name: datafile.KeyHash, Type: column.Type{Kind: column.Bytes}},
+		{ID: first + 1, Name: datafile.Version, Type: column.Type{Kind: column.Bytes}}, {ID: first + 2, Name: datafile.Unchanged, Type: column.Type{Kind: column.Text}}}
+}
+
 // EmptyShape returns the shape of rows that have only the columns of every table, or nil for bytes.
 func (e *Encoder) EmptyShape() *column.Shape {
+	if e.Latest {
+		return &column.Shape{Fields: StateFields()}
+	}
 	if e.Deps.Indexed {
 		return &column.Shape{Fields: []column.Field{{ID: 1, Name: column.RowIndex, Type: column.Type{Kind: column.Int32}}}}
 	}

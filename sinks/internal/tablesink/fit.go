@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -25,6 +26,10 @@ func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layou
 	if _, indexed := columns.Column(column.RowIndex); indexed != e.Deps.Indexed && (indexed || written) {
 		return mapping.Fit{}, Blocked("its rows are identified by %s, not %s, and adding or removing unnest would change that; restore the query, or use another table",
 			sinks.RowKey(indexed), sinks.RowKey(!indexed))
+	}
+	if keyed := columns.Has(datafile.KeyHash); keyed != e.Latest && (keyed || written) {
+		return mapping.Fit{}, Blocked("it was written with keep: %s, which cannot be changed; restore the setting, or use another table",
+			map[bool]string{false: "all", true: "latest"}[keyed])
 	}
 	fit, err := columns.Fit(l.Schema())
 	switch {

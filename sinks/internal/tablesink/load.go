@@ -100,6 +100,11 @@ func (l *Load) Add(b *sinks.Batch) error {
 	return nil
 }
 
+// Reject sets aside the record of row i of b. The caller must leave the row out when it adds b.
+func (l *Load) Reject(b *sinks.Batch, i int, reason, detail string) {
+	l.rejects.Add(b, i, reason, detail)
+}
+
 // PartFor returns the part that a partition belongs to, and adds it if necessary.
 func (l *Load) PartFor(p record.Partition) *Part {
 	for _, t := range l.parts {

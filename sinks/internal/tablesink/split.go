@@ -3,7 +3,6 @@ package tablesink
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/apache/iceberg-go"
 
@@ -19,9 +18,26 @@ type Target struct {
 	Spec    iceberg.PartitionSpec
 }
 
-// Split calls emit with the wanted rows of f, as one data file per table partition. The spool is valid until emit returns.
-func (l *Part) Split(ctx context.Context, f *Encoded, to Target, wanted Spans, emit func(*datafile.Spool, datafile.Placement) error) error {
-	file, err := l.label(ctx, f, to.Fit)
+// Emit takes a data file. The spool is valid until it returns.
+type Emit func(*datafile.Spool, datafile.Placement) error
+
+// Split calls emit with the wanted rows of f, as one data file per table partition.
+func (l *Part) Split(ctx context.Context, f *Encoded, to Target, wanted Spans, emit Emit) error {
+	spool, file, err := l.Label(ctx, f, to.Fit)
+	if err != nil {
+		return err
+	}
+	unwanted, err := l.unwanted(to.Columns, f, file, wanted)
+	if err != nil {
+		return err
+	}
+	return to.Place(ctx, l.rewriter, spool, unwanted, emit)
+}
+
+// Place calls emit with the rows of a Parquet file that has the table's field ids, as one data file per table
+// partition. It leaves out the rows at some positions.
+func (to Target) Place(ctx context.Context, r datafile.Rewriter, spool *datafile.Spool, without []int64, emit Emit) error {
+	file, err := spool.Open(ctx, "the temporary file")
 	if err != nil {
 		return err
 	}
@@ -29,9 +45,8 @@ func (l *Part) Split(ctx context.Context, f *Encoded, to Target, wanted Spans, e
 	if err != nil {
 		return Blocked("%v", err)
 	}
-	spool := &f.spool
 	if defaults != nil {
-		if spool, err = l.rewriter.AddDefaults(ctx, file, defaults); err != nil {
+		if spool, err = r.AddDefaults(ctx, file, defaults); err != nil {
 			return err
 		}
 		defer spool.Close()
@@ -46,40 +61,43 @@ func (l *Part) Split(ctx context.Context, f *Encoded, to Target, wanted Spans, e
 	if err != nil {
 		return err
 	}
-	if route, err = l.dropUnwanted(to.Columns, f, file, wanted, route); err != nil {
-		return err
-	}
 	add := func(i int, s *datafile.Spool) error {
 		return emit(s, datafile.Placement{Spec: to.Spec, Partition: partitions[i]})
 	}
-	if len(partitions) == 1 && !slices.Contains(route, datafile.Drop) {
+	if len(partitions) == 1 && len(without) == 0 {
 		return add(0, spool)
 	}
-	return l.rewriter.Rewrite(ctx, []datafile.Input{{File: file, Route: route}}, len(partitions), add)
+	if route == nil {
+		route = make([]int32, file.NumRows())
+	}
+	for _, position := range without {
+		route[position] = datafile.Drop
+	}
+	return r.Rewrite(ctx, []datafile.Input{{File: file, Route: route}}, len(partitions), add)
 }
 
-// label gives a file the table's field ids and opens it.
-func (l *Part) label(ctx context.Context, f *Encoded, fit mapping.Fit) (*parquetfile.File, error) {
+// Label gives a file the table's field ids. It returns the file's spool, which the load owns, and opens it.
+func (l *Part) Label(ctx context.Context, f *Encoded, fit mapping.Fit) (*datafile.Spool, *parquetfile.File, error) {
 	if err := l.rewriter.Conform(ctx, &f.spool, f.Layout.Schema(), fit.File); err != nil {
-		return nil, fmt.Errorf("set the field ids: %w", err)
+		return nil, nil, fmt.Errorf("set the field ids: %w", err)
 	}
 	file, err := f.spool.Open(ctx, "the temporary file")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	path, err := datafile.FirstNull(file, fit.NotNull)
 	if path != "" {
-		return nil, requiredInDelete(path)
+		return nil, nil, requiredInDelete(path)
 	}
-	return file, err
+	return &f.spool, file, err
 }
 
-// dropUnwanted routes the other rows of f to datafile.Drop. route may be nil.
-func (l *Part) dropUnwanted(columns *mapping.Table, f *Encoded, file *parquetfile.File, wanted Spans, route []int32) (_ []int32, err error) {
+// unwanted returns the positions of the other rows of f.
+func (l *Part) unwanted(columns *mapping.Table, f *Encoded, file *parquetfile.File, wanted Spans) (positions []int64, err error) {
 	var index datafile.Index
 	for origin, p := range f.sources {
-		unwanted := l.Rows[p].Difference(wanted[p])
-		if unwanted.Len() == 0 {
+		offsets := l.Rows[p].Difference(wanted[p])
+		if offsets.Len() == 0 {
 			continue
 		}
 		if index == nil {
@@ -87,12 +105,7 @@ func (l *Part) dropUnwanted(columns *mapping.Table, f *Encoded, file *parquetfil
 				return nil, err
 			}
 		}
-		if route == nil {
-			route = make([]int32, file.NumRows())
-		}
-		for _, position := range datafile.Positions(datafile.Within(index[origin], unwanted)) {
-			route[position] = datafile.Drop
-		}
+		positions = append(positions, datafile.Positions(datafile.Within(index[origin], offsets))...)
 	}
-	return route, nil
+	return positions, nil
 }

@@ -1,0 +1,55 @@
+package upsert
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/schema"
+
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// DeletedSuffix follows a table's name in that of its table of deleted keys.
+const DeletedSuffix = "__deleted"
+
+// Deletion is a row of that table.
+type Deletion struct {
+	Key     latest.KeyHash
+	Version latest.Version
+}
+
+// DeletedSchema returns its columns, without field ids.
+func DeletedSchema() *schema.Schema {
+	fields := schema.FieldList{schema.NewByteArrayNode(datafile.KeyHash, parquet.Repetitions.Required, -1), schema.NewByteArrayNode(datafile.Version, parquet.Repetitions.Required, -1)}
+	return schema.NewSchema(schema.MustGroup(schema.NewGroupNode("schema", parquet.Repetitions.Required, fields, -1)))
+}
+
+// WriteDeleted writes a data file for a table of deleted keys with these columns.
+func WriteDeleted(r datafile.Rewriter, to *datafile.Spool, columns *mapping.Table, rows []Deletion) error {
+	fit, err := columns.Fit(DeletedSchema())
+	if err != nil || len(fit.Changes)+len(fit.Unfilled) > 0 {
+		return tablesink.Blocked("it must have only the columns %s and %s, of type binary; alter it", datafile.KeyHash, datafile.Version)
+	}
+	w, err := r.NewWriter(to, fit.File)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(rows, segmentRows) {
+		g, err := w.AppendRowGroupChecked()
+		if err != nil {
+			return err
+		}
+		keys, versions := make([]parquet.ByteArray, len(some)), make([]parquet.ByteArray, len(some))
+		for i := range some {
+			keys[i], versions[i] = some[i].Key[:], some[i].Version[:]
+		}
+		if err := errors.Join(datafile.WriteColumn(g, keys), datafile.WriteColumn(g, versions), g.Close()); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}

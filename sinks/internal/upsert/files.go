@@ -1,0 +1,236 @@
+package upsert
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// File is a data file with the rows that readers do not see.
+type File struct {
+	tablesink.File
+	// Hidden returns their positions, which the caller must not change. It may be nil.
+	Hidden func(context.Context) (*roaring.Bitmap, error)
+}
+
+func (f *File) hidden(ctx context.Context) (*roaring.Bitmap, error) {
+	if f.Hidden == nil {
+		return roaring.New(), nil
+	}
+	return f.Hidden(ctx)
+}
+
+// Files is one version of a table of rows or of deleted keys. The zero value is an empty table.
+type Files struct {
+	tablesink.Finder
+	Files []File
+	Index *Index
+}
+
+// Positions has some rows of each data file, by its location.
+type Positions map[string]*roaring.Bitmap
+
+// Add adds one row.
+func (p Positions) Add(location string, position uint32) {
+	if p[location] == nil {
+		p[location] = roaring.New()
+	}
+	p[location].Add(position)
+}
+
+// stored is a row of a table.
+type stored struct {
+	state
+	file     int32 // index in Files.Files
+	position uint32
+}
+
+// find returns the visible rows with these keys, which must ascend, in the order of their keys.
+func (s Files) find(ctx context.Context, keys []key) (rows []stored, err error) {
+	var r blockReader
+	for i := range s.Files {
+		f := &s.Files[i]
+		hidden, err := f.hidden(ctx)
+		if err != nil {
+			return nil, err
+		}
+		err = s.Index.use(ctx, s.Finder, f.File, &r, func(g segment) error {
+			found, err := g.find(&r, keys, hidden)
+			for _, row := range found {
+				if row.file = int32(i); row.key == (key{}) {
+					return tablesink.Blocked("%s has rows that twgd did not write with keep: latest; delete them, or use another table", f.Location)
+				}
+				rows = append(rows, row)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(rows, func(a, b stored) int {
+		if c := a.key.compare(b.key); c != 0 {
+			return c
+		}
+		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.position, b.position))
+	})
+	return rows, nil
+}
+
+// each visits the rows of file i for whose positions wanted returns true.
+func (s Files) each(ctx context.Context, i int, wanted func(position uint32) bool, visit func(*stored)) error {
+	var r blockReader
+	return s.Index.use(ctx, s.Finder, s.Files[i].File, &r, func(g segment) error {
+		var rows []stored
+		err := r.read(g.entries, g.entries.all(), func(_ int, entries []byte) {
+			for ; len(entries) > 0; entries = entries[entrySize:] {
+				if row := g.row(entries); wanted(row.position) {
+					row.file = int32(i)
+					rows = append(rows, row)
+				}
+			}
+		})
+		if err == nil {
+			rows, err = g.withVersions(&r, rows)
+		}
+		for n := 0; n < len(rows) && err == nil; n++ {
+			visit(&rows[n])
+		}
+		return err
+	})
+}
+
+// row decodes an entry.
+func (g *segment) row(entry []byte) stored {
+	place := binary.BigEndian.Uint32(entry[16:])
+	return stored{state: state{key: keyOf(entry), partial: place&partialFlag != 0}, position: uint32(g.position) + place&^partialFlag}
+}
+
+// find reads only the blocks whose range has some of the keys. It returns no rows after an error.
+func (g *segment) find(r *blockReader, keys []key, hidden *roaring.Bitmap) (rows []stored, _ error) {
+	var fences []uint64
+	err := r.read(g.fences, g.fences.all(), func(_ int, items []byte) {
+		for ; len(items) > 0; items = items[8:] {
+			fences = append(fences, binary.BigEndian.Uint64(items))
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	within := func(block int) []key { // equal keys may continue in the next block
+		rest := keys[sort.Search(len(keys), func(i int) bool { return keys[i].high >= fences[block] }):]
+		return rest[:sort.Search(len(rest), func(i int) bool { return block+1 < len(fences) && rest[i].high > fences[block+1] })]
+	}
+	blocks := slices.DeleteFunc(g.entries.all(), func(block int) bool { return len(within(block)) == 0 })
+	err = r.read(g.entries, blocks, func(block int, entries []byte) {
+		some := within(block)
+		for many := len(some) > len(entries); len(entries) > 0 && len(some) > 0; entries = entries[entrySize:] {
+			k := keyOf(entries)
+			if many {
+				some = some[sort.Search(len(some), func(i int) bool { return !some[i].less(k) }):]
+			}
+			for len(some) > 0 && some[0].less(k) {
+				some = some[1:]
+			}
+			if len(some) > 0 && some[0] == k {
+				if row := g.row(entries); !hidden.Contains(row.position) {
+					rows = append(rows, row)
+				}
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return g.withVersions(r, rows)
+}
+
+// withVersions completes rows, and sorts them by position.
+func (g *segment) withVersions(r *blockReader, rows []stored) ([]stored, error) {
+	slices.SortFunc(rows, func(a, b stored) int { return cmp.Compare(a.position, b.position) })
+	per := g.versions.perBlock()
+	index := func(row *stored) int { return int(int64(row.position) - g.position) }
+	var blocks []int
+	for i := range rows {
+		if b := index(&rows[i]) / per; len(blocks) == 0 || blocks[len(blocks)-1] != b {
+			blocks = append(blocks, b)
+		}
+	}
+	rest := rows
+	err := r.read(g.versions, blocks, func(block int, versions []byte) {
+		for ; len(rest) > 0 && index(&rest[0])/per == block; rest = rest[1:] {
+			rest[0].version = latest.Version(versions[index(&rest[0])%per*g.versions.size:])
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+// take splits off the rows with a key from those that find has returned. It skips those with lower keys.
+func take(rows []stored, k key) (same, rest []stored) {
+	for len(rows) > 0 && rows[0].key.less(k) {
+		rows = rows[1:]
+	}
+	n := 0
+	for n < len(rows) && rows[n].key == k {
+		n++
+	}
+	return rows[:n], rows[n:]
+}
+
+// newest returns the row with the latest version, or nil.
+func newest(rows []stored) (row *stored) {
+	for i := range rows {
+		if row == nil || rows[i].version.After(&row.version) {
+			row = &rows[i]
+		}
+	}
+	return row
+}
+
+// at returns the rows at some positions, in the order of their keys.
+func (s Files) at(ctx context.Context, positions Positions) (rows []stored, err error) {
+	for i := 0; i < len(s.Files) && err == nil; i++ {
+		if wanted := positions[s.Files[i].Location]; wanted != nil && !wanted.IsEmpty() {
+			err = s.each(ctx, i, wanted.Contains, func(row *stored) { rows = append(rows, *row) })
+		}
+	}
+	slices.SortFunc(rows, func(a, b stored) int { return a.key.compare(b.key) })
+	return rows, err
+}
+
+// Translate returns the positions that some rows of s have in copies of its files. A compaction thus keeps the
+// deletes that were committed while it ran.
+func (s Files) Translate(ctx context.Context, positions Positions, copies Files) (Positions, error) {
+	rows, err := s.at(ctx, positions)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	keys := make([]key, len(rows))
+	for i := range rows {
+		keys[i] = rows[i].key
+	}
+	found, err := copies.find(ctx, slices.Compact(keys))
+	out := Positions{}
+	for _, row := range rows {
+		same, _ := take(found[sort.Search(len(found), func(i int) bool { return !found[i].key.less(row.key) }):], row.key)
+		// Another engine may have duplicated a row, of which only one copy is hidden.
+		i := slices.IndexFunc(same, func(c stored) bool {
+			hidden := out[copies.Files[c.file].Location]
+			return c.version == row.version && (hidden == nil || !hidden.Contains(c.position))
+		})
+		if i >= 0 {
+			out.Add(copies.Files[same[i].file].Location, same[i].position)
+		}
+	}
+	return out, err
+}

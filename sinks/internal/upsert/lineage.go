@@ -1,0 +1,98 @@
+package upsert
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/parquet/file"
+
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+)
+
+// origin is the record that a row has an unchanged value from. The zero value means that none has supplied it.
+type origin struct {
+	version latest.Version
+	erased  bool // so the value is null
+}
+
+func (o origin) known() bool { return o != origin{} }
+
+const erasedMark = "erased:"
+
+// MarshalText implements encoding.TextMarshaler.
+func (o origin) MarshalText() (text []byte, _ error) {
+	if o.erased {
+		text = append(text, erasedMark...)
+	}
+	if o.known() {
+		text = hex.AppendEncode(text, o.version[:])
+	}
+	return text, nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (o *origin) UnmarshalText(text []byte) error {
+	digits, erased := strings.CutPrefix(string(text), erasedMark)
+	version, err := hex.DecodeString(digits)
+	if *o = (origin{}); len(text) == 0 {
+		return nil
+	} else if err != nil || len(version) != len(o.version) {
+		return fmt.Errorf("%.100q is not a version", text)
+	}
+	*o = origin{latest.Version(version), erased}
+	return nil
+}
+
+// lineage is the column datafile.Unchanged: the origin of each field that a row's record has left unchanged.
+type lineage map[string]origin
+
+func parseLineage(text []byte) (l lineage, err error) {
+	if err := json.Unmarshal(text, &l); err != nil {
+		return nil, fmt.Errorf("column %s: %w", datafile.Unchanged, err)
+	}
+	return l, nil
+}
+
+func (l lineage) text() []byte {
+	text, _ := json.Marshal(l) // cannot fail
+	return text
+}
+
+// readLineages visits the rows of a file that have a lineage, in the row groups for which wanted returns true.
+// visit gets its text, and returns the error of parsing it.
+func readLineages(f *parquetfile.File, columns *mapping.Table, wanted func(first, n int64) bool, visit func(position int64, text []byte) error) error {
+	leaf, next := columns.Leaf(f.MetaData().Schema, datafile.Unchanged), int64(0)
+	return f.Groups(func(g *file.RowGroupReader) (failed error) {
+		position := next
+		if next += g.NumRows(); leaf < 0 || !wanted(position, g.NumRows()) || allNull(g, leaf) {
+			return nil
+		}
+		err := datafile.Walk(g, leaf, func(_, _ int16, text []byte) {
+			if text != nil && failed == nil {
+				failed = visit(position, text)
+			}
+			position++
+		})
+		if err != nil {
+			return err
+		}
+		return failed
+	})
+}
+
+func allGroups(_, _ int64) bool { return true }
+
+// allNull reports whether the footer shows that a column chunk has no value.
+func allNull(g *file.RowGroupReader, leaf int) bool {
+	chunk, err := g.MetaData().ColumnChunk(leaf)
+	if err != nil {
+		return false
+	}
+	stats, err := chunk.Statistics()
+	return err == nil && stats != nil && stats.HasNullCount() && stats.NullCount() == chunk.NumValues()
+}

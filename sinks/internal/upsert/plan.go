@@ -1,0 +1,360 @@
+package upsert
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// Table is one version of a table.
+type Table struct {
+	Rows Files
+	// Deleted must not be older than Rows.
+	Deleted Files
+	// Partitions has the source partitions that the table covers, and those of the load.
+	Partitions []record.Partition
+}
+
+// Plan is what a commit must do to one version of a table.
+type Plan struct {
+	Deleted []Deletion // entries to append to the table of deleted keys first
+	Hide    Positions  // rows that are visible now
+
+	writer
+	winners []*roaring.Bitmap // for each of the load's files: the rows that are written as they are
+	newest  map[log]int64     // the highest offset that gets a row
+}
+
+// log is the part of a version that identifies its source partition, with the generation.
+type log [16]byte
+
+func logOf(v *latest.Version) log { return log(v[latest.VersionLog:]) }
+
+func logFor(p record.Partition) log {
+	v := latest.VersionOf(p)
+	return logOf(&v)
+}
+
+func offsetOf(v *latest.Version) record.Span {
+	offset := int64(binary.BigEndian.Uint64(v[latest.VersionKey-8:]))
+	return record.Span{From: offset, To: offset + 1}
+}
+
+// Decide returns the Plan for one version of the table. fit returns how a file goes into it, without changes.
+func (c *Changes) Decide(ctx context.Context, t Table, fit func(*parquetfile.Layout) (mapping.Fit, error)) (*Plan, error) {
+	p := &Plan{Hide: Positions{}, writer: writer{rewriter: c.keeper.encoder.Rewriter, table: t.Rows}, newest: map[log]int64{}}
+	for _, f := range c.part.Files {
+		fitted, err := fit(f.Layout)
+		if err != nil {
+			return nil, err
+		}
+		spool, file, err := c.part.Label(ctx, f, fitted)
+		if err != nil {
+			return nil, err
+		}
+		p.spools, p.files, p.winners = append(p.spools, spool), append(p.files, file), append(p.winners, roaring.New())
+	}
+	if err := c.readRows(p.files, t.Rows.Columns); err != nil {
+		return nil, err
+	}
+	truncated, err := c.truncate(ctx, t, p)
+	if err == nil {
+		err = c.hideWhole(ctx, t.Rows, truncated, p.Hide)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, c.decideKeys(ctx, t, truncated, p)
+}
+
+// readRows adds a change for each row of the load's files, which lack the rejected ones, and sorts all by key.
+func (c *Changes) readRows(files []*parquetfile.File, columns *mapping.Table) error {
+	if c.read {
+		return nil
+	}
+	all, lists := c.all, map[string]*[]string{}
+	for i, f := range files {
+		first := len(all)
+		all = slices.Grow(all, int(f.NumRows()))
+		err := readStates(f, columns, func(row *state) {
+			all = append(all, change{key: row.key, version: row.version, file: int32(i), position: uint32(len(all) - first)})
+		})
+		if err != nil {
+			return err
+		}
+		err = readLineages(f, columns, allGroups, func(position int64, text []byte) error {
+			if lists[string(text)] == nil {
+				l, err := parseLineage(text)
+				if err != nil {
+					return err
+				}
+				lists[string(text)] = new(slices.Sorted(maps.Keys(l)))
+			}
+			all[first+int(position)].unchanged = lists[string(text)]
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(all, func(a, b change) int {
+		if c := a.key.compare(b.key); c != 0 {
+			return c
+		}
+		return slices.Compare(a.version[latest.VersionLog:], b.version[latest.VersionLog:])
+	})
+	c.all, c.read = all, true
+	return nil
+}
+
+// truncations has the truncates that apply to the records of each source partition.
+type truncations map[log]latest.Truncations
+
+func (ts truncations) removes(v *latest.Version) bool {
+	return len(ts) > 0 && ts[logOf(v)].Removes(v)
+}
+
+// truncates returns those that the table of deleted keys has.
+func (t Table) truncates(ctx context.Context) (latest.Truncates, error) {
+	var keys []key
+	for _, p := range t.Partitions {
+		hash := latest.TruncateKey(p.Topic, latest.VersionOf(p))
+		keys = append(keys, keyOf(hash[:]))
+	}
+	slices.SortFunc(keys, key.compare)
+	rows, err := t.Deleted.find(ctx, slices.Compact(keys))
+	known := latest.Truncates{}
+	for _, row := range rows {
+		addTruncate(known, row.key.hash(), row.version)
+	}
+	return known, err
+}
+
+func (t Table) truncations(known latest.Truncates) truncations {
+	out, byTopic := truncations{}, map[string]latest.Truncations{}
+	for _, p := range t.Partitions {
+		if _, ok := byTopic[p.Topic]; !ok {
+			byTopic[p.Topic] = known.Of(p.Topic)
+		}
+		if len(byTopic[p.Topic]) > 0 {
+			out[logFor(p)] = byTopic[p.Topic]
+		}
+	}
+	return out
+}
+
+// truncate adds the new truncates to the plan, and returns them with the stored ones.
+func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, error) {
+	known, err := t.truncates(ctx)
+	for hash, v := range c.truncates {
+		if addTruncate(known, hash, v) {
+			p.Deleted = append(p.Deleted, Deletion{hash, v})
+		}
+	}
+	return t.truncations(known), err
+}
+
+// addTruncate is Truncates.Add for an event whose hash is known.
+func addTruncate(to latest.Truncates, hash latest.KeyHash, v latest.Version) bool {
+	if known, ok := to[hash]; ok && !v.After(&known) {
+		return false
+	}
+	to[hash] = v
+	return true
+}
+
+// hideWhole hides the rows that the load removes without naming their keys. That takes a pass over the whole index.
+func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncations, hide Positions) error {
+	removed := map[log]record.SpanSet{}
+	for p, offsets := range c.removed {
+		if offsets.Len() > 0 {
+			removed[logFor(p)] = offsets
+		}
+	}
+	for i := 0; i < len(rows.Files) && len(c.truncates)+len(removed) > 0; i++ {
+		hidden, err := rows.Files[i].hidden(ctx)
+		if err != nil {
+			return err
+		}
+		err = rows.each(ctx, i, func(position uint32) bool { return !hidden.Contains(position) }, func(row *stored) {
+			if truncated.removes(&row.version) || removed[logOf(&row.version)].Overlaps(offsetOf(&row.version)) {
+				hide.Add(rows.Files[i].Location, row.position)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decideKeys looks up the keys of the load in both tables, and adds the outcome for each to the plan.
+func (c *Changes) decideKeys(ctx context.Context, t Table, truncated truncations, p *Plan) error {
+	keys := append(make([]key, 0, len(c.all)+1), key{}) // which finds the rows that have none
+	for i := range c.all {
+		if k := c.all[i].key; k != keys[len(keys)-1] {
+			keys = append(keys, k)
+		}
+	}
+	rows, err := t.Rows.find(ctx, keys)
+	if err != nil {
+		return err
+	}
+	rows = slices.DeleteFunc(rows, func(row stored) bool {
+		hidden := p.Hide[t.Rows.Files[row.file].Location]
+		return hidden != nil && hidden.Contains(row.position)
+	})
+	deleted, err := t.Deleted.find(ctx, keys)
+	if err != nil {
+		return err
+	}
+	each := func(visit func(h *history, visible []stored)) {
+		rows, deleted, h := rows, deleted, new(history)
+		removes := truncated.removes
+		for rest := c.all; len(rest) > 0; rest = rest[len(h.changes):] {
+			n := 1
+			for n < len(rest) && rest[n].key == rest[0].key {
+				n++
+			}
+			var visible, entries []stored
+			visible, rows = take(rows, rest[0].key)
+			entries, deleted = take(deleted, rest[0].key)
+			if *h = (history{changes: rest[:n], row: newest(visible), truncated: removes, again: c.again}); len(entries) > 0 {
+				h.deleted = &newest(entries).version
+			}
+			visit(h, visible)
+		}
+	}
+	partial := Positions{}
+	each(func(h *history, _ []stored) {
+		if h.needsLineage() {
+			partial.Add(t.Rows.Files[h.row.file].Location, h.row.position)
+		}
+	})
+	texts, err := t.Rows.lineages(ctx, partial)
+	if err != nil {
+		return err
+	}
+	each(func(h *history, visible []stored) {
+		if h.needsLineage() {
+			var failed error
+			h.lineage, failed = parseLineage(texts[place{h.row.file, h.row.position}])
+			if failed != nil && err == nil {
+				err = tablesink.Blocked("%s is corrupt: %v", t.Rows.Files[h.row.file].Location, failed)
+			}
+		}
+		out := h.decide()
+		if p.add(h, visible, out); out.revoked && c.again {
+			c.keeper.needsEarlier.Store(true)
+		}
+	})
+	return err
+}
+
+// lineages returns the text of the lineages at some positions.
+func (s Files) lineages(ctx context.Context, positions Positions) (map[place][]byte, error) {
+	texts := map[place][]byte{}
+	for i, e := range s.Files {
+		wanted := positions[e.Location]
+		if wanted == nil {
+			continue
+		}
+		f, err := s.Open(ctx, e.File)
+		if err != nil {
+			return nil, err
+		}
+		err = readLineages(f, s.Columns, func(first, n int64) bool { return wanted.IntersectsWithInterval(uint64(first), uint64(first+n)) },
+			func(position int64, text []byte) error {
+				if wanted.Contains(uint32(position)) {
+					texts[place{int32(i), uint32(position)}] = slices.Clone(text)
+				}
+				return nil
+			})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return texts, nil
+}
+
+// add applies the outcome for a key that has these visible rows. Only another engine can have left more than one.
+func (p *Plan) add(h *history, visible []stored, out outcome) {
+	for i := range visible {
+		if row := &visible[i]; row != h.row || !out.keeps {
+			p.Hide.Add(p.table.Files[row.file].Location, row.position)
+		}
+	}
+	if out.deleted != nil {
+		p.Deleted = append(p.Deleted, Deletion{h.changes[0].key.hash(), *out.deleted})
+	}
+	if c := out.from; c != nil {
+		p.newest[logOf(&c.version)] = max(p.newest[logOf(&c.version)], offsetOf(&c.version).From)
+	}
+	if out.values != nil {
+		p.patches = append(p.patches, p.patchFor(h.row, out))
+	} else if out.from != nil {
+		p.winners[out.from.file].Add(out.from.position)
+	}
+}
+
+// HasRows reports whether Write has anything to write.
+func (p *Plan) HasRows() bool {
+	return len(p.patches) > 0 || slices.ContainsFunc(p.winners, func(rows *roaring.Bitmap) bool { return !rows.IsEmpty() })
+}
+
+// Newest returns the highest offset of a partition whose record gets a row.
+func (p *Plan) Newest(of record.Partition) (offset int64, ok bool) {
+	offset, ok = p.newest[logFor(of)]
+	return offset, ok
+}
+
+// Signature is equal for two plans of one load if Write yields the same rows.
+func (p *Plan) Signature() string {
+	sum := sha256.New()
+	for _, rows := range p.winners {
+		rows.WriteTo(sum)
+	}
+	name := func(at place) string {
+		if i := int(at.file) - len(p.files); i >= 0 {
+			return p.table.Files[i].Location
+		}
+		return fmt.Sprint(at.file)
+	}
+	var text []byte
+	for _, patch := range p.patches {
+		text = binary.BigEndian.AppendUint32(append(text[:0], name(patch.base)...), patch.base.position)
+		for _, v := range patch.values {
+			text = binary.BigEndian.AppendUint32(append(append(text, v.origin.version[:]...), name(v.from)...), v.from.position)
+		}
+		sum.Write(text)
+	}
+	return string(sum.Sum(nil))
+}
+
+// Write calls emit with the data files of the rows that win. to.Fit is not used.
+func (p *Plan) Write(ctx context.Context, to tablesink.Target, emit tablesink.Emit) error {
+	for i, rows := range p.winners {
+		if rows.IsEmpty() {
+			continue
+		}
+		var losers []int64
+		for position := range roaring.Values(roaring.Flip(rows, 0, uint64(p.files[i].NumRows()))) {
+			losers = append(losers, int64(position))
+		}
+		if err := to.Place(ctx, p.rewriter, p.spools[i], losers, emit); err != nil {
+			return err
+		}
+	}
+	return p.writePatches(ctx, to, emit)
+}
