@@ -3,7 +3,6 @@ package iceberg
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table/dv"
 
+	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/iceberg/internal/project"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
@@ -19,7 +19,7 @@ import (
 // Field ids that the Iceberg specification reserves for position deletes.
 const pathID, positionID = 2147483546, 2147483545
 
-// maxDeleteBytes limits a deletion vector, and the equality deletes that apply to one data file.
+// maxDeleteBytes limits the equality deletes that apply to one data file.
 const maxDeleteBytes = 256 << 20
 
 // deleteFile is a file of position deletes or equality deletes, or a deletion vector.
@@ -147,19 +147,10 @@ func (f *dataFile) readPositions(d *deleteFile, deleted *dv.RoaringPositionBitma
 }
 
 func (f *dataFile) readVector(d *deleteFile, deleted *dv.RoaringPositionBitmap) error {
-	if d.Only == "" || d.Offset <= 0 || d.Size <= 0 || d.Size > maxDeleteBytes {
-		return filerows.ContentError{Err: errors.New("the manifest does not describe a valid deletion vector")}
-	}
-	data, err := f.fetch(d.Location, d.Offset, d.Size)
-	if err != nil {
-		return err
-	}
-	vector, err := dv.DeserializeDV(data, -1)
-	if err != nil {
-		return filerows.ContentError{Err: err}
-	}
+	vector, err := snapshots.ReadVector(snapshots.Entry{Referenced: d.Only, VectorOffset: d.Offset, VectorSize: d.Size, Rows: -1},
+		func(off, n int64) ([]byte, error) { return f.fetch(d.Location, off, n) }, func(err error) error { return filerows.ContentError{Err: err} })
 	deleted.Or(vector)
-	return nil
+	return err
 }
 
 // equalitySet has deleted values of some columns. Equal values have the same Avro encoding.

@@ -1,7 +1,6 @@
 package snapshots
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -20,36 +19,30 @@ func (e Entry) Affects(data Entry) bool {
 	return e.Sequence >= data.Sequence && (e.SpecID != data.SpecID || fmt.Sprint(e.Partition) == fmt.Sprint(data.Partition))
 }
 
-// Ranger reads parts of a table's files.
-type Ranger interface {
-	ReadRange(ctx context.Context, location string, off, n int64) ([]byte, error)
+// ID identifies a file, or one of the deletion vectors in it.
+func (e Entry) ID() string {
+	if e.IsVector() {
+		return e.Location + "#" + e.Referenced
+	}
+	return e.Location
 }
 
 // maxVectorSize limits the encoding of a deletion vector.
 const maxVectorSize = 256 << 20
 
-// ReadVector returns the positions that a deletion vector deletes from a data file, in ascending order.
-func ReadVector(ctx context.Context, from Ranger, vector, data Entry) ([]int64, error) {
-	corrupt := func(cause error) error {
-		return fmt.Errorf("the deletion vector of %s in %s is %w: %v", data.Location, vector.Location, ErrCorrupt, cause)
+// ReadVector decodes a deletion vector. e.Rows is -1 if it is unknown. read returns a part of the vector's file, and
+// its error is returned unchanged. corrupt converts the other errors.
+func ReadVector(e Entry, read func(off, n int64) ([]byte, error), corrupt func(error) error) (*dv.RoaringPositionBitmap, error) {
+	if e.Referenced == "" || e.VectorOffset <= 0 || e.VectorSize <= 0 || e.VectorSize > maxVectorSize {
+		return nil, corrupt(errors.New("the manifest does not describe a valid deletion vector"))
 	}
-	if vector.Referenced == "" || vector.VectorOffset <= 0 || vector.VectorSize <= 0 || vector.VectorSize > maxVectorSize || vector.Rows < 0 || vector.Rows > data.Rows {
-		return nil, corrupt(errors.New("its manifest entry is invalid"))
-	}
-	encoded, err := from.ReadRange(ctx, vector.Location, vector.VectorOffset, vector.VectorSize)
+	encoded, err := read(e.VectorOffset, e.VectorSize)
 	if err != nil {
 		return nil, err
 	}
-	bitmap, err := dv.DeserializeDV(encoded, vector.Rows)
+	positions, err := dv.DeserializeDV(encoded, e.Rows)
 	if err != nil {
 		return nil, corrupt(err)
-	}
-	var positions []int64
-	for p := range bitmap.Positions() {
-		if p >= uint64(data.Rows) {
-			return nil, corrupt(fmt.Errorf("it deletes position %d of %d rows", p, data.Rows))
-		}
-		positions = append(positions, int64(p))
 	}
 	return positions, nil
 }

@@ -35,11 +35,11 @@ func CheckWritable(m *catalog.Metadata) error {
 
 // Edit is what a new snapshot changes.
 type Edit struct {
-	Operation string // append, replace or overwrite
-	Add       []iceberg.DataFile
-	Remove    []string          // locations of data files; their deletion vectors are removed too
-	Summary   map[string]string // additional properties
-	Merge     bool              // also merge small manifests
+	Operation string             // append, replace or overwrite
+	Add       []iceberg.DataFile // data files, position deletes and deletion vectors
+	Remove    []string           // Entry.ID of the same; a data file takes its deletion vector with it
+	Summary   map[string]string  // additional properties
+	Merge     bool               // also merge small manifests
 
 	Erasure     bool // the files in Remove have erased rows; see Traces
 	DropDeleted bool // only drop the entries of files that earlier snapshots have removed
@@ -123,7 +123,8 @@ func (w *writer) manifests(ctx context.Context, edit Edit) ([]iceberg.ManifestFi
 		manifests, err = w.remove(ctx, manifests, edit.Remove)
 	} else if edit.DropDeleted {
 		manifests, err = w.dropDeleted(ctx, manifests)
-	} else if edit.Merge {
+	}
+	if err == nil && edit.Merge && !edit.Erasure && !edit.DropDeleted {
 		manifests, err = w.merge(ctx, manifests)
 	}
 	if err != nil {
@@ -168,14 +169,31 @@ next:
 	return w.table.Schema()
 }
 
+// kind is what the files of a manifest have in common.
+type kind struct {
+	spec    int32
+	content iceberg.ManifestContent
+}
+
 func (w *writer) add(ctx context.Context, files []iceberg.DataFile) (out []iceberg.ManifestFile, err error) {
-	bySpec := map[int32][]iceberg.DataFile{}
+	byKind := map[kind][]iceberg.DataFile{}
 	for _, f := range files {
-		bySpec[f.SpecID()] = append(bySpec[f.SpecID()], f)
-		w.count("added-data-files", "added-records", "added-files-size", f.Count(), f.FileSizeBytes())
+		k := kind{f.SpecID(), iceberg.ManifestContentDeletes}
+		switch {
+		case f.ContentType() == iceberg.EntryContentData:
+			k.content = iceberg.ManifestContentData
+			w.count("added-data-files", "added-records", "added-files-size", f.Count(), f.FileSizeBytes())
+		case f.FileFormat() == iceberg.PuffinFile:
+			w.count("added-delete-files", "added-position-deletes", "added-files-size", f.Count(), *f.ContentSizeInBytes())
+			w.counts["added-dvs"]++
+		default:
+			w.count("added-delete-files", "added-position-deletes", "added-files-size", f.Count(), f.FileSizeBytes())
+			w.counts["added-position-delete-files"]++
+		}
+		byKind[k] = append(byKind[k], f)
 	}
-	for spec, files := range bySpec {
-		m, err := w.manifest(ctx, spec, iceberg.ManifestContentData, manifestSuffix, func(to *encoder) (err error) {
+	for k, files := range byKind {
+		m, err := w.manifest(ctx, k.spec, k.content, manifestSuffix, func(to *encoder) (err error) {
 			for _, f := range files {
 				err = errors.Join(err, to.write((*iceberg.ManifestWriter).Add, iceberg.NewManifestEntry(iceberg.EntryStatusADDED, &w.Snapshot.ID, nil, nil, f)))
 			}
@@ -189,15 +207,11 @@ func (w *writer) add(ctx context.Context, files []iceberg.DataFile) (out []icebe
 	return out, nil
 }
 
-// remove rewrites the manifests that list these data files or their deletion vectors.
+// remove rewrites the manifests that list these files, or the deletion vectors of the data files among them.
 func (w *writer) remove(ctx context.Context, manifests []iceberg.ManifestFile, locations []string) (out []iceberg.ManifestFile, err error) {
 	gone, missing := map[string]bool{}, map[string]bool{}
 	for _, l := range locations {
 		gone[l], missing[l] = true, true
-	}
-	type kind struct {
-		spec    int32
-		content iceberg.ManifestContent
 	}
 	affected := map[kind][]iceberg.ManifestFile{}
 	for _, m := range manifests {
@@ -208,7 +222,7 @@ func (w *writer) remove(ctx context.Context, manifests []iceberg.ManifestFile, l
 			}
 		}
 		for _, e := range entries {
-			delete(missing, e.Location)
+			delete(missing, e.ID())
 		}
 		if slices.ContainsFunc(entries, func(e Entry) bool { return e.in(gone) }) {
 			k := kind{m.PartitionSpecID(), m.ManifestContent()}
@@ -232,10 +246,8 @@ func (w *writer) remove(ctx context.Context, manifests []iceberg.ManifestFile, l
 	return out, nil
 }
 
-// in reports whether e is one of the data files, or the deletion vector of one.
-func (e Entry) in(dataFiles map[string]bool) bool {
-	return dataFiles[e.Location] || e.IsVector() && dataFiles[e.Referenced]
-}
+// in reports whether e is one of some files, or the deletion vector of one.
+func (e Entry) in(ids map[string]bool) bool { return ids[e.ID()] || e.IsVector() && ids[e.Referenced] }
 
 // rewrite combines manifests of one partition spec and content, and marks the files that are gone as deleted.
 func (w *writer) rewrite(ctx context.Context, inputs []iceberg.ManifestFile, gone map[string]bool) (iceberg.ManifestFile, error) {
@@ -277,6 +289,11 @@ func (w *writer) removed(spec iceberg.PartitionSpec, e Entry) (iceberg.DataFile,
 		w.counts["removed-dvs"]++
 		return b.ReferencedDataFile(e.Referenced).ContentOffset(e.VectorOffset).ContentSizeInBytes(e.VectorSize).Build(), nil
 	}
+	if e.Content == iceberg.EntryContentPosDeletes {
+		w.count("removed-delete-files", "removed-position-deletes", "removed-files-size", e.Rows, e.Size)
+		w.counts["removed-position-delete-files"]++
+		return b.Build(), nil
+	}
 	w.count("deleted-data-files", "deleted-records", "removed-files-size", e.Rows, e.Size)
 	if e.FirstRowID != nil {
 		b.FirstRowID(*e.FirstRowID)
@@ -295,15 +312,19 @@ const (
 // LiveFiles returns the number of live entries in a manifest.
 func LiveFiles(m iceberg.ManifestFile) int { return int(m.AddedDataFiles() + m.ExistingDataFiles()) }
 
-// mergeable returns manifests of one spec and size class that are worth merging, or nil.
-func mergeable(manifests []iceberg.ManifestFile) []iceberg.ManifestFile {
-	type class struct{ spec, size int }
+// mergeable returns manifests of one kind and size class that are worth merging, or nil. Those of the new
+// snapshot must keep their entries of removed files.
+func (w *writer) mergeable(manifests []iceberg.ManifestFile) []iceberg.ManifestFile {
+	type class struct {
+		kind
+		size int
+	}
 	classes := map[class][]iceberg.ManifestFile{}
 	for _, m := range manifests {
-		if m.ManifestContent() != iceberg.ManifestContentData || LiveFiles(m) >= FullManifest || len(m.KeyMetadata()) > 0 {
+		if m.SnapshotID() == w.Snapshot.ID || LiveFiles(m) >= FullManifest || len(m.KeyMetadata()) > 0 {
 			continue
 		}
-		c := class{spec: int(m.PartitionSpecID())}
+		c := class{kind: kind{m.PartitionSpecID(), m.ManifestContent()}}
 		for n := LiveFiles(m); n >= mergeAt; n /= mergeAt {
 			c.size++
 		}
@@ -316,7 +337,7 @@ func mergeable(manifests []iceberg.ManifestFile) []iceberg.ManifestFile {
 
 // merge merges one group of manifests per commit, which bounds the commit's duration.
 func (w *writer) merge(ctx context.Context, manifests []iceberg.ManifestFile) ([]iceberg.ManifestFile, error) {
-	inputs := mergeable(manifests)
+	inputs := w.mergeable(manifests)
 	if inputs == nil {
 		return manifests, nil
 	}
@@ -338,8 +359,8 @@ var totals = [][3]string{
 	{"total-data-files", "added-data-files", "deleted-data-files"},
 	{"total-records", "added-records", "deleted-records"},
 	{"total-files-size", "added-files-size", "removed-files-size"},
-	{"total-delete-files", "", "removed-delete-files"},
-	{"total-position-deletes", "", "removed-position-deletes"},
+	{"total-delete-files", "added-delete-files", "removed-delete-files"},
+	{"total-position-deletes", "added-position-deletes", "removed-position-deletes"},
 	{"total-equality-deletes"},
 }
 
