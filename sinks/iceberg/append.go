@@ -45,12 +45,7 @@ func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Cha
 		}
 	}
 	if len(missing) == 0 && len(absent) == 0 {
-		l.upload.abandon(ctx)
-		l.Holds = spans{}
-		for p := range l.Spans {
-			l.Holds[p] = have.Spans[p]
-		}
-		v.warnIfLarge()
+		l.covered(ctx, v, have)
 		v.sink.upkeep.schedule(v)
 		return nil, nil
 	}
@@ -71,6 +66,16 @@ func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Cha
 		l.uploadFor = purpose
 	}
 	return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, statement{key, have.With(missing, absent)})
+}
+
+// covered ends the commit of a load that the table has.
+func (l *tableLoad) covered(ctx context.Context, v *view, have coverage.Coverage) {
+	l.upload.abandon(ctx)
+	l.Holds = spans{}
+	for p := range l.Spans {
+		l.Holds[p] = have.Spans[p]
+	}
+	v.warnIfLarge()
 }
 
 // absent returns those of the rows that the table lacks, without empty sets. Covered rows are looked up,

@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -19,12 +20,16 @@ func ours(location string) bool { return strings.HasPrefix(path.Base(location), 
 
 const compactAt = tablesink.CompactAt
 
+func kindOf(e snapshots.Entry) string {
+	return fmt.Sprintf("%d %#v %d", e.SpecID, e.Partition, e.Columns)
+}
+
 // compactable returns groups of files that are worth merging, each oldest first.
 func compactable(data, deletes []snapshots.Entry) [][]snapshots.Entry {
 	var files []tablesink.Candidate[snapshots.Entry]
 	for _, e := range data {
 		if e.Size < tablesink.SmallFile && ours(e.Location) && !slices.ContainsFunc(deletes, func(d snapshots.Entry) bool { return d.Affects(e) }) {
-			files = append(files, tablesink.Candidate[snapshots.Entry]{File: e, Kind: fmt.Sprintf("%d %#v %d", e.SpecID, e.Partition, e.Columns), Size: e.Size, Age: e.Sequence})
+			files = append(files, tablesink.Candidate[snapshots.Entry]{File: e, Kind: kindOf(e), Size: e.Size, Age: e.Sequence})
 		}
 	}
 	return tablesink.Compactable(files)
@@ -35,6 +40,9 @@ const groupsPerCommit = 16
 
 // compact merges small files. It reads and writes them outside of the transaction.
 func (v *view) compact(ctx context.Context) error {
+	if v.deletedKeys != nil {
+		return v.compactKeyed(ctx)
+	}
 	s := &scan{view: v}
 	manifests, err := v.tree.Manifests(ctx, v.meta.Current())
 	if err != nil {
@@ -60,6 +68,32 @@ func (v *view) compact(ctx context.Context) error {
 	return nil
 }
 
+// compactKeyed also rewrites the files of any size and any writer in which many rows are hidden. It commits each
+// group on its own, since the loads remove files too.
+func (v *view) compactKeyed(ctx context.Context) error {
+	s, err := v.cachedScan(ctx)
+	if err != nil {
+		return err
+	}
+	var files []tablesink.Candidate[snapshots.Entry]
+	for _, e := range s.data {
+		hidden, err := s.hidden.Hidden(ctx, e)
+		if err != nil {
+			return err
+		}
+		c := tablesink.Candidate[snapshots.Entry]{File: e, Kind: kindOf(e), Size: e.Size, Age: e.Sequence, Hidden: float64(hidden.GetCardinality()) / float64(max(e.Rows, 1))}
+		if e.Format == ice.ParquetFile && (ours(e.Location) || c.Sparse()) {
+			files = append(files, c)
+		}
+	}
+	for _, group := range tablesink.Compactable(files) {
+		if err := s.compactGroups(ctx, [][]snapshots.Entry{group}); err != nil && !errors.Is(err, snapshots.ErrNotLive) {
+			return err
+		}
+	}
+	return nil
+}
+
 func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) error {
 	u := &upload{view: s.view}
 	defer func() {
@@ -69,7 +103,7 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 	}()
 	var replaced []snapshots.Entry
 	for _, files := range groups {
-		merged, err := u.addMerged(ctx, files)
+		merged, err := s.merge(ctx, u, files)
 		if replaced = append(replaced, merged...); err != nil {
 			return err
 		}
@@ -80,14 +114,20 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 	return s.replace(ctx, "replace", replaced, u, nil)
 }
 
-// addMerged stores one file for each Parquet schema that several of the files have, and returns those files.
-// Files with the same field ids differ if a column was widened.
-func (u *upload) addMerged(ctx context.Context, files []snapshots.Entry) (merged []snapshots.Entry, err error) {
+// merge stores one file for each Parquet schema that several of the files have, or one with hidden rows, and
+// returns those files. Files with the same field ids differ if a column was widened.
+func (s *scan) merge(ctx context.Context, u *upload, files []snapshots.Entry) (merged []snapshots.Entry, err error) {
 	inputs, entries := map[string][]datafile.Input{}, map[string][]snapshots.Entry{}
 	for _, e := range files {
 		spool := &datafile.Spool{Dir: u.view.sink.deps.SpoolDir}
 		defer spool.Close()
-		in, err := u.view.download(ctx, e, spool)
+		var hidden []int64
+		if s.deletedKeys != nil {
+			if hidden, err = s.deletedIn(ctx, e); err != nil {
+				return nil, err
+			}
+		}
+		in, err := s.download(ctx, e, hidden, spool)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +135,7 @@ func (u *upload) addMerged(ctx context.Context, files []snapshots.Entry) (merged
 		inputs[schema], entries[schema] = append(inputs[schema], in), append(entries[schema], e)
 	}
 	for schema, same := range inputs {
-		if len(same) == 1 {
+		if len(same) == 1 && !slices.Contains(same[0].Route, datafile.Drop) {
 			continue
 		}
 		if err := u.addRewritten(ctx, same, files[0]); err != nil {

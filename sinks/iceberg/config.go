@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
@@ -29,6 +30,10 @@ type Config struct {
 	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
 	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
 	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it. It needs typed rows."`
+	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has, or its identifier fields; for a new table, all fields of decode.key, or else the bytes of the key."`
+	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
+	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
@@ -68,9 +73,11 @@ type SnapshotsConfig struct {
 }
 
 var (
-	_ sinks.Config    = (*Config)(nil)
-	_ sinks.Completer = (*Config)(nil)
-	_ sinks.Deriving  = (*Config)(nil)
+	_ sinks.Config     = (*Config)(nil)
+	_ sinks.Completer  = (*Config)(nil)
+	_ sinks.Deriving   = (*Config)(nil)
+	_ sinks.Folder     = (*Config)(nil)
+	_ sinks.ValueKeyed = (*Config)(nil)
 )
 
 // Complete implements sinks.Completer.
@@ -99,6 +106,7 @@ func (c *Config) Check(report config.Report) {
 	}
 	c.RenameTopic.Check(c.Table, report)
 	c.checkService(report)
+	c.checkKeep(report)
 	c.metadata().Check(c.Typed(), report)
 	for i, text := range c.PartitionBy {
 		key := fmt.Sprintf("partition_by[%d]", i)
@@ -113,6 +121,24 @@ func (c *Config) Check(report config.Report) {
 		}
 	}
 }
+
+func (c *Config) latest() *latest.Options {
+	return &latest.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+}
+
+func (c *Config) checkKeep(report config.Report) {
+	if c.KeepsLatest() && !c.Typed() {
+		report("keep", "", "latest needs rows: typed; set decode.value, for example to {format: json}")
+		return
+	}
+	c.latest().Check(c.KeepsLatest(), c.Typed(), report)
+}
+
+// KeepsLatest implements sinks.Folder.
+func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
+
+// DeletesBy implements sinks.ValueKeyed.
+func (c *Config) DeletesBy() []string { return c.latest().DeletesBy() }
 
 // Target implements sinks.Config.
 func (c *Config) Target(string) string {

@@ -21,6 +21,9 @@ func (t *table) current(ctx context.Context) (*scan, error) {
 
 // Count implements sinks.Sink. It reads the topic, partition and offset of the rows.
 func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
+	if s.KeepsLatest() {
+		return nil, errors.ErrUnsupported
+	}
 	t, counts := s.tableOf(p.Topic), make([]int64, len(spans))
 	scan, err := t.current(ctx)
 	if scan != nil && err == nil {

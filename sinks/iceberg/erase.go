@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 var _ sinks.Eraser = (*Sink)(nil)
@@ -23,19 +24,37 @@ type erasure struct {
 	table  *table
 	find   tablesink.Selector
 	result *sinks.EraseResult
+	copied *upsert.Erasure // nil unless the table has one row per key
+}
+
+// copiedFrom returns erasure.copied for the records that pass a filter or are known to match.
+func (s *Sink) copiedFrom(f sinks.Filter, rows map[record.Partition]sinks.Sought) *upsert.Erasure {
+	if !s.KeepsLatest() {
+		return nil
+	}
+	return upsert.NewErasure(f, rows)
+}
+
+// affected selects the rows that find does, and those with values that were copied from them.
+func (e *erasure) affected() tablesink.Selector {
+	if e.copied == nil {
+		return e.find
+	}
+	return e.copied.Also(e.find)
 }
 
 // Erase implements sinks.Eraser. It rewrites the files that have the rows. If older snapshots still reference
 // such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
 func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
-	e := &erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), &result}
+	offsets, _ := tablesink.Identify(records)
+	e := &erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), &result, s.copiedFrom(sinks.Filter{}, map[record.Partition]sinks.Sought{p: {Offsets: offsets}})}
 	err := e.run(ctx)
 	return result, e.table.failure("erase rows from", err)
 }
 
 // Search implements sinks.Eraser.
 func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, err error) {
-	e := &erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), &result}
+	e := &erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), &result, s.copiedFrom(q.Filter, map[record.Partition]sinks.Sought{p: {Below: q.Below}})}
 	if q.Erase {
 		err = e.run(ctx)
 	} else {
@@ -59,19 +78,14 @@ func (s *scan) withEntries(matches []tablesink.Match) (out []match) {
 	return out
 }
 
-func (e *erasure) matches(ctx context.Context, s *scan) ([]match, error) {
-	matches, err := s.rows.Select(ctx, e.find)
-	return s.withEntries(matches), err
-}
-
 func (e *erasure) count(ctx context.Context) error {
 	s, err := e.table.current(ctx)
 	if s == nil || err != nil {
 		return err
 	}
-	matches, err := e.matches(ctx, s)
+	matches, err := s.rows.Select(ctx, e.find)
 	for _, m := range matches {
-		e.result.Rows += m.visible
+		e.result.Rows += m.Visible
 	}
 	return err
 }
@@ -85,11 +99,11 @@ func (e *erasure) run(ctx context.Context) error {
 		if s == nil || err != nil {
 			return err
 		}
-		matches, err := e.matches(ctx, s)
+		matches, err := s.rows.Select(ctx, e.affected())
 		if len(matches) == 0 && err == nil {
 			return e.eraseHistory(ctx, s.view)
 		}
-		for some := range slices.Chunk(matches, erasedAtOnce) {
+		for some := range slices.Chunk(s.withEntries(matches), erasedAtOnce) {
 			if err = e.rewrite(ctx, s, some); err != nil {
 				break
 			}
@@ -125,11 +139,30 @@ func (e *erasure) rewrite(ctx context.Context, s *scan, matches []match) error {
 		}
 		replaced, rows = append(replaced, m.Entry), rows+m.visible
 	}
+	if e.copied != nil {
+		var err error
+		if rows, err = e.addCleared(ctx, s, replaced, u); err != nil {
+			return err
+		}
+	}
 	if err := s.replace(ctx, "overwrite", replaced, u, gone); err != nil {
 		return err
 	}
 	e.result.Rows += rows
 	return nil
+}
+
+// addCleared uploads the rows of some files that only lose copied values, and commits the keys of those that are
+// erased. It returns the number of these.
+func (e *erasure) addCleared(ctx context.Context, s *scan, files []snapshots.Entry, u *upload) (int64, error) {
+	plan, err := e.copied.Plan(ctx, s.sink.encoder.Rewriter, s.keyed(files), e.find)
+	if err == nil {
+		err = u.addPlanned(ctx, plan)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return int64(len(plan.Deleted)), s.addDeletedKeys(ctx, plan.Deleted)
 }
 
 func (e *erasure) report(location string, rows int64, why string) {
@@ -228,7 +261,7 @@ func (e *erasure) matchesIn(ctx context.Context, v *view, files []snapshots.Entr
 		if entry.Content != ice.EntryContentData {
 			continue
 		}
-		found, err := e.find(ctx, v.finder(), fileOf(entry), false)
+		found, err := e.affected()(ctx, v.finder(), fileOf(entry), false)
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, err
 		}

@@ -61,6 +61,9 @@ func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.table
 func (*Sink) LeftOut() []string { return nil }
 
 func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
+	if t.sink.KeepsLatest() {
+		shape = t.sink.keeper.Shape(t, shape)
+	}
 	places, err := t.sink.encoder.Plan(t.Columns(), shape, t.tryFit)
 	return places, t.failure("check", err)
 }
@@ -87,11 +90,16 @@ func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 }
 
 // CheckRows implements sinks.RowChecker.
-func (s *Sink) CheckRows(_ context.Context, b *sinks.Batch) error {
+func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	t := s.tableOf(b.Partition.Topic)
+	if s.KeepsLatest() {
+		if b, err = s.keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
+			return err
+		}
+	}
 	if v := t.known(); v != nil {
 		return t.failure("check", s.encoder.CheckRows(v.columns, len(v.writers()) > 0, b, t.tryFit))
 	}
-	_, err := t.tryFit(b.Values.Shape(), false)
+	_, err = t.tryFit(b.Values.Shape(), false)
 	return t.failure("check", err)
 }

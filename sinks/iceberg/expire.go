@@ -52,7 +52,7 @@ func (v *view) outdated() ([]int64, error) {
 		if slices.Contains(ids, s.ID) {
 			break
 		}
-		if slices.ContainsFunc(writers, func(key string) bool { return s.Summary[key] != "" }) {
+		if v.ofKeys || slices.ContainsFunc(writers, func(key string) bool { return s.Summary[key] != "" }) {
 			return ids, nil
 		}
 	}

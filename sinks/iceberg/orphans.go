@@ -151,7 +151,11 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 		if known.has(f.Key) {
 			continue
 		}
-		found, doubtful, err := s.Search(ctx, v.finder(), tablesink.File{Location: f.Key, Size: f.Size, Most: allOffsets.To}, false)
+		orphan := tablesink.File{Location: f.Key, Size: f.Size, Most: allOffsets.To}
+		found, doubtful, err := s.Search(ctx, v.finder(), orphan, false)
+		if err == nil && len(found) == 0 && s.copied != nil {
+			found, err = s.copied.Select(ctx, v.finder(), orphan)
+		}
 		unreadable := unsearchable(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):

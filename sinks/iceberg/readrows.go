@@ -13,15 +13,18 @@ import (
 var _ sinks.RowReader = (*Sink)(nil)
 
 // ReadRows implements sinks.RowReader. Like a query engine, it finds columns by their field ids and
-// applies position deletes and deletion vectors.
+// applies position deletes and deletion vectors. With keep: latest, the rows are in offset order only within a file.
 func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
 		t := s.tableOf(p.Topic)
 		scan, err := t.current(ctx)
 		if scan != nil && err == nil {
 			var renamed [][2]string
-			if renamed, err = renamedColumns(scan.meta.Schemas); err == nil {
-				err = scan.rows.ReadRows(ctx, p, offsets, renamed, func(row sinks.StoredRow) bool { return yield(row, nil) })
+			each := func(row sinks.StoredRow) bool { return yield(row, nil) }
+			if renamed, err = renamedColumns(scan.meta.Schemas); err == nil && s.KeepsLatest() {
+				err = s.keeper.ReadRows(ctx, scan.keyed(scan.data), renamed, p, offsets, each)
+			} else if err == nil {
+				err = scan.rows.ReadRows(ctx, p, offsets, renamed, each)
 			}
 		}
 		if err != nil {

@@ -14,22 +14,26 @@ import (
 func (u *upload) addCopy(ctx context.Context, e snapshots.Entry, drop []int64) error {
 	spool := datafile.Spool{Dir: u.view.sink.deps.SpoolDir}
 	defer spool.Close()
-	in, err := u.view.download(ctx, e, &spool)
+	in, err := u.view.download(ctx, e, drop, &spool)
 	if err != nil {
 		return err
+	}
+	return u.addRewritten(ctx, []datafile.Input{in}, e)
+}
+
+// download returns a data file as an input without the rows at some positions.
+func (v *view) download(ctx context.Context, e snapshots.Entry, drop []int64, to *datafile.Spool) (in datafile.Input, err error) {
+	if err = to.Download(ctx, v.files, e.Location, e.Size); err == nil {
+		in.File, err = to.Open(ctx, e.Location)
+	}
+	if err != nil {
+		return in, err
 	}
 	in.Route = make([]int32, in.File.NumRows())
 	for _, position := range drop {
 		if position >= 0 && position < int64(len(in.Route)) {
 			in.Route[position] = datafile.Drop
 		}
-	}
-	return u.addRewritten(ctx, []datafile.Input{in}, e)
-}
-
-func (v *view) download(ctx context.Context, e snapshots.Entry, to *datafile.Spool) (in datafile.Input, err error) {
-	if err = to.Download(ctx, v.files, e.Location, e.Size); err == nil {
-		in.File, err = to.Open(ctx, e.Location)
 	}
 	if e.FirstRowID != nil {
 		in.Lineage = &datafile.Lineage{FirstRowID: *e.FirstRowID, Sequence: e.Sequence}
@@ -50,7 +54,8 @@ func (u *upload) addRewritten(ctx context.Context, inputs []datafile.Input, like
 }
 
 // replace commits an upload in place of files of the scanned snapshot. It returns snapshots.ErrNotLive if
-// another commit has removed one of them, or may have changed which of its rows are deleted.
+// another commit has removed one of them, or may have changed which of its rows are deleted. With keep: latest,
+// further deletes are carried over instead.
 // gone is what the upload lacks after an erasure, and otherwise nil.
 func (s *scan) replace(ctx context.Context, operation string, old []snapshots.Entry, u *upload, gone removal) error {
 	edit, known := snapshots.Edit{Operation: operation, Erasure: gone != nil}, deletesOf(old, s.deletes)
@@ -61,16 +66,22 @@ func (s *scan) replace(ctx context.Context, operation string, old []snapshots.En
 		if u.review(ctx, v); u.committed(v) {
 			return nil, nil
 		}
-		deletes, err := v.tree.Deletes(ctx, v.meta.Current())
-		if err != nil {
-			return nil, err
-		}
-		if !maps.Equal(known, deletesOf(old, deletes)) || !u.reusable(v) {
+		if !u.reusable(v) {
 			return nil, snapshots.ErrNotLive
 		}
 		stated, err := v.restate(ctx, gone)
 		if err != nil {
 			return nil, err
+		}
+		if v.deletedKeys != nil {
+			return u.proposeCopies(ctx, s, v, old, edit, stated)
+		}
+		deletes, err := v.tree.Deletes(ctx, v.meta.Current())
+		if err != nil {
+			return nil, err
+		}
+		if !maps.Equal(known, deletesOf(old, deletes)) {
+			return nil, snapshots.ErrNotLive
 		}
 		return u.propose(ctx, v, edit, stated)
 	})

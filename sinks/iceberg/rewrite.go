@@ -23,6 +23,9 @@ func (s *Sink) Rewrite() (sinks.Writer, error) { return s.Replace() }
 
 // Replace implements sinks.BulkRewriter.
 func (s *Sink) Replace() (sinks.Replacement, error) {
+	if s.KeepsLatest() {
+		return s.newUpserts(true), nil
+	}
 	l := s.newLoad()
 	return &rewrite{l, tablesink.NewReplacement(l.Load)}, nil
 }
@@ -46,6 +49,8 @@ func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receip
 	})
 }
 
+var errRolledBack = blocked("it was rolled back or replaced during the rebuild; let the sink catch up, and rebuild again")
+
 // overwrite is the commit of a rewrite to one table.
 type overwrite struct {
 	*tableLoad
@@ -64,7 +69,7 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 		return nil, err
 	}
 	if len(have.Missing(o.Spans)) > 0 { // the lane will write these rows, and would duplicate ours
-		return nil, blocked("it was rolled back or replaced during the rebuild; let the sink catch up, and rebuild again")
+		return nil, errRolledBack
 	}
 	if change, err := v.evolve(o.Files); change != nil || err != nil {
 		return change, err

@@ -148,7 +148,7 @@ func TestRewriteKeepsValuesOfOtherEngines(t *testing.T) {
 	u := &upload{view: scan.view}
 	spool := &datafile.Spool{Dir: t.TempDir()}
 	defer spool.Close()
-	must(scan.download(t.Context(), scan.data[0], spool))
+	must(scan.download(t.Context(), scan.data[0], nil, spool))
 	must(0, u.add(t.Context(), "spark-", spool, datafile.Placement{Spec: scan.meta.Specs[0]}))
 	must(0, scan.replace(t.Context(), "replace", scan.data, u, nil))
 

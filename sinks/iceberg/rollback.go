@@ -42,6 +42,12 @@ func (v *view) verify(ctx context.Context, key string, claim coverage.Coverage) 
 			return claim, err
 		}
 	}
+	if v.sink.KeepsLatest() { // its rows do not show which records it has, but all may be written again
+		if len(scan.data) == 0 && (len(claim.Witnesses) == 0 || v.predatesSink(key)) {
+			return none, nil
+		}
+		return none, errRollbackUnknown
+	}
 	present, rows := coverage.Coverage{Spans: spans{}}, int64(0)
 	for p, set := range claim.Spans {
 		found, err := scan.rows.Offsets(ctx, datafile.OriginOf(p), set)

@@ -37,6 +37,9 @@ func (t *table) open(ctx context.Context) error {
 	if err == nil {
 		_, err = v.fit(l, t.sink.config.Typed())
 	}
+	if err == nil && t.sink.KeepsLatest() {
+		err = v.checkKeyed(ctx)
+	}
 	return err
 }
 
@@ -69,17 +72,27 @@ func (t *table) create(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, blocked("%v", err)
 	}
-	properties := map[string]string{"format-version": strconv.Itoa(cmp.Or(t.sink.config.FormatVersion, 2))}
-	if service := t.sink.known; !service.Expires && !service.DeletesFiles {
-		properties["write.metadata.delete-after-commit.enabled"], properties["write.metadata.previous-versions-max"] = "true", "10"
-	}
+	properties := t.sink.newProperties()
 	spec, err := mapping.Spec(t.sink.terms, fit.Table, 0, 0)
 	if errors.Is(err, mapping.ErrNoSource) {
 		spec, properties[partitionPending] = ice.NewPartitionSpec(), "true"
 	} else if err != nil {
 		return nil, blocked("%v", err)
 	}
-	v, err := t.loaded(t.sink.catalog.Create(ctx, t.name, ice.NewSchema(0, fit.Table.Fields()...), spec, properties))
+	return t.createWith(ctx, fit.Table, spec, properties)
+}
+
+// newProperties returns the properties of a new table.
+func (s *Sink) newProperties() map[string]string {
+	properties := map[string]string{"format-version": strconv.Itoa(cmp.Or(s.config.FormatVersion, 2))}
+	if !s.known.Expires && !s.known.DeletesFiles {
+		properties["write.metadata.delete-after-commit.enabled"], properties["write.metadata.previous-versions-max"] = "true", "10"
+	}
+	return properties
+}
+
+func (t *table) createWith(ctx context.Context, columns *ice.Schema, spec ice.PartitionSpec, properties map[string]string) (*view, error) {
+	v, err := t.loaded(t.sink.catalog.Create(ctx, t.name, ice.NewSchema(0, columns.Fields()...), spec, properties))
 	if err != nil {
 		return nil, fmt.Errorf("create it: %w", err)
 	}
@@ -105,8 +118,18 @@ func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
 
 // evolve returns the next change that the table needs before it can take files, or nil.
 func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
+	var layouts []*parquetfile.Layout
 	for _, f := range files {
-		fit, err := v.fit(f.Layout, false)
+		layouts = append(layouts, f.Layout)
+	}
+	if len(files) == 0 && v.sink.KeepsLatest() { // the state columns show how a table was written
+		l, err := v.layout(v.sink.encoder.EmptyShape())
+		if layouts = append(layouts, l); err != nil {
+			return nil, err
+		}
+	}
+	for _, l := range layouts {
+		fit, err := v.fit(l, len(files) == 0)
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,8 @@
 // An error from the catalog never proves that a commit has failed. A file that a commit has named is
 // deleted only after the table's metadata proves it.
 //
+// With keep: latest (latest.go, deletedkeys.go), a snapshot also hides the rows that its load replaces.
+//
 // docs/formats/iceberg.md describes the tables.
 package iceberg
 
@@ -26,6 +28,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // topicVariable in a table's name stands for the topic.
@@ -41,6 +44,7 @@ type Sink struct {
 	known   catalog.Service // as far as the configuration tells
 	unborn  *mapping.Table  // the columns of a table that does not exist
 	encoder *tablesink.Encoder
+	keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 
 	manifests snapshots.Cache
 	indexes   tablesink.IndexCache
@@ -56,7 +60,7 @@ var _ sinks.Sink = (*Sink)(nil)
 func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
 	s = &Sink{config: c, deps: d, tables: map[string]*table{},
-		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
+		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
 	if s.name, err = catalog.ParseName(c.Table); err != nil {
 		return nil, fmt.Errorf("table: %w", err)
 	}
@@ -73,13 +77,16 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	s.known = c.Catalog.Known()
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
+	if c.KeepsLatest() {
+		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
+	}
 	s.upkeep.init()
 	return s, nil
 }
 
 // Traits implements sinks.Sink.
 func (s *Sink) Traits() sinks.Traits {
-	return sinks.Traits{Kind: "iceberg", Target: s.config.Target("")}
+	return sinks.Traits{Kind: "iceberg", Target: s.config.Target(""), Ordered: s.KeepsLatest()}
 }
 
 // Open implements sinks.Sink. With a table per topic, it only connects to the catalog.
@@ -95,7 +102,12 @@ func (s *Sink) Open(ctx context.Context) error {
 }
 
 // Begin implements sinks.Sink.
-func (s *Sink) Begin() (sinks.Writer, error) { return s.newLoad(), nil }
+func (s *Sink) Begin() (sinks.Writer, error) {
+	if s.KeepsLatest() {
+		return s.newUpserts(false), nil
+	}
+	return s.newLoad(), nil
+}
 
 // Coverage implements sinks.Sink.
 func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
@@ -108,10 +120,10 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet
 func (s *Sink) Close() (err error) {
 	s.upkeep.stop()
 	s.catalog.Close()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.tables {
-		err = errors.Join(err, t.files.Close())
+	for _, t := range s.allTables() {
+		if err = errors.Join(err, t.files.Close()); t.index != nil {
+			t.index.Close()
+		}
 	}
 	return err
 }
@@ -127,9 +139,21 @@ func (s *Sink) tableOf(topic string) *table {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tables[key] == nil {
-		s.tables[key] = newTable(s, name)
+		if s.tables[key] = newTable(s, name); s.KeepsLatest() {
+			s.tables[key].deletedKeys = newDeletedKeys(s, name)
+		}
 	}
 	return s.tables[key]
+}
+
+// allTables is seenTables with their tables of deleted keys.
+func (s *Sink) allTables() (tables []*table) {
+	for _, t := range s.seenTables() {
+		if tables = append(tables, t); t.deletedKeys != nil {
+			tables = append(tables, t.deletedKeys)
+		}
+	}
+	return tables
 }
 
 // coverageKey returns the name under which this sink's coverage is stored.

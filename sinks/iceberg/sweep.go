@@ -65,6 +65,13 @@ func (s *sweeper) run(ctx context.Context) error {
 			return err
 		}
 	}
+	rows := maps.Clone(s.Rows)
+	for p, sought := range rows {
+		if s.Query.Partial { // the filter does not suffice for a match
+			rows[p] = sinks.Sought{Offsets: sought.Offsets}
+		}
+	}
+	s.copied = s.table.sink.copiedFrom(s.Query.Filter, rows)
 	s.find = func(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
 		found, doubtful, err := s.Search(ctx, v, in, current)
 		if doubtful && !current { // Search reports the current ones

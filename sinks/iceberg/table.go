@@ -12,7 +12,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/iceberg/storage"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // table is the sink's connection to one table.
@@ -22,6 +24,13 @@ type table struct {
 	access *catalog.Access
 	files  *storage.Files
 	turn   chan struct{} // held during a transaction, so that the sink does not conflict with itself
+
+	deleteFiles deletes.Cache
+
+	// With keep: latest:
+	index       *upsert.Index
+	deletedKeys *table // nil if this table is one
+	ofKeys      bool   // it is, so it has no coverage and no hidden rows
 
 	expiryRefused, deletionRefused refusal
 
@@ -39,6 +48,9 @@ type table struct {
 func newTable(s *Sink, name catalog.Name) *table {
 	t := &table{sink: s, name: name, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
 	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
+	if s.KeepsLatest() {
+		t.index = upsert.NewIndex(s.deps.SpoolDir, s.config.Target("")+" "+name.String())
+	}
 	return t
 }
 

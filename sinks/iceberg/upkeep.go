@@ -3,8 +3,6 @@ package iceberg
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -92,10 +90,7 @@ func (s *Sink) Maintain(ctx context.Context) (err error) {
 	if err := s.upkeep.wait(ctx); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	tables := slices.Collect(maps.Values(s.tables))
-	s.mu.Unlock()
-	for _, t := range tables {
+	for _, t := range s.allTables() {
 		if t.known() != nil {
 			err = errors.Join(err, t.failure("maintain", t.maintainNow(ctx)))
 		}
@@ -127,14 +122,14 @@ func (u *upkeep) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// mayCompact is false if compaction is off, or the table's summary shows too few files for it.
+// mayCompact is false if compaction is off, or the table's summary shows too few files and no hidden rows.
 func (v *view) mayCompact() bool {
 	current := v.meta.Current()
 	if !v.sink.config.Compact || current == nil {
 		return false
 	}
 	files, err := strconv.Atoi(current.Summary["total-data-files"])
-	return err != nil || files >= compactAt
+	return err != nil || files >= compactAt || v.deletedKeys != nil && current.Summary["total-position-deletes"] != "0"
 }
 
 // expiryDue lets a tenth more snapshots accumulate than are kept, since expiry takes two commits of its own.

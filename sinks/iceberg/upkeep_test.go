@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
 )
 
 func erased(b *sinks.Batch) (out []sinks.Erased) {
@@ -195,8 +196,8 @@ func testEraseDuringCompaction(t *testing.T, l *lake) {
 func (l *lake) deleteRows(data string, positions ...int64) {
 	var content bytes.Buffer
 	w := file.NewParquetWriter(&content, must(schema.NewGroupNode("table", parquet.Repetitions.Required, schema.FieldList{
-		schema.NewByteArrayNode("file_path", parquet.Repetitions.Required, deletePathID),
-		schema.NewInt64Node("pos", parquet.Repetitions.Required, deletePositionID)}, -1)))
+		schema.NewByteArrayNode("file_path", parquet.Repetitions.Required, deletes.PathID),
+		schema.NewInt64Node("pos", parquet.Repetitions.Required, deletes.PositionID)}, -1)))
 	g := must(w.AppendRowGroupChecked())
 	must(must(g.NextColumn()).(*file.ByteArrayColumnChunkWriter).WriteBatch(slices.Repeat([]parquet.ByteArray{[]byte(data)}, len(positions)), nil, nil))
 	must(must(g.NextColumn()).(*file.Int64ColumnChunkWriter).WriteBatch(positions, nil, nil))

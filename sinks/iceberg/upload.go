@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // filePrefix starts the names of the data files that twgd writes.
@@ -22,6 +23,11 @@ const copyPrefix = filePrefix + "copy-"
 
 // fileTag is the part of a data file's name that identifies its table, since tables can share a folder.
 func (v *view) fileTag() string { return digest(v.meta.UUID)[:16] }
+
+// newLocation returns the location of a new file with rows or deletes, without its extension.
+func (v *view) newLocation(prefix string) string {
+	return v.meta.DataPath() + prefix + v.fileTag() + "-" + snapshots.UniqueName()
+}
 
 // foreignRows reports whether another engine may have written the rows of a data file.
 func foreignRows(location string) bool {
@@ -59,7 +65,7 @@ func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at d
 }
 
 func (u *upload) store(ctx context.Context, prefix string, s *datafile.Spool, at datafile.Placement) error {
-	location := u.view.meta.DataPath() + prefix + u.view.fileTag() + "-" + snapshots.UniqueName() + ".parquet"
+	location := u.view.newLocation(prefix) + ".parquet"
 	file, err := s.Open(ctx, "the temporary file")
 	if err != nil {
 		return err
@@ -68,13 +74,18 @@ func (u *upload) store(ctx context.Context, prefix string, s *datafile.Spool, at
 	if err != nil {
 		return blocked("describe a data file: %v", err)
 	}
+	if index := u.view.index; index != nil {
+		if err := index.Put(tablesink.File{Location: location, Size: s.Tell(), Rows: file.NumRows()}, file, u.view.columns); err != nil {
+			return err
+		}
+	}
 	u.files, u.stored = append(u.files, entry), append(u.stored, location)
 	return u.view.files.Upload(ctx, location, io.NewSectionReader(s, 0, s.Tell()))
 }
 
 // propose stores the manifests of a snapshot that adds the files, and returns the change that commits it.
 func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stated statement) (_ *catalog.Change, err error) {
-	edit.Add, edit.Merge, edit.Summary = u.files, v.sink.config.MergeManifests, v.inheritedCoverage()
+	edit.Add, edit.Merge, edit.Summary = slices.Concat(u.files, edit.Add), v.sink.config.MergeManifests, v.inheritedCoverage()
 	var property string
 	var written []string
 	if len(stated.Spans) > 0 {

@@ -34,7 +34,7 @@ func (v *view) restate(ctx context.Context, gone removal) (none statement, err e
 	if err != nil && (sinks.KindOf(err) == sinks.Blocked || errors.Is(err, objstore.ErrNotFound)) {
 		return none, nil
 	}
-	if err == nil && len(gone) > 0 {
+	if err == nil && len(gone) > 0 && !v.sink.KeepsLatest() { // whose older rows cannot witness later deletes
 		have.Witnesses, err = v.witnesses(ctx, key, have, gone)
 	}
 	return statement{key, have}, err
