@@ -32,6 +32,7 @@ type source struct {
 	queue  queue
 	pacer  flow.Pacer
 	share  fairShare
+	joint  jointClaim
 	epochs atomic.Uint64
 	halted atomic.Pointer[halt] // of the listing
 
@@ -69,7 +70,7 @@ func (s *source) Open(ctx context.Context, gate sources.Gate) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.gate, s.stop = gate, stop
 	guard.Go(life, &s.running, func() { s.discover(life) })
-	if s.deps.Leases != nil && !s.deps.Once {
+	if s.deps.Leases != nil && !s.deps.Once && !s.opt.Together {
 		guard.Go(life, &s.running, func() { s.balance(life) })
 	}
 	return nil

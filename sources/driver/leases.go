@@ -30,7 +30,14 @@ func (w *worker) claim(ctx context.Context) (owned context.Context, release func
 	if s.deps.Leases == nil {
 		return ctx, func() {}, nil
 	}
-	name := fmt.Sprintf("log/%s/%d", w.log.Topic, w.log.Number)
+	if s.opt.Together {
+		return s.joint.join(ctx, func(ctx context.Context) (context.Context, func(), error) { return w.claimLease(ctx, "logs") })
+	}
+	return w.claimLease(ctx, fmt.Sprintf("log/%s/%d", w.log.Topic, w.log.Number))
+}
+
+func (w *worker) claimLease(ctx context.Context, name string) (owned context.Context, release func(), err error) {
+	s := w.source
 	hold := holder{queue: &s.queue, partition: w.partition}
 	defer hold.clear()
 	for {

@@ -99,6 +99,8 @@ type Options struct {
 	// Leased means that all nodes list the same logs, and only one node may read each. Otherwise a node reads
 	// every log that it lists; see sources.Deps.Slot.
 	Leased bool
+	// Together, with Leased, gives all logs one lease, for an origin that reads them over one connection.
+	Together bool
 
 	Discover time.Duration // interval between calls of Logs; 0 means 30 s
 	Rate     float64       // records per second on this node; 0 means no limit
