@@ -114,6 +114,7 @@ type changeProgram struct {
 	placeholder *cdc.Placeholder
 	change      codec.Change
 	before      []byte // of the last event; nil if it has none
+	listed      []byte // its field unchanged; nil if the envelope has none, and marks such values with the placeholder
 	unfit       cdc.Unfit
 	filled      []byte // scratch space
 }
@@ -126,7 +127,7 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	if to.Shape() != p.row.shape {
 		return codec.ErrShape
 	}
-	p.change.Unchanged, p.before = p.change.Unchanged[:0], nil
+	p.change.Unchanged, p.before, p.listed = p.change.Unchanged[:0], nil, nil
 	if p.row.reset(); p.options.Flattened {
 		return p.row.Append(to, p.omitUnchanged(value))
 	}
@@ -172,7 +173,7 @@ func (p *changeProgram) AppendBefore(to *column.Batch, fields []string) error {
 	return p.old.Append(to, p.before)
 }
 
-// split returns the field op and the encoded field after, and sets p.before. Each is nil if it is
+// split returns the field op and the encoded field after, and sets p.before and p.listed. Each is nil if it is
 // missing or null.
 func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 	d, i := &p.outer.decoder, 0
@@ -191,6 +192,8 @@ func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 			row = value[from:end]
 		case f.name == "before" && s == p.old.writer:
 			p.before = value[from:end]
+		case f.name == "unchanged" && s.kind == "array" && s.branches[0].kind == "string":
+			p.listed = value[from:end]
 		}
 		i = end
 	}
@@ -214,7 +217,9 @@ func (d *decoder) chosen(s *schema, i int) (*schema, int) {
 // the row to decode, which differs from the given one if the field before has such a value.
 func (p *changeProgram) omitUnchanged(row []byte) []byte {
 	d, i, copied := &p.outer.decoder, 0, 0
-	p.filled = p.filled[:0]
+	if p.filled = p.filled[:0]; len(p.listed) == 1 && len(p.unfit) == 0 { // an empty list
+		return row
+	}
 	for k := range p.row.writer.fields {
 		f := &p.row.writer.fields[k]
 		d.begin(row, row)
@@ -225,6 +230,11 @@ func (p *changeProgram) omitUnchanged(row []byte) []byte {
 		switch d.begin(row, row); {
 		case p.unfit.Has(f.name):
 			p.row.omit(k)
+		case p.listed != nil:
+			if p.lists(f.name) {
+				p.row.omit(k)
+				p.change.Unchanged = append(p.change.Unchanged, f.name)
+			}
 		case !d.isPlaceholder(p.placeholder, &p.at, f.schema, i):
 		default:
 			if value := p.valueBefore(f); value != nil {
@@ -241,6 +251,21 @@ func (p *changeProgram) omitUnchanged(row []byte) []byte {
 	}
 	p.filled = append(p.filled, row[copied:]...)
 	return p.filled
+}
+
+// lists reports whether p.listed, which is well-formed, has a name.
+func (p *changeProgram) lists(name string) bool {
+	d := &p.outer.decoder
+	d.begin(p.listed, p.listed)
+	for n, i := d.items(&p.at, 0); n > 0; n, i = d.items(&p.at, i) {
+		for range n {
+			var item []byte
+			if item, i = d.prefixed(i); string(item) == name {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // valueBefore returns the encoded value that the field before has for an unchanged field, or nil.

@@ -112,7 +112,11 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		return nil, Change{Deleted: true}, err
 	}
 	var c Change
+	var listed datum.Value // the unchanged fields, in an Avro envelope that has no placeholders
 	if u.Debezium {
+		if !v.schemaless {
+			listed = v.Member("unchanged")
+		}
 		if before := v; u.Replica {
 			before.Value = v.Member("before")
 			c.before, _ = d.fieldsOf(before) // most events have none
@@ -126,7 +130,12 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		}
 	}
 	fields, err := d.fieldsOf(v)
-	if u.FindsUnchanged() && c.Op != "r" {
+	if listed.Kind == datum.List {
+		for _, name := range listed.Items {
+			c.Unchanged = append(c.Unchanged, name.Text)
+		}
+		fields = slices.DeleteFunc(fields, func(f field) bool { return slices.Contains(c.Unchanged, f.Name) })
+	} else if u.FindsUnchanged() && c.Op != "r" {
 		fields = c.omitUnchanged(fields, u.Placeholder, v.connect)
 	}
 	return fields, c, err
