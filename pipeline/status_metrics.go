@@ -171,6 +171,7 @@ type Metrics struct {
 	loop                          *intake.Metrics
 	sourceRepeats, sourceRefusals *prometheus.CounterVec
 	rawHeldBack, forgetOldest     *prometheus.GaugeVec
+	sourceRetained                *prometheus.GaugeVec
 }
 
 // NewMetrics registers the counters.
@@ -182,12 +183,14 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help: "Redelivered messages and retried records that were acknowledged but not stored again."}, []string{"stream"}),
 		sourceRefusals: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_refused_requests_total",
 			Help: "Requests that a listener answered with an error, by HTTP status or gRPC code."}, []string{"stream", "status"}),
+		sourceRetained: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_source_retained_bytes",
+			Help: "WAL that PostgreSQL retains for the replication slot of a Postgres source."}, []string{"stream"}),
 		rawHeldBack: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_raw_held_back_bytes",
 			Help: "Estimated bytes kept past raw.retain or raw.retain_bytes because a sink still needs them."}, []string{"stream"}),
 		forgetOldest: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_forget_oldest_request_timestamp_seconds",
 			Help: "Creation time of the oldest open twgd forget request; 0 if there is none."}, []string{"stream"}),
 	}
-	reg.MustRegister(m.sourceRepeats, m.sourceRefusals, m.rawHeldBack, m.forgetOldest)
+	reg.MustRegister(m.sourceRepeats, m.sourceRefusals, m.sourceRetained, m.rawHeldBack, m.forgetOldest)
 	return m
 }
 
@@ -219,6 +222,13 @@ func (m *Metrics) counted(stream string, c sources.Counter, label string, n int)
 		m.sourceRepeats.WithLabelValues(stream).Add(float64(n))
 	case c == sources.CountRefusals:
 		m.sourceRefusals.WithLabelValues(stream, label).Add(float64(n))
+	}
+}
+
+// measured implements sources.Deps.Gauges.
+func (m *Metrics) measured(stream string, g sources.Gauge, value float64) {
+	if m != nil && g == sources.GaugeRetainedBytes {
+		m.sourceRetained.WithLabelValues(stream).Set(value)
 	}
 }
 

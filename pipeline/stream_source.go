@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"strings"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -24,8 +22,9 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 	deps := sources.Deps{
 		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load,
 		Alone: exclusive, Slot: o.slot, FirstStart: s.firstStart(o.raw), Stream: name, Once: s.opt.Once, Peers: s.opt.Peers, Notices: o.notices,
-		Store: sourceStore{o.bucket, name + "/_source/"}, Recent: intake.Recent(o.raw), XML: s.cfg.Decode.Value.Format == "xml",
+		Store: sourcestore.New(o.bucket, name), Recent: intake.Recent(o.raw), XML: s.cfg.Decode.Value.Format == "xml",
 		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
+		Gauges:   func(g sources.Gauge, value float64) { s.opt.Metrics.measured(name, g, value) },
 		Schema: func(ctx context.Context, avro string) (record.Header, error) {
 			h, err := schema.Embed(ctx, o.bucket, name, avro)
 			if refused := (schema.RefusedError{}); errors.As(err, &refused) {
@@ -38,40 +37,6 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}
 	}
 	return deps
-}
-
-// sourceStore implements sources.Store with a folder of raw's bucket.
-type sourceStore struct {
-	bucket objstore.Bucket
-	prefix string
-}
-
-func (s sourceStore) Create(ctx context.Context, name string, body []byte) error {
-	err := s.bucket.Create(ctx, s.prefix+name, body)
-	if errors.Is(err, objstore.ErrExists) {
-		return fmt.Errorf("%s: %w", s.prefix+name, fs.ErrExist)
-	}
-	return err
-}
-
-func (s sourceStore) Read(ctx context.Context, name string) ([]byte, error) {
-	body, err := s.bucket.Read(ctx, s.prefix+name)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return nil, fmt.Errorf("%s: %w", s.prefix+name, fs.ErrNotExist)
-	}
-	return body, err
-}
-
-func (s sourceStore) List(ctx context.Context, folder string) (names []string, err error) {
-	entries, err := s.bucket.List(ctx, s.prefix+folder, "", 0)
-	for _, e := range entries {
-		names = append(names, strings.TrimPrefix(e.Key, s.prefix))
-	}
-	return names, err
-}
-
-func (s sourceStore) Delete(ctx context.Context, name string) error {
-	return s.bucket.Delete(ctx, s.prefix+name)
 }
 
 // firstStart asks raw for the stream's first offsets. The source retries slowly, and reports the error.

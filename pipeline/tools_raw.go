@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -72,7 +73,7 @@ func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 
 // auditedSource returns how an end-to-end audit reads the source again.
 func (s *RawReader) auditedSource() audit.Source {
-	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{sourceStore{s.Bucket, s.Config.Name + "/_source/"}}}
+	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{s.SourceStore()}}
 	out.Review, _ = s.Config.Source.Options.(sources.Reviewable)
 	if source, ok := s.Config.Source.Options.(sources.Rereadable); ok {
 		r := relay.Reader{Source: source, Client: "twgd-audit", Lost: func(context.Context, *record.Batch) error { return nil }}
@@ -86,6 +87,9 @@ type readOnlyStore struct{ sources.Store }
 
 func (readOnlyStore) Create(context.Context, string, []byte) error { return fs.ErrPermission }
 func (readOnlyStore) Delete(context.Context, string) error         { return fs.ErrPermission }
+
+// SourceStore returns the objects that the stream's source keeps beside raw.
+func (s *RawReader) SourceStore() sources.Store { return sourcestore.New(s.Bucket, s.Config.Name) }
 
 // Audit compares the source, raw and the sinks. The caller sets the switches in o; Audit fills in
 // the rest.

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/sample"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -177,7 +178,7 @@ func (t *Trial) Sample(ctx context.Context, n int64, decode bool, log *slog.Logg
 
 // sampling returns the options for reading n records from the source without storing anything.
 func (t *Trial) sampling(n int64, log *slog.Logger) sample.Options {
-	return sample.Options{Source: t.cfg.Source.Options, Stream: t.cfg.Name, Records: n, Log: log, Store: sourceStore{bucket: objstore.Overlay(nil)},
+	return sample.Options{Source: t.cfg.Source.Options, Stream: t.cfg.Name, Records: n, Log: log, Store: sourcestore.New(objstore.Overlay(nil), t.cfg.Name),
 		Schema: func(ctx context.Context, avro string) (record.Header, error) {
 			return schema.Embed(ctx, t.bucket, t.cfg.Name, avro)
 		}}

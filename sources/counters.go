@@ -18,3 +18,16 @@ func (d Deps) Count(c Counter, label string, n int) {
 		d.Counters(c, label, n)
 	}
 }
+
+// Gauge identifies a metric of the stream that the source sets with Deps.Measure.
+type Gauge int
+
+// GaugeRetainedBytes is the size of the log that the origin retains for this stream.
+const GaugeRetainedBytes Gauge = iota
+
+// Measure sets a gauge. It is safe for concurrent use.
+func (d Deps) Measure(g Gauge, value float64) {
+	if d.Gauges != nil {
+		d.Gauges(g, value)
+	}
+}

@@ -35,6 +35,9 @@ type Description struct {
 	Condition string
 	// XML means that the values are XML documents, so that decode.value.format defaults to xml.
 	XML bool
+	// Changes means that the values are Debezium's change events, and that both they and the keys name a schema
+	// from Deps.Schema. The stream then unwraps the values, decodes the keys and applies truncates.
+	Changes bool
 }
 
 // PositionKeeper identifies the party that tracks which records have been stored.

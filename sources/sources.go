@@ -252,6 +252,9 @@ type Deps struct {
 	// Counters receives the calls of Count. nil discards them.
 	Counters func(c Counter, label string, n int)
 
+	// Gauges receives the calls of Measure. nil discards them.
+	Gauges func(g Gauge, value float64)
+
 	// Once asks the source to read only what exists now; see Finite.
 	Once bool
 }

@@ -128,6 +128,24 @@ func (c *Config) CompleteXML(d *config.File, path string) {
 	}
 }
 
+// CompleteChanges sets the defaults for a source of change events. It is called before CompleteEmbedded.
+func (c *Config) CompleteChanges(d *config.File, path string) {
+	fixed := func(key, found, want, reason string) string {
+		if d.Given(path+key) && found != want {
+			d.Problem(path+key, config.Problem{Text: reason + "; remove this key"})
+		}
+		return want
+	}
+	const described = "the source writes change events with its own schemas"
+	for name, v := range map[string]*ValueConfig{".value": &c.Value, ".key": &c.Key} {
+		v.Registry = fixed(name+".registry", v.Registry, "", described)
+		v.Format = fixed(name+".format", v.Format, "json", described) // which a header overrides
+	}
+	c.Value.Unwrap = fixed(".value.unwrap", c.Value.Unwrap, "debezium", described)
+	c.Value.UnavailableValue = fixed(".value.unavailable_value", c.Value.UnavailableValue, "", "the source uses no placeholder")
+	c.Value.Truncates = fixed(".value.truncates", c.Value.Truncates, "apply", "a repeated copy of a table starts with a truncate, which sinks must apply")
+}
+
 // embedded is the Source of such values. The zero Ref is JSON, or XML if that is configured.
 type embedded struct {
 	kept  Kept
