@@ -21,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/httppush"
 	icebergsource "github.com/stream-arrow/twgd/sources/iceberg"
 	"github.com/stream-arrow/twgd/sources/kafka"
+	postgressource "github.com/stream-arrow/twgd/sources/postgres"
 	"github.com/stream-arrow/twgd/sources/pulsar"
 	"github.com/stream-arrow/twgd/sources/rabbitmq"
 	"github.com/stream-arrow/twgd/sources/rest"
@@ -42,6 +43,7 @@ func Kinds() map[string][]config.Kind {
 			{Name: "delta_sharing", Doc: "A table on a Delta Sharing server.", New: func() any { return new(deltasharing.Config) }},
 			{Name: "rest", Doc: "Pages of a JSON API, by polling.", New: func() any { return new(rest.Config) }},
 			{Name: "websocket", Doc: "A WebSocket feed.", New: func() any { return new(websocket.Config) }},
+			{Name: "postgres", Doc: "PostgreSQL tables, by logical replication.", New: func() any { return new(postgressource.Config) }},
 		},
 		"sink": {
 			{Name: "parquet", Doc: "Parquet files in a directory or a bucket.", New: func() any { return new(parquet.Config) }},

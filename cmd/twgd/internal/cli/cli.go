@@ -141,7 +141,7 @@ func (prog *Program) root() *cobra.Command {
 	section("start", "Get started:", prog.demoCommand(), prog.initCommand(), prog.validateCommand(), prog.testCommand(), prog.configCommand())
 	section("run", "Run a node:", prog.runCommand(), prog.statusCommand(), prog.topCommand(), prog.reloadCommand(), prog.stopCommand())
 	section("inspect", "Inspect data:", prog.auditCommand(), prog.tapCommand(), prog.sqlCommand(), prog.rawCommand(), prog.quarantineCommand())
-	section("change", "Change data:", prog.columnsCommand(), prog.sinkCommand(), prog.recoverCommand(), prog.forgetCommand(), prog.migrateCommand())
+	section("change", "Change data:", prog.columnsCommand(), prog.sourceCommand(), prog.sinkCommand(), prog.recoverCommand(), prog.forgetCommand(), prog.migrateCommand())
 	section("cluster", "Manage a cluster:", prog.joinCommand(), prog.leaveCommand(), prog.membersCommand(), prog.tuneCommand(), prog.backupCommand(), prog.restoreCommand())
 	cmd.AddCommand(prog.versionCommand())
 	return cmd

@@ -47,7 +47,7 @@ func TestUsage(t *testing.T) {
 	f(exit.Failed, "nothing was stored yet", "audit", "-c", file)
 	f(exit.Failed, "twgd: no node is running on "+l.dir+"/one; start one: `twgd run -c "+file+"`\n", "status", "-c", file)
 	f(exit.Done, "twgd audit -c twgd.yaml", "audit", "--help")
-	f(exit.Done, "sources: [kafka http flight files pulsar rabbitmq amqp iceberg delta_sharing rest websocket]", "version")
+	f(exit.Done, "sources: [kafka http flight files pulsar rabbitmq amqp iceberg delta_sharing rest websocket postgres]", "version")
 }
 
 func TestEveryCommandHasAnExample(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 func (prog *Program) validateCommand() *cobra.Command {
@@ -124,6 +125,8 @@ type connection struct {
 	Stream string `json:"stream"` // empty for the cluster's backups
 	What   string `json:"what"`   // source, raw, quarantine, registry NAME, schema, sink NAME; backup; data
 	Error  string `json:"error"`
+	// Steps are the changes that the source needs, if they are the cause of Error.
+	Steps []string `json:"steps,omitempty"`
 	// Versioned says whether a store keeps old versions of objects.
 	Versioned *bool `json:"versioned,omitempty"`
 	// Unsampled says whether a sink with a table got no records to compare with it.
@@ -170,6 +173,9 @@ func (v *validation) text(to io.Writer, file string) error {
 			state = termtext.Line(c.Error)
 		}
 		fmt.Fprintf(to, "%s: %s: %s\n", c.whose(), c.What, state)
+		for _, step := range c.Steps {
+			fmt.Fprintln(to, " ", termtext.Line(step))
+		}
 		if c.Versioned != nil && *c.Versioned {
 			fmt.Fprintln(to, "  warning:", versionedAdvice)
 		}
@@ -229,7 +235,9 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	for i, f := range tries {
 		trying.Go(func() {
 			places, err := f(ctx)
-			if err != nil {
+			if setup, ok := errors.AsType[*sources.SetupError](err); ok {
+				out[i].Error, out[i].Steps = "the server is not set up for this source", setup.Steps
+			} else if err != nil {
 				out[i].Error = inOneLine(err)
 			}
 			for _, p := range places {

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// copyRequest is the result of `source copy`.
+type copyRequest struct {
+	Stream string `json:"stream"`
+	Table  string `json:"table"` // empty for all tables
+}
+
+func (prog *Program) sourceCommand() *cobra.Command {
+	const example = "  twgd source copy -c twgd.yaml shop public.orders"
+	cmd := &cobra.Command{
+		Use: "copy -c FILE STREAM [TABLE]", Short: "Copy the tables of a Postgres source again",
+		Long: "Stores a request that the stream fulfills within source.postgres.discover, or when it next runs. A copy starts with a truncate\n" +
+			"event, so replicas of the table are incomplete until it ends. Without TABLE, the stream also replaces its replication slot,\n" +
+			"and records a gap if it had lost its position.",
+		Example: example, Args: usage(cobra.RangeArgs(1, 2)),
+	}
+	file := configFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		r := copyRequest{args[0], append(args, "")[1]}
+		cfg, err := prog.loadFor(cmd, *file)
+		if err != nil {
+			return err
+		}
+		c, err := one(cfg, r.Stream)
+		if err != nil {
+			return err
+		}
+		source, ok := c.Source.Options.(sources.Copier)
+		if !ok {
+			return exit.With(exit.Usage, fmt.Errorf("the %s source of stream %s does not copy tables", c.Source.Kind, c.Name))
+		}
+		raw, err := pipeline.OpenRaw(cmd.Context(), c)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, raw.Close()) }()
+		if err := source.RequestCopy(cmd.Context(), raw.SourceStore(), r.Table); err != nil {
+			return err
+		}
+		return show(cmd, r, func(to io.Writer) error {
+			_, err := fmt.Fprintf(to, "requested a copy of %s; the log of stream %s reports when it has ended\n", cmp.Or(r.Table, "all tables"), r.Stream)
+			return err
+		})
+	}
+	return group("source", "Manage sources", example, cmd)
+}

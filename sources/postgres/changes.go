@@ -1,0 +1,140 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+)
+
+// followed is a table whose changes are read.
+type followed struct {
+	*tableLog
+	name string
+	key  []string
+	copy string // see cursor
+
+	relation *pgoutput.Relation
+	encoder  *envelope.Encoder // for relation; nil until a change needs it
+
+	commit  pgoutput.LSN // of its latest change
+	changes int64        // in that commit
+}
+
+// translator adds the changes in pgoutput's messages to an outbox, unless their logs have them.
+type translator struct {
+	tables     map[uint32]*followed
+	outbox     *outbox
+	newEncoder func(context.Context, *followed) (*envelope.Encoder, error)
+
+	message  pgoutput.Message
+	change   envelope.Change
+	commit   envelope.Commit
+	open     bool         // a transaction has begun, and not ended
+	complete pgoutput.LSN // all commits before it have been added
+}
+
+var errUnexpected = errors.New("the server sent a change that does not match its table or transaction")
+
+// apply handles t.message.
+func (t *translator) apply(ctx context.Context) error {
+	switch m := &t.message; m.Kind {
+	case pgoutput.Begin:
+		t.commit, t.open = envelope.Commit{LSN: m.LSN, XID: m.XID, Time: m.Time}, true
+	case pgoutput.Commit:
+		t.complete, t.open = max(t.complete, m.LSN), false
+	case pgoutput.Describe:
+		if f := t.tables[m.Relation.OID]; f != nil && !sameRelation(f.relation, m.Relation) {
+			f.relation, f.encoder = m.Relation, nil
+		}
+	case pgoutput.Truncate:
+		for _, oid := range m.Tables {
+			if err := t.addNew(ctx, oid); err != nil {
+				return err
+			}
+		}
+	case pgoutput.Insert, pgoutput.Update, pgoutput.Delete:
+		return t.addNew(ctx, m.Table)
+	}
+	return nil
+}
+
+func sameRelation(a, b *pgoutput.Relation) bool {
+	return a != nil && a.Full == b.Full && slices.Equal(a.Columns, b.Columns)
+}
+
+// count counts a change, and returns its table if that is read and lacks the change. Other tables are copied when
+// they are listed.
+func (t *translator) count(oid uint32) *followed {
+	f := t.tables[oid]
+	if f == nil {
+		return nil
+	}
+	if f.commit != t.commit.LSN {
+		f.commit, f.changes = t.commit.LSN, 0
+	}
+	if f.changes++; f.cursor.covers(f.commit, f.changes) {
+		return nil
+	}
+	return f
+}
+
+func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
+	f := t.count(oid)
+	if f == nil {
+		return nil
+	}
+	if f.relation == nil || !t.open {
+		return errUnexpected
+	}
+	if f.encoder == nil {
+		if f.encoder, err = t.newEncoder(ctx, f); err != nil {
+			return err
+		}
+	}
+	f.cursor = cursor{OID: oid, Copy: f.copy, LSN: f.commit, Changes: f.changes}
+	m := &t.message
+	if m.Kind == pgoutput.Truncate {
+		return t.add(ctx, f, envelope.Change{Op: 't'})
+	}
+	switch width := f.encoder.Width(); {
+	case m.HasOld && len(m.Old) != width, m.Kind != pgoutput.Delete && len(m.New) != width:
+		return errUnexpected
+	case m.Kind == pgoutput.Insert:
+		return t.add(ctx, f, envelope.Change{Op: 'c', After: m.New})
+	case m.Kind == pgoutput.Delete:
+		return t.add(ctx, f, envelope.Change{Op: 'd', Before: m.Old})
+	case !m.HasOld:
+		return t.add(ctx, f, envelope.Change{Op: 'u', After: m.New})
+	}
+	return t.addUpdate(ctx, f, m.Old, m.New)
+}
+
+// addUpdate adds an update that has the old row or its key.
+func (t *translator) addUpdate(ctx context.Context, f *followed, before, after []pgoutput.Value) error {
+	partial := false
+	for i := range after {
+		if after[i].Kind == pgoutput.Unchanged && before[i].Kind == pgoutput.Text { // a null there was not logged
+			after[i] = before[i]
+		}
+		partial = partial || after[i].Kind == pgoutput.Unchanged
+	}
+	if f.encoder.SameKey(before, after) {
+		return t.add(ctx, f, envelope.Change{Op: 'u', Before: before, After: after})
+	}
+	remove, create := envelope.Change{Op: 'd', Before: before}, envelope.Change{Op: 'c', After: after}
+	if partial {
+		remove.Other, create.Other = after, before
+	}
+	if err := t.add(ctx, f, remove); err != nil {
+		return err
+	}
+	return t.add(ctx, f, create)
+}
+
+func (t *translator) add(ctx context.Context, f *followed, c envelope.Change) error {
+	t.change = c
+	return t.outbox.add(ctx, f.tableLog, f.encoder, t.commit, &t.change)
+}

@@ -1,0 +1,88 @@
+// Package postgres reads PostgreSQL tables by logical replication: first a consistent copy, and then their
+// changes. Each table is one log of package driver, and all logs share one session (session.go).
+//
+// The slot's confirmed position never passes the mark (mark.go), and the mark never passes what raw has. A
+// session therefore starts at the mark, and skips what each table's cursor covers.
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+)
+
+// Config is the section source.postgres of a stream's configuration. Package config explains the tags.
+type Config struct {
+	driver.Defaults
+
+	DSN          string          `yaml:"dsn" required:"set the database connection string" secret:"true" pattern:"^(postgres|postgresql)://|=" form:"postgres://user:password@host:5432/database or host=… dbname=…" example:"${PG_DSN:-postgres://localhost:5432/postgres}" doc:"Connection string, as a URL or key=value pairs. It may list several hosts, of which the primary is used."`
+	PasswordFile string          `yaml:"password_file" default:"" example:"#/run/secrets/token" doc:"File with the password or token, which is read for each new connection. It replaces a password in dsn or the environment."`
+	Slot         string          `yaml:"slot" required:"name the stream's own replication slot" pattern:"^[a-z0-9_]{1,63}$" form:"up to 63 of a-z, 0-9 and _" example:"twgd_shop" doc:"Replication slot, which is created at the first start. The server retains WAL for it until it is dropped."`
+	Publication  string          `yaml:"publication" required:"name the publication" pattern:"^[^\\x00]{1,63}$" form:"a name of up to 63 characters" example:"twgd_shop" doc:"Publication. With tables, it is created or extended as needed. Without, it must exist, and all its tables are read."`
+	Tables       []string        `yaml:"tables" pattern:"^[^\\x00]+\\.[^\\x00]+$" form:"schema.table, without quotes" example:"[public.orders]" doc:"Tables to read. Each is a topic of this name."`
+	Copy         bool            `yaml:"copy" default:"true" doc:"Copy the rows that exist at the stream's first start. Tables that are added later are always copied."`
+	TextColumns  []string        `yaml:"text_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.valid_until]" doc:"Columns to read as text, because they have values such as infinity, NaN in a decimal or multidimensional arrays."`
+	Discover     config.Duration `yaml:"discover" default:"30s" min:"100ms" max:"1h" doc:"How often to look for new and altered tables and for requests of twgd source copy, and to measure the retained WAL."`
+}
+
+// errBadDSN replaces the driver's error, which quotes the DSN.
+var errBadDSN = errors.New("not a valid connection string")
+
+// Check implements sources.Config.
+func (c *Config) Check(report sources.Report) {
+	if _, err := pgconn.ParseConfig(c.DSN); c.DSN != "" && err != nil {
+		report("dsn", "", errBadDSN.Error())
+	}
+	for i, name := range c.Tables {
+		if slices.Contains(c.Tables[:i], name) {
+			report("tables["+strconv.Itoa(i)+"]", name, "the table is listed twice")
+		}
+	}
+	for i, name := range c.TextColumns {
+		if len(c.Tables) > 0 && !slices.ContainsFunc(c.Tables, func(table string) bool { return strings.HasPrefix(name, table+".") }) {
+			report("text_columns["+strconv.Itoa(i)+"]", name, "must name a column of one of the tables")
+		}
+	}
+}
+
+// Reads implements sources.Config. A slot has one reader, whatever its tables are.
+func (c *Config) Reads() (servers []string, group string, topics []string, pattern string) {
+	if parsed, err := pgconn.ParseConfig(c.DSN); err == nil {
+		servers = append(servers, fmt.Sprint(parsed.Host, ":", parsed.Port))
+		for _, f := range parsed.Fallbacks {
+			servers = append(servers, fmt.Sprint(f.Host, ":", f.Port))
+		}
+	}
+	return servers, c.Slot, nil, "."
+}
+
+var traits = sources.Traits{Kind: "postgres", Replayable: true}
+
+// Describe implements sources.Described.
+func (c *Config) Describe() sources.Description {
+	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Changes: true}
+}
+
+// Parts implements sources.PartLister.
+func (c *Config) Parts() sources.Parts {
+	return sources.PartTimestamp | sources.PartKey | sources.PartTombstone
+}
+
+// New implements sources.Config.
+func (c *Config) New(deps sources.Deps) (sources.Source, error) {
+	o, err := newOrigin(c, deps)
+	if err != nil {
+		return nil, err
+	}
+	// The mark identifies the database, so that a request for a new copy can move the stream to another one.
+	return driver.New(o, driver.Options{Traits: traits, ID: "default", Leased: true, Together: true, Discover: time.Duration(c.Discover)}, deps), nil
+}

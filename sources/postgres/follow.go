@@ -1,0 +1,188 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
+)
+
+const (
+	// linger is how long records wait for others before they become a piece.
+	linger = 20 * time.Millisecond
+	// idleWait is how long a read waits if no record does.
+	idleWait = 200 * time.Millisecond
+	// silenceLimit ends a connection that has not answered. A busy server answers within wal_sender_timeout.
+	silenceLimit = 90 * time.Second
+	// A stream is behind while it receives transactions that are older than behindAfter.
+	behindAfter = time.Second
+)
+
+// follow reads changes from the mark on. It never returns nil.
+func (s *session) follow(ctx context.Context) (err error) {
+	if s.deps.Once && s.until == 0 {
+		if s.until, err = s.db.Position(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.conn.Exec(ctx, "SET application_name = "+catalog.Identifier(s.mark.client())).Close(); err != nil {
+		return err
+	}
+	stream, err := wal.Start(ctx, s.conn, s.config.Slot, s.config.Publication, s.mark.LSN)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	// The server starts at the slot's position without a word if that is later.
+	if slot, err := s.db.Slot(ctx, s.config.Slot); err != nil || slot == nil || slot.Confirmed > s.mark.LSN {
+		return cmp.Or(err, driver.ErrReopen)
+	}
+	k := newKeeper(s, stream)
+	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator()}
+	cursors, states := s.cursors(), s.mark.Tables
+
+	ctx, end := context.WithCancelCause(ctx)
+	var helpers sync.WaitGroup
+	defer k.finish(ctx)
+	defer helpers.Wait()
+	defer end(nil)
+	guard.Go(ctx, &helpers, func() { end(k.report(ctx)) })
+	guard.Go(ctx, &helpers, func() { end(k.advance(ctx)) })
+	if !s.deps.Once {
+		guard.Go(ctx, &helpers, func() { end(s.watch(ctx, states, cursors)) })
+	}
+	end(r.run(ctx))
+	return context.Cause(ctx)
+}
+
+func (s *session) translator() translator {
+	t := translator{tables: map[uint32]*followed{}, outbox: &s.outbox, complete: s.mark.LSN,
+		newEncoder: func(ctx context.Context, f *followed) (*envelope.Encoder, error) {
+			return s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.deps.Schema)
+		}}
+	for _, table := range s.tables {
+		t.tables[table.OID] = &followed{tableLog: s.logs[table.Name], name: table.Name, key: table.Key, copy: s.mark.Tables[table.Name].Copy}
+	}
+	return t
+}
+
+// watch returns driver.ErrReopen once a new session would store other table states.
+func (s *session) watch(ctx context.Context, states map[string]tableState, cursors map[string]cursor) error {
+	ticker := time.NewTicker(time.Duration(s.config.Discover))
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-ticker.C:
+		}
+		// Errors are left to the listing of the logs and to raw, which report them.
+		if requests, err := s.deps.Store.List(ctx, requestFolder); err == nil && len(requests) > 0 {
+			return driver.ErrReopen
+		}
+		db, err := s.server.sql(ctx)
+		if err != nil {
+			continue
+		}
+		p, err := s.config.readPublication(ctx, db)
+		if hangUp(db.Conn); err == nil && !reflect.DeepEqual(states, planTables(states, p.tables, cursors, nil, "")) {
+			return driver.ErrReopen
+		}
+	}
+}
+
+// receiver moves the events of a stream to the outbox.
+type receiver struct {
+	*session
+	translator translator
+	stream     *wal.Stream
+	keeper     *keeper
+	behind     bool
+}
+
+func (r *receiver) run(ctx context.Context) error {
+	var silence time.Duration
+	t, flushed := &r.translator, time.Now()
+	for ctx.Err() == nil {
+		event, ok, err := r.stream.Next()
+		if ok {
+			err = r.handle(ctx, &event)
+		}
+		if err != nil {
+			return err
+		}
+		if r.deps.Once && t.complete >= r.until {
+			if err := r.outbox.flush(ctx, t.complete, true); err != nil {
+				return err
+			}
+			<-ctx.Done()
+		}
+		if ok && !r.outbox.full() {
+			continue
+		}
+		if ok || time.Since(flushed) >= linger {
+			if err := r.outbox.flush(ctx, t.complete, !r.deps.Once && !r.behind); err != nil {
+				return err
+			}
+			flushed = time.Now()
+		}
+		if ok {
+			continue
+		}
+		wait := idleWait
+		if len(r.outbox.entries) > 0 {
+			wait = linger
+		}
+		switch received, err := r.stream.Fill(wait); {
+		case err != nil:
+			return err
+		case received:
+			silence = 0
+		case silence >= silenceLimit:
+			return errors.New("the server has stopped answering")
+		default:
+			silence, r.behind = silence+wait, r.behind && t.open
+		}
+	}
+	return ctx.Err()
+}
+
+func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
+	t := &r.translator
+	switch {
+	case e.Data == nil:
+		if !t.open {
+			t.complete = max(t.complete, e.Position)
+		}
+		if e.Urgent {
+			r.keeper.urgent.Store(true)
+		}
+		return nil
+	case e.Cut:
+		oid, ok := pgoutput.ChangedTable(e.Data)
+		if !ok {
+			return errUnexpected
+		}
+		if f := t.count(oid); f != nil {
+			return r.tooLarge(f.name)
+		}
+		return nil
+	}
+	if err := t.message.Parse(e.Data); err != nil {
+		return err
+	}
+	if t.message.Kind == pgoutput.Begin {
+		// Commits arrive in order, so all earlier ones have been added.
+		t.complete, r.behind = max(t.complete, t.message.LSN), e.Sent-t.message.Time > behindAfter.Microseconds()
+	}
+	return t.apply(ctx)
+}

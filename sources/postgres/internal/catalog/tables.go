@@ -1,0 +1,150 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+)
+
+// Table is an ordinary or partitioned table.
+type Table struct {
+	OID         uint32
+	Name        string // schema.table, without quotes
+	SQL         string // the same, quoted
+	Schema      string // quoted
+	Partitioned bool
+	Partition   bool
+
+	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
+	Member string
+	Filter string // the publication's row filter
+
+	Columns []Column // all of them
+	Full    bool     // REPLICA IDENTITY FULL
+	// Key has the columns of the replica identity's index, or else of the primary key.
+	Key []string
+
+	Leaves []uint32 // the partitions that hold rows
+	Files  string   // changes when the table or a partition is rewritten
+
+	// Unidentified names the table, or a partition, whose updates and deletes would fail if it were published.
+	Unidentified string
+	Unlogged     bool
+	Toasted      bool // it can store large values out of line
+	Owned        bool
+	Usable       bool // USAGE on its schema
+	RowSecurity  bool // policies apply to this user
+}
+
+// Column is a column of a Table.
+type Column struct {
+	Number    int
+	Name      string
+	Type      uint32
+	Modifier  int32
+	Version   string // changes when the column is altered
+	Filled    bool   // it has a default, or is an identity
+	Generated string // s for stored, v for virtual, or empty
+	Published bool
+	Readable  bool
+}
+
+// Relation describes the published columns as the replication stream would.
+func (t *Table) Relation() *pgoutput.Relation {
+	r := &pgoutput.Relation{OID: t.OID, Full: t.Full}
+	for _, c := range t.Columns {
+		if c.Published {
+			r.Columns = append(r.Columns, pgoutput.Column{Name: c.Name, Type: c.Type, Modifier: c.Modifier, Key: t.Full || slices.Contains(t.Key, c.Name)})
+		}
+	}
+	return r
+}
+
+// Only returns the table as FROM and CREATE PUBLICATION name it, without tables that inherit from it.
+func (t *Table) Only() string {
+	if t.Partitioned {
+		return t.SQL
+	}
+	return "ONLY " + t.SQL
+}
+
+// Select returns the query for the published rows and columns.
+func (t *Table) Select() string {
+	var names []string
+	for _, c := range t.Relation().Columns {
+		names = append(names, Identifier(c.Name))
+	}
+	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + t.Only()
+	if t.Filter != "" {
+		sql += " WHERE " + t.Filter
+	}
+	return sql
+}
+
+// Tables returns the tables with the given names, whether they are published or not. Without names, it
+// returns those of the publication.
+func (db *DB) Tables(ctx context.Context, publication string, names ...string) ([]Table, error) {
+	if len(names) == 0 {
+		return db.tables(ctx, publication, "t.pubname IS NOT NULL")
+	}
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = literal(name)
+	}
+	return db.tables(ctx, publication, "n.nspname || '.' || c.relname IN ("+strings.Join(quoted, ",")+")")
+}
+
+// UserTables returns all tables except partitions, and those of the system, of extensions and of twgd's sink.
+func (db *DB) UserTables(ctx context.Context, publication string) ([]Table, error) {
+	return db.tables(ctx, publication, `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
+		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = '_twg_record_id')
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`)
+}
+
+func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
+	const identity = `FROM pg_index i WHERE i.indrelid = l.oid AND i.indisvalid AND i.indimmediate`
+	return query[Table](ctx, db, `WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = `+literal(publication)+`)
+	SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
+		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full,
+		(SELECT concat_ws('/', p.oid,
+			(SELECT string_agg(r.oid::text, ',' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid
+				AND (r.prrelid = c.oid OR r.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))),
+			`+db.since(15, "(SELECT s.oid FROM pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)", "NULL")+`)
+			FROM pg_publication p WHERE p.pubname = t.pubname) AS member,
+		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
+		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
+			'filled', a.atthasdef OR a.atthasmissing OR a.attidentity <> '' OR (SELECT typdefaultbin IS NOT NULL FROM pg_type WHERE oid = a.atttypid),
+			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),
+			'published', coalesce(`+db.since(15, "a.attname = ANY (t.attnames)", "NULL")+`, true) AND `+db.since(18, "a.attgenerated <> 'v'", "a.attgenerated = ''")+`) ORDER BY a.attnum)
+			FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) AS columns,
+		(SELECT json_agg(a.attname ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum = ANY (
+			(SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND (i.indisreplident OR i.indisprimary)
+			ORDER BY i.indisreplident DESC LIMIT 1)::int2[])) AS key,
+		parts.*, pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable, row_security_active(c.oid) AS rowsecurity
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	LEFT JOIN published t ON t.schemaname = n.nspname AND t.tablename = c.relname,
+	LATERAL (SELECT json_agg(l.oid::int8 ORDER BY l.oid) FILTER (WHERE l.oid <> c.oid) AS leaves, md5(string_agg(l.relfilenode::text, ',' ORDER BY l.oid)) AS files,
+		bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,
+		min(l.oid::regclass::text) FILTER (WHERE l.relreplident <> 'f' AND NOT EXISTS (SELECT `+identity+`
+			AND CASE l.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END)) AS unidentified
+		FROM pg_class l WHERE l.oid IN (`+treeOf("c.oid")+`) AND l.relkind = 'r') parts
+	WHERE c.relkind IN ('r', 'p') AND `+condition+` ORDER BY 2`)
+}
+
+// treeOf returns a query for a table and its partitions. Unlike pg_partition_tree, it takes no locks.
+func treeOf(oid string) string {
+	return `WITH RECURSIVE tree(oid) AS (SELECT ` + oid + ` UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = tree.oid
+		JOIN pg_class part ON part.oid = inhrelid AND part.relispartition) SELECT oid FROM tree`
+}
+
+// Rewritten reports whether a table has been truncated or rewritten since the snapshot of the transaction was
+// taken. It then looks empty in that snapshot.
+func (db *DB) Rewritten(ctx context.Context, t *Table) (bool, error) {
+	row, err := first[struct{}](ctx, db, `SELECT FROM pg_class WHERE oid IN (`+treeOf(strconv.FormatUint(uint64(t.OID), 10)+"::oid")+`)
+		AND (relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)) OR oid = `+strconv.FormatUint(uint64(t.OID), 10)+`
+		AND oid IS DISTINCT FROM to_regclass(`+literal(t.SQL)+`)`)
+	return row != nil, err
+}

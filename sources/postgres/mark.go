@@ -1,0 +1,99 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+)
+
+const markFolder = "mark/"
+
+// mark states that raw has every commit before LSN, of each table whose cursor continues the copy that the
+// mark names. docs/formats/postgres-source.md describes it.
+type mark struct {
+	Version int `json:"v"`
+	// Reader is drawn at the first start, and identifies the stream's connections on the server.
+	Reader      string                `json:"reader"`
+	System      string                `json:"system"`
+	Database    uint32                `json:"database"`
+	Publication uint32                `json:"publication"`
+	Timeline    int                   `json:"timeline"`
+	LSN         pgoutput.LSN          `json:"lsn"`
+	Tables      map[string]tableState `json:"tables"`
+
+	sequence uint64   // of the last attempt to store it
+	obsolete []string // names to delete after the next one is stored
+}
+
+// tableState is what a mark knows about a table.
+type tableState struct {
+	OID    uint32 `json:"oid"`
+	Member string `json:"member"` // see catalog.Table
+	// Copy is drawn whenever the table must be copied.
+	Copy string `json:"copy"`
+	// Uncopied means that the log starts without the table's rows.
+	Uncopied bool `json:"uncopied,omitempty"`
+	// Gap is recorded before the copy.
+	Gap string `json:"gap,omitempty"`
+	// Stale says how rows have changed without events since the copy.
+	Stale string `json:"stale,omitempty"`
+	Shape shape  `json:"shape"`
+}
+
+// needsCopy reports whether a log lacks the rows that the table's changes build on.
+func (t *tableState) needsCopy(c cursor) bool {
+	return !t.Uncopied && (c.Copy != t.Copy || c.Copying)
+}
+
+// readMark returns the newest mark, or nil if there is none.
+func readMark(ctx context.Context, store sources.Store) (*mark, error) {
+	for {
+		names, err := store.List(ctx, markFolder)
+		if err != nil || len(names) == 0 {
+			return nil, err
+		}
+		newest := names[len(names)-1]
+		body, err := store.Read(ctx, newest)
+		if errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil { // it has been replaced
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		m := &mark{obsolete: names}
+		m.sequence, err = strconv.ParseUint(strings.TrimPrefix(newest, markFolder), 10, 64)
+		if err != nil || json.Unmarshal(body, m) != nil || m.Version != formatVersion {
+			return nil, driver.Permanent(fmt.Errorf("_source/%s in raw is corrupt, or from a later release", newest))
+		}
+		return m, nil
+	}
+}
+
+// store writes m as the newest mark. It returns driver.ErrReopen if another node has done so first.
+func (m *mark) store(ctx context.Context, store sources.Store) error {
+	m.Version = formatVersion
+	body, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	m.sequence++
+	name := fmt.Sprintf("%s%020d", markFolder, m.sequence)
+	if err = store.Create(ctx, name, body); errors.Is(err, fs.ErrExist) {
+		return driver.ErrReopen
+	} else if err != nil {
+		m.obsolete = append(m.obsolete, name) // it may exist
+		return fmt.Errorf("storing the source's position in raw: %w", err)
+	}
+	for _, old := range m.obsolete {
+		_ = store.Delete(ctx, old) // otherwise the next session finds it
+	}
+	m.obsolete = []string{name}
+	return nil
+}

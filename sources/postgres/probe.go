@@ -1,0 +1,166 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
+)
+
+// setup is all that Probe and Caveats judge.
+type setup struct {
+	publication
+	server *catalog.Server
+	slot   *catalog.Slot // nil if there is none
+}
+
+func (c *Config) readSetup(ctx context.Context, server server) (s setup, err error) {
+	db, err := server.sql(ctx)
+	if err != nil {
+		return s, err
+	}
+	defer hangUp(db.Conn)
+	if s.server, err = db.Server(ctx); err == nil {
+		s.slot, err = db.Slot(ctx, c.Slot)
+	}
+	if err == nil {
+		s.publication, err = c.readPublication(ctx, db)
+	}
+	return s, err
+}
+
+// Probe implements sources.Config. It reports every missing setting and grant at once, and only reads.
+func (c *Config) Probe(ctx context.Context) error {
+	server, err := c.server()
+	if err != nil {
+		return err
+	}
+	s, err := c.readSetup(ctx, server)
+	if err != nil {
+		return err
+	}
+	all := slices.Concat(s.missingSettings(), s.problems(), s.missingGrants(), s.unknownTextColumns())
+	if conn, err := server.replication(ctx); err != nil {
+		all = append(all, err)
+	} else {
+		hangUp(conn)
+	}
+	return setupError(all)
+}
+
+// setupError returns nil if there are no problems.
+func setupError(problems []error) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	var e sources.SetupError
+	for _, problem := range problems {
+		e.Steps = append(e.Steps, strings.Join(strings.Fields(problem.Error()), " "))
+	}
+	return &e
+}
+
+func (s *setup) missingSettings() (all []error) {
+	if s.server.WALLevel != "logical" {
+		all = append(all, walLevelError(s.server))
+	}
+	switch {
+	case s.slot == nil && s.server.FreeSlots < 2:
+		all = append(all, fmt.Errorf("the source needs 2 replication slots, one of them for copies, and %d are free; raise max_replication_slots", s.server.FreeSlots))
+	case s.slot == nil:
+	case !s.slot.Usable:
+		all = append(all, s.config.foreignSlot())
+	case s.slot.Invalid:
+		all = append(all, fmt.Errorf("the server has invalidated replication slot %s; `twgd source copy STREAM` records a gap and copies all tables again", s.config.Slot))
+	}
+	return all
+}
+
+func (s *setup) missingGrants() (all []error) {
+	var grants []string
+	mayPublish := s.options == nil && s.server.MayCreate || s.options != nil && s.options.Owned
+	for i := range s.tables {
+		t := &s.tables[i]
+		mayPublish = mayPublish && (t.Owned || t.Member != "")
+		if grant := fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", t.Schema, s.server.User); !t.Usable && !slices.Contains(grants, grant) {
+			grants = append(grants, grant)
+		}
+		if slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Published && !c.Readable }) {
+			grants = append(grants, fmt.Sprintf("GRANT SELECT ON %s TO %s", t.SQL, s.server.User))
+		}
+		if grant := fmt.Sprintf("ALTER ROLE %s BYPASSRLS", s.server.User); t.RowSecurity && !slices.Contains(grants, grant) {
+			grants = append(grants, grant)
+		}
+	}
+	if len(grants) > 0 {
+		all = append(all, fmt.Errorf("the user cannot copy the tables; run %s", strings.Join(grants, "; ")))
+	}
+	if statement := s.statement(); statement != "" && !mayPublish {
+		all = append(all, fmt.Errorf("the user cannot publish the tables; as their owner, run %s", statement))
+	}
+	return all
+}
+
+func (s *setup) unknownTextColumns() (all []error) {
+	for _, name := range s.config.TextColumns {
+		if !slices.ContainsFunc(s.tables, func(t catalog.Table) bool {
+			return slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return t.Name+"."+c.Name == name })
+		}) {
+			all = append(all, fmt.Errorf("text_columns: the tables have no column %s", name))
+		}
+	}
+	return all
+}
+
+// Caveats implements sources.Inspectable.
+func (c *Config) Caveats(ctx context.Context) ([]string, error) {
+	server, err := c.server()
+	if err != nil {
+		return nil, err
+	}
+	s, err := c.readSetup(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	return s.caveats(), nil
+}
+
+func (s *setup) caveats() (all []string) {
+	if s.server.UnlimitedWAL {
+		all = append(all, "max_slot_wal_keep_size is not set, so the slot can fill the server's disk while twgd is stopped")
+	}
+	if s.options != nil && !s.options.AllChanges {
+		all = append(all, fmt.Sprintf("publication %s omits some of insert, update, delete and truncate, so a replica can differ from its table", s.config.Publication))
+	}
+	if s.slot != nil && s.version >= 17 && !s.slot.Failover {
+		all = append(all, fmt.Sprintf("replication slot %s was created without FAILOVER, so a promoted standby will not have it", s.config.Slot))
+	}
+	var keyless, omitted, partial []string
+	for i := range s.tables {
+		t := &s.tables[i]
+		if len(t.Key) == 0 {
+			keyless = append(keyless, t.Name)
+		}
+		for _, c := range t.Columns {
+			if c.Generated != "" && !s.sends(t, c) {
+				omitted = append(omitted, t.Name+"."+c.Name)
+			}
+		}
+		if t.Toasted && !t.Full {
+			partial = append(partial, t.Name)
+		}
+	}
+	note := func(names []string, text string) {
+		if len(names) > 0 {
+			all = append(all, text+": "+strings.Join(names, ", "))
+		}
+	}
+	note(keyless, "records of tables without a primary key have no key, so keep: latest needs key and key_from: value")
+	note(omitted, "the server does not publish these generated columns")
+	note(partial, "without REPLICA IDENTITY FULL, updates omit large values that they do not change, also if they change the key; "+
+		"keep: latest fills these in, and other sinks list them in _unchanged")
+	return all
+}
