@@ -15,7 +15,7 @@ import (
 
 func (prog *Program) initCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "init --from SOURCE --to DESTINATION", Short: "Sample a topic, a file or a bucket, and print a configuration for it",
+		Use: "init --from SOURCE --to DESTINATION", Short: "Sample a topic, a file, a bucket or a database, and print a configuration for it",
 		Long: "Recognizes the format, schema registry frames and Debezium's envelope, declares column types, and decodes the sample\n" +
 			"with the result. It writes nothing, commits no offset and prints no password. It exits with code 6 if the configuration\n" +
 			"needs a change before it can load the sample, or if the source has no records to check it with.",
@@ -25,11 +25,11 @@ func (prog *Program) initCommand() *cobra.Command {
 	}
 	o := starter.Options{Format: prog.Format, Env: os.LookupEnv}
 	f := cmd.Flags()
-	f.StringVar(&o.From, "from", "", "a file, a directory, a pattern, a bucket URL, or kafka://[USER@]HOST:PORT/TOPIC[?tls=true&mechanism=NAME]")
+	f.StringVar(&o.From, "from", "", "a file, a directory, a pattern, a bucket URL, kafka://[USER@]HOST:PORT/TOPIC[?tls=true&mechanism=NAME], or postgres://USER@HOST/DATABASE[?tables=A,B]")
 	f.StringVar(&o.To, "to", "", "a directory or a bucket URL for Parquet files, or a postgres:// URL")
-	f.StringVar(&o.Name, "name", "", "name of the stream and of a Postgres table (default: that of the topic or file)")
+	f.StringVar(&o.Name, "name", "", "name of the stream and of a Postgres table (default: that of the topic, file or database)")
 	f.StringVar(&o.Registry, "registry", "", "URL of the schema registry (default $"+starter.RegistryVariable+")")
-	f.Int64Var(&o.Records, "sample", 0, "number of records to read, up to 256 MiB (default 100,000 of a topic, 1,000,000 of files)")
+	f.Int64Var(&o.Records, "sample", 0, "number of records to read, up to 256 MiB (default 100,000 of a topic or of each table, 1,000,000 of files)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.From == "" || o.To == "" || o.Records < 0 {
 			return exit.With(exit.Usage, fmt.Errorf("--from and --to are required, and --sample must not be negative; see `%s --help`", cmd.CommandPath()))

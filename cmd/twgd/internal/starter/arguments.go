@@ -70,7 +70,7 @@ func (d *draft) setSource(from string) (err error) {
 		return d.setTopic(rest)
 	}
 	if isPostgres(from) {
-		return errors.New("twgd cannot read from Postgres; capture the table with Debezium, and name its topic")
+		return d.setSourceDatabase(from)
 	}
 	d.Records, d.files = cmp.Or(d.Records, fileSample), &fileSet{}
 	if _, err := os.Stat(from); err != nil || strings.Contains(from, "://") {
@@ -150,7 +150,7 @@ func (d *draft) setDestination(to string) (err error) {
 	}
 	d.raw = d.state.Below("raw")
 	if isPostgres(to) {
-		err = d.setDatabase(to)
+		d.dsn, err = d.withoutPasswords(to)
 	} else {
 		err = d.setLake(to)
 	}
@@ -189,10 +189,13 @@ func (d *draft) setLake(to string) (err error) {
 	return nil
 }
 
-func (d *draft) setDatabase(dsn string) error {
+var errMalformedDSN = errors.New("expected postgres://USER@HOST:PORT/DATABASE; percent-encode special characters")
+
+// withoutPasswords removes the passwords from a Postgres URL, and notes the variables that replace them.
+func (d *draft) withoutPasswords(dsn string) (string, error) {
 	u, err := url.Parse(dsn)
 	if err != nil {
-		return errors.New("expected postgres://USER@HOST:PORT/DATABASE; percent-encode special characters")
+		return "", errMalformedDSN
 	}
 	query := u.Query()
 	if _, given := u.User.Password(); given || query.Has("password") {
@@ -206,10 +209,11 @@ func (d *draft) setDatabase(dsn string) error {
 	}
 	query.Del("password")
 	query.Del("sslpassword")
-	u.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
-	d.dsn = u.String()
-	return nil
+	u.RawQuery = encodeQuery(query)
+	return u.String(), nil
 }
+
+func encodeQuery(query url.Values) string { return strings.ReplaceAll(query.Encode(), "+", "%20") }
 
 func (d *draft) setRegistry(address string) error {
 	if address == "" {

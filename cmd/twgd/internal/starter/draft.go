@@ -14,9 +14,10 @@ import (
 type draft struct {
 	Options
 
-	// From the arguments. One of topic and files is set, and one of lake and dsn.
+	// From the arguments. One of topic, files and database is set, and one of lake and dsn.
 	topic      *kafkaTopic
 	files      *fileSet
+	database   *database
 	lake       config.Location
 	dsn        string
 	raw, state config.Location
@@ -71,6 +72,9 @@ func (d *draft) decodesKey() bool {
 
 // summary says what was guessed, and from what.
 func (d *draft) summary() string {
+	if d.database != nil {
+		return d.database.summary()
+	}
 	if d.records == 0 && d.topic != nil {
 		return "The topic has no records yet, so JSON is assumed and all column types are inferred."
 	} else if d.records == 0 {

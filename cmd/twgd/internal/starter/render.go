@@ -57,9 +57,12 @@ func (d *draft) render() string {
 	y.line(0, "streams:")
 	y.line(1, "- name: %s", scalar(d.Name))
 	y.line(2, "source:")
-	if d.topic != nil {
+	switch {
+	case d.topic != nil:
 		d.renderTopic(&y)
-	} else {
+	case d.database != nil:
+		d.renderDatabase(&y)
+	default:
 		d.renderFiles(&y)
 	}
 	y.line(2, "raw: {to: %s} # keeps every record, so that tables can be audited and rebuilt", scalar(string(d.raw)))
@@ -187,6 +190,8 @@ func (d *draft) renderSink(y *document) {
 	switch {
 	case d.dsn == "":
 		y.line(3, "- {name: lake, parquet: {to: %s%s}}", scalar(string(d.lake)), rows)
+	case d.database != nil:
+		y.line(3, `- {name: db, postgres: {dsn: %s, table: "{topic}"%s, keep: latest}} # a replica of each table`, scalar(d.dsn), rows)
 	case d.decodesKey():
 		y.line(3, "- {name: db, postgres: {dsn: %s, table: %s%s, keep: latest}} # a replica", scalar(d.dsn), scalar(d.Name), rows)
 	default:

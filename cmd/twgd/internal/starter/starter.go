@@ -51,16 +51,29 @@ type ArgumentError struct{ error }
 // connectTimeout bounds the first contact with the source and the registry.
 const connectTimeout = 30 * time.Second
 
-// Write samples the source and returns a configuration for it. It reads the sample twice: to guess the
-// format and the columns, and to decode it with the guessed configuration.
+// Write samples the source and returns a configuration for it.
 func Write(ctx context.Context, o Options) (Result, error) {
 	d, err := newDraft(o)
 	if err != nil {
 		return Result{}, ArgumentError{err}
 	}
-	stream, err := d.connect(ctx)
+	if d.database != nil {
+		err = d.surveyDatabase(ctx)
+	} else {
+		err = d.surveyRecords(ctx)
+	}
 	if err != nil {
 		return Result{}, err
+	}
+	return Result{Config: d.render(), Records: d.records, Summary: d.summary(), Steps: append([]string{}, d.steps()...), Problem: d.problem}, nil
+}
+
+// surveyRecords reads the sample twice: to guess the format and the columns, and to decode it with the guessed
+// configuration.
+func (d *draft) surveyRecords(ctx context.Context) error {
+	stream, err := d.connect(ctx)
+	if err != nil {
+		return err
 	}
 	var seen survey
 	var said warnings
@@ -75,13 +88,13 @@ func Write(ctx context.Context, o Options) (Result, error) {
 		err = d.try(ctx)
 	}
 	if ctx.Err() != nil {
-		return Result{}, ctx.Err()
+		return ctx.Err()
 	} else if errors.Is(err, errEmpty) {
 		d.problem = err.Error()
 	} else if err != nil {
 		d.problem = "the configuration cannot load the sample yet: " + err.Error()
 	}
-	return Result{Config: d.render(), Records: d.records, Summary: d.summary(), Steps: append([]string{}, d.steps()...), Problem: d.problem}, nil
+	return nil
 }
 
 // connect loads the draft and tests its source. A folder is read as XML if it has no other files.

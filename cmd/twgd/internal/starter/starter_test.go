@@ -167,7 +167,7 @@ func TestMistakesInArgumentsAreNamedWithoutTheirPasswords(t *testing.T) {
 	for _, c := range [][3]string{
 		{"kafka://ann:hunter2@localhost", dir, "--from: expected kafka://"},
 		{"kafka://localhost/orders?password=hunter2", dir, "--from: expected kafka://"},
-		{"postgres://ann:hunter2@db/shop", dir, "cannot read from Postgres"},
+		{"postgres://ann:hunter2@db:port/shop", dir, "expected postgres://"},
 		{dir + "/absent.csv", dir, "no such file"},
 		{"s3://ann:hunter2@in", dir, "must not contain credentials"},
 		{dir, "postgres://ann:hunter2%zz@db/shop", "--to: expected postgres://"},
