@@ -23,6 +23,8 @@ import (
 // PostgresOptions shape a server; the zero value is one on its defaults, with fsync.
 type PostgresOptions struct {
 	Settings map[string]string // more of postgresql.conf, such as {"max_connections": "20"}
+	// Version18 selects PostgreSQL 18 from conda-forge, which is installed on first use, instead of Debian's release.
+	Version18 bool
 }
 
 // PostgresServer is one PostgreSQL with its own data directory. Its superuser is postgres, without
@@ -46,12 +48,21 @@ func Postgres(ctx context.Context, options PostgresOptions) (*PostgresServer, er
 	if dsn := os.Getenv(EnvPG); dsn != "" {
 		return &PostgresServer{external: dsn}, nil
 	}
-	bin, err := installPostgres(ctx)
+	install := installPostgres
+	if options.Version18 {
+		install = installPostgres18
+	}
+	bin, err := install(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return startPostgres(ctx, bin, options, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "--no-instructions")
+}
+
+// startPostgres starts a server on the data directory that a program of PostgreSQL creates.
+func startPostgres(ctx context.Context, bin string, options PostgresOptions, program string, args ...string) (*PostgresServer, error) {
 	p := &PostgresServer{options: options, bin: bin}
-	if err := p.prepare(ctx); err != nil {
+	if err := p.prepare(ctx, program, args); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	if err := p.Start(ctx); err != nil {
@@ -60,7 +71,7 @@ func Postgres(ctx context.Context, options PostgresOptions) (*PostgresServer, er
 	return p, nil
 }
 
-func (p *PostgresServer) prepare(ctx context.Context) (err error) {
+func (p *PostgresServer) prepare(ctx context.Context, program string, args []string) (err error) {
 	if p.account, err = postgresAccount(); err != nil {
 		return err
 	}
@@ -72,12 +83,14 @@ func (p *PostgresServer) prepare(ctx context.Context) (err error) {
 	}
 	p.process = &process{name: "PostgreSQL", command: p.command, death: syscall.SIGQUIT, log: filepath.Join(p.dir, "postgres.log"),
 		ready: p.answers, limit: time.Minute}
-	cmd := exec.CommandContext(ctx, filepath.Join(p.bin, "initdb"), "-D", p.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8",
-		"--locale=C.UTF-8", "--no-sync", "--no-instructions")
+	if err := p.reachPrograms(ctx); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, p.Program(program), append([]string{"-D", p.data(), "--no-sync"}, args...)...)
 	cmd.Dir = p.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.account, Pdeathsig: syscall.SIGKILL}
 	if out, err := combined(cmd); err != nil {
-		return fmt.Errorf("initdb: %w: %s", err, lastLine(out))
+		return fmt.Errorf("%s: %w: %s", program, err, lastLine(out))
 	}
 	return nil
 }
