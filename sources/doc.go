@@ -49,6 +49,7 @@
 //	Reviewable   Config  audit --end-to-end                             that audit needs Rereadable
 //	Rereadable   Config  streams without raw; audit --end-to-end        raw is required
 //	Inspectable  Config  warnings about the origin's settings           there are no such warnings
+//	Copier       Config  twgd source copy                               that command is refused
 //	PartLister   Config  fewer columns with metadata: source            rows have all of Kafka's metadata
 //	Finite       Source  run --once ends where the source reports       it ends at the offsets from Config.Ranges
 //	Halting      Source  run --once fails at once on a permanent error  it waits as for a temporary error
