@@ -105,6 +105,14 @@ groups:
           summary: The raw store of stream {{ $labels.stream }} keeps {{ $value | humanize1024 }}B past retention for a lagging sink
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrawheldback
 
+      - alert: TwgdSourceRetainsWAL
+        expr: max without (instance, pod) (twg_source_retained_bytes) > 5 * 2^30
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: PostgreSQL retains {{ $value | humanize1024 }}B of WAL for stream {{ $labels.stream }}
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceretainswal
+
       - alert: TwgdForgetOverdue
         expr: time() - min without (instance, pod) (twg_forget_oldest_request_timestamp_seconds != 0) > 5 * 86400
         for: 15m

@@ -115,3 +115,18 @@ tests:
       - {eval_time: 102m, alertname: TwgdRequestsRefused, exp_alerts: *refused}
       - {eval_time: 200m, alertname: TwgdRequestsRefused, exp_alerts: []}
       - {eval_time: 213m, alertname: TwgdRequestsRefused, exp_alerts: *refused}
+
+  - name: One alert for a replication slot that all nodes measure
+    interval: 1m
+    input_series:
+      - {series: 'twg_source_retained_bytes{stream="s", instance="a"}', values: "4294967296x20 6442450944x20"}
+      - {series: 'twg_source_retained_bytes{stream="s", instance="b"}', values: "4294967296x20 6442450944x20"}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: TwgdSourceRetainsWAL, exp_alerts: []}
+      - eval_time: 35m
+        alertname: TwgdSourceRetainsWAL
+        exp_alerts:
+          - exp_labels: {severity: critical, stream: s}
+            exp_annotations:
+              summary: PostgreSQL retains 6GiB of WAL for stream s
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceretainswal
