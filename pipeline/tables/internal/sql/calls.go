@@ -127,6 +127,9 @@ func (c *compiler) call(name string, args []*expr) *expr {
 			return c.overloaded(name, []overload{{f.Takes, f.compile}}, args)
 		}
 	}
+	if e := c.jsonOperator(name, args); e != nil {
+		return e
+	}
 	if f, ok := forms[name]; ok {
 		if len(args) < f.least || f.most >= 0 && len(args) > f.most {
 			c.fail("%s does not take %d arguments", name, len(args))

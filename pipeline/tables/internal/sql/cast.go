@@ -23,10 +23,11 @@ var typeNames = map[string]column.Type{
 	"bigint": bigint, "int8": bigint,
 	"real": float32Type, "float4": float32Type, "double": double, "float8": double, "float": double, "numeric": anyNumeric, "decimal": anyNumeric,
 	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz, "json": jsonText,
+	"jsonb": normalJSON,
 }
 
 // otherTypes has replacements for well-known types.
-var otherTypes = map[string]string{"timetz": "time or timestamptz", "long": "bigint", "string": "text", "char": "text", "jsonb": "json",
+var otherTypes = map[string]string{"timetz": "time or timestamptz", "long": "bigint", "string": "text", "char": "text",
 	"datetime": "timestamp", "interval": "a constant such as interval '1 day'"}
 
 var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
@@ -36,6 +37,9 @@ var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "bool
 func TypeName(t column.Type) string {
 	if t.Precision > 0 {
 		return fmt.Sprintf("numeric(%d,%d)", t.Precision, t.Scale)
+	}
+	if isJSONB(t) {
+		return "jsonb"
 	}
 	if name, ok := kindNames[kindOf(t)]; ok {
 		return name
@@ -145,6 +149,13 @@ func (c *compiler) convert(e *expr, to column.Type) *expr {
 	switch {
 	case to.Precision > 0:
 		return c.toPrecision(c.convert(e, anyNumeric), to)
+	case isJSONB(to):
+		if from == column.Text {
+			e = c.convert(e, jsonText)
+		}
+		return c.toJSONB(e)
+	case from == column.JSON && to.Kind == column.JSON:
+		return retyped(e, to)
 	case from == to.Kind:
 		return e
 	case from == 0 && e.constant != nil && e.constant.null[0]:
@@ -156,6 +167,8 @@ func (c *compiler) convert(e *expr, to column.Type) *expr {
 		return c.toText(e)
 	case from == 0 || from == column.Text:
 		return c.fromText(e, to)
+	case from == column.JSON:
+		return c.fromJSON(e, to)
 	case to.Kind == column.Int32 && from == column.Bool:
 		return retyped(e, to)
 	case to.Kind == column.Bool && isInt(from):
@@ -168,9 +181,7 @@ func (c *compiler) convert(e *expr, to column.Type) *expr {
 		return out
 	}
 	advice := ""
-	if from == column.JSON {
-		advice = "; extract text with ->> first"
-	} else if isInt(from) && to.Kind == column.Timestamp {
+	if isInt(from) && to.Kind == column.Timestamp {
 		advice = "; to_timestamp converts seconds since 1970"
 	}
 	c.fail("cannot convert %s to %s%s", TypeName(e.typ), TypeName(to), advice)

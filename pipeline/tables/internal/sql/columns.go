@@ -100,6 +100,8 @@ const storedScale = 18
 // stored returns the type of the column for an expression's values.
 func stored(t column.Type) column.Type {
 	switch {
+	case t.Kind == column.JSON:
+		return jsonText
 	case t.Kind != column.Decimal || t.Precision > 0:
 		return t
 	case t.Scale == varies:

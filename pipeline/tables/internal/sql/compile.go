@@ -193,7 +193,7 @@ func (c *compiler) coerce(e *expr, to column.Type) *expr {
 	if e = c.value(e); distance(e.typ.Kind, to.Kind) < 0 {
 		syntax.Fail(e.pos, "expected %s, found %s; convert it with ::%[1]s", TypeName(column.Type{Kind: to.Kind}), TypeName(e.typ))
 	}
-	if e.typ.Kind == to.Kind {
+	if e.typ.Kind == to.Kind && !isJSONB(to) {
 		return e
 	}
 	if e.typ.Kind == 0 { // a mistake in a literal is reported at the literal

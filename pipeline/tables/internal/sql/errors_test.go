@@ -55,7 +55,7 @@ func TestNameErrors(t *testing.T) {
 	f("select ‸__kafka_headers as v from orders", "header('NAME')")
 	f("select ‸_twg_index as v from orders", "only the rows below an unnest")
 	f("select i::‸bigitn from orders", `did you mean "bigint"?`)
-	f("select s::‸jsonb from orders", "use json")
+	f("select s::‸long from orders", "use bigint")
 	f("select date_trunc(‸'huor', t) from orders", `did you mean "hour"?`)
 	f("select t at time zone ‸'Europe/Berln' as v from orders", `did you mean "Europe/Berlin"?`)
 	f("select t at time zone ‸'+02:00' as v from orders", "use UTC or a name such as Europe/Berlin")
@@ -89,7 +89,7 @@ func TestTypeErrors(t *testing.T) {
 	f("t ‸- l", "use extract(epoch from a)")
 	f("doc.‸a", "use ->> 'a'")
 	f("labels.‸a", "use ['a']")
-	f("doc ‸= doc", "extract text with ->>")
+	f("doc ‸< doc", "extract text with ->>")
 	f("coalesce(‸addr, addr)", "select one of its parts")
 	f("list_sum(‸doc)", "json_elements turns a JSON array into a list")
 	f("‸list_sum(items.sku)", "needs a list of numbers")
@@ -142,6 +142,7 @@ func TestFailuresQuoteNoValue(t *testing.T) {
 		`numeric value out of range|value out of range: overflow|value out of range: underflow|negative substring length not allowed|`+
 		`field position must not be zero|invalid hexadecimal data|invalid byte sequence for UTF8|unknown time zone|the JSON value is not an array|`+
 		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+errBytea.Error()+"|"+errCodePoint.Error(), "|")
+	causes = append(causes, jsonCauses...)
 	allowed := map[string]bool{}
 	for _, cause := range causes {
 		allowed[cause] = true

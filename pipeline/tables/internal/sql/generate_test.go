@@ -85,7 +85,9 @@ func addRules(kind string, rules ...string) {
 	extended[kind] = of
 }
 
-// forEachType are rules that every type but json and small has. {T} is that type.
+var unordered = []string{"json", "jsonb", "path", "small"}
+
+// forEachType are rules that every type has, except the unordered ones. {T} is that type.
 var forEachType = []string{"coalesce({T}, {T?})", "nullif({T}, {T?})", "greatest({T}, {T?}, {T})", "least({T}, {T?})",
 	"case when {bool} then {T?} when {bool} then {T} else {T} end", "case when {bool} then {T} end", "case {int} when 1 then {T} when {int} then {T?} end"}
 
@@ -139,7 +141,7 @@ func (g generator) expression(kind string, depth int) string {
 		return g.one(slices.Concat(of.columns, g.lateral.columns[kind], g.lateral.columns[kind]))
 	}
 	rule := g.one(of.rules)
-	if kind != "json" && kind != "small" && g.IntN(6) == 0 {
+	if !slices.Contains(unordered, kind) && g.IntN(6) == 0 {
 		rule = strings.ReplaceAll(g.one(forEachType), "{T", "{"+kind)
 	}
 	return "(" + hole.ReplaceAllStringFunc(rule, func(h string) string {

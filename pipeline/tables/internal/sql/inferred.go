@@ -30,7 +30,7 @@ func (q *Query) WithoutPadding() *Query {
 
 func makesText(n *syntax.Node) bool {
 	return n.Kind == syntax.Cast && typeNames[n.Type.Name].Kind == column.Text ||
-		n.Kind == syntax.Call && (n.Text == "||" || n.Text == "concat" || n.Text == "concat_ws" || n.Text == "array_to_string" || n.Text == "to_json")
+		n.Kind == syntax.Call && (n.Text == "||" || n.Text == "concat" || n.Text == "concat_ws" || n.Text == "array_to_string" || n.Text == "to_json" || jsonBuilders[n.Text].build != nil)
 }
 
 func divides(n *syntax.Node) bool { return n.Kind == syntax.Call && n.Text == "/" }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 )
 
 func jsonFunctions() map[string][]overload {
@@ -25,36 +26,16 @@ func validJSON(s string) bool {
 	return err == nil && view(value) == strings.Trim(s, jsonSpaces)
 }
 
-// member returns the last member of an object with this name.
-func member(object, name string) (found string, err error) {
-	err = errNull
-	for key, value := range jsoncodec.Members(bytesOf(object)) {
-		if string(key) == name {
-			found, err = view(value), nil
-		}
-	}
-	return found, err
-}
+func member(object, name string) (string, error) { return orNull(jsonb.Member(object, name)) }
 
-// item returns an element of an array. The first has index 0, and the last -1.
-func item(array string, index int64) (string, error) {
-	if index < 0 {
-		for range jsoncodec.Elements(bytesOf(array)) {
-			index++
-		}
-	}
-	for value := range jsoncodec.Elements(bytesOf(array)) {
-		if index == 0 {
-			return view(value), nil
-		} else if index < 0 {
-			break
-		}
-		index--
-	}
-	return "", errNull
-}
+func item(array string, index int64) (string, error) { return orNull(jsonb.Element(array, index)) }
 
-var errNUL = errors.New(`\u0000 cannot be converted to text`)
+func orNull(value string, found bool) (string, error) {
+	if !found {
+		return "", errNull
+	}
+	return value, nil
+}
 
 // unquoted converts a row's JSON value to text.
 func unquoted(f *frame, row int32, value string) (string, error) {
@@ -71,7 +52,7 @@ func unquoted(f *frame, row int32, value string) (string, error) {
 		return b
 	})
 	if strings.Contains(s, "\x00") {
-		return "", errNUL
+		return "", jsonb.ErrNUL
 	}
 	return s, err
 }

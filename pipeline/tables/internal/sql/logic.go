@@ -77,10 +77,15 @@ var outcomes = map[string][3]int64{"=": {0, 1, 0}, "<>": {1, 0, 1}, "<": {1, 0, 
 // comparable is unify for types that have an order.
 func (c *compiler) comparable(what string, list ...*expr) ([]*expr, column.Type) {
 	list, t := c.unify(what, list...)
-	if t.Kind == column.JSON {
-		c.fail("JSON values cannot be compared; extract text with ->>")
+	if t.Kind != column.JSON {
+		return list, t
+	} else if what != "=" && what != "<>" && what != "in" {
+		c.fail("JSON values can only be compared with = and <>; extract text with ->>, or convert a number with ::numeric")
 	}
-	return list, t
+	for i, e := range list {
+		list[i] = c.identityOf(e)
+	}
+	return list, text
 }
 
 func (c *compiler) compare(operator string, a, b *expr) *expr {

@@ -239,6 +239,11 @@ func (p *Program) addColumn(c *compiler, name string, e *expr) {
 	if !e.reference {
 		e, t = c.storable(e)
 	}
+	if isJSONB(e.typ) {
+		if t = jsonText; p.isInner {
+			t = normalJSON
+		}
+	}
 	p.fields, p.outputs = append(p.fields, numbered(column.Field{Name: name, Type: t}, &p.columns)), append(p.outputs, e)
 	if p.columns > maxColumns {
 		c.fail("the table has more than %d columns", maxColumns)

@@ -10,8 +10,12 @@ import (
 
 func TestReferenceListsEveryFunction(t *testing.T) {
 	page := string(must(os.ReadFile("../../../../docs/guide/sql.md")))
-	_, section, _ := strings.Cut(page, "\n## Functions\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	section := ""
+	for _, text := range []string{page, string(must(os.ReadFile("../../../../docs/guide/sql-json.md")))} {
+		_, text, _ = strings.Cut(text, "\n## Functions\n")
+		text, _, _ = strings.Cut(text, "\n## ")
+		section += text
+	}
 	var listed []string
 	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| `).FindAllStringSubmatch(section, -1) {
 		for _, call := range regexp.MustCompile("`(\\w+)\\(").FindAllStringSubmatch(row[1], -1) {

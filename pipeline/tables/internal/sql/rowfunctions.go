@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -165,7 +166,7 @@ func (fn jsonRows) appendRows(f *frame, row int32, to *column.Column, document s
 func (fn jsonRows) appendRow(f *frame, row int32, to *column.Column, key, value []byte) (err error) {
 	s := view(value)
 	if slices.Contains(key, 0) {
-		return errNUL
+		return jsonb.ErrNUL
 	} else if fn.text {
 		s, err = unquoted(f, row, s)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 )
 
 // finder looks up parts of JSON documents by keys of type K.
@@ -22,8 +23,14 @@ var (
 // look into the same document, as in tags ->> (n - 1). It is then indexed, so that the total time is linear.
 func subscript[K cell](find finder[K], key, result column.Type) overload {
 	return with(func(c *compiler, args []*expr) *expr {
-		out := new(vector)
-		return c.made(result, func(f *frame, rows []int32) *vector {
+		out, t := new(vector), result
+		if isJSONB(args[0].typ) && key.Kind != column.Text {
+			args[0] = c.scalarAsArray(args[0])
+		}
+		if t.Kind == column.JSON { // a part of a jsonb value is one too
+			t = args[0].typ
+		}
+		return c.made(t, func(f *frame, rows []int32) *vector {
 			documents, k, found := args[0].eval(f, rows), args[1].eval(f, rows), fill[string](out, f.n)
 			keys, names, last := *cells[K](k), textsOf[K](k), lookup[K]{finder: find, record: -1}
 			for _, i := range rows {
@@ -39,6 +46,16 @@ func subscript[K cell](find finder[K], key, result column.Type) overload {
 			return out
 		}, args...)
 	}, jsonText, key)
+}
+
+// scalarAsArray wraps a jsonb scalar, which PostgreSQL subscripts like an array of one element.
+func (c *compiler) scalarAsArray(e *expr) *expr {
+	return costing1(c, func(_, _ int64) int64 { return 0 }, e.typ, e, func(f *frame, value string) (string, error) {
+		if value[0] == '[' || value[0] == '{' {
+			return value, nil
+		}
+		return f.built(jsonb.Concat(f.scratch[:0], value, "[]"), nil)
+	})
 }
 
 // lookup remembers the document of the previous row.

@@ -23,6 +23,8 @@ func revised(n *syntax.Node) bool {
 		return false
 	}
 	switch second := n.Args[1]; n.Text {
+	case "||":
+		return mergesLiteral(n)
 	case "substring":
 		return len(n.Args) == 2 && second.Kind == syntax.String
 	case "~", "~*", "!~", "!~*", "regexp_match", "regexp_replace":
