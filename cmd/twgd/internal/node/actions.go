@@ -16,7 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
-// QueriesDigest returns a digest of a stream's tables, their functions, and the sinks that take them.
+// QueriesDigest returns a digest of a stream's tables, their functions and lookups, and the sinks that take them.
 func QueriesDigest(s *pipeline.Config) string {
 	from := map[string]string{}
 	for i := range s.Sinks {
@@ -30,6 +30,10 @@ func QueriesDigest(s *pipeline.Config) string {
 	}
 	for _, f := range s.Functions { // a module's folder and a sidecar's address may differ between nodes
 		text = fmt.Appendf(text, " %q %q %q %q %q %d %d", f.Name, f.Takes, f.Returns, filepath.Base(f.Wasm), f.Export, f.Fuel, f.Memory)
+	}
+	for _, l := range s.Lookups {
+		rows, _ := l.Digest() // a refused file stops the stream, and a rebuild
+		text = fmt.Appendf(text, " %q %q", l.Name, rows)
 	}
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }

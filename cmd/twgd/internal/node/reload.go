@@ -100,7 +100,11 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	// Streams change from what they have now, and the rest from what the process has begun with.
 	fresh := slices.DeleteFunc(config.Compare(n.current.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
 	late := slices.DeleteFunc(config.Compare(n.cfg.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) != takesRestart })
-	changes, err := judged(append(fresh, late...))
+	files, err := changedLookups(n.current, to)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := judged(slices.Concat(fresh, files, late))
 	if err != nil {
 		return nil, err
 	}

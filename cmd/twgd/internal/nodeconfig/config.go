@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sources/files"
 )
 
 // Config is a whole configuration file, checked and with every default filled in. It does not
@@ -92,6 +93,9 @@ func (c *Config) complete(d *config.File) {
 		path := fmt.Sprintf("streams[%d]", i)
 		c.Streams[i].Complete(d, path, c.Node.DataDir)
 		c.Streams[i].Decode.Complete(d, path+".decode", c.Registries)
+		for j := range c.Streams[i].Lookups {
+			c.Streams[i].Lookups[j].ReadWith(files.ReadTable)
+		}
 		completeKafkaSinks(&c.Streams[i])
 		completePulsarSource(d, path, &c.Streams[i])
 	}
