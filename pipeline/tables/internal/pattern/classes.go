@@ -1,5 +1,5 @@
-// Package pattern gives the character classes of regular expressions the meaning that they have in a
-// PostgreSQL database with a UTF-8 locale. In RE2 they match only ASCII.
+// Package pattern makes RE2 match as PostgreSQL does in a database with a UTF-8 locale. For example, the
+// character classes of RE2 match only ASCII.
 package pattern
 
 import (

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -31,6 +32,23 @@ func fn3[A, B, C, R cell](a, b, d, result column.Type, fn func(*frame, A, B, C) 
 	return with(func(c *compiler, args []*expr) *expr { return apply3(c, result, args, fn) }, a, b, d)
 }
 
+// scalar1, scalar2 and scalar3 are fn1, fn2 and fn3 for the functions of package scalar.
+func scalar1[A, R cell](a, result column.Type, fn func(scalar.Memory, A) (R, error)) overload {
+	return with(func(c *compiler, args []*expr) *expr { return applyScalar(c, result, args[0], fn) }, a)
+}
+
+func scalar2[A, B, R cell](a, b, result column.Type, fn func(scalar.Memory, A, B) (R, error)) overload {
+	return fn2(a, b, result, func(f *frame, x A, y B) (R, error) { return fn(f, x, y) })
+}
+
+func scalar3[A, B, C, R cell](a, b, d, result column.Type, fn func(scalar.Memory, A, B, C) (R, error)) overload {
+	return fn3(a, b, d, result, func(f *frame, x A, y B, z C) (R, error) { return fn(f, x, y, z) })
+}
+
+func applyScalar[A, R cell](c *compiler, t column.Type, a *expr, fn func(scalar.Memory, A) (R, error)) *expr {
+	return apply1(c, t, a, func(f *frame, x A) (R, error) { return fn(f, x) })
+}
+
 // form is a function that takes several types, or any number of arguments. most is -1 for no limit.
 type form struct {
 	least, most int
@@ -53,7 +71,8 @@ func addOverloads(more map[string][]overload) {
 func addForms(more map[string]form) { maps.Copy(forms, more) }
 
 func init() {
-	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), characterFunctions(), patternFunctions(), timeFunctions(), jsonFunctions()} {
+	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(),
+		intervalFunctions(), calendarFunctions(), inetFunctions(), elementaryFunctions(), jsonFunctions()} {
 		addOverloads(more)
 	}
 	addForms(map[string]form{
@@ -118,7 +137,7 @@ var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeata
 	"gen_random_uuid": "a replay would give another result; every row has _twg_record_id", "unnest": "it belongs after from: from orders, unnest(items) as i",
 	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate,
 	"json_array_elements": "use unnest(json_elements(x))",
-	"date_part":           "use extract(year from x)", "ifnull": "use coalesce", "nvl": "use coalesce", "if": "use case when"}
+	"ifnull":              "use coalesce", "nvl": "use coalesce", "if": "use case when"}
 
 func (c *compiler) call(name string, args []*expr) *expr {
 	var known []string
@@ -135,9 +154,6 @@ func (c *compiler) call(name string, args []*expr) *expr {
 			c.fail("%s does not take %d arguments", name, len(args))
 		}
 		return f.build(c, args)
-	}
-	if e := c.shifted(name, args); e != nil {
-		return e
 	}
 	if why := absent[name]; overloads[name] == nil && why != "" {
 		c.fail("%s is not available: %s", name, why)

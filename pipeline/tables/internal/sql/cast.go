@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/big"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -22,16 +22,18 @@ var typeNames = map[string]column.Type{
 	"boolean": boolean, "bool": boolean, "integer": integer, "int": integer, "int4": integer, "smallint": integer, "int2": integer,
 	"bigint": bigint, "int8": bigint,
 	"real": float32Type, "float4": float32Type, "double": double, "float8": double, "float": double, "numeric": anyNumeric, "decimal": anyNumeric,
-	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz, "json": jsonText,
+	"text": text, "varchar": text, "bytea": bytea, "uuid": uuid, "date": date, "time": clock, "timestamp": timestamp, "timestamptz": timestamptz,
+	"interval": interval, "inet": inet, "cidr": cidr, "json": jsonText,
 	"jsonb": normalJSON,
 }
 
 // otherTypes has replacements for well-known types.
 var otherTypes = map[string]string{"timetz": "time or timestamptz", "long": "bigint", "string": "text", "char": "text",
-	"datetime": "timestamp", "interval": "a constant such as interval '1 day'"}
+	"datetime": "timestamp"}
 
 var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
-	column.Float64: "double precision", column.Decimal: "numeric", column.Bytes: "bytea", column.LocalTimestamp: "timestamp", column.Timestamp: "timestamptz"}
+	column.Float64: "double precision", column.Decimal: "numeric", column.Bytes: "bytea", column.LocalTimestamp: "timestamp", column.Timestamp: "timestamptz",
+	interval.Kind: "interval", inet.Kind: "inet", cidr.Kind: "cidr"}
 
 // TypeName returns the SQL name of a type.
 func TypeName(t column.Type) string {
@@ -54,7 +56,9 @@ func ParseType(name string) (t column.Type, err error) {
 		return t, err
 	}
 	defer syntax.Catch(&err)
-	if t = typeOf(n); n.List || isSmallint(n) || len(n.Args) > 0 && t.Kind != column.Decimal {
+	if t = typeOf(n); t.Kind >= firstTransient {
+		syntax.Fail(n.Pos, "a function cannot have the type %s; use text", name)
+	} else if n.List || isSmallint(n) || len(n.Args) > 0 && t.Kind != column.Decimal {
 		syntax.Fail(n.Pos, "a function cannot have the type %s; use %s", name, TypeName(t))
 	}
 	return stored(t), nil
@@ -68,6 +72,7 @@ func typeOf(n syntax.TypeName) column.Type {
 	case !ok:
 		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
 	case len(n.Args) == 0:
+	case hasFraction(t) && len(n.Args) == 1:
 	case n.Name == "varchar":
 		if len(n.Args) > 1 || n.Args[0] < 1 {
 			syntax.Fail(n.Pos, "varchar takes one length, of at least 1")
@@ -102,6 +107,10 @@ func (c *compiler) cast(e *expr, name syntax.TypeName, try bool) *expr {
 
 func isSmallint(n syntax.TypeName) bool { return n.Name == "smallint" || n.Name == "int2" }
 
+func hasFraction(t column.Type) bool {
+	return t.Kind == column.Time || t.Kind == column.Timestamp || t.Kind == column.LocalTimestamp
+}
+
 var errSmallint = errors.New("smallint out of range")
 
 // limited applies what a type's name says beyond the type of its column.
@@ -114,8 +123,10 @@ func (c *compiler) limited(e *expr, name syntax.TypeName) *expr {
 			}
 			return n, nil
 		})
+	case hasFraction(e.typ) && len(name.Args) > 0:
+		return c.toFraction(e, name.Args[0])
 	case name.Name == "varchar" && len(name.Args) > 0:
-		return apply1(c, e.typ, e, func(_ *frame, s string) (string, error) { return s[:skip(s, int64(name.Args[0]))], nil })
+		return apply1(c, e.typ, e, func(f *frame, s string) (string, error) { return scalar.Left(f, s, int64(name.Args[0])) })
 	}
 	return e
 }
@@ -169,7 +180,9 @@ func (c *compiler) convert(e *expr, to column.Type) *expr {
 		return c.fromText(e, to)
 	case from == column.JSON:
 		return c.fromJSON(e, to)
-	case to.Kind == column.Int32 && from == column.Bool:
+	case to.Kind == cidr.Kind && from == inet.Kind:
+		return applyScalar(c, to, e, scalar.Network)
+	case to.Kind == column.Int32 && from == column.Bool, to.Kind == inet.Kind && from == cidr.Kind:
 		return retyped(e, to)
 	case to.Kind == column.Bool && isInt(from):
 		return apply1(c, to, e, func(_ *frame, n int64) (int64, error) { return fromBool(n != 0), nil })
@@ -253,7 +266,7 @@ func (c *compiler) toText(e *expr) *expr {
 		return ofInt(func(b []byte, n int64) []byte { return strconv.AppendInt(b, n, 10) })
 	case column.Float32, column.Float64:
 		return apply1(c, text, e, func(f *frame, x float64) (string, error) {
-			return f.build(shortText, func(b []byte) []byte { return appendFloat(b, x) })
+			return f.build(shortText, func(b []byte) []byte { return scalar.AppendFloat(b, x) })
 		})
 	case column.Decimal:
 		return apply1(c, text, e, func(f *frame, v numeric.Value) (string, error) { return f.build(v.MaxLength(), v.Append) })
@@ -267,33 +280,12 @@ func (c *compiler) toText(e *expr) *expr {
 		})
 	case column.Date, column.Time, column.LocalTimestamp, column.Timestamp:
 		return c.timeToText(e)
+	case interval.Kind:
+		return c.intervalToText(e)
+	case inet.Kind, cidr.Kind:
+		return applyScalar(c, text, e, scalar.WithMask)
 	}
 	return retyped(e, text)
-}
-
-// appendFloat appends the shortest text that reads back as x.
-func appendFloat(b []byte, x float64) []byte {
-	switch size := math.Abs(x); {
-	case math.IsInf(x, 1):
-		return append(b, "Infinity"...)
-	case math.IsInf(x, -1):
-		return append(b, "-Infinity"...)
-	case size != 0 && size < 1e-4 || size >= 1e15:
-		s := strconv.FormatFloat(x, 'e', -1, 64)
-		for digits := 0; size >= 1<<53 && size < 1e41 && !nearestOnly(s, x); digits++ { // no tie is that short elsewhere
-			s = strconv.FormatFloat(x, 'e', digits, 64)
-		}
-		return append(b, s...)
-	}
-	return strconv.AppendFloat(b, x, 'f', -1, 64)
-}
-
-// nearestOnly reports whether a number is nearer to x than to any other float64. PostgreSQL does not
-// print one that is halfway, such as 1e23.
-func nearestOnly(number string, x float64) bool {
-	exact, _ := new(big.Rat).SetString(number)
-	nearest, same := exact.Float64()
-	return nearest == x && (same || new(big.Float).SetPrec(54).SetRat(exact).Acc() != big.Exact)
 }
 
 const spaces = " \t\n\r\v\f"
@@ -301,15 +293,15 @@ const spaces = " \t\n\r\v\f"
 func (c *compiler) fromText(e *expr, to column.Type) *expr {
 	switch to.Kind {
 	case column.Bool:
-		return parsing(c, e, to, parseBool)
+		return parsing(c, e, to, scalar.ParseBool)
 	case column.Int32:
 		return parsingNumber(c, e, to, func(s string) (int64, error) { return strconv.ParseInt(s, 10, 32) })
 	case column.Int64:
 		return parsingNumber(c, e, to, func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) })
 	case column.Float32:
-		return parsingNumber(c, e, to, func(s string) (float64, error) { return parseFloat(s, 32) })
+		return parsingNumber(c, e, to, func(s string) (float64, error) { return scalar.ParseFloat(s, 32) })
 	case column.Float64:
-		return parsingNumber(c, e, to, func(s string) (float64, error) { return parseFloat(s, 64) })
+		return parsingNumber(c, e, to, func(s string) (float64, error) { return scalar.ParseFloat(s, 64) })
 	case column.Decimal:
 		out := parsingNumber(c, e, anyNumeric, numeric.Parse)
 		if out.constant != nil {
@@ -317,9 +309,15 @@ func (c *compiler) fromText(e *expr, to column.Type) *expr {
 		}
 		return out
 	case column.Bytes:
-		return apply1(c, to, e, parseBytes)
+		return applyScalar(c, to, e, scalar.ParseBytes)
 	case column.UUID:
-		return parsing(c, e, to, parseUUID)
+		return parsing(c, e, to, scalar.ParseUUID)
+	case interval.Kind:
+		return c.intervalFromText(e)
+	case inet.Kind:
+		return applyScalar(c, to, e, scalar.ParseInet)
+	case cidr.Kind:
+		return applyScalar(c, to, e, scalar.ParseCIDR)
 	case column.JSON:
 		return apply1(c, to, e, func(_ *frame, s string) (string, error) {
 			if !validJSON(s) {
@@ -328,7 +326,7 @@ func (c *compiler) fromText(e *expr, to column.Type) *expr {
 			return s, nil
 		})
 	}
-	return parsing(c, e, to, func(s string) (int64, bool) { return parseTime(s, to.Kind) })
+	return c.timeFromText(e, to)
 }
 
 var errJSON = errors.New("invalid input for type json")
@@ -357,58 +355,4 @@ func parsingNumber[R cell](c *compiler, e *expr, to column.Type, parse func(stri
 		}
 		return v, invalid
 	})
-}
-
-// parseBool accepts the unique prefixes of the words for true and false.
-func parseBool(s string) (int64, bool) {
-	if len(s) == 0 || len(s) > len("false") {
-		return 0, false
-	}
-	s = strings.ToLower(s)
-	begins := func(word string) bool { return strings.HasPrefix(word, s) }
-	yes, no := slices.ContainsFunc([]string{"true", "yes", "on", "1"}, begins), slices.ContainsFunc([]string{"false", "no", "off", "0"}, begins)
-	return fromBool(yes), yes != no
-}
-
-// parseFloat refuses the forms that only Go has, and a number that is too small for the type.
-func parseFloat(s string, bits int) (float64, error) {
-	if strings.ContainsAny(s, "_xX") {
-		return 0, strconv.ErrSyntax
-	}
-	x, err := strconv.ParseFloat(s, bits)
-	if err == nil && x == 0 {
-		if mantissa, _, _ := strings.Cut(strings.ToLower(s), "e"); strings.ContainsAny(mantissa, "123456789") {
-			return 0, strconv.ErrRange
-		}
-	}
-	return x, err
-}
-
-func parseUUID(s string) (string, bool) {
-	if len(s) > 2 && s[0] == '{' && s[len(s)-1] == '}' {
-		s = s[1 : len(s)-1]
-	}
-	if len(s) > shortText {
-		return "", false
-	}
-	for group := range strings.SplitSeq(s, "-") {
-		if group == "" || len(group)%4 != 0 {
-			return "", false
-		}
-	}
-	id, err := hex.DecodeString(strings.ReplaceAll(s, "-", ""))
-	return view(id), err == nil && len(id) == 16
-}
-
-var errBytea = errors.New(`invalid input for type bytea; convert_to(text, 'UTF8') accepts backslashes`)
-
-// parseBytes reads the hex format, and text without escapes.
-func parseBytes(f *frame, s string) (string, error) {
-	if digits, ok := strings.CutPrefix(s, `\x`); ok {
-		return decodeHex(f, digits)
-	}
-	if strings.Contains(s, `\`) {
-		return "", errBytea
-	}
-	return s, nil
 }

@@ -23,18 +23,25 @@ var (
 	jsonText    = column.Type{Kind: column.JSON}
 )
 
+// These types exist only during evaluation, where their values are strings. No column has them.
+var (
+	interval = column.Type{Kind: firstTransient}
+	inet     = column.Type{Kind: firstTransient + 1}
+	cidr     = column.Type{Kind: firstTransient + 2}
+)
+
+const firstTransient column.Kind = 128
+
 // varies is the scale of a numeric whose values may have any number of fractional digits.
 const varies = -1
 
 func scaled(scale int) column.Type { return column.Type{Kind: column.Decimal, Scale: scale} }
 
-func nested(t column.Type) bool { return t.Kind >= column.Struct }
+func nested(t column.Type) bool { return t.Kind >= column.Struct && t.Kind < firstTransient }
 
 // value makes a reference yield values. Lists, maps and structs have none.
 func (c *compiler) value(e *expr) *expr {
 	switch {
-	case e.interval != nil:
-		syntax.Fail(e.pos, "an interval can only be added to a date or a timestamp, or subtracted from one")
 	case nested(e.typ):
 		syntax.Fail(e.pos, "a %s cannot be used here; select one of its parts, or convert it with to_json", TypeName(e.typ))
 	case !e.reference:

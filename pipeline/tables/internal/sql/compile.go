@@ -140,8 +140,6 @@ func (c *compiler) operation(n *syntax.Node, args []*expr) *expr {
 		return c.number(n.Text)
 	case syntax.String:
 		return literal(c, column.Type{}, n.Text)
-	case syntax.Interval:
-		return &expr{pos: n.Pos, interval: c.interval(n.Text)}
 	case syntax.Name:
 		return c.resolve(n)
 	case syntax.Field:
@@ -166,6 +164,7 @@ func (c *compiler) condition(n *syntax.Node) *expr { return c.coerce(c.compile(n
 var families = [][]column.Kind{
 	{column.Int32, column.Int64, column.Decimal, column.Float32, column.Float64},
 	{column.Date, column.LocalTimestamp, column.Timestamp},
+	{cidr.Kind, inet.Kind},
 }
 
 func kindOf(t column.Type) column.Kind {

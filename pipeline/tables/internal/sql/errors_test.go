@@ -86,7 +86,7 @@ func TestTypeErrors(t *testing.T) {
 	f("i = ‸'abc'", "invalid input for type bigint")
 	f("i + 1 ‸/ 0", "division by zero")
 	f("i‸::timestamptz", "to_timestamp converts seconds since 1970")
-	f("t ‸- l", "use extract(epoch from a)")
+	f("t ‸- l", "use extract(epoch from")
 	f("doc.‸a", "use ->> 'a'")
 	f("labels.‸a", "use ['a']")
 	f("doc ‸< doc", "extract text with ->>")
@@ -96,12 +96,12 @@ func TestTypeErrors(t *testing.T) {
 	f("items.tags.‸x", "unnest it first")
 	f("‸nullif(i)", "nullif does not take 1 arguments")
 	f("d::‸numeric(39,2)", "a precision from 1 to 38")
-	f("t + ‸interval '1.5 hours'", "whole numbers")
+	f("t + ‸interval '1 fortnight'", "write numbers with units")
 	f("extract(‸hour from day)", "a date has no hour")
 	f("s ~ ‸s", "a pattern must be a constant string")
 	f(`s ~ ‸'(a)\1'`, "without backreferences or lookaround")
 	f("to_char(t, ‸'YYYY-MM-DDTHH24')", "put other letters in double quotes")
-	f("to_date(s, ‸'DD.MM.YY')", "unknown or repeated pattern")
+	f("to_date(s, ‸'DD.MM.YYYY Q')", "unknown or repeated pattern")
 	f("to_date(s, ‸'DD.MM.')", "needs the pattern YYYY")
 }
 
@@ -141,8 +141,10 @@ func TestFailuresQuoteNoValue(t *testing.T) {
 	causes := strings.Split(`division by zero|smallint out of range|bigint out of range|integer out of range|numeric out of range|real out of range|double precision out of range|`+
 		`numeric value out of range|value out of range: overflow|value out of range: underflow|negative substring length not allowed|`+
 		`field position must not be zero|invalid hexadecimal data|invalid byte sequence for UTF8|unknown time zone|the JSON value is not an array|`+
-		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+errBytea.Error()+"|"+errCodePoint.Error(), "|")
-	causes = append(causes, jsonCauses...)
+		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+
+		`invalid input for type bytea; convert_to(text, 'UTF8') accepts backslashes|`+
+		`a JSON scalar has no parts to remove or set|a member of a JSON object is removed by its name, not by a number|`+
+		`a step of the path leads into an array, but is not an integer|a step of the path is null|the name of a member is null|`+valueCauses, "|")
 	allowed := map[string]bool{}
 	for _, cause := range causes {
 		allowed[cause] = true

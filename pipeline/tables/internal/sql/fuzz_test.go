@@ -84,8 +84,13 @@ func FuzzValue(f *testing.F) {
 	fields := []column.Field{field("s", text), field("n", bigint)}
 	expressions := []string{"s::json ->> 'a'", "s::json -> n", "json_elements(s::json)", "decode(s, 'base64')", "decode(s, 'hex')", "upper(s)", "substr(s, n, n)",
 		"right(s, n)", "lpad(s, n % 100, s)", "split_part(s, ',', n)", "round(s::numeric, n)", "s::numeric / n", "s::float8::text", "to_timestamp(n) at time zone s",
-		"to_timestamp(s, 'DD Mon YYYY HH24:MI:SS.US TZH:TZM')", `regexp_replace(s, '\b|(a*)', s, 'g')`, "s::date - n"}
+		"to_timestamp(s, 'DD Mon YYYY HH24:MI:SS.US TZH:TZM')", `regexp_replace(s, '\b|(a*)', s, 'g')`, "s::date - n",
+		"timestamp '2026-01-01' + s::interval * n", "date_bin(s::interval, to_timestamp(n), '2026-01-01')", "overlay(s placing s from n for n)", "string_to_array(s, s)",
+		"translate(s, s, reverse(s))", "initcap(s)", "set_masklen(s::inet, n)", "power(s::float8, n)", "tan(s::float8)", "make_date(2026, n, n)"}
 	for _, name := range sortedKeys(typeNames) {
+		if name == "interval" { // which cannot be stored
+			name += "::text"
+		}
 		expressions = append(expressions, "s::"+name)
 	}
 	var programs []*Program

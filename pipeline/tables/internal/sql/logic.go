@@ -77,7 +77,12 @@ var outcomes = map[string][3]int64{"=": {0, 1, 0}, "<>": {1, 0, 1}, "<": {1, 0, 
 // comparable is unify for types that have an order.
 func (c *compiler) comparable(what string, list ...*expr) ([]*expr, column.Type) {
 	list, t := c.unify(what, list...)
-	if t.Kind != column.JSON {
+	if t.Kind == interval.Kind {
+		for i, e := range list {
+			list[i] = c.orderOfInterval(e)
+		}
+		return list, scaled(0)
+	} else if t.Kind != column.JSON {
 		return list, t
 	} else if what != "=" && what != "<>" && what != "in" {
 		c.fail("JSON values can only be compared with = and <>; extract text with ->>, or convert a number with ::numeric")

@@ -5,7 +5,9 @@ import (
 	"math"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/floats"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 )
 
 // All integers are computed as bigint and all floats as double, so that a result does not depend on
@@ -141,4 +143,49 @@ func toDigits(how numeric.Rounding) overload {
 		}
 		return apply2(c, t, args[0], args[1], func(_ *frame, a numeric.Value, digits int64) (numeric.Value, error) { return a.Round(digits, how) })
 	}, anyNumeric, bigint)
+}
+
+// elementaryFunctions are roots, powers, logarithms and trigonometry, which are all computed as double, and
+// the operators on bits.
+func elementaryFunctions() map[string][]overload {
+	unary := func(fn func(scalar.Memory, float64) (float64, error)) []overload {
+		return []overload{scalar1(double, double, fn)}
+	}
+	within := func(limit float64, fn func(float64) float64) []overload { return unary(scalar.Within(limit, fn)) }
+	bitwise := func(fn func(a, b int64) int64) []overload {
+		return []overload{fn2(bigint, bigint, bigint, func(_ *frame, a, b int64) (int64, error) { return fn(a, b), nil })}
+	}
+	const radiansPerDegree = math.Pi / 180
+	powers := []overload{fn2(double, double, double, power)}
+	log10 := unary(func(m scalar.Memory, x float64) (float64, error) { return scalar.Log(m, 10, x) })
+	return map[string][]overload{
+		"sqrt": unary(scalar.Sqrt), "exp": {fn1(double, double, exponential)}, "ln": unary(scalar.Ln),
+		"power": powers, "pow": powers, "^": powers,
+		"log10": log10, "log": append(log10, scalar2(double, double, double, scalar.Log)),
+		"sin": within(math.MaxFloat64, floats.Sin), "cos": within(math.MaxFloat64, floats.Cos), "tan": within(math.MaxFloat64, floats.Tan),
+		"asin": within(1, floats.Asin), "acos": within(1, floats.Acos), "atan": {float1(func(x float64) float64 { return floats.Atan2(x, 1) })},
+		"atan2":   {fn2(double, double, double, func(_ *frame, y, x float64) (float64, error) { return floats.Atan2(y, x), nil })},
+		"radians": {fn1(double, double, func(f *frame, x float64) (float64, error) { return mulFloats(f, x, radiansPerDegree) })},
+		"degrees": {fn1(double, double, func(f *frame, x float64) (float64, error) { return divFloats(f, x, radiansPerDegree) })},
+		"pi":      {with(func(c *compiler, _ []*expr) *expr { return literal(c, double, math.Pi) })},
+		"sign": {fn1(bigint, double, func(_ *frame, n int64) (float64, error) { return sign(float64(n)), nil }), float1(sign),
+			fn1(anyNumeric, scaled(0), func(_ *frame, v numeric.Value) (numeric.Value, error) { return numeric.FromInt(int64(v.Sign())), nil })},
+		"&": bitwise(func(a, b int64) int64 { return a & b }), "|": bitwise(func(a, b int64) int64 { return a | b }), "#": bitwise(func(a, b int64) int64 { return a ^ b }),
+		"<<": bitwise(func(a, b int64) int64 { return a << (b & 63) }), ">>": bitwise(func(a, b int64) int64 { return a >> (b & 63) }),
+	}
+}
+
+// sign is 0 for NaN, as in PostgreSQL.
+func sign(x float64) float64 { return float64(fromBool(x > 0) - fromBool(x < 0)) }
+
+func exponential(_ *frame, x float64) (float64, error) {
+	return inRange(floats.Exp(x), x, 0, infinite(x))
+}
+
+func power(_ *frame, x, y float64) (float64, error) {
+	result, err := scalar.Power(x, y)
+	if err != nil {
+		return 0, err
+	}
+	return inRange(result, x, y, x == 0 || infinite(x) || infinite(y))
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
@@ -125,7 +124,7 @@ func (c *compiler) regexp(e *expr, flags string) *regexp.Regexp {
 	if tree.MaxCap() > maxGroups {
 		syntax.Fail(e.pos, "a pattern may have %d groups; write the others as (?:...)", maxGroups)
 	}
-	c.reserve(instructionSize * instructions(tree))
+	c.reserve(instructionSize * pattern.Instructions(tree))
 	translated := source
 	if !c.original {
 		translated = pattern.Translate(source, flags != "" || strings.HasPrefix(source, "(?i)"))
@@ -151,17 +150,6 @@ const classSize = 2
 
 // instructionSize estimates the memory that an instruction of a pattern takes, with its matchers.
 const instructionSize = 256
-
-func instructions(re *resyntax.Regexp) int64 {
-	n := int64(1)
-	if re.Op == resyntax.OpLiteral {
-		n = int64(len(re.Rune))
-	}
-	for _, sub := range re.Sub {
-		n += instructions(sub)
-	}
-	return n * int64(max(re.Min, re.Max, 1))
-}
 
 // flags returns the optional last argument of a function: i for RE2, and whether g is set.
 func (c *compiler) flags(args []*expr, at int, allowed string) (flags string, global bool) {
@@ -199,24 +187,11 @@ func (c *compiler) like(e, like *expr) *expr {
 	if escaped {
 		syntax.Fail(like.pos, "a pattern must not end with a backslash")
 	}
-	match, cost := func(s string) bool { return matchParts(s, parts) }, scanning
+	match, cost := func(s string) bool { return pattern.MatchParts(s, parts) }, scanning
 	if single {
 		match, cost = regexp.MustCompile(`(?s)^`+re.String()+`$`).MatchString, matching
 	}
 	return costing1(c, cost, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(match(s)), nil })
-}
-
-// matchParts reports whether s consists of the parts with anything between them.
-func matchParts(s string, parts []string) bool {
-	s, ok := strings.CutPrefix(s, parts[0])
-	last := len(parts) - 1
-	if last == 0 {
-		return ok && s == ""
-	}
-	for i := 1; i < last && ok; i++ {
-		_, s, ok = strings.Cut(s, parts[i])
-	}
-	return ok && strings.HasSuffix(s, parts[last])
 }
 
 // regexpMatch returns the groups of the first match, or the match itself if the pattern has none.
@@ -283,7 +258,7 @@ func (c *compiler) regexpReplace(args []*expr) *expr {
 			return "", errPatternLength
 		}
 		for _, m := range matches {
-			if f.scratch = expand(append(f.scratch, s[at:m[0]]...), template, s, m); len(f.scratch) > MaxValue {
+			if f.scratch = pattern.Expand(append(f.scratch, s[at:m[0]]...), template, s, m, MaxValue); len(f.scratch) > MaxValue {
 				return "", errTooLong
 			}
 			at = m[1]
@@ -292,43 +267,10 @@ func (c *compiler) regexpReplace(args []*expr) *expr {
 	})
 }
 
-// allMatches returns a function that finds the matches as PostgreSQL does. Unlike package regexp, that
-// includes an empty match directly after another match. It stops after more than maxMatches.
 func (c *compiler) allMatches(re *regexp.Regexp) func(string) [][]int {
-	tree, _ := resyntax.Parse(re.String(), resyntax.Perl) // it has been compiled
-	afterOne, err := regexp.Compile(`^(?s:.)(?:` + tree.String() + `)`)
+	find, err := pattern.All(re, maxMatches)
 	if err != nil {
 		c.fail("the pattern is nested too deeply")
 	}
-	return func(s string) (all [][]int) {
-		found := re.FindAllStringSubmatchIndex(s, maxMatches+1)
-		for n, m := range found {
-			all = append(all, m)
-			if m[0] == m[1] || n+1 < len(found) && found[n+1][0] == m[1] {
-				continue
-			}
-			if _, size := utf8.DecodeLastRuneInString(s[:m[1]]); afterOne.MatchString(s[m[1]-size:]) {
-				all = append(all, []int{m[1], m[1]})
-			}
-		}
-		return all
-	}
-}
-
-// expand appends a replacement, in which \1 to \9 stand for groups and \& for the whole match.
-func expand(out []byte, template, s string, match []int) []byte {
-	for i := 0; i < len(template) && len(out) <= MaxValue; i++ {
-		group := -1
-		if template[i] == '\\' && i+1 < len(template) {
-			if group = strings.IndexByte("&123456789", template[i+1]); group >= 0 || template[i+1] == '\\' {
-				i++
-			}
-		}
-		if group < 0 {
-			out = append(out, template[i])
-		} else if 2*group < len(match) && match[2*group] >= 0 {
-			out = append(out, s[match[2*group]:match[2*group+1]]...)
-		}
-	}
-	return out
+	return find
 }

@@ -254,6 +254,10 @@ func (p *Program) addColumn(c *compiler, name string, e *expr) {
 func (c *compiler) storable(e *expr) (*expr, column.Type) {
 	if e = c.value(e); e.typ.Kind == 0 {
 		e = c.convert(e, text)
+	} else if isInet(e.typ) {
+		e = c.printed(e)
+	} else if e.typ.Kind == interval.Kind {
+		syntax.Fail(e.pos, "an interval cannot be stored; use extract(epoch from …) for its seconds, or ::text")
 	}
 	t := stored(e.typ)
 	if t.Kind != column.Decimal || e.typ.Precision > 0 {

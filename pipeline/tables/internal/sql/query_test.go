@@ -90,7 +90,7 @@ func TestExpressions(t *testing.T) {
 	f(column.Number(), "0.000000000000000001", "x * 0.5", "column v: the value does not fit numeric(38,18); round it, or convert it to another type")
 	f(text, "0", "try_cast(1 / x::int as text)", "column v: division by zero")
 	f(text, "x", "try_cast(x as date)", "null")
-	f(text, "Jan 8 1999", "x::date", "column v: invalid input for type date")
+	f(text, "1/8/1999", "x::date", "column v: invalid input for type date")
 	f(date, "9999-12-31", "x + 1", "column v: the time is outside the years 1 to 9999")
 	f(address, "{}", "x is null", "false")
 	f(jsonText, "null", "json_elements(x)", "null")

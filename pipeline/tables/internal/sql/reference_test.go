@@ -2,6 +2,7 @@ package sql
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,9 +10,10 @@ import (
 )
 
 func TestReferenceListsEveryFunction(t *testing.T) {
-	page := string(must(os.ReadFile("../../../../docs/guide/sql.md")))
-	section := ""
-	for _, text := range []string{page, string(must(os.ReadFile("../../../../docs/guide/sql-json.md")))} {
+	page, section := "", ""
+	for _, name := range must(filepath.Glob("../../../../docs/guide/sql*.md")) {
+		text := string(must(os.ReadFile(name)))
+		page += text
 		_, text, _ = strings.Cut(text, "\n## Functions\n")
 		text, _, _ = strings.Cut(text, "\n## ")
 		section += text

@@ -25,7 +25,11 @@ func TestBatchBoundariesChangeNothing(t *testing.T) {
 		rows, first, second := newTable(g.Uint64(), 30), g.query(), g.query()
 		c := compileChain(t, rows.Rows, nil, forTwgd("select orders.*, "+first.value+" as first from orders"+first.text+" where "+first.where))
 		query := forTwgd("select first, b, j, items, labels, " + second.value + " as v from orders" + second.text + " where " + second.where)
-		below := must(Parse(query, map[string]string{"set": "v is not null or b", "ratio": "coalesce(10 / j, 0) < 9"}))
+		rules := map[string]string{"set": "v is not null or b", "ratio": "coalesce(10 / j, 0) < 9"}
+		if first.text+second.text != "" {
+			rules["second"] = "_twg_index <> 1 or b"
+		}
+		below := must(Parse(query, rules))
 		c = append(c, must(below.Compile(c[0].Fields(), first.text != "", nil)))
 
 		want, filtered := c.derive(t, rows.Rows)

@@ -1,56 +1,90 @@
 package sql
 
 import (
-	"bytes"
-	"crypto/md5"
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/hex"
-	"errors"
-	"math"
-	"slices"
+	"net/netip"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 func textFunctions() map[string][]overload {
 	characters := fn1(text, integer, func(_ *frame, s string) (int64, error) { return int64(utf8.RuneCountInString(s)), nil })
 	size := func(_ *frame, s string) (int64, error) { return int64(len(s)), nil }
-	substring := []overload{fn3(text, bigint, bigint, text, substr),
-		fn2(text, bigint, text, func(_ *frame, s string, from int64) (string, error) { return s[skip(s, max(from, 1)-1):], nil })}
 	return map[string][]overload{
 		"upper":  {fn1(text, text, changeCase('a', 'z', unicode.ToUpper))},
 		"lower":  {fn1(text, text, changeCase('A', 'Z', unicode.ToLower))},
 		"length": {characters, fn1(bytea, integer, size)}, "char_length": {characters}, "character_length": {characters},
 		"octet_length": {fn1(text, integer, size), fn1(bytea, integer, size)},
 		"trim":         trimming(strings.Trim), "btrim": trimming(strings.Trim), "ltrim": trimming(strings.TrimLeft), "rtrim": trimming(strings.TrimRight),
-		"substr":      substring,
-		"left":        {fn2(text, bigint, text, func(_ *frame, s string, n int64) (string, error) { return s[:cut(s, n, n < 0)], nil })},
-		"right":       {fn2(text, bigint, text, func(_ *frame, s string, n int64) (string, error) { return s[cut(s, n, n >= 0):], nil })},
-		"replace":     {fn3(text, text, text, text, replace)},
-		"split_part":  {fn3(text, text, bigint, text, splitPart)},
+		"substr":      {scalar3(text, bigint, bigint, text, scalar.Substr), scalar2(text, bigint, text, scalar.From)},
+		"left":        {scalar2(text, bigint, text, scalar.Left)},
+		"right":       {scalar2(text, bigint, text, scalar.Right)},
+		"replace":     {scalar3(text, text, text, text, scalar.Replace)},
+		"overlay":     {with((*compiler).overlay, text, text, bigint), with((*compiler).overlay, text, text, bigint, bigint)},
+		"split_part":  {scalar3(text, text, bigint, text, scalar.SplitPart)},
 		"starts_with": {with((*compiler).startsWith, text, text)},
-		"strpos":      {fn2(text, text, integer, strpos)},
-		"repeat":      {fn2(text, bigint, text, repeatText)},
+		"strpos":      {scalar2(text, text, integer, scalar.Strpos)},
+		"repeat":      {scalar2(text, bigint, text, scalar.Repeat)},
 		"lpad":        padding(true), "rpad": padding(false),
-		"md5":    {fn1(text, text, md5Hex), fn1(bytea, text, md5Hex)},
-		"sha256": {fn1(text, bytea, sha256Of), fn1(bytea, bytea, sha256Of)},
-		"encode": {byFormat(bytea, text, map[string]func(*frame, string) (string, error){"hex": encodeHex, "base64": encodeBase64})},
-		"decode": {byFormat(text, bytea, map[string]func(*frame, string) (string, error){"hex": decodeHex, "base64": decodeBase64})},
-		"convert_to": {byFormat(text, bytea, map[string]func(*frame, string) (string, error){
-			"utf8": func(_ *frame, s string) (string, error) { return s, nil }})},
-		"convert_from": {byFormat(bytea, text, map[string]func(*frame, string) (string, error){"utf8": validText})},
+		"initcap":   {scalar1(text, text, scalar.Initcap)},
+		"translate": {with((*compiler).translate, text, text, text)},
+		"reverse":   {scalar1(text, text, scalar.Reverse)},
+		"ascii":     {scalar1(text, integer, scalar.ASCII)},
+		"chr":       {scalar1(bigint, text, scalar.Chr)},
+		"to_hex":    {scalar1(bigint, text, scalar.ToHex)},
+		"md5":       {scalar1(text, text, scalar.MD5), scalar1(bytea, text, scalar.MD5)},
+		"sha256":    digest("sha256"), "sha384": digest("sha384"), "sha512": digest("sha512"),
+		"hashtext":     {scalar1(text, integer, scalar.HashText)},
+		"encode":       {byFormat(bytea, text, formats{"hex": scalar.EncodeHex, "base64": scalar.EncodeBase64})},
+		"decode":       {byFormat(text, bytea, formats{"hex": scalar.DecodeHex, "base64": scalar.DecodeBase64})},
+		"convert_to":   {byFormat(text, bytea, formats{"utf8": func(_ scalar.Memory, s string) (string, error) { return s, nil }})},
+		"convert_from": {byFormat(bytea, text, formats{"utf8": scalar.ValidText})},
 	}
+}
+
+func digest(name string) []overload {
+	build := func(c *compiler, args []*expr) *expr {
+		return applyScalar(c, bytea, args[0], scalar.Digest(scalar.Hashes[name]()))
+	}
+	return []overload{with(build, text), with(build, bytea)}
+}
+
+func padding(left bool) []overload {
+	return []overload{
+		fn3(text, bigint, text, text, func(f *frame, s string, n int64, with string) (string, error) { return scalar.Pad(f, s, n, with, left) }),
+		fn2(text, bigint, text, func(f *frame, s string, n int64) (string, error) { return scalar.Pad(f, s, n, " ", left) }),
+	}
+}
+
+func (c *compiler) translate(args []*expr) *expr {
+	var t scalar.Translator
+	return apply3(c, text, args, func(f *frame, s, from, to string) (string, error) {
+		if len(from) > maxPattern || len(to) > maxPattern {
+			return "", errPatternLength
+		}
+		return t.Translate(f, s, from, to)
+	})
+}
+
+// overlay replaces as many characters as the new text has, unless a count is given.
+func (c *compiler) overlay(args []*expr) *expr {
+	return applyAll(c, text, args, func(f *frame, v []*vector, i int32) (string, error) {
+		count := int64(utf8.RuneCountInString(v[1].texts[i]))
+		if len(v) > 3 {
+			count = v[3].ints[i]
+		}
+		return scalar.Overlay(f, v[0].texts[i], v[1].texts[i], v[2].ints[i], count)
+	})
 }
 
 // changeCase maps each character on its own, as PostgreSQL does: ß stays ß.
 func changeCase(from, to byte, change func(rune) rune) func(*frame, string) (string, error) {
 	return func(f *frame, s string) (string, error) {
-		b, err := f.buffer(int64(len(s)))
+		b, err := f.Buffer(int64(len(s)))
 		for i := 0; i < len(s) && err == nil; i++ {
 			switch c := s[i]; {
 			case c >= utf8.RuneSelf:
@@ -78,116 +112,8 @@ func trimming(trim func(s, set string) string) []overload {
 	}
 }
 
-// skip returns the number of bytes in the first n characters of s.
-func skip(s string, n int64) int {
-	for i := range s {
-		if n--; n < 0 {
-			return i
-		}
-	}
-	return len(s)
-}
-
-// cut returns the byte position |n| characters from the start of s, or from its end.
-func cut(s string, n int64, fromEnd bool) int {
-	n = min(max(n, -math.MaxInt32), math.MaxInt32)
-	if n = max(n, -n); fromEnd {
-		n = int64(utf8.RuneCountInString(s)) - n
-	}
-	return skip(s, n)
-}
-
-var errSubstring = errors.New("negative substring length not allowed")
-
-func substr(_ *frame, s string, from, length int64) (string, error) {
-	if length < 0 {
-		return "", errSubstring
-	}
-	if from < 1 {
-		from, length = 1, max(length+from, 1)-1
-	}
-	s = s[skip(s, from-1):]
-	return s[:skip(s, length)], nil
-}
-
-func replace(f *frame, s, from, to string) (string, error) {
-	n := strings.Count(s, from)
-	if from == "" || n == 0 {
-		return s, nil
-	}
-	return f.build(len(s)+n*(len(to)-len(from)), func(b []byte) []byte {
-		for range n {
-			before, after, _ := strings.Cut(s, from)
-			b, s = append(append(b, before...), to...), after
-		}
-		return append(b, s...)
-	})
-}
-
-var errFieldPosition = errors.New("field position must not be zero")
-
-func splitPart(_ *frame, s, separator string, n int64) (string, error) {
-	switch {
-	case n == 0:
-		return "", errFieldPosition
-	case separator == "" && (n == 1 || n == -1):
-		return s, nil
-	case separator == "":
-		return "", nil
-	case n < 0:
-		n = max(0, n+int64(strings.Count(s, separator))+2)
-	}
-	for part := range strings.SplitSeq(s, separator) {
-		if n--; n == 0 {
-			return part, nil
-		}
-	}
-	return "", nil
-}
-
 func (c *compiler) startsWith(args []*expr) *expr {
 	return costing2(c, comparing, boolean, args[0], args[1], func(_ *frame, s, prefix string) (int64, error) { return fromBool(strings.HasPrefix(s, prefix)), nil })
-}
-
-func strpos(_ *frame, s, part string) (int64, error) {
-	i := strings.Index(s, part)
-	if i < 0 {
-		return 0, nil
-	}
-	return int64(utf8.RuneCountInString(s[:i])) + 1, nil
-}
-
-// appendRepeated appends s until b has size bytes.
-func appendRepeated(b []byte, s string, size int) []byte {
-	start := len(b)
-	for b = append(b, s[:min(len(s), size-start)]...); len(b) < size; {
-		b = append(b, b[start:min(len(b), start+size-len(b))]...)
-	}
-	return b
-}
-
-func repeatText(f *frame, s string, n int64) (string, error) {
-	size := len(s) * int(min(max(n, 0), MaxValue+1))
-	return f.build(size, func(b []byte) []byte { return appendRepeated(b, s, size) })
-}
-
-func padding(left bool) []overload {
-	pad := func(f *frame, s string, length int64, with string) (string, error) {
-		length = min(max(length, 0), MaxValue+1)
-		s = s[:skip(s, length)]
-		missing, each := length-int64(utf8.RuneCountInString(s)), int64(utf8.RuneCountInString(with))
-		if each == 0 {
-			return s, nil
-		}
-		size := int(missing/each)*len(with) + skip(with, missing%each)
-		return f.build(size+len(s), func(b []byte) []byte {
-			if left {
-				return append(appendRepeated(b, with, size), s...)
-			}
-			return appendRepeated(append(b, s...), with, size+len(s))
-		})
-	}
-	return []overload{fn3(text, bigint, text, text, pad), fn2(text, bigint, text, func(f *frame, s string, n int64) (string, error) { return pad(f, s, n, " ") })}
 }
 
 func join(f *frame, a, b string) (string, error) {
@@ -210,6 +136,8 @@ func (c *compiler) concatenate(args []*expr) *expr {
 func (c *compiler) printed(e *expr) *expr {
 	if e = c.value(e); e.typ.Kind == column.Bool {
 		return apply1(c, text, e, func(_ *frame, b int64) (string, error) { return "ft"[b : b+1], nil })
+	} else if e.typ.Kind == inet.Kind {
+		return applyScalar(c, text, e, scalar.InetText)
 	}
 	return c.convert(e, text)
 }
@@ -270,80 +198,44 @@ func (v *vector) textOrEmpty(i int32) string {
 	return v.texts[i]
 }
 
-func md5Hex(f *frame, s string) (string, error) {
-	sum := md5.Sum(bytesOf(s))
-	return encodeHex(f, view(sum[:]))
-}
-
-func sha256Of(f *frame, s string) (string, error) {
-	sum := sha256.Sum256(bytesOf(s))
-	return f.build(len(sum), func(b []byte) []byte { return append(b, sum[:]...) })
-}
+type formats map[string]func(scalar.Memory, string) (string, error)
 
 // byFormat is a function whose second argument, a constant, selects what it does.
-func byFormat(from, to column.Type, formats map[string]func(*frame, string) (string, error)) overload {
+func byFormat(from, to column.Type, formats formats) overload {
 	return with(func(c *compiler, args []*expr) *expr {
 		name := c.fixed(args[1], "the format")
 		fn := formats[strings.ReplaceAll(strings.ToLower(name), "-", "")]
 		if fn == nil {
 			syntax.Fail(args[1].pos, "unknown format %s%s", syntax.Quote(name), suggest(name, sortedKeys(formats)))
 		}
-		return apply1(c, to, args[0], fn)
+		return applyScalar(c, to, args[0], fn)
 	}, from, text)
 }
 
-func encodeHex(f *frame, s string) (string, error) {
-	return f.build(2*len(s), func(b []byte) []byte { return hex.AppendEncode(b, bytesOf(s)) })
-}
-
-// encodeBase64 ends each full line of 76 characters with a newline, as PostgreSQL does.
-func encodeBase64(f *frame, s string) (string, error) {
-	const line = 57
-	return f.build(base64.StdEncoding.EncodedLen(len(s))+len(s)/line, func(b []byte) []byte {
-		for ; len(s) >= line; s = s[line:] {
-			b = append(base64.StdEncoding.AppendEncode(b, bytesOf(s[:line])), '\n')
-		}
-		return base64.StdEncoding.AppendEncode(b, bytesOf(s))
-	})
-}
-
-var (
-	decodeHex    = decoding(errors.New("invalid hexadecimal data"), appendUnhexed)
-	decodeBase64 = decoding(errors.New("invalid base64 data"), func(dst, src []byte) ([]byte, error) {
-		if bytes.ContainsAny(src, " \t") { // package base64 skips only line breaks
-			src = slices.DeleteFunc(slices.Clone(src), func(c byte) bool { return c == ' ' || c == '\t' })
-		}
-		return base64.StdEncoding.AppendDecode(dst, src)
-	})
-	errUTF8 = errors.New("invalid byte sequence for UTF8")
-)
-
-// appendUnhexed allows white space between pairs of digits.
-func appendUnhexed(dst, src []byte) (_ []byte, err error) {
-	for pairs := range bytes.FieldsFuncSeq(src, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' || r == '\r' }) {
-		if dst, err = hex.AppendDecode(dst, pairs); err != nil {
-			break
-		}
+func inetFunctions() map[string][]overload {
+	relation := func(holds func(a, b netip.Prefix) bool) []overload {
+		return []overload{fn2(inet, inet, boolean, func(_ *frame, a, b string) (int64, error) {
+			return fromBool(holds(scalar.Prefix(a), scalar.Prefix(b))), nil
+		})}
 	}
-	return dst, err
-}
-
-func decoding(invalid error, decode func(dst, src []byte) ([]byte, error)) func(*frame, string) (string, error) {
-	return func(f *frame, s string) (string, error) {
-		b, err := f.buffer(int64(len(s)))
-		if err != nil {
-			return "", err
-		}
-		if b, err = decode(b, bytesOf(s)); err != nil {
-			return "", invalid
-		}
-		return view(b), nil
+	number := func(of func(netip.Prefix) int) []overload {
+		return []overload{fn1(inet, integer, func(_ *frame, s string) (int64, error) { return int64(of(scalar.Prefix(s))), nil })}
+	}
+	setMask := scalar2(inet, bigint, inet, scalar.SetMask)
+	return map[string][]overload{
+		"<<":      relation(func(a, b netip.Prefix) bool { return a.Bits() > b.Bits() && a.Overlaps(b) }),
+		"<<=":     relation(func(a, b netip.Prefix) bool { return a.Bits() >= b.Bits() && a.Overlaps(b) }),
+		">>":      relation(func(a, b netip.Prefix) bool { return a.Bits() < b.Bits() && a.Overlaps(b) }),
+		">>=":     relation(func(a, b netip.Prefix) bool { return a.Bits() <= b.Bits() && a.Overlaps(b) }),
+		"&&":      relation(netip.Prefix.Overlaps),
+		"masklen": number(netip.Prefix.Bits),
+		"family":  number(func(p netip.Prefix) int { return 4 + 2*(p.Addr().BitLen()/128) }),
+		"host":    {scalar1(inet, text, scalar.Host)},
+		"network": {scalar1(inet, cidr, scalar.Network)},
+		"set_masklen": {setMask, with(func(c *compiler, args []*expr) *expr {
+			return c.convert(setMask.build(c, args), cidr)
+		}, cidr, bigint)},
 	}
 }
 
-func validText(_ *frame, s string) (string, error) {
-	if !utf8.ValidString(s) || strings.Contains(s, "\x00") {
-		return "", errUTF8
-	}
-	return s, nil
-}
+func isInet(t column.Type) bool { return t.Kind == inet.Kind || t.Kind == cidr.Kind }

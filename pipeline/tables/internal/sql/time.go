@@ -6,22 +6,22 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/timefmt"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/zones"
 )
 
 // Times are microseconds and dates are days since 1970. The session's time zone is always UTC.
 const (
-	second = int64(1e6)
-	minute = 60 * second
-	hour   = 60 * minute
-	day    = 24 * hour
+	second = timefmt.Second
+	minute = timefmt.Minute
+	hour   = timefmt.Hour
+	day    = timefmt.Day
 
 	firstInstant = -719162 * day   // 0001-01-01
 	lastInstant  = 2932897*day - 1 // the end of 9999
@@ -82,8 +82,8 @@ func timeFunctions() map[string][]overload {
 				return c.truncate([]*expr{args[0], c.convert(args[1], timestamptz)})
 			}, text, date)},
 		"extract":      {with(extract, text, timestamptz), with(extract, text, timestamp), with((*compiler).extractFromDate, text, date)},
-		"to_timestamp": {fn1(double, timestamptz, fromEpoch), with((*compiler).toTimestamp, text, text)},
-		"to_date":      {with((*compiler).toDate, text, text)},
+		"to_timestamp": {fn1(double, timestamptz, fromEpoch), fromFormat(timestamptz)},
+		"to_date":      {fromFormat(date)},
 		"to_char":      {with((*compiler).toChar, timestamptz, text), with((*compiler).toChar, timestamp, text)},
 		"at time zone": {with((*compiler).toLocal, timestamptz, text), with((*compiler).fromLocal, timestamp, text),
 			with(func(c *compiler, args []*expr) *expr {
@@ -134,7 +134,8 @@ var unitLengths = map[string]int64{"microsecond": 1, "millisecond": 1000, "secon
 
 var unitMonths = map[string]int{"month": 1, "quarter": 3, "year": 12}
 
-func (c *compiler) truncate(args []*expr) *expr {
+// floorOf returns a function that truncates a time to a unit.
+func (c *compiler) floorOf(unit *expr) func(int64) int64 {
 	const monday = 4 * day // the first one of 1970
 	units := map[string]func(int64) int64{}
 	for name, length := range unitLengths {
@@ -146,7 +147,11 @@ func (c *compiler) truncate(args []*expr) *expr {
 			return time.Date(year, month-(month-1)%time.Month(months), 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 		}
 	}
-	floor := pick(c, args[0], "unit", units)
+	return pick(c, unit, "unit", units)
+}
+
+func (c *compiler) truncate(args []*expr) *expr {
+	floor := c.floorOf(args[0])
 	return ofTime(c, args[1].typ, args[1], func(_ *frame, t int64) (int64, error) { return floor(t), nil })
 }
 
@@ -161,13 +166,10 @@ func microsOfMinute(t time.Time) int { return t.Second()*1e6 + t.Nanosecond()/1e
 var parts = map[string]part{
 	"year": {0, time.Time.Year}, "day": {0, time.Time.Day}, "doy": {0, time.Time.YearDay}, "hour": {0, time.Time.Hour}, "minute": {0, time.Time.Minute},
 	"second": {6, microsOfMinute}, "millisecond": {3, microsOfMinute}, "microsecond": {0, microsOfMinute},
-	"quarter": {0, func(t time.Time) int { return (int(t.Month()) + 2) / 3 }},
-	"month":   {0, func(t time.Time) int { return int(t.Month()) }},
-	"week":    {0, func(t time.Time) int { _, week := t.ISOWeek(); return week }},
-	"isoyear": {0, func(t time.Time) int { year, _ := t.ISOWeek(); return year }},
-	"dow":     {0, func(t time.Time) int { return int(t.Weekday()) }},
-	"isodow":  {0, func(t time.Time) int { return (int(t.Weekday())+6)%7 + 1 }},
-	"epoch":   {6, func(t time.Time) int { return int(t.UnixMicro()) }},
+	"quarter": {0, timefmt.Quarter}, "week": {0, timefmt.Week}, "isoyear": {0, timefmt.WeekYear}, "isodow": {0, timefmt.Weekday},
+	"month": {0, func(t time.Time) int { return int(t.Month()) }},
+	"dow":   {0, func(t time.Time) int { return int(t.Weekday()) }},
+	"epoch": {6, func(t time.Time) int { return int(t.UnixMicro()) }},
 }
 
 func (c *compiler) extract(args []*expr) *expr {
@@ -179,7 +181,7 @@ func (c *compiler) extract(args []*expr) *expr {
 
 func (c *compiler) extractFromDate(args []*expr) *expr {
 	e := c.extract([]*expr{args[0], c.convert(args[1], timestamp)})
-	switch field := strings.TrimSuffix(strings.ToLower(c.fixed(args[0], "the field")), "s"); {
+	switch field := c.fieldName(args[0]); {
 	case field == "epoch":
 		return c.call("trunc", []*expr{e})
 	case unitLengths[field] > 0 && unitLengths[field] < day:
@@ -212,74 +214,127 @@ func (c *compiler) inZone(t column.Type, args []*expr, fn func(int64, *time.Loca
 	})
 }
 
-func offsetAt(t int64, zone *time.Location) int64 {
-	_, offset := time.UnixMicro(t).In(zone).Zone()
-	return int64(offset) * second
-}
-
 func (c *compiler) toLocal(args []*expr) *expr {
-	return c.inZone(timestamp, args, func(t int64, zone *time.Location) int64 { return t + offsetAt(t, zone) })
+	return c.inZone(timestamp, args, func(t int64, zone *time.Location) int64 { return t + timefmt.OffsetAt(t, zone) })
 }
 
-// fromLocal reads a skipped time with the offset before the change, and a repeated one with the offset after it.
 func (c *compiler) fromLocal(args []*expr) *expr {
-	return c.inZone(timestamptz, args, func(local int64, zone *time.Location) int64 {
-		if after := offsetAt(local+day, zone); offsetAt(local-after, zone) == after {
-			return local - after
+	return c.inZone(timestamptz, args, timefmt.FromLocal)
+}
+
+// calendarFunctions make times from their parts, and are other spellings of casts and operators.
+func calendarFunctions() map[string][]overload {
+	toDate := func(c *compiler, a []*expr) *expr { return c.convert(a[0], date) }
+	inZone := func(c *compiler, a []*expr) *expr { return c.call("at time zone", []*expr{a[1], a[0]}) }
+	local := []column.Type{bigint, bigint, bigint, bigint, bigint, double}
+	datePart := (*compiler).datePart
+	return map[string][]overload{
+		"+":              {fn2(date, clock, timestamp, onDate), fn2(clock, date, timestamp, func(f *frame, t, days int64) (int64, error) { return onDate(f, days, t) })},
+		"date":           {with(toDate, text), with(toDate, timestamptz), with(toDate, timestamp), with(toDate, date)},
+		"timezone":       {with(inZone, text, timestamptz), with(inZone, text, timestamp), with(inZone, text, date)},
+		"date_trunc":     {with((*compiler).truncateInZone, text, timestamptz, text)},
+		"extract":        {with((*compiler).extractFromClock, text, clock)},
+		"date_part":      {with(datePart, text, timestamptz), with(datePart, text, timestamp), with(datePart, text, interval), with(datePart, text, clock)},
+		"make_date":      {fn3(bigint, bigint, bigint, date, makeDate)},
+		"make_time":      {fn3(bigint, bigint, double, clock, func(f *frame, h, m int64, s float64) (int64, error) { return makeTime(h, m, s, day-1) })},
+		"make_timestamp": {with((*compiler).makeTimestamp, local...)},
+		"make_timestamptz": {with(func(c *compiler, a []*expr) *expr { return retyped(c.makeTimestamp(a), timestamptz) }, local...),
+			with(func(c *compiler, a []*expr) *expr { return c.fromLocal([]*expr{c.makeTimestamp(a), a[6]}) }, append(local, text)...)},
+	}
+}
+
+var errTimeField = errors.New("a part of the date or the time does not exist")
+
+func makeDate(_ *frame, year, month, n int64) (int64, error) {
+	if year < 1 || year > 9999 {
+		return 0, errTimeRange
+	}
+	t := time.Date(int(year), time.Month(month), int(n), 0, 0, 0, 0, time.UTC)
+	if int64(t.Year()) != year || int64(t.Month()) != month || int64(t.Day()) != n {
+		return 0, errTimeField
+	}
+	return t.UnixMicro() / day, nil
+}
+
+func makeTime(hours, minutes int64, seconds float64, latest int64) (int64, error) {
+	micros := math.RoundToEven(seconds * 1e6)
+	if hours < 0 || hours > 24 || minutes < 0 || minutes > 59 || !(micros >= 0 && micros <= 60e6) || hours*hour+minutes*minute+int64(micros) > latest {
+		return 0, errTimeField
+	}
+	return hours*hour + minutes*minute + int64(micros), nil
+}
+
+func onDate(_ *frame, days, t int64) (int64, error) {
+	if _, err := calendarDay(days); err != nil {
+		return 0, err
+	}
+	return instant(days*day + t)
+}
+
+func (c *compiler) makeTimestamp(args []*expr) *expr {
+	return applyAll(c, timestamp, args, func(f *frame, v []*vector, i int32) (int64, error) {
+		days, err := makeDate(f, v[0].ints[i], v[1].ints[i], v[2].ints[i])
+		t, wrongTime := makeTime(v[3].ints[i], v[4].ints[i], v[5].floats[i], day)
+		if err = cmp.Or(err, wrongTime); err != nil {
+			return 0, err
 		}
-		return local - offsetAt(local-day, zone)
+		return onDate(f, days, t)
 	})
 }
 
-// interval is a constant. Months are added first, and keep the day unless the month is shorter.
-type interval struct{ months, micros int64 }
-
-const maxIntervalCount = 1_000_000
-
-func (c *compiler) interval(s string) *interval {
-	words, v := strings.Fields(strings.ToLower(s)), new(interval)
-	valid := len(words) > 0 && len(words)%2 == 0 && len(words) <= 20
-	for ; valid && len(words) > 0; words = words[2:] {
-		n, err := strconv.ParseInt(words[0], 10, 64)
-		unit := strings.TrimSuffix(words[1], "s")
-		v.months, v.micros = v.months+n*int64(unitMonths[unit]), v.micros+n*unitLengths[unit]
-		valid = err == nil && max(n, -n) <= maxIntervalCount && n != math.MinInt64 && unitLengths[unit]+int64(unitMonths[unit]) > 0
-	}
-	if !valid {
-		c.fail("write an interval as whole numbers up to 1000000 with units, such as '1 day 6 hours'")
-	}
-	return v
+// truncateInZone keeps the offset of the time if the unit is shorter than a day, so a repeated hour stays apart.
+func (c *compiler) truncateInZone(args []*expr) *expr {
+	floor, length := c.floorOf(args[0]), unitLengths[c.fieldName(args[0])]
+	return c.inZone(timestamptz, args[1:], func(t int64, zone *time.Location) int64 {
+		offset := timefmt.OffsetAt(t, zone)
+		if 0 < length && length < day {
+			return floor(t+offset) - offset
+		}
+		return timefmt.FromLocal(floor(t+offset), zone)
+	})
 }
 
-// shifted compiles the sum or the difference of a time and an interval, and returns nil for any other call.
-func (c *compiler) shifted(operator string, args []*expr) *expr {
-	if len(args) != 2 || operator != "+" && operator != "-" {
-		return nil
+func (c *compiler) extractFromClock(args []*expr) *expr {
+	if field := c.fieldName(args[0]); field != "epoch" && (unitLengths[field] == 0 || unitLengths[field] >= day) {
+		c.fail("a time has only hour, minute, second, millisecond, microsecond and epoch")
 	}
-	e, by, sign := args[0], args[1].interval, int64(1)
-	if operator == "-" {
-		sign = -1
-	} else if e.interval != nil {
-		e, by = args[1], e.interval
+	return c.extract(args)
+}
+
+// datePart is extract as a double. Seconds are the sum of their whole part and their fraction, as in PostgreSQL.
+func (c *compiler) datePart(args []*expr) *expr {
+	if args[1].typ.Kind == interval.Kind && c.fieldName(args[0]) == "epoch" {
+		return apply1(c, double, args[1], func(_ *frame, s string) (float64, error) { return unpack(s).Seconds(), nil })
 	}
-	if by == nil {
-		if sign < 0 && distance(column.LocalTimestamp, e.typ.Kind) >= 0 && distance(args[1].typ.Kind, column.Timestamp) >= 0 {
-			c.fail("times cannot be subtracted; use extract(epoch from a) - extract(epoch from b) for the seconds between them")
+	inParts := strings.HasSuffix(c.fieldName(args[0]), "second")
+	return apply1(c, double, c.call("extract", args), func(_ *frame, v numeric.Value) (float64, error) {
+		if !inParts {
+			return v.Float()
 		}
-		return nil
+		whole, _ := v.Round(int64(v.Scale()-6), numeric.Truncate) // all three have at most 8 digits
+		fraction, _ := numeric.Sub(v, whole)
+		a, _ := whole.Float()
+		b, err := fraction.Float()
+		return a + b, err
+	})
+}
+
+// toFraction rounds a time to a number of fractional digits. A half is rounded away from PostgreSQL's epoch.
+func (c *compiler) toFraction(e *expr, digits int) *expr {
+	unit, origin := int64(1), epoch2000*second
+	for ; digits < 6; digits++ {
+		unit *= 10
 	}
-	if e = c.value(e); e.typ.Kind != column.Timestamp {
-		e = c.coerce(e, timestamp)
+	if e.typ.Kind == column.Time {
+		origin = 0
 	}
 	return ofTime(c, e.typ, e, func(_ *frame, t int64) (int64, error) {
-		if by.months != 0 {
-			year, month, n := utc(t).Date()
-			first := time.Date(year, month+time.Month(sign*by.months), 1, 0, 0, 0, 0, time.UTC)
-			if first.Year() < 1 || first.Year() > 9999 {
-				return 0, errTimeRange
-			}
-			t = first.AddDate(0, 0, min(n, first.AddDate(0, 1, -1).Day())-1).UnixMicro() + t - floorTo(t, day)
+		if t < origin {
+			return instant(-floorTo(-t+unit/2, unit))
 		}
-		return instant(t + sign*by.micros)
+		if t = floorTo(t+unit/2, unit); e.typ.Kind == column.Time && t == day {
+			return 0, errTimeField
+		}
+		return instant(t)
 	})
 }

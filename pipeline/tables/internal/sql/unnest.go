@@ -163,7 +163,7 @@ func (f *frame) countElements(lists *vector, rows []int32, outer bool) (total in
 // hoisted evaluates e once for each list if it is the same for all elements. Otherwise doc ->> 'id'
 // beside the elements of doc would take time quadratic in the size of doc.
 func (c *compiler) hoisted(n *syntax.Node, e *expr) *expr {
-	if c.lastList() < 0 || e.ofElement || e.constant != nil || e.interval != nil || n.Kind == syntax.Name {
+	if c.lastList() < 0 || e.ofElement || e.constant != nil || n.Kind == syntax.Name {
 		return e
 	}
 	out, hoisted := new(vector), *e

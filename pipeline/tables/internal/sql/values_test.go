@@ -15,15 +15,47 @@ var valueRules = map[string][]string{
 		"overlay({text} placing {text?} from {small?})", "overlay({text} placing '**' from 2 for {small?})", "concat_ws({text?}, {text}, null, {bool}, {num})",
 		"{text}::varchar(3)::text", "(string_to_array({text}, {text?}))[{small?}]", "array_to_string(string_to_array({text}, ',', ''), '|')", "array_to_string(ns, {text?})",
 		`array_to_string(regexp_split_to_array({text}, '\s*'), '|')`, "array_to_string(regexp_split_to_array({text}, 'A|,', 'i'), '|')",
-		"array_to_string(array[d, {int}, null], ' ')", `('{ a, "b,\"c" , NULL}'::text[])[{small}]`},
+		"array_to_string(array[d, {int}, null], ' ')", `('{ a, "b,\"c" , NULL}'::text[])[{small}]`,
+		"{span}::text", "{inet}::text", "host({inet})", "concat({inet}, {span})", "set_masklen({inet}::cidr, {small?} * 8)::text", "({tz}::time + {span})::text",
+		"make_time({small}, {small?} * 7, d)::text", "to_char({tz}, 'FMDD FMMonth FMHH12 WW W D FF2 FMMS OF TZH:TZM FMDay FMYY')"},
+	"bytes": {"sha384({bytes})", "sha512({bytes})"},
+	// The last bit of a function depends on PostgreSQL's C library, so the result is rounded to a real.
+	"float": {"sqrt({float})", "radians({float})", "degrees({float})", "({float} * pi())", "sign({float})", "sign({int})", "exp({float})::real::float8", "ln({float})::real::float8",
+		"log({float})::real::float8", "log10({int})::real::float8",
+		"power({float}, {float?})::real::float8", "pow({int}, {small?})::real::float8", "({float} ^ 2)::real::float8",
+		"sin({float})::real::float8", "cos({float})::real::float8", "tan({float})::real::float8", "asin({float})::real::float8", "acos({float} / 100)::real::float8",
+		"atan({float})::real::float8", "atan2({float}, {float?})::real::float8",
+		"date_part('second', {tz})", "date_part('milliseconds', {span})", "date_part('epoch', {span})", "date_part('epoch', t)", "date_part('doy', {date})"},
+	"num": {"sign({num})", "extract(epoch from {span})", "extract(day from {span})", "extract(hour from {span})", "extract(second from {span})", "extract(month from {span})",
+		"extract(year from {span})", "extract(minute from {span})", "extract(epoch from {tz}::time)", "extract(minute from {ts}::time)"},
+	"date": {"date({tz})", "make_date(2024, {small} + 3, {small?} * 4 + 1)", "date(to_char({date}, 'FMMonth FMDD, YYYY'))", "to_date({ts}::text, 'YYYY-MM-DD')",
+		"to_date(to_char({date}, 'Day Month DD YY'), 'Day Month DD YY')", "to_char({tz}, 'YYYY/MM/DD HH24:MI')::date"},
+	"ts": {"({ts} + {span})", "({date} - {span})", "({date} + {tz}::time)", "timezone(tz, {tz})", "{ts}::timestamp(2)", "make_timestamp(2026, {small}, 28, 23, 59, d)",
+		"date_bin('36 hours', {ts}, timestamp '1900-01-01 00:10')", "to_char({ts}, 'Dy Mon DD HH12:MI:SS AM YYYY')::timestamp"},
+	"tz": {"({tz} + {small} * interval '1 day')", "({span} + {tz})", "{tz}::timestamp(0) with time zone", "date_trunc('day', {tz}, tz)", "date_trunc('hour', {tz}, 'Asia/Kathmandu')",
+		"date_trunc('month', {tz}, 'Europe/Berlin')", "make_timestamptz(2026, 10, 25, {small}, 30, 0.5, tz)", "date_bin(interval '15' minute, {tz}, '1900-01-01')",
+		`to_char({ts}, 'YYYYMMDD"T"HH24MISS.US"Z"')::timestamptz`, `to_char({ts}, 'Dy, DD Mon YYYY HH24:MI:SS "-0330"')::timestamptz`, "(l::text || ' ' || tz)::timestamptz",
+		"to_timestamp(to_char({ts}, 'Dy, DD Month YY HH12:MI AM'), 'Dy, DD Month YY HH12:MI AM')"},
 	"int": {"ascii({text})«::bigint»", "character_length({text})«::bigint»", "regexp_count({text}, 'a*')«::bigint»", "{int}::smallint«::bigint»",
-		"cardinality(string_to_array({text}, null))«::bigint»", "array_length(ns, 1)«::bigint»", "(array[i, j, 3])[{small?}]"},
+		"cardinality(string_to_array({text}, null))«::bigint»", "array_length(ns, 1)«::bigint»", "(array[i, j, 3])[{small?}]",
+		"hashtext({text})«::bigint»", "({int} & {int?})", "({int} | {int?})", "({int} # {int?})", "({int} << 3)", "({int} >> {small?})", "masklen({inet})«::bigint»", "family({inet})«::bigint»"},
 	"bool": {`({text} ~ '^[[:alpha:] ]+$')`, `regexp_like({text}, '[[:punct:]]l', 'i')`, "({int} = any(array[1, 2, j]))", "({int} <> all('{0,1,null}'))", "({int} = any(ns))",
 		"({num} > all(ns))", "({int} <= some(ns))", "({text} like any(array['a%', '%c']))", "({text} not ilike all(array['H%', '_']))", "({text} = any(string_to_array(s, ',')))",
-		"({date} < any(array['2000-01-01', '2024-03-01']::date[]))", "({int} = any(array[]::bigint[]))"},
+		"({date} < any(array['2000-01-01', '2024-03-01']::date[]))", "({int} = any(array[]::bigint[]))",
+		"({span} > {span?})", "({span} in ('24 hours', '0'))", "({inet} << {inet?})", "({inet} <<= '10.0.0.0/8')", "({inet} >> {inet?})", "({inet} >>= {inet?})", "({inet} && {inet?})",
+		"({inet} < {inet?})", "({inet} << any(array['10.0.0.0/8', '2001:db8::/32']::cidr[]))"},
 }
 
+// valueCauses are the causes of their failures.
+var valueCauses = "the number is not that of a character|cannot take square root of a negative number|cannot take logarithm of zero or of a negative number|" +
+	"the power is undefined or complex|input is out of range|invalid mask length|interval out of range|" + errTimeField.Error() + "|" + errTimeFormat.Error()
+
 func init() {
+	extended["span"] = kindRules{[]string{"(t - l)", "(j * interval '1 day')", "age(day, l)"}, []string{"interval '1.5 months -2h'", "interval 'P1Y2DT3M'", "interval '1 day 02:03:04.5 ago'"},
+		[]string{"({tz} - {tz?})", "age({ts}, {ts?})", "({span} + {span?})", "({span?} - {span})", "(- {span})", "({span?} * ({small} / 7::float8))", "({span?} / {small})",
+			"(j || '.25 weeks')::interval", "{span}::text::interval", "({tz}::time - {ts}::time)"}}
+	extended["inet"] = kindRules{[]string{"('10.' || abs(j) || '.2.3')::inet", "('2001:db8::' || abs(j) || '/64')::inet", "('9.0.0.' || j || '/7')::inet"},
+		[]string{"inet '10.2.0.0/15'", "cidr '::/0'::inet"}, []string{"network({inet})::inet", "set_masklen({inet}, {small} * 8)"}}
 	for kind, rules := range valueRules {
 		addRules(kind, rules...)
 	}
@@ -70,10 +102,14 @@ func TestRevisedResults(t *testing.T) {
 	f("José Müller", `x ~ ('^[[:alpha:] ]+' || '$')`, "false", "true")
 	f("a\u3000b", `(regexp_match(x, '\S+'))[1]`, "\"a\u3000b\"", `"a"`)
 	f("ref 2026", "substring(x from '2026')", `""`, `"2026"`)
+	f("Sun, 01 Mar 2026 09:30:00 GMT", "x::timestamptz", "invalid input for type timestamptz", `"2026-03-01T09:30:00Z"`)
+	f("2026/03/01 09:30:00Z", "try_cast(x as date)", "null", `"2026-03-01"`)
+	f("2026-03-01 09:30:00", "to_date(x, 'YYYY-MM-DD')", errTimeFormat.Error(), `"2026-03-01"`)
 }
 
 func TestUnchangedQueriesAreNotRevised(t *testing.T) {
-	const query = `select substring(s from 2) as a, s ~ '^[a-z]\d\\w' as b, s::bigint as c, date '2026-01-01' as d from t`
+	const query = `select substring(s from 2) as a, s ~ '^[a-z]\d\\w' as b, s::bigint as c, date '2026-01-01' as d,
+		__kafka_timestamp::date as e, to_timestamp(i)::date + interval '1 day' as f from t`
 	if must(Parse(query, nil)).Revised() {
 		t.Error("the query gets a new plan version")
 	}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"unsafe"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -56,9 +56,8 @@ type expr struct {
 	name string // of the column that it is, if any
 	eval func(f *frame, rows []int32) *vector
 
-	reference bool    // its vector points into a column
-	constant  *vector // its value, if that is the same for all rows
-	interval  *interval
+	reference bool       // its vector points into a column
+	constant  *vector    // its value, if that is the same for all rows
 	items     []*expr    // not nil if it is a list that the query spells out
 	ofElement bool       // it may differ between the elements of the last unnest
 	padded    bool       // see isPadded
@@ -120,9 +119,9 @@ func (f *frame) reject(row int32, err error) {
 
 // Limits of evaluation. They apply to each record alone, so a record's neighbors never cause its rejection.
 const (
-	MaxElements = 100_000  // rows that unnest makes of one record
-	MaxValue    = 16 << 20 // bytes of a computed value
-	MaxMemory   = 64 << 20 // bytes of one run
+	MaxElements = 100_000         // rows that unnest makes of one record
+	MaxValue    = scalar.MaxValue // bytes of a computed value
+	MaxMemory   = 64 << 20        // bytes of one run
 )
 
 // ErrTooLarge means that a run needs more than MaxMemory. The caller retries with fewer records.
@@ -144,8 +143,8 @@ const (
 	largestChunk = 1 << 20
 )
 
-// buffer returns an empty slice with room for a value of size bytes.
-func (f *frame) buffer(size int64) ([]byte, error) {
+// Buffer returns an empty slice with room for a value of size bytes.
+func (f *frame) Buffer(size int64) ([]byte, error) {
 	if size > MaxValue {
 		return nil, errTooLong
 	}
@@ -161,14 +160,14 @@ func (f *frame) buffer(size int64) ([]byte, error) {
 }
 
 // view returns b as a string without copying it. Columns and the arena do not change during a run.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+func view(b []byte) string { return scalar.View(b) }
 
 // bytesOf is the reverse of view. The result must not be modified.
-func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
+func bytesOf(s string) []byte { return scalar.Bytes(s) }
 
 // build makes a value of at most size bytes.
 func (f *frame) build(size int, write func([]byte) []byte) (string, error) {
-	b, err := f.buffer(int64(size))
+	b, err := f.Buffer(int64(size))
 	if err != nil {
 		return "", err
 	}
@@ -246,6 +245,30 @@ func apply3[A, B, C, R cell](c *compiler, t column.Type, args []*expr, fn func(*
 	}, args...)
 }
 
+// applyAll is like apply3, for any number of arguments. fn finds them at a row of their vectors.
+func applyAll[R cell](c *compiler, t column.Type, args []*expr, fn func(f *frame, args []*vector, row int32) (R, error)) *expr {
+	out, values := new(vector), make([]*vector, len(args))
+	return c.made(t, func(f *frame, rows []int32) *vector {
+		for n, a := range args {
+			values[n] = a.eval(f, rows)
+		}
+		result := fill[R](out, f.n)
+		for _, i := range rows {
+			err, work := errNull, int64(0)
+			for n, v := range values {
+				if args[n].typ.Kind == column.Text {
+					work += int64(len(v.textOrEmpty(i)))
+				}
+			}
+			if complete(values, i) && f.afford(i, work) {
+				result[i], err = fn(f, values, i)
+			}
+			f.settle(out, i, err)
+		}
+		return out
+	}, args...)
+}
+
 // byCell selects the instance of a generic function for the cells of a type.
 func byCell[F any](t column.Type, ints, floats, numbers, texts F) F {
 	switch t.Kind {
@@ -253,7 +276,7 @@ func byCell[F any](t column.Type, ints, floats, numbers, texts F) F {
 		return floats
 	case column.Decimal:
 		return numbers
-	case 0, column.Text, column.Bytes, column.JSON, column.UUID:
+	case 0, column.Text, column.Bytes, column.JSON, column.UUID, interval.Kind, inet.Kind, cidr.Kind:
 		return texts
 	}
 	return ints

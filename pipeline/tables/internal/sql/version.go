@@ -1,6 +1,9 @@
 package sql
 
 import (
+	"slices"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -19,16 +22,27 @@ func (q *Query) Original() *Query {
 func (q *Query) Revised() bool { return q.has(revised) }
 
 func revised(n *syntax.Node) bool {
+	if t := typeNames[n.Type.Name]; n.Kind == syntax.Cast && (t.Kind == column.Date || hasFraction(t)) {
+		return !isTime(n.Args[0]) && (n.Args[0].Kind != syntax.String || n.Text == "try_cast") // a literal that was valid has the same value
+	}
 	if n.Kind != syntax.Call || len(n.Args) < 2 {
 		return false
 	}
 	switch second := n.Args[1]; n.Text {
 	case "||":
 		return mergesLiteral(n)
+	case "to_date":
+		return true
 	case "substring":
 		return len(n.Args) == 2 && second.Kind == syntax.String
 	case "~", "~*", "!~", "!~*", "regexp_match", "regexp_replace":
 		return second.Kind != syntax.String || pattern.HasClasses(second.Text)
 	}
 	return false
+}
+
+// isTime reports whether a node is a time, whatever the types of the columns are.
+func isTime(n *syntax.Node) bool {
+	return n.Kind == syntax.Name && n.Text == "__kafka_timestamp" ||
+		n.Kind == syntax.Call && slices.Contains([]string{"at time zone", "date_trunc", "to_timestamp"}, n.Text)
 }

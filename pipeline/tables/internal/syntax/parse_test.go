@@ -47,7 +47,7 @@ func TestPrecedence(t *testing.T) {
 	f(`E'a\tb\'c''\\\x41\101\u00e9\ud83d\ude00\q'`, "a\tb'c'\\AAé😀q")
 	f("timestamp(3) with time zone 'x' < double precision '1'", "(< (cast timestamptz x) (cast double 1))")
 	f("character varying(3) 'x' || left(a, 1)", "(|| (cast varchar x) (left a 1))")
-	f("a + interval '2' day", "(+ a 2 day)")
+	f("a + interval '2' day", "(+ a (cast interval 2 day))")
 }
 
 func TestTableName(t *testing.T) {

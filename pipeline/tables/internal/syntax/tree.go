@@ -54,7 +54,6 @@ const (
 	Bool           // Text is true or false
 	Number         // Text
 	String         // Text
-	Interval       // Text
 	Name           // Text, Quoted
 	Field          // Args[0].Text
 	Call           // Text(Args), for functions and operators

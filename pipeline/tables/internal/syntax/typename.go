@@ -67,14 +67,11 @@ var intervalFields = []string{"year", "month", "day", "hour", "minute", "second"
 func (p *parser) typedString() *Node {
 	t := p.typeName()
 	value := p.next()
-	if t.Name != "interval" || len(t.Args) > 0 {
-		n := p.node(Cast, t.Pos, "cast", p.node(String, value.pos, value.text))
-		n.Type = t
-		return n
-	}
-	// After a string that has its own units, the word is the name of the column.
-	if field := p.peek(); strings.Trim(value.text, " +-0123456789") == "" && slices.ContainsFunc(intervalFields, field.is) {
+	// After an interval that has its own units, the word is the name of the column.
+	if t.Name == "interval" && strings.Trim(value.text, " +-0123456789") == "" && slices.ContainsFunc(intervalFields, p.peek().is) {
 		value.text += " " + p.next().text
 	}
-	return p.node(Interval, t.Pos, value.text)
+	n := p.node(Cast, t.Pos, "cast", p.node(String, value.pos, value.text))
+	n.Type = t
+	return n
 }
