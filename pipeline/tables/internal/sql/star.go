@@ -31,6 +31,8 @@ func (c *compiler) starred(star *syntax.Node) (all []starred) {
 		return c.children(c.row())
 	} else if j := c.joinNamed(of); j != nil && j.Source.Text != "unnest" {
 		return c.columnsOf(j)
+	} else if of.Kind == syntax.Call && of.Text == "flatten" {
+		return c.flattened(of)
 	}
 	return c.children(c.compile(star.Args[0]))
 }
