@@ -1,11 +1,13 @@
 package sql
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -93,6 +95,8 @@ func init() {
 		"concat":           {1, -1, (*compiler).concat},
 		"concat_ws":        {2, -1, (*compiler).concatWith},
 		"substring":        {2, 3, (*compiler).substring},
+		"secret":           {1, 1, (*compiler).secret},
+		"hmac":             {3, 3, (*compiler).hmac},
 		"to_json":          {1, 1, (*compiler).toJSON},
 		"element_at":       {2, 2, (*compiler).elementAt},
 		"list_length":      {1, 1, (*compiler).listLength},
@@ -126,19 +130,6 @@ func functionNames() []string {
 	return slices.DeleteFunc(append(sortedKeys(overloads), sortedKeys(forms)...), isOperator)
 }
 
-const (
-	unrepeatable = "a replay would give another result; use __kafka_timestamp for the time of the record"
-	aggregate    = "a row must depend on its own record only; use list_sum, list_min or list_max, or a subquery over the record's own array: " +
-		"(select sum((i ->> 'qty')::int) from json_array_elements(items) as i)"
-)
-
-// absent explains well-known functions that the dialect does not have.
-var absent = map[string]string{"now": unrepeatable, "clock_timestamp": unrepeatable, "random": "a replay would give another result; use md5 of a column",
-	"gen_random_uuid": "a replay would give another result; every row has _twg_record_id", "unnest": "it belongs after from: from orders, unnest(items) as i",
-	"count": aggregate, "sum": aggregate, "min": aggregate, "max": aggregate, "avg": aggregate,
-	"json_array_elements": "use unnest(json_elements(x))",
-	"ifnull":              "use coalesce", "nvl": "use coalesce", "if": "use case when"}
-
 func (c *compiler) call(name string, args []*expr) *expr {
 	var known []string
 	for _, f := range c.functions {
@@ -155,10 +146,10 @@ func (c *compiler) call(name string, args []*expr) *expr {
 		}
 		return f.build(c, args)
 	}
-	if why := absent[name]; overloads[name] == nil && why != "" {
+	if why := advice.Functions[name]; overloads[name] == nil && why != "" {
 		c.fail("%s is not available: %s", name, why)
 	} else if overloads[name] == nil {
-		c.fail("unknown function %s%s", syntax.Quote(name), suggest(name, append(known, functionNames()...)))
+		c.fail("unknown function %s%s", syntax.Quote(name), cmp.Or(suggest(name, append(known, functionNames()...)), advice.Unknown))
 	}
 	return c.overloaded(name, overloads[name], args)
 }
@@ -200,7 +191,7 @@ func (c *compiler) best(name string, candidates []overload, args []*expr) overlo
 		for _, o := range candidates {
 			accepted = append(accepted, signature(o.takes))
 		}
-		c.fail("%s does not accept %s; it takes %s. Convert values with ::", name, signature(given), strings.Join(accepted, ", "))
+		c.fail("%s does not accept %s; it takes %s. %s", name, signature(given), strings.Join(accepted, ", "), cmp.Or(advice.Arguments[name], "Convert values with ::"))
 	}
 	return candidates[best]
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
@@ -27,13 +28,9 @@ var typeNames = map[string]column.Type{
 	"jsonb": normalJSON,
 }
 
-// otherTypes has replacements for well-known types.
-var otherTypes = map[string]string{"timetz": "time or timestamptz", "long": "bigint", "string": "text", "char": "text",
-	"datetime": "timestamp"}
-
 var kindNames = map[column.Kind]string{0: "a string literal", column.Bool: "boolean", column.Int32: "integer", column.Int64: "bigint", column.Float32: "real",
 	column.Float64: "double precision", column.Decimal: "numeric", column.Bytes: "bytea", column.LocalTimestamp: "timestamp", column.Timestamp: "timestamptz",
-	interval.Kind: "interval", inet.Kind: "inet", cidr.Kind: "cidr"}
+	interval.Kind: "interval", inet.Kind: "inet", cidr.Kind: "cidr", secretName.Kind: "a secret"}
 
 // TypeName returns the SQL name of a type.
 func TypeName(t column.Type) string {
@@ -67,8 +64,8 @@ func ParseType(name string) (t column.Type, err error) {
 func typeOf(n syntax.TypeName) column.Type {
 	t, ok := typeNames[n.Name]
 	switch {
-	case otherTypes[n.Name] != "":
-		syntax.Fail(n.Pos, "there is no type %s; use %s", n.Name, otherTypes[n.Name])
+	case advice.Types[n.Name] != "":
+		syntax.Fail(n.Pos, "there is no type %s; use %s", n.Name, advice.Types[n.Name])
 	case !ok:
 		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
 	case len(n.Args) == 0:
@@ -193,11 +190,11 @@ func (c *compiler) convert(e *expr, to column.Type) *expr {
 	if out := c.convertTime(e, to); out != nil {
 		return out
 	}
-	advice := ""
+	instead := ""
 	if isInt(from) && to.Kind == column.Timestamp {
-		advice = "; to_timestamp converts seconds since 1970"
+		instead = "; to_timestamp converts seconds since 1970"
 	}
-	c.fail("cannot convert %s to %s%s", TypeName(e.typ), TypeName(to), advice)
+	c.fail("cannot convert %s to %s%s", TypeName(e.typ), TypeName(to), instead)
 	return nil
 }
 

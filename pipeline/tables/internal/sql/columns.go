@@ -28,6 +28,8 @@ var (
 	interval = column.Type{Kind: firstTransient}
 	inet     = column.Type{Kind: firstTransient + 1}
 	cidr     = column.Type{Kind: firstTransient + 2}
+
+	secretName = column.Type{Kind: firstTransient + 3} // the key itself is never a value
 )
 
 const firstTransient column.Kind = 128
@@ -42,6 +44,10 @@ func nested(t column.Type) bool { return t.Kind >= column.Struct && t.Kind < fir
 // value makes a reference yield values. Lists, maps and structs have none.
 func (c *compiler) value(e *expr) *expr {
 	switch {
+	case e.typ.Kind == secretName.Kind:
+		syntax.Fail(e.pos, "a secret can only be the key of hmac: hmac(x, secret('NAME'), 'sha256')")
+	case e.typ.Kind == column.List:
+		syntax.Fail(e.pos, "a list cannot be used here; select one of its parts, search it with x = any (list), or convert it with to_json or array_to_string")
 	case nested(e.typ):
 		syntax.Fail(e.pos, "a %s cannot be used here; select one of its parts, or convert it with to_json", TypeName(e.typ))
 	case !e.reference:

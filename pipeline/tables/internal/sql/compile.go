@@ -18,11 +18,12 @@ type compiler struct {
 	scope
 	functions []Function
 	lookups   []*Lookup
-	trims     bool       // see Query.WithoutPadding
-	original  bool       // see Query.Original
-	pos       syntax.Pos // of the node that is being compiled
-	vectors   int        // made so far
-	folding   frame      // of one row, for constant expressions
+	trims     bool              // see Query.WithoutPadding
+	original  bool              // see Query.Original
+	secrets   map[string]string // see Query.WithSecrets
+	pos       syntax.Pos        // of the node that is being compiled
+	vectors   int               // made so far
+	folding   frame             // of one row, for constant expressions
 }
 
 func (c *compiler) fail(format string, args ...any) { syntax.Fail(c.pos, format, args...) }

@@ -2,10 +2,14 @@ package sql
 
 import (
 	"context"
+	"crypto/hmac"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 // Function is a function that the configuration adds. It is not called for a row with a null argument;
@@ -92,4 +96,41 @@ func (fn Function) call(f *frame, args *column.Batch, rows []int32, out *vector)
 			f.fail(i, errors.New("function "+fn.Name+": "+cause))
 		}
 	}
+}
+
+// UsesSecret reports whether the query or one of its rules names a secret.
+func (q *Query) UsesSecret(name string) bool {
+	return q.has(func(n *syntax.Node) bool {
+		return n.Kind == syntax.Call && n.Text == "secret" && len(n.Args) == 1 && n.Args[0].Kind == syntax.String && n.Args[0].Text == name
+	})
+}
+
+// WithSecrets returns a query that has these keys, by name.
+func (q *Query) WithSecrets(keys map[string]string) *Query {
+	out := *q
+	out.secrets = keys
+	return &out
+}
+
+func (c *compiler) secret(args []*expr) *expr {
+	name := c.fixed(c.coerce(args[0], text), "the name of a secret")
+	if _, ok := c.secrets[name]; !ok { // the argument is not quoted, because it may be a key by mistake
+		syntax.Fail(args[0].pos, "the stream has no secret of this name; declare it: secrets: [{name: NAME, value: \"${VARIABLE}\"}]")
+	}
+	return literal(c, secretName, name)
+}
+
+// hmac is that of PostgreSQL's pgcrypto. Its key cannot be a literal, because the query is stored in the plan.
+func (c *compiler) hmac(args []*expr) *expr {
+	if args[1].typ.Kind != secretName.Kind {
+		syntax.Fail(args[1].pos, "the key of hmac must not be in the query, which is stored and shown; declare it in the stream's secrets, and write secret('NAME')")
+	}
+	name := strings.ToLower(c.fixed(c.coerce(args[2], text), "the hash function"))
+	if scalar.Hashes[name] == nil {
+		syntax.Fail(args[2].pos, "unknown hash function; there are %q", sortedKeys(scalar.Hashes))
+	}
+	build := func(c *compiler, data []*expr) *expr {
+		return applyScalar(c, bytea, data[0], scalar.Digest(hmac.New(scalar.Hashes[name], []byte(c.secrets[args[1].constant.texts[0]]))))
+	}
+	return c.overloaded("hmac", []overload{with(build, text), with(build, bytea)}, args[:1])
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -47,7 +48,7 @@ var metadataColumns = map[string]func(*compiler) *expr{
 
 // absentColumns explains names that look like metadata.
 var absentColumns = map[string]string{
-	"current_timestamp": unrepeatable, "current_date": unrepeatable, "current_time": unrepeatable, "localtimestamp": unrepeatable,
+	"current_timestamp": advice.Unrepeatable, "current_date": advice.Unrepeatable, "current_time": advice.Unrepeatable, "localtimestamp": advice.Unrepeatable,
 	"__kafka_headers": "header('NAME') returns the value of a header",
 	"_twg_record_id":  "sinks add it to every row",
 	column.RowIndex:   "only the rows below an unnest have it",

@@ -20,7 +20,8 @@ type Query struct {
 	rules []rule // by name
 	trims bool   // see WithoutPadding
 
-	original bool // see Original
+	original bool              // see Original
+	secrets  map[string]string // see WithSecrets
 }
 
 type rule struct {
@@ -130,7 +131,7 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, l
 		in = in[:len(in)-1] // so that * leaves it out
 	}
 	c := newCompiler(scope{}, functions)
-	c.trims, c.original, c.lookups = q.trims, q.original, lookups
+	c.trims, c.original, c.lookups, c.secrets = q.trims, q.original, lookups, q.secrets
 	var p *Program
 	if err := within("", func() error { p = c.query(q.tree, in, indexed, false); return nil }); err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func TestGeneratorUsesEveryFunction(t *testing.T) {
 		queries = append(queries, must(Parse(g.query().String(), nil)))
 	}
 	for _, name := range append(sortedKeys(overloads), sortedKeys(forms)...) {
-		if name != "header" && !slices.ContainsFunc(queries, func(q *Query) bool { return q.Calls(name) }) { // PostgreSQL has no headers
+		if name != "header" && name != "hmac" && name != "secret" && !slices.ContainsFunc(queries, func(q *Query) bool { return q.Calls(name) }) { // PostgreSQL has no headers or secrets
 			t.Errorf("no generated query uses %s", name)
 		}
 	}

@@ -1,10 +1,12 @@
 package sql
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 )
 
 // valueRules are the generated expressions of the later functions on scalar values and lists.
@@ -129,4 +131,92 @@ func TestConfiguredFunctionHidesALaterBuiltIn(t *testing.T) {
 			t.Errorf("%s gives %s", name, got)
 		}
 	}
+}
+
+// The digests are test case 2 of RFC 4231 and of RFC 2202.
+func TestKeyedHash(t *testing.T) {
+	keyed := func(q *Query) *Query { return q.WithSecrets(map[string]string{"k": "Jefe"}) }
+	f := func(expression, want string) {
+		t.Helper()
+		if got := valueOf(t, keyed, text, "what do ya want for nothing?", expression); !strings.Contains(got, want) || strings.Contains(got, "Jefe") {
+			t.Errorf("%s gives %s, want %s", expression, got, want)
+		}
+	}
+	f("encode(hmac(x, secret('k'), 'sha256'), 'hex')", `"5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"`)
+	f("encode(hmac(x::bytea, secret('k'), 'SHA1'), 'hex')", `"effcdf6ae5eb2fa2d27416d5f184df9c259a7c79"`)
+	f("hmac(x, 'Jefe', 'sha256')", "must not be in the query")
+	f("hmac(x, secret('Jefe'), 'sha256')", "no secret of this name")
+	f("hmac(x, secret('k'), 'Jefe')", "unknown hash function")
+	for _, leak := range []string{"secret('k')", "secret('k')::text", "md5(x || secret('k'))", "to_json(secret('k'))", "coalesce(secret('k'))", "array[secret('k')]",
+		"json_build_array(secret('k'))", "to_jsonb(secret('k'))", "concat(secret('k'))"} {
+		f(leak, "a secret can only be the key of hmac")
+	}
+}
+
+func TestUnsupportedExpressionsSayWhatToWrite(t *testing.T) {
+	f := func(expression, want string) {
+		t.Helper()
+		wantMistake(t, "select "+expression+" as v from orders", want)
+	}
+	f("s ‸similar to 'a%'", "use like, or a regular expression")
+	f("s ‸not rlike 'a'", "s !~ 'pattern'")
+	f(`s ‸collate "C"`, "lower(s) ignores case")
+	f("s like 'a#%' ‸escape '#'", "remove escape")
+	f("i ‸between symmetric 2 and 1", "least(a, b)")
+	f("(i‸, j) = (1, 2)", "compare each value")
+	f("‸[1, 2]", "array[a, b]")
+	f("ns[1‸:2]", "use unnest with ordinality")
+	f("i = any(‸'{{1},{2}}')", "with one dimension")
+	f("s = any(‸doc)", "doc ? 'string'")
+	f("s ‸like any(items.sku)", "use unnest")
+	f("s‸::text[]", "use string_to_array")
+	f("‸ns @> ns", "x = any (list)")
+	f("make_interval(days ‸=> j)", "n * interval '1 day'")
+	f("doc ‸@? '$.a'", "use #>>")
+	f("i = ‸$1", "write the value")
+	f("‸format('%s', s)", "concat")
+	f("‸datediff(t, l)", "extract(epoch from later - earlier)")
+	f("‸to_char(d, '999.99')", "round(x, 2)::text")
+	f("‸frobnicate(s)", "a stream can add its own")
+	f("s::‸char(3)", "use text")
+	f(`s ~ ‸'\ya'`, `(^|\W)`)
+	f("‸interval '1 day'", "extract(epoch from")
+}
+
+func TestAdviceIsOnlyForWhatIsMissing(t *testing.T) {
+	for name := range advice.Functions {
+		if slices.Contains(functionNames(), name) {
+			t.Errorf("the function %s exists", name)
+		}
+	}
+	for name, instead := range advice.Types {
+		if _, ok := typeNames[strings.Fields(instead)[0]]; !ok || typeNames[name].Kind != 0 {
+			t.Errorf("the type %s exists, or %s does not", name, instead)
+		}
+	}
+}
+
+// These are results of PostgreSQL that the generated queries do not reach, and differences from it.
+func TestValues(t *testing.T) {
+	f := func(value, expression, want string) {
+		t.Helper()
+		if got := valueOf(t, current, text, value, expression); got != want {
+			t.Errorf("%s of %s is %s, want %s", expression, value, got, want)
+		}
+	}
+	f("192.168.1.77", "set_masklen(x::cidr, 24)", `"192.168.1.0/24"`)
+	f("192.168.1.77", "x::inet", `"192.168.1.77"`)
+	f("192.168.1.77/24", "x::cidr", "invalid input for type cidr: the address has bits set beyond its mask")
+	f("010.0.0.1", "try_cast(x as inet)", "null")
+	f("2026-10-25 00:30Z", "date_trunc('hour', x::timestamptz, 'Europe/Berlin')", `"2026-10-25T00:00:00Z"`)
+	f("1 day 1 day", "x::interval::text", `"2 days"`)
+	f("200000000 years", "x::interval::text", "interval out of range")
+	f("2000000000 days", "date '2026-01-01' + x::interval", errTimeRange.Error())
+	f("1 month", "date_bin(x::interval, timestamp '2026-01-01', '2000-01-01')", errStride.Error())
+	f("2026-03-01 and more", "to_date(x, 'YYYY-MM-DD')", errTimeFormat.Error())
+	f("2026-03-01 09:30+02", "to_timestamp(x, 'YYYY-MM-DD HH24:MI')", errTimeFormat.Error())
+	f("1.1", "power(x::numeric, 2)", "1.2100000000000002")
+	f("8", "log(2, x::int)", "3")
+	f("", "overlay('ab' placing x from null for -1)", "null")
+	f("", "make_timestamp(2026, 13, 1, 0, 0, nullif(x, '')::float8)", "null")
 }

@@ -100,6 +100,7 @@ func (p *parser) comparison() *Node {
 
 func (p *parser) membership() *Node {
 	left := p.other()
+	p.refuseOperators()
 	not := slices.ContainsFunc([]string{"not between", "not in", "not like", "not ilike"}, p.at) && p.accept("not")
 	op, pos := p.operator("between", "in", "like", "ilike")
 	if op == "" {
@@ -124,8 +125,34 @@ func (p *parser) membership() *Node {
 		} else if not && n.Text == All {
 			n.Text = Any
 		}
+		if p.at("escape") && p.tokens[1].kind == text {
+			Fail(p.peek().pos, "%s", unsupported["escape"])
+		}
 	}
 	return p.notIf(not, n)
+}
+
+// refusedOperators begin with a word that could also be the name of a column.
+var refusedOperators = [][2]string{
+	{"similar to", similar}, {"not similar to", similar}, {"similar", "use substring(s from 'pattern') with a regular expression"},
+	{"rlike", matches}, {"not rlike", matches}, {"regexp", matches}, {"not regexp", matches},
+	{"collate", "collations are not supported; text is ordered by code point, and lower(s) ignores case"},
+	{"between symmetric", "write x between least(a, b) and greatest(a, b)"},
+}
+
+const (
+	similar = "similar to is not supported; use like, or a regular expression: s ~ '^(a|b).*$'"
+	matches = "write s ~ 'pattern', or s !~ 'pattern'"
+)
+
+// refuseOperators explains such a word if a constant or a quoted name follows it.
+func (p *parser) refuseOperators() {
+	for _, refused := range refusedOperators {
+		ahead := parser{tokens: p.tokens}
+		if ahead.accept(refused[0]) && (ahead.peek().kind == text || ahead.peek().kind == quotedName || ahead.peek().kind == number) {
+			Fail(p.peek().pos, "%s", refused[1])
+		}
+	}
 }
 
 var otherOperators = []string{"||", "->", "->>", "#>", "#>>", "#-", "?", "?|", "?&", "@>", "<@", "&&",
@@ -196,8 +223,13 @@ func (p *parser) primary() *Node {
 		return p.aggregate()
 	case p.accept("("):
 		n := p.expression()
+		if p.at(",") {
+			Fail(p.peek().pos, "rows of values are not supported; compare each value, and join the conditions with and")
+		}
 		p.expect(")")
 		return n
+	case p.at("["):
+		Fail(t.pos, "write a list as array[a, b]; it has one dimension")
 	case p.accept("case"):
 		return p.choice(t.pos)
 	case p.accept("cast ("), p.accept("try_cast ("):

@@ -153,6 +153,12 @@ func (l *lexer) next(table bool) token {
 		return token{quotedName, name, pos}
 	case strings.HasPrefix(l.rest, "=="):
 		Fail(pos, "== is not an operator; use =")
+	case strings.HasPrefix(l.rest, "=>"):
+		Fail(pos, "arguments cannot be named; pass them in order, and write make_interval(days => n) as n * interval '1 day'")
+	case strings.HasPrefix(l.rest, "@@"), strings.HasPrefix(l.rest, "@?"):
+		Fail(pos, "JSON paths and text search are not supported; use #>>, @> or ?, and for text ilike or ~*")
+	case r == '$':
+		Fail(pos, "parameters and dollar quotes are not supported; write the value, and put a string in single quotes")
 	case strings.ContainsRune("`‘’“”", r):
 		Fail(pos, `unexpected %s; use ' for strings and " for names`, Quote(string(r)))
 	}

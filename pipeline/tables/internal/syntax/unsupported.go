@@ -33,7 +33,8 @@ var unsupported = map[string]string{
 	"values": "values is not supported; choose with case, or declare a file in lookups and use left join … on",
 	"insert": onlySelect, "update": onlySelect, "delete": onlySelect, "create": onlySelect,
 	"emit":   "a table always receives new records; remove emit changes",
-	"isnull": "write is null", "notnull": "write is not null", "escape": "the escape character is always a backslash",
+	"isnull": "write is null", "notnull": "write is not null", "escape": `the escape character is always a backslash; remove escape, and write \% and \_`,
+	"overlaps": "overlaps is not supported; write start1 < end2 and start2 < end1",
 }
 
 const (
