@@ -1,18 +1,22 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
+	"strconv"
 
+	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/latest"
 )
 
 var (
-	_ sinks.Folder      = (*Sink)(nil)
-	_ sinks.Snapshotter = (*Sink)(nil)
+	_ sinks.Folder            = (*Sink)(nil)
+	_ sinks.Snapshotter       = (*Sink)(nil)
+	_ sinks.ForeignRowCounter = (*snapshot)(nil)
 )
 
 // Snapshot implements sinks.Snapshotter with a read-only transaction that only ctx limits.
@@ -25,15 +29,13 @@ func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) (resu
 		return err
 	}
 	err = s.session(ctx, "read "+t.name.String(), func(ss *session) error {
-		v := &snapshot{sink: s, table: t, session: ss, deleted: map[[8]byte]latest.Version{}}
+		v := &snapshot{sink: s, table: t, session: ss, ctx: ctx}
+		defer v.deleted.Close()
 		if _, err := ss.batch(ctx, beginRead()...); err != nil {
 			return err
 		}
-		if err := v.readDeleted(ctx); err != nil {
-			return err
-		}
-		if result = f(v); result != nil || ss.conn.IsClosed() {
-			return nil
+		if result = f(v); result != nil || v.err != nil || ss.conn.IsClosed() {
+			return v.err
 		}
 		return ss.exec(ctx, "COMMIT")
 	})
@@ -55,32 +57,39 @@ type snapshot struct {
 	sink    *Sink
 	table   *table
 	session *session
-	deleted map[[8]byte]latest.Version // by the hash of the key's bytes, or with key_from: value, of its columns
+	ctx     context.Context // of Snapshot
 
+	// The first call of DeletedAfter fills these.
+	asked     bool
+	err       error
+	deleted   extsort.Table // versions, by the hash of the key's bytes, or with key_from: value, of its columns
 	truncated latest.Truncates
 }
 
-func (v *snapshot) readDeleted(ctx context.Context) error {
-	truncates, err := v.session.scan(ctx, selectTruncates(v.table))
+// readDeleted copies the table's deletions to a temporary file, because the server has no index for their hashes.
+func (v *snapshot) readDeleted() error {
+	truncates, err := v.session.scan(v.ctx, selectTruncates(v.table))
 	if err != nil {
 		return err
 	}
 	v.truncated = truncatesIn(truncates)
-	result := v.session.conn.ExecParams(ctx, "SELECT version, key_hash FROM "+v.table.side(deletedTable)+" WHERE table_name = $1 AND length(version) = 40",
-		[][]byte{[]byte(v.table.name.table)}, nil, nil, []int16{1})
-	for result.NextRow() {
-		at := latest.Version(result.Values()[0])
-		hash := at[latest.VersionKey:]
-		if v.table.latest.FromValue {
-			hash = result.Values()[1]
-		}
-		v.deleted[[8]byte(hash)] = at
+	hash := "substr(version, 33)"
+	if v.table.latest.FromValue {
+		hash = "substr(uuid_send(key_hash), 1, 8)"
 	}
-	_, err = result.Close()
-	return err
+	result := v.session.conn.ExecParams(v.ctx, "SELECT "+hash+" || version FROM "+v.table.side(deletedTable)+" WHERE table_name = $1 AND length(version) = 40 ORDER BY 1",
+		[][]byte{[]byte(v.table.name.table)}, nil, nil, []int16{1})
+	for err == nil && result.NextRow() {
+		err = v.deleted.Append(result.Values()[0])
+	}
+	_, closeErr := result.Close()
+	return errors.Join(err, closeErr)
 }
 
 func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...string) bool {
+	if !v.asked {
+		v.asked, v.err = true, v.readDeleted()
+	}
 	at := latest.VersionOf(p).With(r)
 	if v.truncated.Of(p.Topic).Removes(&at) {
 		return true
@@ -93,8 +102,19 @@ func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 		}
 		hash = key[:]
 	}
-	deleted, ok := v.deleted[[8]byte(hash)]
-	return ok && deleted.After(&at)
+	after := false
+	v.err = cmp.Or(v.err, v.deleted.Find(hash[:8], func(entry []byte) { after = after || (*latest.Version)(entry[8:]).After(&at) }))
+	return after
+}
+
+// RowsOutside implements sinks.ForeignRowCounter.
+func (v *snapshot) RowsOutside(ctx context.Context, p record.Partition) (int64, error) {
+	rows, err := v.session.scan(ctx, sql("SELECT count(*) FROM "+v.table.name.sql()+
+		" WHERE __kafka_topic IS NULL OR __kafka_topic = $1 AND (__kafka_partition = $2 AND __kafka_offset >= 0) IS NOT TRUE", p.Topic, number(p)))
+	if err != nil {
+		return 0, v.sink.failure("count the rows of "+v.table.name.String(), err)
+	}
+	return strconv.ParseInt(string(rows[0][0]), 10, 64)
 }
 
 // hashFields is hashKey for the fields of sinks.Snapshot.DeletedAfter. It returns false if they do not fit the key.
