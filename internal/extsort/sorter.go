@@ -46,7 +46,7 @@ func prefixOf(entry []byte) uint64 {
 	return binary.BigEndian.Uint64(first[:])
 }
 
-// Add adds a copy of an entry. It must not be called after Cursor.
+// Add adds a copy of an entry. Earlier cursors must not be used afterwards.
 func (s *Sorter) Add(entry []byte) error {
 	if len(s.arena)+len(s.slots)*slotSize+len(entry) > cmp.Or(s.Memory, defaultMemory) {
 		if err := s.spill(); err != nil {

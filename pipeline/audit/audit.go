@@ -135,6 +135,7 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		return a.facts, err
 	}
 	a.askBroker(ctx)
+	a.findStaleTables(ctx)
 	a.readForgotten(ctx)
 	a.skipArchivedHeads()
 	a.askSinks(ctx)

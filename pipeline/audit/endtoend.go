@@ -14,6 +14,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/origin"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/sourcetable"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sources"
@@ -32,6 +33,7 @@ type Source struct {
 // sourceFacts is the result of comparing the source with raw.
 type sourceFacts struct {
 	scopes    []sourceScope
+	tables    []*sourcetable.Result // instead, if the source has tables
 	sampled   bool
 	erasing   bool // a forget request may have removed records meanwhile
 	unchecked limitedTexts
@@ -73,11 +75,14 @@ func (a *auditor) compareSource(ctx context.Context) {
 	s := &sourceFacts{}
 	a.facts.source = s
 	var err error
+	tables, hasTables := a.Broker.(sources.TableSource)
 	switch {
-	case a.Source.Read == nil && a.Source.Review == nil:
+	case !hasTables && a.Source.Read == nil && a.Source.Review == nil:
 		err = fmt.Errorf("a source of type %s cannot be read again for an audit; without --end-to-end, the audit compares raw and the sinks", a.Source.Kind)
 	case slices.ContainsFunc(a.chains(), func(f PartitionFacts) bool { return len(f.Chain.Damage) > 0 }):
 		err = errors.New("raw is corrupt")
+	case hasTables: // they may be readable while the stream is not
+		err = a.compareTables(ctx, s, tables)
 	case a.facts.Broker != "": // reported already
 	case a.Source.Read != nil:
 		a.compareOffsets(ctx, s)

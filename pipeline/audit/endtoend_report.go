@@ -41,6 +41,10 @@ func (j *judge) endToEnd() {
 	for _, text := range s.unchecked.all() {
 		j.unchecked(Finding{Kind: "source"}, "the source was not completely compared with raw: %s", text)
 	}
+	if len(s.tables) > 0 {
+		j.sourceTables(s)
+		return
+	}
 	stored := slices.ContainsFunc(j.facts.Partitions, func(f PartitionFacts) bool { return f.Chain != nil && f.Chain.Records > 0 })
 	if stored && sum.Records == 0 && len(s.unchecked.texts) == 0 && j.facts.Broker == "" {
 		cause := "the source no longer has any of the records in raw"

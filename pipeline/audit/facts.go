@@ -58,6 +58,8 @@ type Facts struct {
 	Archived             []ArchivedRange
 	ForgetLog            string // why the forget requests could not be read; empty if they could
 
+	stale []string // source tables whose rows may have changed without change events
+
 	source *sourceFacts // nil if the source's records were not compared
 }
 
@@ -168,7 +170,9 @@ func (r Rows) most() int64 { return r.Records + r.Derived + r.Optional }
 // WriteText writes the report for people.
 func (r *Report) WriteText(to io.Writer) error {
 	fmt.Fprintf(to, "stream %s: %s\n", r.Stream, r.headline())
-	if r.Source != nil {
+	if len(r.SourceTables) > 0 {
+		fmt.Fprintln(to, r.Source.tablesSummary(r.SourceTables))
+	} else if r.Source != nil {
 		fmt.Fprintln(to, r.Source.summary())
 	}
 	if r.Values != nil {

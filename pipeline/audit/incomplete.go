@@ -84,7 +84,11 @@ func (r *Report) headline() string {
 	if n := r.rejected(); n > 0 && r.Verdict == Accounted {
 		text += fmt.Sprintf(", %d as rejected", n)
 	}
-	if r.Source != nil && r.Source.Differences > 0 {
+	switch {
+	case r.Source == nil || r.Source.Differences == 0:
+	case len(r.SourceTables) > 0:
+		text += "; ROWS DIFFER from the source's tables"
+	default:
 		text += "; RAW DIFFERS from the source"
 	}
 	if r.Values != nil && r.Values.Differences > 0 {

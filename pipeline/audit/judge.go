@@ -46,12 +46,15 @@ type Report struct {
 	Source *SourceReport `json:"source,omitempty"` // nil if the source's records were not compared
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
 	Tables []TableReport `json:"tables,omitempty"` // with --rows, or --values without a sample
+
+	SourceTables []SourceTableReport `json:"source_tables,omitempty"` // what Source sums up, if the source has tables
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
-	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing or source_changed
+	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing,
+	// source_changed or source_extra
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -64,7 +67,7 @@ type Finding struct {
 	Column string `json:"column,omitempty"`
 	Count  int64  `json:"count,omitempty"`
 
-	// Place names a record in a source without offsets, such as a file and line.
+	// Place names a record in a source without offsets, such as a file and line, or the key of a source table's row.
 	Place string `json:"place,omitempty"`
 }
 
@@ -155,6 +158,7 @@ func (j *judge) whole() {
 		j.report.Findings = append(j.report.Findings, Finding{Kind: "damage", Text: d})
 	}
 	j.source()
+	j.staleTables()
 	j.archived()
 	if j.facts.Trail != "" {
 		j.report.Findings = append(j.report.Findings, Finding{Kind: "reject_log", Text: "cannot read the reject log, so rejected records count as missing: " + j.facts.Trail})
