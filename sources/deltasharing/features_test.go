@@ -101,7 +101,7 @@ func TestUnreadableVectors(t *testing.T) {
 	for want, damage := range map[string]func(path string, v *sharinglab.Vector) error{
 		"its deletion vector: the file host": func(path string, _ *sharinglab.Vector) error { return os.Remove(path) },
 		"its size differs":                   func(path string, _ *sharinglab.Vector) error { return os.Truncate(path, 9) },
-		"the sharing server listed 2":        func(_ string, v *sharinglab.Vector) error { v.Cardinality++; return nil },
+		"its descriptor says 2":              func(_ string, v *sharinglab.Vector) error { v.Cardinality++; return nil },
 		"exceeds the limit of 64 MiB":        func(_ string, v *sharinglab.Vector) error { v.Size = 1 << 30; return nil },
 	} {
 		inBubble(t, func(f *fixture) {

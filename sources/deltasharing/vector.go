@@ -6,7 +6,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"github.com/stream-arrow/twgd/sources/deltasharing/internal/deleted"
+	"github.com/stream-arrow/twgd/internal/deltavector"
 	"github.com/stream-arrow/twgd/sources/internal/filerows"
 	"github.com/stream-arrow/twgd/sources/internal/tablefeed"
 )
@@ -32,22 +32,22 @@ func (r *remoteFile) withoutDeleted(ctx context.Context, at link, rows *filerows
 	switch v := at.vector; {
 	case v == nil:
 		return rows, nil
-	case v.Size > deleted.MaxBytes:
-		err = fmt.Errorf("its deletion vector exceeds the limit of %d MiB", deleted.MaxBytes>>20)
+	case v.Size > deltavector.MaxBytes:
+		err = fmt.Errorf("its deletion vector exceeds the limit of %d MiB", deltavector.MaxBytes>>20)
 	case v.Inline():
-		data, err = deleted.Inline(v.Text, v.Size)
+		data, err = deltavector.Inline(v.Text, v.Size)
 	default:
 		data, err = r.download(ctx, func(l link) ([]byte, error) {
-			return r.links.client.Download(ctx, l.vector.Text, -1, v.Start(), v.Size+deleted.FrameBytes)
+			return r.links.client.Download(ctx, l.vector.Text, -1, v.Start(), v.Size+deltavector.FrameBytes)
 		})
 		if err != nil {
 			return nil, fmt.Errorf("its deletion vector: %w", err)
 		}
-		data, err = deleted.Unframe(data)
+		data, err = deltavector.Unframe(data)
 	}
 	live := liveRows{Rows: rows}
 	if err == nil {
-		live.deleted, err = deleted.Decode(data, at.vector.Cardinality, rows.Total())
+		live.deleted, err = deltavector.Decode(data, at.vector.Cardinality, rows.Total())
 	}
 	if err != nil {
 		return nil, filerows.ContentError{Err: err}

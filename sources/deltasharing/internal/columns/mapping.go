@@ -6,11 +6,13 @@ import (
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/stream-arrow/twgd/internal/deltaschema"
 )
 
 // Keys in the metadata of a field. The Parquet reader sets the second for the fields of a file.
 const (
-	physicalNameKey = "delta.columnMapping.physicalName"
+	physicalNameKey = deltaschema.PhysicalNameKey
 	fieldIDKey      = "PARQUET:field_id"
 )
 

@@ -4,35 +4,19 @@ package columns
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-)
 
-const maxDepth = 32
+	"github.com/stream-arrow/twgd/internal/deltaschema"
+)
 
 // Table is the schema of a table. It is safe for concurrent use.
 type Table struct {
 	fields    []arrow.Field
 	partition map[string]bool // by the name of a field
-}
-
-// nestedType is a struct, array or map in Spark's JSON form. Other types are strings.
-type nestedType struct {
-	Type                            string
-	ElementType, KeyType, ValueType json.RawMessage
-	Fields                          []struct {
-		Name     string
-		Type     json.RawMessage
-		Metadata struct {
-			PhysicalName string `json:"delta.columnMapping.physicalName"`
-			ID           *int32 `json:"delta.columnMapping.id"`
-		}
-	}
 }
 
 var primitives = map[string]arrow.DataType{
@@ -51,15 +35,14 @@ func Parse(schema string, partitionColumns []string, mode string) (*Table, error
 	if mode != "" && mode != "name" && mode != "id" {
 		return nil, fmt.Errorf("the column mapping mode %.100q is not supported", mode)
 	}
-	row, err := parseType(json.RawMessage(schema), mode, 0)
+	row, err := deltaschema.Parse(schema)
 	if err != nil {
 		return nil, err
 	}
-	s, ok := row.(*arrow.StructType)
-	if !ok {
-		return nil, errors.New("the schema is not a struct")
+	t := &Table{partition: map[string]bool{}}
+	if t.fields, err = arrowFields(row.Fields, mode); err != nil {
+		return nil, err
 	}
-	t := &Table{fields: s.Fields(), partition: map[string]bool{}}
 	for _, name := range partitionColumns {
 		i := find(t.fields, name)
 		if i < 0 {
@@ -85,59 +68,49 @@ func find(fields []arrow.Field, name string) int {
 	return slices.IndexFunc(fields, func(f arrow.Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
-func parseType(text json.RawMessage, mode string, depth int) (arrow.DataType, error) {
-	var name string
-	var t nestedType
-	switch {
-	case depth > maxDepth:
-		return nil, fmt.Errorf("types are nested more than %d deep", maxDepth)
-	case json.Unmarshal(text, &name) == nil:
-		return parsePrimitive(name)
-	case json.Unmarshal(text, &t) != nil:
-		return nil, errors.New("the schema is malformed")
-	case t.Type == "struct":
-		return t.structure(mode, depth)
-	case t.Type == "array":
-		element, err := parseType(t.ElementType, mode, depth+1)
+func arrowType(t deltaschema.Type, mode string) (arrow.DataType, error) {
+	switch t.Name {
+	case "struct":
+		fields, err := arrowFields(t.Fields, mode)
+		if err != nil {
+			return nil, err
+		}
+		return arrow.StructOf(fields...), nil
+	case "array":
+		element, err := arrowType(t.Fields[0].Type, mode)
 		if err != nil {
 			return nil, err
 		}
 		return arrow.ListOf(element), nil
-	case t.Type == "map":
-		key, keyErr := parseType(t.KeyType, mode, depth+1)
-		value, err := parseType(t.ValueType, mode, depth+1)
+	case "map":
+		key, keyErr := arrowType(t.Fields[0].Type, mode)
+		value, err := arrowType(t.Fields[1].Type, mode)
 		if err = cmp.Or(keyErr, err); err != nil {
 			return nil, err
 		}
 		return arrow.MapOf(key, value), nil
 	}
-	return nil, fmt.Errorf("the type %.100q is not supported", t.Type)
+	if primitive, ok := primitives[t.Name]; ok {
+		return primitive, nil
+	}
+	if precision, scale, ok := t.Decimal(); ok {
+		return &arrow.Decimal128Type{Precision: int32(precision), Scale: int32(scale)}, nil
+	}
+	return nil, fmt.Errorf("the type %.100q is not supported", t.Name)
 }
 
-func parsePrimitive(name string) (arrow.DataType, error) {
-	if t, ok := primitives[name]; ok {
-		return t, nil
-	}
-	var d arrow.Decimal128Type
-	_, err := fmt.Sscanf(strings.ReplaceAll(name, " ", ""), "decimal(%d,%d)", &d.Precision, &d.Scale)
-	if err != nil || d.Precision < 1 || d.Precision > 38 || d.Scale < 0 || d.Scale > d.Precision {
-		return nil, fmt.Errorf("the type %.100q is not supported", name)
-	}
-	return &d, nil
-}
-
-func (n *nestedType) structure(mode string, depth int) (arrow.DataType, error) {
-	fields := make([]arrow.Field, len(n.Fields))
-	for i, f := range n.Fields {
-		mapped, err := mapping(mode, f.Name, f.Metadata.PhysicalName, f.Metadata.ID)
+func arrowFields(columns []deltaschema.Field, mode string) ([]arrow.Field, error) {
+	fields := make([]arrow.Field, len(columns))
+	for i, f := range columns {
+		mapped, err := mapping(mode, f.Name, f.Text(deltaschema.PhysicalNameKey), f.ID())
 		if err != nil {
 			return nil, fmt.Errorf("column %.100q: %w", f.Name, err)
 		}
-		t, err := parseType(f.Type, mode, depth+1)
+		t, err := arrowType(f.Type, mode)
 		if err != nil {
 			return nil, fmt.Errorf("column %.100q: %w", f.Name, err)
 		}
 		fields[i] = arrow.Field{Name: f.Name, Type: t, Nullable: true, Metadata: mapped}
 	}
-	return arrow.StructOf(fields...), nil
+	return fields, nil
 }

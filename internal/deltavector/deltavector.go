@@ -1,6 +1,6 @@
-// Package deleted decodes Delta's deletion vectors, which list the deleted rows of a data file by
+// Package deltavector encodes and decodes Delta's deletion vectors, which list the deleted rows of a data file by
 // their indexes from 0.
-package deleted
+package deltavector
 
 import (
 	"bytes"
@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/google/uuid"
 )
 
 const (
@@ -79,9 +82,43 @@ func Decode(vector []byte, count, rows int64) (indexes *roaring64.Bitmap, err er
 	case indexes.Validate() != nil:
 		return nil, errCorrupt
 	case found != uint64(count):
-		return nil, fmt.Errorf("%w: it has %d rows, but the sharing server listed %d", errCorrupt, found, count)
+		return nil, fmt.Errorf("%w: it has %d rows, but its descriptor says %d", errCorrupt, found, count)
 	case found > 0 && indexes.Maximum() >= uint64(rows):
 		return nil, fmt.Errorf("%w: it names a row after the last of %d", errCorrupt, rows)
 	}
 	return indexes, nil
+}
+
+// Append adds a vector to a file of vectors, which may be empty. It returns the vector's offset and size.
+func Append(file []byte, indexes *roaring64.Bitmap) (_ []byte, offset, size int, err error) {
+	const formatVersion = 1
+	if len(file) == 0 {
+		file = append(file, formatVersion)
+	}
+	portable, err := indexes.ToBytes()
+	vector := append(binary.LittleEndian.AppendUint32(nil, portableMagic), portable...)
+	framed := append(binary.BigEndian.AppendUint32(file, uint32(len(vector))), vector...)
+	return binary.BigEndian.AppendUint32(framed, crc32.ChecksumIEEE(vector)), len(file), len(vector), err
+}
+
+// Path returns the path, relative to the table, of the file that a descriptor of storage type u names.
+func Path(text string) (string, error) {
+	at := max(0, len(text)-20)
+	id, err := Inline(text[at:], 16)
+	if err != nil {
+		return "", err
+	}
+	return path.Join(text[:at], "deletion_vector_"+uuid.UUID(id).String()+".bin"), nil
+}
+
+// Name returns the text for which Path returns the file with this id in a folder.
+func Name(folder string, id uuid.UUID) string {
+	text := []byte(folder)
+	for part := range slices.Chunk(id[:], 4) {
+		word := binary.BigEndian.Uint32(part)
+		for unit := uint32(85 * 85 * 85 * 85); unit > 0; unit /= 85 {
+			text = append(text, z85[word/unit%85])
+		}
+	}
+	return string(text)
 }

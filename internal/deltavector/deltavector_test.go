@@ -1,4 +1,4 @@
-package deleted
+package deltavector
 
 import (
 	"encoding/binary"
@@ -19,7 +19,7 @@ func TestInline(t *testing.T) {
 		want              string
 	}{
 		{example, 44, 6, 30, "{3,4,7,11,18,29}"},
-		{example, 44, 5, 30, "it has 6 rows, but the sharing server listed 5"},
+		{example, 44, 5, 30, "it has 6 rows, but its descriptor says 5"},
 		{example, 44, 6, 29, "after the last of 29"},
 		{example, 42, 6, 30, "corrupt"},
 		{example, 40, 6, 30, "the size differs"},
