@@ -41,7 +41,8 @@ func (c *Converter) Shape() *column.Shape { return c.current().shape }
 // Outdated reports whether the rows would have other types for another version of the table.
 func (c *Converter) Outdated(table *mapping.Table) bool {
 	p := c.current()
-	return !reflect.DeepEqual(p.shape, New(c.shape, table, c.alters).newPlan(p.wanted, p.addsExtra).shape)
+	now := New(c.shape, table, c.alters).newPlan(p.wanted, p.addsExtra)
+	return !reflect.DeepEqual(p.shape, now.shape) || !slices.EqualFunc(p.slots, now.slots, func(a, b slot) bool { return (a.admits == nil) == (b.admits == nil) })
 }
 
 // Cache keeps Converters, so that converted rows have few shapes. The zero value is ready for concurrent use.
@@ -94,6 +95,8 @@ type slot struct {
 	key    int    // the field of column.Key that fills it in a delete, or -1
 	loose  bool   // it takes the member of column.Extra with its name
 	roomy  bool   // it could, since the column holds values that the field cannot
+
+	admits mapping.Limit // nil if the column holds every value of its type
 }
 
 func (c *Converter) current() *plan {
@@ -144,6 +147,12 @@ func (c *Converter) newPlan(wanted []string, addsExtra bool) *plan {
 			p.addLoose(col.Name, col)
 		} else if ok {
 			p.vacant = true
+		}
+	}
+	for i := range p.slots {
+		if s := &p.slots[i]; s.column != "" {
+			s.admits = c.table.LimitOf(p.shape.Fields[i])
+			s.converts = s.converts || s.admits != nil
 		}
 	}
 	if addsExtra {

@@ -196,18 +196,28 @@ func (r *run) fill(i, row int, deleted bool) {
 	switch r.begin(); {
 	case deleted && s.key >= 0:
 		r.fromColumn(&s.target, to, r.keys.Child(s.key), row)
+		r.restrict(s, to)
 	case s.field >= 0 && !r.batch.Values.Column(s.field).Value(row).Null():
 		from := r.batch.Values.Column(s.field)
-		if r.fromColumn(&s.target, to, from, row); r.lost && m < 0 {
+		r.fromColumn(&s.target, to, from, row)
+		if r.restrict(s, to); r.lost && m < 0 {
 			r.loose = append(r.loose, member{name: r.shape.Fields[i].Name, value: from.Value(row).AppendJSON(nil), slot: i, unfit: true})
 		} else if r.lost {
 			r.loose[m].unfit = true
 		}
 	case m >= 0 && s.loose:
 		r.fromJSON(&s.target, to, r.loose[m].value)
+		r.restrict(s, to)
 		r.loose[m].placed = !r.lost
 	default:
 		to.AppendNull()
+	}
+}
+
+// restrict replaces the last value of a slot with null if its column does not admit it.
+func (r *run) restrict(s *slot, to *column.Column) {
+	if last := to.Rows() - 1; s.admits != nil && !s.admits(to, last) {
+		r.finish(to, last, false)
 	}
 }
 

@@ -57,7 +57,7 @@ func (c *Converter) targetFor(field column.Type, col iceberg.NestedField) target
 		t = c.entriesTarget(field, columnsBelow(col))
 	case field.Kind == column.JSON && stored.Kind == column.Text && c.table.Predates(col):
 		t, _ = exactly(col) // only a column that twgd added holds JSON, in which a string has quotes
-	case takes(stored, field), widens(stored, field) && (c.alters || !c.open):
+	case takes(stored, field), widens(stored, field) && c.table.Widens() && (c.alters || !c.open):
 	case c.canConvert(field, stored):
 		if to, ok := exactly(col); ok {
 			t = to

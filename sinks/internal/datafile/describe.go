@@ -120,6 +120,19 @@ func (s summary) bounds() (lower, upper []byte) {
 	return encode(s.least), encode(s.most)
 }
 
+// Statistics returns the number of nulls in a column of a file, or -1, and bounds of its values, which are nil if they
+// are unknown. Long text is truncated. t is the type of the table's column.
+func Statistics(meta *metadata.FileMetaData, leaf int, t iceberg.Type) (nulls int64, least, most iceberg.Literal) {
+	s := summarize(meta, leaf, t)
+	switch lower, upper := s.bounds(); {
+	case lower == nil || upper == nil:
+		return s.nulls, nil, nil
+	case t.Equals(iceberg.StringType{}):
+		return s.nulls, iceberg.StringLiteral(lower), iceberg.StringLiteral(upper)
+	}
+	return s.nulls, s.least, s.most
+}
+
 func lowerText(text []byte) []byte {
 	n := min(len(text), maxBound)
 	for n > 0 && n < len(text) && !utf8.RuneStart(text[n]) {

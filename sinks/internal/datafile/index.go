@@ -3,6 +3,7 @@ package datafile
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
@@ -33,6 +34,26 @@ type Index map[Origin][]Run
 
 // ReadIndex reads the three columns that identify a row.
 func ReadIndex(f *parquetfile.File, table *mapping.Table) (Index, error) {
+	return Shared{}.ReadIndex(f, table)
+}
+
+// Shared is the parts of the origin that a table stores once for a whole file, as its partition values.
+type Shared struct {
+	Topic     *parquet.ByteArray
+	Partition *int32
+}
+
+// Set takes a partition value if it is part of the origin.
+func (s *Shared) Set(column, value string) {
+	if n, err := strconv.ParseInt(value, 10, 32); column == "__kafka_partition" && err == nil {
+		s.Partition = new(int32(n))
+	} else if column == "__kafka_topic" && value != "" {
+		s.Topic = new(parquet.ByteArray(value))
+	}
+}
+
+// ReadIndex is the function ReadIndex for a file that may lack the shared columns.
+func (s Shared) ReadIndex(f *parquetfile.File, table *mapping.Table) (Index, error) {
 	leaf := func(name string) int { return table.Leaf(f.MetaData().Schema, name) }
 	topic, partition, offset := leaf("__kafka_topic"), leaf("__kafka_partition"), leaf("__kafka_offset")
 	index, position := Index{}, int64(0)
@@ -51,9 +72,9 @@ func ReadIndex(f *parquetfile.File, table *mapping.Table) (Index, error) {
 		}
 		var o Origin
 		for i := range offsets {
-			if topics[i] != nil && partitions[i] != nil && offsets[i] != nil {
-				if o.Partition = *partitions[i]; o.Topic != string(*topics[i]) {
-					o.Topic = string(*topics[i])
+			if topic, partition := cmp.Or(s.Topic, topics[i]), cmp.Or(s.Partition, partitions[i]); topic != nil && partition != nil && offsets[i] != nil {
+				if o.Partition = *partition; o.Topic != string(*topic) {
+					o.Topic = string(*topic)
 				}
 				index.add(o, *offsets[i], position)
 			}

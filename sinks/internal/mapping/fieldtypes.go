@@ -3,6 +3,7 @@ package mapping
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/apache/iceberg-go"
 
@@ -47,6 +48,9 @@ func (t *Table) ColumnIn(fitted *iceberg.Schema, field string) (c iceberg.Nested
 // Predates reports whether the table had a column before twgd wrote to it, so that twgd cannot have added it.
 // twgd creates a table with only its metadata columns, and adds RecordID no later than any other column.
 func (t *Table) Predates(c iceberg.NestedField) bool {
+	if t.delta != nil {
+		return !strings.HasPrefix(c.Doc, docPrefix)
+	}
 	return slices.ContainsFunc(t.meta.Schemas, func(s *iceberg.Schema) bool {
 		_, has := s.FindFieldByID(c.ID)
 		return has && (s.ID == 0 || t.match(s.Fields(), []string{RecordID})[0] < 0)

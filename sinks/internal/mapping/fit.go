@@ -126,6 +126,9 @@ func (f *fitter) column(n schema.Node, c iceberg.NestedField, parent position) (
 	if strings.HasPrefix(c.Doc, docPrefix) {
 		name = c.Name
 	}
+	if f.delta != nil {
+		name = cmp.Or(f.delta.Physical[c.ID], name)
+	}
 	var node schema.Node
 	if g, ok := n.(*schema.GroupNode); ok {
 		var nodes []schema.Node
@@ -196,6 +199,8 @@ func (f *fitter) leaf(n *schema.PrimitiveNode, name string, c iceberg.NestedFiel
 		f.fail("field %s has no Iceberg type", path)
 	case c.Type == nil:
 		return want, node
+	case !f.Widens() && !want.Equals(c.Type):
+		f.mismatch(path, c.Type, want.String())
 	case Promotes(want, c.Type):
 	case Promotes(c.Type, want):
 		f.out.Changes = append(f.out.Changes, fmt.Sprintf("widen column %s to %s", path, want))

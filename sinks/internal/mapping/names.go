@@ -21,6 +21,7 @@ type Table struct {
 	schema *iceberg.Schema
 	names  map[int][]string // by field id, from all versions of the schema
 	rules  Rules
+	delta  *Delta // nil for an Iceberg table
 }
 
 // Of returns the Table for a table's metadata, or for a table that does not exist yet if m is nil.
@@ -78,6 +79,9 @@ func (t *Table) newColumn(siblings []iceberg.NestedField, field string) iceberg.
 	if lower := strings.ToLower(field); t.rules.LowerCase && lower != field {
 		c.Name, c.Doc = lower, docPrefix+field
 	}
+	if t.delta != nil {
+		c.Name, c.Doc = deltaName(field), Mark(field)
+	}
 	base := c.Name
 	taken := func(s iceberg.NestedField) bool { return strings.EqualFold(s.Name, c.Name) }
 	for n := 2; c.Name == "" || slices.ContainsFunc(siblings, taken); n++ {
@@ -111,6 +115,9 @@ func (t *Table) Leaf(file *schema.Schema, name string) int {
 	if !ok {
 		return -1
 	}
+	if t.delta != nil {
+		return t.deltaLeaf(file, c)
+	}
 	if i := LeafByID(file, c.ID); i >= 0 {
 		return i
 	}
@@ -137,6 +144,10 @@ func DefaultName(id int) string { return "_twg_default_" + strconv.Itoa(id) }
 // FieldName returns the name of the field that a node of a data file stores, or false if its column has
 // been dropped or holds the default value.
 func (t *Table) FieldName(n schema.Node) (string, bool) {
+	if t.delta != nil {
+		c, ok := t.ColumnOf(n)
+		return FieldOf(c), ok
+	}
 	if n.FieldID() <= 0 {
 		return n.Name(), true
 	}
@@ -167,6 +178,10 @@ func (t *Table) Stored(shape *column.Shape, path []string) column.Type {
 			return column.Type{}
 		}
 		field = field.Fields[i].Type
+	}
+	if t.delta != nil {
+		c, _ := t.Column(path...)
+		return deltaStored(field, c)
 	}
 	if field.Kind != column.UUID && field.Kind != column.Time {
 		return column.Type{}

@@ -24,6 +24,7 @@ type File struct {
 	Least, Most int64  // bounds of its offsets
 	Format      string // empty for Parquet
 	Foreign     bool   // another engine may have written its rows
+	Shared      datafile.Shared
 	// Deleted returns the positions of the rows that readers do not see, in ascending order. It may be nil.
 	Deleted func(context.Context) ([]int64, error)
 }
@@ -70,7 +71,7 @@ func (v Finder) Index(ctx context.Context, e File, offsets record.SpanSet) (data
 		if err != nil {
 			return nil, err
 		}
-		if index, err = datafile.ReadIndex(f, v.Columns); err != nil {
+		if index, err = e.Shared.ReadIndex(f, v.Columns); err != nil {
 			return nil, err
 		}
 		v.Indexes.put(e.Location, index)

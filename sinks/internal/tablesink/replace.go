@@ -96,11 +96,7 @@ func (v Finder) checkOwnColumns(ctx context.Context, part *Part, e File, positio
 	}
 	checked := map[string]bool{}
 	for leaf := range f.MetaData().Schema.NumColumns() {
-		node := f.MetaData().Schema.ColumnRoot(leaf)
-		c, ok := v.Columns.Schema().FindFieldByID(int(node.FieldID()))
-		if node.FieldID() <= 0 { // an imported file
-			c, ok = v.Columns.Column(node.Name())
-		}
+		c, ok := v.Columns.ColumnOf(f.MetaData().Schema.ColumnRoot(leaf))
 		if !ok || written[c.ID] || checked[c.Name] || c.Name == column.Extra {
 			continue
 		}
