@@ -1,0 +1,172 @@
+package delta
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// load implements sinks.Writer.
+type load struct {
+	*tablesink.Load
+	tables map[tablesink.Table]*tableLoad
+}
+
+// tableLoad is the part of a load that becomes one log entry.
+type tableLoad struct {
+	*tablesink.Part
+	table        *table
+	writer       writer
+	restrictions string  // of the columns for which the rows were converted
+	upload       *upload // nil until files are stored
+}
+
+// Begin implements sinks.Sink.
+func (s *Sink) Begin() (sinks.Writer, error) { return s.newLoad(), nil }
+
+func (s *Sink) newLoad() *load {
+	return &load{s.encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[tablesink.Table]*tableLoad{}}
+}
+
+// of returns the tableLoad of a part. The first call must precede the conversion of its rows.
+func (l *load) of(part *tablesink.Part) *tableLoad {
+	if l.tables[part.Table] == nil {
+		t := &tableLoad{Part: part, table: part.Table.(*table)}
+		if d := t.table.known.Load(); d != nil {
+			t.restrictions = d.Restrictions()
+		}
+		l.tables[part.Table] = t
+	}
+	return l.tables[part.Table]
+}
+
+// Add implements sinks.Writer.
+func (l *load) Add(b *sinks.Batch) error {
+	l.of(l.PartFor(b.Partition))
+	return l.Load.Add(b)
+}
+
+// Commit implements sinks.Writer.
+func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
+	return l.CommitWith(ctx, report, l.committer((*tableLoad).append))
+}
+
+// committer returns a function that commits the changes which next returns for a part.
+func (l *load) committer(next func(*tableLoad, context.Context, *view) (*change, error)) func(context.Context, *tablesink.Part) error {
+	return func(ctx context.Context, part *tablesink.Part) (err error) {
+		t := l.of(part)
+		if t.writer, err = t.table.sink.writer(ctx); err != nil {
+			return err
+		}
+		if t.upload.done() { // by an earlier call, and the table may have been restored since
+			t.upload = nil
+		}
+		return t.table.transact(ctx, func(v *view) (*change, error) {
+			if !v.exists() {
+				return v.create()
+			}
+			c, err := next(t, ctx, v)
+			if c == nil && err == nil {
+				t.upload.abandon()
+				t.Holds = tablesink.Spans{}
+				for p := range t.Spans {
+					t.Holds[p] = sinks.Prefix(v.offsets[feed{t.writer, p}])
+				}
+				v.schedule()
+			}
+			return c, err
+		})
+	}
+}
+
+// Discard implements sinks.Writer.
+func (l *load) Discard() {
+	for _, t := range l.tables {
+		t.upload.abandon()
+	}
+	l.Load.Discard()
+	clear(l.tables)
+}
+
+// append returns the change that brings the load closer to being covered, or nil if it is.
+func (l *tableLoad) append(ctx context.Context, v *view) (*change, error) {
+	txns, err := v.offsets.advance(l.writer, l.Spans)
+	if err != nil || l.upload.done() {
+		return nil, err
+	}
+	wanted, err := l.absent(ctx, v)
+	if len(txns)+len(wanted) == 0 || err != nil {
+		return nil, err
+	}
+	if len(wanted) > 0 {
+		if c, err := l.prepare(v); c != nil || err != nil {
+			return c, err
+		}
+	}
+	err = l.store(v, fmt.Sprint(wanted), func(u *upload) error { return l.addRows(ctx, u, wanted) })
+	return &change{operation: "STREAMING UPDATE", txns: txns, upload: l.upload}, err
+}
+
+// absent returns the rows that the table lacks, without empty sets. A replay looks up the covered ones, and so
+// restores those that were deleted. Where rows cannot be told from another topic's, coverage decides.
+func (l *tableLoad) absent(ctx context.Context, v *view) (tablesink.Spans, error) {
+	out, scan := tablesink.Spans{}, sync.OnceValue(v.scan)
+	for p, rows := range l.Rows {
+		present := rows.Intersection(sinks.Prefix(v.offsets[feed{l.writer, p}]))
+		if all := present.Spans(); len(all) > 0 && sinks.IsReplay(ctx) {
+			twin, err := v.offsets.hasTwin(ctx, p, all[0].Hull(all[len(all)-1]))
+			if !twin {
+				present, err = scan().Offsets(ctx, datafile.OriginOf(p), present)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if rest := rows.Difference(present); rest.Len() > 0 {
+			out[p] = rest
+		}
+	}
+	return out, nil
+}
+
+// prepare returns the next change that the table needs before it can take the rows, or nil.
+func (l *tableLoad) prepare(v *view) (*change, error) {
+	if v.Restrictions() != l.restrictions && l.table.sink.config.Typed() {
+		return nil, &sinks.Error{Kind: sinks.Fenced, Reason: "its columns were changed while the rows were waiting"}
+	}
+	return v.evolve(l.Files)
+}
+
+// store makes l.upload with fill, unless it has the files for this purpose already.
+func (l *tableLoad) store(v *view, purpose string, fill func(*upload) error) error {
+	if l.upload.usable(v) && l.upload.purpose == purpose && l.upload.definition == v.Definition {
+		return nil
+	}
+	l.upload.abandon()
+	l.upload = v.newUpload()
+	l.upload.purpose = purpose
+	err := fill(l.upload)
+	if err != nil {
+		l.upload.abandon()
+	}
+	return err
+}
+
+// addRows uploads the wanted rows, as one data file per shape and table partition.
+func (l *tableLoad) addRows(ctx context.Context, u *upload, wanted tablesink.Spans) error {
+	for _, f := range l.Files {
+		fit, err := u.definition.Columns.Fit(f.Layout.Schema())
+		if err == nil && len(wanted) > 0 {
+			err = l.Split(ctx, f, tablesink.Target{Columns: u.definition.Columns, Fit: fit, Spec: u.definition.Spec}, wanted,
+				func(s *datafile.Spool, at datafile.Placement) error { return u.addNew(ctx, s, at) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package delta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/topicname"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+)
+
+// Config is the section delta of a stream's configuration. Package config explains the tags.
+type Config struct {
+	To               config.Location  `yaml:"to" required:"set the location of the table" example:"file:///data/orders" doc:"Folder of the table, in a directory or bucket. {topic} stands for the topic's name, and gives each topic its own table."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	Shared           bool             `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
+	Create           bool             `yaml:"create" default:"true" doc:"Create the table if it is missing, and add columns. If false, the sink blocks until the table fits."`
+	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
+	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
+	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
+	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own."`
+	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A version is committed when any of them is reached."`
+	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
+	Compact          bool             `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written."`
+	Vacuum           config.Duration  `yaml:"vacuum" default:"7d" doc:"How long twgd's files are kept after they have left the table. A new table gets this retention; a longer retention of an existing table takes precedence. Log entries are deleted after the table's delta.logRetentionDuration. 0s deletes neither."`
+
+	stream metacol.Stream
+}
+
+// RollConfig says when a version is committed.
+type RollConfig struct {
+	Bytes config.Size     `yaml:"bytes" default:"128MiB" min:"64KiB" max:"4GiB" doc:"Size of the data files."`
+	Rows  int             `yaml:"rows" default:"5000000" min:"1" max:"20000000" doc:"Number of rows."`
+	Age   config.Duration `yaml:"age" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
+}
+
+var (
+	_ sinks.Completer       = (*Config)(nil)
+	_ sinks.Deriving        = (*Config)(nil)
+	_ sinks.VolatileChecker = (*Config)(nil)
+)
+
+// Complete implements sinks.Completer.
+func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) {
+	if stream.Decodes || stream.Derived {
+		c.Rows = cmp.Or(c.Rows, "typed")
+	}
+	c.Rows = cmp.Or(c.Rows, "bytes")
+	c.stream = metacol.Complete(stream, given, c.Typed(), &c.Metadata, &c.MetadataPosition)
+	for _, text := range c.PartitionBy {
+		term, _ := definition.ParseTerm(text) // Check reports the error
+		c.stream.Absent &^= metacol.PartOf(term.Column)
+	}
+}
+
+// CheckDerived implements sinks.Deriving.
+func (*Config) CheckDerived(bool) string { return "" }
+
+// CheckVolatile implements sinks.VolatileChecker. Of several commits with the same offsets, only one succeeds.
+func (*Config) CheckVolatile() string { return "" }
+
+// Check implements sinks.Config.
+func (c *Config) Check(report config.Report) {
+	c.RenameTopic.Check(string(c.To), report)
+	c.metadata().Check(c.Typed(), report)
+	if bucket, _ := c.split(); strings.Contains(bucket, topicname.Placeholder) {
+		report("to", "", topicname.Placeholder+" must be in the path")
+	}
+	if c.Vacuum != 0 && time.Duration(c.Vacuum) < time.Minute {
+		report("vacuum", "", "expected at least 1m, so that running queries keep their files, or 0s to delete nothing")
+	}
+	columns := map[string]bool{}
+	for i, text := range c.PartitionBy {
+		key := fmt.Sprintf("partition_by[%d]", i)
+		term, err := definition.ParseTerm(text)
+		if err != nil {
+			report(key, text, err.Error())
+			continue
+		}
+		own := slices.ContainsFunc(parquetfile.Columns(c.Typed()), func(f column.Field) bool { return f.Name == term.Column })
+		name := strings.ToLower(cmp.Or(definition.PeriodColumn(term), term.Column))
+		if own && !c.metadata().New().Has(metacol.PartOf(term.Column)) || !own && (!c.Typed() || metacol.Own(term.Column)) {
+			report(key, text, "the rows have no such column; the fields of values need rows: typed, and the timestamp is not part of metadata: key")
+		} else if columns[name] {
+			report(key, text, "an earlier item has the same partition column, "+name)
+		}
+		columns[name] = true
+	}
+}
+
+// split divides To into the location of the folder that holds all tables, and the path of a table within it.
+func (c *Config) split() (bucket, table string) {
+	place, query, _ := strings.Cut(string(c.To), "?")
+	before, _, perTopic := strings.Cut(place, topicname.Placeholder)
+	if !perTopic || strings.Count(before, "/") < 3 {
+		return string(c.To), ""
+	}
+	at := strings.LastIndexByte(before, '/')
+	return strings.TrimSuffix(place[:at]+"/?"+query, "?"), txlog.Unescape(strings.Trim(place[at:], "/")) + "/"
+}
+
+// Target implements sinks.Config.
+func (c *Config) Target(string) string { return string(c.To) }
+
+// Apart implements sinks.Config: a local directory that is not shared differs on each node.
+func (c *Config) Apart() bool { return c.To.Scheme() == "file" && !c.Shared }
+
+// RollAge implements sinks.Config.
+func (c *Config) RollAge() time.Duration { return time.Duration(c.Roll.Age) }
+
+func (c *Config) metadata() metacol.Policy {
+	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Stream: c.stream}
+}
+
+// Typed implements sinks.Config.
+func (c *Config) Typed() bool { return c.Rows == "typed" }
+
+// CommitAt implements sinks.Config.
+func (c *Config) CommitAt() sinks.Roll {
+	return sinks.Roll{Age: c.RollAge(), Bytes: int64(c.Roll.Bytes), Rows: int64(c.Roll.Rows)}
+}
+
+// New implements sinks.Config.
+func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
+	location, _ := c.split()
+	bucket, err := objstore.Open(ctx, location, objstore.Options{SpoolDir: d.SpoolDir, Later: true})
+	if err != nil {
+		return nil, fmt.Errorf("delta: %w", err)
+	}
+	s, err := newSink(*c, d, bucket)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("delta: %w", err), bucket.Close())
+	}
+	if s.perTopic() {
+		return topicTables{s}, nil
+	}
+	return s, nil
+}

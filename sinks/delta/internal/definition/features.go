@@ -1,0 +1,187 @@
+// Package definition interprets the protocol and the metadata of a Delta table: which features it uses, its columns,
+// partitions and retention. It describes data files for the log, and does no I/O.
+package definition
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+)
+
+// Table features that the sink refers to.
+const (
+	DeletionVectors = "deletionVectors"
+	timestampNTZ    = "timestampNtz"
+	columnMapping   = "columnMapping"
+	rowTracking     = "rowTracking"
+)
+
+// legacyFeatures has the features that each writer version below 7 adds.
+var legacyFeatures = [][]string{2: {"appendOnly", "invariants"}, 3: {"checkConstraints"}, 4: {"changeDataFeed", "generatedColumns"},
+	5: {columnMapping}, 6: {"identityColumns"}}
+
+// otherFeatures are the further ones whose rules the sink follows.
+var otherFeatures = []string{DeletionVectors, timestampNTZ, rowTracking, "allowColumnDefaults", "domainMetadata", "v2Checkpoint", "vacuumProtocolCheck",
+	"inCommitTimestamp", "inCommitTimestamp-preview", "clustering", "typeWidening", "typeWidening-preview", "variantType", "variantType-preview",
+	"variantShredding", "variantShredding-preview", "materializePartitionColumns"}
+
+func features(p *txlog.Protocol) []string {
+	if p.Writer >= 7 {
+		return p.WriterFeatures
+	}
+	return slices.Concat(legacyFeatures[:p.Writer+1]...)
+}
+
+// Has reports whether the table's protocol has a feature.
+func (d *Definition) Has(feature string) bool { return slices.Contains(features(d.Protocol), feature) }
+
+// Enabled reports whether a property of the table is true.
+func (d *Definition) Enabled(property string) bool {
+	return strings.EqualFold(d.Metadata.Properties[property], "true")
+}
+
+// WithFeature returns a protocol that also has a feature for readers and writers.
+func WithFeature(p *txlog.Protocol, feature string) *txlog.Protocol {
+	next := &txlog.Protocol{Reader: 3, Writer: 7, ReaderFeatures: slices.Clone(p.ReaderFeatures), WriterFeatures: slices.Clone(features(p))}
+	if p.Reader == 2 {
+		next.ReaderFeatures = []string{columnMapping}
+	} else if p.Writer < 7 {
+		next.WriterFeatures = slices.DeleteFunc(next.WriterFeatures, func(name string) bool { return name == columnMapping })
+	}
+	next.ReaderFeatures, next.WriterFeatures = append(next.ReaderFeatures, feature), append(next.WriterFeatures, feature)
+	return next
+}
+
+// checkProtocol returns why the sink can neither read nor change the table.
+func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
+	if p.Reader > 3 || p.Writer > 7 {
+		return fmt.Errorf("it needs reader version %d and writer version %d, and twgd supports 3 and 7; use another table", p.Reader, p.Writer)
+	}
+	for _, name := range slices.Concat(p.ReaderFeatures, p.WriterFeatures) {
+		switch {
+		case name == "catalogManaged" || name == "catalogOwned-preview":
+			return fmt.Errorf("it has the table feature %s, so only its catalog may commit to it; use an external table", name)
+		case !slices.Contains(otherFeatures, name) && !slices.Contains(slices.Concat(legacyFeatures...), name):
+			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE, or use another table", name)
+		}
+	}
+	const expiry = "delta.setTransactionRetentionDuration"
+	if m.Properties[expiry] != "" {
+		return fmt.Errorf("it has the property %s, which would expire the sink's offsets and duplicate rows; unset it", expiry)
+	}
+	if provider := m.Format.Provider; provider != "" && !strings.EqualFold(provider, "parquet") {
+		return fmt.Errorf("its files have the format %.100q instead of parquet; use another table", provider)
+	}
+	return nil
+}
+
+// expressions has the keys of a column's metadata that a writer must evaluate, with their features.
+var expressions = [][2]string{{"delta.invariants", "invariants"}, {"delta.generationExpression", "generatedColumns"},
+	{"delta.identity.start", "identityColumns"}, {"delta.identity.step", "identityColumns"}, {"CURRENT_DEFAULT", "allowColumnDefaults"}}
+
+// CheckAppend returns why the sink must not add rows. It evaluates no SQL, so it could violate the table's rules.
+func (d *Definition) CheckAppend() error {
+	for _, key := range slices.Sorted(maps.Keys(d.Metadata.Properties)) {
+		if name, ok := strings.CutPrefix(strings.ToLower(key), "delta.constraints."); ok {
+			return fmt.Errorf("it has the constraint %.100q (table feature checkConstraints), which twgd cannot enforce; drop it, and check the rows with the rules of a derived table", name)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(d.fields)) {
+		for _, e := range expressions {
+			if f := d.fields[id]; f.Metadata[e[0]] != nil {
+				return fmt.Errorf("column %.100q has %s (table feature %s), which twgd cannot evaluate; remove it from the column, or use another table", f.Name, e[0], e[1])
+			}
+		}
+	}
+	return d.unwritable
+}
+
+// CheckDelete returns why the sink must not remove rows.
+func (d *Definition) CheckDelete() error {
+	if d.Enabled("delta.appendOnly") {
+		return errors.New("it has the property delta.appendOnly (table feature appendOnly), so rows cannot be removed or replaced; set it to false")
+	}
+	return nil
+}
+
+// TracksRows reports whether rows have ids that a copy should keep. The sink's copies do not.
+func (d *Definition) TracksRows() bool { return d.Enabled("delta.enableRowTracking") }
+
+// Complete adds what the table's features demand to the actions of the version after s. They start with an Info.
+func (d *Definition) Complete(s *txlog.State, actions []txlog.Action) ([]txlog.Action, error) {
+	info := actions[0].Info
+	if d.Enabled("delta.enableInCommitTimestamps") || d.Enabled("delta.enableInCommitTimestamps-preview") {
+		info.InCommit = new(max(info.Timestamp, s.InCommit+1))
+	}
+	if !d.Has(rowTracking) || d.Enabled("delta.rowTrackingSuspended") {
+		return actions, nil
+	}
+	const domain = "delta.rowTracking"
+	state := struct {
+		Last int64 `json:"rowIdHighWaterMark"`
+	}{-1}
+	if stored := s.Domains[domain]; stored != nil && json.Unmarshal([]byte(stored.Configuration), &state) != nil {
+		return nil, fmt.Errorf("%w: the domain %s is invalid", txlog.ErrCorrupt, domain)
+	}
+	before, copies := state.Last, slices.ContainsFunc(actions, func(a txlog.Action) bool { return a.Remove != nil })
+	for i, a := range actions {
+		if a.Add != nil && a.Add.BaseRowID == nil {
+			add := *a.Add // the next attempt needs other ids
+			add.BaseRowID, add.RowVersion, actions[i].Add = new(state.Last+1), new(s.Version+1), &add
+			state.Last += d.Extent(&add).Rows
+		}
+	}
+	info.Tags = map[string]string{"delta.rowTracking.preserved": strconv.FormatBool(!copies)}
+	if state.Last == before {
+		return actions, nil
+	}
+	text, err := json.Marshal(state)
+	return append(actions, txlog.Action{Domain: &txlog.Domain{Name: domain, Configuration: string(text)}}), err
+}
+
+// Properties that limit a table's history, and their defaults.
+const (
+	FileRetention        = "delta.deletedFileRetentionDuration"
+	LogRetention         = "delta.logRetentionDuration"
+	DefaultFileRetention = 7 * 24 * time.Hour
+	DefaultLogRetention  = 30 * 24 * time.Hour
+)
+
+var intervalUnits = map[string]time.Duration{"nanosecond": time.Nanosecond, "microsecond": time.Microsecond, "millisecond": time.Millisecond,
+	"second": time.Second, "minute": time.Minute, "hour": time.Hour, "day": 24 * time.Hour, "week": 7 * 24 * time.Hour}
+
+// Interval returns a property such as "interval 1 week 2 days", or unset if the table lacks it.
+func (d *Definition) Interval(property string, unset time.Duration) (sum time.Duration, _ error) {
+	const longest = 200 * 365 * 24 * time.Hour
+	text, ok := d.Metadata.Properties[property]
+	if !ok {
+		return unset, nil
+	}
+	words := strings.Fields(strings.TrimPrefix(strings.TrimSpace(strings.ToLower(text)), "interval"))
+	for valid := len(words) > 0 && len(words)%2 == 0; valid; words = words[2:] {
+		if len(words) == 0 {
+			return sum, nil
+		}
+		n, err := strconv.ParseUint(words[0], 10, 63)
+		unit := intervalUnits[strings.TrimSuffix(words[1], "s")]
+		if valid = err == nil && unit > 0; valid {
+			sum += time.Duration(min(n, uint64((longest-sum)/unit))) * unit
+		}
+	}
+	return 0, fmt.Errorf("the property %s is not an interval such as \"interval 7 days\"", property)
+}
+
+// CheckpointInterval returns the number of versions between two checkpoints.
+func (d *Definition) CheckpointInterval() int64 {
+	if n, err := strconv.ParseInt(d.Metadata.Properties["delta.checkpointInterval"], 10, 32); err == nil && n > 0 {
+		return n
+	}
+	return 100
+}

@@ -1,0 +1,155 @@
+package definition
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/parquet/metadata"
+	"github.com/apache/iceberg-go"
+
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+)
+
+// statsTree mirrors the structs of a table. A leaf has only a value.
+type statsTree struct {
+	value    json.RawMessage
+	children map[string]*statsTree
+}
+
+func (t *statsTree) set(path []string, value json.RawMessage) {
+	for _, name := range path {
+		if t.children == nil {
+			t.children = map[string]*statsTree{}
+		}
+		t.children[name] = cmp.Or(t.children[name], &statsTree{})
+		t = t.children[name]
+	}
+	t.value = value
+}
+
+// MarshalJSON implements json.Marshaler.
+func (t *statsTree) MarshalJSON() ([]byte, error) {
+	switch {
+	case t.value != nil:
+		return t.value, nil
+	case t.children == nil:
+		return []byte("{}"), nil
+	}
+	return json.Marshal(t.children)
+}
+
+const offsetColumn = "__kafka_offset"
+
+// Stats returns the statistics of a data file, for the columns that the table indexes and for the offset.
+func (d *Definition) Stats(meta *metadata.FileMetaData) (string, error) {
+	var least, most, nulls statsTree
+	indexed := d.indexed()
+	for leaf := range meta.Schema.NumColumns() {
+		stored := meta.Schema.Column(leaf)
+		c, ok := d.Columns.ColumnOf(stored.SchemaNode())
+		if !ok || !indexed[c.ID] || stored.MaxRepetitionLevel() > 0 {
+			continue
+		}
+		count, lower, upper := datafile.Statistics(meta, leaf, c.Type)
+		if count >= 0 {
+			nulls.set(stored.ColumnPath(), strconv.AppendInt(nil, count, 10))
+		}
+		if lower, upper := bound(lower, c.Type), bound(upper, c.Type); lower != nil && upper != nil {
+			least.set(stored.ColumnPath(), lower)
+			most.set(stored.ColumnPath(), upper)
+		}
+	}
+	text, err := json.Marshal(struct {
+		Rows  int64      `json:"numRecords"`
+		Least *statsTree `json:"minValues"`
+		Most  *statsTree `json:"maxValues"`
+		Nulls *statsTree `json:"nullCount"`
+	}{meta.NumRows, &least, &most, &nulls})
+	return string(text), err
+}
+
+// bound returns nil for a value that JSON or some reader cannot take.
+func bound(l iceberg.Literal, t iceberg.Type) json.RawMessage {
+	if l == nil {
+		return nil
+	}
+	switch text := format(l.Any(), t, "T"); l.(type) {
+	case iceberg.StringLiteral:
+		if utf8.ValidString(text) {
+			return quoted(text)
+		}
+	case iceberg.DateLiteral, iceberg.TimestampLiteral:
+		if text != "" {
+			return quoted(text)
+		}
+	case iceberg.BoolLiteral:
+	default:
+		if json.Valid([]byte(text)) {
+			return json.RawMessage(text)
+		}
+	}
+	return nil
+}
+
+// indexed returns the ids of the columns that get statistics.
+func (d *Definition) indexed() map[int]bool {
+	left, err := strconv.Atoi(d.Metadata.Properties["delta.dataSkippingNumIndexedCols"])
+	if err != nil {
+		left = 32
+	}
+	named, ids := map[string]bool{offsetColumn: true}, map[int]bool{}
+	if list, ok := d.Metadata.Properties["delta.dataSkippingStatsColumns"]; ok {
+		left = 0
+		for name := range strings.SplitSeq(list, ",") {
+			named[strings.ToLower(strings.ReplaceAll(strings.TrimSpace(name), "`", ""))] = true
+		}
+	}
+	var visit func(columns []iceberg.NestedField, parent string, all bool)
+	visit = func(columns []iceberg.NestedField, parent string, all bool) {
+		for _, c := range columns {
+			path := parent + strings.ToLower(c.Name)
+			if s, ok := c.Type.(*iceberg.StructType); ok {
+				visit(s.FieldList, path+".", all || named[path])
+			} else if parent != "" || !slices.ContainsFunc(d.Metadata.PartitionColumns, func(name string) bool { return strings.EqualFold(name, c.Name) }) {
+				ids[c.ID] = all || named[path] || left > 0
+				left--
+			}
+		}
+	}
+	visit(d.Columns.Schema().Fields(), "", left < 0 || d.Has("clustering"))
+	return ids
+}
+
+// Extent is what the statistics of a file say about its rows.
+type Extent struct {
+	Rows        int64 // including deleted ones; 0 if unknown
+	Least, Most int64 // bounds of the offsets; Least is above Most if no row has one
+}
+
+// Extent reads the statistics of a file, which may be missing.
+func (d *Definition) Extent(a *txlog.Add) Extent {
+	var stats struct {
+		NumRecords                      int64
+		MinValues, MaxValues, NullCount map[string]json.RawMessage
+	}
+	if json.Unmarshal([]byte(a.Stats), &stats) != nil {
+		return Extent{Most: math.MaxInt64}
+	}
+	c, exists := d.Columns.Column(offsetColumn)
+	number := func(of map[string]json.RawMessage, unknown int64) int64 {
+		if n, err := strconv.ParseInt(string(of[d.storage.Physical[c.ID]]), 10, 64); err == nil {
+			return n
+		}
+		return unknown
+	}
+	if !exists || number(stats.NullCount, -1) == stats.NumRecords && stats.NumRecords > 0 {
+		return Extent{stats.NumRecords, 0, -1}
+	}
+	return Extent{stats.NumRecords, number(stats.MinValues, 0), number(stats.MaxValues, math.MaxInt64)}
+}

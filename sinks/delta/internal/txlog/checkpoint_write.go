@@ -1,0 +1,231 @@
+package txlog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/compress"
+	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+)
+
+// checkpointGroup is the number of rows in a row group.
+const checkpointGroup = 20_000
+
+// arrowType returns the type of a column of a checkpoint, given that of its field in an Action.
+func arrowType(t reflect.Type) arrow.DataType {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return arrowType(t.Elem())
+	case reflect.Struct:
+		var fields []arrow.Field
+		for f := range t.Fields() {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Tag.Get("checkpoint") != "-" {
+				fields = append(fields, arrow.Field{Name: name, Type: arrowType(f.Type), Nullable: true})
+			}
+		}
+		return arrow.StructOf(fields...)
+	case reflect.Slice:
+		return arrow.ListOf(arrowType(t.Elem()))
+	case reflect.Map:
+		return arrow.MapOf(arrow.BinaryTypes.String, arrowType(t.Elem()))
+	case reflect.Bool:
+		return arrow.FixedWidthTypes.Boolean
+	case reflect.Int32:
+		return arrow.PrimitiveTypes.Int32
+	case reflect.Int64:
+		return arrow.PrimitiveTypes.Int64
+	}
+	return arrow.BinaryTypes.String
+}
+
+// appendValue appends a value to a builder of its arrowType.
+func appendValue(to array.Builder, v reflect.Value) {
+	if k := v.Kind(); (k == reflect.Pointer || k == reflect.Slice || k == reflect.Map) && v.IsNil() {
+		to.AppendNull()
+		return
+	}
+	switch v = reflect.Indirect(v); b := to.(type) {
+	case *array.StructBuilder:
+		b.Append(true)
+		n := 0
+		for i := range v.NumField() {
+			switch f := v.Type().Field(i); {
+			case f.Tag.Get("checkpoint") == "-":
+				continue
+			case f.Name == "Stats" && v.Field(i).IsZero():
+				b.FieldBuilder(n).AppendNull()
+			default:
+				appendValue(b.FieldBuilder(n), v.Field(i))
+			}
+			n++
+		}
+	case *array.ListBuilder:
+		b.Append(true)
+		for i := range v.Len() {
+			appendValue(b.ValueBuilder(), v.Index(i))
+		}
+	case *array.MapBuilder:
+		b.Append(true)
+		for key, value := range v.Seq2() {
+			appendValue(b.KeyBuilder(), key)
+			appendValue(b.ItemBuilder(), value)
+		}
+	case *array.BooleanBuilder:
+		b.Append(v.Bool())
+	case *array.Int32Builder:
+		b.Append(int32(v.Int()))
+	case *array.Int64Builder:
+		b.Append(v.Int())
+	case *array.StringBuilder:
+		b.Append(v.String())
+	}
+}
+
+// actions returns the rows of a checkpoint.
+func (s *State) actions() []Action {
+	all := []Action{{Protocol: s.Protocol}, {Metadata: s.Metadata}}
+	for _, t := range s.Txns {
+		all = append(all, Action{Txn: t})
+	}
+	for _, d := range s.Domains {
+		all = append(all, Action{Domain: d})
+	}
+	for _, a := range s.Files {
+		unchanged := *a
+		unchanged.DataChange = false
+		all = append(all, Action{Add: &unchanged})
+	}
+	for _, r := range s.Tombstones {
+		unchanged := *r
+		unchanged.DataChange = false
+		all = append(all, Action{Remove: &unchanged})
+	}
+	return all
+}
+
+func encodeCheckpoint(actions []Action) ([]byte, error) {
+	row := arrowType(reflect.TypeFor[Action]()).(*arrow.StructType)
+	columns := arrow.NewSchema(row.Fields(), nil)
+	var out bytes.Buffer
+	w, err := pqarrow.NewFileWriter(columns, &out, parquet.NewWriterProperties(parquet.WithCreatedBy("twgd"), parquet.WithCompression(compress.Codecs.Snappy),
+		parquet.WithRootRepetition(parquet.Repetitions.Required), parquet.WithDictionaryDefault(false), parquet.WithStats(false)), pqarrow.DefaultWriterProps())
+	if err != nil {
+		return nil, err
+	}
+	for group := range slices.Chunk(actions, checkpointGroup) {
+		b := array.NewStructBuilder(memory.DefaultAllocator, row)
+		for i := range group {
+			appendValue(b, reflect.ValueOf(&group[i]))
+		}
+		if err := w.Write(array.RecordFromStructArray(b.NewStructArray(), columns)); err != nil {
+			return nil, err
+		}
+	}
+	err = w.Close()
+	return out.Bytes(), err
+}
+
+// WriteCheckpoint stores a classic checkpoint, unless there is one from the version since on. It returns the version
+// of the checkpoint that the table now has.
+func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (int64, error) {
+	last, err := s.lastCheckpoint(ctx)
+	if err != nil || last >= since {
+		return last, err
+	}
+	actions, key := state.actions(), versionPrefix(state.Version)+".checkpoint.parquet"
+	data, err := encodeCheckpoint(actions)
+	if err != nil {
+		return 0, err
+	}
+	if err := s.Create(ctx, s.Root+key, data); err != nil && !errors.Is(err, objstore.ErrExists) {
+		return 0, err
+	}
+	// If an erasure has deleted this version meanwhile, the statistics may have erased values.
+	if _, err := s.ReadRange(ctx, entryKey(state.Version), 0, 1); errors.Is(err, objstore.ErrNotFound) {
+		return 0, cmp.Or(s.Delete(ctx, key), ErrUnsure)
+	} else if err != nil {
+		return 0, err
+	}
+	if last, err = s.lastCheckpoint(ctx); err != nil || last >= state.Version {
+		return last, err
+	}
+	text, _ := json.Marshal(hint{state.Version, len(actions)}) // cannot fail
+	return state.Version, s.Replace(ctx, s.Root+hintKey, text)
+}
+
+// Clean deletes the versions before the latest checkpoint that was stored before a time and has at most a version.
+// It returns the sidecars that are left and older than that checkpoint.
+func (s Store) Clean(ctx context.Context, before time.Time, last int64) (left []string, _ error) {
+	listed, err := s.list(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(listed, func(f logFile) bool { return f.Key == entryKey(f.version) && f.Time.After(before) }); i >= 0 {
+		last = min(last, listed[i].version-1)
+	}
+	kept := newestCheckpoint(listed, last)
+	if kept == nil {
+		return nil, nil
+	}
+	var deleted time.Time // of the latest checkpoint that was deleted
+	var staying []string
+	for _, f := range listed { // in ascending order, which Commit relies on
+		checkpoint := checkpointName.MatchString(f.Key)
+		if f.version < kept[0].version {
+			if err := s.Delete(ctx, f.Key); err != nil {
+				return nil, err
+			}
+			if checkpoint && f.Time.After(deleted) {
+				deleted = f.Time
+			}
+		} else if checkpoint {
+			staying = append(staying, f.Key)
+		}
+	}
+	return s.cleanSidecars(ctx, staying, deleted, kept[0].Time)
+}
+
+// cleanSidecars deletes the sidecars up to a time that no checkpoint uses. A later one may belong to a checkpoint
+// that is being written; it is returned if it is not after kept.
+func (s Store) cleanSidecars(ctx context.Context, checkpoints []string, until, kept time.Time) (left []string, err error) {
+	sidecars, err := s.List(ctx, sidecarDir, "")
+	if len(sidecars) == 0 || err != nil {
+		return nil, err
+	}
+	used := map[string]bool{}
+	for _, key := range checkpoints {
+		data, err := s.read(ctx, key, MaxCheckpoint)
+		if err == nil {
+			err = parseCheckpoint(ctx, key, data, func(a Action) error {
+				if a.Sidecar != nil {
+					used[a.Sidecar.key()] = true
+				}
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, f := range sidecars {
+		if !used[f.Key] && !f.Time.After(until) {
+			err = errors.Join(err, s.Delete(ctx, f.Key))
+		} else if !used[f.Key] && !f.Time.After(kept) {
+			left = append(left, f.Key)
+		}
+	}
+	return left, err
+}

@@ -1,0 +1,262 @@
+package txlog
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+)
+
+// Dir is the folder of the log within a table.
+const Dir = "_delta_log/"
+
+func versionPrefix(version int64) string { return fmt.Sprintf("%s%020d", Dir, version) }
+func entryKey(version int64) string      { return versionPrefix(version) + ".json" }
+
+// IsUpTo reports whether a key is that of a log entry or checkpoint with at most this version.
+func IsUpTo(key string, version int64) bool {
+	return strings.HasPrefix(key, Dir+"0") && key < versionPrefix(version+1)
+}
+
+// Store is the objects of one table.
+type Store struct {
+	objstore.Bucket
+	Root string // the table's folder within the bucket: empty, or with a trailing slash
+}
+
+// ReadRange is that of the bucket, below Root.
+func (s Store) ReadRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
+	return s.Bucket.ReadRange(ctx, s.Root+key, off, n)
+}
+
+// Delete is that of the bucket, below Root.
+func (s Store) Delete(ctx context.Context, key string) error { return s.Bucket.Delete(ctx, s.Root+key) }
+
+// List is that of the bucket, below Root and without a limit.
+func (s Store) List(ctx context.Context, prefix, after string) ([]objstore.Entry, error) {
+	if after != "" {
+		after = s.Root + after
+	}
+	entries, err := s.Bucket.List(ctx, s.Root+prefix, after, 0)
+	for i := range entries {
+		entries[i].Key = entries[i].Key[len(s.Root):]
+	}
+	return entries, err
+}
+
+// read returns an object that has at most limit bytes.
+func (s Store) read(ctx context.Context, key string, limit int64) (data []byte, err error) {
+	const first = 1 << 20
+	if data, err = s.ReadRange(ctx, key, 0, first); err != nil || len(data) < first {
+		return data, err
+	}
+	if beyond, err := s.ReadRange(ctx, key, limit, 1); err != nil {
+		return nil, err
+	} else if len(beyond) > 0 {
+		return nil, corrupt(key, "it exceeds the limit of %d MiB", limit>>20)
+	}
+	return s.ReadRange(ctx, key, 0, limit)
+}
+
+// entry is a log entry that was read.
+type entry struct {
+	version int64
+	actions []Action
+	sum     [sha256.Size]byte
+}
+
+func (s Store) entry(ctx context.Context, version int64) (e entry, err error) {
+	data, err := s.read(ctx, entryKey(version), MaxEntry)
+	if err == nil {
+		e.actions, err = parseEntry(entryKey(version), data)
+	}
+	e.version, e.sum = version, sha256.Sum256(data)
+	return e, err
+}
+
+// entries reads those of the listed entries that have a version from first to last.
+func (s Store) entries(ctx context.Context, listed []logFile, first, last int64, use func(entry) error) error {
+	const parallel, budget = 16, 32 << 20
+	wanted := slices.DeleteFunc(slices.Clone(listed), func(f logFile) bool { return f.Key != entryKey(f.version) || f.version < first || f.version > last })
+	return objstore.Ahead(ctx, parallel, budget, wanted, func(f logFile) int64 { return f.Size },
+		func(ctx context.Context, f logFile) (entry, error) { return s.entry(ctx, f.version) }, use)
+}
+
+// logFile is a file whose name starts with a version.
+type logFile struct {
+	objstore.Entry
+	version int64
+}
+
+// list returns the files from a version on, in the order of their versions.
+func (s Store) list(ctx context.Context, from int64) (files []logFile, _ error) {
+	entries, err := s.List(ctx, Dir+"0", versionPrefix(from))
+	for _, e := range entries {
+		digits, _, _ := strings.Cut(e.Key[len(Dir):], ".")
+		if version, err := strconv.ParseInt(digits, 10, 62); err == nil && len(digits) == 20 {
+			files = append(files, logFile{e, version})
+		}
+	}
+	return files, err
+}
+
+// Log follows the log of a table. It is used by one goroutine at a time.
+type Log struct {
+	Store
+	// State is nil until Update succeeds, and after an error that may have left it incomplete.
+	State *State
+	// Since names an application whose version is that of a log entry. State.Restored takes all later
+	// entries into account, including those that a checkpoint has replaced.
+	Since string
+	// Checkpoint is the version of the latest checkpoint that is known, or 0.
+	Checkpoint int64
+
+	sum [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
+}
+
+// Update reads the new entries. It starts over if the last known one was deleted or overwritten, as by
+// a writer without conditional requests, or because the table was replaced.
+func (l *Log) Update(ctx context.Context) error {
+	same, err := l.unchanged(ctx)
+	if err != nil {
+		return err
+	}
+	if !same {
+		return l.reload(ctx)
+	}
+	for {
+		e, err := l.entry(ctx, l.State.Version+1)
+		if errors.Is(err, objstore.ErrNotFound) {
+			return nil
+		}
+		if err == nil {
+			err = l.advance(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (l *Log) unchanged(ctx context.Context) (bool, error) {
+	if l.State == nil || l.sum == [sha256.Size]byte{} {
+		return false, nil
+	}
+	data, err := l.read(ctx, entryKey(l.State.Version), MaxEntry)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return false, nil
+	}
+	return sha256.Sum256(data) == l.sum, err
+}
+
+func (l *Log) advance(e entry) error {
+	err := l.State.advance(e.actions)
+	if l.sum = e.sum; err != nil {
+		l.State = nil
+	}
+	return err
+}
+
+// reload tries again after a fault that a concurrent commit or cleanup can cause during a listing.
+func (l *Log) reload(ctx context.Context) (err error) {
+	for range 3 {
+		if err = l.load(ctx, math.MaxInt64); !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, errGap) {
+			break
+		}
+	}
+	if err != nil {
+		l.State = nil
+	}
+	return err
+}
+
+var errGap = errors.New("it is missing, but later entries exist")
+
+// load reads the latest version up to last.
+func (l *Log) load(ctx context.Context, last int64) error {
+	from, err := l.lastCheckpoint(ctx)
+	if err != nil {
+		return err
+	}
+	listed, err := l.list(ctx, from)
+	parts := newestCheckpoint(listed, last)
+	if from > 0 && parts == nil && err == nil {
+		from = 0
+		listed, err = l.list(ctx, from)
+		parts = newestCheckpoint(listed, last)
+	}
+	if err != nil {
+		return err
+	}
+	l.State, l.sum, l.Checkpoint = newState(), [sha256.Size]byte{}, 0
+	if parts != nil {
+		l.Checkpoint = parts[0].version
+		if err := l.readCheckpoint(ctx, parts, l.State); err != nil {
+			return err
+		}
+	}
+	start := l.State.Version
+	if l.State.Txns[l.Since] != nil {
+		start = max(0, min(start, l.State.Txn(l.Since)+1))
+	}
+	if start >= 0 && start < from {
+		if listed, err = l.list(ctx, start); err != nil {
+			return err
+		}
+	}
+	gap := func() error {
+		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or use another table", ErrCorrupt, entryKey(l.State.Version+1), errGap)
+	}
+	err = l.entries(ctx, listed, start, last, func(e entry) error {
+		switch {
+		case e.version > l.State.Version+1:
+			return gap()
+		case e.version > l.State.Version:
+			return l.advance(e)
+		case e.version == l.State.Version:
+			l.sum = e.sum
+		}
+		l.State.note(e.version, e.actions)
+		return nil
+	})
+	if err == nil && slices.ContainsFunc(listed, func(f logFile) bool { return f.version > l.State.Version && f.version <= last }) {
+		return gap() // there is only an incomplete checkpoint or a checksum
+	}
+	return err
+}
+
+// Outcomes of Commit.
+var (
+	// ErrConflict means that another writer has the version.
+	ErrConflict = errors.New("another writer has committed first")
+	// ErrUnsure means that the entry was stored, but may not be part of the table. The next Update tells.
+	ErrUnsure = errors.New("the log was changed during the commit")
+)
+
+// Commit creates the entry of the next version, and applies it. The actions must have a unique Info.ID. After
+// any error other than ErrConflict, the entry may be part of the table now or later.
+func (l *Log) Commit(ctx context.Context, actions []Action) error {
+	data, err := encodeEntry(actions)
+	if err != nil {
+		return err
+	}
+	version := l.State.Version + 1
+	if _, ours, err := objstore.Once(ctx, l.Bucket, l.Root+entryKey(version), data); err != nil {
+		return err
+	} else if !ours {
+		return ErrConflict
+	}
+	// A writer that was suspended can recreate a version that a cleanup has deleted, together with its predecessor.
+	if same, err := l.unchanged(ctx); !same {
+		l.State = nil
+		return cmp.Or(err, ErrUnsure)
+	}
+	return l.advance(entry{version, actions, sha256.Sum256(data)})
+}

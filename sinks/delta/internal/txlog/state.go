@@ -1,0 +1,126 @@
+package txlog
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// State is one version of a table. Its maps change with the next version, but their values, Protocol and Metadata do not.
+type State struct {
+	Version    int64 // -1 if the table does not exist
+	Protocol   *Protocol
+	Metadata   *Metadata
+	Txns       map[string]*Txn
+	Domains    map[string]*Domain
+	Files      map[string]*Add // by unescaped path
+	Tombstones map[FileID]*Remove
+	InCommit   int64 // the in-commit timestamp of this version, or 0
+	Restored   int64 // the latest version that is known to be a RESTORE, or 0
+}
+
+// FileID identifies a data file with one deletion vector.
+type FileID struct{ Path, Vector string }
+
+func newState() *State {
+	return &State{Version: -1, Txns: map[string]*Txn{}, Domains: map[string]*Domain{}, Files: map[string]*Add{}, Tombstones: map[FileID]*Remove{}}
+}
+
+// Clone returns a copy that later versions do not change.
+func (s *State) Clone() *State {
+	c := *s
+	c.Txns, c.Domains, c.Files, c.Tombstones = maps.Clone(s.Txns), maps.Clone(s.Domains), maps.Clone(s.Files), maps.Clone(s.Tombstones)
+	return &c
+}
+
+// Txn returns the version of an application, or 0.
+func (s *State) Txn(app string) int64 {
+	if t := s.Txns[app]; t != nil {
+		return t.Version
+	}
+	return 0
+}
+
+// Has reports whether the table has a file with the same deletion vector.
+func (s *State) Has(a *Add) bool {
+	live := s.Files[Unescape(a.Path)]
+	return live != nil && live.Vector.ID() == a.Vector.ID()
+}
+
+// apply does not depend on the order of the actions within one version.
+func (s *State) apply(a Action) {
+	s.Protocol, s.Metadata = cmp.Or(a.Protocol, s.Protocol), cmp.Or(a.Metadata, s.Metadata)
+	if a.Txn != nil {
+		s.Txns[a.Txn.App] = a.Txn
+	}
+	if d := a.Domain; d != nil && d.Removed {
+		delete(s.Domains, d.Name)
+	} else if d != nil {
+		s.Domains[d.Name] = d
+	}
+	if a.Remove != nil {
+		r, id := *a.Remove, FileID{Unescape(a.Remove.Path), a.Remove.Vector.ID()}
+		if live := s.Files[id.Path]; live != nil && live.Vector.ID() == id.Vector {
+			delete(s.Files, id.Path)
+		}
+		r.Extended, r.Partition = false, nil // they may be the values of erased rows
+		s.Tombstones[id] = &r
+	}
+	if a.Add != nil {
+		id := FileID{Unescape(a.Add.Path), a.Add.Vector.ID()}
+		s.Files[id.Path] = a.Add
+		delete(s.Tombstones, id)
+	}
+}
+
+// advance applies the entry of the next version.
+func (s *State) advance(actions []Action) error {
+	s.Version++
+	for _, a := range actions {
+		s.apply(a)
+	}
+	s.note(s.Version, actions)
+	return s.check(entryKey(s.Version))
+}
+
+// note takes what only the entry of a version says.
+func (s *State) note(version int64, actions []Action) {
+	info := infoOf(actions)
+	if info.Operation == "RESTORE" {
+		s.Restored = max(s.Restored, version)
+	}
+	if version == s.Version {
+		s.InCommit = *cmp.Or(info.InCommit, new(int64))
+	}
+}
+
+func infoOf(actions []Action) *Info {
+	if i := slices.IndexFunc(actions, func(a Action) bool { return a.Info != nil }); i >= 0 {
+		return actions[i].Info
+	}
+	return &Info{}
+}
+
+func (s *State) check(key string) error {
+	if s.Protocol == nil || s.Metadata == nil {
+		return corrupt(key, "the table has no protocol or no metadata")
+	}
+	return s.checkSize(key)
+}
+
+func (s *State) checkSize(key string) error {
+	if len(s.Files)+len(s.Tombstones) > MaxFiles {
+		return fmt.Errorf("%w: %s: the table has more than %d data files and tombstones; run OPTIMIZE and VACUUM", ErrCorrupt, key, MaxFiles)
+	}
+	return nil
+}
+
+// Expire drops the tombstones for which expired returns true.
+func (s *State) Expire(expired func(*Remove) bool) {
+	maps.DeleteFunc(s.Tombstones, func(_ FileID, r *Remove) bool { return expired(r) })
+}
+
+// Time returns when the file was removed. Without a timestamp, that is long ago.
+func (r *Remove) Time() time.Time { return time.UnixMilli(*cmp.Or(r.Deleted, new(int64))) }

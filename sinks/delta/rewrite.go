@@ -1,0 +1,133 @@
+package delta
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+var _ sinks.BulkRewriter = (*Sink)(nil)
+
+// Rewrite implements sinks.TableRewriter.
+func (s *Sink) Rewrite() (sinks.Writer, error) { return s.Replace() }
+
+// Replace implements sinks.BulkRewriter.
+func (s *Sink) Replace() (sinks.Replacement, error) {
+	l := s.newLoad()
+	return &rewrite{l, tablesink.NewReplacement(l.Load)}, nil
+}
+
+// rewrite is a load that takes the place of stored rows. For each table, one log entry adds its files and
+// replaces those with the old rows by copies without them.
+type rewrite struct {
+	*load
+	*tablesink.Replacement
+}
+
+// Add implements sinks.Writer.
+func (r *rewrite) Add(b *sinks.Batch) error {
+	r.of(r.PartFor(b.Partition))
+	return r.Replacement.Add(b)
+}
+
+// Commit implements sinks.Writer.
+func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
+	return r.CommitWith(ctx, report, r.committer(func(l *tableLoad, ctx context.Context, v *view) (*change, error) { return r.next(ctx, l, v) }))
+}
+
+// next looks for the old rows in each version that it is given, so no concurrent commit can leave one behind.
+func (r *rewrite) next(ctx context.Context, l *tableLoad, v *view) (*change, error) {
+	if l.upload.done() {
+		return nil, nil
+	}
+	if err := l.checkCovered(v); err != nil {
+		return nil, err
+	}
+	if c, err := l.prepare(v); c != nil || err != nil {
+		return c, err
+	}
+	s := v.scan()
+	old, err := r.OldRows(ctx, s.Scan, l.Part)
+	if err == nil && len(old) > 0 {
+		err = v.checkDelete()
+	}
+	if err != nil || len(old)+len(l.Files) == 0 {
+		return nil, err
+	}
+	c, purpose := &change{operation: "MERGE"}, sha256.New()
+	for _, m := range old {
+		c.remove = append(c.remove, s.adds[m.File])
+		fmt.Fprint(purpose, s.adds[m.File].Path, m.Drop)
+	}
+	err = l.store(v, string(purpose.Sum(nil)), func(u *upload) error {
+		if err := l.addRows(ctx, u, l.Rows); err != nil {
+			return err
+		}
+		return s.addRemainders(ctx, u, old)
+	})
+	c.upload = l.upload
+	return c, err
+}
+
+// checkCovered refuses to rewrite rows that the lane has yet to write, since it would duplicate them.
+func (l *tableLoad) checkCovered(v *view) error {
+	if txns, err := v.offsets.advance(l.writer, l.Spans); len(txns) > 0 || err != nil {
+		return blocked("it was restored or replaced during the rebuild; let the sink catch up, and rebuild again")
+	}
+	return nil
+}
+
+// addRemainders uploads copies of files without their matching rows.
+func (s *scan) addRemainders(ctx context.Context, u *upload, matches []tablesink.Match) error {
+	for _, m := range matches {
+		if int64(len(m.Drop)) == s.Files[m.File].Rows {
+			continue
+		}
+		if err := u.addCopy(ctx, s.adds[m.File:m.File+1], [][]int64{m.Drop}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WithRows implements sinks.TableRewriter. It searches the tables whose coverage was read.
+func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, _ error) {
+	for _, t := range s.seenTables() {
+		scan, err := t.scanNow(ctx)
+		if err == nil {
+			err = scan.AddStored(ctx, records, &stored)
+		}
+		if err != nil {
+			return stored, t.failure("look up rows of", err)
+		}
+	}
+	return stored, nil
+}
+
+// PlanRetype implements sinks.TableRewriter. The sink never changes a column's type, and dropping a column
+// loses values, so that is left to the table's owner.
+func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
+	for _, t := range s.seenTables() {
+		columns := t.Columns()
+		l, err := s.encoder.Layout(columns, &column.Shape{Fields: []column.Field{f}})
+		if err != nil {
+			continue
+		}
+		if _, err := columns.Fit(l.Schema()); err != nil {
+			c, _ := columns.Column(f.Name)
+			quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
+			return sinks.Alteration{Manual: true, Statement: fmt.Sprintf(
+				"ALTER TABLE delta.%[1]s SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name'); ALTER TABLE delta.%[1]s DROP COLUMN %s", quote(t.name), quote(c.Name))}
+		}
+	}
+	return sinks.Alteration{}
+}
+
+// Retype implements sinks.TableRewriter. Every change is Manual.
+func (*Sink) Retype(context.Context, column.Field) (string, error) { return "", nil }

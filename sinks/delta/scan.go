@@ -1,0 +1,199 @@
+package delta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/internal/deltavector"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// locate returns the location of a path in the log. An absolute path within the table gets the table's spelling.
+func (t *table) locate(uri string) string {
+	path := txlog.Unescape(uri)
+	scheme, rest, _ := strings.Cut(path, ":/")
+	if strings.HasPrefix(path, "/") {
+		rest = path
+	} else if rest == "" || strings.ContainsAny(scheme, "/=") {
+		return t.name + "/" + strings.TrimPrefix(path, "./")
+	}
+	_, own, _ := strings.Cut(t.name, ":")
+	if key, inside := strings.CutPrefix(strings.TrimLeft(rest, "/"), strings.TrimLeft(own, "/")+"/"); inside {
+		return t.name + "/" + key
+	}
+	return path
+}
+
+// ReadRange implements parquetfile.Ranger for the results of locate.
+func (t *table) ReadRange(ctx context.Context, location string, off, n int64) ([]byte, error) {
+	key, inside := strings.CutPrefix(location, t.name+"/")
+	if !inside {
+		location, _, _ = strings.Cut(location, "?")
+		return nil, blocked("the file %.300q is outside its folder, as in a shallow clone; rewrite it with OPTIMIZE", location)
+	}
+	return t.store.ReadRange(ctx, key, off, n)
+}
+
+// scan finds rows in one version of a table.
+type scan struct {
+	*tablesink.Scan
+	view *view
+	adds []*txlog.Add // for each of Files
+}
+
+// scan returns the files that may have rows of twgd. There are none if the table does not exist.
+func (v *view) scan() *scan {
+	s := &scan{view: v, Scan: &tablesink.Scan{Finder: tablesink.Finder{Store: v.table, Columns: v.sink.unborn, Indexes: &v.sink.indexes},
+		Encoder: v.sink.encoder, HasTwin: v.offsets.hasTwin}}
+	if v.exists() {
+		s.Columns = v.Definition.Columns
+	}
+	for _, path := range slices.Sorted(maps.Keys(v.state.Files)) {
+		if f := v.file(v.state.Files[path]); f.Least <= f.Most {
+			s.Files, s.adds = append(s.Files, f), append(s.adds, v.state.Files[path])
+		}
+	}
+	return s
+}
+
+func (v *view) file(a *txlog.Add) tablesink.File {
+	e := v.Extent(a)
+	f := tablesink.File{Location: v.locate(a.Path), Size: a.Size, Rows: e.Rows, Least: e.Least, Most: e.Most,
+		Foreign: foreignRows(a.Path) || v.UserDefined, Shared: v.Shared(a)}
+	if a.Vector != nil {
+		var positions []int64
+		f.Deleted = func(ctx context.Context) ([]int64, error) {
+			if positions != nil {
+				return positions, nil
+			}
+			hidden, err := v.readVector(ctx, a, e.Rows)
+			if err != nil {
+				return nil, err
+			}
+			for position := range roaring64.Values(hidden) {
+				positions = append(positions, int64(position))
+			}
+			return positions, nil
+		}
+	}
+	return f
+}
+
+// readVector returns the deleted rows of a file that has a deletion vector.
+func (t *table) readVector(ctx context.Context, a *txlog.Add, rows int64) (hidden *roaring64.Bitmap, err error) {
+	var data []byte
+	d, path := a.Vector, a.Vector.Text
+	switch {
+	case d.Size < 0 || d.Size > deltavector.MaxBytes || rows <= 0 || rows > math.MaxInt32:
+		err = fmt.Errorf("its deletion vector exceeds the limit of %d MiB, or its statistics have no valid number of rows", deltavector.MaxBytes>>20)
+	case d.Storage == "i":
+		data, err = deltavector.Inline(d.Text, int64(d.Size))
+	case d.Storage == "u":
+		path, err = deltavector.Path(d.Text)
+	case d.Storage != "p":
+		err = errors.New("its deletion vector has an unknown storage type")
+	}
+	if err == nil && d.Storage != "i" {
+		if data, err = t.ReadRange(ctx, t.locate(path), int64(max(*cmp.Or(d.Offset, new(int32)), 1)), int64(d.Size)+deltavector.FrameBytes); err != nil {
+			return nil, err
+		}
+		data, err = deltavector.Unframe(data)
+	}
+	if err == nil {
+		hidden, err = deltavector.Decode(data, d.Cardinality, rows)
+	}
+	if err != nil {
+		return nil, blocked("%s: %v", t.locate(a.Path), err)
+	}
+	return hidden, nil
+}
+
+// scanNow starts a scan of the current version.
+func (t *table) scanNow(ctx context.Context) (*scan, error) {
+	v, err := t.snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.scan(), nil
+}
+
+// Count implements sinks.Sink. It reads the topic, partition and offset of the rows.
+func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
+	t, counts := s.tableOf(p.Topic), make([]int64, len(spans))
+	scan, err := t.scanNow(ctx)
+	if err == nil {
+		err = scan.Count(ctx, p, spans, counts)
+	}
+	if err != nil {
+		return nil, t.failure("count the rows of", err)
+	}
+	return counts, nil
+}
+
+var _ sinks.RowReader = (*Sink)(nil)
+
+// ReadRows implements sinks.RowReader. Like a query engine, it applies deletion vectors and column mapping, and
+// takes partition values from the log.
+func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+	return func(yield func(sinks.StoredRow, error) bool) {
+		t := s.tableOf(p.Topic)
+		scan, err := t.scanNow(ctx)
+		if err == nil {
+			complete := scan.withPartitionValues()
+			err = scan.ReadRows(ctx, p, offsets, nil, func(row sinks.StoredRow) bool { return yield(complete(row), nil) })
+		}
+		if err != nil {
+			yield(sinks.StoredRow{}, t.failure("read the rows of", err))
+		}
+	}
+}
+
+// withPartitionValues returns a function that gives a row the partition values of its file. Other engines leave
+// these columns out of their files.
+func (s *scan) withPartitionValues() func(sinks.StoredRow) sinks.StoredRow {
+	constants, layouts := map[string][]datum.Value{}, map[*sinks.RowLayout]*sinks.RowLayout{}
+	for i, f := range s.Files {
+		constants[f.Location] = s.view.Constants(s.adds[i])
+	}
+	var values []datum.Value
+	return func(row sinks.StoredRow) sinks.StoredRow {
+		if len(constants[row.Layout.File]) == 0 {
+			return row
+		}
+		if layouts[row.Layout] == nil {
+			if len(layouts) > 1000 { // each keeps its row group in memory
+				clear(layouts)
+			}
+			extended := *row.Layout
+			extended.Columns = slices.Clone(extended.Columns)
+			layouts[row.Layout] = &extended
+		}
+		row.Layout, values = layouts[row.Layout], append(values[:0], row.Values...)
+		for _, v := range constants[row.Layout.File] {
+			c := sinks.StoredColumn{Name: v.Name}
+			i := slices.IndexFunc(row.Layout.Columns, func(have sinks.StoredColumn) bool { return have.Name == c.Name })
+			if i < 0 {
+				i, row.Layout.Columns = len(row.Layout.Columns), append(row.Layout.Columns, c)
+			}
+			if i == len(values) {
+				values = append(values, v)
+			}
+			values[i] = v.Named("")
+		}
+		row.Values = values
+		return row
+	}
+}

@@ -1,0 +1,200 @@
+package delta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+var (
+	_ sinks.Typer      = (*Sink)(nil)
+	_ sinks.Selective  = (*Sink)(nil)
+	_ sinks.RowChecker = (*Sink)(nil)
+	_ sinks.PerTopic   = topicTables{}
+)
+
+// open checks that the table can take the sink's metadata columns. It creates a missing table if it may.
+func (t *table) open(ctx context.Context, create bool) error {
+	return t.transact(ctx, func(v *view) (*change, error) {
+		s := t.sink
+		if !v.exists() {
+			c, err := v.create()
+			if err == nil && !create {
+				return nil, &sinks.Error{Kind: sinks.Blocked, Reason: "it does not exist yet", Err: sinks.ErrNotCreated}
+			}
+			return c, err
+		}
+		if len(s.terms) > 0 && !v.awaitsPartitioning() && !v.PartitionedBy(s.terms) {
+			s.deps.Log.Warn("partition_by is ignored because the Delta table exists with other partition columns", "table", t.name, "columns", strings.Join(v.Metadata.PartitionColumns, ", "))
+		}
+		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
+			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())
+		}
+		_, err := t.tryFit(s.encoder.EmptyShape(), s.config.Typed())
+		return nil, err
+	})
+}
+
+// create returns the first version of the table, which has the metadata columns.
+func (t *table) create() (*change, error) {
+	s, properties := t.sink, map[string]string{}
+	if !s.config.Create {
+		return nil, blocked("it does not exist; create it, or set create: true")
+	}
+	if keep := time.Duration(s.config.Vacuum); keep > 0 && keep != definition.DefaultFileRetention {
+		properties[definition.FileRetention] = fmt.Sprintf("interval %d seconds", keep/time.Second)
+	}
+	if len(s.terms) > 0 {
+		properties[definition.Pending] = "true"
+	}
+	l, err := s.encoder.Layout(s.unborn, s.encoder.EmptyShape())
+	if err != nil {
+		return nil, err
+	}
+	d := definition.Blank(properties)
+	fit, err := d.Columns.Fit(l.Schema())
+	if err == nil {
+		d, err = d.With(fit.Table)
+	}
+	if err != nil {
+		return nil, blocked("%v", err)
+	}
+	if partitioned, err := d.Partitioned(s.terms); err == nil {
+		d = partitioned
+	} else if !errors.Is(err, mapping.ErrNoSource) {
+		return nil, blocked("%v", err)
+	}
+	return &change{operation: "CREATE TABLE", definition: d}, nil
+}
+
+// awaitsPartitioning reports whether partition_by has yet to be applied. That is possible only without data files.
+func (v *view) awaitsPartitioning() bool {
+	return v.Metadata.Properties[definition.Pending] != "" && len(v.state.Files) == 0
+}
+
+// fit maps a layout to the table, or says why the sink is blocked. partial is as in Encoder.Fit.
+func (t *table) fit(d *description, l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
+	if err := d.CheckAppend(); err != nil {
+		return mapping.Fit{}, blocked("%v", err)
+	}
+	return t.sink.encoder.Fit(d.Columns, d.written, l, partial)
+}
+
+// evolve returns the next change that the table needs before it can take files, or nil.
+func (v *view) evolve(files []*tablesink.Encoded) (*change, error) {
+	for _, f := range files {
+		fit, err := v.fit(v.description, f.Layout, false)
+		if err != nil {
+			return nil, err
+		}
+		if len(fit.Changes) > 0 {
+			v.sink.deps.Log.Info("altering Delta table", "table", v.name, "changes", tablesink.Brief(fit.Changes))
+			d, err := v.With(fit.Table)
+			return alter("ADD COLUMNS", d, err)
+		}
+	}
+	if len(files) == 0 || !v.awaitsPartitioning() {
+		return nil, nil
+	}
+	d, err := v.Partitioned(v.sink.terms)
+	if errors.Is(err, mapping.ErrNoSource) {
+		err = fmt.Errorf("%w; a Delta table gets its partition columns before its first row, so declare the field in decode.value.columns, or change partition_by", err)
+	}
+	return alter("CHANGE COLUMN", d, err)
+}
+
+// alter returns the change to a definition, or blocks the sink if making it has failed.
+func alter(operation string, d *definition.Definition, err error) (*change, error) {
+	if err != nil {
+		return nil, blocked("%v", err)
+	}
+	return &change{operation: operation, definition: d}, nil
+}
+
+// tryFit implements tablesink.TryFit for the latest version that was seen.
+func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
+	d := t.known.Load()
+	if d == nil {
+		c, err := t.create()
+		if err != nil {
+			return mapping.Fit{}, err
+		}
+		d = &description{Definition: c.definition}
+	}
+	l, err := t.sink.encoder.Layout(d.Columns, shape)
+	if err != nil {
+		return mapping.Fit{}, err
+	}
+	fit, err := t.fit(d, l, partial)
+	if err != nil || d.Metadata.Properties[definition.Pending] == "" {
+		return fit, err
+	}
+	next, err := d.With(fit.Table)
+	if err == nil {
+		_, err = next.Partitioned(t.sink.terms)
+	}
+	if err != nil && !errors.Is(err, mapping.ErrNoSource) {
+		return fit, blocked("%v", err)
+	}
+	return fit, nil
+}
+
+// ColumnTypes implements sinks.Typer.
+func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (types []column.Type, _ error) {
+	t := s.tableOf(topic)
+	err := t.read(ctx, func(v *view) error {
+		if v.exists() {
+			types = v.Definition.Columns.FieldTypes(fields)
+		}
+		return nil
+	})
+	return types, t.failure("read the columns of", err)
+}
+
+// topicTables is a Sink with a table per topic.
+type topicTables struct{ *Sink }
+
+// topicTable is the part of it that stores one topic.
+type topicTable struct {
+	*Sink
+	table *table
+}
+
+// ForTopic implements sinks.PerTopic.
+func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
+	t := s.tableOf(topic)
+	return topicTable{s.Sink, t}, t.failure("open", t.open(ctx, false))
+}
+
+// Plan implements sinks.Selective.
+func (s topicTable) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.table.plan(shape) }
+
+// Plan implements sinks.Selective.
+func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.tableOf("").plan(shape) }
+
+func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
+	places, err := t.sink.encoder.Plan(t.Columns(), shape, t.tryFit)
+	return places, t.failure("check", err)
+}
+
+// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
+func (*Sink) LeftOut() []string { return nil }
+
+// CheckRows implements sinks.RowChecker.
+func (s *Sink) CheckRows(_ context.Context, b *sinks.Batch) error {
+	t := s.tableOf(b.Partition.Topic)
+	if d := t.known.Load(); d != nil {
+		return t.failure("check", s.encoder.CheckRows(d.Columns, d.written, b, t.tryFit))
+	}
+	_, err := t.tryFit(b.Values.Shape(), false)
+	return t.failure("check", err)
+}

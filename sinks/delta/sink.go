@@ -1,0 +1,149 @@
+// Package delta is the sink that writes rows to Delta Lake tables in a directory or a bucket.
+//
+// A load becomes one log entry per table. The entry has the data files and the next offset of each source
+// partition, and is created only if its name is free. Rows therefore arrive exactly once, with any number of
+// writers and even if a response is lost.
+//
+// docs/formats/delta.md describes the tables.
+package delta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/topicname"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// Sink writes to one table, or to one per topic. It is safe for concurrent use.
+type Sink struct {
+	config  Config
+	deps    sinks.Deps
+	bucket  objstore.Bucket
+	place   string // the bucket's location, without a query and with a trailing slash
+	path    string // of a table within the bucket; empty unless it depends on the topic
+	terms   []mapping.Term
+	unborn  *mapping.Table // the columns of a table that does not exist
+	encoder *tablesink.Encoder
+	indexes tablesink.IndexCache
+	upkeep  upkeep
+	probed  atomic.Bool
+
+	mu       sync.Mutex
+	tables   map[string]*table // by path
+	streamID record.ID
+}
+
+var _ sinks.VersionReporter = (*Sink)(nil)
+
+func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
+	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
+	location, path := c.split()
+	place, _, _ := strings.Cut(location, "?")
+	s := &Sink{config: c, deps: d, bucket: bucket, place: txlog.Unescape(strings.TrimSuffix(place, "/")) + "/", path: path,
+		unborn: definition.Blank(nil).Columns, tables: map[string]*table{},
+		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
+	for _, text := range c.PartitionBy {
+		term, err := definition.ParseTerm(text)
+		if err != nil {
+			return nil, fmt.Errorf("partition_by: %w", err)
+		}
+		s.terms = append(s.terms, term)
+	}
+	s.upkeep.ctx, s.upkeep.cancel = context.WithCancel(context.Background())
+	return s, nil
+}
+
+// Traits implements sinks.Sink.
+func (s *Sink) Traits() sinks.Traits {
+	return sinks.Traits{Kind: "delta", Target: s.config.Target(""), Ordered: true}
+}
+
+// Open implements sinks.Sink. With a table per topic, it only checks that the store never overwrites an entry.
+func (s *Sink) Open(ctx context.Context) error {
+	if !s.probed.Load() {
+		if err := s.bucket.Probe(ctx); err != nil {
+			return classify("check "+s.place, err)
+		}
+		s.probed.Store(true)
+	}
+	if s.perTopic() {
+		return nil
+	}
+	t := s.tableOf("")
+	return t.failure("open", t.open(ctx, !s.deps.ReadOnly))
+}
+
+// Versioned implements sinks.VersionReporter.
+func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(ctx, s.bucket) }
+
+// Close stops the table maintenance and closes the bucket.
+func (s *Sink) Close() error {
+	s.upkeep.stop()
+	return s.bucket.Close()
+}
+
+func (s *Sink) perTopic() bool { return s.path != "" }
+
+// unsafeInFolder matches what could leave a topic's folder, hide it from Spark, or need escaping in a location.
+var unsafeInFolder = regexp.MustCompile(`^\.|\.$|[^\pL\pN._-]`)
+
+func (s *Sink) tableOf(topic string) *table {
+	path := s.path
+	if s.perTopic() {
+		path = strings.ReplaceAll(path, topicname.Placeholder, unsafeInFolder.ReplaceAllString(cmp.Or(s.config.RenameTopic.Apply(topic), "_"), "_"))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tables[path] == nil {
+		s.tables[path] = newTable(s, path)
+	}
+	return s.tables[path]
+}
+
+// seenTables returns the tables that the sink has read or written, ordered by path.
+func (s *Sink) seenTables() (tables []*table) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, path := range slices.Sorted(maps.Keys(s.tables)) {
+		if t := s.tables[path]; t.known.Load() != nil {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+var blocked = tablesink.Blocked
+
+// classify converts an error to a sinks.Error.
+func classify(doing string, err error) *sinks.Error {
+	out := &sinks.Error{Kind: sinks.Retry, Reason: err.Error()}
+	if e, ok := errors.AsType[*sinks.Error](err); ok {
+		out.Kind, out.Reason = e.Kind, e.Reason
+	} else if errors.Is(err, txlog.ErrCorrupt) {
+		out.Kind = sinks.Blocked
+	} else if errors.As(err, new(*objstore.Error)) {
+		out.Reason = objstore.Describe(err)
+	}
+	if errors.Is(err, objstore.ErrPermission) {
+		out.Kind = sinks.Blocked
+	}
+	out.Reason = "delta: " + doing + ": " + out.Reason
+	out.Err = tablesink.Cause{Text: out.Reason, Err: err}
+	return out
+}

@@ -1,0 +1,216 @@
+package delta
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+)
+
+// table is the sink's connection to one table.
+type table struct {
+	sink  *Sink
+	name  string // its location, without a query
+	store txlog.Store
+	known atomic.Pointer[description] // nil until the table has been seen
+
+	turn     chan struct{} // held to use the fields below
+	log      txlog.Log
+	restored restoredOffsets
+	asked    round
+
+	upkeep tableUpkeep
+}
+
+// description is what a load needs to know of a table before it commits.
+type description struct {
+	*definition.Definition
+	written bool // twgd has committed offsets
+}
+
+// view is one version of a table. It is valid only while its turn is held, unless it comes from snapshot.
+type view struct {
+	*table
+	*description // nil if the table does not exist
+	state        *txlog.State
+	offsets      offsets
+}
+
+func newTable(s *Sink, path string) *table {
+	store := txlog.Store{Bucket: s.bucket, Root: path}
+	return &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp}, turn: make(chan struct{}, 1)}
+}
+
+// Columns implements tablesink.Table.
+func (t *table) Columns() *mapping.Table {
+	if d := t.known.Load(); d != nil {
+		return d.Columns
+	}
+	return t.sink.unborn
+}
+
+// Failure implements tablesink.Table.
+func (t *table) Failure(doing string, err error) *sinks.Error {
+	return classify(doing+" table "+t.name, err)
+}
+
+func (t *table) failure(doing string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return t.Failure(doing, err)
+}
+
+func (v *view) exists() bool { return v.description != nil }
+
+// inTurn calls f while nothing else in this process uses the table's log.
+func (t *table) inTurn(ctx context.Context, f func() error) error {
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+		return f()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// current reads the new log entries. The caller holds the turn.
+func (t *table) current(ctx context.Context) (*view, error) {
+	if err := t.log.Update(ctx); err != nil {
+		return nil, err
+	}
+	return t.see(ctx)
+}
+
+// see returns the version that the log has reached.
+func (t *table) see(ctx context.Context) (v *view, err error) {
+	v, t.asked = &view{table: t, state: t.log.State}, round{}
+	if v.state.Version < 0 {
+		t.known.Store(nil)
+		return v, nil
+	}
+	if v.offsets, err = t.offsetsOf(ctx, v.state); err != nil {
+		return nil, err
+	}
+	v.description = &description{written: len(v.offsets) > 0}
+	// Layouts and conversions are cached by the identity of the columns.
+	if old := t.known.Load(); old != nil && reflect.DeepEqual(old.Protocol, v.state.Protocol) && reflect.DeepEqual(old.Metadata, v.state.Metadata) {
+		v.Definition = old.Definition
+	} else if v.Definition, err = definition.Of(v.state.Protocol, v.state.Metadata); err != nil {
+		return nil, blocked("%v", err)
+	}
+	t.known.Store(v.description)
+	return v, nil
+}
+
+// read calls f with the current version.
+func (t *table) read(ctx context.Context, f func(*view) error) error {
+	return t.transact(ctx, func(v *view) (*change, error) { return nil, f(v) })
+}
+
+// snapshot returns the current version in a form that later commits do not change.
+func (t *table) snapshot(ctx context.Context) (out *view, err error) {
+	err = t.read(ctx, func(v *view) error { out = v.pinned(); return nil })
+	return out, err
+}
+
+func (v *view) pinned() *view { return &view{v.table, v.description, v.state.Clone(), v.offsets} }
+
+// change is the content of a log entry.
+type change struct {
+	operation  string
+	definition *definition.Definition // if it changes
+	txns       map[string]int64
+	upload     *upload // whose files are added
+	rearranges bool    // the rows stay the same
+	remove     []*txlog.Add
+	hide       []*txlog.Add // removed files that are added again, with another deletion vector
+
+	committed bool // set by transact
+}
+
+// maxSteps bounds the commits of one transaction, including those that lose to other writers.
+const maxSteps = 30
+
+// transact calls next with the current version of the table and commits the change that it returns, until it
+// returns none. If the outcome of a commit is unknown, next must decide from the version whether it was applied.
+func (t *table) transact(ctx context.Context, next func(*view) (*change, error)) error {
+	return t.inTurn(ctx, func() error {
+		v, err := t.current(ctx)
+		for step := 0; err == nil; step++ {
+			var c *change
+			if c, err = next(v); c == nil || err != nil {
+				break
+			}
+			if step == maxSteps {
+				return fmt.Errorf("no progress after %d commits: %w", maxSteps, txlog.ErrConflict)
+			}
+			switch err = v.commit(ctx, c); {
+			case err == nil:
+				v, err = t.see(ctx)
+			case errors.Is(err, txlog.ErrConflict):
+				select {
+				case <-time.After(rand.N(20 * time.Millisecond << min(step, 5))):
+				case <-ctx.Done():
+				}
+				fallthrough
+			case errors.Is(err, txlog.ErrUnsure):
+				v, err = t.current(ctx)
+			}
+		}
+		return err
+	})
+}
+
+func (v *view) commit(ctx context.Context, c *change) error {
+	actions, err := v.actions(c, time.Now())
+	if err != nil {
+		return err
+	}
+	err = v.log.Commit(ctx, actions)
+	if c.committed = err == nil; c.upload != nil {
+		c.upload.committed = c.committed
+		c.upload.named = c.upload.named || !errors.Is(err, txlog.ErrConflict)
+	}
+	return err
+}
+
+// actions returns the entry of the next version.
+func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
+	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: map[string]json.RawMessage{}, Engine: "twgd", ID: uuid.NewString(),
+		BlindAppend: len(c.remove) == 0}
+	actions, d := []txlog.Action{{Info: info}}, c.definition
+	if d == nil {
+		d = v.Definition
+	} else if actions = append(actions, txlog.Action{Metadata: d.Metadata}); !reflect.DeepEqual(d.Protocol, v.state.Protocol) {
+		actions = append(actions, txlog.Action{Protocol: d.Protocol})
+	}
+	txns := v.corrections()
+	maps.Copy(txns, c.txns)
+	for _, app := range slices.Sorted(maps.Keys(txns)) {
+		actions = append(actions, txlog.Action{Txn: &txlog.Txn{App: app, Version: txns[app], Updated: &info.Timestamp}})
+	}
+	for _, a := range c.remove {
+		actions = append(actions, txlog.Action{Remove: a.Removal(now, !c.rearranges)})
+	}
+	for _, a := range slices.Concat(c.hide, c.upload.adds()) {
+		add := *a
+		add.DataChange = !c.rearranges
+		actions = append(actions, txlog.Action{Add: &add})
+	}
+	return d.Complete(v.state, actions)
+}

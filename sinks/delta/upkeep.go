@@ -1,0 +1,318 @@
+package delta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/deltavector"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// upkeep compacts, checkpoints and vacuums in the background, one table at a time, so that it delays no receipt.
+type upkeep struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu      sync.Mutex // guards the fields of tableUpkeep, and orders schedule and stop
+	running sync.WaitGroup
+	turn    sync.Mutex // held while a table is maintained
+}
+
+type tableUpkeep struct {
+	scheduled bool
+	examined  int64     // the table's version when it was last scheduled
+	notBefore time.Time // after a failure
+	warned    map[string]time.Time
+
+	vacuumed time.Time // guarded by upkeep.turn
+}
+
+const (
+	upkeepEvery   = 4 // versions
+	upkeepBackoff = 30 * time.Second
+	vacuumEvery   = time.Hour
+	warnEvery     = 10 * time.Minute
+)
+
+func (u *upkeep) stop() {
+	u.mu.Lock()
+	u.cancel()
+	u.mu.Unlock()
+	u.running.Wait()
+}
+
+// schedule starts the maintenance after a load was committed.
+func (v *view) schedule() {
+	u, t, version := &v.sink.upkeep, v.table, v.state.Version
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if since := version - t.upkeep.examined; since >= 0 && since < upkeepEvery || t.upkeep.scheduled || time.Now().Before(t.upkeep.notBefore) || u.ctx.Err() != nil {
+		return
+	}
+	t.upkeep.scheduled, t.upkeep.examined = true, version
+	u.running.Go(func() {
+		err := t.maintain(u.ctx)
+		if err != nil && u.ctx.Err() == nil {
+			t.warn("Delta table maintenance failed; retrying after a later commit", err)
+		}
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if t.upkeep.scheduled = false; err != nil {
+			t.upkeep.notBefore = time.Now().Add(upkeepBackoff)
+		}
+	})
+}
+
+var _ sinks.Maintainer = (*Sink)(nil)
+
+// Maintain implements sinks.Maintainer for the tables that the sink has read or written.
+func (s *Sink) Maintain(ctx context.Context) (err error) {
+	defer context.AfterFunc(ctx, s.upkeep.cancel)() // the background work may hold the turn
+	for _, t := range s.seenTables() {
+		err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
+	}
+	return err
+}
+
+// maintain does what the last version that was read shows to be due.
+func (t *table) maintain(ctx context.Context) error {
+	t.sink.upkeep.turn.Lock()
+	defer t.sink.upkeep.turn.Unlock()
+	var compact, checkpoint, vacuum bool
+	err := t.inTurn(ctx, func() error {
+		if t.log.State == nil || t.log.State.Version < 0 {
+			return nil
+		}
+		v, err := t.see(ctx)
+		if err == nil {
+			compact, checkpoint = len(v.compactable()) > 0, v.state.Version >= t.log.Checkpoint+v.CheckpointInterval()
+			vacuum = v.vacuumDue(checkpoint)
+		}
+		return err
+	})
+	if compact {
+		if failed := t.compact(ctx); !errors.Is(failed, errReplaced) { // another node was faster
+			err = failed
+		}
+	}
+	if vacuum {
+		err = errors.Join(err, t.vacuum(ctx))
+	}
+	if checkpoint {
+		err = errors.Join(err, t.checkpoint(ctx))
+	}
+	return err
+}
+
+// compactable returns the groups of twgd's files that are worth merging.
+func (v *view) compactable() [][]*txlog.Add {
+	if !v.sink.config.Compact || !v.exists() || v.TracksRows() {
+		return nil
+	}
+	var files []tablesink.Candidate[*txlog.Add]
+	own := ownPrefix(v.Definition)
+	for _, a := range v.state.Files {
+		if a.Size < tablesink.SmallFile && strings.HasPrefix(a.Path, own) {
+			kind, _, _ := strings.Cut(a.Path, ".")
+			for _, f := range v.Spec.Fields() {
+				kind += strconv.Quote(*cmp.Or(a.Partition[f.Name], new(string)))
+			}
+			files = append(files, tablesink.Candidate[*txlog.Add]{File: a, Kind: kind, Size: a.Size, Age: a.Modified})
+		}
+	}
+	return tablesink.Compactable(files)
+}
+
+// groupsPerCommit bounds the work that a conflict wastes.
+const groupsPerCommit = 16
+
+// compact merges small files. It reads and writes them outside of the transaction.
+func (t *table) compact(ctx context.Context) error {
+	var groups [][]*txlog.Add
+	var v view // without its state, which is valid only during the turn
+	var empty upload
+	err := t.read(ctx, func(now *view) error {
+		if groups = now.compactable(); len(groups) > 0 {
+			v, empty = view{table: t, description: now.description}, *now.newUpload()
+		}
+		return nil
+	})
+	for some := range slices.Chunk(groups, groupsPerCommit) {
+		if err := v.merge(ctx, new(empty), some); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (v *view) merge(ctx context.Context, u *upload, groups [][]*txlog.Add) (err error) {
+	defer u.abandon()
+	for _, files := range groups {
+		hidden := make([][]int64, len(files))
+		for i, a := range files {
+			if a.Vector != nil && err == nil {
+				hidden[i], err = v.file(a).Deleted(ctx)
+			}
+		}
+		if err == nil {
+			err = u.addCopy(ctx, files, hidden)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return v.replace(ctx, &change{operation: "OPTIMIZE", rearranges: true, upload: u, remove: slices.Concat(groups...)})
+}
+
+// retention returns how long files are kept after their removal.
+func (v *view) retention() (time.Duration, error) {
+	kept, err := v.Interval(definition.FileRetention, definition.DefaultFileRetention)
+	return max(kept, time.Duration(v.sink.config.Vacuum)), err
+}
+
+// checkpoint writes one, unless another writer has just done so.
+func (t *table) checkpoint(ctx context.Context) error {
+	var v *view
+	err := t.read(ctx, func(now *view) error {
+		if !now.exists() {
+			return nil
+		}
+		if kept, err := now.retention(); err == nil { // vacuum reports the error
+			now.state.Expire(func(r *txlog.Remove) bool { return time.Since(r.Time()) > kept })
+		}
+		v = now.pinned()
+		return nil
+	})
+	if v == nil || err != nil {
+		return err
+	}
+	last, err := t.store.WriteCheckpoint(ctx, v.state, v.state.Version-v.CheckpointInterval()+1)
+	if err != nil {
+		return err
+	}
+	return t.inTurn(ctx, func() error { t.log.Checkpoint = max(t.log.Checkpoint, last); return nil })
+}
+
+// vacuumDue is true at intervals, along with a checkpoint or if one of twgd's files has expired.
+func (v *view) vacuumDue(checkpoint bool) bool {
+	kept, _ := v.retention() // vacuum reports the error
+	if v.sink.config.Vacuum == 0 || time.Since(v.upkeep.vacuumed) < min(kept, vacuumEvery) {
+		return false
+	}
+	own, limit := ownPrefix(v.Definition), time.Now().Add(-kept)
+	for _, r := range v.state.Tombstones {
+		checkpoint = checkpoint || strings.HasPrefix(r.Path, own) && r.Time().Before(limit)
+	}
+	return checkpoint
+}
+
+// vacuum deletes twgd's files that no version within the retention has, and expired log entries. It leaves the files
+// of other engines to them, since it cannot keep them from committing one.
+func (t *table) vacuum(ctx context.Context) error {
+	d := t.known.Load()
+	if d == nil {
+		return nil
+	}
+	listed, err := t.store.List(ctx, ownPrefix(d.Definition), "")
+	if err != nil {
+		return err
+	}
+	v, err := t.snapshot(ctx) // after the listing, so that it has the files committed until then
+	if err != nil || !v.exists() || v.Metadata.ID != d.Metadata.ID {
+		return err
+	}
+	kept, err := v.retention()
+	logKept, logErr := v.Interval(definition.LogRetention, definition.DefaultLogRetention)
+	if err = errors.Join(err, logErr); err != nil {
+		return err
+	}
+	var keys []string
+	needed := v.referenced(time.Now().Add(-kept))
+	for _, f := range listed {
+		if !needed(f.Key) && time.Since(f.Time) > kept {
+			keys = append(keys, f.Key)
+		}
+	}
+	if len(keys) > 0 {
+		_, err = t.fence(ctx, keys, false)
+	}
+	for i := 0; i < len(keys) && err == nil; i++ {
+		err = t.store.Delete(ctx, keys[i])
+	}
+	if err == nil && !strings.EqualFold(v.Metadata.Properties["delta.enableExpiredLogCleanup"], "false") {
+		_, err = t.store.Clean(ctx, time.Now().Add(-logKept), v.state.Version)
+	}
+	t.upkeep.vacuumed = time.Now()
+	return err
+}
+
+// referenced returns a test for the keys of the version's data files and vectors, and of those removed after a time.
+// twgd's own files have unique names, so they are recognized under any spelling of an absolute path.
+func (v *view) referenced(since time.Time) func(key string) bool {
+	names := map[string]bool{}
+	add := func(uri string, vector *txlog.Vector) {
+		if names[v.locate(uri)], names[path.Base(uri)] = true, true; vector != nil {
+			name, _ := deltavector.Path(vector.Text) // empty for other storage types
+			names[path.Base(name)], names[path.Base(vector.Text)] = true, true
+		}
+	}
+	for _, a := range v.state.Files {
+		add(a.Path, a.Vector)
+	}
+	for _, r := range v.state.Tombstones {
+		if r.Time().After(since) {
+			add(r.Path, r.Vector)
+		}
+	}
+	return func(key string) bool {
+		return names[v.name+"/"+key] || strings.HasPrefix(key, "twgd-") && names[path.Base(key)]
+	}
+}
+
+// fence makes it safe to delete files that were listed earlier and are not in the table: after its commit, no
+// process of twgd commits a file that it has already uploaded. erases records that the earlier entries must be
+// deleted. It returns the new version.
+func (t *table) fence(ctx context.Context, keys []string, erases bool) (after *view, err error) {
+	c := &change{operation: "VACUUM START"}
+	err = t.transact(ctx, func(v *view) (*change, error) {
+		if !v.exists() {
+			return nil, errors.New("it was deleted")
+		}
+		if i := slices.IndexFunc(keys, v.referenced(time.Now().AddDate(100, 0, 0))); i >= 0 {
+			return nil, fmt.Errorf("%s was committed during the search", keys[i])
+		}
+		if c.committed {
+			after = v.pinned()
+			return nil, nil
+		}
+		if c.txns = map[string]int64{fenceApp: v.state.Version + 1}; erases {
+			c.txns[erasedApp] = v.state.Version
+		}
+		return c, nil
+	})
+	return after, err
+}
+
+// warn logs a problem that does not stop the sink, at a limited rate.
+func (t *table) warn(message string, err error) {
+	t.sink.upkeep.mu.Lock()
+	defer t.sink.upkeep.mu.Unlock()
+	if t.upkeep.warned == nil {
+		t.upkeep.warned = map[string]time.Time{}
+	}
+	if time.Since(t.upkeep.warned[message]) > warnEvery {
+		t.upkeep.warned[message] = time.Now()
+		t.sink.deps.Log.Warn(message, "error", t.Failure("maintain", err).Error())
+	}
+}

@@ -1,0 +1,181 @@
+package delta
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+const day = 24 * time.Hour
+
+func TestCompactionAndVacuumKeepTheRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLake(t)
+		l.config.Compact, l.config.Vacuum = true, config.Duration(time.Hour)
+		s := l.sink()
+		l.setProperty(definition.FileRetention, "interval 1 day 12 hours")
+		l.faults.Put("part-0.parquet", []byte("another writer's, not committed yet"))
+		for i := range int64(tablesink.CompactAt) {
+			l.write(s, rows(p0, i, i+1))
+		}
+		files := func(after time.Duration, want int) {
+			t.Helper()
+			time.Sleep(after)
+			must(0, l.sink().Maintain(t.Context()))
+			if got := l.stored(".parquet"); len(got) != want || len(l.view().state.Files) != 1 {
+				t.Errorf("got %d files, want %d", len(got), want)
+			}
+			l.holds(rows(p0, 0, tablesink.CompactAt))
+		}
+		files(0, tablesink.CompactAt+2)
+		files(35*time.Hour, tablesink.CompactAt+2)
+		files(2*time.Hour, 2)
+	})
+}
+
+func TestVacuumFencesASuspendedWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLake(t)
+		l.config.Vacuum = config.Duration(time.Minute)
+		other := l.sink()
+		l.write(l.suspended(func() {
+			time.Sleep(2 * time.Minute)
+			if must(0, other.tableOf("").vacuum(t.Context())); len(l.stored("twgd-")) != 0 {
+				t.Error("the orphan is left")
+			}
+		}), rows(p0, 0, 3))
+		l.holds(rows(p0, 0, 3))
+	})
+}
+
+func TestCheckpointsReplaceExpiredEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLake(t)
+		s := l.sink()
+		l.setProperty("delta.checkpointInterval", "4")
+		l.commit(txlog.Action{Txn: &txlog.Txn{App: "spark", Version: 7}}, txlog.Action{Domain: &txlog.Domain{Name: "mine", Configuration: "{}"}})
+		for i := range int64(12) {
+			time.Sleep(5 * day)
+			l.write(s, rows(p0, i, i+1))
+		}
+		v := l.view()
+		if first := l.stored(txlog.Dir)[:2]; !strings.HasSuffix(first[0], "4.checkpoint.parquet") || first[1] != entryKey(4) {
+			t.Errorf("the log starts with %q, want the last checkpoint that is 30 days old", first)
+		}
+		if v.log.Checkpoint != 12 || v.state.Txn("spark") != 7 || v.state.Domains["mine"] == nil {
+			t.Errorf("checkpoint %d has lost another writer's state", v.log.Checkpoint)
+		}
+		l.holds(rows(p0, 0, 12))
+		l.covers(12)
+	})
+}
+
+func TestRequestsOfACommitDoNotGrow(t *testing.T) {
+	l := newLake(t)
+	s, requests := l.sink(), 0
+	l.faults.Fault(func(storetest.Call) storetest.Fault { requests++; return storetest.None })
+	for i := range int64(20) {
+		l.write(s, rows(p0, i, i+1))
+	}
+	if requests != 20*5 {
+		t.Errorf("%d requests for 20 commits, want 5 each", requests)
+	}
+}
+
+func (l *lake) forget(s *Sink, key string, offsets ...int64) (sinks.EraseResult, error) {
+	var sought sinks.Sought
+	for _, o := range offsets {
+		sought.Offsets.Add(record.Span{From: o, To: o + 1})
+		must(s.Erase(l.t.Context(), p0, []sinks.Erased{{Offset: o, ID: rows(p0, o, o+1).IDs[0]}}))
+	}
+	sought.Below = 1000
+	return s.Sweep(l.t.Context(), sinks.SweepQuery{Filter: sinks.NewFilter([]byte(key)), Rows: map[record.Partition]sinks.Sought{p0: sought}, Erase: true})
+}
+
+func (l *lake) objectsWith(text string) (keys []string) {
+	for _, key := range l.faults.Keys() {
+		if bytes.Contains(l.faults.Get(key), []byte(text)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func TestErasureLeavesNoTrace(t *testing.T) {
+	name := []column.Field{field("name", column.Text)}
+	// The first attempt fails at each of its deletions in turn.
+	for failAt := 1; ; failAt++ {
+		l := typedLake(t)
+		l.config.PartitionBy = []string{"name"}
+		s, deletions := l.sink(), 0
+		l.write(s, typed(0, name, []any{"Ann"}, []any{"Zebulon"}))
+		l.onEntry(storetest.Vanish) // leaves orphans
+		l.fails(l.try(s, typed(2, name, []any{"Zebulon"})), sinks.Retry, "")
+		l.write(s, typed(2, name, []any{"Zebulon"}, []any{"Bob"}))
+		l.faults.Fault(func(c storetest.Call) storetest.Fault {
+			if c.Op == "delete" {
+				if deletions++; deletions == failAt {
+					return storetest.Refuse
+				}
+			}
+			return storetest.None
+		})
+		got, err := l.forget(s, "key-1", 1, 2)
+		if err != nil {
+			got = must(l.forget(l.sink(), "key-1", 1, 2))
+		}
+		if left := l.objectsWith("Zebulon"); len(left)+len(got.Others) > 0 {
+			t.Errorf("deletion %d: the value is in %q, and the erasure reports %v", failAt, left, got.Others)
+		}
+		l.has("name", "Ann", "Bob")
+		if l.covers(4); err == nil {
+			return
+		}
+	}
+}
+
+func TestErasureReportsOtherWritersFiles(t *testing.T) {
+	l := newLake(t)
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	l.faults.Put("_change_data/cdc-0.parquet", l.faults.Get(l.stored("twgd-")[0]))
+	if got := must(l.forget(s, "absent")); len(got.Others) > 0 || len(l.stored(".json")) != 2 {
+		t.Errorf("a request without a match has changed the log, or reports %v", got.Others)
+	}
+	got := must(l.forget(s, "key-1", 1))
+	if left := l.objectsWith("value-1."); len(got.Others) != 1 || len(left) != 1 || !strings.Contains(got.Others[0].Key, left[0]) {
+		t.Errorf("the value is in %q, and the erasure reports %v", left, got.Others)
+	}
+	l.setProperty("delta.appendOnly", "true")
+	_, err := s.Search(t.Context(), p0, sinks.Query{Filter: sinks.NewFilter([]byte("key-2")), Below: 3, Erase: true})
+	l.fails(err, sinks.Blocked, "delta.appendOnly")
+	l.holds(rows(p0, 0, 1), rows(p0, 2, 3))
+}
+
+func TestRebuildReplacesRowsOnce(t *testing.T) {
+	l, fields := typedLake(t), []column.Field{field("n", column.Int64)}
+	s := l.sink()
+	l.write(s, typed(0, fields, []any{0}, []any{1}, []any{2}))
+	w := must(s.Replace())
+	defer w.Discard()
+	must(0, w.Add(typed(1, fields, []any{10})))
+	w.Remove(p0, []sinks.Erased{{Offset: 2, ID: rows(p0, 2, 3).IDs[0]}})
+	l.onEntry(storetest.LandsLater)
+	_, err := w.Commit(t.Context(), noRejects)
+	l.fails(err, sinks.Retry, "")
+	l.faults.Land(0, false)
+	must(w.Commit(t.Context(), noRejects))
+	l.has("n", "0", "10")
+	l.covers(3)
+}

@@ -1,0 +1,197 @@
+package delta
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+)
+
+// ownPrefix starts the names of the files that twgd writes to a table with this definition.
+func ownPrefix(d *definition.Definition) string { return "twgd-" + digest(d.Metadata.ID) }
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:6])
+}
+
+// copyMark is in the name of a file that has rows from another engine's file.
+const copyMark = "-copy-"
+
+// foreignRows reports whether another engine may have written the rows of a data file.
+func foreignRows(path string) bool {
+	return !strings.HasPrefix(path, "twgd-") || strings.Contains(path, copyMark)
+}
+
+// upload is files on their way into a log entry. A nil upload has none.
+type upload struct {
+	table      *table
+	definition *definition.Definition // for which the files were made
+	fence      int64
+	purpose    string // says which rows the files have
+
+	files   []*txlog.Add
+	keys    []string  // including that of a write that failed
+	written time.Time // of the last file, by the wall clock
+
+	named     bool // an entry may have the files, so only a vacuum may delete them
+	committed bool
+	abandoned bool
+}
+
+func (v *view) newUpload() *upload {
+	return &upload{table: v.table, definition: v.Definition, fence: v.state.Txn(fenceApp)}
+}
+
+func (u *upload) done() bool { return u != nil && u.committed }
+
+func (u *upload) adds() []*txlog.Add {
+	if u == nil {
+		return nil
+	}
+	return u.files
+}
+
+// maxWait is how long files may wait for their commit. Another engine's VACUUM takes them for orphans.
+const maxWait = 10 * time.Minute
+
+// usable reports whether the files may be committed to a version.
+func (u *upload) usable(v *view) bool {
+	return u != nil && !u.abandoned && v.exists() && u.definition.Metadata.ID == v.Metadata.ID && u.fence == v.state.Txn(fenceApp) &&
+		(len(u.keys) == 0 || time.Since(u.written) < maxWait)
+}
+
+// abandon deletes the files, unless an entry may have them. A failure only leaves orphans.
+func (u *upload) abandon() {
+	if u == nil || u.abandoned {
+		return
+	}
+	u.abandoned = true
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	for i := 0; i < len(u.keys) && !u.named; i++ {
+		if err := u.table.store.Delete(ctx, u.keys[i]); err != nil {
+			u.table.warn("cannot delete an unused file", err)
+			return
+		}
+	}
+}
+
+// addNew stores a file whose columns have the ids of the definition.
+func (u *upload) addNew(ctx context.Context, s *datafile.Spool, at datafile.Placement) error {
+	partition, err := u.definition.PartitionValues(at.Partition)
+	if err != nil {
+		return blocked("%v", err)
+	}
+	file, err := s.Open(ctx, "the temporary file")
+	if err != nil {
+		return err
+	}
+	stored, err := u.definition.FileSchema(file.MetaData().Schema)
+	if err == nil {
+		err = s.Relabel(stored)
+	}
+	if err != nil {
+		return err
+	}
+	return u.add(ctx, s, partition, "-")
+}
+
+// add stores a data file. Its name has a digest of its schema, so that compaction can group files without reading them.
+func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[string]*string, mark string) error {
+	file, err := s.Open(ctx, "the temporary file")
+	if err != nil {
+		return err
+	}
+	a := &txlog.Add{Partition: partition, Size: s.Tell(), Modified: time.Now().UnixMilli(),
+		Path: ownPrefix(u.definition) + mark + digest(file.MetaData().Schema.String()) + "." + uuid.NewString() + ".parquet"}
+	if a.Stats, err = u.definition.Stats(file.MetaData()); err != nil {
+		return err
+	}
+	u.files = append(u.files, a)
+	return u.put(ctx, a.Path, io.NewSectionReader(s, 0, s.Tell()))
+}
+
+func (u *upload) put(ctx context.Context, key string, content io.Reader) error {
+	stage, err := u.table.store.Stage(ctx)
+	if err != nil {
+		return err
+	}
+	defer stage.Discard()
+	if _, err := io.CopyBuffer(stage, content, make([]byte, 256<<10)); err != nil {
+		return err
+	}
+	u.keys = append(u.keys, key)
+	// The name is unique, so only a repeated request of this call can have taken it.
+	if err := stage.Publish(ctx, u.table.store.Root+key); err != nil && !errors.Is(err, objstore.ErrExists) {
+		return err
+	}
+	u.written = time.Now().Round(0)
+	return nil
+}
+
+// addCopy stores the rows of files with the same schema and partition as one file. drop has the positions to
+// leave out of each.
+func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64) error {
+	var inputs []datafile.Input
+	mark, rewriter := "-", u.table.sink.encoder.Rewriter
+	for i, a := range files {
+		spool, location := &datafile.Spool{Dir: rewriter.Dir}, u.table.locate(a.Path)
+		defer spool.Close()
+		if err := spool.Download(ctx, u.table, location, a.Size); err != nil {
+			return err
+		}
+		file, err := spool.Open(ctx, location)
+		if err != nil {
+			return err
+		}
+		in := datafile.Input{File: file, Route: make([]int32, file.NumRows())}
+		for _, position := range drop[i] {
+			if position >= file.NumRows() {
+				return blocked("the deletion vector of %s names a row that the file does not have", location)
+			}
+			in.Route[position] = datafile.Drop
+		}
+		if inputs = append(inputs, in); foreignRows(a.Path) {
+			mark = copyMark
+		}
+	}
+	return rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error { return u.add(ctx, s, files[0].Partition, mark) })
+}
+
+// errReplaced means that another commit has removed a file, or changed its deleted rows, while it was being copied.
+var errReplaced = errors.New("other commits keep replacing the affected files")
+
+// replace commits a change whose upload takes the place of files of an earlier version.
+func (t *table) replace(ctx context.Context, c *change) error {
+	return t.transact(ctx, func(v *view) (*change, error) {
+		switch {
+		case c.committed:
+			return nil, nil
+		case !c.upload.usable(v) || slices.ContainsFunc(c.remove, func(a *txlog.Add) bool { return !v.state.Has(a) }):
+			return nil, errReplaced
+		case c.rearranges:
+			return c, nil
+		}
+		c.txns = map[string]int64{erasedApp: v.state.Version + 1}
+		return c, v.checkDelete()
+	})
+}
+
+func (v *view) checkDelete() error {
+	if err := v.CheckDelete(); err != nil {
+		return blocked("%v", err)
+	}
+	return nil
+}
