@@ -136,12 +136,14 @@ func (l *leafCopy) appendEntry(b []byte, def, rep int16, value []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(value))), value...)
 }
 
-// widen converts a float, an integer or a decimal to the encoding of another column.
+// widen converts a number or a timestamp to the encoding of another column.
 func widen(value []byte, from parquet.Type, to *schema.PrimitiveNode) []byte {
 	var n column.Int128
 	switch from {
 	case parquet.Types.Float:
 		return binary.LittleEndian.AppendUint64(nil, math.Float64bits(float64(math.Float32frombits(binary.LittleEndian.Uint32(value)))))
+	case parquet.Types.Int96:
+		n = column.Int128From(parquetfile.LegacyMicros(parquet.Int96(value)))
 	case parquet.Types.Int32:
 		n = column.Int128From(int64(int32(binary.LittleEndian.Uint32(value))))
 	case parquet.Types.Int64:

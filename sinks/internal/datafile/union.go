@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/schema"
+	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
@@ -87,7 +88,9 @@ func widest(nodes []schema.Node, repetition parquet.Repetition, name string) (sc
 	for _, n := range nodes[1:] {
 		leaf := n.(*schema.PrimitiveNode)
 		switch have, other := mapping.TypeOf(wide), mapping.TypeOf(leaf); {
-		case have != nil && other != nil && mapping.Promotes(other, have):
+		case have != nil && other != nil && mapping.Promotes(other, have), legacyTimestamp(leaf, wide):
+		case legacyTimestamp(wide, leaf):
+			wide = leaf
 		case have != nil && other != nil && mapping.Promotes(have, other):
 			wide = leaf
 		case !sameEncoding(wide, leaf) || !sameUnit(wide, leaf):
@@ -95,6 +98,12 @@ func widest(nodes []schema.Node, repetition parquet.Repetition, name string) (sc
 		}
 	}
 	return schema.NewPrimitiveNodeLogical(name, repetition, wide.LogicalType(), wide.PhysicalType(), wide.TypeLength(), wide.FieldID())
+}
+
+// legacyTimestamp reports whether a has Spark's default encoding of the timestamps that b has in microseconds.
+func legacyTimestamp(a, b *schema.PrimitiveNode) bool {
+	t := mapping.TypeOf(b)
+	return a.PhysicalType() == parquet.Types.Int96 && (t == iceberg.TimestampTzType{} || t == iceberg.TimestampType{})
 }
 
 func sameEncoding(a, b *schema.PrimitiveNode) bool {

@@ -59,7 +59,9 @@ func deltaStored(field column.Type, c iceberg.NestedField) column.Type {
 	if c.Type != nil && parquetfile.Widens(field, ValueType(c.Type)) {
 		return ValueType(c.Type)
 	}
-	field.Length = 0
+	if field.Length = 0; field.Kind == column.JSON {
+		field.Kind = column.Text
+	}
 	return parquetfile.Portable.Stored(field)
 }
 

@@ -1,6 +1,7 @@
 package parquetfile
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strconv"
 	"time"
@@ -70,7 +71,7 @@ func decodeStoredLeaf(c file.ColumnChunkReader, n int64) (*storedLeaf, error) {
 		return newStoredLeaf(n, c.ReadBatch, func(v int64) datum.Value { return storedInteger(t, v) })
 	case *file.Int96ColumnChunkReader: // Spark's default for timestamps
 		return newStoredLeaf(n, c.ReadBatch, func(v parquet.Int96) datum.Value {
-			return datum.OfEpoch(datum.Timestamp, v.ToTime().UnixMicro(), time.Microsecond)
+			return datum.OfEpoch(datum.Timestamp, LegacyMicros(v), time.Microsecond)
 		})
 	case *file.Float32ColumnChunkReader:
 		return newStoredLeaf(n, c.ReadBatch, func(v float32) datum.Value { return datum.OfFloat(datum.Float32, float64(v)) })
@@ -87,6 +88,12 @@ func decodeStoredLeaf(c file.ColumnChunkReader, n int64) (*storedLeaf, error) {
 func newStoredLeaf[T any](n int64, read func(int64, []T, []int16, []int16) (int64, int, error), convert func(T) datum.Value) (*storedLeaf, error) {
 	c, err := ReadLevels(n, read)
 	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32) datum.Value { return convert(c.Values[i]) }}, err
+}
+
+// LegacyMicros converts a timestamp in Spark's default encoding. Unlike Int96.ToTime, it is exact outside the years 1678 to 2261.
+func LegacyMicros(v parquet.Int96) int64 {
+	const epochDay, perDay = 2_440_588, 24 * 60 * 60 * 1_000_000
+	return (int64(int32(binary.LittleEndian.Uint32(v[8:])))-epochDay)*perDay + int64(binary.LittleEndian.Uint64(v[:8]))/1000
 }
 
 var storedUnits = map[schema.TimeUnitType]time.Duration{

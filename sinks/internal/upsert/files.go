@@ -10,6 +10,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -32,6 +33,9 @@ type Files struct {
 	tablesink.Finder
 	Files []File
 	Index *Index
+	// Labeled, if set, opens one of Files so that it has the table's field ids, and the columns of the needed
+	// fields that the table stores elsewhere. The file is valid until done is called.
+	Labeled func(ctx context.Context, file int, needed func(field string) bool) (_ *parquetfile.File, done func(), _ error)
 }
 
 // Positions has some rows of each data file, by its location.

@@ -77,6 +77,7 @@ type needed struct {
 	pieces    []datafile.Piece // for each position
 	whole     bool             // it has a base
 	fields    map[string]bool
+	done      func() // may be nil
 }
 
 // sources opens the files that the patches take anything from.
@@ -106,8 +107,13 @@ func (w *writer) sources(ctx context.Context) (_ []needed, err error) {
 		default:
 			e := w.table.Files[i-len(w.files)].File
 			w.foreign = w.foreign || e.Foreign
-			if n.file, err = w.table.Open(ctx, e); err != nil {
-				return nil, err
+			if w.table.Labeled == nil {
+				n.file, err = w.table.Open(ctx, e)
+			} else {
+				n.file, n.done, err = w.table.Labeled(ctx, i-len(w.files), func(field string) bool { return n.whole || n.fields[field] })
+			}
+			if err != nil {
+				return all, err
 			}
 		}
 	}
@@ -119,6 +125,11 @@ func (w *writer) writePatches(ctx context.Context, to tablesink.Target, emit tab
 		return nil
 	}
 	sources, err := w.sources(ctx)
+	for _, n := range sources {
+		if n.done != nil {
+			defer n.done()
+		}
+	}
 	if err != nil {
 		return err
 	}
