@@ -26,7 +26,12 @@ type tableLoad struct {
 }
 
 // Begin implements sinks.Sink.
-func (s *Sink) Begin() (sinks.Writer, error) { return s.newLoad(), nil }
+func (s *Sink) Begin() (sinks.Writer, error) {
+	if s.KeepsLatest() {
+		return s.newUpserts(false), nil
+	}
+	return s.newLoad(), nil
+}
 
 func (s *Sink) newLoad() *load {
 	return &load{s.encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[tablesink.Table]*tableLoad{}}
@@ -52,11 +57,11 @@ func (l *load) Add(b *sinks.Batch) error {
 
 // Commit implements sinks.Writer.
 func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	return l.CommitWith(ctx, report, l.committer((*tableLoad).append))
+	return l.CommitWith(ctx, report, l.committer(nextAppend))
 }
 
 // committer returns a function that commits the changes which next returns for a part.
-func (l *load) committer(next func(*tableLoad, context.Context, *view) (*change, error)) func(context.Context, *tablesink.Part) error {
+func (l *load) committer(next func(context.Context, *tableLoad, *view) (*change, error)) func(context.Context, *tablesink.Part) error {
 	return func(ctx context.Context, part *tablesink.Part) (err error) {
 		t := l.of(part)
 		if t.writer, err = t.table.sink.writer(ctx); err != nil {
@@ -69,7 +74,7 @@ func (l *load) committer(next func(*tableLoad, context.Context, *view) (*change,
 			if !v.exists() {
 				return v.create()
 			}
-			c, err := next(t, ctx, v)
+			c, err := next(ctx, t, v)
 			if c == nil && err == nil {
 				t.upload.abandon()
 				t.Holds = tablesink.Spans{}
@@ -85,15 +90,19 @@ func (l *load) committer(next func(*tableLoad, context.Context, *view) (*change,
 
 // Discard implements sinks.Writer.
 func (l *load) Discard() {
+	l.abandon()
+	l.Load.Discard()
+}
+
+func (l *load) abandon() {
 	for _, t := range l.tables {
 		t.upload.abandon()
 	}
-	l.Load.Discard()
 	clear(l.tables)
 }
 
-// append returns the change that brings the load closer to being covered, or nil if it is.
-func (l *tableLoad) append(ctx context.Context, v *view) (*change, error) {
+// nextAppend returns the change that brings the load closer to being covered, or nil if it is.
+func nextAppend(ctx context.Context, l *tableLoad, v *view) (*change, error) {
 	txns, err := v.offsets.advance(l.writer, l.Spans)
 	if err != nil || l.upload.done() {
 		return nil, err
@@ -162,7 +171,7 @@ func (l *tableLoad) addRows(ctx context.Context, u *upload, wanted tablesink.Spa
 		fit, err := u.definition.Columns.Fit(f.Layout.Schema())
 		if err == nil && len(wanted) > 0 {
 			err = l.Split(ctx, f, tablesink.Target{Columns: u.definition.Columns, Fit: fit, Spec: u.definition.Spec}, wanted,
-				func(s *datafile.Spool, at datafile.Placement) error { return u.addNew(ctx, s, at) })
+				func(s *datafile.Spool, at datafile.Placement) error { return u.addNew(ctx, s, at, ownMark) })
 		}
 		if err != nil {
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -27,6 +28,10 @@ type Config struct {
 	Shared           bool             `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the table if it is missing, and add columns. If false, the sink blocks until the table fits."`
 	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
+	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it. It needs typed rows, and readers that support deletion vectors."`
+	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has; for a new table, all fields of decode.key, or else the bytes of the key."`
+	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
+	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
 	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own."`
@@ -48,6 +53,8 @@ type RollConfig struct {
 var (
 	_ sinks.Completer       = (*Config)(nil)
 	_ sinks.Deriving        = (*Config)(nil)
+	_ sinks.Folder          = (*Config)(nil)
+	_ sinks.ValueKeyed      = (*Config)(nil)
 	_ sinks.VolatileChecker = (*Config)(nil)
 )
 
@@ -74,6 +81,11 @@ func (*Config) CheckVolatile() string { return "" }
 func (c *Config) Check(report config.Report) {
 	c.RenameTopic.Check(string(c.To), report)
 	c.metadata().Check(c.Typed(), report)
+	if c.KeepsLatest() && !c.Typed() {
+		report("keep", "", "latest needs rows: typed; set decode.value, for example to {format: json}")
+	} else {
+		c.latest().Check(c.KeepsLatest(), c.Typed(), report)
+	}
 	if bucket, _ := c.split(); strings.Contains(bucket, topicname.Placeholder) {
 		report("to", "", topicname.Placeholder+" must be in the path")
 	}
@@ -98,6 +110,16 @@ func (c *Config) Check(report config.Report) {
 		columns[name] = true
 	}
 }
+
+func (c *Config) latest() *latest.Options {
+	return &latest.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+}
+
+// KeepsLatest implements sinks.Folder.
+func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
+
+// DeletesBy implements sinks.ValueKeyed.
+func (c *Config) DeletesBy() []string { return c.latest().DeletesBy() }
 
 // split divides To into the location of the folder that holds all tables, and the path of a table within it.
 func (c *Config) split() (bucket, table string) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 var (
@@ -24,66 +26,113 @@ var (
 	_ sinks.Sweeper = (*Sink)(nil)
 )
 
+// erasure removes or counts the rows of one table that find selects.
+type erasure struct {
+	*table
+	find   tablesink.Selector
+	copied *upsert.Erasure // nil unless the table has one row per key
+	result *sinks.EraseResult
+}
+
+// copiedFrom returns erasure.copied for the records that pass a filter or are known to match.
+func (s *Sink) copiedFrom(f sinks.Filter, rows map[record.Partition]sinks.Sought) *upsert.Erasure {
+	if !s.KeepsLatest() {
+		return nil
+	}
+	return upsert.NewErasure(f, rows)
+}
+
 // Erase implements sinks.Eraser. It replaces the files that have the rows. Sweep deletes them and the table's history.
 func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
-	t := s.tableOf(p.Topic)
-	err := t.erase(ctx, tablesink.SelectRecords(p, records), true, &result)
-	return result, t.failure("erase rows from", err)
+	offsets, _ := tablesink.Identify(records)
+	e := erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), s.copiedFrom(sinks.Filter{}, map[record.Partition]sinks.Sought{p: {Offsets: offsets}}), &result}
+	err := e.run(ctx, true)
+	return result, e.failure("erase rows from", err)
 }
 
 // Search implements sinks.Eraser.
 func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, _ error) {
-	t := s.tableOf(p.Topic)
-	err := t.erase(ctx, tablesink.SelectQuery(p, q, &result), q.Erase, &result)
-	return result, t.failure("search", err)
+	e := erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), s.copiedFrom(q.Filter, map[record.Partition]sinks.Sought{p: {Below: q.Below}}), &result}
+	err := e.run(ctx, q.Erase)
+	return result, e.failure("search", err)
 }
 
 // erasedAtOnce bounds the files of one commit, and so the work that a conflict wastes.
 const erasedAtOnce = 32
 
-// erase counts the selected rows of the current version, and removes them if remove is set.
-func (t *table) erase(ctx context.Context, find tablesink.Selector, remove bool, result *sinks.EraseResult) error {
+// run counts the selected rows of the current version, and removes them if remove is set.
+func (e *erasure) run(ctx context.Context, remove bool) error {
+	affected := e.find
+	if remove && e.copied != nil {
+		affected = e.copied.Also(e.find)
+	}
 	for range maxSteps {
-		s, err := t.scanNow(ctx)
+		s, err := e.scanNow(ctx)
 		if err != nil {
 			return err
 		}
-		matches, err := s.Select(ctx, find)
+		matches, err := s.Select(ctx, affected)
 		if len(matches) == 0 || err != nil {
 			return err
 		}
 		if err := s.view.checkDelete(); err != nil {
 			return err
 		}
+		if !remove {
+			e.result.Rows += visibleIn(matches)
+			return nil
+		}
 		for some := range slices.Chunk(matches, erasedAtOnce) {
-			if remove {
-				err = s.remove(ctx, some)
-			}
-			if err != nil {
+			if err = e.remove(ctx, s, some); err != nil {
 				break
 			}
-			for _, m := range some {
-				result.Rows += m.Visible
-			}
 		}
-		if !remove || err != nil && !errors.Is(err, errReplaced) {
+		if err != nil && !errors.Is(err, errReplaced) {
 			return err
 		}
 	}
 	return errReplaced
 }
 
-// remove replaces files by copies without the matching rows.
-func (s *scan) remove(ctx context.Context, matches []tablesink.Match) error {
-	c := &change{operation: "DELETE", upload: s.view.newUpload()}
-	defer c.upload.abandon()
+func visibleIn(matches []tablesink.Match) (rows int64) {
 	for _, m := range matches {
-		c.remove = append(c.remove, s.adds[m.File])
+		rows += m.Visible
 	}
-	if err := s.addRemainders(ctx, c.upload, matches); err != nil {
-		return err
+	return rows
+}
+
+// remove replaces files by copies without the matching rows.
+func (e *erasure) remove(ctx context.Context, s *scan, matches []tablesink.Match) error {
+	u, rows := s.view.newUpload(), visibleIn(matches)
+	defer u.abandon()
+	var old []*txlog.Add
+	for _, m := range matches {
+		old = append(old, s.adds[m.File])
 	}
-	return s.view.replace(ctx, c)
+	err := s.addRemainders(ctx, u, matches)
+	if err == nil && e.copied != nil {
+		rows, err = e.addCleared(ctx, s.view.scanOf(old, s.view.file), u)
+	}
+	if err == nil {
+		err = s.replace(ctx, old, u, true)
+	}
+	if err == nil {
+		e.result.Rows += rows
+	}
+	return err
+}
+
+// addCleared uploads the rows that only lose copied values, and commits the keys of those that are erased. It
+// returns the number of these.
+func (e *erasure) addCleared(ctx context.Context, s *scan, u *upload) (int64, error) {
+	plan, err := e.copied.Plan(ctx, s.Rewriter, s.keyed, e.find)
+	if err == nil {
+		err = u.addPlanned(ctx, plan)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return int64(len(plan.Deleted)), s.view.addDeletedKeys(ctx, plan.Deleted)
 }
 
 // Sweep implements sinks.Sweeper. It searches the current version and all other Parquet files in the table's folder.
@@ -93,12 +142,12 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 	for p, sought := range q.Rows {
 		t := s.tableOf(p.Topic)
 		if sweeps[t] == nil {
-			sweeps[t] = &sweep{t, tablesink.Sweeper{Query: q, Rows: map[record.Partition]sinks.Sought{}, Twins: map[record.Partition]bool{}, Table: t.name, Result: &result}}
+			sweeps[t] = &sweep{erasure{table: t, result: &result}, tablesink.Sweeper{Query: q, Rows: map[record.Partition]sinks.Sought{}, Twins: map[record.Partition]bool{}, Table: t.name, Result: &result}}
 		}
 		sweeps[t].Rows[p] = sought
 	}
 	for t, one := range sweeps {
-		if err := one.run(ctx); err != nil {
+		if err := one.search(ctx); err != nil {
 			return result, t.failure("search the files of", err)
 		}
 	}
@@ -107,7 +156,7 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 
 // sweep is the part of a Sweep that concerns one table.
 type sweep struct {
-	*table
+	erasure
 	tablesink.Sweeper
 }
 
@@ -115,21 +164,26 @@ func (s *sweep) report(location string, rows int64, why string) {
 	s.Result.Others = append(s.Result.Others, sinks.OthersFile{Key: fmt.Sprintf("%s (%s)", location, why), Rows: rows})
 }
 
-func (s *sweep) run(ctx context.Context) error {
+func (s *sweep) search(ctx context.Context) error {
 	v, err := s.snapshot(ctx)
 	if err != nil || !v.exists() {
 		return err
 	}
+	certain := maps.Clone(s.Rows)
 	for p, sought := range s.Rows {
 		if s.Twins[p], err = v.offsets.hasTwin(ctx, p, record.Span{To: sought.Below}); err != nil {
 			return err
 		}
+		if s.Query.Partial { // the filter does not suffice for a match
+			certain[p] = sinks.Sought{Offsets: sought.Offsets}
+		}
 	}
-	err = s.erase(ctx, func(ctx context.Context, f tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
+	s.copied = s.sink.copiedFrom(s.Query.Filter, certain)
+	s.find = func(ctx context.Context, f tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
 		found, _, err := s.Search(ctx, f, in, current)
 		return found, err
-	}, s.Query.Erase, s.Result)
-	if err != nil {
+	}
+	if err := s.run(ctx, s.Query.Erase); err != nil {
 		return err
 	}
 	listed, err := s.store.List(ctx, "", "")
@@ -163,7 +217,11 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 		if live[location] {
 			continue
 		}
-		found, doubtful, err := s.Search(ctx, finder, tablesink.File{Location: location, Size: f.Size, Most: math.MaxInt64, Shared: sharedInPath(f.Key)}, false)
+		file := tablesink.File{Location: location, Size: f.Size, Most: math.MaxInt64, Shared: sharedInPath(f.Key)}
+		found, doubtful, err := s.Search(ctx, finder, file, false)
+		if err == nil && len(found) == 0 && s.copied != nil {
+			found, err = s.copied.Select(ctx, finder, file)
+		}
 		own := strings.HasPrefix(f.Key, ownPrefix(v.Definition))
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
@@ -184,7 +242,7 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 
 // dataFiles returns the Parquet files of a listing that belong neither to the log nor to a table in a subfolder.
 func dataFiles(listed []objstore.Entry) []objstore.Entry {
-	others := []string{txlog.Dir}
+	others := []string{txlog.Dir, deletedFolder}
 	for _, f := range listed {
 		if folder, _, nested := strings.Cut(f.Key, "/"+txlog.Dir); nested && !slices.Contains(others, folder+"/") {
 			others = append(others, folder+"/")

@@ -53,7 +53,7 @@ func typedLake(t *testing.T) *lake {
 
 func (l *lake) unopened() *Sink {
 	s := must(newSink(l.config, l.deps, l.bucket))
-	l.t.Cleanup(s.upkeep.stop)
+	l.t.Cleanup(func() { s.Close() })
 	return s
 }
 
@@ -142,14 +142,17 @@ func (l *lake) view() *view { return must(l.unopened().tableOf("orders").snapsho
 // cells returns the stored rows of p as objects.
 func (l *lake) cells(p record.Partition) (out []datum.Value) {
 	for row, err := range l.unopened().ReadRows(l.t.Context(), p, record.NewSpanSet(tablesink.AllOffsets)) {
-		must(0, err)
-		v := datum.Value{Kind: datum.Object}
-		for i, c := range row.Layout.Columns {
-			v.Items = append(v.Items, row.Values[i].Named(c.Name))
-		}
-		out = append(out, v)
+		out = append(out, members(must(row, err)))
 	}
 	return out
+}
+
+func members(row sinks.StoredRow) datum.Value {
+	v := datum.Value{Kind: datum.Object}
+	for i, c := range row.Layout.Columns {
+		v.Items = append(v.Items, row.Values[i].Named(c.Name))
+	}
+	return v
 }
 
 // has checks some columns of the rows of p0.

@@ -150,6 +150,17 @@ func (o offsets) advance(w writer, spans tablesink.Spans) (map[string]int64, err
 	return txns, nil
 }
 
+// coverage returns that of one writer.
+func (o offsets) coverage(w writer) tablesink.Spans {
+	spans := tablesink.Spans{}
+	for f, next := range o {
+		if f.writer == w {
+			spans[f.Partition] = sinks.Prefix(next)
+		}
+	}
+	return spans
+}
+
 // hasTwin reports whether the table may have rows of another partition with the topic name and number of p.
 func (o offsets) hasTwin(_ context.Context, p record.Partition, within record.Span) (bool, error) {
 	for other, next := range o {

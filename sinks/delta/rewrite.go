@@ -19,6 +19,9 @@ func (s *Sink) Rewrite() (sinks.Writer, error) { return s.Replace() }
 
 // Replace implements sinks.BulkRewriter.
 func (s *Sink) Replace() (sinks.Replacement, error) {
+	if s.KeepsLatest() {
+		return s.newUpserts(true), nil
+	}
 	l := s.newLoad()
 	return &rewrite{l, tablesink.NewReplacement(l.Load)}, nil
 }
@@ -38,7 +41,7 @@ func (r *rewrite) Add(b *sinks.Batch) error {
 
 // Commit implements sinks.Writer.
 func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	return r.CommitWith(ctx, report, r.committer(func(l *tableLoad, ctx context.Context, v *view) (*change, error) { return r.next(ctx, l, v) }))
+	return r.CommitWith(ctx, report, r.committer(r.next))
 }
 
 // next looks for the old rows in each version that it is given, so no concurrent commit can leave one behind.

@@ -10,15 +10,20 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/deltavector"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // locate returns the location of a path in the log. An absolute path within the table gets the table's spelling.
@@ -50,44 +55,84 @@ func (t *table) ReadRange(ctx context.Context, location string, off, n int64) ([
 // scan finds rows in one version of a table.
 type scan struct {
 	*tablesink.Scan
-	view *view
-	adds []*txlog.Add // for each of Files
+	view  *view
+	adds  []*txlog.Add // for each of Files
+	keyed upsert.Files // the same files, for a lookup of keys
 }
 
-// scan returns the files that may have rows of twgd. There are none if the table does not exist.
+// fileCache keeps the statistics and deletion vectors that were parsed, for the files of the latest scan.
+type fileCache struct {
+	mu         sync.Mutex
+	definition *definition.Definition
+	files      map[*txlog.Add]upsert.File
+}
+
+// scan returns the version's files. There are none if the table does not exist.
 func (v *view) scan() *scan {
-	s := &scan{view: v, Scan: &tablesink.Scan{Finder: tablesink.Finder{Store: v.table, Columns: v.sink.unborn, Indexes: &v.sink.indexes},
-		Encoder: v.sink.encoder, HasTwin: v.offsets.hasTwin}}
-	if v.exists() {
-		s.Columns = v.Definition.Columns
-	}
-	for _, path := range slices.Sorted(maps.Keys(v.state.Files)) {
-		if f := v.file(v.state.Files[path]); f.Least <= f.Most {
-			s.Files, s.adds = append(s.Files, f), append(s.adds, v.state.Files[path])
+	adds := slices.SortedFunc(maps.Values(v.state.Files), func(a, b *txlog.Add) int { return cmp.Compare(a.Path, b.Path) })
+	c, files := &v.table.files, make(map[*txlog.Add]upsert.File, len(adds))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, a := range adds {
+		if f, ok := c.files[a]; ok && c.definition == v.Definition {
+			files[a] = f
+		} else {
+			files[a] = v.file(a)
 		}
+	}
+	if c.files = files; v.exists() {
+		c.definition = v.Definition
+	}
+	return v.scanOf(adds, func(a *txlog.Add) upsert.File { return files[a] })
+}
+
+// scanOf returns a scan of some files. It does not use the version's state.
+func (v *view) scanOf(adds []*txlog.Add, file func(*txlog.Add) upsert.File) *scan {
+	finder := tablesink.Finder{Store: v.table, Columns: v.sink.unborn, Indexes: &v.sink.indexes}
+	if v.exists() {
+		finder.Columns = v.Definition.Columns
+	}
+	s := &scan{Scan: &tablesink.Scan{Finder: finder, Encoder: v.sink.encoder, HasTwin: v.offsets.hasTwin}, view: v, adds: adds}
+	s.keyed = upsert.Files{Finder: finder, Index: v.index, Labeled: s.labeled}
+	for _, a := range adds {
+		f := file(a)
+		s.Files, s.keyed.Files = append(s.Files, f.File), append(s.keyed.Files, f)
 	}
 	return s
 }
 
-func (v *view) file(a *txlog.Add) tablesink.File {
-	e := v.Extent(a)
-	f := tablesink.File{Location: v.locate(a.Path), Size: a.Size, Rows: e.Rows, Least: e.Least, Most: e.Most,
-		Foreign: foreignRows(a.Path) || v.UserDefined, Shared: v.Shared(a)}
-	if a.Vector != nil {
-		var positions []int64
-		f.Deleted = func(ctx context.Context) ([]int64, error) {
-			if positions != nil {
-				return positions, nil
-			}
-			hidden, err := v.readVector(ctx, a, e.Rows)
+// file describes a data file. Its functions are safe for concurrent use, and read its deletion vector once.
+func (v *view) file(a *txlog.Add) upsert.File {
+	t, e := v.table, v.Extent(a)
+	f := upsert.File{File: tablesink.File{Location: t.locate(a.Path), Size: a.Size, Rows: e.Rows, Least: e.Least, Most: e.Most,
+		Foreign: foreignRows(a.Path) || v.UserDefined, Shared: v.Shared(a)}}
+	var read atomic.Pointer[roaring.Bitmap]
+	f.Hidden = func(ctx context.Context) (*roaring.Bitmap, error) {
+		if read.Load() != nil {
+			return read.Load(), nil
+		}
+		hidden := roaring.New()
+		if a.Vector != nil {
+			wide, err := t.readVector(ctx, a, e.Rows)
 			if err != nil {
 				return nil, err
 			}
-			for position := range roaring64.Values(hidden) {
-				positions = append(positions, int64(position))
+			for position := range roaring64.Values(wide) {
+				hidden.Add(uint32(position))
 			}
-			return positions, nil
 		}
+		read.Store(hidden)
+		return hidden, nil
+	}
+	f.Deleted = func(ctx context.Context) (positions []int64, _ error) {
+		hidden, err := f.Hidden(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for position := range roaring.Values(hidden) {
+			positions = append(positions, int64(position))
+		}
+		return positions, nil
 	}
 	return f
 }
@@ -132,6 +177,9 @@ func (t *table) scanNow(ctx context.Context) (*scan, error) {
 
 // Count implements sinks.Sink. It reads the topic, partition and offset of the rows.
 func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
+	if s.KeepsLatest() {
+		return nil, errors.ErrUnsupported
+	}
 	t, counts := s.tableOf(p.Topic), make([]int64, len(spans))
 	scan, err := t.scanNow(ctx)
 	if err == nil {
@@ -146,14 +194,19 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 var _ sinks.RowReader = (*Sink)(nil)
 
 // ReadRows implements sinks.RowReader. Like a query engine, it applies deletion vectors and column mapping, and
-// takes partition values from the log.
+// takes partition values from the log. With keep: latest, the rows are in offset order only within a file.
 func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
 		t := s.tableOf(p.Topic)
 		scan, err := t.scanNow(ctx)
 		if err == nil {
 			complete := scan.withPartitionValues()
-			err = scan.ReadRows(ctx, p, offsets, nil, func(row sinks.StoredRow) bool { return yield(complete(row), nil) })
+			each := func(row sinks.StoredRow) bool { return yield(complete(row), nil) }
+			if s.KeepsLatest() {
+				err = s.keeper.ReadRows(ctx, scan.keyed, nil, p, offsets, each)
+			} else {
+				err = scan.ReadRows(ctx, p, offsets, nil, each)
+			}
 		}
 		if err != nil {
 			yield(sinks.StoredRow{}, t.failure("read the rows of", err))
@@ -164,29 +217,25 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 // withPartitionValues returns a function that gives a row the partition values of its file. Other engines leave
 // these columns out of their files.
 func (s *scan) withPartitionValues() func(sinks.StoredRow) sinks.StoredRow {
-	constants, layouts := map[string][]datum.Value{}, map[*sinks.RowLayout]*sinks.RowLayout{}
+	constants, layouts := map[string][]datum.Value{}, map[string]*sinks.RowLayout{} // by file
 	for i, f := range s.Files {
 		constants[f.Location] = s.view.Constants(s.adds[i])
 	}
 	var values []datum.Value
 	return func(row sinks.StoredRow) sinks.StoredRow {
-		if len(constants[row.Layout.File]) == 0 {
+		file := row.Layout.File
+		if len(constants[file]) == 0 {
 			return row
 		}
-		if layouts[row.Layout] == nil {
-			if len(layouts) > 1000 { // each keeps its row group in memory
-				clear(layouts)
-			}
-			extended := *row.Layout
-			extended.Columns = slices.Clone(extended.Columns)
-			layouts[row.Layout] = &extended
+		if layouts[file] == nil {
+			layouts[file] = new(*row.Layout)
+			layouts[file].Columns = slices.Clone(row.Layout.Columns)
 		}
-		row.Layout, values = layouts[row.Layout], append(values[:0], row.Values...)
-		for _, v := range constants[row.Layout.File] {
-			c := sinks.StoredColumn{Name: v.Name}
-			i := slices.IndexFunc(row.Layout.Columns, func(have sinks.StoredColumn) bool { return have.Name == c.Name })
+		row.Layout, values = layouts[file], append(values[:0], row.Values...)
+		for _, v := range constants[file] {
+			i := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == v.Name })
 			if i < 0 {
-				i, row.Layout.Columns = len(row.Layout.Columns), append(row.Layout.Columns, c)
+				i, row.Layout.Columns = len(row.Layout.Columns), append(row.Layout.Columns, sinks.StoredColumn{Name: v.Name})
 			}
 			if i == len(values) {
 				values = append(values, v)

@@ -40,18 +40,18 @@ func (t *table) open(ctx context.Context, create bool) error {
 			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())
 		}
 		_, err := t.tryFit(s.encoder.EmptyShape(), s.config.Typed())
+		if err == nil && s.KeepsLatest() {
+			err = v.checkKeyed()
+		}
 		return nil, err
 	})
 }
 
 // create returns the first version of the table, which has the metadata columns.
 func (t *table) create() (*change, error) {
-	s, properties := t.sink, map[string]string{}
+	s, properties := t.sink, t.sink.newProperties()
 	if !s.config.Create {
 		return nil, blocked("it does not exist; create it, or set create: true")
-	}
-	if keep := time.Duration(s.config.Vacuum); keep > 0 && keep != definition.DefaultFileRetention {
-		properties[definition.FileRetention] = fmt.Sprintf("interval %d seconds", keep/time.Second)
 	}
 	if len(s.terms) > 0 {
 		properties[definition.Pending] = "true"
@@ -65,6 +65,9 @@ func (t *table) create() (*change, error) {
 	if err == nil {
 		d, err = d.With(fit.Table)
 	}
+	if err == nil && s.KeepsLatest() {
+		d, err = d.WithProperty(vectorsProperty, "true", definition.DeletionVectors)
+	}
 	if err != nil {
 		return nil, blocked("%v", err)
 	}
@@ -74,6 +77,14 @@ func (t *table) create() (*change, error) {
 		return nil, blocked("%v", err)
 	}
 	return &change{operation: "CREATE TABLE", definition: d}, nil
+}
+
+// newProperties returns the properties of a new table.
+func (s *Sink) newProperties() map[string]string {
+	if keep := time.Duration(s.config.Vacuum); keep > 0 && keep != definition.DefaultFileRetention {
+		return map[string]string{definition.FileRetention: fmt.Sprintf("interval %d seconds", keep/time.Second)}
+	}
+	return map[string]string{}
 }
 
 // awaitsPartitioning reports whether partition_by has yet to be applied. That is possible only without data files.
@@ -182,6 +193,9 @@ func (s topicTable) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.
 func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.tableOf("").plan(shape) }
 
 func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
+	if t.sink.KeepsLatest() {
+		shape = t.sink.keeper.Shape(t, shape)
+	}
 	places, err := t.sink.encoder.Plan(t.Columns(), shape, t.tryFit)
 	return places, t.failure("check", err)
 }
@@ -190,11 +204,16 @@ func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
 func (*Sink) LeftOut() []string { return nil }
 
 // CheckRows implements sinks.RowChecker.
-func (s *Sink) CheckRows(_ context.Context, b *sinks.Batch) error {
+func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	t := s.tableOf(b.Partition.Topic)
+	if s.KeepsLatest() {
+		if b, err = s.keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
+			return err
+		}
+	}
 	if d := t.known.Load(); d != nil {
 		return t.failure("check", s.encoder.CheckRows(d.Columns, d.written, b, t.tryFit))
 	}
-	_, err := t.tryFit(b.Values.Shape(), false)
+	_, err = t.tryFit(b.Values.Shape(), false)
 	return t.failure("check", err)
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
@@ -40,6 +41,7 @@ type Sink struct {
 	terms   []mapping.Term
 	unborn  *mapping.Table // the columns of a table that does not exist
 	encoder *tablesink.Encoder
+	keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 	indexes tablesink.IndexCache
 	upkeep  upkeep
 	probed  atomic.Bool
@@ -57,13 +59,16 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 	place, _, _ := strings.Cut(location, "?")
 	s := &Sink{config: c, deps: d, bucket: bucket, place: txlog.Unescape(strings.TrimSuffix(place, "/")) + "/", path: path,
 		unborn: definition.Blank(nil).Columns, tables: map[string]*table{},
-		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
+		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
 	for _, text := range c.PartitionBy {
 		term, err := definition.ParseTerm(text)
 		if err != nil {
 			return nil, fmt.Errorf("partition_by: %w", err)
 		}
 		s.terms = append(s.terms, term)
+	}
+	if c.KeepsLatest() {
+		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
 	}
 	s.upkeep.ctx, s.upkeep.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -95,6 +100,14 @@ func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(c
 // Close stops the table maintenance and closes the bucket.
 func (s *Sink) Close() error {
 	s.upkeep.stop()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tables {
+		if t.deletedKeys != nil {
+			t.index.Close()
+			t.deletedKeys.index.Close()
+		}
+	}
 	return s.bucket.Close()
 }
 
@@ -111,7 +124,9 @@ func (s *Sink) tableOf(topic string) *table {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tables[path] == nil {
-		s.tables[path] = newTable(s, path)
+		if s.tables[path] = newTable(s, path); s.KeepsLatest() {
+			s.tables[path].deletedKeys = newTable(s, path+deletedFolder)
+		}
 	}
 	return s.tables[path]
 }

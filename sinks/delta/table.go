@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // table is the sink's connection to one table.
@@ -33,7 +34,12 @@ type table struct {
 	restored restoredOffsets
 	asked    round
 
+	files  fileCache
 	upkeep tableUpkeep
+
+	// With keep: latest:
+	index       *upsert.Index
+	deletedKeys *table // nil in that table itself
 }
 
 // description is what a load needs to know of a table before it commits.
@@ -52,7 +58,11 @@ type view struct {
 
 func newTable(s *Sink, path string) *table {
 	store := txlog.Store{Bucket: s.bucket, Root: path}
-	return &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp}, turn: make(chan struct{}, 1)}
+	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp}, turn: make(chan struct{}, 1)}
+	if s.KeepsLatest() {
+		t.index = upsert.NewIndex(s.deps.SpoolDir, t.name)
+	}
+	return t
 }
 
 // Columns implements tablesink.Table.
@@ -138,7 +148,7 @@ type change struct {
 	upload     *upload // whose files are added
 	rearranges bool    // the rows stay the same
 	remove     []*txlog.Add
-	hide       []*txlog.Add // removed files that are added again, with another deletion vector
+	vectors    *upload // for this attempt only: files that are added with a new deletion vector
 
 	committed bool // set by transact
 }
@@ -177,14 +187,17 @@ func (t *table) transact(ctx context.Context, next func(*view) (*change, error))
 }
 
 func (v *view) commit(ctx context.Context, c *change) error {
+	defer c.vectors.abandon()
 	actions, err := v.actions(c, time.Now())
 	if err != nil {
 		return err
 	}
 	err = v.log.Commit(ctx, actions)
-	if c.committed = err == nil; c.upload != nil {
-		c.upload.committed = c.committed
-		c.upload.named = c.upload.named || !errors.Is(err, txlog.ErrConflict)
+	c.committed = err == nil
+	for _, u := range []*upload{c.upload, c.vectors} {
+		if u != nil {
+			u.committed, u.named = c.committed, u.named || !errors.Is(err, txlog.ErrConflict)
+		}
 	}
 	return err
 }
@@ -207,10 +220,12 @@ func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 	for _, a := range c.remove {
 		actions = append(actions, txlog.Action{Remove: a.Removal(now, !c.rearranges)})
 	}
-	for _, a := range slices.Concat(c.hide, c.upload.adds()) {
-		add := *a
-		add.DataChange = !c.rearranges
-		actions = append(actions, txlog.Action{Add: &add})
+	added := map[string]bool{}
+	for _, a := range slices.Concat(c.vectors.adds(), c.upload.adds()) {
+		if add := *a; !added[a.Path] {
+			add.DataChange, added[a.Path] = !c.rearranges, true
+			actions = append(actions, txlog.Action{Add: &add})
+		}
 	}
 	return d.Complete(v.state, actions)
 }

@@ -80,7 +80,9 @@ var _ sinks.Maintainer = (*Sink)(nil)
 func (s *Sink) Maintain(ctx context.Context) (err error) {
 	defer context.AfterFunc(ctx, s.upkeep.cancel)() // the background work may hold the turn
 	for _, t := range s.seenTables() {
-		err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
+		for ; t != nil; t = t.deletedKeys {
+			err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
+		}
 	}
 	return err
 }
@@ -102,9 +104,7 @@ func (t *table) maintain(ctx context.Context) error {
 		return err
 	})
 	if compact {
-		if failed := t.compact(ctx); !errors.Is(failed, errReplaced) { // another node was faster
-			err = failed
-		}
+		err = t.compact(ctx)
 	}
 	if vacuum {
 		err = errors.Join(err, t.vacuum(ctx))
@@ -115,7 +115,8 @@ func (t *table) maintain(ctx context.Context) error {
 	return err
 }
 
-// compactable returns the groups of twgd's files that are worth merging.
+// compactable returns the groups of twgd's files that are worth merging. With keep: latest, it adds the files
+// of any writer in which many rows are hidden.
 func (v *view) compactable() [][]*txlog.Add {
 	if !v.sink.config.Compact || !v.exists() || v.TracksRows() {
 		return nil
@@ -123,13 +124,19 @@ func (v *view) compactable() [][]*txlog.Add {
 	var files []tablesink.Candidate[*txlog.Add]
 	own := ownPrefix(v.Definition)
 	for _, a := range v.state.Files {
-		if a.Size < tablesink.SmallFile && strings.HasPrefix(a.Path, own) {
-			kind, _, _ := strings.Cut(a.Path, ".")
-			for _, f := range v.Spec.Fields() {
-				kind += strconv.Quote(*cmp.Or(a.Partition[f.Name], new(string)))
-			}
-			files = append(files, tablesink.Candidate[*txlog.Add]{File: a, Kind: kind, Size: a.Size, Age: a.Modified})
+		c := tablesink.Candidate[*txlog.Add]{File: a, Kind: a.Path, Size: a.Size, Age: a.Modified}
+		if a.Vector != nil && v.deletedKeys != nil {
+			c.Hidden = float64(a.Vector.Cardinality) / float64(max(v.Extent(a).Rows, 1))
 		}
+		if ours := strings.HasPrefix(a.Path, own); ours && (a.Size < tablesink.SmallFile || c.Sparse()) {
+			c.Kind, _, _ = strings.Cut(a.Path, ".")
+			for _, f := range v.Spec.Fields() {
+				c.Kind += strconv.Quote(*cmp.Or(a.Partition[f.Name], new(string)))
+			}
+		} else if !c.Sparse() {
+			continue
+		}
+		files = append(files, c)
 	}
 	return tablesink.Compactable(files)
 }
@@ -139,40 +146,34 @@ const groupsPerCommit = 16
 
 // compact merges small files. It reads and writes them outside of the transaction.
 func (t *table) compact(ctx context.Context) error {
-	var groups [][]*txlog.Add
-	var v view // without its state, which is valid only during the turn
-	var empty upload
-	err := t.read(ctx, func(now *view) error {
-		if groups = now.compactable(); len(groups) > 0 {
-			v, empty = view{table: t, description: now.description}, *now.newUpload()
-		}
-		return nil
-	})
-	for some := range slices.Chunk(groups, groupsPerCommit) {
-		if err := v.merge(ctx, new(empty), some); err != nil {
-			return err
-		}
-	}
-	return err
-}
-
-func (v *view) merge(ctx context.Context, u *upload, groups [][]*txlog.Add) (err error) {
-	defer u.abandon()
-	for _, files := range groups {
-		hidden := make([][]int64, len(files))
-		for i, a := range files {
-			if a.Vector != nil && err == nil {
-				hidden[i], err = v.file(a).Deleted(ctx)
-			}
-		}
-		if err == nil {
-			err = u.addCopy(ctx, files, hidden)
-		}
-	}
+	v, err := t.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	return v.replace(ctx, &change{operation: "OPTIMIZE", rearranges: true, upload: u, remove: slices.Concat(groups...)})
+	for groups := range slices.Chunk(v.compactable(), groupsPerCommit) {
+		if err := v.merge(ctx, groups); err != nil && !errors.Is(err, errReplaced) { // another commit was faster
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *view) merge(ctx context.Context, groups [][]*txlog.Add) (err error) {
+	u, s := v.newUpload(), v.scanOf(slices.Concat(groups...), v.file)
+	defer u.abandon()
+	hidden := make([][]int64, len(s.Files))
+	for i, f := range s.Files {
+		if hidden[i], err = f.Deleted(ctx); err != nil {
+			return err
+		}
+	}
+	for _, files := range groups {
+		if err := u.addCopy(ctx, files, hidden); err != nil {
+			return err
+		}
+		hidden = hidden[len(files):]
+	}
+	return s.replace(ctx, s.adds, u, false)
 }
 
 // retention returns how long files are kept after their removal.

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // ownPrefix starts the names of the files that twgd writes to a table with this definition.
@@ -26,8 +26,8 @@ func digest(text string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// copyMark is in the name of a file that has rows from another engine's file.
-const copyMark = "-copy-"
+// The name of a data file has copyMark if it has rows from another engine's file, and otherwise ownMark.
+const ownMark, copyMark = "-", "-copy-"
 
 // foreignRows reports whether another engine may have written the rows of a data file.
 func foreignRows(path string) bool {
@@ -89,7 +89,7 @@ func (u *upload) abandon() {
 }
 
 // addNew stores a file whose columns have the ids of the definition.
-func (u *upload) addNew(ctx context.Context, s *datafile.Spool, at datafile.Placement) error {
+func (u *upload) addNew(ctx context.Context, s *datafile.Spool, at datafile.Placement, mark string) error {
 	partition, err := u.definition.PartitionValues(at.Partition)
 	if err != nil {
 		return blocked("%v", err)
@@ -105,7 +105,7 @@ func (u *upload) addNew(ctx context.Context, s *datafile.Spool, at datafile.Plac
 	if err != nil {
 		return err
 	}
-	return u.add(ctx, s, partition, "-")
+	return u.add(ctx, s, partition, mark)
 }
 
 // add stores a data file. Its name has a digest of its schema, so that compaction can group files without reading them.
@@ -119,7 +119,11 @@ func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[strin
 	if a.Stats, err = u.definition.Stats(file.MetaData()); err != nil {
 		return err
 	}
-	u.files = append(u.files, a)
+	if u.files = append(u.files, a); u.table.index != nil {
+		if err := u.table.index.Put(tablesink.File{Location: u.table.locate(a.Path), Size: a.Size, Rows: file.NumRows()}, file, u.definition.Columns); err != nil {
+			return err
+		}
+	}
 	return u.put(ctx, a.Path, io.NewSectionReader(s, 0, s.Tell()))
 }
 
@@ -145,7 +149,7 @@ func (u *upload) put(ctx context.Context, key string, content io.Reader) error {
 // leave out of each.
 func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64) error {
 	var inputs []datafile.Input
-	mark, rewriter := "-", u.table.sink.encoder.Rewriter
+	mark, rewriter := ownMark, u.table.sink.encoder.Rewriter
 	for i, a := range files {
 		spool, location := &datafile.Spool{Dir: rewriter.Dir}, u.table.locate(a.Path)
 		defer spool.Close()
@@ -173,19 +177,33 @@ func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64
 // errReplaced means that another commit has removed a file, or changed its deleted rows, while it was being copied.
 var errReplaced = errors.New("other commits keep replacing the affected files")
 
-// replace commits a change whose upload takes the place of files of an earlier version.
-func (t *table) replace(ctx context.Context, c *change) error {
-	return t.transact(ctx, func(v *view) (*change, error) {
-		switch {
-		case c.committed:
+// replace commits an upload in place of files of the scanned version. The rows stay the same unless it erases some.
+func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases bool) error {
+	return s.view.transact(ctx, func(v *view) (*change, error) {
+		if u.done() {
 			return nil, nil
-		case !c.upload.usable(v) || slices.ContainsFunc(c.remove, func(a *txlog.Add) bool { return !v.state.Has(a) }):
+		}
+		if !u.usable(v) {
 			return nil, errReplaced
-		case c.rearranges:
+		}
+		c := &change{operation: "OPTIMIZE", rearranges: true, upload: u}
+		if erases {
+			c.operation, c.rearranges, c.txns = "DELETE", false, map[string]int64{erasedApp: v.state.Version + 1}
+			if err := v.checkDelete(); err != nil {
+				return nil, err
+			}
+		}
+		for _, a := range old {
+			live := v.state.Files[txlog.Unescape(a.Path)]
+			if live == nil || !v.state.Has(a) && v.deletedKeys == nil {
+				return nil, errReplaced
+			}
+			c.remove = append(c.remove, live)
+		}
+		if v.deletedKeys == nil {
 			return c, nil
 		}
-		c.txns = map[string]int64{erasedApp: v.state.Version + 1}
-		return c, v.checkDelete()
+		return c, s.keepDeletes(ctx, v, old, c)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/schema/apicurio"
 	"github.com/stream-arrow/twgd/pipeline/schema/confluent"
 	"github.com/stream-arrow/twgd/pipeline/schema/glue"
+	"github.com/stream-arrow/twgd/sinks/delta"
 	filesink "github.com/stream-arrow/twgd/sinks/files"
 	flightsink "github.com/stream-arrow/twgd/sinks/flight"
 	"github.com/stream-arrow/twgd/sinks/iceberg"
@@ -49,6 +50,7 @@ func Kinds() map[string][]config.Kind {
 			{Name: "parquet", Doc: "Parquet files in a directory or a bucket.", New: func() any { return new(parquet.Config) }},
 			{Name: "postgres", Doc: "A PostgreSQL table.", New: func() any { return new(postgres.Config) }},
 			{Name: "iceberg", Doc: "An Apache Iceberg table in a REST catalog.", New: func() any { return new(iceberg.Config) }},
+			{Name: "delta", Doc: "A Delta Lake table in a directory or a bucket.", New: func() any { return new(delta.Config) }},
 			{Name: "kafka", Doc: "A Kafka topic.", New: func() any { return new(kafkasink.Config) }},
 			{Name: "pulsar", Doc: "A Pulsar topic.", New: func() any { return new(pulsarsink.Config) }},
 			{Name: "flight", Doc: "Uploads to an Arrow Flight server.", New: func() any { return new(flightsink.Config) }},

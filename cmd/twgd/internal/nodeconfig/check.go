@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta"
 	filesink "github.com/stream-arrow/twgd/sinks/files"
 	flightsink "github.com/stream-arrow/twgd/sinks/flight"
 	"github.com/stream-arrow/twgd/sinks/iceberg"
@@ -122,6 +123,8 @@ func MetadataOf(options sinks.Config) string {
 	case *postgres.Config:
 		return c.Metadata
 	case *iceberg.Config:
+		return c.Metadata
+	case *delta.Config:
 		return c.Metadata
 	case *kafkasink.Config:
 		return c.Metadata

@@ -2,9 +2,11 @@ package definition
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 	"github.com/apache/iceberg-go"
 	"github.com/google/uuid"
@@ -310,33 +313,60 @@ func typeName(t iceberg.Type) string {
 // FileSchema returns the schema in which a file that fits the table is stored. It has field ids only for column
 // mapping, and the annotations of narrow integers.
 func (d *Definition) FileSchema(fitted *schema.Schema) (*schema.Schema, error) {
-	root, err := d.fileNode(fitted.Root())
+	return relabel(fitted, func(n schema.Node) (string, int32, schema.LogicalType) {
+		id, logical := int(n.FieldID()), n.LogicalType()
+		if bits := narrow[d.fields[id].Type.Name]; bits > 0 {
+			logical = schema.NewIntLogicalType(bits, true)
+		}
+		name := cmp.Or(d.storage.Physical[id], n.Name())
+		if id >= firstOwnID {
+			id = -1
+		}
+		return name, int32(id), logical
+	})
+}
+
+// Labeled returns the schema of a stored file with the ids of Columns. A column that the table lacks gets an id that it does not use.
+func (d *Definition) Labeled(stored *schema.Schema) (*schema.Schema, error) {
+	unused := int32(math.MaxInt32)
+	return relabel(stored, func(n schema.Node) (string, int32, schema.LogicalType) {
+		if n.Parent() == nil || n.Type() == schema.Group && n.RepetitionType() == parquet.Repetitions.Repeated {
+			return n.Name(), -1, n.LogicalType()
+		}
+		if c, ok := d.Columns.ColumnOf(n); ok {
+			return n.Name(), int32(c.ID), n.LogicalType()
+		}
+		unused--
+		return n.Name(), unused, n.LogicalType()
+	})
+}
+
+// label returns the name, field id and annotation for a node.
+type label func(schema.Node) (string, int32, schema.LogicalType)
+
+func relabel(s *schema.Schema, as label) (*schema.Schema, error) {
+	root, err := as.node(s.Root())
 	if err != nil {
 		return nil, err
 	}
 	return schema.NewSchema(root.(*schema.GroupNode)), nil
 }
 
-func (d *Definition) fileNode(n schema.Node) (_ schema.Node, err error) {
-	id, logical := n.FieldID(), n.LogicalType()
-	if bits := narrow[d.fields[int(id)].Type.Name]; bits > 0 {
-		logical = schema.NewIntLogicalType(bits, true)
-	} else if logical.IsNone() {
+func (as label) node(n schema.Node) (_ schema.Node, err error) {
+	name, id, logical := as(n)
+	if logical.IsNone() {
 		logical = nil
-	}
-	if id >= firstOwnID {
-		id = -1
 	}
 	g, nested := n.(*schema.GroupNode)
 	if !nested {
 		leaf := n.(*schema.PrimitiveNode)
-		return schema.NewPrimitiveNodeLogical(n.Name(), n.RepetitionType(), logical, leaf.PhysicalType(), leaf.TypeLength(), id)
+		return schema.NewPrimitiveNodeLogical(name, n.RepetitionType(), logical, leaf.PhysicalType(), leaf.TypeLength(), id)
 	}
 	below := make([]schema.Node, g.NumFields())
 	for i := range below {
-		if below[i], err = d.fileNode(g.Field(i)); err != nil {
+		if below[i], err = as.node(g.Field(i)); err != nil {
 			return nil, err
 		}
 	}
-	return schema.NewGroupNodeLogical(n.Name(), n.RepetitionType(), below, logical, id)
+	return schema.NewGroupNodeLogical(name, n.RepetitionType(), below, logical, id)
 }

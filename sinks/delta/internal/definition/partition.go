@@ -265,3 +265,14 @@ func (d *Definition) Shared(a *txlog.Add) (s datafile.Shared) {
 	}
 	return s
 }
+
+// PartitionDefaults returns the table's columns, in which the needed partition columns have a file's values as their defaults.
+func (d *Definition) PartitionDefaults(a *txlog.Add, needed func(field string) bool) *iceberg.Schema {
+	columns := d.Columns.Schema().Fields()
+	for _, v := range d.Constants(a) {
+		if i := d.Columns.Match(columns, []string{v.Name})[0]; needed(v.Name) && v.Kind != datum.Null {
+			columns[i].WriteDefault = v.Plain()
+		}
+	}
+	return iceberg.NewSchema(0, columns...)
+}

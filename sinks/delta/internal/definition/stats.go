@@ -153,3 +153,14 @@ func (d *Definition) Extent(a *txlog.Add) Extent {
 	}
 	return Extent{stats.NumRecords, number(stats.MinValues, 0), number(stats.MaxValues, math.MaxInt64)}
 }
+
+// WideStats returns statistics that are valid after rows of their file were deleted.
+func WideStats(text string) string {
+	var stats map[string]json.RawMessage
+	if json.Unmarshal([]byte(text), &stats) != nil || stats == nil {
+		return text
+	}
+	stats["tightBounds"] = json.RawMessage("false")
+	wide, _ := json.Marshal(stats) // its values were parsed
+	return string(wide)
+}

@@ -1,0 +1,341 @@
+package delta
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/google/uuid"
+
+	"github.com/stream-arrow/twgd/internal/deltavector"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
+)
+
+const (
+	keyProperty     = "twgd.key" // has the upsert.Key of a table with one row per key
+	vectorsProperty = "delta.enableDeletionVectors"
+)
+
+var (
+	_ sinks.Folder           = (*Sink)(nil)
+	_ sinks.Snapshotter      = (*Sink)(nil)
+	_ sinks.KeyChecker       = (*Sink)(nil)
+	_ sinks.TopicBlocker     = (*Sink)(nil)
+	_ sinks.RepeatedRewriter = (*Sink)(nil)
+)
+
+// KeepsLatest implements sinks.Folder.
+func (s *Sink) KeepsLatest() bool { return s.keeper != nil }
+
+// AcceptRejects implements sinks.TopicBlocker.
+func (s *Sink) AcceptRejects(accepts sinks.Accepts) {
+	if s.KeepsLatest() {
+		s.keeper.Accepts = accepts
+	}
+}
+
+// RewriteAgain implements sinks.RepeatedRewriter.
+func (s *Sink) RewriteAgain() bool { return s.KeepsLatest() && s.keeper.RewriteAgain() }
+
+// CheckKeys implements sinks.KeyChecker.
+func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) (err error) {
+	if s.KeepsLatest() && b.Values != nil {
+		_, err = s.keeper.Rows(ctx, s.tableOf(b.Partition.Topic), b)
+	}
+	return err
+}
+
+// knownKey returns the key of the latest version that was seen.
+func knownKey(t tablesink.Table) (key upsert.Key) {
+	if d := t.(*table).known.Load(); d != nil {
+		key, _ = d.key() // the commit reports the error
+	}
+	return key
+}
+
+func (d *description) key() (upsert.Key, error) {
+	return upsert.ParseKey(d.Metadata.Properties[keyProperty])
+}
+
+func (d *description) takesVectors() bool {
+	return d.Has(definition.DeletionVectors) && d.Enabled(vectorsProperty)
+}
+
+// checkKeyed returns an error if the table cannot get one row per key.
+func (v *view) checkKeyed() error {
+	key, err := v.key()
+	switch {
+	case err != nil:
+		return err
+	case !v.Definition.Columns.Has(datafile.KeyHash) && len(v.state.Files) > 0:
+		return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; empty it, or use another table")
+	case !v.takesVectors() && (!v.sink.config.Create || v.Metadata.Properties[vectorsProperty] != "" && !v.Enabled(vectorsProperty)):
+		return blocked("keep: latest needs the table feature %s; set the property %s to true", definition.DeletionVectors, vectorsProperty)
+	}
+	return cmp.Or(v.sink.keeper.CheckKey(key), v.checkDelete())
+}
+
+// upserts is a load of a sink with keep: latest.
+type upserts struct {
+	*upsert.Load
+	inner    *load
+	rebuilds bool
+}
+
+func (s *Sink) newUpserts(rebuilds bool) *upserts {
+	l := s.newLoad()
+	return &upserts{s.keeper.Begin(l.Load, rebuilds), l, rebuilds}
+}
+
+// Add implements sinks.Writer.
+func (u *upserts) Add(b *sinks.Batch) error {
+	u.inner.of(u.inner.PartFor(b.Partition))
+	return u.Load.Add(b)
+}
+
+// Commit implements sinks.Writer.
+func (u *upserts) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
+	return u.CommitWith(ctx, report, u.inner.committer(u.next))
+}
+
+// Discard implements sinks.Writer.
+func (u *upserts) Discard() {
+	u.inner.abandon()
+	u.Load.Discard()
+}
+
+// next decides again for each version of the table. Versions make covered records harmless, so a replay is a load
+// like any other.
+func (u *upserts) next(ctx context.Context, l *tableLoad, v *view) (*change, error) {
+	txns, err := v.offsets.advance(l.writer, l.Spans)
+	if u.rebuilds {
+		err = l.checkCovered(v)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := v.scan()
+	if l.upload.done() || len(txns) == 0 && !u.rebuilds && !sinks.IsReplay(ctx) {
+		v.index.Prune(s.keyed.Files)
+		return nil, nil
+	}
+	changes := u.Changes(l.Part)
+	if c, err := l.prepareKeyed(v, changes); c != nil || err != nil {
+		return c, err
+	}
+	t := upsert.Table{Rows: s.keyed, Partitions: slices.AppendSeq(slices.Collect(maps.Keys(l.Spans)), maps.Keys(v.offsets.coverage(l.writer)))}
+	if t.Deleted, err = v.readDeletedKeys(ctx); err != nil {
+		return nil, err
+	}
+	plan, err := changes.Decide(ctx, t, func(layout *parquetfile.Layout) (mapping.Fit, error) { return v.fit(v.description, layout, false) })
+	if err == nil {
+		err = v.addDeletedKeys(ctx, plan.Deleted)
+	}
+	if err != nil || len(txns)+len(plan.Hide) == 0 && !plan.HasRows() {
+		return nil, err
+	}
+	if err := l.store(v, plan.Signature(), func(to *upload) error { return to.addPlanned(ctx, plan) }); err != nil {
+		return nil, err
+	}
+	c := &change{operation: "MERGE", txns: txns, upload: l.upload}
+	return c, s.hide(ctx, plan.Hide, c)
+}
+
+// prepareKeyed is prepare for a table with one row per key.
+func (l *tableLoad) prepareKeyed(v *view, changes *upsert.Changes) (*change, error) {
+	if err := v.checkKeyed(); err != nil {
+		return nil, err
+	}
+	if !v.takesVectors() {
+		d, err := v.WithProperty(vectorsProperty, "true", definition.DeletionVectors)
+		return alter("SET TBLPROPERTIES", d, err)
+	}
+	if !v.Definition.Columns.Has(datafile.KeyHash) { // the state columns show how a table was written, even without rows
+		fit, err := v.tryFit(v.sink.encoder.EmptyShape(), true)
+		if err != nil {
+			return nil, err
+		}
+		d, err := v.With(fit.Table)
+		return alter("ADD COLUMNS", d, err)
+	}
+	if c, err := l.prepare(v); c != nil || err != nil {
+		return c, err
+	}
+	stored, err := v.key()
+	if err == nil {
+		stored, err = changes.Key(stored)
+	}
+	if err != nil || stored.String() == v.Metadata.Properties[keyProperty] {
+		return nil, err
+	}
+	d, err := v.WithProperty(keyProperty, stored.String(), "")
+	return alter("SET TBLPROPERTIES", d, err)
+}
+
+func (u *upload) addPlanned(ctx context.Context, plan *upsert.Plan) error {
+	return plan.Write(ctx, tablesink.Target{Columns: u.definition.Columns, Spec: u.definition.Spec}, func(s *datafile.Spool, at datafile.Placement) error {
+		if plan.CopiesForeignRows() {
+			return u.addNew(ctx, s, at, copyMark)
+		}
+		return u.addNew(ctx, s, at, ownMark)
+	})
+}
+
+// labeled implements Labeled of upsert.Files. Other engines leave the partition columns out of their files.
+func (s *scan) labeled(ctx context.Context, i int, needed func(string) bool) (*parquetfile.File, func(), error) {
+	f, err := s.Open(ctx, s.Files[i])
+	if err == nil {
+		f.MetaData().Schema, err = s.view.Labeled(f.MetaData().Schema)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	defaults, err := datafile.DefaultsFor(f.MetaData().Schema, s.view.PartitionDefaults(s.adds[i], needed))
+	if defaults == nil {
+		return f, nil, err
+	}
+	spool, err := s.Rewriter.AddDefaults(ctx, f, defaults)
+	if err == nil {
+		f, err = spool.Open(ctx, s.Files[i].Location)
+	}
+	return f, spool.Close, err
+}
+
+// hide makes a change delete rows of the scanned files. It stores all their deletion vectors in one file. A
+// file of the table that has no row left is only removed.
+func (s *scan) hide(ctx context.Context, positions upsert.Positions, c *change) (err error) {
+	var content []byte
+	folder, id := ownPrefix(s.view.Definition), uuid.New()
+	c.vectors = s.view.newUpload()
+	for i, f := range s.keyed.Files {
+		if positions[f.Location] == nil || positions[f.Location].IsEmpty() {
+			continue
+		}
+		before, err := f.Hidden(ctx)
+		if err != nil {
+			return err
+		}
+		a, all := *s.adds[i], roaring.Or(before, positions[f.Location])
+		if s.view.state.Has(&a) {
+			if c.remove = append(c.remove, s.adds[i]); int64(all.GetCardinality()) == f.Rows {
+				continue
+			}
+		}
+		var offset, size int
+		all.RunOptimize()
+		if content, offset, size, err = deltavector.Append(content, roaring64.Roaring32AsRoaring64(all)); err != nil {
+			return err
+		}
+		a.Vector = &txlog.Vector{Storage: "u", Text: deltavector.Name(folder, id), Offset: new(int32(offset)), Size: int32(size), Cardinality: int64(all.GetCardinality())}
+		a.Stats, c.vectors.files = definition.WideStats(a.Stats), append(c.vectors.files, &a)
+	}
+	if content == nil {
+		return nil
+	}
+	key, err := deltavector.Path(deltavector.Name(folder, id))
+	if err != nil {
+		return err
+	}
+	return c.vectors.put(ctx, key, bytes.NewReader(content))
+}
+
+// keepDeletes hides the rows in the copies of old files that were hidden after the scan, so that a busy table can
+// be compacted. c.remove has the files as they are now.
+func (s *scan) keepDeletes(ctx context.Context, now *view, old []*txlog.Add, c *change) error {
+	before, since := s.view.scanOf(old, s.view.file), upsert.Positions{}
+	for i, f := range before.keyed.Files {
+		if now.state.Has(old[i]) {
+			continue
+		}
+		was, err := f.Hidden(ctx)
+		if err != nil {
+			return err
+		}
+		is, err := now.file(c.remove[i]).Hidden(ctx)
+		if err != nil {
+			return err
+		}
+		if was.AndCardinality(is) != was.GetCardinality() || !now.takesVectors() { // the table was restored or altered
+			return errReplaced
+		}
+		since[f.Location] = roaring.AndNot(is, was)
+	}
+	copies := now.scanOf(c.upload.files, now.file)
+	positions, err := before.keyed.Translate(ctx, since, copies.keyed)
+	if err != nil {
+		return err
+	}
+	return copies.hide(ctx, positions, c)
+}
+
+// Snapshot implements sinks.Snapshotter.
+func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
+	return s.tableOf("").audit(ctx, f)
+}
+
+// Snapshot implements sinks.Snapshotter.
+func (s topicTable) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
+	return s.table.audit(ctx, f)
+}
+
+func (t *table) audit(ctx context.Context, f func(sinks.Snapshot) error) error {
+	if !t.sink.KeepsLatest() {
+		return errors.ErrUnsupported
+	}
+	failure := func(err error) error { return t.failure("read the rows of", err) }
+	w, err := t.sink.writer(ctx)
+	if err != nil {
+		return failure(err)
+	}
+	s, err := t.scanNow(ctx)
+	if err != nil {
+		return failure(err)
+	}
+	pinned := upsert.View{Table: upsert.Table{Rows: s.keyed}, Coverage: s.view.offsets.coverage(w)}
+	if s.view.exists() {
+		if pinned.Key, err = s.view.key(); err == nil {
+			pinned.Deleted, err = s.view.readDeletedKeys(ctx)
+		}
+	}
+	if err != nil {
+		return failure(err)
+	}
+	return t.sink.keeper.Snapshot(ctx, pinned, failure, func(rows sinks.Snapshot) error { return f(&completed{rows, s.withPartitionValues()}) })
+}
+
+// completed is a snapshot whose rows have their partition values.
+type completed struct {
+	sinks.Snapshot
+	complete func(sinks.StoredRow) sinks.StoredRow
+}
+
+// RowsInAnyOrder tells the audit to sort the rows.
+func (*completed) RowsInAnyOrder() {}
+
+// ReadRows implements sinks.RowReader.
+func (c *completed) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+	return func(yield func(sinks.StoredRow, error) bool) {
+		for row, err := range c.Snapshot.ReadRows(ctx, p, offsets) {
+			if err == nil {
+				row = c.complete(row)
+			}
+			if !yield(row, err) {
+				return
+			}
+		}
+	}
+}
