@@ -99,6 +99,9 @@ func CheckRegistries(d *config.File, registries []RegistryConfig) {
 func (c *Config) Complete(d *config.File, path string, registries []RegistryConfig) {
 	c.Value.complete(d, path+".value", registries)
 	c.completeKey(d, path, registries)
+	if c.Key.Given() && c.Value.Unwrap != "" && !d.Given(path+".key.nanoseconds") { // a key repeats columns of the value
+		c.Key.Nanoseconds = c.Value.Nanoseconds
+	}
 }
 
 func (v *ValueConfig) complete(d *config.File, path string, registries []RegistryConfig) {

@@ -38,6 +38,8 @@ func (v *Values) format(s Schema) (codec.Format, error) {
 		return nil, fmt.Errorf("%s is not supported", s.Encoding)
 	}
 	switch sampled, err := v.sampledFields(s); {
+	case v.Unwrap.hasDocuments(s):
+		return encodings[JSON].format(v), err
 	case sampled == nil:
 		return e.format(v), err
 	case s.Encoding == XML:

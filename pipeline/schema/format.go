@@ -14,7 +14,7 @@ import (
 
 // fields returns the fields of a schema's values, and how the topic's columns may grow for them.
 func (v *Values) fields(have *column.Shape, s Schema) ([]column.Field, column.Rules, error) {
-	open := s.schemaless() && v.Others != json.Ignore
+	open := v.Unwrap.schemaless(s) && v.Others != json.Ignore
 	rules := column.Rules{Extra: open || s.Encoding == Protobuf || v.Evolve == "hold", Reserved: v.reserved, Closed: v.Evolve == "extra" && begun(have), MaxColumns: v.MaxColumns}
 	format, err := v.format(s)
 	if err == nil {
@@ -101,7 +101,7 @@ func (d *BatchDecoder) declaredFor(s Schema) []column.Field {
 // warnings describes the parts of a schema and the declared columns that do not apply.
 func (s Schema) warnings(declared []column.Field, u Unwrapping) []string {
 	e := encodings[s.Encoding]
-	if !e.schemaFile {
+	if !e.schemaFile || u.hasDocuments(s) {
 		return nil
 	}
 	var out []string

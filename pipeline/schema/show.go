@@ -57,6 +57,8 @@ func (d *Decoder) unwrapJSON(value []byte) ([]byte, error) {
 		return nil, refuse("%v", err)
 	case payload == nil:
 		return []byte("null"), nil
+	case inline == nil && d.unwrap.Debezium:
+		return openDocuments(payload), nil
 	case inline == nil:
 		return payload, nil
 	}
@@ -68,6 +70,27 @@ func (d *Decoder) unwrapJSON(value []byte) ([]byte, error) {
 		d.programs[key] = compileAsJSON(inline.translation())
 	}
 	return d.programs[key].json(payload)
+}
+
+// openDocuments replaces the rows of a change event that are JSON in a string, as a schema would.
+func openDocuments(event []byte) []byte {
+	if event[0] != '{' {
+		return event
+	}
+	out, opened := []byte{'{'}, false
+	var buffer []byte
+	for name, member := range json.Members(event) {
+		if member[0] == '"' && slices.Contains(images, string(name)) {
+			if row := json.Document(&buffer, member); row != nil {
+				member, opened = row, true
+			}
+		}
+		out = append(append(append(column.AppendQuoted(out, name), ':'), member...), ',')
+	}
+	if !opened {
+		return event
+	}
+	return append(out[:len(out)-1], '}')
 }
 
 // compileAsJSON gives each field of an Avro schema a JSON column, in which nothing is a misfit.

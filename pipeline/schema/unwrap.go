@@ -99,7 +99,11 @@ func (v *Values) reserved(name string) bool {
 func (u Unwrapping) unwrapped(f codec.Format, s Schema) (codec.Format, error) {
 	switch changes, ok := f.(changeFormat); {
 	case ok && u.FindsUnchanged():
-		return changes.Changes(codec.ChangeOptions{Placeholder: u.Placeholder, Flattened: !u.Debezium, FillFromBefore: u.Replica}), nil
+		rows := changes.Changes(codec.ChangeOptions{Placeholder: u.Placeholder, Flattened: !u.Debezium, FillFromBefore: u.Replica})
+		if _, asJSON := f.(json.Format); asJSON && s.Encoding == Avro {
+			return avro.Documents(rows), nil
+		}
+		return rows, nil
 	case u.Debezium || u.Flattened:
 		return nil, fmt.Errorf("%s supports Avro and JSON, but not %s", u.setting(), s.Encoding)
 	}
@@ -257,17 +261,25 @@ func (d *BatchDecoder) inferable(t *topic, r *record.Record, row int) (Ref, []by
 	ref, value, _ := d.open(r)
 	if ref == (Ref{}) && d.Unwrap.rewrites() {
 		if inline, _, _ := d.envelopes.open(d.Unwrap, value); inline != nil {
-			return ref, nil
+			ref = inline.ref
 		}
 	}
 	switch {
-	case t.programs[ref] == nil || !t.programs[ref].schema.schemaless():
+	case t.programs[ref] == nil || !t.programs[ref].schemaless:
 		return ref, nil
 	case d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
 		return ref, d.batch.Column(t.shape.Index(column.Extra)).Value(row).Bytes()
 	}
 	return ref, value
 }
+
+// hasDocuments reports whether a schema is that of change events in Avro whose rows are JSON.
+func (u Unwrapping) hasDocuments(s Schema) bool {
+	return u.Debezium && s.Encoding == Avro && avro.HasDocuments(s.Schema)
+}
+
+// schemaless reports whether rows may have fields that the schema does not describe.
+func (u Unwrapping) schemaless(s Schema) bool { return s.schemaless() || u.hasDocuments(s) }
 
 // schemaless reports whether values may have fields that the schema does not describe.
 func (s Schema) schemaless() bool { return s.Encoding == JSON || s.Encoding == XML }

@@ -170,7 +170,7 @@ func TestDebeziumWithSchemas(t *testing.T) {
 		key, enveloped(`{"type":"object"}`, `{}`))
 	same(t, cells(t, d, b),
 		`id=1 price=12.50 any="1.2345" day="2024-01-02" at="2024-01-02T03:04:05.123456" doc={"a":[1]} days=["1970-01-02",null] hstore={"a":"b"} blob="AQI=" _key={"id":1} _op="c"`,
-		`id=1 price=-12.50 _extra={"at":9223372036825200000} _key={"id":1} _op="u" _unchanged=["doc","days","ids","hstore","blob"]`,
+		`id=1 price=-12.50 _extra={"at":"infinity"} _key={"id":1} _op="u" _unchanged=["doc","days","ids","hstore","blob"]`,
 		`id=1 New col="NaN" _key={"id":1} _op="u"`,
 		`tombstone _key={"id":1} _op="d"`,
 		`decode: field after.id: the payload does not match the type in its Connect schema`,

@@ -95,6 +95,8 @@ type topic struct {
 type columnProgram struct {
 	schema Schema
 	stale  bool // it was for fewer columns
+
+	schemaless bool // as in Unwrapping.schemaless
 }
 
 // denial says why the values of a schema are refused.
@@ -275,7 +277,8 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if err != nil {
 		return d.unusable(ref, err)
 	}
-	if writer = append(slices.Clip(writer), d.lacks.fields...); s.schemaless() && !rules.Closed {
+	schemaless := d.Unwrap.schemaless(s)
+	if writer = append(slices.Clip(writer), d.lacks.fields...); schemaless && !rules.Closed {
 		writer = d.preferTables(ctx, t, writer)
 	}
 	if needed, err := d.needsRecordType(ctx, t, s); err != nil {
@@ -298,13 +301,13 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 		d.invalidate(t)
 		t.shape, t.width = shape, widthOf(shape.Fields)
 	}
-	t.hasJSON = t.hasJSON || s.schemaless()
+	t.hasJSON = t.hasJSON || schemaless
 	d.warnMisfits(t, writer, rules)
 	program, err := d.compile(t, ref, s)
 	if err != nil {
 		return d.unusable(ref, err)
 	}
-	t.programs[ref] = &columnProgram{schema: s}
+	t.programs[ref] = &columnProgram{schema: s, schemaless: schemaless}
 	d.compiled[programKey{t, ref}] = program
 	return nil
 }

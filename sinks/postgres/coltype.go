@@ -32,6 +32,10 @@ type valueType struct {
 	delimiter          byte        // between values of this type in an array
 	attributes         []attribute // of a composite type
 	notNull, filled    bool        // a domain is NOT NULL, or has a default
+
+	receive string // of the base type
+	bits    int    // of a bit string; 0 is unlimited
+	changes bool   // the values come from Debezium's events
 }
 
 type attribute struct {
@@ -46,7 +50,7 @@ var textualReceivers = map[string]format{
 
 // newValueType returns the type with a receive function and a type modifier, which is -1 if absent.
 func newValueType(receive string, modifier int) valueType {
-	t := valueType{format: max(receivers[receive], textualReceivers[receive]), grain: 1}
+	t := valueType{format: max(receivers[receive], textualReceivers[receive]), grain: 1, receive: receive}
 	switch {
 	case receive == "enum_recv":
 		t.format = formatText
@@ -54,6 +58,8 @@ func newValueType(receive string, modifier int) valueType {
 		t.format, t.maxBytes = formatText, maxName
 	case receive == "charrecv":
 		t.format, t.maxBytes = formatParsed, 1
+	case receive == "bit_recv", receive == "varbit_recv":
+		t.format, t.bits = formatParsed, max(modifier, 0)
 	case t.format == 0:
 		t.format = formatParsed
 	case modifier >= 0:
@@ -85,7 +91,7 @@ func (t *valueType) limited() bool {
 
 // mayHold reports whether any value of kind k can fit.
 func (t *valueType) mayHold(k column.Kind) bool {
-	if k == column.Text || k == column.JSON {
+	if k == column.Text || k == column.JSON || t.takesEncoded(k) {
 		return t.format != formatUnwritable
 	}
 	isNumber := k >= column.Int32 && k <= column.Decimal

@@ -52,6 +52,8 @@ func (c *converter) fromValue(b []byte, t *valueType, v column.Value, d *documen
 	switch k := d.kind; {
 	case k == column.Text:
 		return c.fromString(b, t, v.Bytes())
+	case t.takesEncoded(k):
+		return c.fromEncoded(b, t, v, d)
 	case k == column.JSON:
 		return c.fromJSON(b, t, bytes.TrimSpace(v.Bytes()))
 	case !t.mayHold(k):
@@ -85,6 +87,9 @@ func (t *valueType) exactNumber() bool {
 
 // fromJSON converts a well-formed JSON value.
 func (c *converter) fromJSON(b []byte, t *valueType, v []byte) ([]byte, mismatch) {
+	if literal := t.encodedLiteral(v); literal != nil {
+		return c.fromString(b, t, literal)
+	}
 	switch first := v[0]; {
 	case first == 'n':
 		return appendBytes(b, nil), exact

@@ -42,16 +42,17 @@ func decodedBatch(t *testing.T, offset int, fields []column.Field, docs ...strin
 // FuzzConvert checks that no value panics in any type, and that exact number types keep the number.
 func FuzzConvert(f *testing.F) {
 	for _, seed := range []string{`-12.50e3`, `0.00012`, `9223372036854775807`, `[[1,"2"],[null,3]]`, `{"a":"\u00e9"}`, `"{\"1\",2}"`, `"(1)"`,
-		`"2026-03-01T09:30:00.5+01:00"`, `"P1DT1.5S"`, `"\\x00"`} {
+		`"2026-03-01T09:30:00.5+01:00"`, `"P1DT1.5S"`, `"\\x00"`, `"-0043-03-15"`, `"infinity"`, `{"x":1,"y":null}`} {
 		f.Add([]byte(seed))
 	}
-	names := []string{"interval_recv", "timetz_recv", "cash_recv", "inet_recv"}
+	names := []string{"interval_recv", "timetz_recv", "cash_recv", "inet_recv", "bit_recv", "point_recv", "hstore_recv"}
 	for name := range receivers {
 		names = append(names, name)
 	}
 	var types []valueType
 	for _, name := range names {
 		t := newValueType(name, -1)
+		t.changes = true
 		types = append(types, t, valueType{format: formatArray, element: &t}, valueType{format: formatRange, element: &t},
 			valueType{format: formatComposite, attributes: []attribute{{"a", t}}})
 	}

@@ -56,11 +56,28 @@ func appendCellText(b []byte, f format, v []byte) []byte {
 		}
 		return time.UnixMicro(decodeInt(v)).UTC().AppendFormat(b, "15:04:05.999999")
 	case formatDate:
+		if text := infinityText(decodeInt(v), math.MaxInt32); text != "" {
+			return append(b, text...)
+		}
 		return appendTimeText(b, decodeInt(v)*86400, 0, "-01-02")
 	case formatTimestamp, formatLocalTimestamp: // the latter ignores the zone
+		if text := infinityText(decodeInt(v), math.MaxInt64); text != "" {
+			return append(b, text...)
+		}
 		return appendTimeText(b, decodeInt(v)/microsPerSecond, decodeInt(v)%microsPerSecond, "-01-02 15:04:05.999999-07")
 	}
 	return append(b, unversioned(f, v)...)
+}
+
+// infinityText returns "" unless v is the greatest or the least number of its type.
+func infinityText(v, greatest int64) string {
+	switch v {
+	case greatest:
+		return "infinity"
+	case -greatest - 1:
+		return "-infinity"
+	}
+	return ""
 }
 
 // appendTimeText appends a time counted from 2000-01-01. layout is for everything after the year.

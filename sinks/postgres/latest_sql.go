@@ -62,7 +62,7 @@ func (m mergeSQL) notDeleted() string {
 func (m mergeSQL) assignments(value func(name string) string) string {
 	set := []string{versionColumn + " = " + value(versionColumn)}
 	for _, c := range m.columns {
-		if !slices.ContainsFunc(m.table.key, func(k found) bool { return k.name == c.name }) {
+		if !m.table.others[c.name].always && !slices.ContainsFunc(m.table.key, func(k found) bool { return k.name == c.name }) {
 			set = append(set, quote(c.name)+" = "+value(c.name))
 		}
 	}

@@ -127,8 +127,11 @@ type planner struct {
 // planFor makes the plan for values of these shapes. If adds is set, columns may be added.
 func (t *table) planFor(shapes []*column.Shape, adds bool) *planner {
 	p := &planner{table: t, adds: adds, fullNames: map[string]string{}, plan: plan{index: map[string]int{}}}
+	changes := slices.ContainsFunc(shapes, func(s *column.Shape) bool { return latest.EnvelopeField(s, column.Operation) != noField })
 	for _, name := range slices.Sorted(maps.Keys(t.others)) {
-		p.column(t.others[name])
+		c := t.others[name]
+		c.typ.changes = changes
+		p.column(c)
 	}
 	p.plan.mapped = make([]bool, len(p.plan.columns))
 	for _, s := range shapes {

@@ -244,7 +244,7 @@ func coverageDDL(n name) string {
 const columnsSQL = `SELECT a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod), coalesce(b.typreceive, t.typreceive)::text,
   a.attnotnull, a.atthasdef OR a.attidentity <> '', a.attgenerated <> '',
   has_column_privilege(a.attrelid, a.attnum, 'INSERT'), has_column_privilege(a.attrelid, a.attnum, 'SELECT'),
-  a.atttypid, a.atttypmod, t.typreceive::text, pg_catalog.col_description(a.attrelid, a.attnum) = '` + addedComment + `'
+  a.atttypid, a.atttypmod, t.typreceive::text, pg_catalog.col_description(a.attrelid, a.attnum) = '` + addedComment + `', a.attidentity = 'a'
 FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid LEFT JOIN pg_catalog.pg_type b ON b.oid = t.typbasetype
 WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped`
 
@@ -308,7 +308,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	for _, r := range rows {
 		yes := func(i int) bool { return string(r[i]) == "t" }
 		columns[string(r[0])] = found{name: string(r[0]), sqlType: string(r[1]), receive: receiver(string(r[2])),
-			notNull: yes(3), filled: yes(4), generated: yes(5), insert: yes(6), selects: yes(7), added: yes(11)}
+			notNull: yes(3), filled: yes(4), generated: yes(5), insert: yes(6), selects: yes(7), added: yes(11), always: yes(12)}
 	}
 	var problems []string
 	if s.opts.ValueAs == Typed {
@@ -467,6 +467,7 @@ type found struct {
 	notNull   bool
 	filled    bool // has a default, is an identity or generated
 	generated bool
+	always    bool // an identity that only an INSERT can set
 	insert    bool // we may insert into it
 	selects   bool // we may select it
 	added     bool // by the sink, for a field

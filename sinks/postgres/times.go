@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"math"
 	"time"
 )
 
@@ -13,13 +14,31 @@ const (
 	microsPerDay    = 24 * microsPerHour
 )
 
-// timeFromString converts an ISO 8601 date, time or timestamp. The server's own parser is not used: it
+// PostgreSQL's range, in days since 2000-01-01.
+const (
+	firstDay      = -2_451_545
+	lastTimestamp = 106_751_982
+	lastDate      = 2_145_031_948
+)
+
+// infinities has the binary forms of infinite timestamps. Those of dates are their upper halves.
+var infinities = map[string]int64{"infinity": math.MaxInt64, "-infinity": math.MinInt64}
+
+// timeFromString converts an ISO 8601 date, time or timestamp, or an infinite one. The server's own parser is not used: it
 // rounds, assumes the session's time zone and date order, and reads words such as "now".
 func timeFromString(b []byte, t *valueType, s []byte) ([]byte, mismatch) {
+	if limit := infinities[string(s)]; limit != 0 && t.format != formatTime && t.format != formatZonedTime {
+		if t.format == formatDate {
+			return appendInt(b, formatInt4, limit>>32), exact
+		}
+		return appendInt(b, formatInt8, limit), exact
+	}
 	p := timeScan{rest: s}
 	var days, micros int64
 	if t.format == formatTime || t.format == formatZonedTime {
-		micros = p.clock()
+		if micros = microsPerDay; !p.take("24:00:00") {
+			micros = p.clock()
+		}
 	} else if days = p.date(); t.format != formatDate && len(p.rest) > 0 {
 		p.require(p.take("T") || p.take("t") || p.take(" "))
 		micros = p.clock()
@@ -34,6 +53,8 @@ func timeFromString(b []byte, t *valueType, s []byte) ([]byte, mismatch) {
 		return b, hasZone
 	case p.tooFine || micros%t.grain != 0:
 		return b, wouldRound
+	case days < firstDay || days > lastDate || days > lastTimestamp && t.format != formatDate:
+		return b, outOfRange
 	case t.format == formatDate:
 		return appendInt(b, formatInt4, days), exact
 	case t.format == formatZonedTime:
@@ -67,13 +88,25 @@ func (p *timeScan) number(digits int, limit int64) (v int64) {
 
 // date returns the days since 2000-01-01.
 func (p *timeScan) date() int64 {
+	var before bool
+	p.rest, before = bytes.CutSuffix(p.rest, []byte(" BC"))
+	negative := !p.take("+") && p.take("-")
 	year := p.number(4, 9999)
+	for p.atDigit() && year < 1e6 {
+		year = year*10 + p.number(1, 9)
+	}
+	if negative {
+		year = -year
+	} else if before {
+		year = 1 - year
+	}
+	p.require(!negative || !before)
 	p.require(p.take("-"))
 	month := time.Month(p.number(2, 12))
 	p.require(p.take("-"))
 	day := time.Date(int(year), month, int(p.number(2, 31)), 0, 0, 0, 0, time.UTC)
 	p.require(day.Month() == month)
-	return (day.UnixMicro() - epochMillis*1000) / microsPerDay
+	return (day.Unix() - epochMillis/1000) / (microsPerDay / microsPerSecond)
 }
 
 func (p *timeScan) clock() int64 {

@@ -21,8 +21,8 @@ const debeziumVersion = "3.6.0.Final" // as pinned in debezium.pom.xml
 var (
 	//go:embed debezium.pom.xml
 	debeziumPom []byte
-	//go:embed debezium-full.pom.xml
-	fullDebeziumPom []byte
+	//go:embed debezium-avro.pom.xml
+	avroDebeziumPom []byte
 	//go:embed debezium.java
 	debeziumMain []byte
 )
@@ -30,11 +30,6 @@ var (
 // installDebezium returns the folder with the jars of the embedded engine and the PostgreSQL connector.
 func installDebezium(ctx context.Context) (lib string, err error) {
 	return installDebeziumJars(ctx, "debezium-", debeziumPom)
-}
-
-// installFullDebezium is installDebezium with the MongoDB connector and Apicurio's Avro converter.
-func installFullDebezium(ctx context.Context) (lib string, err error) {
-	return installDebeziumJars(ctx, "debezium-full-", fullDebeziumPom)
 }
 
 func installDebeziumJars(ctx context.Context, name string, project []byte) (lib string, err error) {
@@ -55,8 +50,8 @@ func installDebeziumJars(ctx context.Context, name string, project []byte) (lib 
 	return filepath.Join(dir, "lib"), err
 }
 
-// DebeziumServer is a connector of Debezium with default settings. It sends a snapshot and all later
-// changes to the topics <prefix>.<schema>.<table>, by default as Connect's JsonConverter writes them.
+// DebeziumServer is Debezium's PostgreSQL connector with default settings. It sends a snapshot and
+// all later changes to the topics <prefix>.<schema>.<table>, by default as Connect's JsonConverter writes them.
 // Their headers are those of Connect's default converter.
 type DebeziumServer struct {
 	dir     string
@@ -66,11 +61,11 @@ type DebeziumServer struct {
 // Debezium captures a database whose server has wal_level=logical, and returns once it streams
 // changes. settings are further lines of the connector's properties. Close it.
 func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, settings ...string) (*DebeziumServer, error) {
-	install := installDebezium
+	name, project := "debezium-", debeziumPom
 	if slices.Contains(settings, avroConverter) {
-		install = installFullDebezium
+		name, project = "debezium-avro-", avroDebeziumPom
 	}
-	lib, err := install(ctx)
+	lib, err := installDebeziumJars(ctx, name, project)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +73,13 @@ func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, 
 	if err != nil {
 		return nil, err
 	}
-	properties := fmt.Sprintf(`connector.class=io.debezium.connector.postgresql.PostgresConnector
+	s := &DebeziumServer{}
+	if s.dir, err = os.MkdirTemp("", "twgd-debezium-"); err != nil {
+		return nil, err
+	}
+	properties := fmt.Appendf(nil, `name=capture
+connector.class=io.debezium.connector.postgresql.PostgresConnector
+offset.storage=org.apache.kafka.connect.storage.MemoryOffsetBackingStore
 plugin.name=pgoutput
 database.hostname=%s
 database.port=%d
@@ -86,27 +87,11 @@ database.user=%s
 database.password=%s
 database.dbname=%s
 slot.name=%[5]s
-`, db.Host, db.Port, db.User, db.Password, db.Database)
-	return capture(ctx, lib, brokers, prefix, append([]string{properties}, settings...), func(ctx context.Context) error { return streaming(ctx, db) })
-}
-
-// AvroSettings returns the settings with which Debezium writes Avro, in Confluent's framing, by Apicurio's converter.
-func (s *RegistryServer) AvroSettings() []string {
-	const option = "converter.apicurio.registry."
-	return []string{avroConverter, option + "url=" + strings.TrimSuffix(s.URL(), "ccompat/v6") + "registry/v2", option + "auto-register=true",
-		option + "as-confluent=true", option + "headers.enabled=false", option + "use-id=contentId", "schema.name.adjustment.mode=avro"}
-}
-
-const avroConverter = "converter=io.apicurio.registry.utils.converter.AvroConverter"
-
-// capture runs the embedded engine with the jars in lib, and returns once it is ready.
-func capture(ctx context.Context, lib string, brokers []string, prefix string, settings []string, ready func(context.Context) error) (_ *DebeziumServer, err error) {
-	s := &DebeziumServer{}
-	if s.dir, err = os.MkdirTemp("", "twgd-debezium-"); err != nil {
-		return nil, err
-	}
-	properties := fmt.Appendf(nil, "name=capture\noffset.storage=org.apache.kafka.connect.storage.MemoryOffsetBackingStore\ntopic.prefix=%s\n%s\n", prefix, strings.Join(settings, "\n"))
-	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute, ready: ready,
+topic.prefix=%s
+%s
+`, db.Host, db.Port, db.User, db.Password, db.Database, prefix, strings.Join(settings, "\n"))
+	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute,
+		ready: func(ctx context.Context) error { return streaming(ctx, db) },
 		command: func() *exec.Cmd {
 			cmd := exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", lib+"/*",
 				"Capture.java", "capture.properties", strings.Join(brokers, ","))
@@ -123,6 +108,15 @@ func capture(ctx context.Context, lib string, brokers []string, prefix string, s
 	}
 	return s, nil
 }
+
+// AvroSettings returns the settings with which Debezium writes Avro, in Confluent's framing, by Apicurio's converter.
+func (s *RegistryServer) AvroSettings() []string {
+	const option = "converter.apicurio.registry."
+	return []string{avroConverter, option + "url=" + strings.TrimSuffix(s.URL(), "ccompat/v6") + "registry/v2", option + "auto-register=true",
+		option + "as-confluent=true", option + "headers.enabled=false", option + "use-id=contentId", "schema.name.adjustment.mode=avro"}
+}
+
+const avroConverter = "converter=io.apicurio.registry.utils.converter.AvroConverter"
 
 // streaming returns nil if the database has a replication connection that sends changes.
 func streaming(ctx context.Context, db *pgx.ConnConfig) error {

@@ -278,11 +278,11 @@ func (d *decoder) other(o *op, to, c *column.Column, i int) int {
 	case opDefault:
 		return d.fallback(o, to, i)
 	case opJSON:
-		from := len(d.out)
+		from, start := len(d.out), i
 		if i = d.document(o, o.writer, i); i < 0 {
 			return -1
 		}
-		if v := d.out[from:]; string(v) == "null" {
+		if v := d.out[from:]; string(v) == "null" && d.isNull(o.writer, start) { // a JSON document may be null too
 			c.AppendNull()
 		} else {
 			c.AppendBytes(v)

@@ -230,7 +230,10 @@ func TestConnectTypes(t *testing.T) {
 
 func TestConnectValuesOutOfRange(t *testing.T) {
 	topicWith().expect(t, record(debezium("long", "time.MicroTime")), long(25*3600e6), inExtra("90000000000"))
-	topicWith().expect(t, record(debezium("long", "time.Timestamp")), long(9223372036825200000), inExtra("9223372036825200000"))
+	topicWith().expect(t, record(debezium("long", "time.Timestamp")), long(9223372036825200000), inExtra(`"infinity"`))
+	topicWith().expect(t, record(debezium("long", "time.Timestamp")), long(253402300800000), inExtra(`"10000-01-01T00:00:00"`))
+	topicWith().expect(t, record(debezium("int", "time.Date")), long(-735160), inExtra(`"-0043-03-15"`))
+	topicWith().expect(t, record(debezium("long", "time.MicroTime")), long(24*3600e6), inExtra(`"24:00:00"`))
 	topicWith().expect(t, record(debezium("long", "time.NanoTimestamp")), long(-100), inExtra(`"1969-12-31T23:59:59.9999999"`))
 	topicWith().expect(t, record(debezium("string", "time.ZonedTimestamp")), sized("infinity"), inExtra(`"infinity"`))
 }

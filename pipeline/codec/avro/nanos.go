@@ -18,13 +18,15 @@ func (s *schema) nanos() *semantic {
 	return nil
 }
 
-// markNanos applies Format.NanoTimestamps to a schema and all below it.
+// markNanos applies Format.NanoTimestamps and Format.TruncateNanos to a schema and all below it.
 func (f Format) markNanos(s *schema, seen map[*schema]bool) {
-	if !f.NanoTimestamps || seen[s] {
+	if !f.NanoTimestamps && !f.TruncateNanos || seen[s] {
 		return
 	}
-	if seen[s] = true; s.nanos() != nil {
+	if seen[s] = true; f.NanoTimestamps && s.nanos() != nil {
 		s.semantic = s.nanos()
+	}
+	if s.semantic != nil {
 		s.semantic.truncate = f.TruncateNanos
 	}
 	for _, field := range s.fields {

@@ -3,13 +3,14 @@ package avro
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"time"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
-// The years 1 to 9999. Debezium encodes infinity as a number outside them.
+// The years 1 to 9999. A time outside them is a misfit.
 const (
 	dayMicros   = int64(day / time.Microsecond)
 	firstMicros = -719_162 * dayMicros
@@ -77,7 +78,7 @@ func (d *decoder) spell(o *op, s *schema, i int) int {
 	case s.semantic.unit != 0:
 		end = d.spellTime(s.semantic, i)
 	case s.kind == "string":
-		end = d.spellText(s.semantic.typ.Kind, i)
+		end = d.spellText(s.semantic, i)
 	default:
 		end = d.spellDecimal(s, i)
 	}
@@ -95,19 +96,54 @@ var layouts = [...]string{
 func (d *decoder) spellTime(m *semantic, i int) int {
 	v, i := d.long(i)
 	micros, nanos, ok := m.split(v)
-	if i < 0 || !ok {
+	at := time.UnixMicro(micros).Add(time.Duration(nanos))
+	switch {
+	case i < 0:
 		return -1
+	case ok:
+	case m.typ.Kind == column.Time && v == int64(day/m.unit):
+		d.out = append(d.out, `"24:00:00"`...)
+		return i
+	case m.typ.Kind == column.Time, m.typ.Kind == column.Date && v != int64(int32(v)):
+		return -1
+	case infinities[v] != "" && (m.typ.Kind == column.Date) == (v == int64(int32(v))):
+		d.out = append(d.out, infinities[v]...)
+		return i
+	case m.typ.Kind == column.Date:
+		at = time.Unix(v*int64(day/time.Second), 0)
+	case m.unit == time.Millisecond:
+		at = time.UnixMilli(v)
+	default:
+		at = time.UnixMicro(v)
 	}
-	d.out = time.UnixMicro(micros).Add(time.Duration(nanos)).UTC().AppendFormat(d.out, layouts[m.typ.Kind])
+	d.out = at.UTC().AppendFormat(d.out, layouts[m.typ.Kind])
 	return i
 }
 
-func (d *decoder) spellText(kind column.Kind, i int) int {
+// infinities has the numbers by which Debezium encodes PostgreSQL's infinite timestamps and dates.
+var infinities = map[int64]string{
+	9223372036825200000: `"infinity"`, -9223372036832400000: `"-infinity"`,
+	9223372036825200: `"infinity"`, -9223372036832400: `"-infinity"`, // in milliseconds
+	-2147472692: `"infinity"`, -2147472691: `"-infinity"`, // dates in changes
+	-622191234: `"infinity"`, -625821272: `"-infinity"`, // and in snapshots
+}
+
+// withoutNanos removes the digits beyond microseconds from the text of a time.
+func withoutNanos(text []byte) []byte {
+	_, fraction, _ := bytes.Cut(text, []byte("."))
+	rest := bytes.TrimLeft(fraction, "0123456789")
+	if len(fraction)-len(rest) <= 6 {
+		return text
+	}
+	return slices.Concat(text[:len(text)-len(fraction)+6], rest)
+}
+
+func (d *decoder) spellText(m *semantic, i int) int {
 	text, i := d.prefixed(i)
 	if i < 0 || !utf8.Valid(text) {
 		return -1
 	}
-	switch kind {
+	switch m.typ.Kind {
 	case column.JSON:
 		out := bytes.NewBuffer(d.out)
 		if json.Compact(out, text) != nil {
@@ -117,6 +153,9 @@ func (d *decoder) spellText(kind column.Kind, i int) int {
 		return i
 	case column.Date, column.Time, column.LocalTimestamp: // Debezium adds Z to values without a zone
 		text = bytes.TrimSuffix(text, []byte("Z"))
+	}
+	if m.truncate {
+		text = withoutNanos(text)
 	}
 	d.out = column.AppendQuoted(d.out, text)
 	return i

@@ -10,7 +10,7 @@ import (
 )
 
 // Debezium returns a format for Debezium's change events, whose columns are the members of the object
-// after. Its programs are codec.ChangeProgram. placeholder is the connector's
+// after, which may be in a string. Its programs are codec.ChangeProgram. placeholder is the connector's
 // unavailable.value.placeholder.
 func (f Format) Debezium(placeholder string) codec.Format {
 	return f.Changes(codec.ChangeOptions{Placeholder: placeholder})
@@ -41,7 +41,21 @@ type changeProgram struct {
 	change      codec.Change
 	before      []byte // of the last event; nil unless it is an object
 	unfit       cdc.Unfit
-	text, kept  []byte // scratch space
+	text, kept  []byte    // scratch space
+	documents   [2][]byte // likewise
+}
+
+// Document returns the row in the member before or after of a change event, or nil. That of MongoDB is
+// a string, which is unquoted into buffer.
+func Document(buffer *[]byte, member []byte) []byte {
+	if member[0] == '"' {
+		*buffer, _ = AppendUnquoted((*buffer)[:0], member)
+		member, _ = Check(*buffer)
+	}
+	if len(member) == 0 || member[0] != '{' {
+		return nil
+	}
+	return member
 }
 
 // Change implements codec.ChangeProgram.
@@ -68,16 +82,16 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 		case string(name) == "op":
 			operation = member
 		case string(name) == "after":
-			row = member
-		case string(name) == "before" && member[0] == '{':
-			p.before = member
+			row = Document(&p.documents[0], member)
+		case string(name) == "before":
+			p.before = Document(&p.documents[1], member)
 		}
 	}
 	operation, isText := p.unquote(operation)
 	if !isText {
 		return cdc.NotEvent()
 	}
-	if p.change.Operation, err = cdc.Operation(operation, row != nil && row[0] == '{'); err != nil {
+	if p.change.Operation, err = cdc.Operation(operation, row != nil); err != nil {
 		return err
 	}
 	switch p.change.Operation {

@@ -48,6 +48,13 @@ var times = map[string]ticks{
 	debezium + "NanoTimestamp":  {datum.LocalTimestamp, time.Nanosecond},
 }
 
+// infinities has the numbers that stand for PostgreSQL's infinite times in Debezium's events.
+var infinities = map[datum.Kind]map[int64]string{
+	datum.Date:           {-622191234: "infinity", -625821272: "-infinity", -2147472692: "infinity", -2147472691: "-infinity"},
+	datum.Timestamp:      {9223372036825200000: "infinity", -9223372036832400000: "-infinity"},
+	datum.LocalTimestamp: {9223372036825200000: "infinity", -9223372036832400000: "-infinity", 9223372036825200: "infinity", -9223372036832400: "-infinity"},
+}
+
 func logicalType(v datum.Value) (name string, scale int) {
 	given := v.Member("scale")
 	if given.Kind == datum.Null {
@@ -83,6 +90,11 @@ func (n *node) interpret(encoded datum.Value) datum.Value {
 
 func (t ticks) of(number datum.Value) (datum.Value, bool) {
 	count, _ := strconv.ParseInt(number.Text, 10, 64)
+	if t.kind == datum.Time && count == int64(24*time.Hour/t.unit) {
+		return datum.OfText("24:00:00"), true
+	} else if text := infinities[t.kind][count]; text != "" && t.unit != time.Nanosecond {
+		return datum.OfText(text), true
+	}
 	switch t.kind {
 	case datum.Null:
 		return datum.Value{}, false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -124,9 +125,6 @@ func (d *decoder) avroFields(s schema.Schema, payload []byte) ([]field, error) {
 	if err != nil {
 		return nil, malformedError{err}
 	}
-	if d.config.NanoTimestamps && d.config.TruncateNanos {
-		allowMicros(&v)
-	}
 	out := make([]field, 0, len(v.Items)+1)
 	for _, item := range v.Items {
 		out = append(out, d.field(item))
@@ -135,11 +133,17 @@ func (d *decoder) avroFields(s schema.Schema, payload []byte) ([]field, error) {
 	return append(out, field{Value: datum.OfText(p.Name).Named(column.RecordType), optional: true}), nil
 }
 
-// allowMicros lets the timestamps in a value be stored without their digits beyond microseconds.
+var nanoseconds = regexp.MustCompile(`^((?:[-\d]+T)?\d\d:\d\d:\d\d\.\d{6})\d+([-+:\dZ]*)$`)
+
+// allowMicros lets the times in a value be stored without their digits beyond microseconds.
 func allowMicros(v *datum.Value) {
 	if (v.Kind == datum.Timestamp || v.Kind == datum.LocalTimestamp) && v.Nanos%1000 != 0 {
 		truncated := *v
 		truncated.Nanos -= v.Nanos % 1000
+		v.Or = &truncated
+	} else if v.Kind == datum.Text && nanoseconds.MatchString(v.Text) {
+		truncated := *v
+		truncated.Text = nanoseconds.ReplaceAllString(v.Text, "$1$2")
 		v.Or = &truncated
 	}
 	for i := range v.Items {
@@ -183,6 +187,9 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 }
 
 func (d *decoder) field(v datum.Value) field {
+	if d.config.TruncateNanos {
+		allowMicros(&v)
+	}
 	f := field{Value: v, optional: v.Kind == datum.Null}
 	for _, name := range append([]string{v.Name}, d.aliases[v.Name]...) {
 		if t, ok := d.declared[name]; ok && !v.Nested() {

@@ -122,6 +122,12 @@ func (p *pair) place(ctx context.Context, f *field, exact bool) error {
 			}
 			f.placed = normal.Kind != datum.Null && m.diff(normal, got) == nil
 		}
+		if !f.placed && p.config != nil && p.config.Unwrap.Debezium {
+			var err error
+			if f.placed, err = sameEncoded(ctx, c, f.Value, got); err != nil {
+				return err
+			}
+		}
 		if !f.placed && f.declaredPart != nil && m.diff(*f.declaredPart, got) == nil {
 			f.placed, f.partly = true, true
 		}

@@ -43,6 +43,9 @@ func sameScalar(want, got datum.Value) bool {
 		}
 	}
 	v, ok := respell(want, got.Kind)
+	if !ok && want.Kind == datum.Text && (got.Kind == datum.Date || got.Kind == datum.Timestamp || got.Kind == datum.LocalTimestamp) {
+		v, ok = distantTime(want.Text, got.Kind)
+	}
 	return ok && sameBits(v, got)
 }
 

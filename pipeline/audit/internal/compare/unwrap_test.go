@@ -3,6 +3,7 @@ package compare
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -82,6 +83,9 @@ func TestConnectChangeEvents(t *testing.T) {
 		{key, event(decimal, `{"d":-12.5}`), "19724", "19725", "__kafka_key _key"},
 		{key, event(`"field":"f","type":"float"`, `{"f":0.1}`), "0.1", "0.2", "f"},
 		{key, event(`"field":"t","type":"int64","name":"io.debezium.time.MicroTimestamp"`, `{"t":5}`), ":5", ":6", "t"},
+		{key, event(`"field":"t","type":"int64","name":"io.debezium.time.MicroTimestamp"`, `{"t":9223372036825200000}`), "252", "251", "_extra.t"},
+		{key, event(`"field":"t","type":"int32","name":"io.debezium.time.Date"`, `{"t":-735160}`), "160", "161", "_extra.t"},
+		{key, event(`"field":"j","type":"string","name":"io.debezium.data.Json"`, `{"j":"null"}`), `"null"`, `"1"`, "j"},
 		{key, event(`"field":"m","type":"map","keys":{"type":"int8"},"values":{"type":"bytes"}`, `{"m":[[1,"AQ=="]]}`), "[1,", "[2,", "m"},
 		{key, event(`"field":"j","type":"string","name":"io.debezium.data.Json"`, `{"j":`+unavailable+`}`), unavailable, "null", "_unchanged"},
 		{key, event(`"field":"days","type":"array","items":{"type":"int32","name":"io.debezium.time.Date"}`, `{"days":`+bytes+`}`), "[95", "[96", "_unchanged days"},
@@ -97,4 +101,13 @@ func TestAvroChangeEvents(t *testing.T) {
 		{"1", "\x02" + sized(schema.DefaultPlaceholder) + "\x04" + sized("u"), "value", "VALUE", "_unchanged s"},
 		{"1", "\x00" + sized("d"), "d", "t", "__kafka_tombstone _op"},
 	})
+}
+
+func TestMongoDBChangeEvents(t *testing.T) {
+	const document = `{"_id":{"$oid":"ab"},"n":1.5}`
+	const envelope = `{"type":"record","name":"Envelope","fields":[{"name":"after","type":["null",{"type":"string","connect.name":"io.debezium.data.Json"}]},{"name":"op","type":"string"}]}`
+	auditChanges(t, schema.Schema{Encoding: schema.Avro, Schema: codec.Schema{Text: envelope}}, []forgery{{"1", "\x02" + sized(document) + sized("c"), "1.5", "2.5", "n"}})
+	event := `{"op":"u","after":` + strconv.Quote(document) + `}`
+	auditChanges(t, schema.Schema{Encoding: schema.JSON}, []forgery{{"1", event, "ab", "ac", "_id"},
+		{"1", `{"schema":{"type":"struct","fields":[{"type":"string","field":"op"},{"type":"string","name":"io.debezium.data.Json","field":"after"}]},"payload":` + event + `}`, "1.5", "2.5", "n"}})
 }
