@@ -293,7 +293,7 @@ func (s *Config) refuseTable(k *SinkConfig) string {
 	case !k.Options.Typed():
 		return "a derived table requires rows: typed"
 	}
-	return cmp.Or(deriving.CheckDerived(traits.Indexed), refuseVolatile(k, traits))
+	return cmp.Or(deriving.CheckDerived(traits.Indexed), traits.RefuseLatest(k.Options), refuseVolatile(k, traits))
 }
 
 // refuseVolatile returns why a sink cannot take a table that calls a sidecar, or "".

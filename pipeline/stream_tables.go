@@ -48,7 +48,7 @@ func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly b
 	d := &derivation{tables.New(s.Definitions(), bucket, readOnly), map[string]*tables.Tap{}}
 	for i := range s.Sinks {
 		k := &s.Sinks[i]
-		if !k.Options.Typed() || sinks.KeepsLatest(k.Options) { // whose rows differ, so it cannot share them
+		if !k.Options.Typed() || sinks.KeepsLatest(k.Options) && s.TableOf(k) == "" { // whose rows differ, so it cannot share them
 			continue
 		}
 		tap, err := d.graph.Tap(k.Name, s.TableOf(k), func(ctx context.Context, p record.Partition) (bool, error) {
@@ -58,7 +58,9 @@ func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly b
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("sink %s: %w", k.Name, err), d.close())
 		}
-		d.taps[k.Name] = tap
+		if d.taps[k.Name] = tap; sinks.KeepsLatest(k.Options) {
+			tap.KeepLatest(k.Options)
+		}
 	}
 	return d, nil
 }

@@ -139,7 +139,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned, unsamp
 	}
 	_, checks := sink.(sinks.RowChecker)
 	*unsampled = err == nil && checks && c.Options.Typed()
-	if err == nil && sinks.KeepsLatest(sink) || *unsampled && s.TableOf(c) == "" {
+	if (err == nil && sinks.KeepsLatest(sink) || *unsampled) && s.TableOf(c) == "" {
 		err = s.probeRecords(ctx, sink, c, unsampled)
 	}
 	// Missing privileges come first, because they may be the cause of the other error.

@@ -41,7 +41,11 @@ func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*d
 	} else if volatile {
 		return nil, errVolatile
 	}
-	return &derivation{deriver: lane.NewDeriver(t.Values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
+	values := t.Values
+	if sinks.KeepsLatest(a.Sinks[i].Sink) {
+		values = values.ForReplica(nil)
+	}
+	return &derivation{deriver: lane.NewDeriver(values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
 }
 
 // each calls f for the covered records of a batch in order. dropped has the offsets of duplicates, ascending.
@@ -54,6 +58,30 @@ func (d *derivation) each(ctx context.Context, b *record.Batch, covered record.S
 	}
 	d.tally.Add(tally)
 	return err
+}
+
+// deriveLatest returns the compare.Comparer.Derive of sink i, which keeps the latest rows of a derived table.
+func (a *auditor) deriveLatest(i int) func(context.Context, compare.Record) (compare.Derivation, error) {
+	partitions := map[record.Partition]*derivation{}
+	return func(ctx context.Context, r compare.Record) (out compare.Derivation, err error) {
+		if partitions[r.Partition] == nil {
+			if partitions[r.Partition], err = a.derivation(ctx, r.Partition, i); err != nil {
+				return out, err
+			}
+		}
+		d := partitions[r.Partition]
+		one := &sinks.Batch{Partition: r.Partition, Span: only(r.Offset), Records: []record.Record{*r.Record}, IDs: []record.ID{d.ids.ID(r.Record)}}
+		_, err = d.deriver.Each(ctx, one, func(d lane.Derived) error {
+			if out.Rejected, out.Deleted = d.Reject != nil, d.From == d.To; !out.Deleted {
+				out = compare.DerivationOf(d.Rows.Values.Row(d.From))
+			}
+			if d.Misread != nil {
+				out.Misread = d.Misread.Fields
+			}
+			return nil
+		})
+		return out, err
+	}
 }
 
 // takeDerived is counter.take for a derived table. An error ends only this counter.

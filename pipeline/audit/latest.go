@@ -51,6 +51,9 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		decode = decode.ForReplica(nil)
 	}
 	c := compare.New(decode, a.HideValues)
+	if a.Sinks[i].Table != nil {
+		c.Derive = a.deriveLatest(i)
+	}
 	_, perTopic := a.Sinks[i].Sink.(sinks.PerTopic)
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {

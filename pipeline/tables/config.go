@@ -151,13 +151,15 @@ type Traits struct {
 	Indexed bool
 	// Volatile tables call a sidecar, whose answers may differ when a range is written again.
 	Volatile bool
+	// Filters means that a record may have no row.
+	Filters bool
 }
 
 // TraitsOf returns the traits of a table, or an error if there is no such table or it has a mistake.
 func (d Definitions) TraitsOf(table string) (t Traits, err error) {
 	steps, err := d.chainTo(table)
 	for _, s := range steps {
-		t.Indexed = t.Indexed || s.query.Unnests()
+		t.Indexed, t.Filters = t.Indexed || s.query.Unnests(), t.Filters || s.query.Filters()
 		t.Volatile = t.Volatile || slices.ContainsFunc(d.Functions, func(f FunctionConfig) bool { return f.remote() && s.query.Calls(f.Name) })
 	}
 	return t, err

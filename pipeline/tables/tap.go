@@ -18,6 +18,7 @@ type Tap struct {
 	plan    *plan // as configured; nil for the decoded values
 	pinned  bool  // plan applies to all offsets, whatever is recorded
 	written func(context.Context, record.Partition) (bool, error)
+	latest  *sinks.Keying // nil unless the sink keeps the latest row of each key
 
 	mu        sync.Mutex
 	schedules map[record.Partition]*schedule // for live workers

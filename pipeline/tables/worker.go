@@ -55,6 +55,7 @@ type Worker struct {
 	lookups   map[string][]*sql.Lookup       // likewise
 	programs  map[programKey]*compiled
 	canonical map[*column.Shape]*column.Shape
+	layouts   map[programKey]changeLayout // by the hash of a plan, and the stream's shape
 
 	pending func(context.Context) error // what the last Derive needs
 	held    int64
@@ -75,7 +76,8 @@ type compiled struct {
 // other reads each schedule once, so it is made for one piece of work.
 func (t *Tap) Worker(live bool) *Worker {
 	return &Worker{tap: t, live: live, schedules: map[record.Partition]*schedule{}, functions: map[string][]sql.Function{},
-		lookups: map[string][]*sql.Lookup{}, programs: map[programKey]*compiled{}, canonical: map[*column.Shape]*column.Shape{}}
+		lookups: map[string][]*sql.Lookup{}, programs: map[programKey]*compiled{}, canonical: map[*column.Shape]*column.Shape{},
+		layouts: map[programKey]changeLayout{}}
 }
 
 // errUnprepared ends a Derive that Prepare, or the decoder's, must precede.
@@ -90,7 +92,7 @@ func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Sl
 		return s, false
 	}
 	part := upTo(all, until)
-	share := w.live && len(w.tap.graph.taps) > 1
+	share := w.shares()
 	s, err := w.derive(ctx, p, part, d, share)
 	if share && errors.As(err, new(*TableError)) { // another sink may have decoded it with fewer columns
 		share = false
@@ -128,6 +130,8 @@ func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Sl
 	return s, err == nil
 }
 
+func (w *Worker) shares() bool { return w.live && w.tap.latest == nil && len(w.tap.graph.taps) > 1 }
+
 // Prepare fetches what the last Derive lacked, or returns why that failed. needed is false if it lacked nothing.
 func (w *Worker) Prepare(ctx context.Context) (needed bool, err error) {
 	pending := w.pending
@@ -150,6 +154,7 @@ func (w *Worker) Trim(most int64) (held int64) {
 	if old || held > most || len(w.programs) > 4*MaxTables {
 		clear(w.programs)
 		clear(w.canonical)
+		clear(w.layouts)
 		return 0
 	}
 	return held
@@ -293,12 +298,15 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 		defer func() { g.shared.leave(e, w.held, err == nil) }()
 		s, err = e.decoded.get(func() (Slice, error) { return w.decode(b, d, true) })
 	} else {
-		s, err = w.decode(b, d, w.live && len(g.taps) > 1)
+		s, err = w.decode(b, d, w.shares())
 	}
 	if err != nil || p == nil {
 		return s, err
 	}
 	last := derived{Result: sql.Result{Rows: sql.Rows{Partition: b.Partition, Records: s.Rows.Records, Values: s.Rows.Values, Misfits: locateMisfits(s)}}}
+	if w.tap.latest != nil {
+		last.Rows = upserts(last.Rows)
+	}
 	s.Tally = make(Tally, len(p.nodes))
 	for _, n := range p.nodes {
 		if above := last; e == nil {
@@ -310,6 +318,9 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 			return s, err
 		}
 		s.Tally[n.Name] = countsOf(last.Result)
+	}
+	if w.tap.latest != nil {
+		return w.changes(p, s, last)
 	}
 	return last.into(s, d), nil
 }

@@ -137,6 +137,11 @@ func (c *Config) checkKeep(report config.Report) {
 // KeepsLatest implements sinks.Folder.
 func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 
+// Keying implements sinks.Keyed.
+func (c *Config) Keying() sinks.Keying {
+	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+}
+
 // DeletesBy implements sinks.ValueKeyed.
 func (c *Config) DeletesBy() []string { return c.latest().DeletesBy() }
 

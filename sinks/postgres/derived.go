@@ -23,15 +23,11 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 }
 
 // CheckDerived implements sinks.Deriving.
-func (c *Config) CheckDerived(indexed bool) string {
-	switch {
-	case !c.KeepsLatest():
-		return ""
-	case indexed:
-		return "keep: latest has one row per key, and cannot take a table with unnest; use keep: all"
-	}
-	return "keep: latest cannot take a derived table, because an update or delete that the query filters out or rejects would leave an outdated row; " +
-		"use keep: all, or remove from and define a view in PostgreSQL"
+func (*Config) CheckDerived(bool) string { return "" }
+
+// Keying implements sinks.Keyed.
+func (c *Config) Keying() sinks.Keying {
+	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 }
 
 // addedComment is the comment of a column that the sink has added for a field.

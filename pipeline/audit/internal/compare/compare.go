@@ -21,6 +21,9 @@ import (
 
 // Comparer compares the rows of one sink. It is not safe for concurrent use.
 type Comparer struct {
+	// Derive is set for a sink that keeps the latest rows of a derived table.
+	Derive func(context.Context, Record) (Derivation, error)
+
 	config  *schema.Values
 	hide    bool
 	decoder *decoder        // nil until the first typed row

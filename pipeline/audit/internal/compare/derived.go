@@ -2,6 +2,8 @@ package compare
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/stream-arrow/twgd/internal/datum"
@@ -29,22 +31,76 @@ func (c *Comparer) CompareDerived(ctx context.Context, r Record, want column.Val
 	p := pair{c, r, row, result, make([]bool, len(row.Values))}
 	p.metadata()
 	p.tombstone(r.Value == nil)
-	var extra, fields []field // the members of _extra come first, so that they are the ones found there
-	for i, f := range want.Type().Fields {
-		v := ofColumn(want.At(i))
-		if c.fed[f.Name] = true; f.Name != column.Extra {
-			fields = append(fields, field{Value: v.Named(f.Name)})
-			continue
-		}
-		for _, member := range v.Items {
-			extra = append(extra, field{Value: member})
-		}
+	for _, f := range want.Type().Fields {
+		c.fed[f.Name] = true
 	}
-	if err := p.placeAll(ctx, append(extra, fields...)); err != nil {
+	if err := p.placeAll(ctx, derivedFields(want)); err != nil {
 		return err
 	}
 	result.Rows++
 	return nil
+}
+
+// derivedFields returns the fields that a query has computed. The members of _extra come first, so that
+// they are the ones found there.
+func derivedFields(row column.Value) []field {
+	var extra, fields []field
+	for i, f := range row.Type().Fields {
+		switch v := ofColumn(row.At(i)); {
+		case f.ID >= column.FirstAddedID:
+		case f.Name != column.Extra:
+			fields = append(fields, field{Value: v.Named(f.Name)})
+		default:
+			for _, member := range v.Items {
+				extra = append(extra, field{Value: member})
+			}
+		}
+	}
+	return append(extra, fields...)
+}
+
+// Derivation is what the plan of a table makes of a record, for a sink that keeps the latest rows.
+type Derivation struct {
+	Deleted  bool     // the record is a delete, or was filtered out
+	Rejected bool     // the record has not reached the queries
+	Misread  []string // the fields whose misfits they have read as null
+
+	fields    []field
+	unchanged []string
+}
+
+// DerivationOf copies a row that the sink gets.
+func DerivationOf(row column.Value) (d Derivation) {
+	if d.Deleted = row.Null(); d.Deleted {
+		return d
+	}
+	d.fields = derivedFields(row)
+	for i, f := range row.Type().Fields {
+		if f.Name == column.Unchanged && f.ID >= column.FirstAddedID {
+			for _, name := range ofColumn(row.At(i)).Items {
+				d.unchanged = append(d.unchanged, name.Text)
+			}
+		}
+	}
+	return d
+}
+
+// rowOf is decoder.row, except that a derived table supplies the fields. Misreads are added to result,
+// unless that is nil.
+func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field, Change, error) {
+	fields, change, err := c.decoder.row(ctx, r.Partition.Topic, r.Record)
+	if c.Derive == nil || err != nil || change.Deleted || change.Op == "t" {
+		return fields, change, err
+	}
+	d, err := c.Derive(ctx, r)
+	if err == nil && d.Rejected {
+		return nil, change, malformedError{errors.New("the record cannot be decoded")}
+	}
+	for i := 0; result != nil && i < len(d.Misread); i++ {
+		result.Add(ReadAsNull, d.Misread[i], r.Offset)
+	}
+	change.Deleted, change.Unchanged = d.Deleted, d.unchanged
+	return slices.DeleteFunc(d.fields, func(f field) bool { return slices.Contains(d.unchanged, f.Name) }), change, err
 }
 
 // ofColumn converts a value of any type.

@@ -15,7 +15,7 @@ func (p *pair) fields(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	fields, change, err := p.decoder.row(ctx, p.record.Partition.Topic, p.record.Record)
+	fields, change, err := p.rowOf(ctx, p.record, p.result)
 	if err == nil && p.latest != nil {
 		fields, err = p.latestFields(ctx, fields, change)
 	}

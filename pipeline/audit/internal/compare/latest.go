@@ -46,7 +46,7 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 		}
 	}
 	var fields []field
-	fields, id.Change, err = c.decoder.row(ctx, r.Partition.Topic, r.Record)
+	fields, id.Change, err = c.rowOf(ctx, r, nil)
 	if IsUndecodable(err) && c.config.Key != nil {
 		var ofKey error
 		if id.Change.Key, ofKey = c.decoder.key(ctx, r.Partition.Topic, r.Record); ofKey != nil {
@@ -216,7 +216,7 @@ func (p *pair) unchanged(ctx context.Context, name string) (out []field, err err
 	by, err := p.latest.Earlier(name)
 	var change Change
 	if err == nil && by.Record != nil {
-		out, change, err = p.decoder.row(ctx, by.Partition.Topic, by.Record)
+		out, change, err = p.rowOf(ctx, by, nil)
 	}
 	stored := p.stored(name)
 	empty := len(stored.Items) == 0 && (stored.Text == "" || stored.Text == "{}" || stored.Text == "0")

@@ -23,6 +23,8 @@ type columnUse struct {
 	name  string
 	cause error // of a rejection
 	kept  bool  // the query passes the column on unchanged, together with its misfits
+
+	copied bool // the query selects the column as it is, under any name
 }
 
 // using makes e, which is a column of the input, note the misfits of the rows that it is evaluated on.
@@ -30,6 +32,7 @@ func using(e *expr) *expr {
 	use, eval := &columnUse{name: e.name}, e.eval
 	use.cause = fmt.Errorf("the value of field %s does not fit its column; see `twgd columns retype --help`", syntax.Quote(e.name))
 	e.use, e.eval = use, func(f *frame, rows []int32) *vector {
+		f.refuseUnchanged(use, rows)
 		if misfit := f.misfits[use.name]; misfit != nil && !use.kept {
 			for _, i := range rows {
 				if misfit[f.origin[i]] {
@@ -57,7 +60,10 @@ func (f *frame) misread(row int32, use *columnUse) {
 func (p *Program) keepColumns() {
 	var selected []*columnUse
 	for n, e := range p.outputs {
-		if e.use != nil && e.use.name == p.fields[n].Name {
+		if e.use == nil {
+			continue
+		}
+		if e.use.copied = true; e.use.name == p.fields[n].Name {
 			selected = append(selected, e.use)
 		}
 	}

@@ -66,6 +66,7 @@ type Rows struct {
 	Origin    []int32 // each row's place in Records; nil if each record has one row
 	Index     []int32 // each row's place among the elements of its record, from 0; nil unless there was an unnest
 	Misfits   Misfits
+	Unchanged Unchanged
 }
 
 // Failure is why a record is rejected. None of its rows are in the result.
@@ -226,7 +227,7 @@ func (p *Program) project(f *frame, rows []int32, out *column.Batch) Rows {
 	p.take = appendAt(p.take[:0], f.sources[0].rows, rows)
 	out.EndRowsLike(f.in.Values, p.take)
 	result := Rows{Partition: f.in.Partition, Records: f.in.Records, Values: out, Origin: appendAt([]int32{}, f.origin, rows),
-		Misfits: f.misfits.only(p.passed)}
+		Misfits: f.misfits.only(p.passed), Unchanged: p.passUnchanged(f.in.Unchanged)}
 	if p.indexed {
 		result.Index = appendAt([]int32{}, f.index, rows)
 	}
