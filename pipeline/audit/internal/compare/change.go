@@ -117,15 +117,14 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		if !v.schemaless {
 			listed = v.Member("unchanged")
 		}
-		if before := v; u.Replica {
-			before.Value = v.Member("before")
-			c.before, _ = d.fieldsOf(before) // most events have none
+		if u.Replica {
+			c.before, _ = d.fieldsOf(v.document("before")) // most events have none
 		}
 		if c.Op = v.Member("op").Text; c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"
 			return nil, c, nil
 		}
-		if v.Value = v.Member("after"); c.Op != "c" && c.Op != "u" && c.Op != "r" {
+		if v = v.document("after"); c.Op != "c" && c.Op != "u" && c.Op != "r" {
 			return nil, c, malformedError{errors.New("the value is not a change event")}
 		}
 	}
