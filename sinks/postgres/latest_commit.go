@@ -70,6 +70,9 @@ func (u *upserter) writeRows(ctx context.Context) error {
 	}
 	c := &carrier{upserter: u, active: carried}
 	if u.load.rewrite != nil {
+		if err := u.revokeDeletes(ctx); err != nil {
+			return err
+		}
 		if err := c.revoke(ctx); err != nil {
 			return err
 		}

@@ -53,6 +53,27 @@ func (c *carrier) revoke(ctx context.Context) error {
 	})
 }
 
+// revokeDeletes forgets the deletes of records that an earlier query has filtered out, and that have a row
+// now. Earlier records can then supply their unchanged values.
+func (u *upserter) revokeDeletes(ctx context.Context) error {
+	if !u.load.sink.opts.Derived {
+		return nil
+	}
+	var keys []latest.KeyHash
+	var versions []string
+	for _, g := range u.groups {
+		for _, i := range g.rows {
+			keys, versions = append(keys, u.load.changes[i].Key), append(versions, hex.EncodeToString(u.load.changes[i].Version[:]))
+		}
+	}
+	revoked, err := u.query(ctx, "DELETE FROM "+u.table.side(deletedTable)+" d USING unnest($2::uuid[], $3::text[]) l (hash, version)"+
+		" WHERE d.table_name = $1 AND d.key_hash = l.hash AND d.version = decode(l.version, 'hex') RETURNING 1", u.table.name.table, hashArray(keys), array(versions))
+	if len(revoked) > 0 {
+		u.load.sink.needsEarlier.Store(true)
+	}
+	return err
+}
+
 // RewriteAgain implements sinks.RepeatedRewriter.
 func (s *Sink) RewriteAgain() bool { return s.needsEarlier.Swap(false) }
 

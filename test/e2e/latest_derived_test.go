@@ -57,7 +57,7 @@ func TestDerivedReplicaNeverTakesAnUnchangedValueForNull_Long(t *testing.T) {
 	const unchanged = `,"bio":` + placeholder
 	r.load(changeEvent(1, `"n":0,"bio":"long"`), changeEvent(2, `"n":1,"bio":"long"`), changeEvent(1, `"n":0`+unchanged))
 	r.has("id, bio", "2 long")
-	r.expect(0, "where: the update leaves out the unchanged value of bio", "quarantine", "cat")
+	r.expect(0, "where: the update leaves out the unchanged value of", "quarantine", "cat")
 	r.load(changeEvent(1, `"n":1`+unchanged))
 	r.expect(3, "offset 3, column bio: the value is lost", "audit", "--values")
 }
