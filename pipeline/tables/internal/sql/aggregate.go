@@ -277,7 +277,7 @@ func (c *compiler) jsonOrNull(e *expr) *expr {
 	if c.trims && isPadded(e) {
 		e = c.trimmed(e)
 	}
-	return c.coalesce([]*expr{retyped(c.toJSON([]*expr{c.typed(e)}), text), literal(c, text, "null")})
+	return c.coalesce([]*expr{retyped(c.jsonValue(c.typed(e)), text), literal(c, text, "null")})
 }
 
 var errNullMember = errors.New("the key of a JSON object must not be null")

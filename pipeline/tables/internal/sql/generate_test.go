@@ -101,7 +101,7 @@ var (
 type lateral struct {
 	text    string
 	order   string              // PostgreSQL's order of the elements
-	columns map[string][]string // that it adds, by type
+	columns map[string][]string // that it adds, by type; "guard" has a true condition that keeps where after the joins
 }
 
 var laterals = []lateral{
@@ -165,7 +165,7 @@ func (g generator) query() generated {
 	}
 	q := generated{g.expression(g.one(strings.Fields("int int int num num num float float text text text text bool bool bool date ts tz json bytes uuid")), 1+g.IntN(3)), "true", g.lateral}
 	if g.IntN(3) == 0 {
-		q.where = g.expression("bool", 2)
+		q.where = strings.Join(append(slices.Clip(g.lateral.columns["guard"]), g.expression("bool", 2)), " and ")
 	}
 	return q
 }

@@ -112,7 +112,9 @@ func (c *compiler) document(e *expr, binary bool) *expr {
 	if nested(e.typ) {
 		e = c.toJSON([]*expr{e})
 	}
-	_ = binary
+	if binary {
+		return c.toJSONB(e)
+	}
 	return c.coerce(e, jsonText)
 }
 

@@ -23,7 +23,7 @@ func TestRowsOfJSON(t *testing.T) {
 	f("select id, n from t left join json_array_elements(x) with ordinality as e(v, n) on n > 3 where id = 1", `{"id":1,"_twg_index":0}`, "", "", "")
 	f("select n from t join json_array_elements(x) with ordinality as e(v, n) on n = 2 where id < 4", `{"n":2,"_twg_index":1}`, "", "", "")
 	f("select e.* from t, json_each_text(x) as e where id > 2", "", "", "", `{"key":"kk","value":"v","_twg_index":0}{"key":"a","value":"1","_twg_index":1}`)
-	f("select json_object_keys(x) from t where id > 2", "", "", "", `{"json_object_keys":"kk","_twg_index":0}{"json_object_keys":"a","_twg_index":1}`)
+	f("select jsonb_object_keys(x) from t where id > 2", "", "", "", `{"jsonb_object_keys":"a","_twg_index":0}{"jsonb_object_keys":"kk","_twg_index":1}`)
 	wantOutcomes(t, rowsOf(column.ListOf(column.ListOf(bigint)), `[["1"],["2"]]`), nil, "select unnest(unnest(x)) * 2 as n from t", `{"n":2,"_twg_index":0}{"n":4,"_twg_index":1}`)
 	wantOutcomes(t, rowsOf(column.MapOf(bigint), `{"a":"1"}`), nil, "select key, value from t, json_each(x)", `{"key":"a","value":1,"_twg_index":0}`)
 }
