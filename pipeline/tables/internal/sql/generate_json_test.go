@@ -13,7 +13,7 @@ func init() {
 		"({jsonb} #- {path}::text[])", "jsonb_set({jsonb}, {path}::text[], {jsonb?})", "jsonb_set({jsonb}, '{a,0}', '0', false)", "jsonb_strip_nulls({jsonb})",
 		"jsonb_extract_path({jsonb}, 'a', '0')", "to_jsonb({float})", "to_jsonb({text})", "to_jsonb({tz})", "to_jsonb({num})", "to_jsonb(ns)",
 		"jsonb_build_array({int}, {bytes}, {jsonb}, null)", "jsonb_build_object('long', {ts}, 'b', {json}, {text}, {bool})")
-	addRules("json", "({json} #> '{a,1}')", "json_extract_path({json}, 'b', 'c')", "json_strip_nulls({json})", "{jsonb}::json", "json_build_array()",
+	addRules("json", "({json} #> '{a,1}')", "json_extract_path({json}, 'b', 'c')", "json_strip_nulls({json})", "{jsonb}::json", "json_build_array(json_build_array(), j)",
 		"json_build_array({float}, {uuid}, {date}, {json})", "json_build_object('a', {text}, {int}, {tz}, 'c', null)")
 	addRules("text", "{jsonb}::text", "{jsonb}::text", "{jsonb}::text", "({jsonb} ->> 'a')", "({jsonb} #>> {path}::text[])", "({json} #>> '{}')", "({json} #>> array['a', s])",
 		"jsonb_typeof({jsonb})", "json_typeof({json})", "json_extract_path_text({json}, 'b')", "jsonb_extract_path_text({jsonb}, '1')")
