@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/rowset"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -80,9 +81,9 @@ func (c *compiler) reduced(t column.Type, out *vector) *expr {
 // reducing computes a value from each group. fn returns errNull for null, and no other error for an empty group.
 func reducing[R cell](c *compiler, s *subquery, sel *selection, t column.Type, fn func(*frame, []int32) (R, error)) *expr {
 	out := new(vector)
-	s.reduce(sel, func(f *frame, g groups) {
-		result := fill[R](out, g.n)
-		for owner, group := range g.all() {
+	s.reduce(sel, func(f *frame, g rowset.Groups) {
+		result := fill[R](out, g.N)
+		for owner, group := range g.All() {
 			var err error
 			result[owner], err = fn(f, group)
 			if out.null[owner] = err != nil; err != nil && err != errNull {
@@ -94,7 +95,7 @@ func reducing[R cell](c *compiler, s *subquery, sel *selection, t column.Type, f
 }
 
 // reduce adds a function of the selected rows. Those that share a selection apply it once.
-func (s *subquery) reduce(sel *selection, fn func(*frame, groups)) {
+func (s *subquery) reduce(sel *selection, fn func(*frame, rowset.Groups)) {
 	if sel.reducers = append(sel.reducers, fn); len(sel.reducers) == 1 {
 		s.selections = append(s.selections, sel)
 	}
@@ -125,7 +126,7 @@ func (c *compiler) summed(s *subquery, sel *selection, narrow bool) *expr {
 		sum.padded = isPadded(sel.value)
 		return sum
 	}
-	c.fail("sum and avg need numbers, found %s; convert the value, as in (i ->> 'qty')::numeric", TypeName(sel.value.typ))
+	c.fail("sum and avg need numbers, found %s; convert the value, as in (i ->> 'qty')::numeric or extract(epoch from x)", TypeName(sel.value.typ))
 	return nil
 }
 
@@ -148,14 +149,15 @@ func adding[T cell](c *compiler, s *subquery, sel *selection, t column.Type, e *
 
 // extremum is the least or the greatest of the values that are not null.
 func (c *compiler) extremum(s *subquery, sel *selection, e *expr, greatest bool) *expr {
-	values, compare, worse := sel.derive(e), orderOf(e), 1
+	key := c.sortKey(e, syntax.SortKey{})
+	values, keys, worse := sel.derive(e), sel.derive(key.value), 1
 	if greatest {
 		worse = -1
 	}
 	return c.pick(s, sel, e, values, func(group []int32) (best int32, err error) {
 		best = group[0]
 		for _, i := range group[1:] {
-			if v := values(); v.null[best] || !v.null[i] && compare(v, i, best) != worse {
+			if v := keys(); v.null[best] || !v.null[i] && key.cells(v, i, best) != worse {
 				best = i
 			}
 		}
@@ -171,9 +173,9 @@ func (c *compiler) pick(s *subquery, sel *selection, e *expr, values func() *vec
 		return picked
 	}
 	out := new(vector)
-	s.reduce(sel, func(f *frame, g groups) {
-		out.column, out.rows = values().column, resize(out.rows, g.n)
-		for owner, group := range g.all() {
+	s.reduce(sel, func(f *frame, g rowset.Groups) {
+		out.column, out.rows = values().column, resize(out.rows, g.N)
+		for owner, group := range g.All() {
 			if out.rows[owner] = -1; len(group) == 0 {
 				continue
 			}
@@ -225,10 +227,10 @@ func (c *compiler) collect(s *subquery, sel *selection, allowEmpty bool) *expr {
 	t, values := column.ListOf(elements.typ), sel.derive(elements)
 	out := &vector{column: column.New(t)}
 	var taken []int32
-	s.reduce(sel, func(f *frame, g groups) {
+	s.reduce(sel, func(f *frame, g rowset.Groups) {
 		out.column.Truncate(0)
-		out.rows = resize(out.rows, g.n)
-		for owner, group := range g.all() {
+		out.rows = resize(out.rows, g.N)
+		for owner, group := range g.All() {
 			v := values()
 			out.rows[owner], taken = -1, appendAt(taken[:0], v.rows, group)
 			if (len(group) > 0 || allowEmpty) && f.spend(v.column.SizeOf(taken)) == nil {

@@ -46,6 +46,7 @@ func init() {
 		"(select bool_and(q > j) from unnest(ns) as q)", "(select bool_or(q.qty > 0) or every(q.sku <> '') from unnest(items) as q)")
 	add("bool", "(j < all (select q from unnest(ns) as q))", "(s = any (select q.sku from unnest(items) as q))")
 	add("text", "(select max((w - 'a')::text) from jsonb_array_elements(ARRAY::jsonb) as w where jsonb_typeof(w) = 'object')")
+	add("text", "(select max(q * interval '20 hours' - interval '1 day') from unnest(ns) as q)::text")
 	add("date", "(select max(day + (q % 9)«::int») from unnest(ns) as q)")
 
 	for _, l := range []lateral{

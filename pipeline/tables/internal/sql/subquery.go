@@ -3,13 +3,13 @@ package sql
 import (
 	"cmp"
 	"errors"
-	"iter"
 	"math/bits"
 	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/rowset"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -21,41 +21,6 @@ type subquery struct {
 	joins      []*joining
 	where      *expr
 	selections []*selection
-}
-
-// groups are rows of a subquery. Those that belong to one row of the outer frame are consecutive.
-type groups struct {
-	rows   []int32
-	owners []int32 // the outer row of each row of the frame
-	outer  []int32 // the outer rows that need a result
-	n      int     // the size of the outer frame
-}
-
-// all yields each outer row with its group, which may be empty.
-func (g groups) all() iter.Seq2[int32, []int32] {
-	return func(yield func(int32, []int32) bool) {
-		rest := g.rows
-		for _, owner := range g.outer {
-			n := 0
-			for n < len(rest) && g.owners[rest[n]] == owner {
-				n++
-			}
-			if !yield(owner, rest[:n]) {
-				return
-			}
-			rest = rest[n:]
-		}
-	}
-}
-
-// each replaces each group by the part that a function returns. g.rows is modified.
-func (g groups) each(part func([]int32) []int32) groups {
-	kept := g.rows[:0]
-	for _, group := range g.all() {
-		kept = append(kept, part(group)...)
-	}
-	g.rows = kept
-	return g
 }
 
 // satisfying returns a copy of the rows for which a condition is true. It may be nil.
@@ -73,13 +38,13 @@ func (s *subquery) run(f *frame, rows []int32) {
 	defer func() { f.n, f.sources, f.origin, f.index, f.parents = n, sources, origin, index, parents }()
 	f.sources = make([]source, s.sources) // the frame may have more, or lack one that the subquery does not use
 	copy(f.sources, sources)
-	g := groups{rows: rows, owners: count(nil, n), outer: rows, n: n}
+	g := rowset.Groups{Rows: rows, Owners: count(nil, n), Outer: rows, N: n}
 	for _, j := range s.joins {
-		from, _ := j.apply(f, g.rows, s.vectors)
-		g.owners, g.rows = at(g.owners, from), count(nil, f.n)
+		from, _ := j.apply(f, g.Rows, s.vectors)
+		g.Owners, g.Rows = at(g.Owners, from), count(nil, f.n)
 	}
-	g.rows = slices.DeleteFunc(g.rows, func(i int32) bool { return !f.afford(i, elementCost) })
-	g.rows = satisfying(f, s.where, g.rows)
+	g.Rows = slices.DeleteFunc(g.Rows, func(i int32) bool { return !f.afford(i, elementCost) })
+	g.Rows = satisfying(f, s.where, g.Rows)
 	for _, sel := range s.selections {
 		selected := sel.apply(f, g)
 		for _, reduce := range sel.reducers {
@@ -119,10 +84,7 @@ func (c *compiler) subquery(n *syntax.Node) *expr {
 // resultOf compiles what a subquery makes of its rows. sought is the left operand of "in".
 func (c *compiler) resultOf(s *subquery, n *syntax.Node, sought *expr) *expr {
 	q := n.Query
-	var aggregates []*syntax.Node
-	for _, item := range q.Items {
-		aggregates = appendAggregates(aggregates, item.Node)
-	}
+	aggregates := q.Aggregates()
 	switch c.pos = q.Pos; {
 	case len(aggregates) > 0 && n.Text != "":
 		c.fail("a subquery with an aggregate always has one row; use it as a value, without %s", n.Text)
@@ -136,7 +98,7 @@ func (c *compiler) resultOf(s *subquery, n *syntax.Node, sought *expr) *expr {
 		return c.aggregated(s, q.Items[0].Node, aggregates)
 	}
 	value := c.typed(c.compile(q.Items[0].Node))
-	sel := c.selection(&syntax.Select{Distinct: q.Distinct, Order: sortKeysOf(q), Limit: q.Limit}, value)
+	sel := c.selection(&syntax.Select{Distinct: q.Distinct, Order: q.SortKeys(), Limit: q.Limit}, value)
 	switch c.pos = n.Pos; n.Text {
 	case "array":
 		return c.collect(s, sel, true)
@@ -152,16 +114,6 @@ func (c *compiler) resultOf(s *subquery, n *syntax.Node, sought *expr) *expr {
 }
 
 var errSeveralRows = errors.New("a subquery has more than one row; use an aggregate, or add limit 1")
-
-func appendAggregates(to []*syntax.Node, n *syntax.Node) []*syntax.Node {
-	if n.Kind == syntax.Aggregate {
-		return append(to, n)
-	}
-	for _, a := range n.Args {
-		to = appendAggregates(to, a)
-	}
-	return to
-}
 
 // aggregated compiles an expression of aggregates. It is evaluated on the outer frame.
 func (c *compiler) aggregated(s *subquery, item *syntax.Node, aggregates []*syntax.Node) *expr {
@@ -182,19 +134,6 @@ func (c *compiler) typed(e *expr) *expr {
 	return e
 }
 
-// sortKeysOf returns the keys of a subquery, in which 1 and the name of its column stand for that column.
-func sortKeysOf(q *syntax.Select) []syntax.SortKey {
-	keys, item := slices.Clone(q.Order), q.Items[0]
-	for i, k := range keys {
-		if k.Kind == syntax.Number && k.Text != "1" {
-			syntax.Fail(k.Pos, "the subquery has only column 1")
-		} else if k.Kind == syntax.Number || k.Kind == syntax.Name && k.Text == item.Alias {
-			keys[i].Node = item.Node
-		}
-	}
-	return keys
-}
-
 // selection chooses and orders the rows of each group, and computes their values.
 type selection struct {
 	filter   *expr    // may be nil
@@ -208,7 +147,7 @@ type selection struct {
 	derived []*expr
 	vectors []*vector
 
-	reducers []func(*frame, groups)
+	reducers []func(*frame, rowset.Groups)
 }
 
 // selection compiles the clauses of a subquery or an aggregate, except from.
@@ -240,11 +179,11 @@ func (s *selection) derive(e *expr) func() *vector {
 	return func() *vector { return s.vectors[n] }
 }
 
-func (s *selection) apply(f *frame, g groups) groups {
-	if g.rows = satisfying(f, s.filter, g.rows); s.distinct != nil {
-		s.current = s.value.eval(f, g.rows)
+func (s *selection) apply(f *frame, g rowset.Groups) rowset.Groups {
+	if g.Rows = satisfying(f, s.filter, g.Rows); s.distinct != nil {
+		s.current = s.value.eval(f, g.Rows)
 		sortGroups(f, g, s.distinct)
-		g = g.each(func(group []int32) []int32 {
+		g = g.Each(func(group []int32) []int32 {
 			return slices.CompactFunc(group, func(i, j int32) bool { return s.distinct.compare(i, j) == 0 })
 		})
 	}
@@ -252,11 +191,11 @@ func (s *selection) apply(f *frame, g groups) groups {
 		sortGroups(f, g, s.order...)
 	}
 	if s.limit > 0 {
-		g = g.each(func(group []int32) []int32 { return group[:min(len(group), s.limit)] })
+		g = g.Each(func(group []int32) []int32 { return group[:min(len(group), s.limit)] })
 	}
-	ascending := g.rows // as expressions need them
+	ascending := g.Rows // as expressions need them
 	if s.distinct != nil || len(s.order) > 0 {
-		ascending = slices.Sorted(slices.Values(g.rows))
+		ascending = slices.Sorted(slices.Values(g.Rows))
 	}
 	if s.value != nil && s.distinct == nil {
 		s.current = s.value.eval(f, ascending)
@@ -277,6 +216,9 @@ type sortKey struct {
 
 func (c *compiler) sortKey(e *expr, k syntax.SortKey) *sortKey {
 	e = c.typed(c.value(e))
+	if e.typ.Kind == interval.Kind {
+		e = c.orderOfInterval(e)
+	}
 	return &sortKey{value: e, descending: k.Descending, nullsFirst: k.NullsFirst, cells: orderOf(e)}
 }
 
@@ -305,12 +247,12 @@ func (k *sortKey) compare(i, j int32) int {
 }
 
 // sortGroups sorts each group. Rows with equal keys keep their order.
-func sortGroups(f *frame, g groups, keys ...*sortKey) {
-	ascending := slices.Sorted(slices.Values(g.rows))
+func sortGroups(f *frame, g rowset.Groups, keys ...*sortKey) {
+	ascending := slices.Sorted(slices.Values(g.Rows))
 	for _, k := range keys {
 		k.current = k.value.eval(f, ascending)
 	}
-	for _, group := range g.all() {
+	for _, group := range g.All() {
 		if len(group) < 2 || !f.afford(group[0], sortCost(group, keys)) {
 			continue
 		}

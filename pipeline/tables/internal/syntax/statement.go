@@ -83,3 +83,64 @@ func (n *Node) Conjuncts() []*Node {
 	}
 	return []*Node{n}
 }
+
+// JoinItems adds a join for each call in the select list of one of these functions, which return rows. It fails,
+// as Fail does, unless the calls are inside each other.
+func (s *Select) JoinItems(functions []string) {
+	var last *Node
+	var visit func(*Node)
+	visit = func(n *Node) {
+		before := last
+		for _, a := range n.Args {
+			visit(a)
+		}
+		if n.Kind != Call || !slices.Contains(functions, n.Text) {
+			return
+		}
+		if before != nil {
+			Fail(n.Pos, "only one function in the select list may return rows; to pair two arrays, write: "+
+				"select a, y ->> (n - 1) as b from orders, json_array_elements_text(x) with ordinality as e(a, n)")
+		}
+		s.Joins, last = append(s.Joins, Join{Source: n, InItems: true}), n
+	}
+	for _, item := range s.Items {
+		visit(item.Node)
+		for _, change := range item.Changes {
+			if change.Value != nil {
+				visit(change.Value)
+			}
+		}
+	}
+}
+
+// Aggregates returns the outermost aggregates in the select list, without those of its subqueries.
+func (s *Select) Aggregates() (all []*Node) {
+	var visit func(*Node)
+	visit = func(n *Node) {
+		if n.Kind == Aggregate {
+			all = append(all, n)
+			return
+		}
+		for _, a := range n.Args {
+			visit(a)
+		}
+	}
+	for _, item := range s.Items {
+		visit(item.Node)
+	}
+	return all
+}
+
+// SortKeys returns the keys of a subquery with one column, in which 1 and the column's name stand for its
+// expression. It fails, as Fail does, for any other number.
+func (s *Select) SortKeys() []SortKey {
+	keys, item := slices.Clone(s.Order), s.Items[0]
+	for i, k := range keys {
+		if k.Kind == Number && k.Text != "1" {
+			Fail(k.Pos, "the subquery has only column 1")
+		} else if k.Kind == Number || k.Kind == Name && k.Text == item.Alias {
+			keys[i].Node = item.Node
+		}
+	}
+	return keys
+}
