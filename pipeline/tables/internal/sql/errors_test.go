@@ -143,10 +143,9 @@ func TestFailuresQuoteNoValue(t *testing.T) {
 		`field position must not be zero|invalid hexadecimal data|invalid byte sequence for UTF8|unknown time zone|the JSON value is not an array|`+
 		`the time is outside the years 1 to 9999|the value is too large for numeric(10,3)|the value is too large for numeric(5,0)|`+
 		`invalid input for type bytea; convert_to(text, 'UTF8') accepts backslashes|`+
-		`a JSON scalar has no parts to remove or set|a member of a JSON object is removed by its name, not by a number|`+
-		`a step of the path leads into an array, but is not an integer|a step of the path is null|the name of a member is null|`+valueCauses, "|")
+		`a step of the path is null|`+valueCauses, "|")
 	allowed := map[string]bool{}
-	for _, cause := range causes {
+	for _, cause := range append(causes, jsonCauses...) {
 		allowed[cause] = true
 	}
 	for _, err := range []error{errSeveralRows, errObjectRows, errNullMember} {
