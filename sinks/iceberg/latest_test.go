@@ -166,6 +166,15 @@ func TestLatestFollowsModel(t *testing.T) {
 	}
 }
 
+func TestLatestClearsValuesFromBeforeLateTruncate(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.sink()
+	all := changes(f.add(update(1, "old"), update(2, "gone"), event{partition: 1, op: "t"}, update(1, "="))...)
+	l.write(s, all[0], all[1], all[3])
+	l.write(s, all[2])
+	l.has("1 3 ")
+}
+
 func TestLatestDecidesAgainAfterConflict(t *testing.T) {
 	l, f := newReplica(t)
 	s, other := l.sink(), l.sink()

@@ -10,14 +10,16 @@ import (
 type change struct {
 	key      key
 	version  latest.Version
-	file     int32 // index in the load's files, or noRow
+	file     int32 // index in the load's files, noRow or revisit
 	position uint32
 	// unchanged has the fields that the record does not carry. Changes share it.
 	unchanged *[]string
 }
 
-// noRow is the file of a delete.
-const noRow = -1
+const (
+	noRow   = -1 // the file of a delete
+	revisit = -2 // that of a change which only has its key decided again
+)
 
 func (c *change) carries(field string) bool {
 	return c.unchanged == nil || !slices.Contains(*c.unchanged, field)
@@ -73,7 +75,7 @@ func (h *history) replaces(v *latest.Version, stored origin) bool {
 // last returns the latest change that has a row, is not obsolete and passes a test, or nil.
 func (h *history) last(test func(*change) bool) (last *change) {
 	for i := range h.changes {
-		if c := &h.changes[i]; c.file != noRow && (last == nil || c.version.After(&last.version)) && test(c) && !h.obsolete(&c.version) {
+		if c := &h.changes[i]; c.file >= 0 && (last == nil || c.version.After(&last.version)) && test(c) && !h.obsolete(&c.version) {
 			last = c
 		}
 	}

@@ -1,6 +1,7 @@
 package upsert
 
 import (
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -83,6 +84,31 @@ func readLineages(f *parquetfile.File, columns *mapping.Table, wanted func(first
 		}
 		return failed
 	})
+}
+
+// eachLineage is readLineages for the rows at some positions.
+func (s Files) eachLineage(ctx context.Context, positions Positions, visit func(at place, text []byte) error) error {
+	for i, e := range s.Files {
+		wanted := positions[e.Location]
+		if wanted == nil {
+			continue
+		}
+		f, err := s.Open(ctx, e.File)
+		if err != nil {
+			return err
+		}
+		err = readLineages(f, s.Columns, func(first, n int64) bool { return wanted.IntersectsWithInterval(uint64(first), uint64(first+n)) },
+			func(position int64, text []byte) error {
+				if !wanted.Contains(uint32(position)) {
+					return nil
+				}
+				return visit(place{int32(i), uint32(position)}, text)
+			})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func allGroups(_, _ int64) bool { return true }

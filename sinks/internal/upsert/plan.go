@@ -69,13 +69,14 @@ func (c *Changes) Decide(ctx context.Context, t Table, fit func(*parquetfile.Lay
 		return nil, err
 	}
 	truncated, err := c.truncate(ctx, t, p)
-	if err == nil {
-		err = c.hideWhole(ctx, t.Rows, truncated, p.Hide)
-	}
 	if err != nil {
 		return nil, err
 	}
-	return p, c.decideKeys(ctx, t, truncated, p)
+	all, err := c.hideWhole(ctx, t.Rows, truncated, p.Hide)
+	if err != nil {
+		return nil, err
+	}
+	return p, c.decideKeys(ctx, t, all, truncated, p)
 }
 
 // readRows adds a change for each row of the load's files, which lack the rejected ones, and sorts all by key.
@@ -108,14 +109,16 @@ func (c *Changes) readRows(files []*parquetfile.File, columns *mapping.Table) er
 			return err
 		}
 	}
-	slices.SortFunc(all, func(a, b change) int {
-		if c := a.key.compare(b.key); c != 0 {
-			return c
-		}
-		return slices.Compare(a.version[latest.VersionLog:], b.version[latest.VersionLog:])
-	})
+	slices.SortFunc(all, byKey)
 	c.all, c.read = all, true
 	return nil
+}
+
+func byKey(a, b change) int {
+	if c := a.key.compare(b.key); c != 0 {
+		return c
+	}
+	return slices.Compare(a.version[latest.VersionLog:], b.version[latest.VersionLog:])
 }
 
 // truncations has the truncates that apply to the records of each source partition.
@@ -174,9 +177,10 @@ func addTruncate(to latest.Truncates, hash latest.KeyHash, v latest.Version) boo
 	return true
 }
 
-// hideWhole hides the rows that the load removes without naming their keys. That takes a pass over the whole index.
-func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncations, hide Positions) error {
-	removed := map[log]record.SpanSet{}
+// hideWhole hides the rows that the load removes without naming their keys, which takes a pass over the whole index.
+// It returns the load's changes, and one for each later row that has a value from before a truncate.
+func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncations, hide Positions) ([]change, error) {
+	removed, partial := map[log]record.SpanSet{}, Positions{}
 	for p, offsets := range c.removed {
 		if offsets.Len() > 0 {
 			removed[logFor(p)] = offsets
@@ -185,25 +189,46 @@ func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncatio
 	for i := 0; i < len(rows.Files) && len(c.truncates)+len(removed) > 0; i++ {
 		hidden, err := rows.Files[i].hidden(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		err = rows.each(ctx, i, func(position uint32) bool { return !hidden.Contains(position) }, func(row *stored) {
 			if truncated.removes(&row.version) || removed[logOf(&row.version)].Overlaps(offsetOf(&row.version)) {
 				hide.Add(rows.Files[i].Location, row.position)
+			} else if row.partial && len(c.truncates) > 0 {
+				partial.Add(rows.Files[i].Location, row.position)
 			}
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	outdated := Positions{}
+	err := rows.eachLineage(ctx, partial, func(at place, text []byte) error {
+		l, err := parseLineage(text)
+		for _, o := range l {
+			if o.known() && truncated.removes(&o.version) {
+				outdated.Add(rows.Files[at.file].Location, at.position)
+			}
+		}
+		return err
+	})
+	if err != nil || len(outdated) == 0 {
+		return c.all, err
+	}
+	later, err := rows.at(ctx, outdated)
+	all := slices.Clone(c.all)
+	for _, row := range later {
+		all = append(all, change{key: row.key, file: revisit})
+	}
+	slices.SortFunc(all, byKey)
+	return all, err
 }
 
 // decideKeys looks up the keys of the load in both tables, and adds the outcome for each to the plan.
-func (c *Changes) decideKeys(ctx context.Context, t Table, truncated truncations, p *Plan) error {
-	keys := append(make([]key, 0, len(c.all)+1), key{}) // which finds the rows that have none
-	for i := range c.all {
-		if k := c.all[i].key; k != keys[len(keys)-1] {
+func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncated truncations, p *Plan) error {
+	keys := append(make([]key, 0, len(all)+1), key{}) // which finds the rows that have none
+	for i := range all {
+		if k := all[i].key; k != keys[len(keys)-1] {
 			keys = append(keys, k)
 		}
 	}
@@ -222,7 +247,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, truncated truncations
 	each := func(visit func(h *history, visible []stored)) {
 		rows, deleted, h := rows, deleted, new(history)
 		removes := truncated.removes
-		for rest := c.all; len(rest) > 0; rest = rest[len(h.changes):] {
+		for rest := all; len(rest) > 0; rest = rest[len(h.changes):] {
 			n := 1
 			for n < len(rest) && rest[n].key == rest[0].key {
 				n++
@@ -242,7 +267,11 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, truncated truncations
 			partial.Add(t.Rows.Files[h.row.file].Location, h.row.position)
 		}
 	})
-	texts, err := t.Rows.lineages(ctx, partial)
+	texts := map[place][]byte{}
+	err = t.Rows.eachLineage(ctx, partial, func(at place, text []byte) error {
+		texts[at] = slices.Clone(text)
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -260,32 +289,6 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, truncated truncations
 		}
 	})
 	return err
-}
-
-// lineages returns the text of the lineages at some positions.
-func (s Files) lineages(ctx context.Context, positions Positions) (map[place][]byte, error) {
-	texts := map[place][]byte{}
-	for i, e := range s.Files {
-		wanted := positions[e.Location]
-		if wanted == nil {
-			continue
-		}
-		f, err := s.Open(ctx, e.File)
-		if err != nil {
-			return nil, err
-		}
-		err = readLineages(f, s.Columns, func(first, n int64) bool { return wanted.IntersectsWithInterval(uint64(first), uint64(first+n)) },
-			func(position int64, text []byte) error {
-				if wanted.Contains(uint32(position)) {
-					texts[place{int32(i), uint32(position)}] = slices.Clone(text)
-				}
-				return nil
-			})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return texts, nil
 }
 
 // add applies the outcome for a key that has these visible rows. Only another engine can have left more than one.

@@ -1,0 +1,118 @@
+package upsert
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/apache/iceberg-go"
+
+	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func at(offset int64) latest.Version {
+	return latest.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
+}
+
+// keyAt repeats one key for more rows than a block has.
+func keyAt(position int) key {
+	if position%1000 == 7 {
+		position = 7
+	}
+	return key{uint64(position+1) * 0x9e3779b97f4a7c15, 1}
+}
+
+func TestIndexFindsKeysInAllSegments(t *testing.T) {
+	const rows = segmentRows + 300
+	deletions := make([]Deletion, rows)
+	for i := range deletions {
+		deletions[i] = Deletion{keyAt(i).hash(), at(0)}
+		deletions[i].Version[0] = byte(i)
+	}
+	spool := &datafile.Spool{Dir: t.TempDir()}
+	defer spool.Close()
+	columns := mapping.Of(&catalog.Metadata{Schemas: []*iceberg.Schema{iceberg.NewSchema(0, must(mapping.Of(nil).Fit(DeletedSchema())).Table.Fields()...)}})
+	must(0, WriteDeleted(datafile.Rewriter{}, spool, columns, deletions))
+	file := File{File: tablesink.File{Location: "data", Size: spool.Tell(), Rows: rows}}
+	s := Files{Finder: tablesink.Finder{Store: spool, Columns: columns}, Files: []File{file}, Index: NewIndex(t.TempDir(), "table")}
+	s.Files[0].Hidden = hiding(5)
+	want := []uint32{0, segmentRows - 1, segmentRows, rows - 1}
+	keys := []key{keyAt(5), keyAt(7), keyAt(rows + 1)}
+	for _, position := range want {
+		keys = append(keys, keyAt(int(position)))
+	}
+	for position := uint32(7); position < rows; position += 1000 {
+		want = append(want, position)
+	}
+	slices.SortFunc(keys, key.compare)
+	slices.Sort(want)
+	var got []uint32
+	for _, row := range must(s.find(t.Context(), keys)) {
+		if got = append(got, row.position); row.key != keyAt(int(row.position)) || row.version != deletions[row.position].Version {
+			t.Fatalf("found %+v", row)
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("found the positions %v, want %v", got, want)
+	}
+	path := must(s.Index.path(file.File))
+	s.Index.Prune(s.Files)
+	must(os.Stat(path))
+	s.Index.Prune(nil)
+	if _, err := os.Stat(path); !os.IsNotExist(err) {
+		t.Errorf("the index outlives its data file: %v", err)
+	}
+}
+
+func hiding(positions ...uint32) func(context.Context) (*roaring.Bitmap, error) {
+	return func(context.Context) (*roaring.Bitmap, error) { return roaring.BitmapOf(positions...), nil }
+}
+
+func TestWideningKeepsTheHashOfAKey(t *testing.T) {
+	hash := func(t column.Type, fill func(*column.Column)) key {
+		var h hasher
+		c := column.New(t)
+		fill(c)
+		h.add(c.Value(0))
+		return h.sum()
+	}
+	double := func(f float64) key {
+		return hash(column.Type{Kind: column.Float64}, func(c *column.Column) { c.AppendFloat64(f) })
+	}
+	want := hash(column.Type{Kind: column.Int32}, func(c *column.Column) { c.AppendInt32(-120) })
+	for i, got := range []key{double(-120), hash(column.Type{Kind: column.Int64}, func(c *column.Column) { c.AppendInt64(-120) }),
+		hash(column.Type{Kind: column.Decimal, Precision: 9, Scale: 2}, func(c *column.Column) { c.AppendDecimal(column.Int128From(-12000)) })} {
+		if got != want {
+			t.Errorf("form %d of -120 has another hash", i)
+		}
+	}
+	if double(-12) == want || double(0) != double(math.Copysign(0, -1)) {
+		t.Error("only equal numbers must have the same hash")
+	}
+}
+
+func FuzzLineage(f *testing.F) {
+	f.Add(lineage{"a": {}, "b": {version: at(1)}, "c": {at(2), true}}.text())
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if l, err := parseLineage(text); err == nil && !bytes.Equal(must(parseLineage(l.text())).text(), l.text()) {
+			t.Errorf("%q changes when it is stored", text)
+		}
+	})
+}
