@@ -51,10 +51,11 @@ UNIT = $(if $(UNIT_TMPDIR),TMPDIR="$(UNIT_TMPDIR)") $(GOTEST) -p $(JOBS) -timeou
 E2E = TWGD_E2E_PROGRAM="$(or $(TWGD_E2E_PROGRAM),$(CURDIR)/bin/twgd)" $(GOTEST) -tags e2e -count=1 -p 1 -timeout $(E2E_TIMEOUT)
 
 # Packages whose results could depend on the processor: byte orders, hashes, vector instructions.
-ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/binenc ./internal/record ./internal/avrofile ./sinks/raw
+ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/binenc ./internal/record ./internal/avrofile ./sinks/raw \
+	./pipeline/tables/internal/floats ./pipeline/tables/internal/sql
 
 # Packages that compute and decide without goroutines, and so have no races.
-PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/internal/(sql|syntax|numeric|zones)$$
+PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/internal/(sql|syntax|numeric|zones|floats|pattern|scalar|timefmt)$$
 # Test support, and slow packages that start no goroutines. The tests of pipeline and cmd/twgd/internal/cli call the latter concurrently.
 PASSIVE := /test/|/internal/avrofile$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
@@ -258,7 +259,7 @@ kubernetes: E2E_TIMEOUT = 40m
 kubernetes: go
 	$(GO) -C deploy test -tags e2e,kubernetes -count=1 -timeout $(E2E_TIMEOUT) -run '^TestKubernetes' ./charttest $(ARGS)
 
-##   arm64          run the codec, format and state tests and the demo under qemu for arm64
+##   arm64          run the codec, format, state and SQL tests and the demo under qemu for arm64
 .PHONY: arm64
 arm64: go
 	@command -v qemu-aarch64-static >/dev/null || { echo "arm64: qemu-aarch64-static is missing: apt-get install qemu-user-static" >&2; exit 1; }

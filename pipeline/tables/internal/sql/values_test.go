@@ -1,6 +1,8 @@
 package sql
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -219,4 +221,18 @@ func TestValues(t *testing.T) {
 	f("8", "log(2, x::int)", "3")
 	f("", "overlay('ab' placing x from null for -1)", "null")
 	f("", "make_timestamp(2026, 13, 1, 0, 0, nullif(x, '')::float8)", "null")
+}
+
+// TestResultsAreStable has the first version. These expressions compute with floats, and `make arm64` runs
+// them on another processor.
+func TestFloatResultsAreStable(t *testing.T) {
+	rows, hash := newTable(6, 200), sha256.New()
+	for _, e := range []string{"sqrt(f)", "exp(f)", "ln(f)", "log(d, f)", "d ^ f", "sin(f) * cos(d) + tan(n)", "asin(f / 1e6)", "acos(1 / d)", "atan2(f, r)", "degrees(f) + radians(d)",
+		"((t - l) * f)::text", "(interval '1 month 1 day 1 sec' / d)::text", "(d || ' months')::interval::text", "date_part('epoch', age(t, l))", "date_part('second', t)",
+		"make_time(1, 2, abs(f) % 60)", "hashtext(s)"} {
+		fmt.Fprintln(hash, run(t, compileChain(t, rows.Rows, nil, "select "+e+" as v from orders")[0], rows.Rows).byRecord())
+	}
+	if got, want := fmt.Sprintf("%.8x", hash.Sum(nil)), "d261e007ee05e667"; got != want {
+		t.Errorf("the digest of the results is %s, want %s", got, want)
+	}
 }
