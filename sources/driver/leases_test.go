@@ -208,3 +208,39 @@ func TestNodeWithAFullShareDoesNotReportWaitingForALease(t *testing.T) {
 		}
 	})
 }
+
+func TestLogsThatAreReadTogetherMoveTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, table, gate := &memory{logs: 4}, &leaseTable{held: map[string]*lease{}}, sourcetest.NewGate()
+		start := func(node int) *sourcetest.Reader {
+			return sourcetest.Read(t, m.source(driver.Options{Leased: true, Together: true}, sources.Deps{Leases: nodeLeases{table, node}}), gate)
+		}
+		a := start(0)
+		a.For(time.Second)
+		b := start(1)
+		defer b.Close()
+		expect := func(ofA, ofB int) {
+			t.Helper()
+			for range 20 {
+				a.For(time.Second)
+				b.For(time.Second)
+			}
+			table.mu.Lock()
+			defer table.mu.Unlock()
+			if len(a.Assigned) != ofA || len(b.Assigned) != ofB || len(table.held) != 1 {
+				t.Fatalf("%d leases, and the assignments %v and %v", len(table.held), a.Log, b.Log)
+			}
+		}
+		expect(4, 0)
+		a.Source.Rejoin()
+		expect(0, 4)
+		b.Close()
+		if a.For(2 * time.Second); len(a.Assigned) != 4 {
+			t.Errorf("assignments: %v", a.Log)
+		}
+		a.Close()
+		if len(table.held) > 0 {
+			t.Errorf("leases remain: %v", table.held)
+		}
+	})
+}

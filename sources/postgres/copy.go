@@ -127,7 +127,7 @@ func (s *session) copy(ctx context.Context, name string) error {
 	if snap.system.ID != s.mark.System || snap.system.Timeline != s.mark.Timeline || snap.table.OID != state.OID || snap.table.Member != state.Member {
 		return errAltered
 	}
-	encoder, err := s.config.encoder(ctx, snap.db, name, snap.table.Relation(), snap.table.Key, s.deps.Schema)
+	encoder, err := s.config.encoder(ctx, snap.db, name, snap.table.Relation(), snap.table.Key, s.embed)
 	if err != nil {
 		return err
 	}
@@ -137,10 +137,7 @@ func (s *session) copy(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	if l.cursor.Copy != state.Copy {
-		l.gap = state.Gap
-	}
-	l.cursor = cursor{OID: state.OID, Copy: state.Copy, Copying: true, LSN: snap.point}
+	l.gap, l.cursor = state.pendingGap(l.cursor), cursor{OID: state.OID, Copy: state.Copy, Copying: true, LSN: snap.point}
 	rows, change := 0, envelope.Change{Op: 'r'}
 	err = snap.rows(ctx, func(row []pgoutput.Value) error {
 		change.After, rows = row, rows+1
@@ -148,20 +145,17 @@ func (s *session) copy(ctx context.Context, name string) error {
 			return err
 		}
 		if len(s.outbox.encoded) > wal.MaxMessage {
-			s.hopeless = s.tooLarge(name)
-			return s.hopeless
+			return errTooLarge
 		}
 		return s.outbox.flush(ctx, 0, false)
 	})
-	if err != nil {
+	if isUnreadable(err) {
+		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s`", err, s.deps.Stream, name))
+		return s.hopeless
+	} else if err != nil {
 		return err
 	}
 	l.cursor.Copying = false
 	s.deps.Log.Info("copied a table", "table", name, "rows", rows)
 	return s.outbox.flush(ctx, 0, false)
-}
-
-func (o *origin) tooLarge(table string) error {
-	return driver.Permanent(fmt.Errorf("a row of %s exceeds %d MiB; shorten it or leave its column out of the publication, and run `twgd source copy %s %[1]s`",
-		table, wal.MaxMessage>>20, o.deps.Stream))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"sync"
 	"time"
@@ -67,7 +68,9 @@ func (s *session) follow(ctx context.Context) (err error) {
 func (s *session) translator() translator {
 	t := translator{tables: map[uint32]*followed{}, outbox: &s.outbox, complete: s.mark.LSN,
 		newEncoder: func(ctx context.Context, f *followed) (*envelope.Encoder, error) {
-			return s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.deps.Schema)
+			ctx, cancel := context.WithTimeout(ctx, catalogWithin)
+			defer cancel()
+			return s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.embed)
 		}}
 	for _, table := range s.tables {
 		t.tables[table.OID] = &followed{tableLog: s.logs[table.Name], name: table.Name, key: table.Key, copy: s.mark.Tables[table.Name].Copy}
@@ -107,53 +110,75 @@ type receiver struct {
 	stream     *wal.Stream
 	keeper     *keeper
 	behind     bool
+	flushed    time.Time
+	silence    time.Duration // spent waiting for the server since its last message
 }
 
-func (r *receiver) run(ctx context.Context) error {
-	var silence time.Duration
-	t, flushed := &r.translator, time.Now()
-	for ctx.Err() == nil {
-		event, ok, err := r.stream.Next()
-		if ok {
-			err = r.handle(ctx, &event)
-		}
-		if err != nil {
-			return err
-		}
-		if r.deps.Once && t.complete >= r.until {
-			if err := r.outbox.flush(ctx, t.complete, true); err != nil {
+func (r *receiver) run(ctx context.Context) (err error) {
+	for err == nil {
+		err = cmp.Or(r.step(ctx), ctx.Err())
+	}
+	if !isUnreadable(err) {
+		return err
+	}
+	flushing := r.flush(ctx)
+	r.stuck = r.translator.complete
+	return cmp.Or(flushing, driver.Permanent(fmt.Errorf("a change cannot be read: %w; once the row is corrected, `twgd source copy %s` copies all tables and continues after it", err, r.deps.Stream)))
+}
+
+// step handles the events that have arrived, and waits for more.
+func (r *receiver) step(ctx context.Context) error {
+	for {
+		if r.deps.Once && r.translator.complete >= r.until {
+			if err := r.outbox.flush(ctx, r.translator.complete, true); err != nil {
 				return err
 			}
 			<-ctx.Done()
+			return ctx.Err()
 		}
-		if ok && !r.outbox.full() {
-			continue
-		}
-		if ok || time.Since(flushed) >= linger {
-			if err := r.outbox.flush(ctx, t.complete, !r.deps.Once && !r.behind); err != nil {
-				return err
-			}
-			flushed = time.Now()
-		}
-		if ok {
-			continue
-		}
-		wait := idleWait
-		if len(r.outbox.entries) > 0 {
-			wait = linger
-		}
-		switch received, err := r.stream.Fill(wait); {
-		case err != nil:
+		event, ok, err := r.stream.Next()
+		if err != nil {
 			return err
-		case received:
-			silence = 0
-		case silence >= silenceLimit:
-			return errors.New("the server has stopped answering")
-		default:
-			silence, r.behind = silence+wait, r.behind && t.open
+		} else if !ok {
+			return r.await(ctx)
+		}
+		if err := r.handle(ctx, &event); err != nil {
+			return err
+		}
+		if r.outbox.full() {
+			return r.flush(ctx)
 		}
 	}
-	return ctx.Err()
+}
+
+func (r *receiver) flush(ctx context.Context) error {
+	if r.flushed = time.Now(); r.translator.complete <= r.stuck && len(r.outbox.entries) == 0 {
+		return nil // any piece would clear the error from the status
+	}
+	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind)
+}
+
+// await sends the records that have lingered, and reads from the server once.
+func (r *receiver) await(ctx context.Context) error {
+	wait := idleWait
+	if time.Since(r.flushed) >= linger {
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+	} else if len(r.outbox.entries) > 0 {
+		wait = linger
+	}
+	switch received, err := r.stream.Fill(wait); {
+	case err != nil:
+		return err
+	case received:
+		r.silence = 0
+	case r.silence >= silenceLimit:
+		return errors.New("the server has stopped answering")
+	default:
+		r.silence, r.behind = r.silence+wait, r.behind && r.translator.open
+	}
+	return nil
 }
 
 func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
@@ -173,7 +198,7 @@ func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
 			return errUnexpected
 		}
 		if f := t.count(oid); f != nil {
-			return r.tooLarge(f.name)
+			return fmt.Errorf("%s: %w", f.name, errTooLarge)
 		}
 		return nil
 	}

@@ -53,6 +53,14 @@ func (t *tableState) needsCopy(c cursor) bool {
 	return !t.Uncopied && (c.Copy != t.Copy || c.Copying)
 }
 
+// pendingGap returns Gap unless the log has it.
+func (t *tableState) pendingGap(c cursor) string {
+	if c.Copy == t.Copy {
+		return ""
+	}
+	return t.Gap
+}
+
 // readMark returns the newest mark, or nil if there is none.
 func readMark(ctx context.Context, store sources.Store) (*mark, error) {
 	for {

@@ -27,7 +27,9 @@ type origin struct {
 	running sync.WaitGroup
 
 	// Only the current session uses these.
+	schemas  map[string]sources.Header
 	until    pgoutput.LSN // with Deps.Once, where the pass ends; 0 until it is known
+	stuck    pgoutput.LSN // where the last session met a change that cannot be read
 	hopeless error        // of a copy that would fail again after repeating its rows
 
 	mu      sync.Mutex
@@ -41,7 +43,7 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	server, err := c.server()
-	return &origin{config: c, deps: deps, server: server, waiting: map[string]*reader{}}, err
+	return &origin{config: c, deps: deps, server: server, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
 
 func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
@@ -148,6 +150,17 @@ func (o *origin) finish(readers []*reader, err error) {
 func (o *origin) Close() error {
 	o.running.Wait()
 	return nil
+}
+
+// embed stores each schema once.
+func (o *origin) embed(ctx context.Context, schema string) (h sources.Header, err error) {
+	h, stored := o.schemas[schema]
+	if !stored {
+		if h, err = o.deps.Schema(ctx, schema); err == nil {
+			o.schemas[schema] = h
+		}
+	}
+	return h, err
 }
 
 // lost returns the error for a stream that cannot continue where raw ends.

@@ -65,17 +65,14 @@ func planTables(before map[string]tableState, tables []catalog.Table, cursors ma
 		if !hasLog {
 			continue
 		}
-		state, known := before[t.Name]
-		switch {
-		case state.OID != t.OID || state.Member != t.Member || !known:
-			state = tableState{OID: t.OID, Member: t.Member, Copy: token}
-		case slices.Contains(requested, t.Name):
-			state.Copy, state.Uncopied = token, false
+		state := before[t.Name]
+		if state.OID != t.OID || state.Member != t.Member || slices.Contains(requested, t.Name) || slices.Contains(requested, allTables) {
+			state = tableState{OID: t.OID, Member: t.Member, Copy: token, Gap: state.pendingGap(c)}
 		}
 		if now := shapeOf(t); state.needsCopy(c) {
 			state.Stale, state.Shape = "", now
 		} else {
-			state.Gap, state.Stale, state.Shape = "", cmp.Or(state.Stale, state.Shape.silentChange(t)), now
+			state.Stale, state.Shape = cmp.Or(state.Stale, state.Shape.silentChange(t)), now
 		}
 		after[t.Name] = state
 	}

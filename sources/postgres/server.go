@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/pgconnect"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
 
 // oldestVersion is the first PostgreSQL release that the source supports.
@@ -91,6 +92,8 @@ const (
 	insufficientPrivilege = "42501"
 	noSuchDatabase        = "3D000"
 	noFreeSlot            = "53400"
+	dataCorrupted         = "XX001"
+	classData             = "22"
 	classAuthorization    = "28"
 )
 
@@ -99,6 +102,14 @@ func code(err error) string {
 		return e.Code
 	}
 	return ""
+}
+
+var errTooLarge = fmt.Errorf("a row exceeds %d MiB", wal.MaxMessage>>20)
+
+// isUnreadable reports whether an error is caused by the data, as with text that is invalid in its encoding, and
+// would recur at the same place.
+func isUnreadable(err error) bool {
+	return errors.Is(err, errTooLarge) || strings.HasPrefix(code(err), classData) || code(err) == dataCorrupted
 }
 
 // classify marks the errors that an operator must resolve.

@@ -118,12 +118,14 @@ func (s *session) prepare(ctx context.Context) error {
 		if next.LSN, err = s.createSlot(ctx, f.slot, restart); err != nil {
 			return err
 		}
-		next.Tables = nil
 	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
 	next.Tables = planTables(next.Tables, s.tables, cursors, requested, rand.Text()[:12])
 	for name, t := range next.Tables {
-		if t.Uncopied = t.Uncopied || first && !restart && !s.config.Copy; lost != "" && cursors[name] != (cursor{}) {
+		if first && !restart && !s.config.Copy {
+			t.Uncopied = true
+		}
+		if lost != "" {
 			t.Gap = lost
 		}
 		if next.Tables[name] = t; t.Stale != "" {
