@@ -128,5 +128,5 @@ func (b *pgBed) logEvents() {
 // operations returns the _op of each logged event of a table, in order.
 func (b *pgBed) operations(table string) string {
 	b.Helper()
-	return harness.Query[string](b, b.replica, "SELECT string_agg(_op, '' ORDER BY __kafka_offset) FROM "+pgx.Identifier{"events", table}.Sanitize())[0]
+	return harness.Query[string](b, b.replica, "SELECT coalesce(string_agg(_op, '' ORDER BY __kafka_offset), '') FROM "+pgx.Identifier{"events", table}.Sanitize())[0]
 }

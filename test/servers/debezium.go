@@ -129,6 +129,9 @@ func streaming(ctx context.Context, db *pgx.ConnConfig) error {
 		WHERE s.slot_name = current_database() AND r.state = 'streaming'`).Scan(new(int))
 }
 
+// PID returns the id of the connector's process.
+func (s *DebeziumServer) PID() int { return s.process.pid() }
+
 // Close ends the connector. Its replication slot stays.
 func (s *DebeziumServer) Close() error {
 	return errors.Join(s.process.stop(syscall.SIGKILL), os.RemoveAll(s.dir))

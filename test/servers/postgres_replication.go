@@ -2,6 +2,9 @@ package servers
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"os"
 	"path/filepath"
 )
 
@@ -40,4 +43,23 @@ func (p *PostgresServer) Standby(ctx context.Context, slot string) (*PostgresSer
 		return nil, ErrExternal
 	}
 	return startPostgres(ctx, p.bin, p.options, "pg_basebackup", "--dbname", p.DSN(), "--write-recovery-conf", "--checkpoint=fast", "--create-slot", "--slot", slot)
+}
+
+// EnableTLS restarts the server with a certificate.
+func (p *PostgresServer) EnableTLS(ctx context.Context, c Certificates) error {
+	pem, err := os.ReadFile(c.Server)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(p.dir, "server.pem")
+	if err = os.WriteFile(file, pem, 0o600); err == nil && p.account != nil {
+		err = os.Chown(file, int(p.account.Uid), int(p.account.Gid))
+	}
+	if err := errors.Join(err, p.Stop()); err != nil {
+		return err
+	}
+	settings := map[string]string{"ssl": "on", "ssl_cert_file": file, "ssl_key_file": file}
+	maps.Copy(settings, p.options.Settings)
+	p.options.Settings = settings
+	return p.Start(ctx)
 }
