@@ -25,8 +25,13 @@ var Functions = byName(map[string]string{
 	"random rand":                           replay + "sample with abs(hashtext(id)) % 100 < 5, or use md5 of a column",
 	"gen_random_uuid uuid_generate_v4 uuid": replay + "every row has _twg_record_id, and md5(x)::uuid derives an id from a value",
 	"unnest":                                "it belongs after from: from orders, unnest(items) as i",
-	"count sum min max avg": "a row must depend on its own record only; use list_sum, list_min or list_max, or a subquery over the record's own array: " +
+	"count sum min max avg bool_and bool_or every string_agg array_agg json_agg jsonb_agg json_object_agg jsonb_object_agg": "a row must depend on its own record only; " +
+		"use list_sum, list_min or list_max, or a subquery over the record's own array: " +
 		"(select sum((i ->> 'qty')::int) from json_array_elements(items) as i)",
+
+	"json_array_elements json_array_elements_text json_each json_each_text json_object_keys " +
+		"jsonb_array_elements jsonb_array_elements_text jsonb_each jsonb_each_text jsonb_object_keys": "it returns rows, so it belongs after from: " +
+		"from orders, json_array_elements(items) as i, or exists (select 1 from json_array_elements(items) as i where …)",
 
 	"ifnull nvl isnull": "use coalesce",
 	"if iif iff":        "use case when",

@@ -167,6 +167,9 @@ func (c *compiler) selection(q *syntax.Select, value *expr) *selection {
 
 // held returns an expression for the values that have been computed.
 func (s *selection) held() *expr {
+	if s.value.constant != nil { // it may be folded
+		return s.value
+	}
 	e := *s.value
 	e.eval = func(*frame, []int32) *vector { return s.current }
 	return &e

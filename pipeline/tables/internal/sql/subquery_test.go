@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 func TestRowsOfJSON(t *testing.T) {
@@ -124,4 +125,33 @@ func TestRowsErrors(t *testing.T) {
 		}
 	}
 	value(nested, "nested more than 8 deep")
+}
+
+// The generator writes only valid subqueries. This test passes operands of any type to them.
+func TestSubqueriesOfAnyOperands(t *testing.T) {
+	operands := append(names(newTable(7, 0).Values.Shape().Fields), "null", "'1'", "1.5", "interval '1 day'", "'::1'::inet", "array[j, 1]", "doc::jsonb",
+		"q", "q", "q", "q", "e", "e.tags", "d / 3", "_twg_index", "__kafka_key", "(select count(*) from unnest(e.tags) as w where w > s)")
+	sources := []string{"unnest(ns) as q", "unnest(items) as q", "unnest(e.tags) as q", "unnest(array[1, 2]) as q", "jsonb_each(doc) as q", "json_array_elements(#) as q",
+		"unnest(ns) as p left join unnest(e.tags) as q on p > j"}
+	templates := []string{"(select # from @ limit 1)", "(select distinct # from @ order by # desc limit 1)", "array(select # from @ order by #)",
+		"# in (select # from @)", "exists (select from @ where # is null)", "(select # from @).*", "unnest(array(select # from @))"}
+	for _, name := range syntax.Aggregates {
+		templates = append(templates, "(select "+name+"(#) from @)", "(select "+name+"(distinct #) filter (where b) from @)", "(select "+name+"(#, # order by #) from @)")
+	}
+	g, rows, ran := newGenerator(9), newTable(9, 5), 0
+	for range cases(1000) {
+		item := strings.Replace(g.one(templates), "@", g.one(sources), 1)
+		for strings.Contains(item, "#") {
+			item = strings.Replace(item, "#", g.one(operands), 1)
+		}
+		if !strings.HasSuffix(item, "*") {
+			item += " as v"
+		}
+		if refusedOrRepeatable(t, rows.Rows, "select "+item+" from t, unnest(items) as e", "true") {
+			ran++
+		}
+	}
+	if ran < 200 {
+		t.Errorf("only %d queries were valid", ran)
+	}
 }
