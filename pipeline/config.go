@@ -274,7 +274,8 @@ func (s *Config) perRecord() bool { return s.Ack == "record" }
 // Definitions returns the stream's derived tables, with their functions and lookups.
 func (s *Config) Definitions() tables.Definitions {
 	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups,
-		Misfits: s.TableMisfits, Infers: s.Decode.Value.Others == "infer"}
+		Misfits: s.TableMisfits, Infers: s.Decode.Value.Others == "infer",
+		Doubles: s.Decode.Value.InferNumbers == "double"}
 }
 
 // TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.

@@ -282,11 +282,17 @@ func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) 
 		}
 		if c.Undeclared && !settled {
 			c.Unchecked = t.cfg.columnsUnknown(online)
+		} else if c.Shape != nil && errors.As(t.graph.Absent(ctx, table, shape), &c.Mistake) {
+			if c.Undeclared, c.Unchecked = true, errAbsent; !settled {
+				c.Unchecked = t.cfg.columnsUnknown(online)
+			}
 		}
 		out = append(out, c)
 	}
 	return out
 }
+
+var errAbsent = errors.New("it reads a field that has not arrived yet as null; check the spelling, or declare the field in decode.value.columns")
 
 // columnsUnknown says why the columns of a stream are a guess, and what would settle them.
 func (s *Config) columnsUnknown(online bool) error {

@@ -29,6 +29,9 @@ func (j *judge) tables() {
 		}
 		for _, name := range slices.Sorted(maps.Keys(sum)) {
 			j.report.Tables = append(j.report.Tables, TableReport{s.Name, name, sum[name]})
+			for _, remark := range sum[name].Remarks() {
+				j.note("for sink %s, table %s %s", s.Name, name, remark)
+			}
 		}
 		if s.Derived && !j.facts.Rows && !j.facts.Values {
 			j.note("sink %s takes a derived table; use --rows to count its written, filtered and rejected rows", s.Name)

@@ -8,6 +8,7 @@ package tables
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ type Config struct {
 	Name   string            `yaml:"name" required:"set the table name" pattern:"^[a-z_][a-z0-9_]{0,62}$" form:"up to 63 of a-z, 0-9 and _, not starting with a digit" example:"clean" doc:"Table name, for a sink's from and for other queries."`
 	SQL    string            `yaml:"sql" required:"set the query" example:"select * from orders" doc:"A SELECT from the stream, by its name, or from another table."`
 	Expect map[string]string `yaml:"expect" example:"#{positive: amount > 0}" doc:"Conditions on the table's columns, by rule name. A record with a row for which one is false or null is rejected with reason dq."`
+	Warn   map[string]string `yaml:"warn" example:"#{has_email: email is not null}" doc:"Conditions like those of expect, which only count the records that break them. These records keep their rows."`
 }
 
 // Definitions are the tables, functions and lookups of a stream.
@@ -33,6 +35,8 @@ type Definitions struct {
 	Misfits string
 	// Infers reports that the stream infers columns, so that the scale of a numeric(38,18) is only padding.
 	Infers bool
+	// Doubles reports that inferred numbers are doubles.
+	Doubles bool
 }
 
 // Limits of a stream's graph.
@@ -53,6 +57,21 @@ func namesOf[T any](all []T, name func(T) string) (out []string) {
 	return out
 }
 
+func allRules(expect, warn map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, expect)
+	maps.Copy(all, warn)
+	return all
+}
+
+// sectionOf returns the key under which a rule is configured.
+func (t Config) sectionOf(rule string) string {
+	if _, warns := t.Warn[rule]; warns {
+		return "warn"
+	}
+	return "expect"
+}
+
 var ruleName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
 
 // Check reports the mistakes outside queries and rules, which Mistakes finds. Keys are relative to the stream.
@@ -68,9 +87,11 @@ func (d Definitions) Check(report config.Report) {
 		if t.Name != "" && (t.Name == d.Stream || slices.Index(d.Names(), t.Name) < i) {
 			report(key+"name", "", "the stream or another table already has this name")
 		}
-		for name := range t.Expect {
+		for name := range allRules(t.Expect, t.Warn) {
 			if !ruleName.MatchString(name) {
-				report(key+"expect", config.Quote(name), "a rule's name has up to 63 letters, digits, hyphens and underscores")
+				report(key+t.sectionOf(name), config.Quote(name), "a rule's name has up to 63 letters, digits, hyphens and underscores")
+			} else if _, rejects := t.Expect[name]; rejects && t.sectionOf(name) == "warn" {
+				report(key+"warn", config.Quote(name), "a rule in expect already has this name")
 			}
 		}
 	}
@@ -103,7 +124,7 @@ type step struct {
 // chain returns the tables from the stream down to last.
 func (d Definitions) chain(last Config) (steps []step, err error) {
 	for t := last; ; {
-		q, err := sql.Parse(t.SQL, t.Expect, namesOf(d.Functions, func(f FunctionConfig) string { return f.Name })...)
+		q, err := sql.Parse(t.SQL, allRules(t.Expect, t.Warn), namesOf(d.Functions, func(f FunctionConfig) string { return f.Name })...)
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}

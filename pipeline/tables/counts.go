@@ -1,10 +1,14 @@
 package tables
 
 import (
+	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -14,6 +18,10 @@ type Counts struct {
 	Filtered int64            `json:"filtered"`        // rows that its where clause dropped
 	Rejected int64            `json:"rejected"`        // records
 	Rules    map[string]int64 `json:"rules,omitempty"` // rejected records by rule; the others failed in the query
+	// Warnings counts, by rule, the records that break a rule in warn.
+	Warnings map[string]int64 `json:"warnings,omitempty"`
+	// Absent counts, by field, the records that were computed while the stream had no column for that field.
+	Absent map[string]int64 `json:"absent,omitempty"`
 }
 
 // Failed returns how many records were rejected by an expression of the query, and not by a rule.
@@ -36,21 +44,55 @@ func (t Tally) Add(more Tally) Tally {
 	for table, m := range more {
 		c := t[table]
 		c.Written, c.Filtered, c.Rejected = c.Written+m.Written, c.Filtered+m.Filtered, c.Rejected+m.Rejected
-		for rule, n := range m.Rules {
-			if c.Rules == nil {
-				c.Rules = map[string]int64{}
-			}
-			c.Rules[rule] += n
-		}
+		c.Rules, c.Warnings, c.Absent = addEach(c.Rules, m.Rules), addEach(c.Warnings, m.Warnings), addEach(c.Absent, m.Absent)
 		t[table] = c
 	}
 	return t
 }
 
+func addEach(sum, more map[string]int64) map[string]int64 {
+	for name, n := range more {
+		if sum == nil {
+			sum = map[string]int64{}
+		}
+		sum[name] += n
+	}
+	return sum
+}
+
+// Remarks describes the records that have broken a rule in warn, and the absent fields.
+func (c Counts) Remarks() (lines []string) {
+	for _, rule := range slices.Sorted(maps.Keys(c.Warnings)) {
+		if n := c.Warnings[rule]; n > 0 {
+			lines = append(lines, fmt.Sprintf("kept %s that broke rule %s", plural.Count(n, "record"), termtext.Quote(rule)))
+		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(c.Absent)) {
+		lines = append(lines, fmt.Sprintf("read field %s as null in %s, because it had not arrived yet; check its spelling",
+			termtext.Quote(field), plural.Count(c.Absent[field], "record")))
+	}
+	return lines
+}
+
 // Committed counts rows that the tap's sink has made durable.
-func (t *Tap) Committed(tally Tally) {
+func (t *Tap) Committed(tally Tally) { t.CommittedWithLog(tally, slog.New(slog.DiscardHandler)) }
+
+// CommittedWithLog is Committed, and logs the first record that breaks a rule in warn or lacks an absent field.
+func (t *Tap) CommittedWithLog(tally Tally, log *slog.Logger) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for table, c := range tally {
+		for rule := range c.Warnings {
+			if t.totals[table].Warnings[rule] == 0 {
+				log.Warn("a record breaks a rule, and is kept", "table", table, "rule", rule)
+			}
+		}
+		for field := range c.Absent {
+			if t.totals[table].Absent[field] == 0 {
+				log.Warn("a query reads a field that has not arrived yet as null; check its spelling", "table", table, "field", field)
+			}
+		}
+	}
 	t.totals.Add(tally)
 }
 
@@ -121,6 +163,9 @@ func (g *Graph) describeTables() (out []Status) {
 		zero := Counts{Rules: map[string]int64{}}
 		for rule := range table.Expect {
 			zero.Rules[rule] = 0
+		}
+		for rule := range table.Warn {
+			zero.Warnings = addEach(zero.Warnings, map[string]int64{rule: 0})
 		}
 		for _, t := range g.taps {
 			if t.plan == nil {

@@ -79,24 +79,33 @@ func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sq
 // Shape returns the columns that the tap's sink gets with the configured plan, if the stream's values have
 // these. A mistake in a query is a *TableError.
 func (t *Tap) Shape(ctx context.Context, shape *column.Shape) (*column.Shape, error) {
+	shape, _, err := t.compile(ctx, shape)
+	return shape, err
+}
+
+// compile is Shape, and also returns the first absent field as a *TableError.
+func (t *Tap) compile(ctx context.Context, shape *column.Shape) (_ *column.Shape, absent, _ error) {
 	if t.plan == nil {
-		return shape, nil
+		return shape, nil, nil
 	}
 	indexed := false
 	for _, n := range t.plan.nodes {
 		functions, err := t.graph.functionsOf(ctx, n)
 		var lookups []*sql.Lookup
+		var program *sql.Program
 		if err == nil {
 			lookups, err = t.graph.lookupsOf(ctx, n)
 		}
 		if err == nil {
-			_, shape, err = t.graph.compile(n, shape, indexed, functions, lookups...)
+			program, shape, err = t.graph.compile(n, shape, indexed, functions, lookups...)
 		}
 		if indexed = n.indexed; err != nil {
-			return nil, err
+			return nil, nil, err
+		} else if absent == nil {
+			absent = tableError(n.Name, program.FirstAbsent())
 		}
 	}
-	return shape, nil
+	return shape, absent, nil
 }
 
 // TypeName returns the SQL name of a column's type.

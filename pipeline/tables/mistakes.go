@@ -35,7 +35,7 @@ func (d Definitions) Locate(path string, e *TableError) config.Inside {
 func (e *TableError) Inside(prefix string, t Config) config.Inside {
 	in := config.Inside{Path: prefix + "sql", Value: t.SQL, Line: e.cause.Line, Column: e.cause.Column, Text: e.cause.Text}
 	if rule := e.cause.Rule; rule != "" {
-		in.Path, in.Value = prefix+"expect."+rule, t.Expect[rule]
+		in.Path, in.Value = prefix+t.sectionOf(rule)+"."+rule, allRules(t.Expect, t.Warn)[rule]
 	}
 	return in
 }
@@ -48,6 +48,16 @@ func (g *Graph) Shape(ctx context.Context, table Config, stream *column.Shape) (
 		return nil, err
 	}
 	return tap.Shape(ctx, stream)
+}
+
+// Absent returns a *TableError for the first field that a table, or one above it, reads as null because the
+// stream has no column for it yet. It returns nil if there is none.
+func (g *Graph) Absent(ctx context.Context, table Config, stream *column.Shape) (absent error) {
+	tap, err := g.Try(table)
+	if err == nil {
+		_, absent, _ = tap.compile(ctx, stream) // Shape reports the other mistakes
+	}
+	return absent
 }
 
 // Curable reports whether a mistake in one of the graph's tables may go away if the stream gains a column.

@@ -7,9 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -36,6 +38,7 @@ type storedTable struct {
 	Name      string            `json:"name"`
 	SQL       string            `json:"sql"`
 	Expect    map[string]string `json:"expect,omitempty"`
+	Warn      map[string]string `json:"warn,omitempty"`
 	Functions []storedFunction  `json:"functions,omitempty"` // that it calls
 	Lookups   []storedLookup    `json:"lookups,omitempty"`   // that it joins
 }
@@ -70,13 +73,18 @@ type node struct {
 	indexed bool // its rows have an index
 }
 
-func newPlan(stored storedPlan) (*plan, error) {
+func (g *Graph) newPlan(stored storedPlan) (*plan, error) {
 	p, unpadded, revised := &plan{stored: stored}, false, false
+	var arrivals sql.Arrivals
+	if g.Infers {
+		arrivals = sql.Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: g.Doubles})
+	}
 	for i, t := range stored.Tables {
-		q, err := sql.Parse(t.SQL, t.Expect, namesOf(t.Functions, func(f storedFunction) string { return f.Name })...)
+		q, err := sql.Parse(t.SQL, allRules(t.Expect, t.Warn), namesOf(t.Functions, func(f storedFunction) string { return f.Name })...)
 		if err != nil {
 			return nil, tableError(t.Name, err)
 		}
+		q, arrivals = q.Warning(slices.Collect(maps.Keys(t.Warn))).Awaiting(arrivals)
 		if stored.Unpadded && q.ShowsScale() {
 			q, unpadded = q.WithoutPadding(), true
 		}
@@ -112,7 +120,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 	stored.Unpadded = g.Infers && slices.ContainsFunc(steps, func(s step) bool { return s.query.ShowsScale() })
 	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return !s.query.Plain() || s.query.Revised() }), stored.Unpadded)
 	for _, s := range steps {
-		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect}
+		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect, Warn: s.Warn}
 		for _, f := range g.Functions {
 			if !s.query.Calls(f.Name) {
 				continue
@@ -129,7 +137,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 		}
 		stored.Tables = append(stored.Tables, t)
 	}
-	p, err := newPlan(stored)
+	p, err := g.newPlan(stored)
 	if err == nil {
 		g.plans.Store(p.hash, p)
 	}
@@ -186,7 +194,7 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 	case stored.Version < firstVersion || stored.Version > budgetVersion || len(stored.Tables) == 0:
 		return nil, blocked("%s needs a newer version of twgd", g.planKey(hash))
 	}
-	p, err := newPlan(stored)
+	p, err := g.newPlan(stored)
 	if err == nil {
 		g.plans.Store(hash, p)
 	}

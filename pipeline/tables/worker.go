@@ -282,6 +282,7 @@ type derived struct {
 	sql.Result
 	failures []failure     // of the node and those above it
 	misreads []sql.Misread // likewise
+	absent   []string      // fields that the node has read as null
 }
 
 type failure struct {
@@ -317,7 +318,7 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 		if err != nil {
 			return s, err
 		}
-		s.Tally[n.Name] = countsOf(last.Result)
+		s.Tally[n.Name] = last.counts()
 	}
 	if w.tap.latest != nil {
 		return w.changes(p, s, last)
@@ -374,9 +375,12 @@ func (w *Worker) run(ctx context.Context, n node, above derived, d Decoding, own
 	if errors.Is(err, sql.ErrTooLarge) && len(above.Records) == 1 {
 		out.Result, err = c.Refuse(above.Rows, column.NewBatch(c.shape)), nil
 	}
-	if err != nil {
+	if errors.As(err, new(*sql.Error)) {
+		return out, tableError(n.Name, err)
+	} else if err != nil {
 		return out, fmt.Errorf("table %s: %w", n.Name, err)
 	}
+	out.absent = c.Absent()
 	out.failures, out.misreads = slices.Clip(above.failures), slices.Concat(above.misreads, out.Misreads)
 	for _, f := range out.Failures {
 		out.failures = append(out.failures, failure{n.Name, f})
@@ -386,8 +390,11 @@ func (w *Worker) run(ctx context.Context, n node, above derived, d Decoding, own
 	return out, nil
 }
 
-func countsOf(r sql.Result) Counts {
-	c := Counts{Written: int64(r.Values.Rows()), Filtered: int64(r.Filtered), Rejected: int64(len(r.Failures))}
+func (r derived) counts() Counts {
+	c := Counts{Written: int64(r.Values.Rows()), Filtered: int64(r.Filtered), Rejected: int64(len(r.Failures)), Warnings: r.Warnings}
+	for i := 0; i < len(r.absent) && len(r.Records) > 0; i++ {
+		c.Absent = addEach(c.Absent, map[string]int64{r.absent[i]: int64(len(r.Records))})
+	}
 	for _, f := range r.Failures {
 		if f.Rule == "" {
 			continue

@@ -5,7 +5,9 @@ function tableCounts(t) {
   if (Object.keys(t.by_sink || {}).length === 0) return ["not computed: no sink reads it"];
   const rules = Object.entries(t.rules || {}), failed = rules.reduce((n, [, byRule]) => n - byRule, t.rejected);
   return [`${count(t.written)} written, ${count(t.filtered)} filtered`, ...rules.map(([rule, n]) => `rule ${rule}: ${count(n)} rejected`),
-    failed > 0 ? `failed expressions: ${count(failed)} rejected` : ""];
+    failed > 0 ? `failed expressions: ${count(failed)} rejected` : "",
+    ...Object.entries(t.warnings || {}).map(([rule, n]) => `rule ${rule}: ${count(n)} kept`),
+    ...Object.entries(t.absent || {}).map(([field, n]) => `field ${field}: ${count(n)} read before it arrived`)];
 }
 
 // tableGraph draws the derived tables of a stream, if it has any. Each table has one input, so the graph is

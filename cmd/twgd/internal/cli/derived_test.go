@@ -167,18 +167,20 @@ func TestDerivedTableWithoutRaw(t *testing.T) {
 	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 5})
 }
 
-func TestQueryIsUnblockedWhenItsFieldAppears(t *testing.T) {
+func TestQueryReadsAFieldAsNullUntilItArrives(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	file := l.derivedLake(`sql: "select n, coupon from orders"`)
+	file := l.derivedLake(`sql: "select n, coupon, coalesce(discount, 1) / 2 as half from orders", warn: {has_coupon: coupon is not null}`)
 	l.edited(file, "list: json}", "list: json}, others: infer")
-	l.edited(file, "sinks: [", "sinks: [{name: all, parquet: {to: 'file://"+l.dir+"/all', rows: typed, roll: {age: 1s}}}, ")
 	l.produce(`{"n": 1}`)
 	l.start(file)
-	l.until("the sink is blocked", func() bool { return l.status().Sinks[1].State == "blocked" })
-	l.produce(`{"n": 2, "coupon": "SPRING"}`)
+	l.until("the sink has the row", func() bool { all := l.status().Tables; return len(all) > 1 && all[1].Written == 1 })
+	l.wants(exit.Incomplete, []string{"has not arrived yet", `has no column "coupon"`}, "validate", "-c", file, "--connect")
+	l.produce(`{"n": 2, "coupon": "SPRING", "discount": 3}`)
 	l.until("the sink has both rows", func() bool { return l.status().Tables[1].Written == 2 })
-	l.wants(exit.Done, []string{"0 differences"}, "audit", "-c", file, "--values")
+	const warned = "table t kept 1 record that broke rule has_coupon"
+	l.wants(exit.Done, []string{warned, "table t read field coupon as null in 1 record"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"0 differences", warned}, "audit", "-c", file, "--values", "--strict")
 }
 
 func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {

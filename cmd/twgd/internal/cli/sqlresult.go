@@ -170,6 +170,9 @@ func (r *sqlResult) text(to io.Writer) error {
 	fmt.Fprintln(w)
 	for _, t := range r.Tables {
 		fmt.Fprintf(w, "%s: %s, %d filtered, %d rejected%s\n", t.Name, plural.Count(t.Written, "row"), t.Filtered, t.Rejected, because(byRule(t.Counts)))
+		for _, remark := range t.Remarks() {
+			fmt.Fprintf(w, "warning: %s %s\n", t.Name, remark)
+		}
 	}
 	for _, field := range slices.Sorted(maps.Keys(r.Misfits)) {
 		fmt.Fprintf(w, "warning: the query cannot see %s of field %s that did not fit its column; see `twgd columns retype --help`\n",

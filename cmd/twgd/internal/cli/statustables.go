@@ -27,6 +27,11 @@ func writeTableCounts(to io.Writer, all []tables.Status) error {
 		}
 		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", t.Name, t.From, cmp.Or(strings.Join(t.Sinks, ", "), "-"), counts)
 	}
+	for _, t := range all {
+		for _, remark := range t.Remarks() {
+			fmt.Fprintf(w, "  table %s %s\n", t.Name, remark)
+		}
+	}
 	return w.Flush()
 }
 

@@ -18,7 +18,7 @@ func TestTestsOfTables(t *testing.T) {
 		l.wants(code, want, "test", "-c", conf, file)
 	}
 	run(exit.Done, `
-  - {value: {id: 9}, tables: {clean: {blocked: has no column "country"}}}
+  - {value: {id: 9, county: kent}, tables: {clean: {blocked: has no column "country"}}}
   - {value: {id: 1, country: de, tags: []}, row: {id: 1, country: de, tags: []}}
   - {value: {id: 0}, tables: {clean: {filtered: true}, tags: {filtered: true}}}
   - value: {id: 7, country: fr, total: 1.5, tags: [7, 8]}

@@ -24,7 +24,11 @@ func QueriesDigest(s *pipeline.Config) string {
 			from[s.Sinks[i].Name] = table
 		}
 	}
-	text := fmt.Appendf(nil, "%q %q", s.Tables, from)
+	var queries []string // without the rules in warn, which change no row and which earlier releases lack
+	for _, t := range s.Tables {
+		queries = append(queries, fmt.Sprintf("{%q %q %q}", t.Name, t.SQL, t.Expect))
+	}
+	text := fmt.Appendf(nil, "%s %q", queries, from)
 	if s.TableMisfits == tables.RejectMisfits { // otherwise the digest is that of nodes without this option
 		text = append(text, " reject"...)
 	}

@@ -17,6 +17,8 @@ import (
 type compiler struct {
 	scope
 	functions []Function
+	ofSource  Arrivals // of the table that the innermost query reads
+	awaited   []awaited
 	lookups   []*Lookup
 	trims     bool              // see Query.WithoutPadding
 	original  bool              // see Query.Original
@@ -126,7 +128,13 @@ func (c *compiler) term(n *syntax.Node) *expr {
 		args[i] = c.hoisted(n.Args[i], args[i])
 	}
 	c.pos = n.Pos
+	if e := c.typeAbsent(n, args); e != nil {
+		return e
+	}
 	e := c.unpadded(n, args)
+	if len(args) > 0 && e.absent != nil { // an operation has returned its argument
+		e = c.null(e.typ)
+	}
 	e.ofElement = e.ofElement || ofElement
 	return e
 }

@@ -29,13 +29,15 @@ type Program struct {
 	between *column.Batch
 	isInner bool
 
-	early   *expr // the conditions of where that precede the joins
-	joins   []*joining
-	where   *expr
-	outputs []*expr
-	rules   []check
-	passed  []string       // the columns whose misfits stay in the result
-	hidden  []*syntax.Node // the fields that are removed from _extra
+	early    *expr // the conditions of where that precede the joins
+	joins    []*joining
+	where    *expr
+	outputs  []*expr
+	rules    []check
+	warnings []check
+	awaited  []awaited
+	passed   []string       // the columns whose misfits stay in the result
+	hidden   []*syntax.Node // the fields that are removed from _extra
 
 	frame           frame
 	progress        progress
@@ -92,22 +94,29 @@ func (f Failure) String() string {
 // Result is the outcome of a run. Its rows do not refer to the program's memory.
 type Result struct {
 	Rows
-	Filtered int       // rows that the where clause dropped
-	Failures []Failure // in the order of the records
-	Misreads []Misread // in no particular order
+	Filtered int              // rows that the where clause dropped
+	Failures []Failure        // in the order of the records
+	Misreads []Misread        // in no particular order
+	Warnings map[string]int64 // records by the warning rule that they break
 }
 
 // cellSize is what each vector is taken to need for a row.
 const cellSize = 16
 
 // Run evaluates the program and appends its rows to out, which is empty and has the program's fields.
-// An error is ErrTooLarge, or comes from the context or from a Function.
+// An error is ErrTooLarge or an *Error, or comes from the context or from a Function.
 func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
+	if err := p.checkAbsent(in.Values); err != nil {
+		return Result{}, err
+	}
 	f := p.begin(ctx, in)
 	defer func() { p.held = max(p.held, f.spent) }()
 	result := p.evaluate(f, in, out)
 	if f.err == nil && len(p.rules) > 0 {
 		p.expect(&result.Rows)
+	}
+	if f.err == nil && len(p.warnings) > 0 {
+		result.Warnings = p.warn(result.Rows)
 	}
 	result.Failures = slices.SortedFunc(slices.Values(f.failures), func(a, b Failure) int { return cmp.Compare(a.Record, b.Record) })
 	result.Misreads = slices.Collect(maps.Keys(f.misreads))
@@ -252,6 +261,19 @@ var (
 	errNullRule = errors.New("is null")
 )
 
+// apply fails the records of the rows for which a rule is not true.
+func (r check) apply(f *frame, rows []int32) {
+	f.place = Failure{Rule: r.name}
+	v := r.eval(f, rows)
+	for _, i := range rows {
+		if v.null[i] {
+			f.fail(i, errNullRule)
+		} else if v.ints[i] == 0 {
+			f.fail(i, errFalse)
+		}
+	}
+}
+
 // expect removes the records with a row for which a rule is not true. A tombstone has no value to check.
 func (p *Program) expect(rows *Rows) {
 	f := &p.frame
@@ -261,15 +283,8 @@ func (p *Program) expect(rows *Rows) {
 	}
 	p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })
 	for _, r := range p.rules {
-		f.place, p.kept = Failure{Rule: r.name}, f.withoutFailed(p.kept)
-		v := r.eval(f, p.kept)
-		for _, i := range p.kept {
-			if v.null[i] {
-				f.fail(i, errNullRule)
-			} else if v.ints[i] == 0 {
-				f.fail(i, errFalse)
-			}
-		}
+		p.kept = f.withoutFailed(p.kept)
+		r.apply(f, p.kept)
 	}
 	if len(f.failures) == before {
 		return

@@ -22,6 +22,8 @@ type Query struct {
 
 	original bool              // see Original
 	secrets  map[string]string // see WithSecrets
+	warning  []string          // see Warning
+	arrivals Arrivals          // see Awaiting
 }
 
 type rule struct {
@@ -132,14 +134,19 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, l
 	}
 	c := newCompiler(scope{}, functions)
 	c.trims, c.original, c.lookups, c.secrets = q.trims, q.original, lookups, q.secrets
+	c.ofSource = q.arrivals
 	var p *Program
 	if err := within("", func() error { p = c.query(q.tree, in, indexed, false); return nil }); err != nil {
 		return nil, err
 	}
-	c.columns, c.joins, c.inRule = p.fields, nil, true
+	c.columns, c.joins, c.arrivals = p.fields, nil, q.arrivals.after(q.tree)
 	for _, r := range q.rules {
 		err := within(r.name, func() error {
-			p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
+			if c.rule = r.name; slices.Contains(q.warning, r.name) {
+				p.warnings = append(p.warnings, check{r.name, c.condition(r.tree)})
+			} else {
+				p.rules = append(p.rules, check{r.name, c.condition(r.tree)})
+			}
 			return nil
 		})
 		if err != nil {
@@ -150,7 +157,7 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, l
 		p.fields = append(slices.Clip(p.fields), numbered(column.Field{Name: column.RowIndex, Type: integer}, &p.columns))
 		p.outputs = append(p.outputs, c.metadata(column.RowIndex))
 	}
-	p.vectors = c.vectors + len(p.joins) + p.columns
+	p.vectors, p.awaited = c.vectors+len(p.joins)+p.columns, c.awaited
 	return p, nil
 }
 
@@ -161,7 +168,7 @@ func (c *compiler) query(s *syntax.Select, in []column.Field, indexed, isInner b
 		p.inner = c.query(s.Inner, in, indexed, true)
 		in, indexed, p.between = p.inner.fields, p.inner.indexed, column.NewBatch(&column.Shape{Fields: p.inner.fields})
 	}
-	c.scope, c.vectors = scope{table: cmp.Or(s.Alias, s.From.Text), columns: in, indexed: indexed}, 0
+	c.scope, c.vectors = scope{table: cmp.Or(s.Alias, s.From.Text), columns: in, indexed: indexed, arrivals: c.ofSource.after(s.Inner)}, 0
 	for _, j := range s.Joins {
 		p.joins = append(p.joins, c.join(j))
 	}
@@ -233,6 +240,8 @@ func (p *Program) addColumn(c *compiler, name string, e *expr) {
 		c.fail("sinks add the column %s themselves; remove it, or give it another name with as", syntax.Quote(name))
 	case slices.Contains(special, name) && (!e.reference || e.name != name):
 		c.fail("the name %s is reserved", name)
+	case e.absent != nil: // its type is not known yet
+		return
 	case slices.ContainsFunc(p.fields, func(f column.Field) bool { return f.Name == name }):
 		c.fail("two columns are named %s; rename one with as, or list the columns instead of *", syntax.Quote(name))
 	}

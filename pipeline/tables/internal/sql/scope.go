@@ -12,11 +12,12 @@ import (
 // scope is the names that an expression may use. Source 0 of a frame is the table, and the others are those
 // of the joins that are not closed.
 type scope struct {
-	table   string
-	columns []column.Field
-	joins   []*joined
-	indexed bool
-	inRule  bool // the columns are those of the query's result
+	table    string
+	columns  []column.Field
+	joins    []*joined
+	indexed  bool
+	rule     string // if set, the columns are those of the query's result
+	arrivals Arrivals
 
 	level     int // the number of subqueries around the expression
 	indexUses int
@@ -286,9 +287,14 @@ func (c *compiler) ofTable(n *syntax.Node) *expr {
 	if n.Quoted && !strings.Contains(advice, "did you mean") {
 		advice = "; strings take single quotes" + advice
 	}
-	if c.inRule {
-		c.fail("a rule sees only the selected columns, and the result %s %s%s", UnknownColumn, syntax.Quote(n.Text), advice)
+	subject := "table " + c.table
+	if c.rule != "" {
+		subject = "a rule sees only the selected columns, and the result"
 	}
-	c.fail("table %s %s %s%s", c.table, UnknownColumn, syntax.Quote(n.Text), advice)
-	return nil
+	mistake := subject + " " + UnknownColumn + " " + syntax.Quote(n.Text) + advice
+	e := c.absent(n, mistake)
+	if e == nil {
+		c.fail("%s", mistake)
+	}
+	return e
 }

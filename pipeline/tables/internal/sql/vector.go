@@ -56,13 +56,14 @@ type expr struct {
 	name string // of the column that it is, if any
 	eval func(f *frame, rows []int32) *vector
 
-	reference bool       // its vector points into a column
-	constant  *vector    // its value, if that is the same for all rows
-	items     []*expr    // not nil if it is a list that the query spells out
-	ofElement bool       // it may differ between the elements of the last unnest
-	padded    bool       // see isPadded
-	isInput   bool       // it is the whole row of the input
-	use       *columnUse // set if it is a column of the input
+	reference bool         // its vector points into a column
+	constant  *vector      // its value, if that is the same for all rows
+	items     []*expr      // not nil if it is a list that the query spells out
+	ofElement bool         // it may differ between the elements of the last unnest
+	padded    bool         // see isPadded
+	absent    *syntax.Node // set if it is the null that stands for an absent field
+	isInput   bool         // it is the whole row of the input
+	use       *columnUse   // set if it is a column of the input
 }
 
 // frame is the rows that expressions are evaluated on.
