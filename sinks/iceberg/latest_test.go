@@ -27,6 +27,7 @@ type event struct {
 	op        string // u, d or t
 	id        int64  // 0 is a null key
 	body      string // "=" leaves it unchanged
+	from      int64  // the id before an update of the key, or 0
 	offset, n int64
 }
 
@@ -76,6 +77,9 @@ func changes(events ...event) (batches []*sinks.Batch) {
 			}
 		}
 		must(0, map[bool]func() error{true: b.Values.EndRow, false: b.Values.EndNullRow}[e.op == "u"]())
+		if e.from != 0 {
+			b.Records[0].Headers = []record.Header{{Key: "__debezium.oldkey", Value: fmt.Appendf(nil, `{"id":%d}`, e.from)}}
+		}
 		b.IDs, batches = record.NewHasher(b.Partition).IDs(nil, b.Records), append(batches, b)
 	}
 	return batches
@@ -173,6 +177,43 @@ func TestLatestClearsValuesFromBeforeLateTruncate(t *testing.T) {
 	l.write(s, all[0], all[1], all[3])
 	l.write(s, all[2])
 	l.has("1 3 ")
+}
+
+func TestLatestCarriesValuesThroughChangedKeys(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.sink()
+	moved := func(from, to int64) []event {
+		return f.add(event{op: "d", id: from}, event{op: "u", id: to, body: "=", from: from})
+	}
+	first := changes(f.add(update(1, "secret"), update(3, "gone"), event{op: "d", id: 3})...)
+	l.write(s, first...)
+	later := changes(slices.Concat(moved(1, 2), moved(2, 3), f.add(update(3, "="), update(4, "new")), moved(4, 5))...)
+	l.write(s, later...)
+	l.has("3 7 secret", "5 10 new")
+	for _, some := range [][]*sinks.Batch{first, later} {
+		must(0, l.try(l.replacement(s, some...)))
+	}
+	l.has("3 7 secret", "5 10 new")
+	must(s.Erase(t.Context(), p0, erased(first[0])))
+	if l.has("3 7 ", "5 10 new"); l.contains("secret") {
+		t.Error("a copy of the value is left")
+	}
+}
+
+// A record that a query filters out arrives as a delete.
+func TestLatestRebuildFollowsEditedFilter(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.sink()
+	l.write(s, changes(f.add(update(1, "a"), event{op: "d", id: 1}, update(2, "b"))...)...)
+	f.events[1].op, f.events[1].body, f.events[2].op = "u", "=", "d"
+	for passes := 0; passes == 0 || s.RewriteAgain(); passes++ {
+		must(0, l.try(l.replacement(s, changes(f.events[0])...)))
+		must(0, l.try(l.replacement(s, changes(f.events[1:]...)...)))
+	}
+	l.has("1 1 a")
+	l.write(s, changes(f.add(update(1, "="))...)...)
+	l.write(s, changes(f.add(update(1, "="))...)...)
+	l.has("1 4 a")
 }
 
 func TestLatestDecidesAgainAfterConflict(t *testing.T) {

@@ -30,10 +30,10 @@ type upsertBed struct {
 
 const upsertPartitions = 3
 
-func layUpserts(t *testing.T) *upsertBed {
+func layUpserts(t *testing.T, raw string) *upsertBed {
 	u := &upsertBed{lake: newLakehouse(t, servers.IcebergOptions{}), random: rand.New(rand.NewPCG(43, 0)), start: time.Now()}
 	u.bed = lay(t, upsertPartitions, func(s *harness.Stream) {
-		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
+		s.Raw = harness.Raw{To: raw, Flush: harness.Flush{Age: "200ms"}}
 		s.Decode = map[string]any{"key": map[string]any{"format": "json", "columns": map[string]string{"id": "bigint"}},
 			"value": map[string]any{"format": "json", "others": "infer", "unwrap": "debezium", "truncates": "apply", "columns": map[string]string{
 				"id": "bigint", "price": "decimal(12,2)", "day": "date", "at": "timestamp", "ratio": "double", "tags": "list<text>"}}}
@@ -102,13 +102,12 @@ func (u *upsertBed) equalsModel(when, export string) {
 
 func TestIcebergKeepsLatest_Long(t *testing.T) {
 	t.Parallel()
-	u := layUpserts(t)
+	u := layUpserts(t, suite.Bucket(t, "raw"))
 	u.Send(u.event(changeEvent(5000, `"region":"truncated"`)), u.event(harness.Record{Value: []byte(`{"op":"t","source":{}}`)}))
 	u.send(700)
 	u.expect(0, "", "validate", "--connect")
 	nodes := []*harness.Node{u.node.Start(), suite.Node(t, "b", u.stream).Start()}
 	awaitAll(t, nodes, u.Count())
-	u.forgetKey()
 	var posts atomic.Int64
 	u.lake.gateway.Intercept(func(p *servers.CatalogPost) servers.GatewayReply {
 		if n := posts.Add(1); n%7 == 0 {
@@ -174,7 +173,7 @@ func TestIcebergKeepsLatestOfQueriesAndTopics_Long(t *testing.T) {
 
 // Spark reads both tables and maintains them. twgd then hides rows in Spark's files, and copies values from them.
 func TestSparkMaintainsIcebergLatest_Long(t *testing.T) {
-	u := layUpserts(t)
+	u := layUpserts(t, "file://"+harness.Dir(t))
 	u.node.Start()
 	load := func(sizes ...int) {
 		for _, n := range sizes {

@@ -28,13 +28,18 @@ func (c *change) carries(field string) bool {
 // history is all that is known about one key.
 type history struct {
 	changes []change
-	row     *stored         // nil if the table has none
-	lineage lineage         // of row; needed only if needsLineage is true
-	deleted *latest.Version // the latest entry in the table of deleted keys, or nil
+	row     *stored  // nil if the table has none
+	lineage lineage  // of row; needed only if needsLineage is true
+	entries []stored // of the table of deleted keys
 
 	truncated func(*latest.Version) bool
+	inherited inheritance
 	// again makes a record replace what was stored from the same record.
 	again bool
+
+	// applyDeletes sets these. Each may be nil.
+	deleted *latest.Version // the latest delete among the changes
+	floor   *latest.Version // the same, or a later entry that is in effect
 }
 
 // outcome is the row that a key must have. It is the stored one, unchanged, if keeps is true.
@@ -43,7 +48,7 @@ type outcome struct {
 	from    *change         // whose row is written; nil for none, or for a copy of the stored row if values is set
 	values  []value         // that the row takes from elsewhere, sorted by field
 	deleted *latest.Version // a new entry for the table of deleted keys
-	// revoked means that a stored value has turned out to be a placeholder, so earlier records are needed.
+	// revoked means that a stored value has turned out to be a placeholder, or a delete to be void, so earlier records are needed.
 	revoked bool
 }
 
@@ -52,7 +57,7 @@ type value struct {
 	field  string
 	origin origin
 	from   *change // that supplies it
-	stored bool    // the stored row does; without either, the value is null
+	stored *stored // or the row that does; without either, the value is null
 }
 
 // needsLineage reports whether the outcome may depend on the stored row's lineage.
@@ -62,14 +67,44 @@ func (h *history) needsLineage() bool {
 	})
 }
 
-// obsolete reports whether a delete or a truncate has removed what a record wrote.
-func (h *history) obsolete(v *latest.Version) bool {
+// removed reports whether a delete among the changes, or a truncate, has removed what a record wrote.
+func (h *history) removed(v *latest.Version) bool {
 	return h.deleted != nil && !v.After(h.deleted) || h.truncated(v)
+}
+
+// obsolete is removed for a change, which must also be after the entries.
+func (h *history) obsolete(v *latest.Version) bool {
+	return h.floor != nil && !v.After(h.floor) || h.truncated(v)
+}
+
+// applyDeletes drops the stored row if it is deleted. It reports whether an entry is void: a query had filtered its
+// record out, and a rebuild gives that record a row.
+func (h *history) applyDeletes() (void bool) {
+	for i := range h.changes {
+		if c := &h.changes[i]; c.file == noRow && (h.deleted == nil || c.version.After(h.deleted)) {
+			h.deleted = &c.version
+		}
+	}
+	h.floor = h.deleted
+	for i := range h.entries {
+		v := &h.entries[i].version
+		switch {
+		case h.row != nil && h.row.version == *v:
+		case h.again && slices.ContainsFunc(h.changes, func(c change) bool { return c.file >= 0 && c.version == *v }):
+			void = true
+		case h.floor == nil || v.After(h.floor):
+			h.floor = v
+		}
+	}
+	if h.row != nil && h.obsolete(&h.row.version) {
+		h.row = nil
+	}
+	return void
 }
 
 // replaces reports whether a record takes the place of what was stored from another.
 func (h *history) replaces(v *latest.Version, stored origin) bool {
-	return !stored.known() || v.After(&stored.version) || h.again && *v == stored.version && !stored.erased
+	return !stored.known() || v.After(stored.entered()) || h.again && *v == *stored.entered() && !stored.erased
 }
 
 // last returns the latest change that has a row, is not obsolete and passes a test, or nil.
@@ -85,13 +120,9 @@ func (h *history) last(test func(*change) bool) (last *change) {
 // decide applies the rule that each value of a row is that of the latest record that carries it. The result does
 // not depend on how records are divided into loads, or on the order of those.
 func (h *history) decide() (out outcome) {
-	for i := range h.changes {
-		if c := &h.changes[i]; c.file == noRow && (h.deleted == nil || c.version.After(h.deleted)) {
-			h.deleted, out.deleted = &c.version, &c.version
-		}
-	}
-	if h.row != nil && h.obsolete(&h.row.version) {
-		h.row = nil
+	void := h.applyDeletes()
+	if last := newest(h.entries); h.deleted != nil && (last == nil || h.deleted.After(&last.version)) {
+		out.deleted = h.deleted
 	}
 	var fields []string
 	switch last := h.last(func(*change) bool { return true }); {
@@ -109,8 +140,8 @@ func (h *history) decide() (out outcome) {
 	supplied := false
 	for _, field := range fields {
 		v, revoked := h.valueOf(field)
-		out.values, out.revoked = append(out.values, v), out.revoked || revoked
-		out.keeps = out.keeps && v.from == nil && v.origin == h.lineage[field]
+		out.values, out.revoked = append(out.values, v), out.revoked || revoked || void && !v.origin.known()
+		out.keeps = out.keeps && v.from == nil && (v.stored == nil || v.stored == h.row) && v.origin == h.lineage[field]
 		supplied = supplied || v.origin.known()
 	}
 	if out.keeps || out.from != nil && !supplied { // the row is right as it is
@@ -128,12 +159,18 @@ func (h *history) valueOf(field string) (v value, revoked bool) {
 			o.version = h.row.version
 		}
 		revoked = slices.ContainsFunc(h.changes, func(c change) bool { return c.version == o.version && !c.carries(field) })
-		if o.known() && !revoked && !h.obsolete(&o.version) {
-			v.origin, v.stored = o, !o.erased
+		if o.known() && !revoked && !h.removed(o.entered()) {
+			if v.origin = o; !o.erased {
+				v.stored = h.row
+			}
 		}
 	}
-	if last := h.last(func(c *change) bool { return c.carries(field) }); last != nil && h.replaces(&last.version, v.origin) {
+	last := h.last(func(c *change) bool { return c.carries(field) || h.inherited[c.version][field].origin.known() })
+	switch {
+	case last == nil || !h.replaces(&last.version, v.origin):
+		return v, revoked
+	case last.carries(field):
 		return value{field: field, origin: origin{version: last.version}, from: last}, revoked
 	}
-	return v, revoked
+	return h.inherited[last.version][field], revoked
 }

@@ -67,7 +67,8 @@ func (e *Erasure) each(ctx context.Context, v tablesink.Finder, in tablesink.Fil
 		found := false
 		for field, o := range l {
 			if e.erases(o, matches) {
-				l[field], found = origin{o.version, true}, true
+				o.erased = true
+				l[field], found = o, true
 			}
 		}
 		if found {

@@ -18,10 +18,19 @@ import (
 // origin is the record that a row has an unchanged value from. The zero value means that none has supplied it.
 type origin struct {
 	version latest.Version
-	erased  bool // so the value is null
+	via     latest.Version // of the create event that has last brought the value from another key; zero if none has
+	erased  bool           // so the value is null
 }
 
 func (o origin) known() bool { return o != origin{} }
+
+// entered returns the version at which the row's key got the value.
+func (o *origin) entered() *latest.Version {
+	if o.via != (latest.Version{}) {
+		return &o.via
+	}
+	return &o.version
+}
 
 const erasedMark = "erased:"
 
@@ -29,6 +38,9 @@ const erasedMark = "erased:"
 func (o origin) MarshalText() (text []byte, _ error) {
 	if o.erased {
 		text = append(text, erasedMark...)
+	}
+	if o.via != (latest.Version{}) {
+		text = hex.AppendEncode(text, o.via[:])
 	}
 	if o.known() {
 		text = hex.AppendEncode(text, o.version[:])
@@ -39,13 +51,15 @@ func (o origin) MarshalText() (text []byte, _ error) {
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (o *origin) UnmarshalText(text []byte) error {
 	digits, erased := strings.CutPrefix(string(text), erasedMark)
-	version, err := hex.DecodeString(digits)
+	versions, err := hex.DecodeString(digits)
+	size := len(o.version)
 	if *o = (origin{}); len(text) == 0 {
 		return nil
-	} else if err != nil || len(version) != len(o.version) {
-		return fmt.Errorf("%.100q is not a version", text)
+	} else if err != nil || len(versions) != size && len(versions) != 2*size {
+		return fmt.Errorf("%.200q is not a version", text)
 	}
-	*o = origin{latest.Version(version), erased}
+	o.version, o.erased = latest.Version(versions[len(versions)-size:]), erased
+	copy(o.via[:], versions[:len(versions)-size])
 	return nil
 }
 

@@ -41,6 +41,7 @@ type Changes struct {
 	read      bool
 	deletes   int64 // records that have no row and were not rejected
 	truncates latest.Truncates
+	moves     moves
 	removed   tablesink.Spans // the records whose rows a rebuild removes
 }
 
@@ -145,7 +146,13 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 		}
 		state[0].AppendBytes(k.append(hash[:0]))
 		state[1].AppendBytes(version[:])
-		a.appendLineage(state[2], i)
+		unchanged := a.unchanged(i)
+		if hasRow && unchanged != nil {
+			a.noteMove(i, &version, unchanged)
+			state[2].AppendBytes(unchanged.text())
+		} else {
+			state[2].AppendNull()
+		}
 	}
 	c.runs[b.Partition] = a.run
 	rows, root := *b, column.NewBatch(&column.Shape{})
@@ -210,17 +217,16 @@ func (a *adder) record(i int, version *latest.Version) (_ key, hasRow bool) {
 	return k, keyed && !deleted
 }
 
-// appendLineage appends the lineage that row i has if no earlier record supplies its unchanged values.
-func (a *adder) appendLineage(to *column.Column, i int) {
+// unchanged returns the lineage that row i has if no earlier record supplies its unchanged values, or nil.
+func (a *adder) unchanged(i int) lineage {
 	if a.form.unchanged == latest.NoField || a.batch.Values.Column(a.form.unchanged).Value(i).Null() {
-		to.AppendNull()
-		return
+		return nil
 	}
 	fields, l := a.batch.Values.Column(a.form.unchanged).Value(i), lineage{}
 	for n := range fields.Len() {
 		l[string(fields.At(n).Bytes())] = origin{}
 	}
-	to.AppendBytes(l.text())
+	return l
 }
 
 // columns returns a column for each source of the form.

@@ -59,8 +59,8 @@ func (w *writer) patchFor(row *stored, out outcome) (p patch) {
 		c := copied{v.field, v.origin, nowhere}
 		if v.from != nil {
 			c.from = place{v.from.file, v.from.position}
-		} else if v.stored {
-			c.from = w.placeOf(row)
+		} else if v.stored != nil {
+			c.from = w.placeOf(v.stored)
 		}
 		p.values = append(p.values, c)
 	}

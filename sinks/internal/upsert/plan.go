@@ -206,7 +206,7 @@ func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncatio
 	err := rows.eachLineage(ctx, partial, func(at place, text []byte) error {
 		l, err := parseLineage(text)
 		for _, o := range l {
-			if o.known() && truncated.removes(&o.version) {
+			if o.known() && truncated.removes(o.entered()) {
 				outdated.Add(rows.Files[at.file].Location, at.position)
 			}
 		}
@@ -244,6 +244,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 	if err != nil {
 		return err
 	}
+	inherited := inheritance{}
 	each := func(visit func(h *history, visible []stored)) {
 		rows, deleted, h := rows, deleted, new(history)
 		removes := truncated.removes
@@ -255,9 +256,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 			var visible, entries []stored
 			visible, rows = take(rows, rest[0].key)
 			entries, deleted = take(deleted, rest[0].key)
-			if *h = (history{changes: rest[:n], row: newest(visible), truncated: removes, again: c.again}); len(entries) > 0 {
-				h.deleted = &newest(entries).version
-			}
+			*h = history{changes: rest[:n], row: newest(visible), entries: entries, truncated: removes, inherited: inherited, again: c.again}
 			visit(h, visible)
 		}
 	}
@@ -275,7 +274,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 	if err != nil {
 		return err
 	}
-	each(func(h *history, visible []stored) {
+	readLineage := func(h *history) {
 		if h.needsLineage() {
 			var failed error
 			h.lineage, failed = parseLineage(texts[place{h.row.file, h.row.position}])
@@ -283,6 +282,19 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 				err = tablesink.Blocked("%s is corrupt: %v", t.Rows.Files[h.row.file].Location, failed)
 			}
 		}
+	}
+	if len(c.moves) > 0 {
+		old := c.moves.oldKeys()
+		each(func(h *history, _ []stored) {
+			if _, ok := old[h.changes[0].key]; ok {
+				readLineage(h)
+				old[h.changes[0].key] = *h
+			}
+		})
+		c.moves.inherit(old, inherited)
+	}
+	each(func(h *history, visible []stored) {
+		readLineage(h)
 		out := h.decide()
 		if p.add(h, visible, out); out.revoked && c.again {
 			c.keeper.needsEarlier.Store(true)

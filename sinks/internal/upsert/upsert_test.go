@@ -3,6 +3,7 @@ package upsert
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"math"
 	"os"
 	"slices"
@@ -109,10 +110,28 @@ func TestWideningKeepsTheHashOfAKey(t *testing.T) {
 }
 
 func FuzzLineage(f *testing.F) {
-	f.Add(lineage{"a": {}, "b": {version: at(1)}, "c": {at(2), true}}.text())
+	f.Add(lineage{"a": {}, "b": {version: at(1)}, "c": {at(2), at(3), true}}.text())
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if l, err := parseLineage(text); err == nil && !bytes.Equal(must(parseLineage(l.text())).text(), l.text()) {
 			t.Errorf("%q changes when it is stored", text)
+		}
+	})
+}
+
+func FuzzHashHeader(f *testing.F) {
+	k := newKey([]string{"id"}, false)
+	var h hasher
+	h.addBytes([]byte("1"))
+	want := h.sum()
+	for _, same := range []string{` {"ID": 1.0} `, `{"other":"1"}`, `{"schema":{"type":"struct"},"payload":{"n":2,"id":1}}`} {
+		if got, ok := k.hashHeader([]byte(same)); !ok || got != want {
+			f.Errorf("%s is not the key 1", same)
+		}
+		f.Add([]byte(same))
+	}
+	f.Fuzz(func(t *testing.T, header []byte) {
+		if _, ok := k.hashHeader(header); ok && !json.Valid(header) {
+			t.Errorf("%q is accepted", header)
 		}
 	})
 }
