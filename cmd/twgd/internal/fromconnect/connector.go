@@ -21,14 +21,14 @@ type connector struct {
 	used     map[string]bool
 
 	stream, sink  *tree
+	sinkOptions   *tree // the section of the sink's kind
 	ownRegistries []*tree
 	notes         []Note
 	err           error // the first one
 
-	topics   []string
-	debezium bool     // values are Debezium's change events, and only the row is written
-	typed    bool     // values are decoded
-	routers  []string // key prefixes of the transforms that rename topics
+	topics []string
+	typed  bool // values are decoded
+	chain  chain
 }
 
 func (c *connector) has(key string) bool { return c.settings[key].value != "" }

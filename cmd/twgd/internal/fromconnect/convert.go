@@ -126,7 +126,7 @@ func inheritedKey(key string, own properties) string {
 var notInName = regexp.MustCompile(`[^a-z0-9_-]+`)
 
 func (v *conversion) newConnector(own properties) *connector {
-	c := &connector{conversion: v, settings: maps.Clone(own), used: map[string]bool{}, stream: &tree{}, sink: &tree{}}
+	c := &connector{conversion: v, settings: maps.Clone(own), used: map[string]bool{}, stream: &tree{}, sink: &tree{}, sinkOptions: &tree{}}
 	for _, key := range slices.Sorted(maps.Keys(v.worker)) { // consumer.bootstrap.servers follows bootstrap.servers
 		if to := inheritedKey(key, own); to != "" && own[to].value == "" {
 			c.settings[to] = property{v.worker[key].value, v.worker[key].label + " (worker)"}
@@ -163,6 +163,7 @@ func (c *connector) convert() {
 	c.convertValue()
 	c.sink.set("name", "")
 	c.sink.set("name", sinkConverters[strings.ToLower(class[1])](c))
+	c.writeTables()
 	c.stream.set("sinks", []*tree{c.sink})
 	c.convertErrors()
 	c.noteUnused()

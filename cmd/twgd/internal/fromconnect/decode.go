@@ -1,61 +1,17 @@
 package fromconnect
 
-import (
-	"regexp"
-	"strings"
-)
-
-// convertTransforms keeps the transforms that twgd can express. Their other options stay unused, and so are listed.
-func (c *connector) convertTransforms() {
-	for _, alias := range c.list("transforms") {
-		prefix := "transforms." + alias + "."
-		switch class := c.class(prefix + "type"); {
-		case !c.has(prefix + "type"):
-			c.fail("transforms", "a transform has no type")
-		case c.has(prefix + "predicate"):
-			c.note(Unsupported, prefix+"type", "this conditional transform is not applied")
-		case class == "ExtractNewRecordState" || class == "DebeziumTransform":
-			c.debezium = true
-			c.note(Action, prefix+"type", "without keep: latest, rows also get the columns _op and _unchanged, and a delete is a row with __kafka_tombstone set")
-		case class == "RegexRouter":
-			c.routers = append(c.routers, prefix)
-		default:
-			c.note(Unsupported, prefix+"type", "this transform is not applied, so rows arrive without its changes")
-		}
-	}
-}
-
-var groupReference = regexp.MustCompile(`\$(\d)`)
-
-// routedTopic returns the name that the transforms give to the topic, or {topic} if they do not rename it.
-func (c *connector) routedTopic() string {
-	if len(c.routers) == 0 || len(c.topics) != 1 {
-		c.noteRouters()
-		return "{topic}"
-	}
-	topic := c.topics[0]
-	for _, prefix := range c.routers {
-		topic = c.wholeMatch(prefix+"regex").ReplaceAllString(topic, groupReference.ReplaceAllString(c.get(prefix+"replacement"), "$${$1}"))
-	}
-	return topic
-}
-
-func (c *connector) noteRouters() {
-	for _, prefix := range c.routers {
-		c.note(Unsupported, prefix+"type", "topics keep their names; for other table names, use one stream per topic")
-	}
-}
+import "strings"
 
 func (c *connector) convertValue() {
 	value := c.decoding("value")
 	if c.typed = value != nil; !c.typed {
 		return
 	}
-	if strings.HasPrefix(c.get("connector.class"), "io.debezium.") && !c.debezium { // its JDBC sink unwraps change events itself
-		c.debezium = true
+	if strings.HasPrefix(c.get("connector.class"), "io.debezium.") && !c.chain.unwrapped && !c.chain.changesFields() { // its JDBC sink unwraps change events itself
+		c.chain.unwrapped = true
 		c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it")
 	}
-	if c.debezium {
+	if c.chain.unwrapped {
 		if c.class("value.converter") == "ProtobufConverter" {
 			c.note(Unsupported, "value.converter", "twgd cannot unwrap change events in Protobuf")
 		}

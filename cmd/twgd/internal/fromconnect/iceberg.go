@@ -7,22 +7,35 @@ import (
 	"time"
 )
 
-const catalog = "iceberg.catalog."
+const catalog, cdcField = "iceberg.catalog.", "iceberg.tables.cdc-field"
+
+// icebergTable converts the choice of the table, and returns its name if there is only one.
+func (c *connector) icebergTable(iceberg *tree) string {
+	const route = "iceberg.tables.route-field"
+	tables, dynamic := c.list("iceberg.tables"), c.flag("iceberg.tables.dynamic-enabled")
+	switch {
+	case !dynamic && len(tables) == 1:
+		iceberg.set("table", literal(tables[0]))
+		return tables[0]
+	case dynamic && c.chain.cdcTarget != "" && c.get(route) == "_cdc.target":
+		n := c.fromSource(route, cmp.Or(c.get(c.chain.cdcTarget), "{db}.{table}"), "{db}", "{table}")
+		if c.setTable(iceberg, route, n); len(c.topics) == 0 && !strings.Contains(n.name, ".") {
+			c.fail(route, "with topics.regex, cdc.target.pattern must begin with a fixed namespace")
+		}
+	default:
+		c.fail("iceberg.tables", `twgd does not route records by a field; name one table, and change it to "namespace.{topic}" afterwards for a table per topic`)
+	}
+	return ""
+}
 
 func convertIceberg(c *connector) string {
-	iceberg := &tree{}
+	iceberg := c.sinkOptions
 	c.sink.set("iceberg", iceberg)
 	c.convertCatalog(iceberg)
-	tables := c.list("iceberg.tables")
-	if c.flag("iceberg.tables.dynamic-enabled") || len(tables) != 1 {
-		c.fail("iceberg.tables", `twgd does not route records by a field; name one table, and change it to "namespace.{topic}" afterwards for a table per topic`)
-		return ""
-	}
-	iceberg.set("table", literal(tables[0]))
-	if terms := c.partitioning(c.first("iceberg.table."+tables[0]+".partition-by", "iceberg.tables.default-partition-by")); len(terms) > 0 {
+	own := "iceberg.table." + c.icebergTable(iceberg) + "."
+	if terms := c.partitioning(c.first(own+"partition-by", "iceberg.tables.default-partition-by")); len(terms) > 0 {
 		iceberg.set("partition_by", terms)
 	}
-	c.noteRouters()
 	c.note(Action, "iceberg.tables", "twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one")
 	creates, evolves := c.flag("iceberg.tables.auto-create-enabled"), c.flag("iceberg.tables.evolve-schema-enabled")
 	keepsColumns := !creates && !evolves && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
@@ -34,21 +47,42 @@ func convertIceberg(c *connector) string {
 	case creates != evolves:
 		c.note(Unsupported, c.first("iceberg.tables.evolve-schema-enabled", "iceberg.tables.auto-create-enabled"), "create: true both creates the table and adds columns")
 	}
-	if c.debezium && c.typed && c.has("key.converter") { // a delete takes its key columns from it
+	idColumns := c.first(own+"id-columns", "iceberg.tables.default-id-columns")
+	upserts := c.flag("iceberg.tables.upsert-mode-enabled") || c.has(cdcField)
+	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && !c.has(idColumns)) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
 	}
 	iceberg.set("roll.age", "5m") // the connector's default
 	c.setMillis(iceberg, "roll.age", "iceberg.control.commit.interval-ms", time.Second, 24*time.Hour)
-	if c.flag("iceberg.tables.upsert-mode-enabled") {
-		c.note(Unsupported, "iceberg.tables.upsert-mode-enabled", "every record is appended")
-	}
-	if c.has("iceberg.tables.cdc-field") {
-		c.note(Unsupported, "iceberg.tables.cdc-field", "every change is appended")
+	if upserts {
+		c.convertUpserts(iceberg, idColumns)
 	}
 	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
 	return "table"
+}
+
+// convertUpserts converts the modes in which the connector replaces rows. It takes the key from the value, and
+// ignores tombstones, so only cdc-field deletes.
+func (c *connector) convertUpserts(iceberg *tree, idColumns string) {
+	switch {
+	case c.has(cdcField) && (c.chain.cdcTarget == "" || c.get(cdcField) != "_cdc.op"):
+		c.fail(cdcField, "only _cdc.op of DebeziumTransform can be converted; twgd takes the operation from whole change events")
+	case !c.typed:
+		c.fail("value.converter", "upserts need a converter that yields fields")
+	}
+	c.chain.keepsLatest = true
+	iceberg.set("keep", "latest")
+	if c.has(idColumns) {
+		iceberg.set("key", literals(c.list(idColumns)))
+		iceberg.set("key_from", "value")
+	} else {
+		c.note(Action, idColumns, "the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value")
+	}
+	if !c.has(cdcField) {
+		iceberg.set("deletes", "ignore")
+	}
 }
 
 var (

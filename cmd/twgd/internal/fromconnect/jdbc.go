@@ -10,10 +10,10 @@ import (
 )
 
 func convertJDBC(c *connector) string {
-	pg := &tree{}
+	pg := c.sinkOptions
 	c.sink.set("postgres", pg)
 	pg.set("dsn", c.dsn())
-	pg.set("table", c.table())
+	c.jdbcTable(pg)
 	creates, evolves := c.flag("auto.create"), c.flag("auto.evolve")
 	if c.choice("schema.evolution", "none", "basic") == "basic" {
 		creates, evolves = true, true
@@ -37,30 +37,6 @@ func convertJDBC(c *connector) string {
 	return "db"
 }
 
-func (c *connector) table() string {
-	key := c.first("collection.name.format", "table.name.format")
-	format := cmp.Or(c.get(key), "${topic}")
-	if !strings.Contains(format, "${topic}") {
-		c.noteRouters()
-		return literal(format)
-	}
-	topic, debezium := c.routedTopic(), strings.HasPrefix(c.get("connector.class"), "io.debezium.")
-	if topic == "{topic}" && len(c.topics) == 1 {
-		topic = c.topics[0]
-	}
-	if debezium {
-		topic = strings.ReplaceAll(topic, ".", "_")
-	}
-	name := strings.ReplaceAll(format, "${topic}", topic)
-	if parts := strings.Split(name, "."); len(parts) == 3 { // database.schema.table
-		name = parts[1] + "." + parts[2]
-	}
-	if topic == "{topic}" && (len(c.topics) == 0 || strings.Contains(strings.Join(c.topics, ""), ".")) {
-		c.note(Action, key, "dots in a topic's name stay in its table's name, which differs from Connect; check the names of existing tables")
-	}
-	return literal(name)
-}
-
 func (c *connector) convertWriteMode(pg *tree) {
 	modeKey, fieldsKey := c.first("primary.key.mode", "pk.mode"), c.first("primary.key.fields", "pk.fields")
 	mode := c.choice("insert.mode", "insert", "upsert", "update", "multi")
@@ -74,15 +50,19 @@ func (c *connector) convertWriteMode(pg *tree) {
 		c.note(Unsupported, "insert.mode", "a key that has no row is inserted")
 	}
 	pg.set("keep", "latest")
+	c.chain.keepsLatest = true
 	c.note(Action, "insert.mode", "an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE")
-	fields := literals(c.list(fieldsKey))
+	fields, fromValue := c.list(fieldsKey), from == "record_value"
+	if !fromValue {
+		fields, fromValue = c.keyColumns(fieldsKey, fields)
+	}
 	if len(fields) > 0 {
-		pg.set("key", fields)
+		pg.set("key", literals(fields))
 	}
 	switch {
 	case !c.typed:
 		c.fail("value.converter", "upserts need a converter that yields fields")
-	case from == "record_key":
+	case !fromValue:
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
@@ -91,7 +71,7 @@ func (c *connector) convertWriteMode(pg *tree) {
 	default:
 		pg.set("key_from", "value")
 	}
-	if !deletes || from == "record_value" {
+	if !deletes || fromValue || c.chain.ignoresDeletes {
 		pg.set("deletes", "ignore")
 	}
 }

@@ -35,6 +35,9 @@ func (t *tree) setGiven(path, value string) {
 	}
 }
 
+// block is text of several lines.
+type block string
+
 // MarshalYAML implements yaml.Marshaler.
 func (t *tree) MarshalYAML() (any, error) {
 	mapping := &yaml.Node{Kind: yaml.MappingNode}
@@ -43,6 +46,8 @@ func (t *tree) MarshalYAML() (any, error) {
 		switch v := t.values[i].(type) {
 		case string:
 			value = scalar(v)
+		case block:
+			value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: string(v), Style: yaml.LiteralStyle}
 		case []string:
 			value.Kind, value.Style = yaml.SequenceNode, yaml.FlowStyle
 			for _, item := range v {

@@ -10,7 +10,7 @@ import (
 )
 
 func convertS3(c *connector) string {
-	sink := &tree{}
+	sink := c.sinkOptions
 	sink.set("to", c.bucket())
 	c.note(Action, "topics.dir", "files go to a new folder, "+c.name+", with other names and with metadata columns; point readers at it")
 	c.noteRouters()

@@ -2,13 +2,14 @@
 #
 # No equivalent in twgd:
 #   capture: the whole connector: connector.class: only Confluent's S3 sink, the JDBC sinks of Confluent, Aiven and Debezium, and the Iceberg sink can be converted
-#   glue: iceberg.tables.upsert-mode-enabled: every record is appended
 #
 # Before the first start:
 #   glue: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   glue: name: stop the connector; twgd continues from the offsets of its consumer group
 #   glue: iceberg.catalog.catalog-impl: twgd uses Glue's Iceberg REST endpoint; `twgd validate --connect` checks access to it
 #   glue: iceberg.tables: twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one
+#   glue: key.converter: the worker's converter applies, and JsonConverter is assumed; check decode.key, or convert again with --worker
+#   glue: iceberg.tables.default-id-columns: the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value
 #   json: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   json: name: stop the connector; twgd continues from the offsets of its consumer group
 #   json: table.name.format: dots in a topic's name stay in its table's name, which differs from Connect; check the names of existing tables
@@ -64,6 +65,10 @@ streams:
     decode:
       value:
         registry: glue
+      key:
+        format: json
+        others: infer
+        unwrap: connect
     sinks:
       - name: table
         iceberg:
@@ -78,6 +83,8 @@ streams:
           create: false
           roll:
             age: 5m
+          keep: latest
+          deletes: ignore
   - name: json
     source:
       kafka:
@@ -132,6 +139,9 @@ streams:
         postgres:
           dsn: "${MIRROR_DSN}"
           table: copy.t_{topic}
+          rename_topic:
+            - match: \.
+              replace: _
           create: true
           rows: typed
           keep: latest

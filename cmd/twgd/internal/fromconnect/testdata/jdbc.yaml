@@ -1,10 +1,8 @@
 # Converted from Kafka Connect.
 #
 # No equivalent in twgd:
-#   transforms.mask.type: this transform is not applied, so rows arrive without its changes
 #   connection.url: the parameter reWriteBatchedInserts
 #   fields.whitelist: every field is written, including those that this setting leaves out
-#   transforms.mask.fields
 #
 # Before the first start:
 #   bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
@@ -42,8 +40,14 @@ streams:
         unwrap: debezium
       key:
         registry: customers-sink
+    tables:
+      - name: t1_mask
+        sql: |
+          select * replace (zero_like("card") as "card")
+          from "customers-sink"
     sinks:
       - name: db
+        from: t1_mask
         postgres:
           dsn: postgres://db:5432/shop?search_path=sales&sslmode=verify-full&user=connect
           table: customers_copy

@@ -1,0 +1,141 @@
+package fromconnect
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/topicname"
+)
+
+var (
+	replacementPart = regexp.MustCompile(`\\.|\$\{\w+\}|\$\d+|[$\\]`)
+	endsLazily      = regexp.MustCompile(`[*+?}]\?\)*$`)
+)
+
+// route translates RegexRouter.
+func (t step) route() {
+	whole := t.wholeMatch(t.prefix + "regex")
+	if t.when != "" {
+		t.refuse("with its predicate, only some records get the new name; put the condition into its regex")
+	}
+	if t.err != nil {
+		return
+	}
+	// Connect tests the whole name, but replaces the first match, which can be shorter.
+	first, shorter := regexp.MustCompile(t.get(t.prefix+"regex")), len(t.topics) == 0 && endsLazily.MatchString(t.get(t.prefix+"regex"))
+	for _, topic := range t.topics {
+		topic = t.chain.renames.Apply(topic)
+		shorter = shorter || whole.MatchString(topic) && first.FindString(topic) != topic
+	}
+	if shorter {
+		t.refuse("Connect replaces only a part of the name that its regex matches; end the regex with $")
+	}
+	rule := topicname.Rule{Match: whole.String(), Replace: t.replacement(whole)}
+	t.chain.renames = append(t.chain.renames, rule)
+	t.chain.topic = "regexp_replace(" + t.chain.topic + ", " + quoteText(rule.Match) + ", " + quoteText(strings.NewReplacer("$0", `\&`, "$", `\`).Replace(rule.Replace)) + ")"
+}
+
+// replacement translates that of Java's Matcher.
+func (t step) replacement(pattern *regexp.Regexp) string {
+	key := t.prefix + "replacement"
+	if !t.has(key) {
+		t.fail(key, "expected the new name of the topic")
+	}
+	return replacementPart.ReplaceAllStringFunc(t.get(key), func(part string) string {
+		group, rest := -1, ""
+		switch {
+		case len(part) == 1, part == `\$`, part == `\\`:
+		case part[0] == '\\':
+			return part[1:]
+		case part[1] == '{':
+			group = pattern.SubexpIndex(part[2 : len(part)-1])
+		case len(part) == 2 || pattern.NumSubexp() <= 9:
+			group, rest = int(part[1]-'0'), part[2:]
+		}
+		if group < 0 || group > min(9, pattern.NumSubexp()) {
+			t.fail(key, "expected text, and references to the first nine groups of regex")
+		}
+		return "$" + strconv.Itoa(group) + rest
+	})
+}
+
+// naming is a table's name with {topic}, and the rules for that.
+type naming struct {
+	name  string
+	rules topicname.Rules
+}
+
+// fromSource returns the naming for a format with the schema and the table of a change event's source. Debezium's
+// topics end in both.
+func (c *connector) fromSource(key, format, schema, table string) naming {
+	c.note(Action, key, "the names are taken from the end of the topic, which must be schema.table as Debezium writes it")
+	rule := topicname.Rule{Match: `^(?:.*\.)?([^.]+)\.([^.]+)$`, Replace: strings.NewReplacer(schema, "$1", table, "$2").Replace(format)}
+	n := naming{topicname.Placeholder, topicname.Rules{rule}}
+	if strings.ContainsAny(strings.NewReplacer(schema, "", table, "").Replace(format), "${}") {
+		c.fail(key, "it has a placeholder that cannot be converted")
+	}
+	if qualifier, rest, ok := strings.Cut(rule.Replace, "."); ok && !strings.Contains(qualifier, "$") {
+		n.name, n.rules[0].Replace = qualifier+"."+n.name, rest
+	}
+	return n
+}
+
+// setTable sets the options table and rename_topic. In Connect, a dot in the result separates the schema from the table.
+func (c *connector) setTable(sink *tree, key string, n naming) {
+	qualifiers, names := map[string]bool{}, map[string]bool{}
+	var name, qualifier string
+	for _, topic := range c.topics {
+		name = n.rules.Expand(n.name, topic)
+		qualifier = name[:strings.LastIndex(name, ".")+1]
+		qualifiers[qualifier], names[name] = true, true
+	}
+	own := n.name[:strings.LastIndex(n.name, ".")+1]
+	switch {
+	case !strings.Contains(n.name, topicname.Placeholder):
+		n.rules = nil
+	case len(names) == 1:
+		n = naming{name: name}
+	case len(qualifiers) == 1 && qualifier == own:
+	case len(qualifiers) == 1 && strings.HasSuffix(n.name, topicname.Placeholder) && own == "":
+		n = naming{qualifier + topicname.Placeholder, append(n.rules, topicname.Rule{Match: `^.*\.`})}
+	case len(qualifiers) > 1 || len(n.rules) == 0 || strings.Contains(n.rules[len(n.rules)-1].Replace, "."):
+		c.note(Action, key, "dots in a topic's name stay in its table's name, which differs from Connect; check the names of existing tables")
+	}
+	if parts := strings.Split(n.name, "."); len(parts) == 3 && slices.Contains(c.sink.keys, "postgres") { // database.schema.table
+		n.name = parts[1] + "." + parts[2]
+	}
+	sink.set("table", literal(n.name))
+	var rules []*tree
+	for _, r := range n.rules {
+		rule := &tree{}
+		rule.set("match", literal(r.Match))
+		rule.setGiven("replace", literal(r.Replace))
+		rules = append(rules, rule)
+	}
+	if len(rules) > 0 {
+		sink.set("rename_topic", rules)
+	}
+}
+
+// jdbcTable converts the table's name of a JDBC sink.
+func (c *connector) jdbcTable(pg *tree) {
+	key := c.first("collection.name.format", "table.name.format")
+	format, debezium := cmp.Or(c.get(key), "${topic}"), strings.HasPrefix(c.get("connector.class"), "io.debezium.")
+	n := naming{strings.ReplaceAll(format, "${topic}", topicname.Placeholder), c.chain.renames}
+	if debezium && strings.Contains(format, "${source.") {
+		n = c.fromSource(key, format, "${source.schema}", "${source.table}")
+	} else if debezium {
+		n.rules = append(n.rules, topicname.Rule{Match: `\.`, Replace: "_"})
+	}
+	c.setTable(pg, key, n)
+}
+
+// noteRouters notes that a sink does not use the routers' names.
+func (c *connector) noteRouters() {
+	if len(c.chain.renames) > 0 {
+		c.note(Unsupported, "transforms", "RegexRouter does not rename the folders of the files")
+	}
+}
