@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
@@ -104,7 +103,7 @@ func (c *compiler) shifted(e, by *expr, back bool) *expr {
 		if e.typ.Kind == column.Time {
 			return (t + v.Micros%day + day) % day, nil
 		}
-		return later(t, v)
+		return timefmt.Later(t, v)
 	}
 	if v := by.constant; v != nil && !v.null[0] {
 		return apply1(c, e.typ, e, func(f *frame, t int64) (int64, error) { return shift(f, t, v.texts[0]) })
@@ -112,31 +111,11 @@ func (c *compiler) shifted(e, by *expr, back bool) *expr {
 	return apply2(c, e.typ, e, by, shift)
 }
 
-// later adds the months first. They keep the day, unless the month is shorter.
-func later(t int64, by timefmt.Interval) (int64, error) {
-	if _, err := instant(t); err != nil {
-		return 0, err
-	}
-	if by.Months != 0 {
-		year, month, n := utc(t).Date()
-		first := time.Date(year, month+time.Month(by.Months), 1, 0, 0, 0, 0, time.UTC)
-		if first.Year() < 1 || first.Year() > 9999 {
-			return 0, errTimeRange
-		}
-		t = first.AddDate(0, 0, min(n, first.AddDate(0, 1, -1).Day())-1).UnixMicro() + t - floorTo(t, day)
-	}
-	days := by.Days + by.Micros/day
-	if max(days, -days) > (lastInstant-firstInstant)/day+1 { // the sum might overflow
-		return 0, errTimeRange
-	}
-	return instant(t + days*day + by.Micros%day)
-}
-
 var errStride = errors.New("date_bin needs a positive interval without months or years")
 
 func dateBin(_ *frame, stride string, t, origin int64) (int64, error) {
 	v := unpack(stride)
-	length, ok := lengthOf(v, 0, 0).Int()
+	length, ok := timefmt.Length(v, 0, 0).Int()
 	if !ok || length <= 0 || v.Months != 0 {
 		return 0, errStride
 	}
@@ -146,19 +125,9 @@ func dateBin(_ *frame, stride string, t, origin int64) (int64, error) {
 	return instant(floorTo(t-origin, length) + origin)
 }
 
-// lengthOf returns the microseconds of an interval, divided by 10^scale. A year has 12 months of 30 days, and
-// extra microseconds.
-func lengthOf(v timefmt.Interval, extra int64, scale int) numeric.Value {
-	days, _ := numeric.Mul(numeric.FromInt(v.Months*timefmt.DaysInMonth+v.Days), numeric.Scaled(day, scale)) // all have few digits
-	years, _ := numeric.Mul(numeric.FromInt(v.Months/12), numeric.Scaled(extra, scale))
-	sum, _ := numeric.Add(days, years)
-	sum, _ = numeric.Add(sum, numeric.Scaled(v.Micros, scale))
-	return sum
-}
-
 // orderOfInterval returns a number that intervals are compared by.
 func (c *compiler) orderOfInterval(e *expr) *expr {
-	return apply1(c, scaled(0), e, func(_ *frame, s string) (numeric.Value, error) { return lengthOf(unpack(s), 0, 0), nil })
+	return apply1(c, scaled(0), e, func(_ *frame, s string) (numeric.Value, error) { return timefmt.Length(unpack(s), 0, 0), nil })
 }
 
 var intervalParts = map[string]func(timefmt.Interval) int64{
@@ -174,7 +143,7 @@ func (c *compiler) extractFromInterval(args []*expr) *expr {
 	of, scale := pick(c, args[0], "field", intervalParts), parts[c.fieldName(args[0])].scale
 	return apply1(c, scaled(scale), args[1], func(_ *frame, s string) (numeric.Value, error) {
 		if of == nil {
-			return lengthOf(unpack(s), 5*day+6*hour, scale), nil // a year of 365.25 days
+			return timefmt.Length(unpack(s), 5*day+6*hour, scale), nil // a year of 365.25 days
 		}
 		return numeric.Scaled(of(unpack(s)), scale), nil
 	})

@@ -23,32 +23,21 @@ const (
 	hour   = timefmt.Hour
 	day    = timefmt.Day
 
-	firstInstant = -719162 * day   // 0001-01-01
-	lastInstant  = 2932897*day - 1 // the end of 9999
+	firstInstant = timefmt.First
+	lastInstant  = timefmt.Last
 )
 
-var errTimeRange = errors.New("the time is outside the years 1 to 9999")
+var errTimeRange, errTimeField = timefmt.ErrRange, timefmt.ErrField
 
-func instant(micros int64) (int64, error) {
-	if micros < firstInstant || micros > lastInstant {
-		return 0, errTimeRange
-	}
-	return micros, nil
-}
+func instant(micros int64) (int64, error) { return timefmt.Instant(micros) }
+
+func floorTo(n, unit int64) int64 { return timefmt.FloorTo(n, unit) }
 
 func calendarDay(days int64) (int64, error) {
 	if days < firstInstant/day || days > lastInstant/day {
 		return 0, errTimeRange
 	}
 	return days, nil
-}
-
-func floorTo(n, unit int64) int64 {
-	rest := n % unit
-	if rest < 0 {
-		rest += unit
-	}
-	return n - rest
 }
 
 func utc(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
@@ -235,33 +224,12 @@ func calendarFunctions() map[string][]overload {
 		"date_trunc":     {with((*compiler).truncateInZone, text, timestamptz, text)},
 		"extract":        {with((*compiler).extractFromClock, text, clock)},
 		"date_part":      {with(datePart, text, timestamptz), with(datePart, text, timestamp), with(datePart, text, interval), with(datePart, text, clock)},
-		"make_date":      {fn3(bigint, bigint, bigint, date, makeDate)},
-		"make_time":      {fn3(bigint, bigint, double, clock, func(f *frame, h, m int64, s float64) (int64, error) { return makeTime(h, m, s, day-1) })},
+		"make_date":      {fn3(bigint, bigint, bigint, date, func(_ *frame, y, m, d int64) (int64, error) { return timefmt.MakeDate(y, m, d) })},
+		"make_time":      {fn3(bigint, bigint, double, clock, func(f *frame, h, m int64, s float64) (int64, error) { return timefmt.MakeTime(h, m, s, day-1) })},
 		"make_timestamp": {with((*compiler).makeTimestamp, local...)},
 		"make_timestamptz": {with(func(c *compiler, a []*expr) *expr { return retyped(c.makeTimestamp(a), timestamptz) }, local...),
 			with(func(c *compiler, a []*expr) *expr { return c.fromLocal([]*expr{c.makeTimestamp(a), a[6]}) }, append(local, text)...)},
 	}
-}
-
-var errTimeField = errors.New("a part of the date or the time does not exist")
-
-func makeDate(_ *frame, year, month, n int64) (int64, error) {
-	if year < 1 || year > 9999 {
-		return 0, errTimeRange
-	}
-	t := time.Date(int(year), time.Month(month), int(n), 0, 0, 0, 0, time.UTC)
-	if int64(t.Year()) != year || int64(t.Month()) != month || int64(t.Day()) != n {
-		return 0, errTimeField
-	}
-	return t.UnixMicro() / day, nil
-}
-
-func makeTime(hours, minutes int64, seconds float64, latest int64) (int64, error) {
-	micros := math.RoundToEven(seconds * 1e6)
-	if hours < 0 || hours > 24 || minutes < 0 || minutes > 59 || !(micros >= 0 && micros <= 60e6) || hours*hour+minutes*minute+int64(micros) > latest {
-		return 0, errTimeField
-	}
-	return hours*hour + minutes*minute + int64(micros), nil
 }
 
 func onDate(_ *frame, days, t int64) (int64, error) {
@@ -273,8 +241,8 @@ func onDate(_ *frame, days, t int64) (int64, error) {
 
 func (c *compiler) makeTimestamp(args []*expr) *expr {
 	return applyAll(c, timestamp, args, func(f *frame, v []*vector, i int32) (int64, error) {
-		days, err := makeDate(f, v[0].ints[i], v[1].ints[i], v[2].ints[i])
-		t, wrongTime := makeTime(v[3].ints[i], v[4].ints[i], v[5].floats[i], day)
+		days, err := timefmt.MakeDate(v[0].ints[i], v[1].ints[i], v[2].ints[i])
+		t, wrongTime := timefmt.MakeTime(v[3].ints[i], v[4].ints[i], v[5].floats[i], day)
 		if err = cmp.Or(err, wrongTime); err != nil {
 			return 0, err
 		}
@@ -337,4 +305,64 @@ func (c *compiler) toFraction(e *expr, digits int) *expr {
 		}
 		return instant(t)
 	})
+}
+
+var layouts = map[column.Kind]string{column.Date: time.DateOnly, column.Time: "15:04:05.999999",
+	column.LocalTimestamp: "2006-01-02 15:04:05.999999", column.Timestamp: "2006-01-02 15:04:05.999999-07"}
+
+func (c *compiler) timeToText(e *expr) *expr {
+	layout := layouts[e.typ.Kind]
+	if e.typ.Kind == column.Date {
+		e = c.convert(e, timestamp)
+	}
+	return ofTime(c, text, e, func(f *frame, t int64) (string, error) {
+		return f.build(shortText, func(b []byte) []byte { return utc(t).AppendFormat(b, layout) })
+	})
+}
+
+// timeFromText reads only ISO 8601 in the first version of the dialect.
+func (c *compiler) timeFromText(e *expr, to column.Type) *expr {
+	parse := timefmt.Parse
+	if c.original {
+		parse = timefmt.ParseISO
+	}
+	return parsing(c, e, to, func(s string) (int64, bool) {
+		t, ok := parse(s, to.Kind)
+		_, err := instant(t)
+		return t, ok && err == nil
+	})
+}
+
+func (c *compiler) toChar(args []*expr) *expr {
+	format := c.pattern(args[1])
+	w, unknown := timefmt.NewWriter(format)
+	if unknown != "" {
+		syntax.Fail(args[1].pos, `unknown pattern at %s; put other letters in double quotes, as in 'YYYY-MM-DD"T"HH24:MI:SS'`, syntax.Quote(unknown))
+	}
+	return ofTime(c, text, args[0], func(f *frame, t int64) (string, error) {
+		return f.build(timefmt.Expansion*len(format), func(b []byte) []byte { return w.Append(b, utc(t)) })
+	})
+}
+
+var errTimeFormat = errors.New("the text does not match the format, or is not a valid time")
+
+// fromFormat is to_timestamp or to_date. The latter ignores a time after the date, except in the first version of the dialect.
+func fromFormat(t column.Type) overload {
+	return with(func(c *compiler, args []*expr) *expr {
+		r, err := timefmt.NewReader(c.pattern(args[1]))
+		if err != nil {
+			syntax.Fail(args[1].pos, "%v", err)
+		}
+		ignoresTime := t.Kind == column.Date && !c.original
+		return apply1(c, t, args[0], func(_ *frame, s string) (int64, error) {
+			switch local, offset, rest, ok := r.Read(s); {
+			case !ok || rest != "" && !(ignoresTime && timefmt.IsTimeOfDay(rest)):
+				return 0, errTimeFormat
+			case t.Kind == column.Date:
+				return floorTo(local, day) / day, nil
+			default:
+				return instant(local - offset)
+			}
+		})
+	}, text, text)
 }
