@@ -30,6 +30,7 @@ type Config struct {
 	Decode       schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
 	Functions    []tables.FunctionConfig `yaml:"functions" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
 	Lookups      []tables.LookupConfig   `yaml:"lookups" example:"#" doc:"Small reference files that the queries of tables can join by a key."`
+	Secrets      []tables.SecretConfig   `yaml:"secrets" example:"#" doc:"Keys for the function hmac in the queries of tables."`
 	Tables       []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
 	TableMisfits string                  `yaml:"table_misfits" default:"count" enum:"count|reject" doc:"What happens if a query or a rule reads a value that does not fit its column. count reads it as null and counts it; reject also rejects the record."`
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
@@ -273,7 +274,7 @@ func (s *Config) perRecord() bool { return s.Ack == "record" }
 
 // Definitions returns the stream's derived tables, with their functions and lookups.
 func (s *Config) Definitions() tables.Definitions {
-	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups,
+	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups, Secrets: s.Secrets,
 		Misfits: s.TableMisfits, Infers: s.Decode.Value.Others == "infer",
 		Doubles: s.Decode.Value.InferNumbers == "double"}
 }

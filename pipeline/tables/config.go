@@ -31,6 +31,7 @@ type Definitions struct {
 	Tables    []Config
 	Functions []FunctionConfig
 	Lookups   []LookupConfig
+	Secrets   []SecretConfig
 	// Misfits is RejectMisfits, or anything else to only count the misfits that queries read.
 	Misfits string
 	// Infers reports that the stream infers columns, so that the scale of a numeric(38,18) is only padding.
@@ -82,6 +83,7 @@ func (d Definitions) Check(report config.Report) {
 	}
 	d.checkFunctions(report)
 	d.checkLookups(report)
+	d.checkSecrets(report)
 	for i, t := range d.Tables {
 		key := fmt.Sprintf("tables[%d].", i)
 		if t.Name != "" && (t.Name == d.Stream || slices.Index(d.Names(), t.Name) < i) {

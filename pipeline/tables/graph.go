@@ -68,7 +68,11 @@ func (g *Graph) shapeOf(fields []column.Field, version int) *column.Shape {
 
 // compile checks a node against the shape of its input.
 func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sql.Function, lookups ...*sql.Lookup) (*sql.Program, *column.Shape, error) {
-	program, err := n.query.Compile(in.Fields, inIndexed, functions, lookups...)
+	keys, err := g.secretsOf(n.storedTable)
+	if err != nil {
+		return nil, nil, err
+	}
+	program, err := n.query.WithSecrets(keys).Compile(in.Fields, inIndexed, functions, lookups...)
 	if err != nil {
 		return nil, nil, tableError(n.Name, err)
 	}

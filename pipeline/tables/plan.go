@@ -41,6 +41,7 @@ type storedTable struct {
 	Warn      map[string]string `json:"warn,omitempty"`
 	Functions []storedFunction  `json:"functions,omitempty"` // that it calls
 	Lookups   []storedLookup    `json:"lookups,omitempty"`   // that it joins
+	Secrets   []storedSecret    `json:"secrets,omitempty"`   // that it names
 }
 
 func (p storedPlan) encode() (body []byte, hash string) {
@@ -120,7 +121,7 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 	stored.Unpadded = g.Infers && slices.ContainsFunc(steps, func(s step) bool { return s.query.ShowsScale() })
 	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return !s.query.Plain() || s.query.Revised() }), stored.Unpadded)
 	for _, s := range steps {
-		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect, Warn: s.Warn}
+		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect, Warn: s.Warn, Secrets: g.describeSecrets(s.query)}
 		for _, f := range g.Functions {
 			if !s.query.Calls(f.Name) {
 				continue
@@ -152,6 +153,9 @@ func (g *Graph) storePlan(ctx context.Context, p *plan) error {
 		return nil
 	}
 	for _, n := range p.nodes {
+		if _, err := g.secretsOf(n.storedTable); err != nil {
+			return err
+		}
 		for _, f := range n.Functions {
 			if err := g.storeFunction(ctx, f); err != nil {
 				return err
@@ -201,8 +205,11 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 	return p, err
 }
 
-// functionsOf opens the functions that a node calls.
+// functionsOf opens the functions that a node calls, and checks that their keys are configured.
 func (g *Graph) functionsOf(ctx context.Context, n node) (out []sql.Function, err error) {
+	if _, err := g.secretsOf(n.storedTable); err != nil {
+		return nil, err
+	}
 	for _, f := range n.Functions {
 		fn, err := g.openFunction(ctx, f)
 		if err != nil {

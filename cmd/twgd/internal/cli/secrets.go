@@ -14,7 +14,7 @@ import (
 )
 
 // credentials says which parts of a configuration a command authenticates with.
-type credentials struct{ source, registry, sinks, cluster bool }
+type credentials struct{ source, registry, sinks, queries, cluster bool }
 
 // credentialsOf returns the credentials that a command uses.
 func credentialsOf(cmd *cobra.Command) credentials {
@@ -24,7 +24,7 @@ func credentialsOf(cmd *cobra.Command) credentials {
 	case "raw cat":
 		return credentials{registry: cmd.Flags().Changed("decode")}
 	case "tap", "sql":
-		return credentials{registry: true}
+		return credentials{registry: true, queries: true}
 	case "audit":
 		return credentials{source: cmd.Flag("skip-source").Value.String() != "true", sinks: true, registry: cmd.Flags().Changed("values") || cmd.Flags().Changed("sample")}
 	case "forget", "columns retype", "sink rebuild":
@@ -48,6 +48,7 @@ func (c credentials) sections(cfg *nodeconfig.Config, stream string) (prefixes [
 	for i, s := range cfg.Streams {
 		add(c.source && selected(s), fmt.Sprintf("streams[%d].source.", i))
 		add(c.sinks && selected(s), fmt.Sprintf("streams[%d].sinks[", i))
+		add((c.sinks || c.queries) && selected(s), fmt.Sprintf("streams[%d].secrets[", i))
 		for j, r := range cfg.Registries {
 			add(c.registry && selected(s) && s.Decode.UsesRegistry(r.Name), fmt.Sprintf("registries[%d].", j))
 		}

@@ -35,6 +35,9 @@ func QueriesDigest(s *pipeline.Config) string {
 	for _, f := range s.Functions { // a module's folder and a sidecar's address may differ between nodes
 		text = fmt.Appendf(text, " %q %q %q %q %q %d %d", f.Name, f.Takes, f.Returns, filepath.Base(f.Wasm), f.Export, f.Fuel, f.Memory)
 	}
+	for _, secret := range s.Secrets {
+		text = fmt.Appendf(text, " %q %q", secret.Name, secret.Fingerprint())
+	}
 	for _, l := range s.Lookups {
 		rows, _ := l.Digest() // a refused file stops the stream, and a rebuild
 		text = fmt.Appendf(text, " %q %q", l.Name, rows)

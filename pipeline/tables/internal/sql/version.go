@@ -31,7 +31,7 @@ func revised(n *syntax.Node) bool {
 	switch second := n.Args[1]; n.Text {
 	case "||":
 		return mergesLiteral(n)
-	case "to_date":
+	case "to_date", "hmac":
 		return true
 	case "substring":
 		return len(n.Args) == 2 && second.Kind == syntax.String
