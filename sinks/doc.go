@@ -64,12 +64,15 @@
 //	TopicBlocker      Sink    operators can accept a topic's rejects        the sink is not told of that decision
 //	Folder            both    one row per key                               one row per record
 //	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
+//	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
+//	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows
 //	Maintainer        Sink    run --once finishes due maintenance           Close may interrupt it
 //	RowChecker        Sink    validate --connect checks recent records      only the known columns are checked
 //	KeyChecker        Sink    validate --connect checks a Folder's keys     bad keys are found when they are written
 //	ValueKeyed        Config  a Folder with keys from the record's value    deletes use the record's key
 //	Warner            Sink    warnings about the destination in the status  the guarantee is assumed to hold
 //	Inspectable       Config  the same in validate --connect                it shows no such warning
+//	PartlyProbed      Config  validate --connect says what it cannot check  a sink that opens counts as fully checked
 //	Completer         Config  defaults that depend on the stream            only the struct tags set defaults
 //	Relaxable         Config  durable: false                                commits stay durable, and validate says so
 //	Deriving          Config  derived tables (from)                         the option is refused

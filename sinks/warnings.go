@@ -15,3 +15,9 @@ type Inspectable interface {
 	// changes nothing. `twgd validate --connect` calls it.
 	Caveats(ctx context.Context) ([]string, error)
 }
+
+// PartlyProbed is implemented by options with which a sink can be opened although it cannot be written to.
+type PartlyProbed interface {
+	// NotProbed says what `twgd validate --connect` cannot check with these options, and what would let it.
+	NotProbed() []string
+}

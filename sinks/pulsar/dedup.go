@@ -106,6 +106,14 @@ func (c *Config) Caveats(ctx context.Context) ([]string, error) {
 	return []string{fmt.Sprintf("deduplication is on for %s, so delivery is exactly once", t)}, nil
 }
 
+// NotProbed implements sinks.PartlyProbed. The broker may report a missing namespace only to a producer.
+func (c *Config) NotProbed() []string {
+	if c.AdminURL != "" {
+		return nil
+	}
+	return []string{"whether the namespace " + c.template().Namespace + " exists; set admin_url"}
+}
+
 var errNoNamespace = errors.New("the admin API has no namespace")
 
 // askDedup reads the statistics of a topic that exists, and otherwise the policy of its namespace.

@@ -61,4 +61,9 @@ func TestPulsarSinkBlocksInsteadOfLosingRecords_Long(t *testing.T) {
 	if code, out := lost.Ask("validate", "--connect"); code == 0 || !strings.Contains(out, "namespace public/none does not exist") {
 		t.Errorf("validate exits with code %d: %s", code, out)
 	}
+	unasked := node(b.sink("unasked", "", map[string]any{"topic": "public/none/{topic}"}))
+	if _, out := unasked.Ask("validate", "--connect"); !strings.Contains(out, "ok, but not fully checked\n  not checked: whether the namespace public/none exists") ||
+		!strings.Contains(out, "valid configuration, but 1 connection was not fully checked") {
+		t.Errorf("without admin_url, validate prints: %s", out)
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks"
@@ -131,6 +132,8 @@ type connection struct {
 	Versioned *bool `json:"versioned,omitempty"`
 	// Unsampled says whether a sink with a table got no records to compare with it.
 	Unsampled *bool `json:"unsampled,omitempty"`
+	// NotChecked says what a connection without an error does not prove.
+	NotChecked []string `json:"not_checked,omitempty"`
 	// Columns of a sink with rows: typed.
 	Columns []plannedColumn `json:"columns,omitempty"`
 }
@@ -167,10 +170,13 @@ func (v *validation) failed() (n int) {
 }
 
 func (v *validation) text(to io.Writer, file string) error {
+	partly := 0
 	for _, c := range v.Connections {
 		state := "ok"
 		if c.Error != "" {
 			state = termtext.Line(c.Error)
+		} else if len(c.NotChecked) > 0 {
+			state, partly = "ok, but not fully checked", partly+1
 		}
 		fmt.Fprintf(to, "%s: %s: %s\n", c.whose(), c.What, state)
 		for _, step := range c.Steps {
@@ -179,8 +185,8 @@ func (v *validation) text(to io.Writer, file string) error {
 		if c.Versioned != nil && *c.Versioned {
 			fmt.Fprintln(to, "  warning:", versionedAdvice)
 		}
-		if c.Error == "" && c.Unsampled != nil && *c.Unsampled {
-			fmt.Fprintln(to, "  note: no records were compared with the table, so only the columns that are already known were checked")
+		for _, what := range c.NotChecked {
+			fmt.Fprintln(to, "  not checked:", termtext.Line(what))
 		}
 		w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 		for _, k := range c.Columns {
@@ -200,7 +206,11 @@ func (v *validation) text(to io.Writer, file string) error {
 	if v.failed() > 0 || len(v.unchecked()) > 0 { // the error that follows is the verdict
 		return nil
 	}
-	_, err := fmt.Fprintf(to, "%s is a valid configuration\n", file)
+	verdict := file + " is a valid configuration"
+	if partly > 0 {
+		verdict += ", but " + plural.Phrase(int64(partly), "connection was", "connections were") + " not fully checked"
+	}
+	_, err := fmt.Fprintln(to, verdict)
 	return err
 }
 
@@ -229,6 +239,7 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 		for _, p := range cfg.Streams[i].Probes() {
 			add(cfg.Streams[i].Name, p.What, p.Try)
 			out[len(out)-1].Versioned, out[len(out)-1].Unsampled = p.Versioned, p.Unsampled
+			out[len(out)-1].NotChecked = notProbed(&cfg.Streams[i], p.What)
 		}
 	}
 	var trying sync.WaitGroup
@@ -238,7 +249,9 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 			if setup, ok := errors.AsType[*sources.SetupError](err); ok {
 				out[i].Error, out[i].Steps = "the server is not set up for this source", setup.Steps
 			} else if err != nil {
-				out[i].Error = inOneLine(err)
+				out[i].Error, out[i].NotChecked = inOneLine(err), nil
+			} else if unsampled := out[i].Unsampled; unsampled != nil && *unsampled {
+				out[i].NotChecked = append(out[i].NotChecked, "whether records fit; no records were compared with the table, only the columns that are already known")
 			}
 			for _, p := range places {
 				out[i].Columns = append(out[i].Columns, plannedColumn{p.Topic, p.Field.Name, typeName(p.Field.Type), p.Column, p.New})
@@ -247,6 +260,16 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	}
 	trying.Wait()
 	return out
+}
+
+// notProbed returns what the probe of a sink cannot check.
+func notProbed(s *pipeline.Config, what string) []string {
+	for _, k := range s.Sinks {
+		if sink, ok := k.Options.(sinks.PartlyProbed); ok && what == "sink "+k.Name {
+			return sink.NotProbed()
+		}
+	}
+	return nil
 }
 
 // inOneLine formats an error without repeating its cause: a sink's reason already includes the
