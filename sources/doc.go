@@ -47,6 +47,7 @@
 //	Described    Config  stated guarantees; typed sinks without decode  the source is assumed to be replayable
 //	Declarable   Config  text as written in declared text columns       the source does not learn the declarations
 //	Reviewable   Config  audit --end-to-end                             that audit needs Rereadable
+//	TableSource  Config  audit --end-to-end compares database tables    that audit needs Reviewable
 //	Rereadable   Config  streams without raw; audit --end-to-end        raw is required
 //	Inspectable  Config  warnings about the origin's settings           there are no such warnings
 //	Copier       Config  twgd source copy                               that command is refused

@@ -76,14 +76,14 @@ func (j *judge) staleTables() {
 
 // sourceTables judges the comparison of the source's tables.
 func (j *judge) sourceTables(s *sourceFacts) {
-	sum, room := j.report.Source, sourcetable.MaxNamed
+	sum := j.report.Source
 	var differing []string
 	for _, r := range s.tables {
 		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged}
 		unchecked := len(j.report.Unchecked)
 		if j.tableDiffers(r, s.erasing) {
 			report.Differences = r.Keys
-			room -= j.nameDifferences(r, room)
+			j.nameDifferences(r)
 			if !slices.Contains(differing, r.Table) {
 				differing = append(differing, r.Table)
 			}
@@ -158,8 +158,8 @@ func (j *judge) tableDiffers(r *sourcetable.Result, erasing bool) bool {
 
 var tableFindings = map[sourcetable.Kind]string{sourcetable.Missing: "source_missing", sourcetable.Extra: "source_extra", sourcetable.Changed: "source_changed"}
 
-// nameDifferences makes a finding for each of up to room differences, and one for each class of the others.
-func (j *judge) nameDifferences(r *sourcetable.Result, room int) (named int) {
+// nameDifferences makes a finding for each named difference, and one for each class of the others.
+func (j *judge) nameDifferences(r *sourcetable.Result) {
 	finding := func(c sourcetable.Class, keys, detail string) Finding {
 		f := Finding{Kind: tableFindings[c.Kind], Topic: r.Table, Sink: r.Sink, Column: c.Column, Text: "table " + termtext.Quote(r.Table) + ", " + keys}
 		switch c.Kind {
@@ -172,7 +172,7 @@ func (j *judge) nameDifferences(r *sourcetable.Result, room int) (named int) {
 		}
 		return f
 	}
-	first, rest := slices.Clone(r.Named[:min(room, len(r.Named))]), maps.Clone(r.Counts)
+	first, rest := slices.Clone(r.Named), maps.Clone(r.Counts)
 	slices.SortStableFunc(first, func(a, b sourcetable.Difference) int {
 		return cmp.Or(cmp.Compare(len(a.Key), len(b.Key)), cmp.Compare(a.Key, b.Key))
 	})
@@ -192,7 +192,6 @@ func (j *judge) nameDifferences(r *sourcetable.Result, room int) (named int) {
 			j.report.Findings = append(j.report.Findings, f)
 		}
 	}
-	return len(first)
 }
 
 // tablesSummary has a line for each comparison.

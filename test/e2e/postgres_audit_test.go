@@ -94,7 +94,7 @@ func auditNamesDifferences(t *testing.T, server *servers.PostgresServer) {
 const keyedByEveryType = `;CREATE TABLE keyed (a uuid, b numeric(6, 2), c char(3), d date, e timestamptz, f timestamp, g bytea, h boolean, i time, "Note" text, docs jsonb[], doc jsonb, hosts inet[],
 	PRIMARY KEY (a, b, c, d, e, f, g, h, i));
 	INSERT INTO keyed SELECT gen_random_uuid(), n * 1.5, 'x', '2024-02-29', now(), now(), '\x00ff', true, '10:00:00.5', 'note', ARRAY['{"a": 1}', '"text"']::jsonb[], doc::jsonb, '{10.0.0.1,NULL}'
-	FROM unnest(ARRAY['true', '"text"', '1.50', '[]']) WITH ORDINALITY AS v (doc, n)`
+	FROM unnest(ARRAY['null', '"text"', '1.50', '[]']) WITH ORDINALITY AS v (doc, n)`
 
 // layEveryType returns a stream of tables with all common types.
 func layEveryType(t *testing.T, server *servers.PostgresServer) *pgBed {

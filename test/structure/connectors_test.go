@@ -14,7 +14,7 @@ import (
 // An exported interface is optional unless it is listed here: every connector implements it, twgd
 // implements it, or a method of an optional interface returns it.
 var notOptional = map[string][]string{
-	"sources": {"Config", "Source", "Event", "Lease", "Leases", "Store"},
+	"sources": {"Config", "Source", "Event", "Lease", "Leases", "Store", "TablePosition"},
 	"sinks":   {"Config", "Sink", "Writer", "Dated", "FileRanges", "Notes", "Raw", "Replacement", "Snapshot"},
 }
 

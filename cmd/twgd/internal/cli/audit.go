@@ -36,7 +36,7 @@ func (prog *Program) auditCommand() *cobra.Command {
 	f.BoolVar(&o.SkipSource, "skip-source", false, "compare only raw and the sinks, without connecting to the source")
 	f.StringArrayVar(&o.SkipSinks, "skip-sink", nil, "do not audit the sink with this `NAME`; may be repeated")
 	f.BoolVar(&o.Values, "values", false, "decode raw and compare it with the values stored in each sink")
-	f.BoolVar(&o.EndToEnd, "end-to-end", false, "read the source again, as far as it still has the records, and compare them with raw; implies --values")
+	f.BoolVar(&o.EndToEnd, "end-to-end", false, "read the source again, as far as it still has the records, and compare them with raw; compare the tables of a database with their replicas; implies --values")
 	f.Func("sample", "compare the values of a random sample: `N` offsets per partition, or N%; implies --values", func(text string) (err error) {
 		o.Values = true
 		o.Sample, err = audit.ParseSample(text)

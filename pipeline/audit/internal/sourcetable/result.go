@@ -1,6 +1,6 @@
 package sourcetable
 
-// MaxNamed is the most differences that a Result names.
+// MaxNamed is the most differences that all results together name.
 const MaxNamed = 1000
 
 // Kind is the way in which a key differs.

@@ -62,6 +62,7 @@ func Compare(ctx context.Context, o Options) (results []*Result, err error) {
 	}
 	var group []*table
 	var size int64
+	done, room := 0, MaxNamed
 	for i, d := range described {
 		t := newTable(&o, d)
 		t.readReplicas(ctx)
@@ -70,7 +71,11 @@ func Compare(ctx context.Context, o Options) (results []*Result, err error) {
 		}
 		if group = append(group, t); len(group) == groupTables || size >= groupBytes || i == len(described)-1 {
 			compareGroup(ctx, &o, group)
-			group, size = nil, 0
+			for _, r := range results[done:] {
+				r.Named = slices.Clone(r.Named[:min(len(r.Named), room)])
+				room -= len(r.Named)
+			}
+			group, size, done = nil, 0, len(results)
 		}
 	}
 	return results, ctx.Err()
