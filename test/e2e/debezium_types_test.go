@@ -60,7 +60,7 @@ var capturedTypes = map[string][]string{
 	"tstzrange":        {"[2024-01-01 00:00+02,2025-01-01 00:00+00)"},
 	"integer[]":        {"{}", "{1,NULL}"},
 	"text[]":           {`{"a,b","",NULL,"NULL"}`},
-	"numeric[]":        {"{1.5,-2}"},
+	"numeric(5,1)[]":   {"{1.5,-2}"},
 	"uuid[]":           {"{ffffffff-ffff-ffff-ffff-ffffffffffff}"},
 	"jsonb[]":          {`{"{\"a\": 1}",1}`},
 	"date[]":           {"{2024-02-29,NULL}"},
