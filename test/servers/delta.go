@@ -1,0 +1,35 @@
+package servers
+
+import (
+	"context"
+	"fmt"
+)
+
+const duckDeltaVersion = "1.5.5"
+
+const deltaPrelude = `import glob, json
+sys.path.append(%[1]q)
+def duck():
+    import duckdb
+    db = duckdb.connect(config={"autoinstall_known_extensions": False, "threads": 1})
+    db.load_extension(glob.glob(%[1]q + "/**/delta.duckdb_extension", recursive=True)[0])
+    db.sql("set TimeZone = 'UTC'")
+    return db
+`
+
+// DeltaReaders is like [DeltaPython]. In the script, duck() returns a DuckDB connection that has the function
+// delta_scan for local tables. It installs DuckDB on first use.
+func DeltaReaders(ctx context.Context, script string, in, out any, args ...string) error {
+	python, err := installDeltaSharing(ctx)
+	if err != nil {
+		return err
+	}
+	dir, err := installed(ctx, "duckdb-delta-"+duckDeltaVersion, func(ctx context.Context, dir string) error {
+		return runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--target", dir, "--no-deps",
+			"duckdb=="+duckDeltaVersion, "duckdb-extension-delta=="+duckDeltaVersion)
+	})
+	if err != nil {
+		return err
+	}
+	return DeltaPython(ctx, fmt.Sprintf(deltaPrelude, dir)+script, in, out, args...)
+}
