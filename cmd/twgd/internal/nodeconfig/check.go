@@ -31,6 +31,7 @@ func (c *Config) check(d *config.File) {
 	c.checkKafkaSinks(d)
 	c.checkPulsarLoops(d)
 	c.checkQuarantineMetadata(d)
+	c.checkDeltaFolders(d)
 	if c.Cluster.Size != 0 {
 		c.checkListeners(d)
 		c.checkRaw(d)

@@ -66,8 +66,8 @@ func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
 	}
 	for _, name := range slices.Concat(p.ReaderFeatures, p.WriterFeatures) {
 		switch {
-		case name == "catalogManaged" || name == "catalogOwned-preview":
-			return fmt.Errorf("it has the table feature %s, so only its catalog may commit to it; use an external table", name)
+		case name == "catalogManaged" || strings.HasPrefix(name, "catalogOwned"):
+			return fmt.Errorf("it has the table feature %.100s, so only its catalog may commit to it; use an external table", name)
 		case !slices.Contains(otherFeatures, name) && !slices.Contains(slices.Concat(legacyFeatures...), name):
 			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE, or use another table", name)
 		}
