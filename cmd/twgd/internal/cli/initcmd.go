@@ -27,6 +27,7 @@ func (prog *Program) initCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.From, "from", "", "a file, a directory, a pattern, a bucket URL, kafka://[USER@]HOST:PORT/TOPIC[?tls=true&mechanism=NAME], or postgres://USER@HOST/DATABASE[?tables=A,B]")
 	f.StringVar(&o.To, "to", "", "a directory or a bucket URL for Parquet files, or a postgres:// URL")
+	f.BoolVar(&o.Delta, "delta", false, "write a Delta Lake table to the directory or bucket, instead of Parquet files")
 	f.StringVar(&o.Name, "name", "", "name of the stream and of a Postgres table (default: that of the topic, file or database)")
 	f.StringVar(&o.Registry, "registry", "", "URL of the schema registry (default $"+starter.RegistryVariable+")")
 	f.Int64Var(&o.Records, "sample", 0, "number of records to read, up to 256 MiB (default 100,000 of a topic or of each table, 1,000,000 of files)")

@@ -149,7 +149,9 @@ func (d *draft) setDestination(to string) (err error) {
 		return err
 	}
 	d.raw = d.state.Below("raw")
-	if isPostgres(to) {
+	if isPostgres(to) && d.Delta {
+		return errors.New("a Delta table needs a directory or a bucket")
+	} else if isPostgres(to) {
 		d.dsn, err = d.withoutPasswords(to)
 	} else {
 		err = d.setLake(to)
@@ -180,7 +182,9 @@ func (d *draft) setLake(to string) (err error) {
 	}
 	u, _ := url.Parse(string(d.lake))
 	if u.Path = strings.TrimSuffix(u.Path, "/"); u.Path == "" {
-		u.Path = "/" + d.Name
+		if u.Path = "/" + d.Name; d.Delta { // a VACUUM would delete raw within the table
+			d.lake = d.lake.Below(d.Name)
+		}
 	}
 	u.Path, u.RawPath = u.Path+stateSuffix, ""
 	if d.raw = config.Location(u.String()).Below("raw"); u.Scheme == "file" {

@@ -71,7 +71,7 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 		d.passwords[sourcePassword] = ""
 	}
 	source := postgres.Config{DSN: db.given, Slot: d.slot(), Publication: d.slot(), Tables: db.Tables}
-	if db.Suggestion, err = source.Suggest(ctx, d.Records, d.dsn != ""); err != nil {
+	if db.Suggestion, err = source.Suggest(ctx, d.Records, d.replicates()); err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
 	if len(db.Tables) == 0 {

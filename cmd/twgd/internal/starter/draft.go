@@ -70,6 +70,9 @@ func (d *draft) decodesKey() bool {
 	return d.unwrap == debezium && d.topic != nil && (d.key == jsonObject || d.key == plainText || d.key.framed() && d.key == d.value)
 }
 
+// replicates reports whether the destination can keep one row per key.
+func (d *draft) replicates() bool { return d.dsn != "" || d.Delta }
+
 // summary says what was guessed, and from what.
 func (d *draft) summary() string {
 	if d.database != nil {
@@ -132,7 +135,7 @@ func (d *draft) steps() (steps []string) {
 	if d.unwrap == debezium && len(d.columns) > 0 {
 		steps = append(steps, "Events without schemas have times as numbers and decimals as base64: declare those with the option epoch, and set decimal.handling.mode=string in the connector.")
 	}
-	if d.unwrap == debezium && d.dsn != "" && !d.decodesKey() {
+	if d.unwrap == debezium && d.replicates() && !d.decodesKey() {
 		steps = append(steps, "The events have no usable keys, so each is appended. For a replica, set keep: latest, key and key_from: value.")
 	}
 	return append(steps, d.warnings...)

@@ -188,6 +188,14 @@ func (d *draft) renderSink(y *document) {
 		rows = ""
 	}
 	switch {
+	case d.Delta && d.database != nil:
+		folder, query, _ := strings.Cut(string(d.lake), "?")
+		to := strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
+		y.line(3, "- {name: lake, delta: {to: %s%s, keep: latest}} # a replica of each table", scalar(to), rows)
+	case d.Delta && d.decodesKey():
+		y.line(3, "- {name: lake, delta: {to: %s%s, keep: latest}} # a replica", scalar(string(d.lake)), rows)
+	case d.Delta:
+		y.line(3, "- {name: lake, delta: {to: %s%s}}", scalar(string(d.lake)), rows)
 	case d.dsn == "":
 		y.line(3, "- {name: lake, parquet: {to: %s%s}}", scalar(string(d.lake)), rows)
 	case d.database != nil:

@@ -27,6 +27,7 @@ import (
 // Options are the arguments of `twgd init`.
 type Options struct {
 	From, To string
+	Delta    bool   // To is a Delta table instead of a folder of Parquet files
 	Name     string // of the stream; optional
 	Registry string // optional
 	Records  int64  // the size of the sample; optional
