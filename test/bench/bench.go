@@ -78,7 +78,7 @@ func (b *bench) fill(ctx context.Context) error {
 	if _, err := b.kafka.CreateTopic(ctx, emptyTopic, int32(b.partitions), nil); err != nil {
 		return err
 	}
-	if !b.wants("raw") && !b.wants("parquet") && !b.wants("iceberg") && !b.wants("postgres") && !b.wants("distance") && !b.wants("latency") && !b.wants("screened") {
+	if !b.wants("raw") && !b.wants("parquet") && !b.wants("iceberg") && !b.wants("delta") && !b.wants(deltaSpark) && !b.wants("postgres") && !b.wants("distance") && !b.wants("latency") && !b.wants("screened") {
 		return nil
 	}
 	b.say("producing")

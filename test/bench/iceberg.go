@@ -23,25 +23,38 @@ func measureIceberg(ctx context.Context, b *bench) (err error) {
 	if err := b.icebergRows(ctx, catalog.URL); err != nil {
 		return err
 	}
-	return b.inScratch(func(dir string) error { return b.icebergCommits(ctx, catalog.URL, dir) })
+	return b.inScratch(func(dir string) error {
+		sent, err := b.tableCommits(ctx, dir, fmt.Sprintf("iceberg: {catalog: {uri: %q}, table: bench.commits, roll: {rows: 1}}", catalog.URL))
+		if err != nil {
+			return err
+		}
+		return checkIceberg(ctx, catalog.URL, "commits", sent)
+	})
 }
 
 func (b *bench) icebergRows(ctx context.Context, catalog string) error {
 	n, table := b.work.count(), ""
-	flows := [2]flow{{
-		name: "raw + Parquet", topic: fullTopic, n: n, metric: "twg_sink_rows_total",
-		sinks: func(dir string) string {
-			return fmt.Sprintf("{name: lake, parquet: {to: \"file://%s/lake\", roll: {age: 2s}}%s}", dir, b.laneQueue())
-		},
-		check: func(_ context.Context, dir string) error { return checkParquet(dir, n) },
-	}, {
+	_, err := b.againstParquet(ctx, "Iceberg", flow{
 		name: "raw + Iceberg", topic: fullTopic, n: n, metric: "twg_sink_rows_total",
 		sinks: func(string) string {
 			table = "t" + rand.Text()
 			return fmt.Sprintf("{name: lake, iceberg: {catalog: {uri: %q}, table: bench.%s, roll: {age: 2s}}%s}", catalog, table, b.laneQueue())
 		},
 		check: func(ctx context.Context, _ string) error { return checkIceberg(ctx, catalog, table, n) },
-	}}
+	})
+	return err
+}
+
+// againstParquet alternates between the Parquet sink and a table sink, and returns that one's rows per CPU-second.
+func (b *bench) againstParquet(ctx context.Context, format string, table flow) ([]float64, error) {
+	n := table.n
+	flows := [2]flow{{
+		name: "raw + Parquet", topic: fullTopic, n: n, metric: "twg_sink_rows_total",
+		sinks: func(dir string) string {
+			return fmt.Sprintf("{name: lake, parquet: {to: \"file://%s/lake\", roll: {age: 2s}}%s}", dir, b.laneQueue())
+		},
+		check: func(_ context.Context, dir string) error { return checkParquet(dir, n) },
+	}, table}
 	var idle [2]used
 	var all [2]passes
 	for run := range b.runs {
@@ -49,21 +62,21 @@ func (b *bench) icebergRows(ctx context.Context, catalog string) error {
 			var err error
 			if run == 0 {
 				if idle[i], err = b.idlePass(ctx, f); err != nil {
-					return err
+					return nil, err
 				}
 			}
 			p, err := b.pass(ctx, f, idle[i])
 			if err != nil {
-				return err
+				return nil, err
 			}
 			all[i] = append(all[i], p)
 		}
 	}
-	parquet, iceberg := all[0].costs().perCPUSecond(n), all[1].costs().perCPUSecond(n)
+	parquet, rates := all[0].costs().perCPUSecond(n), all[1].costs().perCPUSecond(n)
 	b.report.addPasses(all[1], n)
 	b.report.add("twgd with the Parquet sink", "records/CPU-s", parquet)
-	b.report.add("rows per CPU-second, Iceberg / Parquet", "ratio", ratios(iceberg, parquet), aim{AtLeast: 0.9})
-	return nil
+	b.report.add("rows per CPU-second, "+format+" / Parquet", "ratio", ratios(rates, parquet), aim{AtLeast: 0.9})
+	return rates, nil
 }
 
 // checkIceberg compares the row count of the table's current snapshot.
@@ -98,20 +111,20 @@ func checkIceberg(ctx context.Context, catalog, table string, want int) error {
 	return wantRows(rows, want)
 }
 
-// icebergWindow is the number of commits that are timed together, so that they include their share
+// commitWindow is the number of commits that are timed together, so that they include their share
 // of compaction and expiry.
-const icebergWindow = 100
+const commitWindow = 100
 
-// icebergCommits sends one record at a time, each of which becomes a commit.
-func (b *bench) icebergCommits(ctx context.Context, catalog, dir string) error {
+// tableCommits sends one record at a time to a sink that commits each, and returns their number.
+func (b *bench) tableCommits(ctx context.Context, dir, sink string) (int, error) {
 	address, err := freeAddress()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	n, err := startNode(ctx, b.twgd, dir, fmt.Sprintf("  - {name: bench, source: {http: {listen: %q}}, raw: {to: \"file://%s/raw\"}, "+
-		"sinks: [{name: lake, iceberg: {catalog: {uri: %q}, table: bench.commits, roll: {rows: 1}}}]}\n", address, dir, catalog), nil)
+		"sinks: [{name: lake, %s}]}\n", address, dir, sink), nil)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	type reading struct{ cpu, seconds float64 }
 	readings := []reading{{}}
@@ -120,41 +133,41 @@ func (b *bench) icebergCommits(ctx context.Context, catalog, dir string) error {
 		last = 300
 	}
 	var profiling *cpuProfile
-	for sent := 1; sent <= last+icebergWindow/2; sent++ {
+	for sent := 1; sent <= last+commitWindow/2; sent++ {
 		for post(ctx, http.DefaultClient, address, `{"n":1}`) != nil { // the source may not listen yet
 			if err := n.sleep(ctx, 50*time.Millisecond); err != nil {
-				return errors.Join(err, n.kill())
+				return 0, errors.Join(err, n.kill())
 			}
 		}
 		m, _, err := n.await(ctx, "twg_sink_rows_total", float64(sent))
 		if err != nil {
-			return errors.Join(err, n.kill())
+			return 0, errors.Join(err, n.kill())
 		}
 		readings = append(readings, reading{cpuOf(procFile(n.cmd.Process.Pid, "stat")).Seconds(), m["twg_sink_write_seconds_sum"]})
 		switch sent {
-		case 100 - icebergWindow/2, last - icebergWindow/2:
+		case 100 - commitWindow/2, last - commitWindow/2:
 			profiling, err = beginProfile(dir)
-		case 100 + icebergWindow/2, last + icebergWindow/2:
+		case 100 + commitWindow/2, last + commitWindow/2:
 			found, ended := profiling.end()
 			if err = ended; err == nil {
-				err = b.keepProfile(fmt.Sprint("commit ", sent-icebergWindow/2), found)
+				err = b.keepProfile(fmt.Sprint("commit ", sent-commitWindow/2), found)
 			}
 		}
 		if err != nil {
-			return errors.Join(err, n.kill())
+			return 0, errors.Join(err, n.kill())
 		}
 	}
 	if _, err := n.stop(); err != nil {
-		return err
+		return 0, err
 	}
 	var cpu, wall [2][]float64
 	for i, commit := range []int{100, last} {
-		from, to := readings[commit-icebergWindow/2], readings[commit+icebergWindow/2]
-		cpu[i], wall[i] = []float64{(to.cpu - from.cpu) * 1000 / icebergWindow}, []float64{(to.seconds - from.seconds) * 1000 / icebergWindow}
+		from, to := readings[commit-commitWindow/2], readings[commit+commitWindow/2]
+		cpu[i], wall[i] = []float64{(to.cpu - from.cpu) * 1000 / commitWindow}, []float64{(to.seconds - from.seconds) * 1000 / commitWindow}
 		b.report.add(fmt.Sprintf("commit %d, CPU of twgd", commit), "ms", cpu[i])
 		b.report.add(fmt.Sprintf("commit %d, duration", commit), "ms", wall[i])
 	}
 	b.report.add(fmt.Sprintf("CPU of commit %d / commit 100", last), "ratio", ratios(cpu[1], cpu[0]), aim{AtMost: 1.2})
 	b.report.add(fmt.Sprintf("duration of commit %d / commit 100", last), "ratio", ratios(wall[1], wall[0]), aim{AtMost: 1.2})
-	return checkIceberg(ctx, catalog, "commits", len(readings)-1)
+	return len(readings) - 1, nil
 }

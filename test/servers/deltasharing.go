@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"path/filepath"
+	"strings"
 )
 
 const (
@@ -38,22 +39,44 @@ func installDeltaSharing(ctx context.Context) (interpreter string, err error) {
 
 // DeltaSpark is like [Spark], with Delta Lake's extension. It installs that on first use.
 func DeltaSpark(ctx context.Context, script string, args ...string) error {
-	const spark, delta = "3.5.10", "3.3.2"
-	dir, err := installed(ctx, "delta-spark-"+delta, func(ctx context.Context, dir string) error {
+	return deltaSpark(ctx, "", nil, script, args...)
+}
+
+// DeltaSparkStreaming is DeltaSpark with the Kafka source, and with the JVM's optimizing compiler, for measurements.
+func DeltaSparkStreaming(ctx context.Context, script string, args ...string) error {
+	kafka, err := mavenJars(ctx, "spark-kafka-"+deltaSparkVersion, "org.apache.spark:spark-sql-kafka-0-10_2.12:"+deltaSparkVersion,
+		"org.apache.spark:spark-token-provider-kafka-0-10_2.12:"+deltaSparkVersion, "org.apache.kafka:kafka-clients:3.4.1", "org.apache.commons:commons-pool2:2.11.1")
+	if err != nil {
+		return err
+	}
+	return deltaSpark(ctx, " --driver-java-options -XX:+UseParallelGC --driver-memory 2g", []string{kafka}, script, args...)
+}
+
+const deltaSparkVersion = "3.5.10"
+
+// mavenJars returns the class path of some artifacts, without their dependencies.
+func mavenJars(ctx context.Context, name string, artifacts ...string) (string, error) {
+	dir, err := installed(ctx, name, func(ctx context.Context, dir string) error {
 		mvn, err := need("Delta Lake for Spark", "mvn", "apt-get install maven")
-		for _, artifact := range []string{"delta-spark_2.12", "delta-storage"} {
+		for _, artifact := range artifacts {
 			if err == nil {
-				err = runTool(ctx, nil, mvn, "-q", "-B", "-ntp", mavenDependency+":copy", "-Dartifact=io.delta:"+artifact+":"+delta, "-DoutputDirectory="+dir)
+				err = runTool(ctx, nil, mvn, "-q", "-B", "-ntp", mavenDependency+":copy", "-Dartifact="+artifact, "-DoutputDirectory="+dir)
 			}
 		}
 		return err
 	})
+	return filepath.Join(dir, "*"), err
+}
+
+func deltaSpark(ctx context.Context, options string, classes []string, script string, args ...string) error {
+	const delta = "3.3.2"
+	jars, err := mavenJars(ctx, "delta-spark-"+delta, "io.delta:delta-spark_2.12:"+delta, "io.delta:delta-storage:"+delta)
 	if err != nil {
 		return err
 	}
-	submit := "PYSPARK_SUBMIT_ARGS=--driver-class-path '" + filepath.Join(dir, "*") + "'" +
+	submit := "PYSPARK_SUBMIT_ARGS=--driver-class-path '" + strings.Join(append(classes, jars), ":") + "'" + options +
 		" --conf spark.sql.extensions=io.delta.sql.DeltaSparkSessionExtension" +
 		" --conf spark.sql.catalog.spark_catalog=org.apache.spark.sql.delta.catalog.DeltaCatalog" +
 		" --conf spark.sql.shuffle.partitions=1 --conf spark.databricks.delta.snapshotPartitions=1 pyspark-shell"
-	return runSpark(ctx, spark, []string{submit}, script, args...)
+	return runSpark(ctx, deltaSparkVersion, []string{submit}, script, args...)
 }
