@@ -197,10 +197,18 @@ func (s *sweep) search(ctx context.Context) error {
 	if err != nil || !s.Query.Erase {
 		return err
 	}
-	if erased := v.state.Txn(erasedApp); len(doomed) == 0 && (erased == 0 || !slices.ContainsFunc(listed, func(f objstore.Entry) bool { return txlog.IsUpTo(f.Key, erased) })) {
-		return nil
+	if due, err := v.hasErasedValues(ctx); err != nil || len(doomed) == 0 && !due {
+		return err
 	}
 	return s.purge(ctx, doomed)
+}
+
+// hasErasedValues reports whether the log still has entries from before an erasure.
+func (v *view) hasErasedValues(ctx context.Context) (bool, error) {
+	if v.state.Txns[erasedApp] == nil {
+		return false, nil
+	}
+	return v.store.HasUpTo(ctx, v.state.Txn(erasedApp))
 }
 
 // searchHistory returns the keys of the files outside a version that have selected rows and may be deleted. It reports the others.
@@ -276,12 +284,9 @@ func (s *sweep) purge(ctx context.Context, keys []string) error {
 			return err
 		}
 	}
-	err = s.read(ctx, func(now *view) error { // a path can have partition values
-		now.state.Expire(func(r *txlog.Remove) bool { return deleted[s.locate(r.Path)] })
-		return nil
-	})
-	v.state.Expire(func(r *txlog.Remove) bool { return deleted[s.locate(r.Path)] })
-	if err != nil {
+	gone := func(r *txlog.Remove) bool { return deleted[s.locate(r.Path)] } // a path can have partition values
+	v.state.Expire(gone)
+	if err := s.read(ctx, func(now *view) error { now.state.Expire(gone); return nil }); err != nil {
 		return err
 	}
 	last, err := s.store.WriteCheckpoint(ctx, v.state, v.state.Version)
@@ -289,9 +294,12 @@ func (s *sweep) purge(ctx context.Context, keys []string) error {
 		return err
 	}
 	sidecars, err := s.store.Clean(ctx, time.Now().AddDate(100, 0, 0), last)
-	if errors.Is(err, objstore.ErrPermission) {
-		s.report(s.name+"/"+txlog.Dir, -1, "the statistics in earlier log entries can have erased values; the store refuses to delete them")
-		return nil
+	if err != nil && !errors.Is(err, objstore.ErrPermission) {
+		return err
+	}
+	left, err := v.hasErasedValues(ctx)
+	if left {
+		s.report(s.name+"/"+txlog.Dir, -1, "the statistics in earlier log entries can have erased values, and the entries could not be deleted")
 	}
 	for _, key := range sidecars {
 		s.report(s.name+"/"+key, -1, "its statistics can have erased values, and it may belong to a checkpoint that another writer has not finished")

@@ -153,7 +153,11 @@ func TestErasureReportsOtherWritersFiles(t *testing.T) {
 	if got := must(l.forget(s, "absent")); len(got.Others) > 0 || len(l.stored(".json")) != 2 {
 		t.Errorf("a request without a match has changed the log, or reports %v", got.Others)
 	}
+	l.faults.Put(txlog.Dir+"_last_checkpoint", []byte(`{"version":99}`))
 	got := must(l.forget(s, "key-1", 1))
+	if first := l.stored(txlog.Dir)[0]; !strings.HasSuffix(first, "3.checkpoint.parquet") {
+		t.Errorf("the log starts with %s", first)
+	}
 	if left := l.objectsWith("value-1."); len(got.Others) != 1 || len(left) != 1 || !strings.Contains(got.Others[0].Key, left[0]) {
 		t.Errorf("the value is in %q, and the erasure reports %v", left, got.Others)
 	}
@@ -178,4 +182,17 @@ func TestRebuildReplacesRowsOnce(t *testing.T) {
 	must(w.Commit(t.Context(), noRejects))
 	l.has("n", "0", "10")
 	l.covers(3)
+}
+
+func TestErasureReportsWhatItMayNotDelete(t *testing.T) {
+	l := newLake(t)
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	l.faults.Script("delete", storetest.Deny, storetest.Deny)
+	if got := must(l.forget(s, "key-1", 1)); len(got.Others) != 2 {
+		t.Errorf("got %v, want the data file and the log", got.Others)
+	}
+	if got := must(l.forget(s, "key-1")); len(got.Others)+len(l.objectsWith("value-1.")) > 0 {
+		t.Errorf("the repeated request leaves %v", got.Others)
+	}
 }

@@ -189,15 +189,6 @@ func classify(doing string, err error) *sinks.Error {
 		out.Kind = sinks.Blocked
 	}
 	out.Reason = "iceberg: " + doing + ": " + out.Reason
-	out.Err = cause{out.Reason, err}
+	out.Err = tablesink.Cause{Text: out.Reason, Err: err}
 	return out
 }
-
-// cause keeps an error available to errors.Is without repeating its text, which may show a signed URL.
-type cause struct {
-	text string
-	err  error
-}
-
-func (c cause) Error() string { return c.text }
-func (c cause) Unwrap() error { return c.err }

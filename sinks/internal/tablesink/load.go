@@ -150,7 +150,7 @@ func (l *Load) encode(f *Encoded, b *sinks.Batch) {
 		r := &b.Records[i]
 		if (r.Timestamp > MaxTimestamp || r.Timestamp < -MaxTimestamp) && r.TimestampType != record.TimestampNone && f.Layout.Metadata().Has(record.PartTimestamp) {
 			f.writer.Add(b, from, i, &l.rejects)
-			l.rejects.Add(b, i, sinks.ReasonSink, "the timestamp is outside the range of Iceberg's timestamptz")
+			l.rejects.Add(b, i, sinks.ReasonSink, "the timestamp is outside the range of the table's timestamps")
 			from = i + 1
 		}
 	}

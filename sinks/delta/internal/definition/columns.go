@@ -64,9 +64,12 @@ var primitives = map[string]iceberg.Type{
 var narrow = map[string]int8{"byte": 8, "short": 16}
 
 // opaque is a type that the sink cannot write, such as variant or void. Its column stays null.
-type opaque string
+type opaque struct {
+	iceberg.PrimitiveType // nil; only its marker method is used
+	name                  string
+}
 
-func (o opaque) String() string             { return string(o) }
+func (o opaque) String() string             { return o.name }
 func (o opaque) Type() string               { return "opaque" }
 func (o opaque) Equals(t iceberg.Type) bool { return t == iceberg.Type(o) }
 
@@ -90,6 +93,9 @@ func Of(p *txlog.Protocol, m *txlog.Metadata) (d *Definition, err error) {
 	var columns []iceberg.NestedField
 	if d.schema, err = deltaschema.Parse(m.Schema); err == nil {
 		columns, err = d.convert(d.schema)
+	}
+	if err == nil { // a lookup by id would hide this error
+		_, err = iceberg.IndexByID(iceberg.NewSchema(0, columns...))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("its schema is invalid: %w", err)
@@ -154,7 +160,7 @@ func (d *Definition) typeOf(id int, t deltaschema.Type) (iceberg.Type, error) {
 	case primitives[t.Name] != nil:
 		return primitives[t.Name], nil
 	}
-	return opaque(t.Name), nil
+	return opaque{name: t.Name}, nil
 }
 
 // limit adds a condition to the values of a column.

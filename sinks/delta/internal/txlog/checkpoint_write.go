@@ -141,7 +141,7 @@ func encodeCheckpoint(actions []Action) ([]byte, error) {
 // WriteCheckpoint stores a classic checkpoint, unless there is one from the version since on. It returns the version
 // of the checkpoint that the table now has.
 func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (int64, error) {
-	last, err := s.lastCheckpoint(ctx)
+	last, err := s.knownCheckpoint(ctx)
 	if err != nil || last >= since {
 		return last, err
 	}
@@ -159,11 +159,30 @@ func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (
 	} else if err != nil {
 		return 0, err
 	}
-	if last, err = s.lastCheckpoint(ctx); err != nil || last >= state.Version {
+	if last, err = s.knownCheckpoint(ctx); err != nil || last >= state.Version {
 		return last, err
 	}
 	text, _ := json.Marshal(hint{state.Version, len(actions)}) // cannot fail
 	return state.Version, s.Replace(ctx, s.Root+hintKey, text)
+}
+
+// knownCheckpoint returns the version of the checkpoint that readers start from, or 0 if it is missing.
+func (s Store) knownCheckpoint(ctx context.Context) (int64, error) {
+	version, err := s.lastCheckpoint(ctx)
+	if version == 0 || err != nil {
+		return 0, err
+	}
+	listed, err := s.list(ctx, version)
+	if parts := newestCheckpoint(listed, version); parts == nil {
+		return 0, err
+	}
+	return version, err
+}
+
+// HasUpTo reports whether the log has a file of this version or an earlier one.
+func (s Store) HasUpTo(ctx context.Context, version int64) (bool, error) {
+	first, err := s.Bucket.List(ctx, s.Root+Dir+"0", "", 1)
+	return len(first) > 0 && first[0].Key < s.Root+versionPrefix(version+1), err
 }
 
 // Clean deletes the versions before the latest checkpoint that was stored before a time and has at most a version.

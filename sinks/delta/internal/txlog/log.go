@@ -20,11 +20,6 @@ const Dir = "_delta_log/"
 func versionPrefix(version int64) string { return fmt.Sprintf("%s%020d", Dir, version) }
 func entryKey(version int64) string      { return versionPrefix(version) + ".json" }
 
-// IsUpTo reports whether a key is that of a log entry or checkpoint with at most this version.
-func IsUpTo(key string, version int64) bool {
-	return strings.HasPrefix(key, Dir+"0") && key < versionPrefix(version+1)
-}
-
 // Store is the objects of one table.
 type Store struct {
 	objstore.Bucket
