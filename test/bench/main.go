@@ -51,7 +51,7 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"failover", measureFailover}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"failover", measureFailover}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
@@ -163,7 +163,7 @@ func (o *options) check(f *flag.FlagSet) error {
 
 // wants reports whether a section is to be run.
 func (o *options) wants(name string) bool {
-	return len(o.only) == 0 && name != peers || slices.Contains(o.only, name)
+	return len(o.only) == 0 && name != peers && name != deltaSpark || slices.Contains(o.only, name)
 }
 
 // run measures. Where a section fails the report has those before it.

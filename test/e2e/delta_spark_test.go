@@ -20,6 +20,7 @@ import (
 const sparkShell = `
 import itertools, json, time
 spark.conf.set("spark.sql.session.timeZone", "UTC")
+spark.conf.set("spark.sql.sources.parallelPartitionDiscovery.parallelism", "1")
 spark.conf.set("spark.databricks.delta.retentionDurationCheck.enabled", "false")
 for n in itertools.count():
     path = f"{sys.argv[1]}/{n}"
