@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -79,7 +80,7 @@ func (*Config) CheckVolatile() string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
-	c.RenameTopic.Check(string(c.To), report)
+	c.RenameTopic.Check(c.template(), report)
 	c.metadata().Check(c.Typed(), report)
 	if c.KeepsLatest() && !c.Typed() {
 		report("keep", "", "latest needs rows: typed; set decode.value, for example to {format: json}")
@@ -121,9 +122,14 @@ func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 // DeletesBy implements sinks.ValueKeyed.
 func (c *Config) DeletesBy() []string { return c.latest().DeletesBy() }
 
+// template returns To with the placeholder as it was before a tool percent-encoded it.
+func (c *Config) template() string {
+	return strings.ReplaceAll(string(c.To), url.PathEscape(topicname.Placeholder), topicname.Placeholder)
+}
+
 // split divides To into the location of the folder that holds all tables, and the path of a table within it.
 func (c *Config) split() (bucket, table string) {
-	place, query, _ := strings.Cut(string(c.To), "?")
+	place, query, _ := strings.Cut(c.template(), "?")
 	before, _, perTopic := strings.Cut(place, topicname.Placeholder)
 	if !perTopic || strings.Count(before, "/") < 3 {
 		return string(c.To), ""

@@ -13,7 +13,7 @@ func TestDeltaTableDoesNotContainRaw(t *testing.T) {
 		if err == nil {
 			_, err = d.load()
 		}
-		if (err != nil) != (want == "") || err == nil && !strings.Contains(d.render(), `delta: {to: "`+want+`"`) {
+		if (err != nil) != (want == "") || err == nil && !strings.Contains(d.render(), "delta: {to: "+scalar(want)) {
 			t.Errorf("%s: got %v, want a table at %q", to, err, want)
 		}
 	}
