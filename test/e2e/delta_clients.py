@@ -69,6 +69,11 @@ def optimize(location):
     t.create_checkpoint()
 
 
+def create(location):
+    rows = pa.table({"ID": pa.array([-1], pa.int8()), "Name": ["by deltalake"], "Region": ["asia"]})
+    write_deltalake(place(location)[0], rows, partition_by=["Region"], configuration={"delta.enableChangeDataFeed": "true"})
+
+
 def constrain(location):
     table(location).alter.add_constraint({"positive": "id >= 0"})
 

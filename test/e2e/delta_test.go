@@ -150,6 +150,18 @@ func TestDeltaWithAnotherWriter_Long(t *testing.T) {
 	b.exits(1, `constraint "positive" (table feature checkConstraints)`, "validate", "--connect")
 }
 
+func TestDeltaUsersTable_Long(t *testing.T) {
+	t.Parallel()
+	d := newDeltaTable(t)
+	d.call(nil, "create")
+	b := layOrders(t, d, nil)
+	b.node.Start()
+	b.sendOrders(127, 129, "")
+	b.exits(0, "2 rows compared with raw, 0 differences", "audit", "--values")
+	b.stop()
+	d.answers(map[string][]string{`select "ID", "Name", "Region", _extra from t order by "Name"`: {"-1 by deltalake asia None", "127 name-127. us east None", `None name-128. eu/west {"id":128}`}})
+}
+
 func TestDeltaTypes_Long(t *testing.T) {
 	t.Parallel()
 	d := newDeltaTable(t)

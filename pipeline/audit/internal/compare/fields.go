@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/shortname"
@@ -97,6 +98,13 @@ func (p *pair) candidates(f *field, exact bool) (out []int) {
 		add(name)
 		if short := shortname.Of(name); short != name && p.layout.UserDefined {
 			add(short)
+		}
+	}
+	if len(out) == 0 && p.layout.UserDefined && p.layout.Converted { // a Delta table's files have its own spelling
+		for _, c := range p.layout.Columns {
+			if strings.EqualFold(c.Name, f.Name) {
+				add(c.Name)
+			}
 		}
 	}
 	return out
