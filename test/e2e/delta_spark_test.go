@@ -81,7 +81,7 @@ func TestDeltaWithSpark_Long(t *testing.T) {
 		'delta.enableInCommitTimestamps' = 'true', 'delta.checkpointInterval' = '3', 'delta.checkpoint.writeStatsAsJson' = 'false')`, own)
 	sql("insert into %s values (-1, 'asia', 'by Spark')", own)
 	b := lay(t, 2, func(s *harness.Stream) {
-		s.Decode = map[string]any{"value": map[string]any{"format": "json", "others": "infer", "columns": map[string]string{"id": "bigint", "region": "text", "price": "decimal(9,2)"}}}
+		s.Decode = map[string]any{"value": map[string]any{"format": "json", "others": "infer", "columns": map[string]string{"id": "bigint", "region": "text", "price": "decimal(9,2)", "gift wrap": "struct<paper: text>"}}}
 		s.Sinks = nil
 		for table, options := range map[string]map[string]any{"created": {"partition_by": []string{"hour"}}, "own": nil, "latest": {"keep": "latest"}} {
 			sink := deltaTable{t, "file://" + root + "/" + table}.sink(options)[0]
