@@ -42,8 +42,9 @@ func (b *bench) deltaFlow() flow {
 // checkDelta has deltalake count the rows of the table in the folder lake.
 func checkDelta(ctx context.Context, dir string, want int) error {
 	var rows int
-	err := servers.DeltaPython(ctx, `import deltalake; print(deltalake.DeltaTable(sys.argv[1]).to_pyarrow_dataset().count_rows())`, nil, &rows, dir+"/lake")
-	if err != nil {
+	const script = `import deltalake
+print(deltalake.QueryBuilder().register("t", deltalake.DeltaTable(sys.argv[1])).execute("select count(*) as n from t").read_all()["n"].to_pylist()[0])`
+	if err := servers.DeltaPython(ctx, script, nil, &rows, dir+"/lake"); err != nil {
 		return err
 	}
 	return wantRows(rows, want)

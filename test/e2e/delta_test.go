@@ -106,7 +106,9 @@ func TestDelta(t *testing.T) {
 	b.exits(0, "4 rows compared with raw, 0 differences", "audit", "--values")
 	b.stop()
 	var got []string
-	const script = `import deltalake, json; print(json.dumps(sorted(deltalake.DeltaTable(sys.argv[1]).to_pyarrow_table()["name"].to_pylist())))`
+	const script = `import deltalake, json
+rows = deltalake.QueryBuilder().register("t", deltalake.DeltaTable(sys.argv[1])).execute("select name from t order by name").read_all()
+print(json.dumps(rows["name"].to_pylist()))`
 	harness.Must(t, servers.DeltaPython(t.Context(), script, nil, &got, d.dir()))
 	if !slices.Equal(got, []string{"name-0.", "name-1.", "name-2.", "name-3."}) {
 		t.Errorf("deltalake reads %q", got)
