@@ -10,11 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // onEntry gives the next creation of a log entry a fault.
@@ -233,4 +236,15 @@ func TestFeedSurvivesItsID(t *testing.T) {
 	if got, ok := parseFeed(want.app()); !ok || got != want {
 		t.Errorf("%s became %v", want.app(), got)
 	}
+}
+
+func TestVectorOfAFileWithoutStatistics(t *testing.T) {
+	l := newLake(t)
+	l.write(l.sink(), rows(p0, 0, 3))
+	s, c := l.view().scan(), &change{}
+	must(0, s.hide(t.Context(), upsert.Positions{s.Files[0].Location: roaring.BitmapOf(1)}, c))
+	hidden := c.vectors.files[0]
+	hidden.Stats = ""
+	l.commit(txlog.Action{Remove: s.adds[0].Removal(time.Now(), true)}, txlog.Action{Add: hidden})
+	l.holds(rows(p0, 0, 1), rows(p0, 2, 3))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -137,13 +138,20 @@ func (v *view) file(a *txlog.Add) upsert.File {
 	return f
 }
 
-// readVector returns the deleted rows of a file that has a deletion vector.
+// readVector returns the deleted rows of a file that has a deletion vector. rows is 0 if it is unknown.
 func (t *table) readVector(ctx context.Context, a *txlog.Add, rows int64) (hidden *roaring64.Bitmap, err error) {
 	var data []byte
 	d, path := a.Vector, a.Vector.Text
+	if rows == 0 { // a checkpoint may have dropped the statistics
+		f, err := parquetfile.Open(ctx, t, t.locate(a.Path), a.Size)
+		if err != nil {
+			return nil, err
+		}
+		rows = f.NumRows()
+	}
 	switch {
 	case d.Size < 0 || d.Size > deltavector.MaxBytes || rows <= 0 || rows > math.MaxInt32:
-		err = fmt.Errorf("its deletion vector exceeds the limit of %d MiB, or its statistics have no valid number of rows", deltavector.MaxBytes>>20)
+		err = fmt.Errorf("its deletion vector exceeds the limit of %d MiB, or it does not have 1 to %d rows", deltavector.MaxBytes>>20, math.MaxInt32)
 	case d.Storage == "i":
 		data, err = deltavector.Inline(d.Text, int64(d.Size))
 	case d.Storage == "u":
