@@ -172,7 +172,15 @@ func (p *Program) FirstAbsent() error {
 }
 
 // checkAbsent returns an *Error if a record has an absent field in _extra, as it does once a topic takes no more columns.
-func (p *Program) checkAbsent(in *column.Batch) error {
+// It also does if an update has left out the field's unchanged value.
+func (p *Program) checkAbsent(rows Rows) error {
+	for _, a := range p.awaited {
+		if slices.ContainsFunc(sortedKeys(rows.Unchanged), func(name string) bool { return matches(a.name, name) }) {
+			a.mistake.Text += "; an update has left out its unchanged value"
+			return &a.mistake
+		}
+	}
+	in := rows.Values
 	extra := in.Shape().Index(column.Extra)
 	for row := 0; len(p.awaited) > 0 && extra >= 0 && row < in.Rows(); row++ {
 		object := in.Column(extra).Value(row)

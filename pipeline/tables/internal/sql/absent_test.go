@@ -88,6 +88,15 @@ func TestFieldInExtraIsNotTakenForNull(t *testing.T) {
 	}
 }
 
+func TestUnchangedFieldWithoutAColumnIsNotTakenForNull(t *testing.T) {
+	in := statusAnd()
+	in.Unchanged = Unchanged{"biography": {true}}
+	p := must(awaiting(in, "select biography is null as none from t", nil))
+	if _, err := p.Run(t.Context(), in, column.NewBatch(&column.Shape{Fields: p.Fields()})); err == nil || !strings.Contains(err.Error(), "unchanged value") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestWarningRulesCountRecordsAndKeepThem(t *testing.T) {
 	in := rowsOf(column.ListOf(bigint), `["1","2"]`, `["0","0","3"]`, `["-1","0"]`, `[null]`)
 	rules := map[string]string{"natural": "n >= 0 or n is null", "divides": "6 / n > 0", "small": "n < 2"}

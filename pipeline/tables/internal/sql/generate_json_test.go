@@ -15,7 +15,7 @@ func init() {
 		"jsonb_build_array({int}, {bytes}, {jsonb}, null)", "jsonb_build_object('long', {ts}, 'b', {json}, {text}, {bool})")
 	addRules("json", "({json} #> '{a,1}')", "json_extract_path({json}, 'b', 'c')", "json_strip_nulls({json})", "{jsonb}::json", "json_build_array(json_build_array(), j)",
 		"json_build_array({float}, {uuid}, {date}, {json})", "json_build_object('a', {text}, {int}, {tz}, 'c', null)")
-	addRules("text", "{jsonb}::text", "{jsonb}::text", "{jsonb}::text", "({jsonb} ->> 'a')", "({jsonb} #>> {path}::text[])", "({json} #>> '{}')", "({json} #>> array['a', s])",
+	addRules("text", "{jsonb}::text", "{jsonb}::text", "{jsonb}::text", "({jsonb} ->> 'a')", "({jsonb} #>> {path}::text[])", "(doc #>> '{}')", "({json} #>> array['a', s])",
 		"jsonb_typeof({jsonb})", "json_typeof({json})", "json_extract_path_text({json}, 'b')", "jsonb_extract_path_text({jsonb}, '1')")
 	addRules("bool", "({jsonb} @> {jsonb?})", "({jsonb?} <@ {jsonb})", `(doc«::jsonb» @> '{"a": [2.5]}')`, "({jsonb} ? 'a')", "({jsonb} ? {text})", "({jsonb} ?| array['one', 'b', null])",
 		"({jsonb} ?& '{a,b}')", "({jsonb} = {jsonb?})", "({jsonb} in ('1.0', '[]', 'null'))", "(to_jsonb({bool}))::boolean")

@@ -106,7 +106,7 @@ const cellSize = 16
 // Run evaluates the program and appends its rows to out, which is empty and has the program's fields.
 // An error is ErrTooLarge or an *Error, or comes from the context or from a Function.
 func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, error) {
-	if err := p.checkAbsent(in.Values); err != nil {
+	if err := p.checkAbsent(in); err != nil {
 		return Result{}, err
 	}
 	f := p.begin(ctx, in)
