@@ -64,6 +64,8 @@
 //	TopicBlocker      Sink    operators can accept a topic's rejects        the sink is not told of that decision
 //	Folder            both    one row per key                               one row per record
 //	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
+//	Keyed             Config  a Folder that can take a derived table        it cannot take one
+//	Waiter            Sink    records that wait for other rows              the audit cannot name such records
 //	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
 //	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows
 //	Maintainer        Sink    run --once finishes due maintenance           Close may interrupt it
