@@ -83,7 +83,7 @@ func misspells(name string, columns []column.Field) bool {
 // absent returns the value of a field that has no column, or nil if the name is a mistake. A probable
 // misspelling is one, because such a condition would filter out all records.
 func (c *compiler) absent(n *syntax.Node, mistake string) *expr {
-	if c.arrivals.has == nil || !c.arrivals.has(n) || misspells(n.Text, c.columns) {
+	if c.arrivals.has == nil || !c.arrivals.has(n) || n.Text == c.table || misspells(n.Text, c.columns) {
 		return nil
 	}
 	if !slices.ContainsFunc(c.awaited, func(a awaited) bool { return a.name.Text == n.Text }) {
@@ -123,7 +123,8 @@ func (c *compiler) typeAbsent(n *syntax.Node, args []*expr) *expr {
 		syntax.Fail(name.Pos, "table %s %s %s; strings take single quotes", c.table, UnknownColumn, syntax.Quote(name.Text))
 	}
 	places, numbers := alternatives(n), false
-	if n.Kind == syntax.Call && n.Text == "element_at" && first == 0 {
+	removes := n.Text == "-" && len(args) == 2 && (args[1].typ.Kind == column.Text || args[1].typ.Kind == column.List || n.Args[1].Kind == syntax.String)
+	if n.Kind == syntax.Call && (n.Text == "element_at" || removes) && first == 0 {
 		args[0] = c.null(jsonText)
 	} else if n.Kind == syntax.Call && slices.Contains(arithmetic, n.Text) {
 		places = []int{0, len(args) - 1}

@@ -36,6 +36,7 @@ func TestRecordHasTheSameRowBeforeAndAfterAFieldArrives(t *testing.T) {
 		"select coalesce(upper(coupon), 'none') as c, round(discount * 2) as d from t":              `{"c":"none"}`,
 		"select case when gift then coupon end as c, coupon::text is null as missing from t":        `{"missing":true}`,
 		"select status, details ->> 'a' as a, details['b'] as b from t where not details ? 'c'":     "",
+		"select status, details - 'ssn' as cleaned from t":                                          `{"status":"paid"}`,
 		"select status from t left join lateral json_array_elements_text(details) as e on true":     `{"status":"paid","_twg_index":0}`,
 		"with a as (select status, coupon as code from t) select * from a where code is null":       `{"status":"paid"}`,
 		"with a as (select * except (\"gift\") from t) select coalesce(coupon, status) as c from a": `{"c":"paid"}`,
@@ -66,6 +67,7 @@ func TestRecordHasTheSameRowBeforeAndAfterAFieldArrives(t *testing.T) {
 
 func TestProbableMistakeIsNotAnAbsentField(t *testing.T) {
 	for query, want := range map[string]string{
+		"select to_jsonb(o) as j from t as o":                                `has no column "o"`,
 		"select staus from t":                                                `did you mean "status"?`,
 		"select status from t where stauts = 'paid'":                         `did you mean "status"?`,
 		`select status from t where status <> "test"`:                        "strings take single quotes",

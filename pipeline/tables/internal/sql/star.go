@@ -104,11 +104,16 @@ func placeChanges(all []starred, changes []syntax.Change) (placed []*syntax.Chan
 	for _, change := range changes {
 		found := false
 		for i, f := range fields {
-			excludes := change.Value == nil && change.Name == ""
-			if !matches(change.Column, f.Name) || !excludes && f.Name != fields[find(fields, change.Column)].Name {
+			if !matches(change.Column, f.Name) {
 				continue
 			}
 			placed[i], found = &change, true
+			if (change.Value != nil || change.Name != "") && find(fields, change.Column) != i {
+				if placed[i] = nil; change.Value == nil {
+					continue
+				}
+				placed[i] = &syntax.Change{Column: change.Column} // another spelling of a masked field is dropped
+			}
 			for _, alias := range f.Aliases {
 				hidden = append(hidden, &syntax.Node{Text: alias, Quoted: true})
 			}
@@ -128,7 +133,7 @@ func refuseMisspelled(n *syntax.Node, columns []string) {
 	for _, name := range columns {
 		lower = append(lower, strings.ToLower(name))
 	}
-	if !n.Quoted && (!slices.Contains(columns, column.Extra) || config.Near(n.Text, lower) != "") {
+	if !n.Quoted && (!slices.Contains(columns, column.Extra) || config.Near(n.Text, slices.Compact(slices.Sorted(slices.Values(lower)))) != "") {
 		syntax.Fail(n.Pos, "* %s %s%s (a field that may be absent needs double quotes here)", UnknownColumn, syntax.Quote(n.Text), suggest(n.Text, columns))
 	}
 }

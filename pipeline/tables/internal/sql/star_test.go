@@ -96,3 +96,13 @@ func TestNamedQueries(t *testing.T) {
 		t.Errorf("the query reads %s", q.From())
 	}
 }
+
+func TestOtherSpellingsDoNotLetAFieldThrough(t *testing.T) {
+	in := newRows([]column.Field{field("card", text), field("Card", text), field(column.Extra, jsonText)}, 1, func(c *column.Column, _, i int) {
+		appendSample(c, []string{"4111", "5500", `{"a":1}`}[i])
+	})
+	wantOutcomes(t, in, nil, "select * replace (left(card, 1) as card) from t", `{"card":"4","_extra":{"a":1}}`)
+	if _, err := compileFor(in, "select * except (crad) from t", nil); err == nil {
+		t.Error("a misspelled name is accepted")
+	}
+}
