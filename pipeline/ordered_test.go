@@ -24,13 +24,17 @@ type journal struct {
 
 	// fault, if not nil, is called before and after each commit takes effect.
 	fault func(landed bool) error
+	// unreadable journals cannot look up their rows, so they cannot recover a range.
+	unreadable bool
 
 	mu      sync.Mutex
 	next    int64
 	offsets []int64
 }
 
-func (j *journal) Traits() sinks.Traits { return sinks.Traits{Kind: "journal", Ordered: true} }
+func (j *journal) Traits() sinks.Traits {
+	return sinks.Traits{Kind: "journal", Ordered: true, Unreadable: j.unreadable}
+}
 
 func (j *journal) Coverage(context.Context, record.Partition) (record.SpanSet, error) {
 	j.mu.Lock()
@@ -130,7 +134,7 @@ func TestOrderedSinkGetsEachRowOnceDespiteFaults(t *testing.T) {
 
 func TestOrderedSinkCoversTheOffsetsBeforeRaw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, sink := newFixture(t), &journal{}
+		h, sink := newFixture(t), &journal{unreadable: true}
 		h.beginOrdered(sink, h.raw)
 		h.src.Poll(orders, h.assignAt(orders, 500), 500, 600)
 		time.Sleep(10 * time.Second)
