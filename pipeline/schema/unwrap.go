@@ -58,7 +58,7 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	} else if strings.HasPrefix(v.UnavailableValue, "hex:") {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "the hex: form is not supported; set a text placeholder in the connector"})
 	}
-	if d.Given(path+".truncates") && (v.key || v.Unwrap != "debezium") {
+	if d.Given(path+".truncates") && v.Truncates == "apply" && (v.key || v.Unwrap != "debezium") {
 		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
 	}
 	for name := range v.Columns {

@@ -25,7 +25,7 @@ import (
 // Config is the section delta of a stream's configuration. Package config explains the tags.
 type Config struct {
 	To               config.Location  `yaml:"to" required:"set the location of the table" example:"file:///data/orders" doc:"Folder of the table, in a directory or bucket. {topic} stands for the topic's name, and gives each topic its own table."`
-	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Shared           bool             `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the table if it is missing, and add columns. If false, the sink blocks until the table fits."`
 	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
@@ -33,8 +33,8 @@ type Config struct {
 	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has; for a new table, all fields of decode.key, or else the bytes of the key."`
 	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
-	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
-	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
+	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
+	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A version is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`

@@ -21,7 +21,7 @@ import (
 type Config struct {
 	To               string               `yaml:"to" required:"set the address of the Flight server" example:"grpc://localhost:8815" doc:"Server address, as grpc://host:port or grpc+tls://host:port."`
 	Path             string               `yaml:"path" auto:"the stream's name" example:"orders" doc:"Path descriptor. Slashes separate its elements; write a literal slash as %2F. {topic} is replaced with the record's topic."`
-	RenameTopic      *topicname.Rules     `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic      *topicname.Rules     `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Command          string               `yaml:"command" default:"" doc:"Command descriptor, as an alternative to path."`
 	Token            config.Secret        `yaml:"token" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/flight}" doc:"Bearer token that is sent with each call."`
 	TLS              TLSConfig            `yaml:"tls" doc:"Encryption for grpc+tls:// addresses."`

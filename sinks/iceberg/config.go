@@ -22,7 +22,7 @@ import (
 type Config struct {
 	Catalog          catalog.Config   `yaml:"catalog" doc:"Connection to the REST catalog."`
 	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Destination table. {topic} stands for the topic's name, and gives each topic its own table. Without a namespace, default is used."`
-	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the namespace and table if they are missing, and add and widen columns. If false, the sink blocks until the table fits."`
 	Location         string           `yaml:"location" default:"" pattern:"^([a-z0-9]+://[^?#]+)?$" form:"a URL without a query, such as s3://bucket/warehouse" example:"#s3://lake/warehouse" doc:"Folder below which new tables are stored, as namespace/table. If empty, the catalog decides; Glue then needs a database that has a location."`
 	FormatVersion    int              `yaml:"format_version" default:"2" min:"2" max:"3" doc:"Iceberg format version of a table that the sink creates. Version 3 has row lineage and default values, and fewer engines read it. An existing table keeps its own."`

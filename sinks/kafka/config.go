@@ -18,7 +18,7 @@ import (
 type Config struct {
 	Brokers        []config.Address `yaml:"brokers" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
 	Topic          string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to. {topic} stands for the topic that a record was read from."`
-	RenameTopic    *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic    *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create         bool             `yaml:"create" default:"true" doc:"Create a missing topic."`
 	TopicSettings  string           `yaml:"topic_settings" default:"broker" enum:"broker|source" doc:"Settings of a created topic: the brokers' defaults, or the partition count, cleanup policy, retention and max.message.bytes of the Kafka topic that it copies."`
 	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others. With key_column, auto and the default are key."`

@@ -21,7 +21,7 @@ type Config struct {
 
 	URL              string           `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
 	Topic            string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
-	RenameTopic      *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Namespace        string           `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
 	Create           bool             `yaml:"create" default:"true" doc:"Let the broker create a missing topic, as its policy for automatic creation says."`
 	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Message format. bytes forwards each value, with the schema that its source has given it. typed decodes it and sends Avro. With from, the default is typed."`

@@ -21,7 +21,7 @@ import (
 type Config struct {
 	Database    string           `yaml:"database" default:"" pattern:"^[a-z0-9_-]{0,255}$" form:"lower-case letters, digits, _ and -" example:"#sales" doc:"Existing database for the tables. If empty, no catalog is used."`
 	Table       string           `yaml:"table" default:"{topic}" pattern:"^([a-z0-9_]|\\{(topic|topic_id|stream)\\})+$" form:"lower-case letters, digits, _, {topic}, {topic_id} and {stream}" doc:"Name of each topic's table."`
-	RenameTopic *topicname.Rules `yaml:"rename_topic" doc:"Rules that change what {topic} stands for, applied in order."`
+	RenameTopic *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Manage      bool             `yaml:"manage" default:"true" doc:"Create tables, and add and widen their columns. If false, a table must exist, and only its partitions are changed."`
 	CatalogID   string           `yaml:"catalog_id" default:"" doc:"ID of the AWS account that owns the catalog. If empty, the caller's account is used."`
 	AWS         awsapi.Config    `yaml:"aws" doc:"Region and credentials. A region in the sink's location is the default."`

@@ -38,7 +38,7 @@ var version2 = []streamDefault{
 	{option: "decode.value.infer_numbers", value: "double"},
 	{option: "decode.value.infer_times", value: "timestamp"},
 	{option: "decode.value.infer_from_tables", value: "true"},
-	{option: "decode.value.truncates", value: "apply"},
+	{option: "decode.value.truncates", value: "apply", applies: unwrapsDebezium},
 	{option: "decode.key.infer_numbers", value: "double"},
 	{option: "source.pulsar.key_value", value: "split"},
 	{option: "source.files.sample_types", value: "true"},
@@ -50,6 +50,8 @@ var version2 = []streamDefault{
 }
 
 func readsFiles(s *pipeline.Config) bool { return s.Source.Kind == "files" }
+
+func unwrapsDebezium(s *pipeline.Config) bool { return s.Decode.Value.Unwrap == "debezium" }
 
 func hasTables(s *pipeline.Config) bool { return len(s.Tables) > 0 }
 
