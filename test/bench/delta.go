@@ -53,6 +53,7 @@ print(deltalake.QueryBuilder().register("t", deltalake.DeltaTable(sys.argv[1])).
 // sparkStreaming copies a topic to one Delta table after the other, and stores the JVM's CPU seconds for each.
 // The first copy only warms up.
 const sparkStreaming = `
+import json
 brokers, topic, folder, runs = sys.argv[1:]
 spark.conf.set("spark.sql.parquet.compression.codec", "zstd")
 def cpu():
