@@ -17,7 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -112,8 +112,8 @@ func (c *Config) Check(report config.Report) {
 	}
 }
 
-func (c *Config) latest() *latest.Options {
-	return &latest.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+func (c *Config) latest() *keyed.Options {
+	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 }
 
 // KeepsLatest implements sinks.Folder.

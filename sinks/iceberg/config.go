@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
@@ -122,8 +122,8 @@ func (c *Config) Check(report config.Report) {
 	}
 }
 
-func (c *Config) latest() *latest.Options {
-	return &latest.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+func (c *Config) latest() *keyed.Options {
+	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 }
 
 func (c *Config) checkKeep(report config.Report) {

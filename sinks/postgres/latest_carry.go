@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // docs/formats/postgres.md describes carriedTable.
@@ -55,9 +55,9 @@ type carrier struct {
 	found   moves // in the load
 	moves   moves
 	values  []heldValue
-	rows    map[latest.KeyHash]int    // a row of the load for each of its keys
-	reached map[latest.KeyHash]string // move.key for the keys that moves lead to
-	entries []byte                    // to be inserted, in COPY's binary format
+	rows    map[keyed.KeyHash]int    // a row of the load for each of its keys
+	reached map[keyed.KeyHash]string // move.key for the keys that moves lead to
+	entries []byte                   // to be inserted, in COPY's binary format
 }
 
 // collect stores the load's moves, and holds the values of the rows that they are about to delete.
@@ -74,7 +74,7 @@ func (c *carrier) collect(ctx context.Context) error {
 		}
 	}
 	c.addUnnamedDeletes()
-	leaving := map[latest.KeyHash]bool{}
+	leaving := map[keyed.KeyHash]bool{}
 	for i := range c.load.changes {
 		change := &c.load.changes[i]
 		switch {
@@ -129,7 +129,7 @@ func (c *carrier) addUnnamedDeletes() {
 	}
 }
 
-func (c *carrier) addMove(key latest.KeyHash, m move) {
+func (c *carrier) addMove(key keyed.KeyHash, m move) {
 	if slices.ContainsFunc(c.moves[key], func(known move) bool { return known.at == m.at }) {
 		return
 	}
@@ -145,7 +145,7 @@ func (c *carrier) addMove(key latest.KeyHash, m move) {
 
 const entryColumns = "table_name, key_hash, kind, version, name, value, new_key_hash"
 
-func (c *carrier) addEntry(key latest.KeyHash, kind string, at lineage, name, value, to []byte) {
+func (c *carrier) addEntry(key keyed.KeyHash, kind string, at lineage, name, value, to []byte) {
 	cells := [...][]byte{[]byte(c.table.name.table), key[:], []byte(kind), at, name, value, to}
 	c.entries = binary.BigEndian.AppendUint16(c.entries, uint16(len(cells)))
 	for _, cell := range cells {
@@ -183,19 +183,19 @@ func (c *carrier) holdRecord(i int) {
 		items := itemsOf(object)
 		for key, value := items.pair(); value != nil; key, value = items.pair() {
 			name, _ := unquoteJSON(&p.name, key)
-			hold(latest.ExtraPrefix+string(name), formatJSONB, append([]byte{1}, value...))
+			hold(keyed.ExtraPrefix+string(name), formatJSONB, append([]byte{1}, value...))
 		}
 	}
 }
 
 // holdRows holds the values in the rows of some keys, if a move follows these rows. It skips those that
 // only stand in for a value.
-func (c *carrier) holdRows(ctx context.Context, keys []latest.KeyHash) error {
+func (c *carrier) holdRows(ctx context.Context, keys []keyed.KeyHash) error {
 	stored, err := c.readKeys(ctx, keys)
 	if err != nil {
 		return err
 	}
-	keys = slices.DeleteFunc(slices.Clone(keys), func(key latest.KeyHash) bool {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key keyed.KeyHash) bool {
 		return c.moves.deleteAfter(key, cmp.Or(stored[key].row, foreignLineage.head())) == nil
 	})
 	var values []string
@@ -205,7 +205,7 @@ func (c *carrier) holdRows(ctx context.Context, keys []latest.KeyHash) error {
 		}
 	}
 	if c.plan.extra != nil {
-		values = append(values, "SELECT '"+latest.ExtraPrefix+"' || key, value::text, NULL FROM jsonb_each(t._extra::jsonb)")
+		values = append(values, "SELECT '"+keyed.ExtraPrefix+"' || key, value::text, NULL FROM jsonb_each(t._extra::jsonb)")
 	}
 	if len(values) == 0 || len(keys) == 0 {
 		return nil
@@ -231,10 +231,10 @@ func (c *carrier) insert(ctx context.Context) error {
 
 // read loads the entries of the load's keys, of the old keys in its moves, and of all keys that these lead to.
 func (c *carrier) read(ctx context.Context) error {
-	c.moves, c.values, c.rows, c.reached = moves{}, nil, map[latest.KeyHash]int{}, map[latest.KeyHash]string{}
-	var next []latest.KeyHash
-	seen := map[latest.KeyHash]bool{}
-	visit := func(key latest.KeyHash) {
+	c.moves, c.values, c.rows, c.reached = moves{}, nil, map[keyed.KeyHash]int{}, map[keyed.KeyHash]string{}
+	var next []keyed.KeyHash
+	seen := map[keyed.KeyHash]bool{}
+	visit := func(key keyed.KeyHash) {
 		if !seen[key] {
 			seen[key], next = true, append(next, key)
 		}
@@ -273,17 +273,17 @@ func (c *carrier) read(ctx context.Context) error {
 }
 
 // readKeys returns what the table has for some keys.
-func (c *carrier) readKeys(ctx context.Context, keys []latest.KeyHash) (map[latest.KeyHash]storedKey, error) {
+func (c *carrier) readKeys(ctx context.Context, keys []keyed.KeyHash) (map[keyed.KeyHash]storedKey, error) {
 	rows, err := c.query(ctx, "SELECT encode(uuid_send(l.hash), 'hex'), encode(t._twg_version, 'hex'), encode(d.version, 'hex'), t._twg_unchanged"+
 		" FROM unnest($2::uuid[], $3::text[]) l (hash, key) LEFT JOIN "+c.table.name.sql()+" t ON "+c.hasKey()+
 		" LEFT JOIN "+c.table.side(deletedTable)+" d ON d.key_hash = l.hash AND d.table_name = $1", c.table.name.table, hashArray(keys), c.keyArray(keys))
-	versionIn := func(cell []byte) *latest.Version {
+	versionIn := func(cell []byte) *keyed.Version {
 		if l := lineageOf(cell); len(l) == versionSize {
 			return l.head()
 		}
 		return nil
 	}
-	stored := map[latest.KeyHash]storedKey{}
+	stored := map[keyed.KeyHash]storedKey{}
 	for _, r := range rows {
 		stored[hashOf(r[0])] = storedKey{row: versionIn(r[1]), deleted: versionIn(r[2]), unchanged: lineagesOf(r[3])}
 	}
@@ -295,7 +295,7 @@ const keysAtOnce = 1000
 
 // eachKey calls f with some keys at a time. If the server refuses a key or one of its values, the effects
 // of f for that key are undone and the others continue. The audit then reports the row.
-func (c *carrier) eachKey(ctx context.Context, keys []latest.KeyHash, f func(context.Context, []latest.KeyHash) error) error {
+func (c *carrier) eachKey(ctx context.Context, keys []keyed.KeyHash, f func(context.Context, []keyed.KeyHash) error) error {
 	for rest := slices.Collect(slices.Chunk(keys, keysAtOnce)); len(rest) > 0; {
 		some, end := rest[len(rest)-1], "RELEASE SAVEPOINT _twg_carry"
 		rest = rest[:len(rest)-1]
@@ -329,7 +329,7 @@ func (c *carrier) keyLiteral(i int) string {
 }
 
 // keyArray returns an array of keyLiteral. It has an empty one for a key whose columns are unknown.
-func (c *carrier) keyArray(keys []latest.KeyHash) string {
+func (c *carrier) keyArray(keys []keyed.KeyHash) string {
 	literals := make([]string, len(keys))
 	for n, key := range keys {
 		if i, ok := c.rows[key]; ok {
@@ -350,7 +350,7 @@ func (c *carrier) hasKey() string {
 	return strings.Join(equal, " AND ")
 }
 
-func hashArray(keys []latest.KeyHash) string {
+func hashArray(keys []keyed.KeyHash) string {
 	texts := make([]string, len(keys))
 	for i := range keys {
 		texts[i] = hex.EncodeToString(keys[i][:])
@@ -358,7 +358,7 @@ func hashArray(keys []latest.KeyHash) string {
 	return "{" + strings.Join(texts, ",") + "}"
 }
 
-func hashOf(digits []byte) (h latest.KeyHash) {
+func hashOf(digits []byte) (h keyed.KeyHash) {
 	copy(h[:], lineageOf(digits))
 	return h
 }

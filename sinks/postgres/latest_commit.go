@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // upserter writes the rows of one attempt to a table of latest rows. Every statement compares
@@ -18,7 +18,7 @@ type upserter struct {
 	fed     []found         // non-key columns that records have ever filled
 	used    map[string]bool // temporary tables that may have rows
 
-	truncated latest.Truncates // that the table has applied
+	truncated keyed.Truncates // that the table has applied
 	cascades  []cascade
 	singly    bool            // the rows of the current group are applied one at a time
 	faults    map[int]fault   // of the rows that wait
@@ -161,7 +161,7 @@ func (u *upserter) putTogether(ctx context.Context, rows []int) error {
 	if u.group.vacates {
 		changes = u.keys.vacated
 	}
-	for _, round := range latest.Fold(changes, rows) {
+	for _, round := range keyed.Fold(changes, rows) {
 		if err := u.stage(ctx, round); err != nil {
 			return err
 		}
@@ -276,7 +276,7 @@ func (u *upserter) appendDelete(b []byte, i int) []byte {
 }
 
 // appendChange adds sendColumns to a row in COPY's binary format. No unchanged value has a source yet.
-func appendChange(row []byte, c *latest.Change) []byte {
+func appendChange(row []byte, c *keyed.Change) []byte {
 	binary.BigEndian.PutUint16(row, binary.BigEndian.Uint16(row)+uint16(len(sendColumns)))
 	row = appendBytes(row, c.Version[:])
 	if len(c.Unchanged) == 0 {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // deliver holds the values of rejected records, and then moves all values that concern the load as far as they can go.
@@ -30,7 +30,7 @@ func (c *carrier) deliver(ctx context.Context) error {
 			return err
 		}
 	}
-	byKey := map[latest.KeyHash][]heldValue{}
+	byKey := map[keyed.KeyHash][]heldValue{}
 	var unneeded []heldValue
 	for _, v := range c.values {
 		if v, needed := c.moves.route(v); needed {
@@ -44,11 +44,11 @@ func (c *carrier) deliver(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.eachKey(ctx, slices.Collect(maps.Keys(byKey)), func(ctx context.Context, keys []latest.KeyHash) error { return c.supplyHeld(ctx, keys, byKey) })
+	return c.eachKey(ctx, slices.Collect(maps.Keys(byKey)), func(ctx context.Context, keys []keyed.KeyHash) error { return c.supplyHeld(ctx, keys, byKey) })
 }
 
 // supplyHeld writes held values to the rows of some keys, and removes those that are no longer needed.
-func (c *carrier) supplyHeld(ctx context.Context, keys []latest.KeyHash, byKey map[latest.KeyHash][]heldValue) error {
+func (c *carrier) supplyHeld(ctx context.Context, keys []keyed.KeyHash, byKey map[keyed.KeyHash][]heldValue) error {
 	stored, err := c.readKeys(ctx, keys)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (c *carrier) assignHeld(name string) string {
 	if f, ok := c.table.others[name]; ok && !f.inKey && !reservedColumn(name) && f.unwritable() == "" {
 		return quote(name) + " = coalesce(c.value::" + f.sqlType + ", " + emptyValue(f) + ")"
 	}
-	member, ok := strings.CutPrefix(name, latest.ExtraPrefix)
+	member, ok := strings.CutPrefix(name, keyed.ExtraPrefix)
 	if !ok || c.plan.extra == nil {
 		return ""
 	}
@@ -97,7 +97,7 @@ const (
 
 // withValues returns a statement that uses valueList.
 func (c *carrier) withValues(values []heldValue, text string) statement {
-	var filed, keys []latest.KeyHash
+	var filed, keys []keyed.KeyHash
 	var ids, lineages []string
 	for _, v := range values {
 		filed, keys, ids, lineages = append(filed, v.filed), append(keys, v.key), append(ids, v.id), append(lineages, hex.EncodeToString(v.lineage))

@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // eraseLatest deletes the rows with these ids, and remembers their keys as deleted, so that a replay of
@@ -51,10 +51,10 @@ func (s *session) eraseLatest(ctx context.Context, t *table, ids string) (int64,
 // eraseSupplied clears the values that erased records have supplied to the rows of later records,
 // and removes what carriedTable has of them.
 func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, records []sinks.Erased) error {
-	partition, positions := latest.VersionOf(p), make([]string, len(records))
+	partition, positions := keyed.VersionOf(p), make([]string, len(records))
 	for i, r := range records {
 		v := partition.With(&record.Record{Offset: r.Offset})
-		positions[i] = hex.EncodeToString(v[latest.VersionLog:latest.VersionKey])
+		positions[i] = hex.EncodeToString(v[keyed.VersionLog:keyed.VersionKey])
 	}
 	erased := func(lineage string) string {
 		return "substr(right(" + lineage + ", 80), 17, 48) IN (SELECT unnest($1::text[]))"
@@ -89,26 +89,26 @@ func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, 
 // eraseHeld removes what carriedTable has of the records that a query matches. It knows their keys only by
 // a hash, so a key that may follow any schema id matches all.
 func (s *Sink) eraseHeld(ctx context.Context, t *table, p record.Partition, q sinks.Query) error {
-	partition := latest.VersionOf(p)
+	partition := keyed.VersionOf(p)
 	first, last := partition.With(&record.Record{Timestamp: q.First}), partition.With(&record.Record{Timestamp: q.Last, Offset: q.Below})
 	var keys []string
 	for key := range q.Keys {
 		if v := partition.With(&record.Record{Key: []byte(key)}); len(q.Framed) == 0 {
-			keys = append(keys, hex.EncodeToString(v[latest.VersionKey:]))
+			keys = append(keys, hex.EncodeToString(v[keyed.VersionKey:]))
 		}
 	}
 	digits := hex.EncodeToString
 	return s.session(ctx, "clear values in "+t.name.String(), func(ss *session) error {
 		_, err := ss.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+` WHERE table_name = $1 AND EXISTS (SELECT FROM right(encode(version, 'hex') COLLATE "C", 80) v`+
 			" WHERE left(v, 16) BETWEEN $2 AND $3 AND substr(v, 17, 48) >= $4 AND substr(v, 17, 48) < $5 AND (right(v, 16) = ANY ($6::text[]) OR $6 = '{}'))", t.name.table,
-			digits(first[:latest.VersionLog]), digits(last[:latest.VersionLog]), digits(first[latest.VersionLog:latest.VersionKey]), digits(last[latest.VersionLog:latest.VersionKey]), array(keys)))
+			digits(first[:keyed.VersionLog]), digits(last[:keyed.VersionLog]), digits(first[keyed.VersionLog:keyed.VersionKey]), digits(last[keyed.VersionLog:keyed.VersionKey]), array(keys)))
 		return err
 	})
 }
 
 // clearSQL returns the assignment that removes a value named in _twg_unchanged, or "" if it is stored nowhere.
 func clearSQL(t *table, name string) string {
-	if member, ok := strings.CutPrefix(name, latest.ExtraPrefix); ok {
+	if member, ok := strings.CutPrefix(name, keyed.ExtraPrefix); ok {
 		if extra, ok := t.others[column.Extra]; ok {
 			return "_extra = (_extra::jsonb - " + literal(member) + ")::" + extra.sqlType
 		}

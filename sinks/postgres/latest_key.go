@@ -11,7 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
@@ -32,8 +32,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 	if o == nil {
 		return nil
 	}
-	e := &envelope{key: latest.EnvelopeField(s, column.Key), operation: latest.EnvelopeField(s, column.Operation),
-		unchanged: latest.EnvelopeField(s, column.Unchanged), before: latest.EnvelopeField(s, column.Before), refusal: latest.EnvelopeField(s, column.Refusal)}
+	e := &envelope{key: keyed.EnvelopeField(s, column.Key), operation: keyed.EnvelopeField(s, column.Operation),
+		unchanged: keyed.EnvelopeField(s, column.Unchanged), before: keyed.EnvelopeField(s, column.Before), refusal: keyed.EnvelopeField(s, column.Refusal)}
 	if o.FromValue || p.table.keyedByBytes() || len(p.table.key) == 0 {
 		return e
 	}
@@ -44,14 +44,14 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 	e.sources = map[int]source{}
 	used := make([]bool, len(members))
 	for _, c := range p.table.key {
-		from := source{field: latest.FieldFor(members, c.name)}
+		from := source{field: keyed.FieldFor(members, c.name)}
 		if from.field == noField && len(p.table.key) == 1 {
-			from.field = latest.FieldFor(members, latest.WholeKey)
+			from.field = keyed.FieldFor(members, keyed.WholeKey)
 		}
 		if from.field != noField {
 			t := members[from.field].Type
 			used[from.field], from.direct, from.document = true, c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
-		} else if len(latest.KeyMembers(s)) > 0 && len(o.Key) > 0 {
+		} else if len(keyed.KeyMembers(s)) > 0 && len(o.Key) > 0 {
 			p.faults = append(p.faults, fmt.Sprintf("the record key has no field for key column %s, so check the option key", c.name))
 		}
 		k := p.plan.index[c.name]
@@ -152,7 +152,7 @@ type identifier struct {
 
 	keyed   []bool                      // for each row: its change has a key
 	runs    map[record.Partition]keyRun // of the rows that were not rejected before
-	vacated []latest.Change             // for each row: the delete of its key before an update; nil if no update changes a key
+	vacated []keyed.Change              // for each row: the delete of its key before an update; nil if no update changes a key
 
 	truncates []int // the truncate events to apply
 
@@ -246,9 +246,9 @@ func (x *identifier) vacates(i int) bool {
 		return false
 	}
 	if x.vacated == nil {
-		x.vacated = make([]latest.Change, len(x.load.rows))
+		x.vacated = make([]keyed.Change, len(x.load.rows))
 	}
-	x.vacated[i] = latest.Change{Version: x.load.changes[i].Version, Key: key}
+	x.vacated[i] = keyed.Change{Version: x.load.changes[i].Version, Key: key}
 	return true
 }
 
@@ -270,7 +270,7 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 		return appendBytes(b, raw), keyFault{}
 	case o.FromValue && x.load.isDelete(i):
 		return x.appendKeyBefore(b, i)
-	case undecoded && len(x.table.key) == 1 && latest.NamesField(raw, x.table.key[0].name):
+	case undecoded && len(x.table.key) == 1 && keyed.NamesField(raw, x.table.key[0].name):
 		return b, objectKey(x.table.key[0].name)
 	}
 	if key, ok := p.envelopeValue(p.at.envelope.key); ok {
@@ -331,7 +331,7 @@ func (x *identifier) unchanged() (names []string) {
 		if strings.IndexByte(field, 0) >= 0 {
 			continue
 		}
-		names = append(names, latest.ExtraPrefix+field)
+		names = append(names, keyed.ExtraPrefix+field)
 		k, known := p.at.owned[field]
 		if !known || k == noField {
 			name := x.table.columnNames([]string{field})[0]
@@ -348,7 +348,7 @@ func (x *identifier) unchanged() (names []string) {
 }
 
 // hashKey hashes the cells of the key columns.
-func hashKey(scratch *[]byte, key []found, cells fields) latest.KeyHash {
+func hashKey(scratch *[]byte, key []found, cells fields) keyed.KeyHash {
 	b := (*scratch)[:0]
 	for i := range key {
 		var start int
@@ -357,16 +357,16 @@ func hashKey(scratch *[]byte, key []found, cells fields) latest.KeyHash {
 	}
 	*scratch = b
 	sum := sha256.Sum256(b)
-	return latest.KeyHash(sum[:])
+	return keyed.KeyHash(sum[:])
 }
 
 // appendIdentity appends a form that is the same for equal values, even after a number's column was widened.
 func appendIdentity(b []byte, c *found, v []byte) []byte {
 	switch f := c.typ.format; {
 	case f == formatInt2, f == formatInt4, f == formatInt8:
-		return latest.NormalizeNumber(strconv.AppendInt(b, decodeInt(v), 10), len(b))
+		return keyed.NormalizeNumber(strconv.AppendInt(b, decodeInt(v), 10), len(b))
 	case f == formatNumeric:
-		return latest.NormalizeNumber(appendNumericText(b, v), len(b))
+		return keyed.NormalizeNumber(appendNumericText(b, v), len(b))
 	case c.receive == "bpcharrecv":
 		v = bytes.TrimRight(v, " ")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // A record whose key does not fit the table is rejected. If that looks like the rule instead of an
@@ -52,12 +52,12 @@ func surplusKey(t *table, s *column.Shape, field string) keyFault {
 	switch {
 	case field == column.Extra:
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream, or set key with key_from: value"
-	case slices.ContainsFunc(t.key, func(c found) bool { return latest.FieldFor(latest.KeyMembers(s), c.name) == noField }):
+	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField }):
 		f.advice = otherKeyFields(t, s)
 	default:
 		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; add that column to the primary key, "+
 			"or set key: [%[2]s] if that still identifies a row", field, t.keyList())
-		f.certain = latest.FieldFor(s.Fields, field) != noField
+		f.certain = keyed.FieldFor(s.Fields, field) != noField
 	}
 	return f
 }
@@ -66,10 +66,10 @@ func surplusKey(t *table, s *column.Shape, field string) keyFault {
 func unfitKey(t *table, s *column.Shape, c found, why fault) keyFault {
 	why.reason = sinks.ReasonContract
 	f, missing := keyFault{fault: why}, why.code == mismatches[noValue].code
-	switch decoded := latest.EnvelopeField(s, column.Key) != noField; {
+	switch decoded := keyed.EnvelopeField(s, column.Key) != noField; {
 	case missing && t.latest.FromValue:
 		f.advice = "the record values have no field " + c.name + "; correct the option key"
-	case missing && decoded && latest.FieldFor(latest.KeyMembers(s), c.name) == noField:
+	case missing && decoded && keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField:
 		f.advice = otherKeyFields(t, s)
 	case missing && decoded:
 		f.advice = "the record keys have no value for key column " + c.name + "; remove it from the primary key, or set key with key_from: value"
@@ -85,7 +85,7 @@ func unfitKey(t *table, s *column.Shape, c found, why fault) keyFault {
 
 func otherKeyFields(t *table, s *column.Shape) string {
 	var fields []string
-	for _, f := range latest.KeyMembers(s) {
+	for _, f := range keyed.KeyMembers(s) {
 		fields = append(fields, fmt.Sprintf("%q", f.Name))
 	}
 	return fmt.Sprintf("the table's key is (%s), but the record keys have the fields (%s); rename the columns, or set key with key_from: value",
@@ -102,7 +102,7 @@ func (t *table) keyList() string {
 
 // checkKeyFields returns an error if the known fields of a topic show that its keys do not fit.
 func (s *Sink) checkKeyFields(t *table, at *places) error {
-	o, members := t.latest, latest.KeyMembers(at.shape)
+	o, members := t.latest, keyed.KeyMembers(at.shape)
 	switch {
 	case o == nil || o.FromValue && (at.loose != noField || at.shape.Version == 0) || !o.FromValue && len(members) == 0:
 		return nil
@@ -268,9 +268,9 @@ func (x *identifier) hasFitted(ctx context.Context, ss *session, p record.Partit
 			return true, nil
 		}
 	}
-	v := latest.VersionOf(p)
+	v := keyed.VersionOf(p)
 	rows, err := ss.query(ctx, "SELECT WHERE EXISTS (SELECT FROM "+x.table.name.sql()+" WHERE __kafka_topic = $1) OR EXISTS (SELECT FROM "+
 		x.table.side(deletedTable)+" WHERE table_name = $2 AND substr(version, 13, 8) = decode($3, 'hex'))",
-		p.Topic, x.table.name.table, hex.EncodeToString(v[latest.VersionLog+4:latest.VersionPosition]))
+		p.Topic, x.table.name.table, hex.EncodeToString(v[keyed.VersionLog+4:keyed.VersionPosition]))
 	return len(rows) > 0, err
 }

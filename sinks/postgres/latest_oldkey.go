@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // Debezium turns an update of the primary key into a delete and a create, with these headers.
@@ -29,7 +29,7 @@ func (l *load) header(i int, name string) []byte {
 
 // hashHeader returns the key in a header, which Kafka Connect's SimpleHeaderConverter and JsonConverter
 // write as a JSON object. It returns false if that does not fit the table's key.
-func (t *table) hashHeader(header []byte) (_ latest.KeyHash, ok bool) {
+func (t *table) hashHeader(header []byte) (_ keyed.KeyHash, ok bool) {
 	var cells, scratch []byte
 	if t.keyedByBytes() {
 		return hashKey(&scratch, t.key, appendString(nil, header)), true
@@ -48,11 +48,11 @@ func (t *table) hashHeader(header []byte) (_ latest.KeyHash, ok bool) {
 			}
 		}
 		if value == nil || value[0] == 'n' {
-			return latest.KeyHash{}, false
+			return keyed.KeyHash{}, false
 		}
 		var m mismatch
 		if cells, m = c.fromJSON(cells, &t.key[i].typ, value); m != exact {
-			return latest.KeyHash{}, false
+			return keyed.KeyHash{}, false
 		}
 	}
 	return hashKey(&scratch, t.key, cells), true

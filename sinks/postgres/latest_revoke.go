@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 var (
@@ -18,13 +18,13 @@ var (
 // revoke clears the values that rows have from records which leave them unchanged, so that earlier records
 // can supply them. Such a value is a placeholder that was not recognized when its record was written.
 func (c *carrier) revoke(ctx context.Context) error {
-	rowsOf := map[latest.KeyHash][]int{}
+	rowsOf := map[keyed.KeyHash][]int{}
 	for i := range c.load.changes {
 		if change := &c.load.changes[i]; c.keys.keyed[i] && len(change.Unchanged) > 0 {
 			rowsOf[change.Key] = append(rowsOf[change.Key], i)
 		}
 	}
-	return c.eachKey(ctx, slices.Collect(maps.Keys(rowsOf)), func(ctx context.Context, keys []latest.KeyHash) error {
+	return c.eachKey(ctx, slices.Collect(maps.Keys(rowsOf)), func(ctx context.Context, keys []keyed.KeyHash) error {
 		literals, versions := map[string][]string{}, map[string][]string{} // by the name of a value
 		for _, key := range keys {
 			text := c.keyLiteral(rowsOf[key][0])
@@ -59,7 +59,7 @@ func (u *upserter) revokeDeletes(ctx context.Context) error {
 	if !u.load.sink.opts.Derived {
 		return nil
 	}
-	var keys []latest.KeyHash
+	var keys []keyed.KeyHash
 	var versions []string
 	for _, g := range u.groups {
 		for _, i := range g.rows {

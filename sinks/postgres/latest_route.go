@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // An update may leave a value unchanged that its key's row does not have: the record that set the value
@@ -15,7 +15,7 @@ import (
 // version while that record is unknown, and is empty if nothing is known.
 type lineage []byte
 
-const versionSize = len(latest.Version{})
+const versionSize = len(keyed.Version{})
 
 // maxLineage is the most versions in a lineage. It loses those before the last.
 const maxLineage = 8
@@ -24,10 +24,10 @@ const maxLineage = 8
 var foreignLineage = append(make(lineage, versionSize-1), 1)
 
 // head returns the version at which the value entered its current key.
-func (l lineage) head() *latest.Version { return (*latest.Version)(l) }
+func (l lineage) head() *keyed.Version { return (*keyed.Version)(l) }
 
 // via returns the lineage after a change of the key.
-func (l lineage) via(create latest.Version) lineage {
+func (l lineage) via(create keyed.Version) lineage {
 	if len(l) >= maxLineage*versionSize {
 		return slices.Concat(create[:], l[:(maxLineage-2)*versionSize], l[len(l)-versionSize:])
 	}
@@ -36,7 +36,7 @@ func (l lineage) via(create latest.Version) lineage {
 
 // unknown reports whether no record has supplied the value.
 func (l lineage) unknown() bool {
-	return len(l) < versionSize || latest.Version(l[len(l)-versionSize:]) == latest.Version{}
+	return len(l) < versionSize || keyed.Version(l[len(l)-versionSize:]) == keyed.Version{}
 }
 
 // after reports whether a value replaces that of another lineage. What a create event carries itself
@@ -47,7 +47,7 @@ func (l lineage) after(m lineage) bool {
 	}
 	for ; len(l) >= versionSize && len(m) >= versionSize; l, m = l[versionSize:], m[versionSize:] {
 		if *l.head() != *m.head() {
-			return *m.head() == latest.Version{} || l.head().After(m.head())
+			return *m.head() == keyed.Version{} || l.head().After(m.head())
 		}
 	}
 	return len(l) < len(m)
@@ -56,26 +56,26 @@ func (l lineage) after(m lineage) bool {
 // move is one of the two events that a change of the key consists of. Both are filed under the old key.
 type move struct {
 	create bool // or else the delete
-	at     latest.Version
-	to     latest.KeyHash // the new key; zero if a delete does not name it
+	at     keyed.Version
+	to     keyed.KeyHash // the new key; zero if a delete does not name it
 	// key has the columns of the new key as an array literal, if the create event needs values.
 	key string
 }
 
 // precedes reports whether a delete may be the first half of a change that ends with a create. Across
 // partitions, the two often have the same timestamp.
-func precedes(deleted, created *latest.Version) bool {
-	if bytes.Equal(deleted[latest.VersionLog:latest.VersionPosition], created[latest.VersionLog:latest.VersionPosition]) {
+func precedes(deleted, created *keyed.Version) bool {
+	if bytes.Equal(deleted[keyed.VersionLog:keyed.VersionPosition], created[keyed.VersionLog:keyed.VersionPosition]) {
 		return created.After(deleted)
 	}
-	return bytes.Compare(deleted[:latest.VersionLog], created[:latest.VersionLog]) <= 0
+	return bytes.Compare(deleted[:keyed.VersionLog], created[:keyed.VersionLog]) <= 0
 }
 
 // moves has the moves of some keys.
-type moves map[latest.KeyHash][]move
+type moves map[keyed.KeyHash][]move
 
 // first returns the earliest of a key's moves that match, or nil.
-func (ms moves) first(key latest.KeyHash, match func(*move) bool) (first *move) {
+func (ms moves) first(key keyed.KeyHash, match func(*move) bool) (first *move) {
 	for i := range ms[key] {
 		if m := &ms[key][i]; match(m) && (first == nil || first.at.After(&m.at)) {
 			first = m
@@ -85,25 +85,25 @@ func (ms moves) first(key latest.KeyHash, match func(*move) bool) (first *move) 
 }
 
 // deleteAfter returns the delete by which the values that a key has at a version leave it, or nil.
-func (ms moves) deleteAfter(key latest.KeyHash, at *latest.Version) *move {
+func (ms moves) deleteAfter(key keyed.KeyHash, at *keyed.Version) *move {
 	return ms.first(key, func(m *move) bool { return !m.create && m.at.After(at) })
 }
 
 // createAfter returns the create event that belongs to a delete, or nil if it has not arrived.
-func (ms moves) createAfter(key latest.KeyHash, deleted *move) *move {
+func (ms moves) createAfter(key keyed.KeyHash, deleted *move) *move {
 	return ms.first(key, func(m *move) bool {
-		return m.create && (deleted.to == m.to || deleted.to == latest.KeyHash{}) && precedes(&deleted.at, &m.at)
+		return m.create && (deleted.to == m.to || deleted.to == keyed.KeyHash{}) && precedes(&deleted.at, &m.at)
 	})
 }
 
 // heldValue describes a value in carriedTable.
 type heldValue struct {
 	id      string
-	filed   latest.KeyHash // the key under which it is stored
-	name    string         // as in change.Unchanged
-	key     latest.KeyHash // that it has reached
+	filed   keyed.KeyHash // the key under which it is stored
+	name    string        // as in change.Unchanged
+	key     keyed.KeyHash // that it has reached
 	lineage lineage
-	waits   latest.Version // the delete whose create it waits for; zero if it is for the key's row
+	waits   keyed.Version // the delete whose create it waits for; zero if it is for the key's row
 }
 
 // maxHops ends the route of a value if forged events form a cycle.
@@ -131,7 +131,7 @@ func (ms moves) route(v heldValue) (_ heldValue, needed bool) {
 
 // storedKey is what a table has for a key.
 type storedKey struct {
-	row, deleted *latest.Version    // nil if there is none
+	row, deleted *keyed.Version     // nil if there is none
 	unchanged    map[string]lineage // of the row
 }
 
@@ -156,15 +156,15 @@ func (s storedKey) takes(v *heldValue, again bool) bool {
 func (s storedKey) sift(values []heldValue, again bool) (taken, held []heldValue) {
 	type place struct {
 		name  string
-		waits latest.Version
+		waits keyed.Version
 		taken bool
 	}
 	index := map[place]int{}
 	for _, v := range values {
-		list, at := &held, place{v.name, v.waits, v.waits == latest.Version{} && s.takes(&v, again)}
+		list, at := &held, place{v.name, v.waits, v.waits == keyed.Version{} && s.takes(&v, again)}
 		if at.taken {
 			list = &taken
-		} else if v.waits == (latest.Version{}) && s.settled(&v) {
+		} else if v.waits == (keyed.Version{}) && s.settled(&v) {
 			continue
 		}
 		if i, ok := index[at]; !ok {

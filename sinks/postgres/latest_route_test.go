@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
-func versionAt(offset int64) latest.Version {
-	return latest.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
+func versionAt(offset int64) keyed.Version {
+	return keyed.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
 }
 
 func lineageAt(offsets ...int64) (l lineage) {

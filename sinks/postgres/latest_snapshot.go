@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 var (
@@ -63,7 +63,7 @@ type snapshot struct {
 	asked     bool
 	err       error
 	deleted   extsort.Table // versions, by the hash of the key's bytes, or with key_from: value, of its columns
-	truncated latest.Truncates
+	truncated keyed.Truncates
 }
 
 // readDeleted copies the table's deletions to a temporary file, because the server has no index for their hashes.
@@ -90,11 +90,11 @@ func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 	if !v.asked {
 		v.asked, v.err = true, v.readDeleted()
 	}
-	at := latest.VersionOf(p).With(r)
+	at := keyed.VersionOf(p).With(r)
 	if v.truncated.Of(p.Topic).Removes(&at) {
 		return true
 	}
-	hash := at[latest.VersionKey:]
+	hash := at[keyed.VersionKey:]
 	if v.table.latest.FromValue {
 		key, ok := hashFields(v.table.key, fields)
 		if !ok {
@@ -103,7 +103,7 @@ func (v *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 		hash = key[:]
 	}
 	after := false
-	v.err = cmp.Or(v.err, v.deleted.Find(hash[:8], func(entry []byte) { after = after || (*latest.Version)(entry[8:]).After(&at) }))
+	v.err = cmp.Or(v.err, v.deleted.Find(hash[:8], func(entry []byte) { after = after || (*keyed.Version)(entry[8:]).After(&at) }))
 	return after
 }
 
@@ -118,9 +118,9 @@ func (v *snapshot) RowsOutside(ctx context.Context, p record.Partition) (int64, 
 }
 
 // hashFields is hashKey for the fields of sinks.Snapshot.DeletedAfter. It returns false if they do not fit the key.
-func hashFields(key []found, fields []string) (_ latest.KeyHash, ok bool) {
+func hashFields(key []found, fields []string) (_ keyed.KeyHash, ok bool) {
 	if len(fields) != len(key) {
-		return latest.KeyHash{}, false
+		return keyed.KeyHash{}, false
 	}
 	var c converter
 	var cells, scratch []byte
@@ -129,7 +129,7 @@ func hashFields(key []found, fields []string) (_ latest.KeyHash, ok bool) {
 		if t := &key[i].typ; t.format == formatBytea {
 			cells = appendString(cells, []byte(field))
 		} else if cells, m = c.fromString(cells, t, []byte(field)); m != exact {
-			return latest.KeyHash{}, false
+			return keyed.KeyHash{}, false
 		}
 	}
 	return hashKey(&scratch, key, cells), true

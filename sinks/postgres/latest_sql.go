@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // mergeSQL builds the statements that apply a temporary table l, in which no key repeats, to a table t
@@ -112,7 +112,7 @@ func (m mergeSQL) insert() string {
 
 // mixExtra returns the members of _extra that the object names has from one row, and the rest from another.
 func (m mergeSQL) mixExtra(names, named, rest string) string {
-	members := "SELECT key, value FROM jsonb_each(%s._extra::jsonb) WHERE %s " + names + " ? ('" + latest.ExtraPrefix + "' || key)"
+	members := "SELECT key, value FROM jsonb_each(%s._extra::jsonb) WHERE %s " + names + " ? ('" + keyed.ExtraPrefix + "' || key)"
 	all := fmt.Sprintf(members, rest, "NOT")
 	if named != "" {
 		all += " UNION ALL " + fmt.Sprintf(members, named, "")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // Latest configures a table with one row per key.
@@ -20,7 +20,7 @@ type Latest struct {
 	IgnoreDeletes bool
 }
 
-func (o *Latest) options() *latest.Options { return (*latest.Options)(o) }
+func (o *Latest) options() *keyed.Options { return (*keyed.Options)(o) }
 
 // KeepsLatest implements sinks.Folder.
 func (s *Sink) KeepsLatest() bool { return s.opts.Latest != nil }
@@ -290,7 +290,7 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		for i := 0; i < len(l.rows) && len(l.values) > 0 && yield(l.values[l.rows[i].shape], int(l.rows[i].at)); i++ {
 		}
 	}
-	if shape, members := latest.UsualKey(decoded); len(members) > 0 && len(o.Latest.Key) == 0 {
+	if shape, members := keyed.UsualKey(decoded); len(members) > 0 && len(o.Latest.Key) == 0 {
 		return o.Latest.options().KeyFields(shape, members), nil
 	}
 	for i := range l.rows {
@@ -301,7 +301,7 @@ func (l *load) keyFields(t *table) (_ []column.Field, unmatched error) {
 		if o.ValueAs == Typed {
 			shape = l.values[l.rows[i].shape].Shape()
 		}
-		fields := o.Latest.options().KeyFields(shape, latest.KeyMembers(shape))
+		fields := o.Latest.options().KeyFields(shape, keyed.KeyMembers(shape))
 		if len(fields) == 1 && fields[0].Name == recordKey.name && t.layout[colKey] == 0 {
 			return nil, l.sink.blocks("table %s: metadata: key leaves out the key; set decode.key, or metadata: all", t.name)
 		}

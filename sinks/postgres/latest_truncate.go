@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // isTruncate reports whether row i is a truncate event.
@@ -17,7 +17,7 @@ func (l *load) isTruncate(i int) bool {
 		return false
 	}
 	values := l.values[l.rows[i].shape]
-	at := latest.EnvelopeField(values.Shape(), column.Operation)
+	at := keyed.EnvelopeField(values.Shape(), column.Operation)
 	if at == noField {
 		return false
 	}
@@ -29,15 +29,15 @@ func (l *load) topic(i int) string { return l.parts[l.rows[i].part].Topic }
 
 // selectTruncates returns the statement whose rows truncatesIn parses.
 func selectTruncates(t *table) statement {
-	last := strings.Repeat("00", latest.TruncatePrefix) + strings.Repeat("ff", len(latest.KeyHash{})-latest.TruncatePrefix)
+	last := strings.Repeat("00", keyed.TruncatePrefix) + strings.Repeat("ff", len(keyed.KeyHash{})-keyed.TruncatePrefix)
 	return sql("SELECT encode(uuid_send(key_hash), 'hex'), encode(version, 'hex') FROM "+t.side(deletedTable)+
 		" WHERE key_hash BETWEEN $3 AND $2 AND table_name = $1 AND length(version) = 40", t.name.table, last, strings.Repeat("0", len(last)))
 }
 
-func truncatesIn(rows [][][]byte) latest.Truncates {
-	found := latest.Truncates{}
+func truncatesIn(rows [][][]byte) keyed.Truncates {
+	found := keyed.Truncates{}
 	for _, r := range rows {
-		found[hashOf(r[0])] = latest.Version(lineageOf(r[1]))
+		found[hashOf(r[0])] = keyed.Version(lineageOf(r[1]))
 	}
 	return found
 }
@@ -54,7 +54,7 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 	if len(u.truncated) == 0 {
 		return nil
 	}
-	byTopic := map[string]latest.Truncations{}
+	byTopic := map[string]keyed.Truncations{}
 	for _, p := range u.load.parts {
 		if _, known := byTopic[p.Topic]; !known {
 			byTopic[p.Topic] = u.truncated.Of(p.Topic)
@@ -74,7 +74,7 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 // truncate deletes the rows that precede row i, and remembers that. Only ctx limits its time.
 func (u *upserter) truncate(ctx context.Context, i int, carried bool) error {
 	t, topic, v := u.table, u.load.topic(i), u.load.changes[i].Version
-	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", latest.TruncateKey(topic, v)
+	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", keyed.TruncateKey(topic, v)
 	removed := func(row string) string {
 		return fmt.Sprintf("(%[1]s.__kafka_topic = %[2]s AND %[3]s OR %[1]s._twg_version IS NULL AND NOT EXISTS (SELECT FROM %[4]s WHERE table_name = %[5]s AND topic <> %[2]s))",
 			row, literal(topic), afterSQL(version, ">", row+"._twg_version"), t.coverage.sql(), literal(t.name.table))

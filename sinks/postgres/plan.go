@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/shortname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // home says where the values of a kind go: the type of a column that twgd adds, which is wide enough
@@ -109,7 +109,7 @@ type source struct {
 	document document
 }
 
-const noField = latest.NoField
+const noField = keyed.NoField
 
 // planner makes a plan.
 type planner struct {
@@ -127,7 +127,7 @@ type planner struct {
 // planFor makes the plan for values of these shapes. If adds is set, columns may be added.
 func (t *table) planFor(shapes []*column.Shape, adds bool) *planner {
 	p := &planner{table: t, adds: adds, fullNames: map[string]string{}, plan: plan{index: map[string]int{}}}
-	changes := slices.ContainsFunc(shapes, func(s *column.Shape) bool { return latest.EnvelopeField(s, column.Operation) != noField })
+	changes := slices.ContainsFunc(shapes, func(s *column.Shape) bool { return keyed.EnvelopeField(s, column.Operation) != noField })
 	for _, name := range slices.Sorted(maps.Keys(t.others)) {
 		c := t.others[name]
 		c.typ.changes = changes

@@ -33,7 +33,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
@@ -298,8 +298,8 @@ func (c *Config) Check(report func(key, found, problem string)) {
 }
 
 // latest returns the options of keep: latest. Key is a pointer so that Config stays comparable.
-func (c *Config) latest() *latest.Options {
-	o := &latest.Options{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+func (c *Config) latest() *keyed.Options {
+	o := &keyed.Options{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 	if c.Key != nil {
 		o.Key = *c.Key
 	}

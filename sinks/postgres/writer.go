@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // load holds encoded rows in pooled chunks, with an index of them. It allocates nothing per row.
@@ -25,7 +25,7 @@ type load struct {
 	spans   map[record.Partition]record.SpanSet
 	twice   bool            // a span was added twice, so there may be duplicate rows
 	values  []*column.Batch // of a typed sink, one for each shape
-	changes []latest.Change // with keep: latest, one for each row
+	changes []keyed.Change  // with keep: latest, one for each row
 	// rewrite, if set, forces a merge and returns statements to run before its INSERT.
 	rewrite func(w *writer) string
 
@@ -74,9 +74,9 @@ func (l *load) Add(b *sinks.Batch) error {
 		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i], indexed && i > 0 && b.IDs[i] == b.IDs[i-1])
 	}
 	if l.sink != nil && l.sink.KeepsLatest() {
-		partition := latest.VersionOf(b.Partition)
+		partition := keyed.VersionOf(b.Partition)
 		for i := range b.Records {
-			l.changes = append(l.changes, latest.Change{Version: partition.With(&b.Records[i])})
+			l.changes = append(l.changes, keyed.Change{Version: partition.With(&b.Records[i])})
 		}
 	}
 	if l.layout.typed() {

@@ -52,7 +52,7 @@ func matches(patterns []string, name string) bool {
 
 // forTests tells whether a package belongs to the tests: below test, or a suite such as sinks/sinktest.
 func forTests(name string) bool {
-	return strings.HasPrefix(name, "test/") || strings.HasSuffix(name, "test") && !strings.HasSuffix(name, "/latest")
+	return strings.HasPrefix(name, "test/") || strings.HasSuffix(name, "test")
 }
 
 // TestImports checks what each package of the program needs, directly or through others.

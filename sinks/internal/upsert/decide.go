@@ -3,13 +3,13 @@ package upsert
 import (
 	"slices"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // change is a record of a load, or the delete of the key that an update has vacated.
 type change struct {
 	key      key
-	version  latest.Version
+	version  keyed.Version
 	file     int32 // index in the load's files, noRow or revisit
 	position uint32
 	// unchanged has the fields that the record does not carry. Changes share it.
@@ -32,22 +32,22 @@ type history struct {
 	lineage lineage  // of row; needed only if needsLineage is true
 	entries []stored // of the table of deleted keys
 
-	truncated func(*latest.Version) bool
+	truncated func(*keyed.Version) bool
 	inherited inheritance
 	// again makes a record replace what was stored from the same record.
 	again bool
 
 	// applyDeletes sets these. Each may be nil.
-	deleted *latest.Version // the latest delete among the changes
-	floor   *latest.Version // the same, or a later entry that is in effect
+	deleted *keyed.Version // the latest delete among the changes
+	floor   *keyed.Version // the same, or a later entry that is in effect
 }
 
 // outcome is the row that a key must have. It is the stored one, unchanged, if keeps is true.
 type outcome struct {
 	keeps   bool
-	from    *change         // whose row is written; nil for none, or for a copy of the stored row if values is set
-	values  []value         // that the row takes from elsewhere, sorted by field
-	deleted *latest.Version // a new entry for the table of deleted keys
+	from    *change        // whose row is written; nil for none, or for a copy of the stored row if values is set
+	values  []value        // that the row takes from elsewhere, sorted by field
+	deleted *keyed.Version // a new entry for the table of deleted keys
 	// revoked means that a stored value has turned out to be a placeholder, or a delete to be void, so earlier records are needed.
 	revoked bool
 }
@@ -68,12 +68,12 @@ func (h *history) needsLineage() bool {
 }
 
 // removed reports whether a delete among the changes, or a truncate, has removed what a record wrote.
-func (h *history) removed(v *latest.Version) bool {
+func (h *history) removed(v *keyed.Version) bool {
 	return h.deleted != nil && !v.After(h.deleted) || h.truncated(v)
 }
 
 // obsolete is removed for a change, which must also be after the entries.
-func (h *history) obsolete(v *latest.Version) bool {
+func (h *history) obsolete(v *keyed.Version) bool {
 	return h.floor != nil && !v.After(h.floor) || h.truncated(v)
 }
 
@@ -103,7 +103,7 @@ func (h *history) applyDeletes() (void bool) {
 }
 
 // replaces reports whether a record takes the place of what was stored from another.
-func (h *history) replaces(v *latest.Version, stored origin) bool {
+func (h *history) replaces(v *keyed.Version, stored origin) bool {
 	return !stored.known() || v.After(stored.entered()) || h.again && *v == *stored.entered() && !stored.erased
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -18,8 +18,8 @@ const DeletedSuffix = "__deleted"
 
 // Deletion is a row of that table.
 type Deletion struct {
-	Key     latest.KeyHash
-	Version latest.Version
+	Key     keyed.KeyHash
+	Version keyed.Version
 }
 
 // DeletedSchema returns its columns, without field ids.

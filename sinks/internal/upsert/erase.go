@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -29,7 +29,7 @@ func NewErasure(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Erasure
 		e.rows[logFor(p)] = sought
 	}
 	for k := range f.Keys {
-		e.keys[recordKeyOf(new(latest.Version{}.With(&record.Record{Key: []byte(k)})))] = true
+		e.keys[recordKeyOf(new(keyed.Version{}.With(&record.Record{Key: []byte(k)})))] = true
 	}
 	return e
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -170,7 +170,7 @@ func (g *segment) withVersions(r *blockReader, rows []stored) ([]stored, error) 
 	rest := rows
 	err := r.read(g.versions, blocks, func(block int, versions []byte) {
 		for ; len(rest) > 0 && index(&rest[0])/per == block; rest = rest[1:] {
-			rest[0].version = latest.Version(versions[index(&rest[0])%per*g.versions.size:])
+			rest[0].version = keyed.Version(versions[index(&rest[0])%per*g.versions.size:])
 		}
 	})
 	if err != nil {

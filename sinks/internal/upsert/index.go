@@ -19,7 +19,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -116,7 +116,7 @@ const (
 
 func segmentsOf(rows int64) (out []segment) {
 	for position, block := int64(0), int64(0); position < rows; position += segmentRows {
-		s := segment{position: position, versions: section{block, len(latest.Version{}), int(min(segmentRows, rows-position))}}
+		s := segment{position: position, versions: section{block, len(keyed.Version{}), int(min(segmentRows, rows-position))}}
 		s.entries = section{s.versions.end(), entrySize, s.versions.items}
 		s.fences = section{s.entries.end(), 8, s.entries.blocks()}
 		out, block = append(out, s), s.fences.end()
@@ -124,7 +124,7 @@ func segmentsOf(rows int64) (out []segment) {
 	return out
 }
 
-// key is a latest.KeyHash that is quick to compare. The zero value stands for a row that has none.
+// key is a keyed.KeyHash that is quick to compare. The zero value stands for a row that has none.
 type key struct{ high, low uint64 }
 
 func keyOf(hash []byte) key {
@@ -135,7 +135,7 @@ func (k key) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, k.high), k.low)
 }
 
-func (k key) hash() latest.KeyHash { return latest.KeyHash(k.append(make([]byte, 0, 16))) }
+func (k key) hash() keyed.KeyHash { return keyed.KeyHash(k.append(make([]byte, 0, 16))) }
 
 func (k key) less(l key) bool { return k.high < l.high || k.high == l.high && k.low < l.low }
 
@@ -147,14 +147,14 @@ func (k key) compare(l key) int {
 }
 
 // recordKeyOf returns the key of a row in an Index by record key.
-func recordKeyOf(v *latest.Version) key {
-	return key{binary.BigEndian.Uint64(v[latest.VersionKey:]), 1}
+func recordKeyOf(v *keyed.Version) key {
+	return key{binary.BigEndian.Uint64(v[keyed.VersionKey:]), 1}
 }
 
 // state is what a row has in the columns of tablesink.StateFields.
 type state struct {
 	key     key
-	version latest.Version
+	version keyed.Version
 	partial bool
 }
 
@@ -165,7 +165,7 @@ func readStates(f *parquetfile.File, columns *mapping.Table, visit func(*state))
 	return f.Groups(func(g *file.RowGroupReader) error {
 		var keys []key
 		err := datafile.Walk(g, hash, func(_, _ int16, value []byte) {
-			if keys = append(keys, key{}); len(value) == len(latest.KeyHash{}) {
+			if keys = append(keys, key{}); len(value) == len(keyed.KeyHash{}) {
 				keys[len(keys)-1] = keyOf(value)
 			}
 		})
@@ -179,7 +179,7 @@ func readStates(f *parquetfile.File, columns *mapping.Table, visit func(*state))
 		var row state
 		return datafile.Walk(g, version, func(_, _ int16, value []byte) {
 			if row = (state{}); len(value) == len(row.version) && keys[0] != (key{}) {
-				row = state{keys[0], latest.Version(value), partial[0]}
+				row = state{keys[0], keyed.Version(value), partial[0]}
 			}
 			keys, partial = keys[1:], partial[1:]
 			visit(&row)

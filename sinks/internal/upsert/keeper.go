@@ -19,7 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -27,7 +27,7 @@ import (
 // Keeper holds what the loads of one sink share. It is safe for concurrent use.
 type Keeper struct {
 	encoder *tablesink.Encoder
-	options latest.Options
+	options keyed.Options
 	keyOf   func(tablesink.Table) Key
 
 	// Accepts is as in sinks.TopicBlocker, and may be nil. It must be set before the first load.
@@ -41,7 +41,7 @@ type Keeper struct {
 
 // NewKeeper returns the Keeper of a sink whose Encoder has the option Latest. keyOf returns the Key that was last
 // seen in a table's metadata.
-func NewKeeper(e *tablesink.Encoder, o latest.Options, keyOf func(tablesink.Table) Key) *Keeper {
+func NewKeeper(e *tablesink.Encoder, o keyed.Options, keyOf func(tablesink.Table) Key) *Keeper {
 	return &Keeper{encoder: e, options: o, keyOf: keyOf, forms: map[formKey]*form{}}
 }
 
@@ -74,9 +74,9 @@ func (k *Keeper) keyFor(t tablesink.Table, shape *column.Shape, values *column.B
 	if len(columns) > 0 {
 		return newKey(columns, false)
 	}
-	members := latest.KeyMembers(shape)
+	members := keyed.KeyMembers(shape)
 	if values != nil {
-		_, members = latest.UsualKey(func(yield func(*column.Batch, int) bool) {
+		_, members = keyed.UsualKey(func(yield func(*column.Batch, int) bool) {
 			for i := 0; i < values.Rows() && yield(values, i); i++ {
 			}
 		})
@@ -123,21 +123,21 @@ func (k *Keeper) formOf(s *column.Shape, by Key) *form {
 // newForm leaves out the envelope, and fills the key columns from the record's key unless they are in the value.
 func newForm(s *column.Shape, keys keyReader) *form {
 	f := &form{keyReader: keys, shape: &column.Shape{Version: s.Version},
-		operation: latest.EnvelopeField(s, column.Operation), unchanged: latest.EnvelopeField(s, column.Unchanged), refusal: latest.EnvelopeField(s, column.Refusal)}
+		operation: keyed.EnvelopeField(s, column.Operation), unchanged: keyed.EnvelopeField(s, column.Unchanged), refusal: keyed.EnvelopeField(s, column.Refusal)}
 	for i, field := range s.Fields {
 		if !isEnvelope(field) {
-			f.shape.Fields, f.sources = append(f.shape.Fields, field), append(f.sources, source{i, latest.NoField})
+			f.shape.Fields, f.sources = append(f.shape.Fields, field), append(f.sources, source{i, keyed.NoField})
 		}
 	}
 	for n, name := range slices.Backward(keys.Columns) {
 		from, t := source{keys.key, keys.fields[n]}, column.Type{Kind: column.Text}
-		if !keys.FromValue && from.member != latest.NoField {
+		if !keys.FromValue && from.member != keyed.NoField {
 			t = s.Fields[from.field].Type.Fields[from.member].Type
 		} else if !keys.undecoded() {
 			continue
 		}
-		switch i := latest.FieldFor(f.shape.Fields, name); {
-		case i == latest.NoField:
+		switch i := keyed.FieldFor(f.shape.Fields, name); {
+		case i == keyed.NoField:
 			f.shape.Fields, f.sources = slices.Insert(f.shape.Fields, 0, column.Field{Name: name, Type: t}), slices.Insert(f.sources, 0, from)
 		case f.shape.Fields[i].Type.String() == t.String():
 			f.shape.Fields[i].Type, f.sources[i] = t, from
@@ -178,7 +178,7 @@ func (c *Changes) checkKeys(ctx context.Context) error {
 	k := c.keeper
 	for p, run := range c.runs {
 		advice := run.advice
-		if c.key.isBytes() && !k.encoder.Metadata.ForTable(c.table.Columns().Has).Has(metacol.PartOf(latest.RecordKey)) {
+		if c.key.isBytes() && !k.encoder.Metadata.ForTable(c.table.Columns().Has).Has(metacol.PartOf(keyed.RecordKey)) {
 			advice = "the keys are not decoded, and the option metadata leaves them out; set decode.key, or metadata: all"
 		} else if !run.blocks(c.fitted || k.keyOf(c.table).known()) {
 			continue

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -60,7 +60,7 @@ func (k Key) equal(other Key) bool {
 func (k Key) list() string { return strings.Join(k.Columns, ", ") }
 
 func (k Key) isBytes() bool {
-	return !k.FromValue && slices.Equal(k.Columns, []string{latest.RecordKey})
+	return !k.FromValue && slices.Equal(k.Columns, []string{keyed.RecordKey})
 }
 
 // hasher computes the hash of a key from the text of its columns, which widening a column does not change.
@@ -118,7 +118,7 @@ var (
 // keyReader finds the keys of the rows of one shape.
 type keyReader struct {
 	Key
-	fields      []int // for each column: of the value or of the decoded key; latest.NoField if it has none
+	fields      []int // for each column: of the value or of the decoded key; keyed.NoField if it has none
 	surplus     []int // fields of the decoded key that must be null, or different keys would share a row
 	key, before int   // fields of the shape
 }
@@ -141,17 +141,17 @@ func valueFields(s *column.Shape) []column.Field {
 
 // newKeyReader returns the reader for a shape. declared means that the option key names the columns.
 func newKeyReader(s *column.Shape, k Key, declared bool) keyReader {
-	r := keyReader{Key: k, key: latest.EnvelopeField(s, column.Key), before: latest.EnvelopeField(s, column.Before)}
+	r := keyReader{Key: k, key: keyed.EnvelopeField(s, column.Key), before: keyed.EnvelopeField(s, column.Before)}
 	var fields []column.Field
 	if k.FromValue {
 		fields = valueFields(s)
-	} else if r.key != latest.NoField && !k.isBytes() {
+	} else if r.key != keyed.NoField && !k.isBytes() {
 		fields = s.Fields[r.key].Type.Fields
 	}
 	for _, name := range k.Columns {
-		i := latest.FieldFor(fields, name)
-		if i == latest.NoField && len(k.Columns) == 1 && !k.FromValue {
-			i = latest.FieldFor(fields, latest.WholeKey)
+		i := keyed.FieldFor(fields, name)
+		if i == keyed.NoField && len(k.Columns) == 1 && !k.FromValue {
+			i = keyed.FieldFor(fields, keyed.WholeKey)
 		}
 		r.fields = append(r.fields, i)
 	}
@@ -165,7 +165,7 @@ func newKeyReader(s *column.Shape, k Key, declared bool) keyReader {
 
 // undecoded reports whether the only key column takes the text of the record's key.
 func (r *keyReader) undecoded() bool {
-	return !r.FromValue && !r.isBytes() && r.key == latest.NoField && len(r.Columns) == 1
+	return !r.FromValue && !r.isBytes() && r.key == keyed.NoField && len(r.Columns) == 1
 }
 
 // read returns the key of row i of b.
@@ -178,13 +178,13 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 		return r.readFields(h, b.Values.Row(i), "value")
 	case raw == nil || !r.known():
 		return key{}, noKey
-	case r.undecoded() && (latest.NamesField(raw, r.Columns[0]) || !utf8.Valid(raw)):
+	case r.undecoded() && (keyed.NamesField(raw, r.Columns[0]) || !utf8.Valid(raw)):
 		return key{}, keyFault{detail: "the record key is not decoded, and is a JSON object or not text",
 			advice: "column " + r.Columns[0] + " would get the whole record key, which is a JSON object or not text; set decode.key"}
 	case r.undecoded(), r.isBytes():
 		h.addBytes(raw)
 		return h.sum(), keyFault{}
-	case r.key == latest.NoField:
+	case r.key == keyed.NoField:
 		return key{}, keyFault{detail: "the record key is not decoded", advice: "the record keys are not decoded, so they cannot fill the key (" + r.list() + "); set decode.key"}
 	}
 	decoded := b.Values.Column(r.key).Value(i)
@@ -197,7 +197,7 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 }
 
 func (r *keyReader) surplusFault(s *column.Shape, field string) keyFault {
-	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && latest.FieldFor(valueFields(s), field) != latest.NoField,
+	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && keyed.FieldFor(valueFields(s), field) != keyed.NoField,
 		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row, or use another table", field, r.list())}
 	if field == column.Extra {
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream"
@@ -207,7 +207,7 @@ func (r *keyReader) surplusFault(s *column.Shape, field string) keyFault {
 
 // readBefore returns the key of the row that the change event in row i deletes or updates.
 func (r *keyReader) readBefore(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
-	if r.before != latest.NoField {
+	if r.before != keyed.NoField {
 		if k, fault := r.readFields(h, b.Values.Column(r.before).Value(i), "value"); fault == (keyFault{}) {
 			return k, fault
 		}
@@ -217,7 +217,7 @@ func (r *keyReader) readBefore(h *hasher, b *sinks.Batch, i int) (key, keyFault)
 
 func (r *keyReader) readFields(h *hasher, from column.Value, part string) (key, keyFault) {
 	for n, field := range r.fields {
-		if field == latest.NoField || from.Null() || field >= from.Len() || from.At(field).Null() {
+		if field == keyed.NoField || from.Null() || field >= from.Len() || from.At(field).Null() {
 			h.parts = h.parts[:0]
 			return key{}, keyFault{detail: "the record " + part + " has no value for key column " + r.Columns[n],
 				advice: fmt.Sprintf("the record %ss have no value for key column %s; correct the option key, or declare the field under decode.%[1]s", part, r.Columns[n])}

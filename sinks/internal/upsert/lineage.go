@@ -10,23 +10,23 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // origin is the record that a row has an unchanged value from. The zero value means that none has supplied it.
 type origin struct {
-	version latest.Version
-	via     latest.Version // of the create event that has last brought the value from another key; zero if none has
-	erased  bool           // so the value is null
+	version keyed.Version
+	via     keyed.Version // of the create event that has last brought the value from another key; zero if none has
+	erased  bool          // so the value is null
 }
 
 func (o origin) known() bool { return o != origin{} }
 
 // entered returns the version at which the row's key got the value.
-func (o *origin) entered() *latest.Version {
-	if o.via != (latest.Version{}) {
+func (o *origin) entered() *keyed.Version {
+	if o.via != (keyed.Version{}) {
 		return &o.via
 	}
 	return &o.version
@@ -39,7 +39,7 @@ func (o origin) MarshalText() (text []byte, _ error) {
 	if o.erased {
 		text = append(text, erasedMark...)
 	}
-	if o.via != (latest.Version{}) {
+	if o.via != (keyed.Version{}) {
 		text = hex.AppendEncode(text, o.via[:])
 	}
 	if o.known() {
@@ -58,7 +58,7 @@ func (o *origin) UnmarshalText(text []byte) error {
 	} else if err != nil || len(versions) != size && len(versions) != 2*size {
 		return fmt.Errorf("%.200q is not a version", text)
 	}
-	o.version, o.erased = latest.Version(versions[len(versions)-size:]), erased
+	o.version, o.erased = keyed.Version(versions[len(versions)-size:]), erased
 	copy(o.via[:], versions[:len(versions)-size])
 	return nil
 }

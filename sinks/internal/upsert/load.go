@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -40,13 +40,13 @@ type Changes struct {
 	all       []change // the deletes; once read is true, all changes by key
 	read      bool
 	deletes   int64 // records that have no row and were not rejected
-	truncates latest.Truncates
+	truncates keyed.Truncates
 	moves     moves
 	removed   tablesink.Spans // the records whose rows a rebuild removes
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
-	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: latest.Truncates{}, removed: tablesink.Spans{}}
+	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, removed: tablesink.Spans{}}
 }
 
 // Changes returns those of a part.
@@ -131,13 +131,13 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 	if !c.fitted {
 		c.key = c.keeper.keyFor(c.table, b.Values.Shape(), b.Values)
 	}
-	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key), batch: b, partition: latest.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
+	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key), batch: b, partition: keyed.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
 	var state []*column.Column
 	for _, f := range tablesink.StateFields() {
 		state = append(state, column.New(f.Type))
 	}
 	var without []int
-	var hash latest.KeyHash
+	var hash keyed.KeyHash
 	for i := range b.Records {
 		version := a.partition.With(&b.Records[i])
 		k, hasRow := a.record(i, &version)
@@ -166,7 +166,7 @@ type adder struct {
 	*Changes
 	form      *form
 	batch     *sinks.Batch
-	partition latest.Version
+	partition keyed.Version
 	hasher    hasher
 	run       keyRun
 	reject    func(i int, reason, detail string)
@@ -174,14 +174,14 @@ type adder struct {
 
 // text returns a text field of the envelope in row i, or nil.
 func (a *adder) text(field, i int) []byte {
-	if field == latest.NoField || a.batch.Values.Column(field).Value(i).Null() {
+	if field == keyed.NoField || a.batch.Values.Column(field).Value(i).Null() {
 		return nil
 	}
 	return a.batch.Values.Column(field).Value(i).Bytes()
 }
 
 // record handles row i, and returns its key if the table gets the row.
-func (a *adder) record(i int, version *latest.Version) (_ key, hasRow bool) {
+func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	o, operation, refusal := &a.keeper.options, a.text(a.form.operation, i), a.text(a.form.refusal, i)
 	truncate := string(operation) == "t"
 	deleted := truncate || a.batch.Values.Row(i).Null() && (refusal == nil || string(operation) == "d")
@@ -219,7 +219,7 @@ func (a *adder) record(i int, version *latest.Version) (_ key, hasRow bool) {
 
 // unchanged returns the lineage that row i has if no earlier record supplies its unchanged values, or nil.
 func (a *adder) unchanged(i int) lineage {
-	if a.form.unchanged == latest.NoField || a.batch.Values.Column(a.form.unchanged).Value(i).Null() {
+	if a.form.unchanged == keyed.NoField || a.batch.Values.Column(a.form.unchanged).Value(i).Null() {
 		return nil
 	}
 	fields, l := a.batch.Values.Column(a.form.unchanged).Value(i), lineage{}
@@ -233,13 +233,13 @@ func (a *adder) unchanged(i int) lineage {
 func (a *adder) columns() (out []*column.Column) {
 	for _, s := range a.form.sources {
 		switch {
-		case s.field == latest.NoField:
+		case s.field == keyed.NoField:
 			keys := column.New(column.Type{Kind: column.Text})
 			for i := range a.batch.Records {
 				keys.AppendBytes(a.batch.Records[i].Key) // a row whose key is not text is rejected
 			}
 			out = append(out, keys)
-		case s.member == latest.NoField:
+		case s.member == keyed.NoField:
 			out = append(out, a.batch.Values.Column(s.field))
 		default:
 			out = append(out, a.batch.Values.Column(s.field).Child(s.member))

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // oldKeyHeader is on the create event that follows a delete if the source has updated a primary key.
@@ -15,7 +15,7 @@ const oldKeyHeader = "__debezium.oldkey"
 
 // move is such a create event that leaves values unchanged, which only its old key has.
 type move struct {
-	at     latest.Version
+	at     keyed.Version
 	from   key
 	fields []string
 }
@@ -23,10 +23,10 @@ type move struct {
 type moves []move
 
 // inheritance has the values that create events take from their old keys, by version and field.
-type inheritance map[latest.Version]map[string]value
+type inheritance map[keyed.Version]map[string]value
 
 // noteMove notes row i if it is a move.
-func (a *adder) noteMove(i int, version *latest.Version, unchanged lineage) {
+func (a *adder) noteMove(i int, version *keyed.Version, unchanged lineage) {
 	for _, h := range a.batch.Records[i].Headers {
 		if h.Key != oldKeyHeader {
 			continue
@@ -108,8 +108,8 @@ func (ms moves) inherit(old map[key]history, to inheritance) {
 }
 
 // before returns the history up to its last row before a version. That leaves out the delete of a move.
-func (h history) before(v *latest.Version) history {
-	var last *latest.Version
+func (h history) before(v *keyed.Version) history {
+	var last *keyed.Version
 	if h.row != nil && v.After(&h.row.version) {
 		last = &h.row.version
 	} else {

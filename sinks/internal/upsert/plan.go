@@ -11,7 +11,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -39,15 +39,15 @@ type Plan struct {
 // log is the part of a version that identifies its source partition, with the generation.
 type log [16]byte
 
-func logOf(v *latest.Version) log { return log(v[latest.VersionLog:]) }
+func logOf(v *keyed.Version) log { return log(v[keyed.VersionLog:]) }
 
 func logFor(p record.Partition) log {
-	v := latest.VersionOf(p)
+	v := keyed.VersionOf(p)
 	return logOf(&v)
 }
 
-func offsetOf(v *latest.Version) record.Span {
-	offset := int64(binary.BigEndian.Uint64(v[latest.VersionKey-8:]))
+func offsetOf(v *keyed.Version) record.Span {
+	offset := int64(binary.BigEndian.Uint64(v[keyed.VersionKey-8:]))
 	return record.Span{From: offset, To: offset + 1}
 }
 
@@ -118,34 +118,34 @@ func byKey(a, b change) int {
 	if c := a.key.compare(b.key); c != 0 {
 		return c
 	}
-	return slices.Compare(a.version[latest.VersionLog:], b.version[latest.VersionLog:])
+	return slices.Compare(a.version[keyed.VersionLog:], b.version[keyed.VersionLog:])
 }
 
 // truncations has the truncates that apply to the records of each source partition.
-type truncations map[log]latest.Truncations
+type truncations map[log]keyed.Truncations
 
-func (ts truncations) removes(v *latest.Version) bool {
+func (ts truncations) removes(v *keyed.Version) bool {
 	return len(ts) > 0 && ts[logOf(v)].Removes(v)
 }
 
 // truncates returns those that the table of deleted keys has.
-func (t Table) truncates(ctx context.Context) (latest.Truncates, error) {
+func (t Table) truncates(ctx context.Context) (keyed.Truncates, error) {
 	var keys []key
 	for _, p := range t.Partitions {
-		hash := latest.TruncateKey(p.Topic, latest.VersionOf(p))
+		hash := keyed.TruncateKey(p.Topic, keyed.VersionOf(p))
 		keys = append(keys, keyOf(hash[:]))
 	}
 	slices.SortFunc(keys, key.compare)
 	rows, err := t.Deleted.find(ctx, slices.Compact(keys))
-	known := latest.Truncates{}
+	known := keyed.Truncates{}
 	for _, row := range rows {
 		addTruncate(known, row.key.hash(), row.version)
 	}
 	return known, err
 }
 
-func (t Table) truncations(known latest.Truncates) truncations {
-	out, byTopic := truncations{}, map[string]latest.Truncations{}
+func (t Table) truncations(known keyed.Truncates) truncations {
+	out, byTopic := truncations{}, map[string]keyed.Truncations{}
 	for _, p := range t.Partitions {
 		if _, ok := byTopic[p.Topic]; !ok {
 			byTopic[p.Topic] = known.Of(p.Topic)
@@ -169,7 +169,7 @@ func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, 
 }
 
 // addTruncate is Truncates.Add for an event whose hash is known.
-func addTruncate(to latest.Truncates, hash latest.KeyHash, v latest.Version) bool {
+func addTruncate(to keyed.Truncates, hash keyed.KeyHash, v keyed.Version) bool {
 	if known, ok := to[hash]; ok && !v.After(&known) {
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -61,7 +61,7 @@ func (s *snapshot) Coverage(_ context.Context, p record.Partition) (record.SpanS
 }
 
 func (s *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...string) bool {
-	at := latest.VersionOf(p).With(r)
+	at := keyed.VersionOf(p).With(r)
 	if s.truncated.removes(&at) {
 		return true
 	}
@@ -133,8 +133,8 @@ func (r *rowReader) convert(in sinks.StoredRow) (out sinks.StoredRow, ours bool,
 		switch text := in.Values[i].Text; {
 		case !isState(c):
 			r.values = append(r.values, in.Values[i])
-		case c.Name == datafile.Version && len(text) == len(latest.Version{}):
-			ours = logOf((*latest.Version)([]byte(text))) == r.log
+		case c.Name == datafile.Version && len(text) == len(keyed.Version{}):
+			ours = logOf((*keyed.Version)([]byte(text))) == r.log
 		case c.Name == datafile.Unchanged && text != "":
 			l, err := parseLineage([]byte(text))
 			if err != nil {

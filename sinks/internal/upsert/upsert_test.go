@@ -16,7 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/latest"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -28,8 +28,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func at(offset int64) latest.Version {
-	return latest.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
+func at(offset int64) keyed.Version {
+	return keyed.VersionOf(record.Partition{Topic: "t"}).With(&record.Record{Offset: offset})
 }
 
 // keyAt repeats one key for more rows than a block has.

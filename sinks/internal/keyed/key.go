@@ -1,6 +1,6 @@
-// Package latest has what all sinks with keep: latest share: the options that select a key, the order of a
+// Package keyed has what all sinks with keep: latest share: the options that select a key, the order of a
 // key's records, and the folding of a load's changes. It does no I/O.
-package latest
+package keyed
 
 import (
 	"bytes"

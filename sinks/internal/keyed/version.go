@@ -1,4 +1,4 @@
-package latest
+package keyed
 
 import (
 	"bytes"
