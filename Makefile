@@ -56,12 +56,14 @@ ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/bi
 
 # Packages that compute and decide without goroutines, and so have no races.
 PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/internal/(sql|syntax|numeric|zones|floats|pattern|scalar|timefmt)$$
-# Test support, and slow packages that start no goroutines. The tests of pipeline and cmd/twgd/internal/cli call the latter concurrently.
-PASSIVE := /test/|/internal/avrofile$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
+# Packages whose code or tests start goroutines. The others are called concurrently by the tests of these.
+GOROUTINES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*.go' --exclude-dir=deploy --exclude-dir='.?*' '^\s*go [a-z]|\.Go[^A-Za-z]' .))))
+# Test support, and packages whose tests are slow and almost entirely sequential.
+PASSIVE := /test/|/testdata/|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(delta|fileranges|iceberg|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
 SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode)
 # The slowest packages start first.
-RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw $$($(GO) list ./... | grep -Ev '$(PURE)|$(PASSIVE)')
+RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw $$(printf '%s\n' $(GOROUTINES) | grep -Ev '$(PURE)|$(PASSIVE)')
 
 # Stages for test/tools/timed.sh. The targets after a slash use the CPU while the tests before it wait.
 CI := "fmt-check build tools" "test compat e2e / vet lint race-build" race
@@ -96,15 +98,15 @@ test: go
 long: go
 	$(GOTEST) $(LONG)
 
-##   race           run the unit tests of concurrent packages with the race detector; needs a C compiler
+##   race           run the unit tests of packages that start goroutines with the race detector; needs a C compiler
 .PHONY: race
 race: race-build
 	CGO_ENABLED=1 $(UNIT) -race -skip '$(SEQUENTIAL)' $(RACE)
 
-##   race-extra     the same for test support and for slow packages and tests that start no goroutines
+##   race-extra     the same for test support, slow tests, and packages that start no goroutines
 .PHONY: race-extra
 race-extra: race-build
-	CGO_ENABLED=1 $(UNIT) -race $$($(GO) list ./... | grep -E '$(PASSIVE)')
+	CGO_ENABLED=1 $(UNIT) -race $$($(GO) list ./... | grep -Ev '$(PURE)' | grep -Fxv "$$($(GO) list $(RACE))")
 	CGO_ENABLED=1 $(UNIT) -race -run '$(SEQUENTIAL)' $(RACE)
 
 # Fills the build cache for race, without linking or running anything.
