@@ -37,6 +37,7 @@ type options struct {
 	pairs      int    // of a pass into Postgres and a plain COPY
 	seconds    int    // that the delay is measured for
 	slow       int    // seconds that a slow sink is watched for
+	keys       int    // of the large table of upserts
 	years      int    // of the longer history
 	queue      string // of the lanes, empty for the default
 	only       []string
@@ -58,7 +59,7 @@ var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureP
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
-var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
+var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
 
 // clusterSections need no server. -only cluster selects all of them.
 var clusterSections = []section{{"commits", measureCommits}, {"gaps", measureGaps}, {"start", measureStart}, {"rest", measureRest}}
@@ -111,6 +112,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.pairs, "pairs", 5, "passes into Postgres, each followed by a plain COPY")
 	f.IntVar(&o.seconds, "seconds", 10, "seconds that the delay and the idle node are watched for")
 	f.IntVar(&o.slow, "slow", 30, "seconds that records are produced beside a slow sink, and again beside a fast one")
+	f.IntVar(&o.keys, "keys", 20_000_000, "keys of the Iceberg table whose updates are measured for memory")
 	f.IntVar(&o.years, "years", 1, "above 1: measure the history again after so many years")
 	f.StringVar(&o.queue, "queue", "", "what a lane may hold, as in the configuration; empty for its default")
 	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, and for CPU, mutex and allocation profiles of the cluster's commits")
@@ -132,6 +134,7 @@ func parseOptions(args []string) (o options, err error) {
 		}
 	}
 	if *quick {
+		o.keys = min(o.keys, 200_000)
 		o.records, o.runs, o.pairs, o.idle, o.seconds, o.slow = min(o.records, 120_000), 1, 1, min(o.idle, 100), 3, 5
 	}
 	return o, o.check(f)
@@ -142,7 +145,7 @@ func (o *options) check(f *flag.FlagSet) error {
 	switch {
 	case f.NArg() > 0:
 		err = fmt.Errorf("%q is not an option", f.Arg(0))
-	case o.records < o.partitions*100 || o.partitions < 1 || o.runs < 1 || o.pairs < 1 || o.idle < 1 || o.seconds < 1 || o.slow < 1 || o.valueSize < 1:
+	case o.records < o.partitions*100 || o.partitions < 1 || o.keys < 1 || o.runs < 1 || o.pairs < 1 || o.idle < 1 || o.seconds < 1 || o.slow < 1 || o.valueSize < 1:
 		err = errors.New("a number is too small; -records must be 100 times -partitions and more")
 	}
 	for _, name := range o.peers {
