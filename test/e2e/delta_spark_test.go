@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -36,11 +37,11 @@ for n in itertools.count():
     os.rename(path + ".tmp", path + ".json")
 `
 
-// startDeltaSpark returns a function that runs a statement in one session of Spark, and returns its rows as text.
-func startDeltaSpark(t *testing.T) func(format string, args ...any) []string {
+// startSpark returns a function that runs a statement in one session of Spark, and returns its rows as text.
+func startSpark(t *testing.T, run func(ctx context.Context, script string, args ...string) error) func(format string, args ...any) []string {
 	dir, n, ended := harness.Dir(t), 0, make(chan struct{})
 	var failure error
-	go func() { failure = servers.DeltaSpark(t.Context(), sparkShell, dir); close(ended) }()
+	go func() { failure = run(t.Context(), sparkShell, dir); close(ended) }()
 	t.Cleanup(func() { <-ended })
 	return func(format string, args ...any) []string {
 		t.Helper()
@@ -73,7 +74,7 @@ func startDeltaSpark(t *testing.T) func(format string, args ...any) []string {
 
 func TestDeltaWithSpark_Long(t *testing.T) {
 	t.Parallel()
-	sql, root := startDeltaSpark(t), harness.Dir(t)
+	sql, root := startSpark(t, servers.DeltaSpark), harness.Dir(t)
 	name := func(table string) string { return "delta.`" + root + "/" + table + "`" }
 	created, own, latest := name("created"), name("own"), name("latest")
 	sql(`create table %s (id smallint, region string, name varchar(20)) using delta partitioned by (region) tblproperties (

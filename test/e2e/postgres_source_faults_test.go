@@ -14,15 +14,20 @@ import (
 
 var pgbenchTables = []string{"public.pgbench_accounts", "public.pgbench_branches", "public.pgbench_tellers", "public.pgbench_history"}
 
-// layPgbench prepares pgbench's tables, with fewer accounts than its script expects.
 func layPgbench(t *testing.T, server *servers.PostgresServer) *pgBed {
-	b := layPostgres(t, server, "SELECT", pgbenchTables...)
-	out, err := exec.CommandContext(t.Context(), server.Program("pgbench"), "--initialize", "--quiet", b.source).CombinedOutput()
+	b := layPostgres(t, server, "SELECT")
+	b.addPgbench(server)
+	return b
+}
+
+// addPgbench adds pgbench's tables to the source, with fewer accounts than its script expects.
+func (b *pgBed) addPgbench(server *servers.PostgresServer) {
+	b.options["tables"] = append(b.options["tables"].([]string), pgbenchTables...)
+	out, err := exec.CommandContext(b.Context(), server.Program("pgbench"), "--initialize", "--quiet", b.source).CombinedOutput()
 	if err != nil {
-		t.Fatalf("pgbench: %v\n%s", err, out)
+		b.Fatalf("pgbench: %v\n%s", err, out)
 	}
 	b.exec("DELETE FROM pgbench_accounts WHERE aid > 30000; ALTER TABLE pgbench_history ADD id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY")
-	return b
 }
 
 // pgbench runs its standard transaction until the returned function is called.
@@ -159,6 +164,17 @@ func TestPostgresSourceMovesToAnotherNode_Long(t *testing.T) {
 	b.storedOnce("public.pgbench_history")
 }
 
+// addStandby starts a standby on the slot "standby", and lists it first in the source's DSN. dsn is its own.
+func (b *pgBed) addStandby(primary *servers.PostgresServer) (standby *servers.PostgresServer, dsn string) {
+	standby, err := primary.Standby(b.Context(), "standby")
+	harness.Must(b, err)
+	b.Cleanup(func() { harness.Must(b, standby.Close()) })
+	dsn, err = servers.Via(b.source, standby.Addr())
+	harness.Must(b, err)
+	b.options["dsn"] = strings.Replace(b.source, primary.Addr(), standby.Addr()+","+primary.Addr(), 1)
+	return standby, dsn
+}
+
 func TestPostgresSourceAfterAPromotion_Long(t *testing.T) {
 	t.Parallel()
 	for name, lagging := range map[string]bool{"caught up": false, "lagging": true} {
@@ -166,12 +182,7 @@ func TestPostgresSourceAfterAPromotion_Long(t *testing.T) {
 			t.Parallel()
 			primary := logicalServer(t, true, map[string]string{"hot_standby_feedback": "on"})
 			b := layPostgres(t, primary, items, "public.items")
-			standby, err := primary.Standby(t.Context(), "standby")
-			harness.Must(t, err)
-			t.Cleanup(func() { harness.Must(t, standby.Close()) })
-			second, err := servers.Via(b.source, standby.Addr())
-			harness.Must(t, err)
-			b.options["dsn"] = strings.Replace(b.source, primary.Addr(), standby.Addr()+","+primary.Addr(), 1)
+			standby, second := b.addStandby(primary)
 			b.logEvents()
 			b.node.Start()
 			b.converges("public.items")
