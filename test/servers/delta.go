@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 )
 
 const duckDeltaVersion = "1.5.5"
@@ -16,6 +17,20 @@ def duck():
     db.sql("set TimeZone = 'UTC'")
     return db
 `
+
+// DeltaPythonPath returns the folder from which a script of another environment can import deltalake. Append it
+// to sys.path, because it also has an older pyarrow.
+func DeltaPythonPath(ctx context.Context) (string, error) {
+	python, err := installDeltaSharing(ctx)
+	if err != nil {
+		return "", err
+	}
+	found, _ := filepath.Glob(filepath.Join(python, "../../lib/python*/site-packages")) // the pattern is valid
+	if len(found) != 1 {
+		return "", fmt.Errorf("the environment of %s has %d folders of packages", python, len(found))
+	}
+	return found[0], nil
+}
 
 // DeltaReaders is like [DeltaPython]. In the script, duck() returns a DuckDB connection that has the function
 // delta_scan for local tables. It installs DuckDB on first use.
