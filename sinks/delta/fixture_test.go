@@ -86,7 +86,7 @@ func field(name string, kind column.Kind, children ...column.Field) column.Field
 	return column.Field{Name: name, Type: column.Type{Kind: kind, Fields: children}}
 }
 
-// typed returns a batch of p0 with one record for each row of values, which are int64, string or nil.
+// typed returns a batch of p0 with one record for each row of values, which are int, float64, bool, string or nil.
 func typed(from int64, fields []column.Field, values ...[]any) *sinks.Batch {
 	b := rows(p0, from, from+int64(len(values)))
 	b.Values = column.NewBatch(&column.Shape{Fields: fields})
@@ -99,6 +99,10 @@ func typed(from int64, fields []column.Field, values ...[]any) *sinks.Batch {
 				} else {
 					c.AppendInt64(int64(v))
 				}
+			case float64:
+				c.AppendFloat64(v)
+			case bool:
+				c.AppendBool(v)
 			case string:
 				c.AppendBytes([]byte(v))
 			default:

@@ -2,6 +2,7 @@ package delta
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -30,9 +31,6 @@ func TestUnsupportedTablesAreRefusedByName(t *testing.T) {
 		"checkConstraints": func(l *lake) {
 			l.define(plain, map[string]string{"delta.constraints.positive": "n > 0"}, nil, "n:long")
 		},
-		"setTransactionRetentionDuration": func(l *lake) {
-			l.define(plain, map[string]string{"delta.setTransactionRetentionDuration": "interval 1 day"}, nil, "n:long")
-		},
 		"the type binary": func(l *lake) { l.define(plain, nil, []string{"b"}, "n:long", "b:binary") },
 	} {
 		l := typedLake(t)
@@ -53,6 +51,10 @@ func TestValuesThatAColumnCannotHoldGoToExtra(t *testing.T) {
 	fields := []column.Field{field("tiny", column.Int32), field("n", column.Int64), field("code", column.Text), field("region", column.Text)}
 	l.write(l.sink(), typed(0, fields, []any{-128, 1, "éé", "a/b"}, []any{128, 1 << 40, "abc", ""}))
 	l.has("tiny,n,code,region,_extra", "-128 1 éé a/b null", `null null null null {"tiny":128,"n":1099511627776,"code":"abc","region":""}`)
+	l = typedLake(t)
+	l.define(plain, nil, []string{"region"}, "n:integer", "region:string")
+	l.write(l.sink(), typed(0, fields[3:], []any{"__HIVE_DEFAULT_PARTITION__"}))
+	l.has("region,_extra", `null {"region":"__HIVE_DEFAULT_PARTITION__"}`)
 }
 
 func TestRowsAreConvertedAgainAfterAChangeOfColumns(t *testing.T) {
@@ -124,14 +126,50 @@ func TestRowIDsAndCommitTimesIncrease(t *testing.T) {
 	})
 }
 
-func TestStatisticsBoundTheRows(t *testing.T) {
-	l := typedLake(t)
-	l.define(plain, map[string]string{"delta.dataSkippingNumIndexedCols": "3"}, nil, "n:long", "s:string", "at:timestamp")
-	fields := []column.Field{field("n", column.Int64), field("s", column.Text), field("at", column.Timestamp)}
-	l.write(l.sink(), typed(0, fields, []any{-5, "a", 1}, []any{nil, strings.Repeat("y", 70), 1 << 62}))
-	want := `{"numRecords":2,"minValues":{"__kafka_offset":0,"n":-5,"s":"a"},"maxValues":{"__kafka_offset":1,"n":-5,"s":"` + strings.Repeat("y", 63) +
-		`z"},"nullCount":{"__kafka_offset":0,"at":0,"n":1,"s":0}}`
-	if got := l.view().scan().adds[0].Stats; got != want {
-		t.Errorf("got %s, want %s", got, want)
+func TestStatisticsBoundEveryColumnOrNone(t *testing.T) {
+	const unbounded = `{"numRecords":2,"nullCount":{"__kafka_offset":0,"c":0}}`
+	bounded := func(least, most string, nulls int, more string) string {
+		return fmt.Sprintf(`{"numRecords":2,"minValues":{"__kafka_offset":0,"c":%s},"maxValues":{"__kafka_offset":1,"c":%s},"nullCount":{"__kafka_offset":0,"c":%d}%s}`, least, most, nulls, more)
 	}
+	for _, c := range []struct {
+		stored string
+		kind   column.Kind
+		a, b   any
+		want   string
+	}{
+		{"long", column.Int64, -5, nil, bounded("-5", "-5", 1, "")},
+		{"string", column.Text, "a", strings.Repeat("y", 70), bounded(`"a"`, `"`+strings.Repeat("y", 63)+`z"`, 0, "")},
+		{"string", column.Text, "a", strings.Repeat("y", 300), bounded(`""`, `"`+strings.Repeat("\U0010ffff", 8)+`"`, 0, `,"tightBounds":false`)},
+		{"boolean", column.Bool, true, false, bounded("false", "true", 0, "")},
+		{"double", column.Float64, 0.5, math.Inf(1), bounded("0.5", `"Infinity"`, 0, "")},
+		{"double", column.Float64, 0.5, math.NaN(), unbounded},
+		{"timestamp", column.Timestamp, 1, 1 << 62, unbounded},
+	} {
+		l := typedLake(t)
+		l.define(plain, map[string]string{"delta.dataSkippingNumIndexedCols": "1"}, nil, "c:"+c.stored)
+		l.write(l.sink(), typed(0, []column.Field{field("c", c.kind)}, []any{c.a}, []any{c.b}))
+		if got := l.view().scan().adds[0].Stats; got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestRenamedPeriodColumnIsStillFilled(t *testing.T) {
+	l, n := typedLake(t), []column.Field{field("n", column.Int64)}
+	l.config.PartitionBy = []string{"day"}
+	s := l.sink()
+	m := *l.view().Metadata
+	m.Schema, m.PartitionColumns = strings.Replace(m.Schema, `"name":"_twg_day"`, `"name":"day"`, 1), []string{"day"}
+	l.commit(txlog.Action{Metadata: &m})
+	l.write(s, typed(0, n, []any{1}))
+	if v := l.view(); len(l.objectsWith(`"partitionValues":{"day":"2023-11-14"}`)) != 1 || !v.PartitionedBy(s.terms) {
+		t.Errorf("got the partition %v", v.scan().adds[0].Partition)
+	}
+	l.fails(l.try(s, typed(1, []column.Field{field("Day", column.Int64)}, []any{1})), sinks.Blocked, "rename that column")
+}
+
+func TestChangeDataFeedKeepsItsColumnNames(t *testing.T) {
+	l := typedLake(t)
+	l.define(txlog.Protocol{Reader: 1, Writer: 4}, map[string]string{"delta.enableChangeDataFeed": "true"}, nil, "n:long")
+	l.fails(l.try(l.sink(), typed(0, []column.Field{field("_change_type", column.Text)}, []any{"insert"})), sinks.Blocked, "changeDataFeed reserves")
 }

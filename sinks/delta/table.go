@@ -202,6 +202,10 @@ func (v *view) commit(ctx context.Context, c *change) error {
 	return err
 }
 
+// neverExpires is the end of the year 9999, in milliseconds. If a table has delta.setTransactionRetentionDuration,
+// other engines drop the txn actions with an older time or without one, and the sink would write its rows again.
+const neverExpires int64 = 253_402_300_799_999
+
 // actions returns the entry of the next version.
 func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: map[string]json.RawMessage{}, Engine: "twgd", ID: uuid.NewString(),
@@ -215,7 +219,7 @@ func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 	txns := v.corrections()
 	maps.Copy(txns, c.txns)
 	for _, app := range slices.Sorted(maps.Keys(txns)) {
-		actions = append(actions, txlog.Action{Txn: &txlog.Txn{App: app, Version: txns[app], Updated: &info.Timestamp}})
+		actions = append(actions, txlog.Action{Txn: &txlog.Txn{App: app, Version: txns[app], Updated: new(neverExpires)}})
 	}
 	for _, a := range c.remove {
 		actions = append(actions, txlog.Action{Remove: a.Removal(now, !c.rearranges)})

@@ -104,7 +104,7 @@ func Of(p *txlog.Protocol, m *txlog.Metadata) (d *Definition, err error) {
 	if !d.mapped {
 		d.lastID = d.nextID
 	}
-	visible := slices.DeleteFunc(slices.Clone(columns), func(c iceberg.NestedField) bool { return m.Properties[periodPrefix+c.Name] != "" })
+	visible := slices.DeleteFunc(slices.Clone(columns), func(c iceberg.NestedField) bool { return d.period(c.Name) != "" })
 	d.Columns = mapping.OfDelta(iceberg.NewSchema(0, visible...), d.lastID, d.storage)
 	return d, d.readPartitioning(columns)
 }
@@ -221,8 +221,15 @@ func (d *Definition) With(fitted *iceberg.Schema) (*Definition, error) {
 	e := evolution{Definition: d, protocol: d.Protocol, lastID: d.lastID}
 	root := deltaschema.Type{Name: "struct", Fields: e.fields(fitted.Fields(), true)}
 	for _, f := range d.schema.Fields {
-		if d.Metadata.Properties[periodPrefix+f.Name] != "" {
+		if d.period(f.Name) != "" {
 			root.Fields = append(root.Fields, f)
+		}
+	}
+	for _, c := range fitted.Fields() {
+		if _, exists := d.fields[c.ID]; !exists {
+			if err := d.checkNewName(c.Name); err != nil {
+				return nil, err
+			}
 		}
 	}
 	m := d.metadata()
@@ -230,6 +237,17 @@ func (d *Definition) With(fitted *iceberg.Schema) (*Definition, error) {
 		m.Properties[lastIDKey] = strconv.Itoa(e.lastID)
 	}
 	return withSchema(e.protocol, m, root)
+}
+
+// checkNewName refuses a top-level column that would make the table or its change data feed unreadable.
+func (d *Definition) checkNewName(name string) error {
+	if slices.ContainsFunc(d.schema.Fields, func(f deltaschema.Field) bool { return strings.EqualFold(f.Name, name) }) {
+		return fmt.Errorf("the field %.100q has the name of a partition column that holds a period; rename that column", name)
+	}
+	if d.Enabled("delta.enableChangeDataFeed") && slices.Contains([]string{"_change_type", "_commit_version", "_commit_timestamp"}, strings.ToLower(name)) {
+		return fmt.Errorf("the table feature changeDataFeed reserves the name of the field %.100q; rename the field in a derived table", name)
+	}
+	return nil
 }
 
 // WithProperty returns the definition with a property set, and with a feature unless that is empty.

@@ -72,10 +72,6 @@ func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
 			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE, or use another table", name)
 		}
 	}
-	const expiry = "delta.setTransactionRetentionDuration"
-	if m.Properties[expiry] != "" {
-		return fmt.Errorf("it has the property %s, which would expire the sink's offsets and duplicate rows; unset it", expiry)
-	}
 	if provider := m.Format.Provider; provider != "" && !strings.EqualFold(provider, "parquet") {
 		return fmt.Errorf("its files have the format %.100q instead of parquet; use another table", provider)
 	}

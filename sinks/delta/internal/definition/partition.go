@@ -88,7 +88,7 @@ func (d *Definition) Partitioned(terms []mapping.Term) (*Definition, error) {
 		if t.Transform.Equals(iceberg.DayTransform{}) {
 			c.Type = iceberg.DateType{}
 		}
-		root.Fields, m.Properties[periodPrefix+name] = append(root.Fields, e.newField(c, true)), fmt.Sprintf("%s(`%s`)", t.Transform, t.Column)
+		root.Fields, m.Properties[periodPrefix+name] = append(root.Fields, e.newField(c, true)), periodText(t)
 	}
 	next, err := withSchema(d.Protocol, m, root)
 	if err == nil {
@@ -100,9 +100,24 @@ func (d *Definition) Partitioned(terms []mapping.Term) (*Definition, error) {
 // PartitionedBy reports whether the table has the partition columns of these terms.
 func (d *Definition) PartitionedBy(terms []mapping.Term) bool {
 	return slices.EqualFunc(terms, d.Metadata.PartitionColumns, func(t mapping.Term, name string) bool {
-		period, _ := mapping.ParseTerm(d.Metadata.Properties[periodPrefix+name])
-		return strings.EqualFold(d.partitionColumn(t), name) && (identity(t.Transform) || period.Column == t.Column)
+		if identity(t.Transform) {
+			return strings.EqualFold(d.partitionColumn(t), name)
+		}
+		return d.period(name) == periodText(t)
 	})
+}
+
+func periodText(t mapping.Term) string { return fmt.Sprintf("%s(`%s`)", t.Transform, t.Column) }
+
+// period returns how the sink fills a top-level column, or "" unless it holds a period. The property has the
+// column's first name, which a rename leaves in its metadata.
+func (d *Definition) period(name string) string {
+	for _, f := range d.schema.Fields {
+		if f.Name == name {
+			return d.Metadata.Properties[periodPrefix+cmp.Or(f.Text(fieldKey), name)]
+		}
+	}
+	return ""
 }
 
 func (d *Definition) readPartitioning(columns []iceberg.NestedField) error {
@@ -114,7 +129,7 @@ func (d *Definition) readPartitioning(columns []iceberg.NestedField) error {
 		}
 		c, transform := columns[i], iceberg.Transform(iceberg.IdentityTransform{})
 		source := c
-		if text := d.Metadata.Properties[periodPrefix+c.Name]; text != "" {
+		if text := d.period(c.Name); text != "" {
 			t, err := ParseTerm(text)
 			found := false
 			if source, found = d.Columns.Column(t.Column); err != nil || !found || !t.Transform.CanTransform(source.Type) {
@@ -138,8 +153,10 @@ func (d *Definition) limitPartition(c iceberg.NestedField) {
 	switch t := mapping.ValueType(c.Type); t.Kind {
 	case 0, column.Bytes, column.Struct, column.List, column.Map: // writers disagree on how binary values are escaped
 		d.unwritable = fmt.Errorf("partition column %.100q has the type %s, which twgd does not support for partitions; use another column or table", c.Name, d.fields[c.ID].Type.Name)
-	case column.Text: // an empty one is read as null
-		d.limit(c.ID, func(v column.Value) bool { return len(textOf(v)) > 0 })
+	case column.Text: // these two stand for null, in the log and in the folder names of other engines
+		d.limit(c.ID, func(v column.Value) bool {
+			return len(textOf(v)) > 0 && string(textOf(v)) != "__HIVE_DEFAULT_PARTITION__"
+		})
 	case column.Date:
 		d.limit(c.ID, func(v column.Value) bool { return v.Type().Kind != t.Kind || printable(dayOf(v.Int())) })
 	case column.Timestamp, column.LocalTimestamp:

@@ -47,34 +47,50 @@ func (t *statsTree) MarshalJSON() ([]byte, error) {
 const offsetColumn = "__kafka_offset"
 
 // Stats returns the statistics of a data file, for the columns that the table indexes and for the offset.
+//
+// The default reader of the Python package deltalake skips a file that has bounds, but none for the top-level column in
+// a filter. Such a column therefore gets the bounds of its type. If its type has none, the file gets no bounds at all.
 func (d *Definition) Stats(meta *metadata.FileMetaData) (string, error) {
-	var least, most, nulls statsTree
-	indexed := d.indexed()
+	stats := struct {
+		Rows  int64      `json:"numRecords"`
+		Least *statsTree `json:"minValues,omitempty"`
+		Most  *statsTree `json:"maxValues,omitempty"`
+		Nulls *statsTree `json:"nullCount"`
+		Tight *bool      `json:"tightBounds,omitempty"`
+	}{meta.NumRows, &statsTree{}, &statsTree{}, &statsTree{}, nil}
+	indexed, bounded := d.indexed(), true
 	for leaf := range meta.Schema.NumColumns() {
 		stored := meta.Schema.Column(leaf)
 		c, ok := d.Columns.ColumnOf(stored.SchemaNode())
 		if !ok || !indexed[c.ID] || stored.MaxRepetitionLevel() > 0 {
 			continue
 		}
-		count, lower, upper := datafile.Statistics(meta, leaf, c.Type)
-		if count >= 0 {
-			nulls.set(stored.ColumnPath(), strconv.AppendInt(nil, count, 10))
+		nulls, least, most := datafile.Statistics(meta, leaf, c.Type)
+		if nulls >= 0 {
+			stats.Nulls.set(stored.ColumnPath(), strconv.AppendInt(nil, nulls, 10))
 		}
-		if lower, upper := bound(lower, c.Type), bound(upper, c.Type); lower != nil && upper != nil {
-			least.set(stored.ColumnPath(), lower)
-			most.set(stored.ColumnPath(), upper)
+		lower, upper := bound(least, c.Type), bound(most, c.Type)
+		if lower == nil || upper == nil {
+			if nulls == meta.NumRows || len(stored.ColumnPath()) > 1 || c.Type.Equals(iceberg.BinaryType{}) {
+				continue
+			}
+			if lower, upper = boundsOfType(c.Type); lower == nil {
+				bounded = false
+				continue
+			}
+			stats.Tight = new(false)
 		}
+		stats.Least.set(stored.ColumnPath(), lower)
+		stats.Most.set(stored.ColumnPath(), upper)
 	}
-	text, err := json.Marshal(struct {
-		Rows  int64      `json:"numRecords"`
-		Least *statsTree `json:"minValues"`
-		Most  *statsTree `json:"maxValues"`
-		Nulls *statsTree `json:"nullCount"`
-	}{meta.NumRows, &least, &most, &nulls})
+	if !bounded {
+		stats.Least, stats.Most = nil, nil
+	}
+	text, err := json.Marshal(stats)
 	return string(text), err
 }
 
-// bound returns nil for a value that JSON or some reader cannot take.
+// bound returns nil for a value that some reader cannot take.
 func bound(l iceberg.Literal, t iceberg.Type) json.RawMessage {
 	if l == nil {
 		return nil
@@ -88,13 +104,26 @@ func bound(l iceberg.Literal, t iceberg.Type) json.RawMessage {
 		if text != "" {
 			return quoted(text)
 		}
-	case iceberg.BoolLiteral:
 	default:
 		if json.Valid([]byte(text)) {
 			return json.RawMessage(text)
+		} else if strings.HasSuffix(text, "Infinity") { // as Spark writes it
+			return quoted(text)
 		}
 	}
 	return nil
+}
+
+// boundsOfType returns nil unless all readers agree on the least and the greatest value. Text has no greatest
+// value; like Spark, the sink uses the last code point, which is not a character.
+func boundsOfType(t iceberg.Type) (lower, upper json.RawMessage) {
+	switch t.(type) {
+	case iceberg.BooleanType:
+		return json.RawMessage("false"), json.RawMessage("true")
+	case iceberg.StringType:
+		return quoted(""), quoted(strings.Repeat(string(utf8.MaxRune), 8))
+	}
+	return nil, nil
 }
 
 // indexed returns the ids of the columns that get statistics.
