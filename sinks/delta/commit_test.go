@@ -212,6 +212,7 @@ func TestRenamedSinkIsRefused(t *testing.T) {
 	l.write(l.sink(), rows(p0, 0, 2))
 	l.deps.Name = "renamed"
 	l.fails(l.try(l.sink(), rows(p0, 0, 3)), sinks.Blocked, "from the sink lake")
+	l.fails(l.sink().CheckRows(t.Context(), rows(p0, 0, 3)), sinks.Blocked, "from the sink lake")
 	l.write(l.sink(), rows(p1, 0, 3))
 	l.holds(rows(p0, 0, 2))
 }
@@ -247,4 +248,25 @@ func TestVectorOfAFileWithoutStatistics(t *testing.T) {
 	hidden.Stats = ""
 	l.commit(txlog.Action{Remove: s.adds[0].Removal(time.Now(), true)}, txlog.Action{Add: hidden})
 	l.holds(rows(p0, 0, 1), rows(p0, 2, 3))
+}
+
+func TestOffsetsOutliveTheRetentionOfTransactions(t *testing.T) {
+	l := newLake(t)
+	s := l.sink()
+	l.setProperty("delta.setTransactionRetentionDuration", "interval 1 second")
+	l.write(s, rows(p0, 0, 2))
+	l.covers(2)
+	for app, txn := range l.view().state.Txns {
+		if year := time.UnixMilli(*txn.Updated).UTC().Year(); year != 9999 {
+			t.Errorf("%s expires in %d", app, year)
+		}
+	}
+}
+
+func TestLostDataFileNamesTheRepair(t *testing.T) {
+	l := newLake(t)
+	l.write(l.sink(), rows(p0, 0, 2))
+	must(0, l.bucket.Delete(t.Context(), l.stored(".parquet")[0]))
+	_, err := l.sink().Count(t.Context(), p0, []record.Span{{To: 2}})
+	l.fails(err, sinks.Retry, "FSCK REPAIR TABLE")
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -150,8 +152,22 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 		if err := one.search(ctx); err != nil {
 			return result, t.failure("search the files of", err)
 		}
+		if dir, local := s.bucket.Local(); local && q.Erase {
+			removeEmptyPartitions(filepath.Join(dir, t.store.Root))
+		}
 	}
 	return result, nil
+}
+
+// removeEmptyPartitions removes the folders such as name=Ann that other engines' files have left.
+func removeEmptyPartitions(dir string) {
+	entries, _ := os.ReadDir(dir) // the sweep has just listed it
+	for _, e := range entries {
+		if below := filepath.Join(dir, e.Name()); e.IsDir() && (strings.Contains(e.Name(), "=") || e.Name() == "_change_data") {
+			removeEmptyPartitions(below)
+			_ = os.Remove(below) // fails unless it is empty
+		}
+	}
 }
 
 // sweep is the part of a Sweep that concerns one table.
@@ -186,6 +202,7 @@ func (s *sweep) search(ctx context.Context) error {
 	if err := s.run(ctx, s.Query.Erase); err != nil {
 		return err
 	}
+	searched := v.state.Version
 	listed, err := s.store.List(ctx, "", "")
 	if err != nil {
 		return err
@@ -197,10 +214,26 @@ func (s *sweep) search(ctx context.Context) error {
 	if err != nil || !s.Query.Erase {
 		return err
 	}
-	if due, err := v.hasErasedValues(ctx); err != nil || len(doomed) == 0 && !due {
+	present := v.liveFiles() // some were stored after the listing
+	for _, f := range listed {
+		present[s.name+"/"+f.Key] = true
+	}
+	gone := func(r *txlog.Remove) bool {
+		return strings.HasPrefix(s.locate(r.Path), s.name+"/") && !present[s.locate(r.Path)]
+	}
+	due, err := v.hasErasedValues(ctx)
+	erased := int64(math.MaxInt64)
+	if err == nil && !due && len(doomed) == 0 {
+		// A file that was vacuumed cannot be searched, and the log still has its statistics.
+		erased, err = s.store.LastRemoval(ctx, searched, gone)
+	}
+	if err != nil || erased < 0 {
 		return err
 	}
-	return s.purge(ctx, doomed)
+	for _, key := range doomed {
+		delete(present, s.name+"/"+key)
+	}
+	return s.purge(ctx, doomed, erased, gone)
 }
 
 // hasErasedValues reports whether the log still has entries from before an erasure.
@@ -211,12 +244,18 @@ func (v *view) hasErasedValues(ctx context.Context) (bool, error) {
 	return v.store.HasUpTo(ctx, v.state.Txn(erasedApp))
 }
 
-// searchHistory returns the keys of the files outside a version that have selected rows and may be deleted. It reports the others.
-func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.Entry) (doomed []string, _ error) {
-	live, removed, finder := map[string]bool{}, map[string]bool{}, v.scan().Finder
+// liveFiles returns the locations of the version's data files.
+func (v *view) liveFiles() map[string]bool {
+	live := map[string]bool{}
 	for _, a := range v.state.Files {
 		live[v.locate(a.Path)] = true
 	}
+	return live
+}
+
+// searchHistory returns the keys of the files outside a version that have selected rows and may be deleted. It reports the others.
+func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.Entry) (doomed []string, _ error) {
+	live, removed, finder := v.liveFiles(), map[string]bool{}, v.scan().Finder
 	for _, r := range v.state.Tombstones {
 		removed[v.locate(r.Path)] = true
 	}
@@ -224,6 +263,11 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 		location := s.name + "/" + f.Key
 		if live[location] {
 			continue
+		}
+		if !strings.HasSuffix(f.Key, ".parquet") { // Trino gives its files no extension
+			if magic, err := s.store.ReadRange(ctx, f.Key, 0, 4); err == nil && string(magic) != "PAR1" {
+				continue
+			}
 		}
 		file := tablesink.File{Location: location, Size: f.Size, Most: math.MaxInt64, Shared: sharedInPath(f.Key)}
 		found, doubtful, err := s.Search(ctx, finder, file, false)
@@ -248,7 +292,7 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 	return doomed, nil
 }
 
-// dataFiles returns the Parquet files of a listing that belong neither to the log nor to a table in a subfolder.
+// dataFiles returns the files of a listing that may have rows, and belong neither to the log nor to a table in a subfolder.
 func dataFiles(listed []objstore.Entry) []objstore.Entry {
 	others := []string{txlog.Dir, deletedFolder}
 	for _, f := range listed {
@@ -257,7 +301,8 @@ func dataFiles(listed []objstore.Entry) []objstore.Entry {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(listed), func(f objstore.Entry) bool {
-		return !strings.HasSuffix(f.Key, ".parquet") || slices.ContainsFunc(others, func(folder string) bool { return strings.HasPrefix(f.Key, folder) })
+		return slices.Contains([]string{".bin", ".crc"}, path.Ext(f.Key)) || f.Size == 0 && path.Ext(f.Key) != ".parquet" ||
+			slices.ContainsFunc(others, func(folder string) bool { return strings.HasPrefix(f.Key, folder) })
 	})
 }
 
@@ -270,30 +315,42 @@ func sharedInPath(key string) (s datafile.Shared) {
 	return s
 }
 
-// purge deletes files and all earlier versions. Until it has finished, erasedApp tells the next sweep to repeat it.
-func (s *sweep) purge(ctx context.Context, keys []string) error {
-	v, err := s.fence(ctx, keys, true)
+// purge deletes files and the versions up to erased, and drops the tombstones of the files that are gone, because a
+// path can have partition values. Until it has finished, erasedApp tells the next sweep to repeat it.
+func (s *sweep) purge(ctx context.Context, keys []string, erased int64, gone func(*txlog.Remove) bool) error {
+	v, err := s.fence(ctx, keys, erased)
 	if err != nil {
 		return err
 	}
-	deleted := map[string]bool{}
+	refused := map[string]bool{}
 	for _, key := range keys {
 		if err := s.store.Delete(ctx, key); errors.Is(err, objstore.ErrPermission) {
 			s.report(s.name+"/"+key, -1, "it is not in the current version of "+s.name+"; the store refuses to delete it")
-		} else if deleted[s.name+"/"+key] = true; err != nil {
+			refused[s.name+"/"+key] = true
+		} else if err != nil {
+			return err
+		}
+		if _, local := s.store.Local(); local { // Spark's checksum of the file would keep its folder
+			_ = s.store.Delete(ctx, path.Join(path.Dir(key), "."+path.Base(key)+".crc"))
+		}
+	}
+	first := v.state // the earliest version that stays
+	if next := v.state.Txn(erasedApp) + 1; next < first.Version {
+		if first, err = s.log.StateAt(ctx, next); errors.Is(err, txlog.ErrNoHistory) {
+			first = v.state
+		} else if err != nil {
 			return err
 		}
 	}
-	gone := func(r *txlog.Remove) bool { return deleted[s.locate(r.Path)] } // a path can have partition values
-	v.state.Expire(gone)
-	if err := s.read(ctx, func(now *view) error { now.state.Expire(gone); return nil }); err != nil {
+	expired := func(r *txlog.Remove) bool { return gone(r) && !refused[s.locate(r.Path)] }
+	first.Expire(expired)
+	if err := s.read(ctx, func(now *view) error { now.state.Expire(expired); return nil }); err != nil {
 		return err
 	}
-	last, err := s.store.WriteCheckpoint(ctx, v.state, v.state.Version)
-	if err != nil {
+	if _, err := s.store.AddCheckpoint(ctx, first); err != nil && !errors.Is(err, txlog.ErrUnsure) { // a later purge was faster
 		return err
 	}
-	sidecars, err := s.store.Clean(ctx, time.Now().AddDate(100, 0, 0), last)
+	sidecars, err := s.store.Clean(ctx, time.Now().AddDate(100, 0, 0), first.Version)
 	if err != nil && !errors.Is(err, objstore.ErrPermission) {
 		return err
 	}

@@ -143,11 +143,26 @@ func (o offsets) advance(w writer, spans tablesink.Spans) (map[string]int64, err
 	}
 	for other, next := range o {
 		if own := (feed{w, other.Partition}); other != own && next > o[own] && txns[own.app()] > 0 {
-			return nil, blocked("it already has these offsets of %v from the sink %s of the stream %s with the id %v, and they would be duplicated; "+
-				"restore that stream and sink name and its raw store, or use another table", other.Partition, other.writer.sink, other.writer.stream, other.writer.id)
+			return nil, other.taken()
 		}
 	}
 	return txns, nil
+}
+
+// taken is the error for another writer that would write the feed's rows again.
+func (f feed) taken() error {
+	return blocked("it already has these offsets of %v from the sink %s of the stream %s with the id %v, and they would be duplicated; "+
+		"restore that stream and sink name and its raw store, or use another table", f.Partition, f.writer.sink, f.writer.stream, f.writer.id)
+}
+
+// checkNames returns the error of advance if the table has a partition from a stream or sink with another name.
+func (v *view) checkNames(p record.Partition) error {
+	for f, next := range v.offsets {
+		if f.Partition == p && next > 0 && (f.writer.stream != v.sink.deps.Stream || f.writer.sink != v.sink.deps.Name) {
+			return f.taken()
+		}
+	}
+	return nil
 }
 
 // coverage returns that of one writer.

@@ -206,6 +206,9 @@ func (*Sink) LeftOut() []string { return nil }
 // CheckRows implements sinks.RowChecker.
 func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	t := s.tableOf(b.Partition.Topic)
+	if err := t.read(ctx, func(v *view) error { return v.checkNames(b.Partition) }); err != nil {
+		return t.failure("check", err)
+	}
 	if s.KeepsLatest() {
 		if b, err = s.keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
 			return err

@@ -155,6 +155,9 @@ func classify(doing string, err error) *sinks.Error {
 	} else if errors.As(err, new(*objstore.Error)) {
 		out.Reason = objstore.Describe(err)
 	}
+	if e, ok := errors.AsType[*objstore.Error](err); ok && errors.Is(e, objstore.ErrNotFound) && !strings.Contains(e.Key, txlog.Dir) && !errors.As(err, new(*sinks.Error)) {
+		out.Reason += "; if the file is lost, take it out of the table with FSCK REPAIR TABLE or deltalake's repair(), and write its rows again with twgd recover"
+	}
 	if errors.Is(err, objstore.ErrPermission) {
 		out.Kind = sinks.Blocked
 	}

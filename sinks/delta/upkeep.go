@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -130,8 +131,8 @@ func (v *view) compactable() [][]*txlog.Add {
 		}
 		if ours := strings.HasPrefix(a.Path, own); ours && (a.Size < tablesink.SmallFile || c.Sparse()) {
 			c.Kind, _, _ = strings.Cut(a.Path, ".")
-			for _, f := range v.Spec.Fields() {
-				c.Kind += strconv.Quote(*cmp.Or(a.Partition[f.Name], new(string)))
+			for _, name := range slices.Sorted(maps.Keys(a.Partition)) {
+				c.Kind += strconv.Quote(*cmp.Or(a.Partition[name], new(string)))
 			}
 		} else if !c.Sparse() {
 			continue
@@ -192,6 +193,7 @@ func (t *table) checkpoint(ctx context.Context) error {
 		if kept, err := now.retention(); err == nil { // vacuum reports the error
 			now.state.Expire(func(r *txlog.Remove) bool { return time.Since(r.Time()) > kept })
 		}
+		now.state.DropRedundant()
 		v = now.pinned()
 		return nil
 	})
@@ -246,7 +248,7 @@ func (t *table) vacuum(ctx context.Context) error {
 		}
 	}
 	if len(keys) > 0 {
-		_, err = t.fence(ctx, keys, false)
+		_, err = t.fence(ctx, keys, -1)
 	}
 	for i := 0; i < len(keys) && err == nil; i++ {
 		err = t.store.Delete(ctx, keys[i])
@@ -282,9 +284,9 @@ func (v *view) referenced(since time.Time) func(key string) bool {
 }
 
 // fence makes it safe to delete files that were listed earlier and are not in the table: after its commit, no
-// process of twgd commits a file that it has already uploaded. erases records that the earlier entries must be
-// deleted. It returns the new version.
-func (t *table) fence(ctx context.Context, keys []string, erases bool) (after *view, err error) {
+// process of twgd commits a file that it has already uploaded. Unless erased is negative, it records that the
+// earlier entries up to that version must be deleted. It returns the new version.
+func (t *table) fence(ctx context.Context, keys []string, erased int64) (after *view, err error) {
 	c := &change{operation: "VACUUM START"}
 	err = t.transact(ctx, func(v *view) (*change, error) {
 		if !v.exists() {
@@ -297,8 +299,8 @@ func (t *table) fence(ctx context.Context, keys []string, erases bool) (after *v
 			after = v.pinned()
 			return nil, nil
 		}
-		if c.txns = map[string]int64{fenceApp: v.state.Version + 1}; erases {
-			c.txns[erasedApp] = v.state.Version
+		if c.txns = map[string]int64{fenceApp: v.state.Version + 1}; erased >= 0 {
+			c.txns[erasedApp] = max(min(erased, v.state.Version), v.state.Txn(erasedApp))
 		}
 		return c, nil
 	})

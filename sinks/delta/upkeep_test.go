@@ -2,12 +2,16 @@ package delta
 
 import (
 	"bytes"
+	"errors"
+	"io/fs"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -194,5 +198,64 @@ func TestErasureReportsWhatItMayNotDelete(t *testing.T) {
 	}
 	if got := must(l.forget(s, "key-1")); len(got.Others)+len(l.objectsWith("value-1.")) > 0 {
 		t.Errorf("the repeated request leaves %v", got.Others)
+	}
+}
+
+// replace removes the table's files, and adds a copy of each under another engine's name unless that is empty.
+func (l *lake) replace(name string) {
+	for _, a := range l.view().state.Files {
+		actions, copied := []txlog.Action{{Remove: a.Removal(time.Now(), name == "")}}, *a
+		if copied.Path = name; name != "" {
+			must(0, l.bucket.Create(l.t.Context(), name, must(l.bucket.Read(l.t.Context(), a.Path))))
+			actions = append(actions, txlog.Action{Add: &copied})
+		}
+		l.commit(actions...)
+	}
+}
+
+func TestErasureDeletesTheStatisticsOfVacuumedFiles(t *testing.T) {
+	l, name := typedLake(t), []column.Field{field("name", column.Text)}
+	s := l.sink()
+	l.write(s, typed(0, name, []any{"Zebulon"}))
+	l.replace("")
+	must(0, l.bucket.Delete(t.Context(), l.stored("twgd-")[0]))
+	l.write(s, typed(1, name, []any{"Ann"}))
+	readable := l.view().state.Version
+	l.write(s, typed(2, name, []any{"Bob"}))
+	for range 2 {
+		if got := must(l.forget(s, "key-0", 0)); len(got.Others)+len(l.objectsWith("Zebulon")) > 0 {
+			t.Errorf("the value is in %q, and the erasure reports %v", l.objectsWith("Zebulon"), got.Others)
+		}
+		if earlier, err := l.view().log.StateAt(t.Context(), readable); err != nil || len(earlier.Files) != 1 || l.view().state.Version != readable+2 {
+			t.Errorf("the versions that have all their files were not kept, or there was a second purge: %v", err)
+		}
+	}
+	l.has("name", "Ann", "Bob")
+	l.covers(3)
+}
+
+func TestErasureDeletesOtherEnginesFilesAndFolders(t *testing.T) {
+	l, dir := newLake(t), t.TempDir()
+	l.bucket = must(objstore.Open(t.Context(), "file://"+dir, objstore.Options{}))
+	s := l.sink()
+	l.write(s, rows(p0, 0, 2))
+	l.replace("name=Zebulon/20260101_trino")
+	for _, key := range []string{"name=Zebulon/.20260101_trino.crc", "README"} {
+		must(0, l.bucket.Create(t.Context(), key, []byte("no rows")))
+	}
+	got := must(l.forget(s, "key-1", 1))
+	if _, err := os.Stat(dir + "/name=Zebulon"); !errors.Is(err, fs.ErrNotExist) || len(got.Others) > 0 || len(l.stored("README")) != 1 {
+		t.Errorf("the table has %q, and the erasure reports %v", l.stored(""), got.Others)
+	}
+	l.holds(rows(p0, 0, 1))
+}
+
+func TestCompactionKeepsPartitionsApartWithoutTheirSource(t *testing.T) {
+	l := newLake(t)
+	l.config.PartitionBy = []string{"hour"}
+	l.write(l.sink(), rows(p0, 0, tablesink.CompactAt))
+	l.setProperty("twgd.partition._twg_hour", "hour(`dropped`)")
+	if l.config.Compact = true; len(l.view().compactable()) > 0 {
+		t.Error("the files of different hours would be merged")
 	}
 }

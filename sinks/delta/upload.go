@@ -194,7 +194,7 @@ func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases 
 			}
 		}
 		for _, a := range old {
-			live := v.state.Files[txlog.Unescape(a.Path)]
+			live := v.state.Live(a)
 			if live == nil || !v.state.Has(a) && v.deletedKeys == nil {
 				return nil, errReplaced
 			}

@@ -145,6 +145,11 @@ func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (
 	if err != nil || last >= since {
 		return last, err
 	}
+	return s.AddCheckpoint(ctx, state)
+}
+
+// AddCheckpoint is WriteCheckpoint for a version that needs a checkpoint even if there is a later one.
+func (s Store) AddCheckpoint(ctx context.Context, state *State) (int64, error) {
 	actions, key := state.actions(), versionPrefix(state.Version)+".checkpoint.parquet"
 	data, err := encodeCheckpoint(actions)
 	if err != nil {
@@ -159,8 +164,13 @@ func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (
 	} else if err != nil {
 		return 0, err
 	}
-	if last, err = s.knownCheckpoint(ctx); err != nil || last >= state.Version {
+	if last, err := s.knownCheckpoint(ctx); err != nil || last >= state.Version {
 		return last, err
+	}
+	if _, local := s.Local(); local { // Spark keeps a checksum of the hint there, and waits seconds for it to match
+		if err := s.Delete(ctx, Dir+"._last_checkpoint.crc"); err != nil {
+			return 0, err
+		}
 	}
 	text, _ := json.Marshal(hint{state.Version, len(actions)}) // cannot fail
 	return state.Version, s.Replace(ctx, s.Root+hintKey, text)

@@ -235,6 +235,16 @@ var (
 	ErrUnsure = errors.New("the log was changed during the commit")
 )
 
+// limited reads only the start of an object, which suffices to tell another writer's entry from one's own.
+type limited struct {
+	objstore.Bucket
+	bytes int64
+}
+
+func (b limited) Read(ctx context.Context, key string) ([]byte, error) {
+	return b.ReadRange(ctx, key, 0, b.bytes)
+}
+
 // Commit creates the entry of the next version, and applies it. The actions must have a unique Info.ID. After
 // any error other than ErrConflict, the entry may be part of the table now or later.
 func (l *Log) Commit(ctx context.Context, actions []Action) error {
@@ -243,7 +253,7 @@ func (l *Log) Commit(ctx context.Context, actions []Action) error {
 		return err
 	}
 	version := l.State.Version + 1
-	if _, ours, err := objstore.Once(ctx, l.Bucket, l.Root+entryKey(version), data); err != nil {
+	if _, ours, err := objstore.Once(ctx, limited{l.Bucket, int64(len(data)) + 1}, l.Root+entryKey(version), data); err != nil {
 		return err
 	} else if !ours {
 		return ErrConflict

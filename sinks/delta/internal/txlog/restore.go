@@ -3,26 +3,51 @@ package txlog
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
-// ErrNoHistory means that the log does not show which version a RESTORE has brought back, or no longer has that version.
-var ErrNoHistory = errors.New("the restored version is not in the log")
+// ErrNoHistory means that the log no longer has a version, or does not show which one a RESTORE has brought back.
+var ErrNoHistory = errors.New("the version is not in the log")
 
 // RestoredState returns the version of the table that the RESTORE of s.Restored has brought back.
 func (l *Log) RestoredState(ctx context.Context, s *State) (*State, error) {
-	earlier := &Log{Store: l.Store, Since: l.Since}
 	version, err := l.restoredVersion(ctx, s.Restored)
-	if err == nil {
-		err = earlier.load(ctx, version)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, ErrNoHistory
+	} else if err != nil {
+		return nil, err
 	}
+	return l.StateAt(ctx, version)
+}
+
+// StateAt returns an earlier version of the table. Unlike the other methods, it is safe for concurrent use.
+func (l *Log) StateAt(ctx context.Context, version int64) (*State, error) {
+	earlier := &Log{Store: l.Store, Since: l.Since}
+	err := earlier.load(ctx, version)
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errGap) || err == nil && earlier.State.Version != version {
 		return nil, ErrNoHistory
 	}
 	return earlier.State, err
+}
+
+// LastRemoval returns the latest version up to last whose entry removes a file that is wanted, or -1.
+func (s Store) LastRemoval(ctx context.Context, last int64, wanted func(*Remove) bool) (int64, error) {
+	found := int64(-1)
+	listed, err := s.list(ctx, 0)
+	if err != nil {
+		return found, err
+	}
+	err = s.entries(ctx, listed, 0, last, func(e entry) error {
+		if slices.ContainsFunc(e.actions, func(a Action) bool { return a.Remove != nil && wanted(a.Remove) }) {
+			found = e.version
+		}
+		return nil
+	})
+	return found, err
 }
 
 // restoredVersion takes the version from the entry. For a RESTORE to a time, it returns the latest earlier version
@@ -48,9 +73,9 @@ func (l *Log) restoredVersion(ctx context.Context, restore int64) (int64, error)
 		}
 		for _, a := range e.actions {
 			if a.Add != nil {
-				undo(FileID{Unescape(a.Add.Path), a.Add.Vector.ID()}, true)
+				undo(identify(a.Add.Path, a.Add.Vector), true)
 			} else if a.Remove != nil {
-				undo(FileID{Unescape(a.Remove.Path), a.Remove.Vector.ID()}, false)
+				undo(identify(a.Remove.Path, a.Remove.Vector), false)
 			}
 		}
 		if len(differs) == 0 {

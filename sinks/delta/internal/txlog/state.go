@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -15,7 +16,7 @@ type State struct {
 	Metadata   *Metadata
 	Txns       map[string]*Txn
 	Domains    map[string]*Domain
-	Files      map[string]*Add // by unescaped path
+	Files      map[string]*Add // by FileID.Path
 	Tombstones map[FileID]*Remove
 	InCommit   int64 // the in-commit timestamp of this version, or 0
 	Restored   int64 // the latest version that is known to be a RESTORE, or 0
@@ -23,6 +24,15 @@ type State struct {
 
 // FileID identifies a data file with one deletion vector.
 type FileID struct{ Path, Vector string }
+
+// identify gives the spellings of a path one FileID. Spark takes /a, file:/a and file:///a for the same file.
+func identify(uri string, v *Vector) FileID {
+	path := Unescape(uri)
+	if local, ok := strings.CutPrefix(path, "file:/"); ok {
+		path = "/" + strings.TrimLeft(local, "/")
+	}
+	return FileID{path, v.ID()}
+}
 
 func newState() *State {
 	return &State{Version: -1, Txns: map[string]*Txn{}, Domains: map[string]*Domain{}, Files: map[string]*Add{}, Tombstones: map[FileID]*Remove{}}
@@ -43,9 +53,12 @@ func (s *State) Txn(app string) int64 {
 	return 0
 }
 
+// Live returns the action that the table has for the same data file, or nil.
+func (s *State) Live(a *Add) *Add { return s.Files[identify(a.Path, nil).Path] }
+
 // Has reports whether the table has a file with the same deletion vector.
 func (s *State) Has(a *Add) bool {
-	live := s.Files[Unescape(a.Path)]
+	live := s.Live(a)
 	return live != nil && live.Vector.ID() == a.Vector.ID()
 }
 
@@ -61,7 +74,7 @@ func (s *State) apply(a Action) {
 		s.Domains[d.Name] = d
 	}
 	if a.Remove != nil {
-		r, id := *a.Remove, FileID{Unescape(a.Remove.Path), a.Remove.Vector.ID()}
+		r, id := *a.Remove, identify(a.Remove.Path, a.Remove.Vector)
 		if live := s.Files[id.Path]; live != nil && live.Vector.ID() == id.Vector {
 			delete(s.Files, id.Path)
 		}
@@ -69,7 +82,7 @@ func (s *State) apply(a Action) {
 		s.Tombstones[id] = &r
 	}
 	if a.Add != nil {
-		id := FileID{Unescape(a.Add.Path), a.Add.Vector.ID()}
+		id := identify(a.Add.Path, a.Add.Vector)
 		s.Files[id.Path] = a.Add
 		delete(s.Tombstones, id)
 	}
@@ -120,6 +133,28 @@ func (s *State) checkSize(key string) error {
 // Expire drops the tombstones for which expired returns true.
 func (s *State) Expire(expired func(*Remove) bool) {
 	maps.DeleteFunc(s.Tombstones, func(_ FileID, r *Remove) bool { return expired(r) })
+}
+
+// DropRedundant keeps only the latest tombstone of each data file and of each file of deletion vectors, which protect
+// the same files from a vacuum as all do. A commit that hides rows in a hundred files adds a hundred tombstones.
+func (s *State) DropRedundant() {
+	latest := map[FileID]*Remove{} // each key has a data file or a file of vectors
+	files := func(r *Remove) []FileID {
+		if r.Vector == nil || r.Vector.Storage == "i" {
+			return []FileID{{Path: r.Path}}
+		}
+		return []FileID{{Path: r.Path}, {Vector: r.Vector.Text}}
+	}
+	for _, r := range s.Tombstones {
+		for _, f := range files(r) {
+			if latest[f] == nil || r.Time().After(latest[f].Time()) {
+				latest[f] = r
+			}
+		}
+	}
+	s.Expire(func(r *Remove) bool {
+		return !slices.ContainsFunc(files(r), func(f FileID) bool { return latest[f] == r })
+	})
 }
 
 // Time returns when the file was removed. Without a timestamp, that is long ago.

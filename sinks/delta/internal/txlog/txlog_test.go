@@ -3,6 +3,7 @@ package txlog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -79,6 +80,66 @@ func (endless) ReadRange(_ context.Context, _ string, _, n int64) ([]byte, error
 func TestOversizedEntryIsNotRead(t *testing.T) {
 	if _, err := (Store{Bucket: endless{}}).entry(t.Context(), 3); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "3.json: it exceeds the limit of 256 MiB") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// wholeReads fails the test if an object is read without a limit.
+type wholeReads struct {
+	objstore.Bucket
+	t *testing.T
+}
+
+func (b wholeReads) Read(ctx context.Context, key string) ([]byte, error) {
+	b.t.Errorf("all of %s was read", key)
+	return b.Bucket.Read(ctx, key)
+}
+
+func TestConflictReadsOnlyTheStartOfTheOtherEntry(t *testing.T) {
+	b, own := storetest.NewFaultBucket(), []Action{{Txn: &Txn{App: "a"}}}
+	b.Put(entryKey(1), append(must(encodeEntry(own)), example...))
+	l := &Log{Store: Store{Bucket: wholeReads{b, t}}, State: exampleState()}
+	if err := l.Commit(t.Context(), own); !errors.Is(err, ErrConflict) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRemovalMatchesAnotherSpellingOfALocalPath(t *testing.T) {
+	s := newState()
+	for _, a := range []Action{{Add: &Add{Path: "/t/a%20b"}}, {Add: &Add{Path: "file:/t/c"}}, {Remove: &Remove{Path: "file:///t/a%20b"}}, {Remove: &Remove{Path: "/t/c"}}} {
+		s.apply(a)
+	}
+	if len(s.Files) > 0 {
+		t.Errorf("%v are left", s.Files)
+	}
+}
+
+func TestOnlyTheLatestTombstoneOfEachFileIsKept(t *testing.T) {
+	s := newState()
+	for commit := range int64(10) {
+		for file := range int32(20) {
+			s.apply(Action{Remove: &Remove{Path: fmt.Sprint(file), Deleted: &commit, Vector: &Vector{Storage: "u", Text: fmt.Sprint("vectors-", commit), Offset: &file}}})
+		}
+	}
+	s.DropRedundant()
+	protected := map[string]int64{}
+	for _, r := range s.Tombstones {
+		protected[r.Path], protected[r.Vector.Text] = max(protected[r.Path], *r.Deleted), *r.Deleted
+	}
+	if len(s.Tombstones) > 30 || len(protected) != 30 || protected["7"] != 9 || protected["vectors-3"] != 3 {
+		t.Errorf("%d tombstones protect %v", len(s.Tombstones), protected)
+	}
+}
+
+func TestNewHintHasNoStaleChecksum(t *testing.T) {
+	s := Store{Bucket: must(objstore.Open(t.Context(), "file://"+t.TempDir(), objstore.Options{}))}
+	state := exampleState()
+	state.Version = 1
+	for _, key := range []string{entryKey(1), Dir + "._last_checkpoint.crc"} {
+		must(0, s.Create(t.Context(), key, []byte(example)))
+	}
+	must(s.WriteCheckpoint(t.Context(), state, 1))
+	if left := must(s.List(t.Context(), Dir+".", "")); len(left) > 0 {
+		t.Errorf("%v is left", left)
 	}
 }
 
