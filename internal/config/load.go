@@ -404,7 +404,7 @@ func word(key string) string {
 func Near(text string, candidates []string) string {
 	best, meant := 1+max(1, min(len(text), 12)/3), ""
 	for _, c := range candidates {
-		switch d := distance(strings.ToLower(text), c); {
+		switch d := Distance(strings.ToLower(text), c); {
 		case d < best:
 			best, meant = d, c
 		case d == best:
@@ -414,9 +414,9 @@ func Near(text string, candidates []string) string {
 	return meant
 }
 
-// distance counts the insertions, deletions, replacements and swaps of adjacent letters that turn a
+// Distance counts the insertions, deletions, replacements and swaps of adjacent letters that turn a
 // into b.
-func distance(a, b string) int {
+func Distance(a, b string) int {
 	if len(a) > 64 {
 		return len(a)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -76,9 +77,9 @@ type node struct {
 
 func (g *Graph) newPlan(stored storedPlan) (*plan, error) {
 	p, unpadded, revised := &plan{stored: stored}, false, false
-	var arrivals sql.Arrivals
+	var arrivals fieldname.Arrivals
 	if g.Infers {
-		arrivals = sql.Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: g.Doubles})
+		arrivals = fieldname.Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: g.Doubles})
 	}
 	for i, t := range stored.Tables {
 		q, err := sql.Parse(t.SQL, allRules(t.Expect, t.Warn), namesOf(t.Functions, func(f storedFunction) string { return f.Name })...)

@@ -1,7 +1,14 @@
 // Package advice says what to write instead of the well-known functions and types that the dialect lacks.
 package advice
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+)
 
 // byName turns lists of names into a table.
 func byName(lists map[string]string) map[string]string {
@@ -19,6 +26,10 @@ const replay = "a replay would give another result; "
 // Unrepeatable explains why there is no current time.
 const Unrepeatable = replay + "use __kafka_timestamp for the time of the record"
 
+// WholeRow explains what to write for the whole row of a table.
+const WholeRow = "a whole row is not a value; name its fields in jsonb_build_object('a', a, 'b', b), drop fields with * except (…), " +
+	"or use convert_from(__kafka_value, 'UTF8')::jsonb for a record that arrived as JSON"
+
 // Functions explains functions of PostgreSQL and of other dialects.
 var Functions = byName(map[string]string{
 	"now clock_timestamp statement_timestamp transaction_timestamp getdate current_timestamp": Unrepeatable,
@@ -32,6 +43,9 @@ var Functions = byName(map[string]string{
 	"json_array_elements json_array_elements_text json_each json_each_text json_object_keys " +
 		"jsonb_array_elements jsonb_array_elements_text jsonb_each jsonb_each_text jsonb_object_keys": "it returns rows, so it belongs after from: " +
 		"from orders, json_array_elements(items) as i, or exists (select 1 from json_array_elements(items) as i where …)",
+
+	"json_to_record json_to_recordset json_populate_record json_populate_recordset " +
+		"jsonb_to_record jsonb_to_recordset jsonb_populate_record jsonb_populate_recordset": syntax.Records,
 
 	"ifnull nvl isnull": "use coalesce",
 	"if iif iff":        "use case when",
@@ -91,7 +105,6 @@ var Functions = byName(map[string]string{
 	"json_object jsonb_object":                     "use json_build_object('a', x, 'b', y)",
 	"row_to_json array_to_json":                    "use to_json",
 	"parse_json from_json":                         "use s::jsonb",
-	"json_populate_record jsonb_populate_record":   "select the members with ->> and convert them with ::",
 	"jsonb_pretty":                                 "use ::text",
 	"timestamptz text int4 int8 float8 bool toint": "convert with ::, as in x::bigint",
 })
@@ -112,3 +125,18 @@ var Types = byName(map[string]string{
 	"long serial bigserial": "bigint", "tinyint": "smallint", "money number": "numeric", "datetime": "timestamp", "timetz": "time or timestamptz",
 	"string char character bpchar name citext xml macaddr": "text", "bytes binary blob": "bytea", "hstore variant": "jsonb",
 })
+
+// Suggest returns advice for a misspelled name, or lists the candidates if they are few.
+func Suggest(name string, candidates []string) string {
+	lower := make([]string, len(candidates))
+	for i, candidate := range candidates {
+		lower[i] = strings.ToLower(candidate)
+	}
+	if near := config.Near(name, lower); near != "" {
+		return "; did you mean " + syntax.Quote(candidates[slices.Index(lower, near)]) + "?"
+	}
+	if len(candidates) == 0 || len(candidates) > 20 {
+		return ""
+	}
+	return fmt.Sprintf("; there are %.60q", candidates)
+}

@@ -12,6 +12,15 @@ import (
 // Trim removes the white space around a document.
 func Trim(document string) string { return strings.Trim(document, " \t\n\r") }
 
+// Valid reports whether s is JSON. It refuses what the decoder would repair, such as NaN.
+func Valid(s string) bool {
+	value, err := jsoncodec.Check(bytesOf(s))
+	return err == nil && view(value) == Trim(s)
+}
+
+// IsContainer reports whether s is a JSON object or array.
+func IsContainer(s string) bool { return Valid(s) && !isScalar(Trim(s)) }
+
 // TypeOf returns object, array, string, number, boolean or null.
 func TypeOf(document string) string {
 	switch Trim(document)[0] {

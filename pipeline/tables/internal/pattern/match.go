@@ -7,20 +7,20 @@ import (
 	"unicode/utf8"
 )
 
-// Instructions estimates the size of a compiled pattern.
-func Instructions(re *resyntax.Regexp) int64 {
+// instructions estimates the size of a compiled pattern.
+func instructions(re *resyntax.Regexp) int64 {
 	n := int64(1)
 	if re.Op == resyntax.OpLiteral {
 		n = int64(len(re.Rune))
 	}
 	for _, sub := range re.Sub {
-		n += Instructions(sub)
+		n += instructions(sub)
 	}
 	return n * int64(max(re.Min, re.Max, 1))
 }
 
-// MatchParts reports whether s consists of the parts with anything between them.
-func MatchParts(s string, parts []string) bool {
+// matchParts reports whether s consists of the parts with anything between them.
+func matchParts(s string, parts []string) bool {
 	s, ok := strings.CutPrefix(s, parts[0])
 	last := len(parts) - 1
 	if last == 0 {
@@ -51,13 +51,12 @@ func Expand(out []byte, template, s string, match []int, limit int) []byte {
 	return out
 }
 
-// All returns a function that finds the matches as PostgreSQL does. Unlike package regexp, that includes an
-// empty match directly after another match. It stops after more than limit matches.
-func All(re *regexp.Regexp, limit int) (func(string) [][]int, error) {
+// all is Pattern.All for a pattern without word boundaries.
+func all(re *regexp.Regexp) (func(string) [][]int, error) {
 	tree, _ := resyntax.Parse(re.String(), resyntax.Perl) // it has been compiled
 	afterOne, err := regexp.Compile(`^(?s:.)(?:` + tree.String() + `)`)
 	return func(s string) (all [][]int) {
-		found := re.FindAllStringSubmatchIndex(s, limit+1)
+		found := re.FindAllStringSubmatchIndex(s, MaxMatches+1)
 		for n, m := range found {
 			all = append(all, m)
 			if m[0] == m[1] || n+1 < len(found) && found[n+1][0] == m[1] {

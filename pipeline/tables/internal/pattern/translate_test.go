@@ -33,7 +33,7 @@ func FuzzTranslate(f *testing.F) {
 		}
 		translated := Translate(pattern, false)
 		after, err := regexp.Compile(translated)
-		if err != nil || before.FindString(text) != after.FindString(text) || HasClasses(pattern) != (translated != pattern) {
+		if err != nil || before.FindString(text) != after.FindString(text) || translated != pattern && !Revised(pattern) {
 			t.Errorf("%q on %q: %.200v", pattern, text, err)
 		}
 	})

@@ -2,96 +2,50 @@ package sql
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 // A stream that infers its columns has none for a field that no record has had yet. A query reads such an
 // absent field as null. If it only selects the field, its result gets the column when the stream does.
 
-// Arrivals describes the columns that the input of a query may still gain. The zero value allows none.
-type Arrivals struct {
-	has    func(name *syntax.Node) bool
-	format jsoncodec.Format
-}
-
-// Inferred returns the arrivals of a stream that infers its columns in this way.
-func Inferred(format jsoncodec.Format) Arrivals {
-	return Arrivals{func(*syntax.Node) bool { return true }, format}
-}
-
 // Awaiting returns the query for an input with these arrivals, and the arrivals of its result.
-func (q *Query) Awaiting(in Arrivals) (*Query, Arrivals) {
+func (q *Query) Awaiting(in fieldname.Arrivals) (*Query, fieldname.Arrivals) {
 	out := *q
 	out.arrivals = in
-	return &out, in.after(q.tree)
-}
-
-// after returns the arrivals of a query's result, given those of the table that it reads in the end.
-func (a Arrivals) after(s *syntax.Select) Arrivals {
-	if s == nil || a.has == nil {
-		return a
-	}
-	in := a.after(s.Inner)
-	a.has = func(name *syntax.Node) bool {
-		return slices.ContainsFunc(s.Items, func(item syntax.Item) bool { return yields(item, name, in) })
-	}
-	return a
-}
-
-// yields reports whether an item may have a column of this name.
-func yields(item syntax.Item, name *syntax.Node, in Arrivals) bool {
-	if item.Kind != syntax.Star {
-		own := nameOf(item, "")
-		return own != "" && matches(name, own) || own == "" && (matches(name, item.Text) || matches(item.Node, name.Text))
-	}
-	passes := true
-	for _, change := range item.Changes {
-		if change.Name != "" && matches(name, change.Name) {
-			return true
-		} else if change.Value == nil && (matches(name, change.Column.Text) || matches(change.Column, name.Text)) {
-			passes = false
-		}
-	}
-	return passes && in.has(name)
+	return &out, in.After(q.tree)
 }
 
 // awaited is an absent field.
 type awaited struct {
-	name    *syntax.Node
-	mistake Error // what the name would be otherwise
+	name     *syntax.Node
+	mistake  Error // what the name would be otherwise
+	read     bool  // otherwise it is only removed
+	optional bool  // see isOptional
 }
 
-// misspells reports whether one changed, added, missing or swapped letter turns a name into that of a column.
-func misspells(name string, columns []column.Field) bool {
-	return slices.ContainsFunc(columns, func(f column.Field) bool {
-		a, b := strings.ToLower(name), strings.ToLower(f.Name)
-		for a != "" && b != "" && a[0] == b[0] {
-			a, b = a[1:], b[1:]
-		}
-		for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
-			a, b = a[:len(a)-1], b[:len(b)-1]
-		}
-		swapped := len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
-		return swapped || len(a) <= 1 && len(b) <= 1 && !strings.ContainsAny(a+b, "0123456789")
-	})
+// isOptional reports whether the query says that a field may be absent: by selecting, replacing or renaming it in double quotes.
+func (c *compiler) isOptional(n *syntax.Node) bool {
+	o := c.optional
+	return n.Quoted && o != nil && o.Kind == syntax.Name && o.Quoted && o.Text == n.Text
 }
 
-// absent returns the value of a field that has no column, or nil if the name is a mistake. A probable
-// misspelling is one, because such a condition would filter out all records.
-func (c *compiler) absent(n *syntax.Node, mistake string) *expr {
-	if c.arrivals.has == nil || !c.arrivals.has(n) || n.Text == c.table || misspells(n.Text, c.columns) {
-		return nil
+// await notes a field that has no column, or returns false if the name is a mistake. A probable misspelling is
+// one, because such a condition would filter out all records.
+func (c *compiler) await(n *syntax.Node, mistake string, read bool) bool {
+	if !c.arrivals.Has(n) || fieldname.Misspelled(n.Text, c.columns) {
+		return false
 	}
-	if !slices.ContainsFunc(c.awaited, func(a awaited) bool { return a.name.Text == n.Text }) {
-		c.awaited = append(c.awaited, awaited{n, Error{c.rule, n.Pos.Line, n.Pos.Column, mistake}})
+	a := awaited{n, Error{c.rule, n.Pos.Line, n.Pos.Column, mistake}, read, c.isOptional(n)}
+	if i := slices.IndexFunc(c.awaited, func(a awaited) bool { return a.name.Text == n.Text }); i < 0 {
+		c.awaited = append(c.awaited, a)
+	} else if first := &c.awaited[i]; read {
+		first.read, first.optional = true, first.optional && a.optional
 	}
-	e := c.null(column.Type{})
-	e.name, e.absent = n.Text, n
-	return e
+	return true
 }
 
 var (
@@ -119,7 +73,7 @@ func (c *compiler) typeAbsent(n *syntax.Node, args []*expr) *expr {
 		return nil
 	}
 	takesStrings := n.Kind == syntax.Call && (outcomes[n.Text] != [3]int64{} || n.Text == "in" || n.Text == "||" || slices.Contains(choices, n.Text))
-	if name := args[first].absent; takesStrings && name.Quoted && first > 0 {
+	if name := args[first].absent; takesStrings && name.Quoted && first > 0 && !c.isOptional(name) {
 		syntax.Fail(name.Pos, "table %s %s %s; strings take single quotes", c.table, UnknownColumn, syntax.Quote(name.Text))
 	}
 	places, numbers := alternatives(n), false
@@ -147,8 +101,7 @@ func (c *compiler) typeAbsent(n *syntax.Node, args []*expr) *expr {
 	}
 	for _, i := range places {
 		if name := args[i].absent; name != nil {
-			sample := append(column.AppendQuoted([]byte{'{'}, []byte(name.Text)), ":0}"...)
-			t := c.arrivals.format.Infer([][]byte{sample})[0].Type
+			t := c.arrivals.NumberType(name.Text)
 			args[i] = c.null(t)
 			args[i].padded = t.Kind == column.Decimal && t.Scale > 0
 		}
@@ -164,19 +117,19 @@ func (p *Program) Absent() (fields []string) {
 	return fields
 }
 
-// FirstAbsent returns the place of the first of them as an *Error, or nil.
+// FirstAbsent returns the place of the first of them that is not optional as an *Error, or nil.
 func (p *Program) FirstAbsent() error {
-	if len(p.awaited) == 0 {
-		return nil
+	if i := slices.IndexFunc(p.awaited, func(a awaited) bool { return !a.optional }); i >= 0 {
+		return new(p.awaited[i].mistake)
 	}
-	return new(p.awaited[0].mistake)
+	return nil
 }
 
 // checkAbsent returns an *Error if a record has an absent field in _extra, as it does once a topic takes no more columns.
 // It also does if an update has left out the field's unchanged value.
 func (p *Program) checkAbsent(rows Rows) error {
 	for _, a := range p.awaited {
-		if slices.ContainsFunc(sortedKeys(rows.Unchanged), func(name string) bool { return matches(a.name, name) }) {
+		if a.read && slices.ContainsFunc(sortedKeys(rows.Unchanged), func(name string) bool { return fieldname.Matches(a.name, name) }) {
 			a.mistake.Text += "; an update has left out its unchanged value"
 			return &a.mistake
 		}
@@ -189,7 +142,7 @@ func (p *Program) checkAbsent(rows Rows) error {
 			continue
 		}
 		for name, value := range jsoncodec.Members(object.Bytes()) {
-			if i := slices.IndexFunc(p.awaited, func(a awaited) bool { return matches(a.name, view(name)) }); i >= 0 && view(value) != "null" {
+			if i := slices.IndexFunc(p.awaited, func(a awaited) bool { return a.read && fieldname.Matches(a.name, view(name)) }); i >= 0 && view(value) != "null" {
 				mistake := p.awaited[i].mistake
 				mistake.Text += "; records have the field, but only in " + column.Extra
 				return &mistake

@@ -8,11 +8,12 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 )
 
 // awaiting compiles a query for a stream that infers its columns.
 func awaiting(in Rows, query string, rules map[string]string) (*Program, error) {
-	q, _ := must(Parse(query, rules)).Awaiting(Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: true}))
+	q, _ := must(Parse(query, rules)).Awaiting(fieldname.Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: true}))
 	return q.Compile(in.Values.Shape().Fields, false, nil)
 }
 
@@ -68,6 +69,7 @@ func TestRecordHasTheSameRowBeforeAndAfterAFieldArrives(t *testing.T) {
 func TestProbableMistakeIsNotAnAbsentField(t *testing.T) {
 	for query, want := range map[string]string{
 		"select to_jsonb(o) as j from t as o":                                `has no column "o"`,
+		"select * except (staus) from t":                                     `did you mean "status"?`,
 		"select staus from t":                                                `did you mean "status"?`,
 		"select status from t where stauts = 'paid'":                         `did you mean "status"?`,
 		`select status from t where status <> "test"`:                        "strings take single quotes",
@@ -106,5 +108,30 @@ func TestWarningRulesCountRecordsAndKeepThem(t *testing.T) {
 	r := run(t, must(q.Compile(in.Values.Shape().Fields, false, nil)), in)
 	if r.Values.Rows() != 6 || len(r.Failures) != 1 || r.Failures[0].Rule != "natural" || !maps.Equal(r.Warnings, map[string]int64{"divides": 2, "small": 3}) {
 		t.Errorf("got %q and the warnings %v", r.byRecord(), r.Warnings)
+	}
+}
+
+func TestExcludedFieldWithoutAColumnIsRemovedAndNamed(t *testing.T) {
+	in := payments()
+	p := must(awaiting(in, "select * except (card, addr, cvc) from t", nil))
+	if got := run(t, p, in).byRecord()[0]; got != `{"id":1,"_extra":{"new":1}}` || !slices.Equal(p.Absent(), []string{"cvc"}) {
+		t.Errorf("got %s; absent are %v", got, p.Absent())
+	}
+}
+
+func TestOnlyAQuotedFieldThatIsSelectedReplacedOrRenamedIsOptional(t *testing.T) {
+	for query, optional := range map[string]bool{
+		`select "coupon" as code from t`:                                         true,
+		`select * replace (coalesce(status, "coupon") as "coupon") from t`:       true,
+		`select * rename ("coupon" as code) from t`:                              true,
+		`select coupon from t`:                                                   false,
+		`select upper("coupon") as code from t`:                                  false,
+		`select "coupon" from t where "coupon" is null`:                          false,
+		`select * replace (upper("coupon") as status) from t`:                    false,
+		`with a as (select "coupon" from t) select * from a where "coupon" = ''`: false,
+	} {
+		if p := must(awaiting(statusAnd(), query, nil)); len(p.Absent()) != 1 || (p.FirstAbsent() == nil) != optional {
+			t.Errorf("%s: absent are %v, and the mistake is %v", query, p.Absent(), p.FirstAbsent())
+		}
 	}
 }

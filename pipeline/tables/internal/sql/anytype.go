@@ -11,9 +11,6 @@ import (
 )
 
 // The functions in this file work on several types, for queries that are written without knowing the schema.
-func init() {
-	addForms(map[string]form{"zero_like": {1, 1, (*compiler).zeroLike}, "as_timestamptz": {2, 3, (*compiler).asTimestamp}})
-}
 
 func (c *compiler) zeroLike(args []*expr) *expr {
 	e := c.value(args[0])

@@ -7,25 +7,12 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 // PostgreSQL's arrays are lists here. They have one dimension.
-
-func init() {
-	addForms(map[string]form{
-		syntax.Array:      {0, -1, (*compiler).arrayOrColumn},
-		syntax.Any:        {3, 3, func(c *compiler, a []*expr) *expr { return c.quantified(1, a) }},
-		syntax.All:        {3, 3, func(c *compiler, a []*expr) *expr { return c.quantified(0, a) }},
-		"cardinality":     {1, 1, (*compiler).listLength},
-		"array_length":    {2, 2, (*compiler).arrayLength},
-		"array_to_string": {2, 2, (*compiler).arrayToString},
-	})
-	addOverloads(map[string][]overload{
-		"string_to_array": {with((*compiler).stringToArray, text, text), with((*compiler).stringToArray, text, text, text)},
-	})
-}
 
 // appender appends the elements of a row's list. It appends nothing if it returns an error, which may be errNull.
 type appender func(row int32, elements *column.Column) error
@@ -62,7 +49,7 @@ func (c *compiler) arrayOrColumn(args []*expr) *expr {
 }
 
 func (c *compiler) isList(name *syntax.Node) bool {
-	i := find(c.columns, name)
+	i := fieldname.Find(c.columns, name)
 	return i >= 0 && nested(c.columns[i].Type)
 }
 
@@ -106,6 +93,9 @@ func (c *compiler) nullList(element column.Type) *expr {
 	return c.computedList(element, func(*frame, []int32) appender { return func(int32, *column.Column) error { return errNull } })
 }
 
+// itemSize estimates the memory of a constant in a list.
+const itemSize = 256
+
 // textList turns a literal such as '{a,b}' into a list. It returns any other list as it is.
 func (c *compiler) textList(e *expr) *expr {
 	if e.typ.Kind != 0 || e.constant == nil {
@@ -117,7 +107,7 @@ func (c *compiler) textList(e *expr) *expr {
 	}
 	var items []*expr
 	for _, element := range syntax.Elements(e.pos, e.constant.texts[0]) {
-		if c.reserve(instructionSize); element == nil {
+		if c.reserve(itemSize); element == nil {
 			items = append(items, c.null(column.Type{}))
 		} else {
 			items = append(items, literal(c, column.Type{}, *element))

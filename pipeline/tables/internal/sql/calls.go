@@ -57,27 +57,26 @@ type form struct {
 	build       func(c *compiler, args []*expr) *expr
 }
 
+// overloads and forms have all built-in functions and operators. Of the overloads that fit equally well, the first is
+// chosen. A form hides the overloads of its name, and can pass a call on to them with overloaded.
 var (
 	overloads = map[string][]overload{}
-	forms     = map[string]form{}
+	forms     map[string]form
 )
 
-// addOverloads registers functions and operators. Of those that fit equally well, the one registered first is chosen.
-func addOverloads(more map[string][]overload) {
-	for name, list := range more {
-		overloads[name] = append(overloads[name], list...)
-	}
-}
-
-// addForms registers forms. A form hides the overloads of its name, and can pass a call on to them with overloaded.
-func addForms(more map[string]form) { maps.Copy(forms, more) }
-
+// An initializer cannot fill the tables, because the functions in them refer to them.
 func init() {
-	for _, more := range []map[string][]overload{mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(),
-		intervalFunctions(), calendarFunctions(), inetFunctions(), elementaryFunctions(), jsonFunctions()} {
-		addOverloads(more)
+	for _, group := range []map[string][]overload{
+		mathFunctions(), textFunctions(), patternFunctions(), timeFunctions(), intervalFunctions(), calendarFunctions(),
+		inetFunctions(), elementaryFunctions(), jsonFunctions(), jsonbFunctions(),
+		{"header": {with((*compiler).header, text)}},
+		{"string_to_array": {with((*compiler).stringToArray, text, text), with((*compiler).stringToArray, text, text, text)}},
+	} {
+		for name, list := range group {
+			overloads[name] = append(overloads[name], list...)
+		}
 	}
-	addForms(map[string]form{
+	forms = map[string]form{
 		"and":              {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(0, a[0], a[1]) }},
 		"or":               {2, 2, func(c *compiler, a []*expr) *expr { return c.connect(1, a[0], a[1]) }},
 		"not":              {1, 1, func(c *compiler, a []*expr) *expr { return c.not(a[0]) }},
@@ -104,11 +103,30 @@ func init() {
 		"list_sum":         {1, 1, (*compiler).listSum},
 		"list_min":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(-1, a[0]) }},
 		"list_max":         {1, 1, func(c *compiler, a []*expr) *expr { return c.listExtreme(1, a[0]) }},
-	})
+		syntax.Array:       {0, -1, (*compiler).arrayOrColumn},
+		syntax.Any:         {3, 3, func(c *compiler, a []*expr) *expr { return c.quantified(1, a) }},
+		syntax.All:         {3, 3, func(c *compiler, a []*expr) *expr { return c.quantified(0, a) }},
+		"cardinality":      {1, 1, (*compiler).listLength},
+		"array_length":     {2, 2, (*compiler).arrayLength},
+		"array_to_string":  {2, 2, (*compiler).arrayToString},
+		"zero_like":        {1, 1, (*compiler).zeroLike},
+		"as_timestamptz":   {2, 3, (*compiler).asTimestamp},
+
+		"#>":                      {2, 2, func(c *compiler, a []*expr) *expr { return c.atPath(a[0], a[1], false) }},
+		"#>>":                     {2, 2, func(c *compiler, a []*expr) *expr { return c.atPath(a[0], a[1], true) }},
+		"?|":                      {2, 2, func(c *compiler, a []*expr) *expr { return c.hasNames(a[0], a[1], false) }},
+		"?&":                      {2, 2, func(c *compiler, a []*expr) *expr { return c.hasNames(a[0], a[1], true) }},
+		"#-":                      {2, 2, func(c *compiler, a []*expr) *expr { return c.editPath(a[0], a[1], nil, false) }},
+		"jsonb_set":               {3, 4, (*compiler).setPath},
+		"json_extract_path":       extractPath(jsonText, false),
+		"json_extract_path_text":  extractPath(jsonText, true),
+		"jsonb_extract_path":      extractPath(normalJSON, false),
+		"jsonb_extract_path_text": extractPath(normalJSON, true),
+	}
+	maps.Copy(forms, jsonBuilders)
 	for operator := range outcomes {
 		forms[operator] = form{2, 2, func(c *compiler, a []*expr) *expr { return c.compare(operator, a[0], a[1]) }}
 	}
-	overloads["header"] = []overload{with((*compiler).header, text)}
 }
 
 // reserved are the functions of the first release. A configured function may have the name of any later one, and hides it.
@@ -120,14 +138,9 @@ var reserved = strings.Fields(`abs and between btrim ceil ceiling char_length co
 // BuiltIn reports whether a configured function cannot have this name.
 func BuiltIn(name string) bool { return slices.Contains(reserved, name) }
 
-// isOperator reports whether a call is written without its name before parentheses.
-func isOperator(name string) bool {
-	return strings.ContainsAny(name, " +-*/%<=>|~#?@^&") || slices.Contains([]string{"and", "or", "not", "in", "between", "like", "ilike"}, name)
-}
-
 // functionNames lists the built-in functions.
 func functionNames() []string {
-	return slices.DeleteFunc(append(sortedKeys(overloads), sortedKeys(forms)...), isOperator)
+	return slices.DeleteFunc(append(sortedKeys(overloads), sortedKeys(forms)...), syntax.IsOperator)
 }
 
 func (c *compiler) call(name string, args []*expr) *expr {
@@ -149,7 +162,7 @@ func (c *compiler) call(name string, args []*expr) *expr {
 	if why := advice.Functions[name]; overloads[name] == nil && why != "" {
 		c.fail("%s is not available: %s", name, why)
 	} else if overloads[name] == nil {
-		c.fail("unknown function %s%s", syntax.Quote(name), cmp.Or(suggest(name, append(known, functionNames()...)), advice.Unknown))
+		c.fail("unknown function %s%s", syntax.Quote(name), cmp.Or(advice.Suggest(name, append(known, functionNames()...)), advice.Unknown))
 	}
 	return c.overloaded(name, overloads[name], args)
 }

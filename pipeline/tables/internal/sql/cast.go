@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
@@ -67,7 +68,7 @@ func typeOf(n syntax.TypeName) column.Type {
 	case advice.Types[n.Name] != "":
 		syntax.Fail(n.Pos, "there is no type %s; use %s", n.Name, advice.Types[n.Name])
 	case !ok:
-		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
+		syntax.Fail(n.Pos, "unknown type %s%s", syntax.Quote(n.Name), advice.Suggest(n.Name, slices.Sorted(maps.Keys(typeNames))))
 	case len(n.Args) == 0:
 	case hasFraction(t) && len(n.Args) == 1:
 	case n.Name == "varchar":
@@ -317,7 +318,7 @@ func (c *compiler) fromText(e *expr, to column.Type) *expr {
 		return applyScalar(c, to, e, scalar.ParseCIDR)
 	case column.JSON:
 		return apply1(c, to, e, func(_ *frame, s string) (string, error) {
-			if !validJSON(s) {
+			if !jsonb.Valid(s) {
 				return "", errJSON
 			}
 			return s, nil

@@ -2,13 +2,11 @@ package sql
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -17,8 +15,9 @@ import (
 type compiler struct {
 	scope
 	functions []Function
-	ofSource  Arrivals // of the table that the innermost query reads
+	ofSource  fieldname.Arrivals // of the table that the innermost query reads
 	awaited   []awaited
+	optional  *syntax.Node // the name that the current item selects, replaces or renames
 	lookups   []*Lookup
 	trims     bool              // see Query.WithoutPadding
 	original  bool              // see Query.Original
@@ -29,21 +28,6 @@ type compiler struct {
 }
 
 func (c *compiler) fail(format string, args ...any) { syntax.Fail(c.pos, format, args...) }
-
-// suggest returns advice for a misspelled name, or lists the candidates if they are few.
-func suggest(name string, candidates []string) string {
-	lower := make([]string, len(candidates))
-	for i, candidate := range candidates {
-		lower[i] = strings.ToLower(candidate)
-	}
-	if near := config.Near(name, lower); near != "" {
-		return "; did you mean " + syntax.Quote(candidates[slices.Index(lower, near)]) + "?"
-	}
-	if len(candidates) == 0 || len(candidates) > 20 {
-		return ""
-	}
-	return fmt.Sprintf("; there are %.60q", candidates)
-}
 
 func newCompiler(s scope, functions []Function) *compiler {
 	return &compiler{scope: s, functions: functions, folding: frame{ctx: context.Background(), n: 1, origin: []int32{0}, failed: []bool{false}}}

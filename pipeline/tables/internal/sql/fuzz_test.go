@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
 func FuzzQuery(f *testing.F) {
@@ -43,7 +46,7 @@ func refusedOrRepeatable(t *testing.T, in Rows, query, rule string) (ran bool) {
 // The generator writes only valid queries, and the fuzzer rarely gets past the parser. This test passes
 // operands of any type to everything.
 func TestAnyOperands(t *testing.T) {
-	operands := append(names(newTable(7, 0).Values.Shape().Fields), "null", "null::date", "''", "'day'", "'hex'", "'UTC'", "'YYYY'", "'1'", "0", "-1", "1.5", "true",
+	operands := append(fieldname.Of(newTable(7, 0).Values.Shape().Fields), "null", "null::date", "''", "'day'", "'hex'", "'UTC'", "'YYYY'", "'1'", "0", "-1", "1.5", "true",
 		"interval '1 day'", "t::time", "e", "e.tags", "items.price", "items.tags", "items[1]", "json_elements(doc)", "regexp_match(s, 'a')", "d / 3", "__kafka_key", "_twg_index")
 	templates := []string{"#[#]", "(#).sku", "(#).*", "- #", "not #", "# is null", "# is distinct from #", "# between # and #", "# in (#, #)", "extract(day from #)",
 		"case # when # then # end", "case when # then # else # end"}
@@ -51,7 +54,7 @@ func TestAnyOperands(t *testing.T) {
 		templates = append(templates, "(#)::"+name, "try_cast(# as "+name+")")
 	}
 	for _, name := range append(sortedKeys(overloads), sortedKeys(forms)...) {
-		if isOperator(name) {
+		if syntax.IsOperator(name) {
 			templates = append(templates, "# "+name+" #")
 		} else {
 			templates = append(templates, name+"(#)", name+"(#, #)", name+"(#, #, #)")
@@ -115,7 +118,7 @@ func FuzzValue(f *testing.F) {
 			}
 			c := r.Values.Column(0)
 			if kind := c.Type().Kind; slices.Contains([]column.Kind{column.Text, column.JSON}, kind) && !utf8.Valid(c.Data()) ||
-				kind == column.JSON && len(c.Data()) > 0 && !validJSON(string(c.Data())) {
+				kind == column.JSON && len(c.Data()) > 0 && !jsonb.Valid(string(c.Data())) {
 				t.Errorf("%s gives %q", expressions[i], c.Data())
 			}
 		}

@@ -15,21 +15,11 @@ func jsonFunctions() map[string][]overload {
 		"->":            {subscript(byName, text, jsonText), subscript(byPosition, bigint, jsonText)},
 		"->>":           {subscript(byName, text, text), subscript(byPosition, bigint, text)},
 		"json_elements": {with((*compiler).jsonElements, jsonText)},
-		"json_valid":    {fn1(text, boolean, func(_ *frame, s string) (int64, error) { return fromBool(validJSON(s)), nil })},
+		"json_valid":    {fn1(text, boolean, func(_ *frame, s string) (int64, error) { return fromBool(jsonb.Valid(s)), nil })},
 	}
 }
 
 const jsonSpaces = " \t\n\r"
-
-// validJSON refuses what the decoder would repair, such as NaN.
-func validJSON(s string) bool {
-	value, err := jsoncodec.Check(bytesOf(s))
-	return err == nil && view(value) == strings.Trim(s, jsonSpaces)
-}
-
-func member(object, name string) (string, error) { return orNull(jsonb.Member(object, name)) }
-
-func item(array string, index int64) (string, error) { return orNull(jsonb.Element(array, index)) }
 
 func orNull(value string, found bool) (string, error) {
 	if !found {
@@ -135,13 +125,13 @@ const listOverhead = 3
 
 // finder looks up parts of JSON documents by keys of type K.
 type finder[K cell] struct {
-	scan  func(document string, key K) (string, error)
-	index func(document string) func(key K) (string, error) // gives the results of scan in constant time
+	scan  func(document string, key K) (string, bool)
+	index func(document string) func(key K) (string, bool) // gives the results of scan in constant time
 }
 
 var (
-	byName     = finder[string]{member, indexMembers}
-	byPosition = finder[int64]{item, indexItems}
+	byName     = finder[string]{jsonb.Member, jsonb.IndexMembers}
+	byPosition = finder[int64]{jsonb.Element, jsonb.IndexElements}
 )
 
 // subscript is the operator -> if result is json, and ->> if it is text. Below an unnest, consecutive rows often
@@ -188,7 +178,7 @@ type lookup[K cell] struct {
 	finder[K]
 	record   int32 // records never share an index, or the work of one would depend on its neighbors
 	document string
-	indexed  func(K) (string, error)
+	indexed  func(K) (string, bool)
 }
 
 func (l *lookup[K]) get(f *frame, row int32, document string, key K) (string, error) {
@@ -201,47 +191,9 @@ func (l *lookup[K]) get(f *frame, row int32, document string, key K) (string, er
 	case !f.afford(row, int64(len(document))):
 		return "", errNull
 	case !same || len(document) > MaxValue: // an index takes several times the memory of its document
-		return l.scan(document, key)
+		return orNull(l.scan(document, key))
 	default:
 		l.indexed = l.index(document)
 	}
-	return l.indexed(key)
-}
-
-// extent is the place of a value in its document.
-type extent struct{ from, to int32 }
-
-// extentOf returns the place of a value that is a slice of bytesOf(document).
-func extentOf(document string, value []byte) extent {
-	from := len(document) - cap(value)
-	return extent{int32(from), int32(from + len(value))}
-}
-
-func indexMembers(object string) func(string) (string, error) {
-	parts := map[string]extent{}
-	for name, value := range jsoncodec.Members(bytesOf(object)) {
-		parts[string(name)] = extentOf(object, value)
-	}
-	return func(name string) (string, error) {
-		if p, ok := parts[name]; ok {
-			return object[p.from:p.to], nil
-		}
-		return "", errNull
-	}
-}
-
-func indexItems(array string) func(int64) (string, error) {
-	var parts []extent
-	for value := range jsoncodec.Elements(bytesOf(array)) {
-		parts = append(parts, extentOf(array, value))
-	}
-	return func(index int64) (string, error) {
-		if index < 0 {
-			index += int64(len(parts))
-		}
-		if index < 0 || index >= int64(len(parts)) {
-			return "", errNull
-		}
-		return array[parts[index].from:parts[index].to], nil
-	}
+	return orNull(l.indexed(key))
 }

@@ -3,8 +3,6 @@ package sql
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
@@ -18,40 +16,33 @@ var normalJSON = column.Type{Kind: column.JSON, Scale: 1}
 
 func isJSONB(t column.Type) bool { return t.Kind == column.JSON && t.Scale == normalJSON.Scale }
 
-func init() {
-	addOverloads(map[string][]overload{
+func jsonbFunctions() map[string][]overload {
+	typeOf := []overload{fn1(jsonText, text, func(_ *frame, s string) (string, error) { return jsonb.TypeOf(s), nil })}
+	length := []overload{fn1(jsonText, integer, arrayLength)}
+	stripNulls := func(t column.Type) []overload {
+		return []overload{with(func(c *compiler, a []*expr) *expr {
+			return c.coerce(apply1(c, jsonText, a[0], func(f *frame, s string) (string, error) {
+				return f.built(jsonb.StripNulls(f.scratch[:0], s), nil)
+			}), t)
+		}, t)}
+	}
+	return map[string][]overload{
 		"@>": {fn2(normalJSON, normalJSON, boolean, contains)},
 		"<@": {fn2(normalJSON, normalJSON, boolean, func(f *frame, a, b string) (int64, error) { return contains(f, b, a) })},
 		"?": {fn2(jsonText, text, boolean, func(_ *frame, document, wanted string) (found int64, _ error) {
 			jsonb.Names(document, func(name []byte) { found |= fromBool(string(name) == wanted) })
 			return found, nil
 		})},
-	})
-	addForms(map[string]form{
-		"#>":        {2, 2, func(c *compiler, a []*expr) *expr { return c.atPath(a[0], a[1], false) }},
-		"#>>":       {2, 2, func(c *compiler, a []*expr) *expr { return c.atPath(a[0], a[1], true) }},
-		"?|":        {2, 2, func(c *compiler, a []*expr) *expr { return c.hasNames(a[0], a[1], false) }},
-		"?&":        {2, 2, func(c *compiler, a []*expr) *expr { return c.hasNames(a[0], a[1], true) }},
-		"#-":        {2, 2, func(c *compiler, a []*expr) *expr { return c.editPath(a[0], a[1], nil, false) }},
-		"jsonb_set": {3, 4, (*compiler).setPath},
-	})
-	for prefix, t := range map[string]column.Type{"json_": jsonText, "jsonb_": normalJSON} {
-		extract := func(asText bool) form {
-			return form{2, -1, func(c *compiler, a []*expr) *expr {
-				return c.atPath(c.coerce(a[0], t), c.call(syntax.Array, a[1:]), asText)
-			}}
-		}
-		addForms(map[string]form{prefix + "extract_path": extract(false), prefix + "extract_path_text": extract(true)})
-		addOverloads(map[string][]overload{
-			prefix + "typeof":       {fn1(jsonText, text, func(_ *frame, s string) (string, error) { return jsonb.TypeOf(s), nil })},
-			prefix + "array_length": {fn1(jsonText, integer, arrayLength)},
-			prefix + "strip_nulls": {with(func(c *compiler, a []*expr) *expr {
-				return c.coerce(apply1(c, jsonText, a[0], func(f *frame, s string) (string, error) {
-					return f.built(jsonb.StripNulls(f.scratch[:0], s), nil)
-				}), t)
-			}, t)},
-		})
+		"json_typeof": typeOf, "jsonb_typeof": typeOf,
+		"json_array_length": length, "jsonb_array_length": length,
+		"json_strip_nulls": stripNulls(jsonText), "jsonb_strip_nulls": stripNulls(normalJSON),
 	}
+}
+
+func extractPath(t column.Type, asText bool) form {
+	return form{2, -1, func(c *compiler, a []*expr) *expr {
+		return c.atPath(c.coerce(a[0], t), c.call(syntax.Array, a[1:]), asText)
+	}}
 }
 
 // built returns a value that has been built in the frame's scratch buffer.
@@ -112,11 +103,6 @@ func arrayLength(_ *frame, s string) (int64, error) {
 	return jsonb.Length(s), nil
 }
 
-// isContainerLiteral reports whether a string literal is a JSON object or array.
-func isContainerLiteral(s string) bool {
-	return validJSON(s) && strings.ContainsAny(jsonb.Trim(s)[:1], "{[")
-}
-
 // merges reports whether || combines two JSON values. json beside other text is text.
 func (c *compiler) merges(a, b *expr) bool {
 	if a.typ.Kind != column.JSON {
@@ -125,7 +111,7 @@ func (c *compiler) merges(a, b *expr) bool {
 	if a.typ.Kind != column.JSON || b.typ.Kind != 0 || b.constant == nil {
 		return a.typ.Kind == column.JSON && b.typ.Kind == column.JSON
 	}
-	return isJSONB(a.typ) || !c.original && isContainerLiteral(b.constant.texts[0])
+	return isJSONB(a.typ) || !c.original && jsonb.IsContainer(b.constant.texts[0])
 }
 
 // jsonOperator compiles an operator that other types have too, or returns nil if it is not applied to JSON.
@@ -138,7 +124,7 @@ func (c *compiler) jsonOperator(name string, args []*expr) *expr {
 		}))
 	case args[0].typ.Kind != column.JSON:
 	case name == "element_at": // as in PostgreSQL, '0' is an index and 0 a name if the value calls for that
-		return c.atPath(args[0], c.call(syntax.Array, []*expr{c.convert(c.value(args[1]), text)}), false)
+		return c.atPath(args[0], c.call(syntax.Array, []*expr{c.subscriptText(args[1])}), false)
 	case name == "-" && args[1].typ.Kind == column.List:
 		return withTexts(c, normalJSON, c.toJSONB(args[0]), args[1], func(f *frame, _ int32, value string, names []string, _ bool) (string, error) {
 			return f.built(jsonb.Remove(f.scratch[:0], value, setOf(names)))
@@ -153,6 +139,17 @@ func (c *compiler) jsonOperator(name string, args []*expr) *expr {
 			})}, args)
 	}
 	return nil
+}
+
+// subscriptText converts the subscript of a JSON value. As for a function, a column may be any whole number.
+func (c *compiler) subscriptText(e *expr) *expr {
+	switch e = c.value(e); {
+	case e.typ.Kind == 0 || e.typ.Kind == column.Text || isInt(e.typ.Kind):
+		return c.convert(e, text)
+	case e.constant != nil && !isNullConstant(e) || argumentCost(e.typ.Kind, column.Int64) < 0:
+		syntax.Fail(e.pos, "the subscript of a JSON value must be an integer or text, found %s", TypeName(e.typ))
+	}
+	return c.convert(c.argument(e, bigint), text)
 }
 
 func setOf(names []string) map[string]bool {
@@ -255,9 +252,4 @@ func (c *compiler) editPath(document, path, replacement *expr, create bool) *exp
 		values = replacement.eval(f, rows)
 		return edited.eval(f, rows)
 	})
-}
-
-// mergesLiteral reports whether a call of || may be json || '{…}', which the first version of the dialect joins as text.
-func mergesLiteral(n *syntax.Node) bool {
-	return slices.ContainsFunc(n.Args, func(a *syntax.Node) bool { return a.Kind == syntax.String && isContainerLiteral(a.Text) })
 }

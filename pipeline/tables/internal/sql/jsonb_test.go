@@ -20,6 +20,8 @@ func TestJSONColumnsWorkLikeJSONB(t *testing.T) {
 	f(order, `(x -> 'total')::integer`, "2")
 	f(order, `(x -> 'card')::integer`, `column v: the JSON value is not a number; to convert a string or a JSON null, extract it with ->> or #>> '{}'`)
 	f(order, `coalesce(x, '{}'::jsonb) #- '{tags,0}' #>> '{tags}'`, `"[]"`)
+	f(`[1, "b"]`, `x[(x ->> 0)::numeric(38,18)]`, `"b"`)
+	f(`[0.5]`, `x[(x ->> 0)::float8]`, "column v: "+errFraction.Error())
 	f(`"a"`, `x::jsonb ->> 0`, `"a"`)
 	f(`["\u0000"]`, `x::jsonb`, `column v: \u0000 cannot be converted to text`)
 	f(strings.Repeat("[", 1001)+strings.Repeat("]", 1001), `json_build_array(x)`, "column v: the JSON value would be nested too deeply")

@@ -17,8 +17,6 @@ var jsonBuilders = map[string]form{
 	"jsonb_build_object": {0, -1, func(c *compiler, a []*expr) *expr { return c.toJSONB(c.buildObject(a)) }},
 }
 
-func init() { addForms(jsonBuilders) }
-
 // jsonValue converts a value as PostgreSQL's to_json does. Lists, maps and structs are converted by toJSON.
 func (c *compiler) jsonValue(e *expr) *expr {
 	if nested(e.typ) {
@@ -114,7 +112,7 @@ var errDepth = errors.New("the JSON value would be nested too deeply")
 // builtNested is built for a value that may be nested more deeply than its parts.
 func (f *frame) builtNested(built []byte, err error) (string, error) {
 	const shallow = 2000 // a level takes two bytes
-	if err == nil && len(built) > shallow && !validJSON(view(built)) {
+	if err == nil && len(built) > shallow && !jsonb.Valid(view(built)) {
 		err = errDepth
 	}
 	return f.built(built, err)

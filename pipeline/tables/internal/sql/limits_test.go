@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -58,7 +59,7 @@ func TestLimitsOfQueries(t *testing.T) {
 	f("concat("+terms(500, "repeat('x', 10000000)", ",")+")", "constants and patterns of the query need more than 16 MiB")
 	f("s ~ '"+strings.Repeat("a", maxPattern+1)+"'", "may have 4096 bytes")
 	f("s ~ '((a{100}){100}){100}'", "invalid repeat count")
-	f("s ~ '"+strings.Repeat("(a)", maxGroups+1)+"'", "may have 20 groups")
+	f("s ~ '"+strings.Repeat("(a)", 21)+"'", "may have 20 groups")
 	f(terms(10, "s ~ '"+strings.Repeat("a{1000}", 500)+"'", " or "), "need more than 16 MiB")
 }
 
@@ -129,7 +130,7 @@ func TestLimitsOfValues(t *testing.T) {
 	f(text, "a", strings.Repeat("a", 100_000), "replace(x, 'a', x)", tooLong)
 	f(text, "a", strings.Repeat("a", 100_000), terms(2000, "x", "||"), tooLarge)
 	f(text, "a", strings.Repeat("a", 20_000), "regexp_replace(x, '.+', '"+strings.Repeat(`\&`, 2000)+"')", tooLong)
-	f(text, "a", strings.Repeat("a", maxMatches+1), "regexp_replace(x, 'a', '', 'g')", "matches more than 100,000 times")
+	f(text, "a", strings.Repeat("a", pattern.MaxMatches+1), "regexp_replace(x, 'a', '', 'g')", "matches more than 100,000 times")
 	f(text, "1", strings.Repeat("9", 1_000_000), "x::numeric", "numeric out of range")
 	f(text, "1", "1e900", "x::numeric * x::numeric", "numeric value out of range")
 	f(text, "[]", strings.Repeat("[", 100_000)+strings.Repeat("]", 100_000), "x::json", "invalid input for type json")

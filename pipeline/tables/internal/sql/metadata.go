@@ -71,7 +71,7 @@ func (c *compiler) metadata(name string) (e *expr) {
 	case absentColumns[name] != "":
 		c.fail("%s is not available: %s", name, absentColumns[name])
 	case isMetadata(name):
-		c.fail("unknown metadata column %s%s", syntax.Quote(name), suggest(name, sortedKeys(metadataColumns)))
+		c.fail("unknown metadata column %s%s", syntax.Quote(name), advice.Suggest(name, sortedKeys(metadataColumns)))
 	default:
 		return nil
 	}

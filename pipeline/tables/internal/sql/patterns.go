@@ -1,10 +1,7 @@
 package sql
 
 import (
-	"errors"
 	"fmt"
-	"regexp"
-	resyntax "regexp/syntax"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,10 +13,7 @@ import (
 
 // Patterns are constants and run on RE2, so matching takes time linear in the text.
 
-const (
-	maxPattern = 4096 // bytes
-	maxGroups  = 20
-)
+const maxPattern = 4096 // bytes
 
 var errPatternLength = fmt.Errorf("a pattern, a replacement or a set of characters may have %d bytes", maxPattern)
 
@@ -40,8 +34,8 @@ func patternFunctions() map[string][]overload {
 	}
 }
 
-func (c *compiler) matches(e *expr, re *regexp.Regexp, want bool) *expr {
-	return costing1(c, matching, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(re.MatchString(s) == want), nil })
+func (c *compiler) matches(e *expr, re *pattern.Pattern, want bool) *expr {
+	return costing1(c, matching, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(re.Match(s) == want), nil })
 }
 
 func (c *compiler) regexpLike(args []*expr) *expr {
@@ -50,9 +44,9 @@ func (c *compiler) regexpLike(args []*expr) *expr {
 }
 
 // matched returns a group of the first match. Group 0 is the whole match.
-func (c *compiler) matched(e *expr, re *regexp.Regexp, group int) *expr {
+func (c *compiler) matched(e *expr, re *pattern.Pattern, group int) *expr {
 	return costing1(c, matching, text, e, func(_ *frame, s string) (string, error) {
-		found := re.FindStringSubmatchIndex(s)
+		found := re.First(s)
 		if found == nil || found[2*group] < 0 {
 			return "", errNull
 		}
@@ -64,7 +58,7 @@ func (c *compiler) matched(e *expr, re *regexp.Regexp, group int) *expr {
 func (c *compiler) substring(args []*expr) *expr {
 	if len(args) == 2 && !c.original && (args[1].typ.Kind == column.Text || args[1].typ.Kind == 0 && !isNullConstant(args[1])) {
 		re := c.regexp(args[1], "")
-		return c.matched(c.coerce(args[0], text), re, min(re.NumSubexp(), 1))
+		return c.matched(c.coerce(args[0], text), re, min(re.Groups(), 1))
 	}
 	return c.overloaded("substring", overloads["substr"], args)
 }
@@ -74,10 +68,10 @@ func isNullConstant(e *expr) bool { return e.constant != nil && e.constant.null[
 func (c *compiler) regexpCount(args []*expr) *expr {
 	find := c.allMatches(c.regexp(args[1], ""))
 	return costing1(c, matching, integer, args[0], func(_ *frame, s string) (int64, error) {
-		if n := len(find(s)); n <= maxMatches {
+		if n := len(find(s)); n <= pattern.MaxMatches {
 			return int64(n), nil
 		}
-		return 0, errMatches
+		return 0, pattern.ErrMatches
 	})
 }
 
@@ -90,9 +84,9 @@ func (c *compiler) regexpSplit(args []*expr) *expr {
 			if v.null[i] || !f.afford(i, matching(length(v.texts, i), 0)) {
 				return errNull
 			}
-			parts := re.Split(v.texts[i], maxMatches+2)
-			if len(parts) > maxMatches+1 {
-				return errMatches
+			parts, err := re.Split(v.texts[i])
+			if err != nil {
+				return err
 			}
 			return appendParts(f, elements, slices.Values(parts), nil)
 		}
@@ -112,44 +106,13 @@ func (c *compiler) pattern(e *expr) string {
 	return source
 }
 
-var lazyQuantifier = regexp.MustCompile(`[^\\][*+?}]\?`)
-
-// regexp compiles a pattern. As in PostgreSQL, a dot matches a newline and the longest match wins.
-func (c *compiler) regexp(e *expr, flags string) *regexp.Regexp {
-	source := c.pattern(e)
-	tree, err := resyntax.Parse("(?s"+flags+")"+source, resyntax.Perl)
-	if mistake, ok := errors.AsType[*resyntax.Error](err); ok {
-		syntax.Fail(e.pos, "invalid pattern: %s; patterns have RE2 syntax, without backreferences or lookaround%s", mistake.Code, escapeAdvice[mistake.Expr])
-	}
-	if tree.MaxCap() > maxGroups {
-		syntax.Fail(e.pos, "a pattern may have %d groups; write the others as (?:...)", maxGroups)
-	}
-	c.reserve(instructionSize * pattern.Instructions(tree))
-	translated := source
-	if !c.original {
-		translated = pattern.Translate(source, flags != "" || strings.HasPrefix(source, "(?i)"))
-		c.reserve(classSize * int64(len(translated)-len(source)))
-	}
-	re, err := regexp.Compile("(?s" + flags + ")" + translated)
+func (c *compiler) regexp(e *expr, flags string) *pattern.Pattern {
+	p, err := pattern.Compile(c.pattern(e), pattern.Options{IgnoreCase: flags != "", Original: c.original, Reserve: c.reserve})
 	if err != nil {
-		syntax.Fail(e.pos, "the pattern is too large; use fewer character classes")
+		syntax.Fail(e.pos, "%v", err)
 	}
-	if !lazyQuantifier.MatchString(source) {
-		re.Longest()
-	}
-	return re
+	return p
 }
-
-const wordBoundary = `; \b is a word boundary between ASCII characters, and (^|\W) or (\W|$) one in any script`
-
-// escapeAdvice has replacements for PostgreSQL's escapes.
-var escapeAdvice = map[string]string{`\y`: wordBoundary, `\m`: wordBoundary, `\M`: wordBoundary, `\Z`: `; write \z`, `\u`: `; write \x{00e9}`}
-
-// classSize estimates the memory for each byte that pattern.Translate adds.
-const classSize = 2
-
-// instructionSize estimates the memory that an instruction of a pattern takes, with its matchers.
-const instructionSize = 256
 
 // flags returns the optional last argument of a function: i for RE2, and whether g is set.
 func (c *compiler) flags(args []*expr, at int, allowed string) (flags string, global bool) {
@@ -167,29 +130,12 @@ func (c *compiler) flags(args []*expr, at int, allowed string) (flags string, gl
 }
 
 func (c *compiler) like(e, like *expr) *expr {
-	var re strings.Builder
-	parts, escaped, single := []string{""}, false, false // the text between the % signs
-	for _, r := range c.pattern(like) {
-		switch {
-		case !escaped && r == '\\':
-			escaped = true
-		case !escaped && r == '%':
-			re.WriteString(".*")
-			parts = append(parts, "")
-		case !escaped && r == '_':
-			re.WriteString(".")
-			single = true
-		default:
-			re.WriteString(regexp.QuoteMeta(string(r)))
-			parts[len(parts)-1], escaped = parts[len(parts)-1]+string(r), false
-		}
-	}
-	if escaped {
-		syntax.Fail(like.pos, "a pattern must not end with a backslash")
-	}
-	match, cost := func(s string) bool { return pattern.MatchParts(s, parts) }, scanning
-	if single {
-		match, cost = regexp.MustCompile(`(?s)^`+re.String()+`$`).MatchString, matching
+	match, plain, err := pattern.Like(c.pattern(like))
+	cost := matching
+	if err != nil {
+		syntax.Fail(like.pos, "%v", err)
+	} else if plain {
+		cost = scanning
 	}
 	return costing1(c, cost, boolean, e, func(_ *frame, s string) (int64, error) { return fromBool(match(s)), nil })
 }
@@ -208,7 +154,7 @@ func (c *compiler) regexpMatch(args []*expr) *expr {
 			if v.null[i] || !f.afford(i, matching(length(v.texts, i), 0)) {
 				continue
 			}
-			found := re.FindStringSubmatchIndex(v.texts[i])
+			found := re.First(v.texts[i])
 			if len(found) > 2 {
 				found = found[2:]
 			}
@@ -235,15 +181,15 @@ func (c *compiler) regexpMatch(args []*expr) *expr {
 	return e
 }
 
-// maxMatches limits the replacements in one value.
-const maxMatches = 100_000
-
-var errMatches = errors.New("the pattern matches more than 100,000 times")
-
 func (c *compiler) regexpReplace(args []*expr) *expr {
 	flags, global := c.flags(args, 3, "gi")
 	re := c.regexp(args[1], flags)
-	find := func(s string) [][]int { return re.FindAllStringSubmatchIndex(s, 1) }
+	find := func(s string) [][]int {
+		if first := re.First(s); first != nil {
+			return [][]int{first}
+		}
+		return nil
+	}
 	if global {
 		find = c.allMatches(re)
 	}
@@ -252,8 +198,8 @@ func (c *compiler) regexpReplace(args []*expr) *expr {
 		switch f.scratch = f.scratch[:0]; {
 		case len(matches) == 0:
 			return s, nil
-		case len(matches) > maxMatches:
-			return "", errMatches
+		case len(matches) > pattern.MaxMatches:
+			return "", pattern.ErrMatches
 		case len(template) > maxPattern:
 			return "", errPatternLength
 		}
@@ -267,8 +213,8 @@ func (c *compiler) regexpReplace(args []*expr) *expr {
 	})
 }
 
-func (c *compiler) allMatches(re *regexp.Regexp) func(string) [][]int {
-	find, err := pattern.All(re, maxMatches)
+func (c *compiler) allMatches(re *pattern.Pattern) func(string) [][]int {
+	find, err := re.All()
 	if err != nil {
 		c.fail("the pattern is nested too deeply")
 	}

@@ -299,6 +299,27 @@ func (p *Program) expect(rows *Rows) {
 	rows.Values, rows.Origin, rows.Index = rows.Values.Without(failed), at(rows.Origin, p.kept), at(rows.Index, p.kept)
 }
 
+// warn counts, by rule, the records with a row for which a warning rule is not true, and keeps them.
+func (p *Program) warn(rows Rows) (counts map[string]int64) {
+	f := &p.frame
+	if p.read(f, rows); f.err != nil {
+		return nil
+	}
+	before := len(f.failures)
+	for _, r := range p.warnings {
+		p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })
+		r.apply(f, p.kept)
+		for _, failure := range f.failures[before:] {
+			if f.failed[failure.Record] = false; counts == nil {
+				counts = map[string]int64{}
+			}
+			counts[r.name]++
+		}
+		f.failures = f.failures[:before]
+	}
+	return counts
+}
+
 // Refuse returns the result for a single record whose Run has ended with ErrTooLarge. out is empty.
 func (p *Program) Refuse(in Rows, out *column.Batch) Result {
 	r := Result{Rows: Rows{Partition: in.Partition, Records: in.Records, Values: out, Origin: []int32{}},

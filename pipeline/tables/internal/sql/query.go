@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/dialect"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -20,10 +22,10 @@ type Query struct {
 	rules []rule // by name
 	trims bool   // see WithoutPadding
 
-	original bool              // see Original
-	secrets  map[string]string // see WithSecrets
-	warning  []string          // see Warning
-	arrivals Arrivals          // see Awaiting
+	original bool               // see Original
+	secrets  map[string]string  // see WithSecrets
+	warning  []string           // see Warning
+	arrivals fieldname.Arrivals // see Awaiting
 }
 
 type rule struct {
@@ -83,6 +85,24 @@ func Parse(query string, rules map[string]string, functions ...string) (*Query, 
 	return q, nil
 }
 
+// Original returns the query with the meaning that it has in the first version of the dialect. Code whose result
+// differs from that tests compiler.original, and dialect.Revised must match the nodes that reach it.
+func (q *Query) Original() *Query {
+	out := *q
+	out.original = true
+	return &out
+}
+
+// Revised reports whether the query or a rule may have another result than its Original.
+func (q *Query) Revised() bool { return q.has(dialect.Revised) }
+
+// Warning returns the query in which the rules with these names only count the records that break them.
+func (q *Query) Warning(names []string) *Query {
+	out := *q
+	out.warning = names
+	return &out
+}
+
 // From returns the name of the table that the query reads.
 func (q *Query) From() string { return q.tree.Chain()[0].From.Text }
 
@@ -139,7 +159,7 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, l
 	if err := within("", func() error { p = c.query(q.tree, in, indexed, false); return nil }); err != nil {
 		return nil, err
 	}
-	c.columns, c.joins, c.arrivals = p.fields, nil, q.arrivals.after(q.tree)
+	c.columns, c.joins, c.arrivals = p.fields, nil, q.arrivals.After(q.tree)
 	for _, r := range q.rules {
 		err := within(r.name, func() error {
 			if c.rule = r.name; slices.Contains(q.warning, r.name) {
@@ -168,14 +188,16 @@ func (c *compiler) query(s *syntax.Select, in []column.Field, indexed, isInner b
 		p.inner = c.query(s.Inner, in, indexed, true)
 		in, indexed, p.between = p.inner.fields, p.inner.indexed, column.NewBatch(&column.Shape{Fields: p.inner.fields})
 	}
-	c.scope, c.vectors = scope{table: cmp.Or(s.Alias, s.From.Text), columns: in, indexed: indexed, arrivals: c.ofSource.after(s.Inner)}, 0
+	c.scope, c.vectors = scope{table: cmp.Or(s.Alias, s.From.Text), columns: in, indexed: indexed, arrivals: c.ofSource.After(s.Inner)}, 0
 	for _, j := range s.Joins {
 		p.joins = append(p.joins, c.join(j))
 	}
 	p.addWhere(c, s)
 	for _, item := range s.Items {
+		c.optional = item.Node
 		p.addItem(c, item)
 	}
+	c.optional = nil
 	if c.pos = s.Pos; len(p.fields) == 0 && s.Items[0].Changes != nil {
 		c.fail("the query excludes all columns")
 	}
@@ -212,21 +234,12 @@ func (p *Program) addItem(c *compiler, item syntax.Item) {
 		return
 	}
 	e := c.compile(item.Node)
-	name := nameOf(item, e.name)
+	name := fieldname.OfItem(item, e.name)
 	if p.isInner && item.Kind != syntax.Cast && isMetadata(name) && name == e.name {
 		return // the next query has it anyway
 	}
 	c.pos = item.Pos
 	p.addColumn(c, name, e)
-}
-
-// nameOf returns the name of an item's column, given that of its expression. It may be empty.
-func nameOf(item syntax.Item, own string) string {
-	name := cmp.Or(item.Alias, own)
-	if name == "" && (item.Kind == syntax.Call && !isOperator(item.Text) || item.Kind == syntax.Aggregate) {
-		return item.Text
-	}
-	return name
 }
 
 // special are the columns to which sinks attach a meaning. A query can pass them on, but not compute them.
@@ -290,4 +303,11 @@ func numbered(f column.Field, last *int) column.Field {
 		f.Type.Fields[i] = numbered(f.Type.Fields[i], last)
 	}
 	return f
+}
+
+// Filters reports whether the query may drop a row.
+func (q *Query) Filters() bool {
+	return slices.ContainsFunc(q.tree.Chain(), func(s *syntax.Select) bool {
+		return s.Where != nil || slices.ContainsFunc(s.Joins, func(j syntax.Join) bool { return !j.Outer })
+	})
 }

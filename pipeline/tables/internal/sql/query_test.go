@@ -98,7 +98,7 @@ func TestExpressions(t *testing.T) {
 	f(text, `{"a": "\ud800"}`, "x::json", "column v: invalid input for type json")
 	f(jsonText, `["\u0000"]`, "x ->> 0", `column v: \u0000 cannot be converted to text`)
 	f(line, `{"sku":"a","price":"1.50","tags":[null]}`, "to_json(x)", `{"sku":"a","price":1.50,"tags":[null]}`)
-	f(text, "ä b", `regexp_replace(x, '\b\w', '#')`, `"ä #"`)
+	f(text, "ä b", `regexp_replace(x, '\b\w', '#')`, `"# b"`)
 	f(column.ListOf(bigint), numbers(3*elementChunk+1), "list_sum(x)", "769")
 	f(column.ListOf(column.Type{Kind: column.Text, Numeric: true}), `["1`+strings.Repeat("0", 400)+`"]`, "list_contains(x, 1::float8)", "column v: numeric value out of range")
 	f(text, "3.2.2026 7:05", "to_timestamp(x, 'DD.MM.YYYY HH24:MI')", `"2026-02-03T07:05:00Z"`)

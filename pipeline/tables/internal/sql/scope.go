@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -17,7 +19,7 @@ type scope struct {
 	joins    []*joined
 	indexed  bool
 	rule     string // if set, the columns are those of the query's result
-	arrivals Arrivals
+	arrivals fieldname.Arrivals
 
 	level     int // the number of subqueries around the expression
 	indexUses int
@@ -38,7 +40,7 @@ type joined struct {
 }
 
 // merges reports whether a column is one of those in using, which the rows to the left already have.
-func (j *joined) merges(name string) bool { return hides(j.Using, name) }
+func (j *joined) merges(name string) bool { return fieldname.Among(j.Using, name) }
 
 // sources returns the number of the frame's sources.
 func (s *scope) sources() int {
@@ -112,26 +114,6 @@ func (c *compiler) whole(n *syntax.Node) *expr {
 	return c.qualified(n)
 }
 
-// find returns the index of a field. An unquoted name also matches the only field that differs in case.
-func find(fields []column.Field, n *syntax.Node) int {
-	if i := slices.IndexFunc(fields, func(f column.Field) bool { return f.Name == n.Text }); i >= 0 || n.Quoted {
-		return i
-	}
-	folds := func(f column.Field) bool { return strings.ToLower(f.Name) == n.Text }
-	i := slices.IndexFunc(fields, folds)
-	if i >= 0 && slices.ContainsFunc(fields[i+1:], folds) {
-		syntax.Fail(n.Pos, "%s matches several columns that differ only in case; use double quotes", syntax.Quote(n.Text))
-	}
-	return i
-}
-
-func names(fields []column.Field) (out []string) {
-	for _, f := range fields {
-		out = append(out, f.Name)
-	}
-	return out
-}
-
 // UnknownColumn is a part of the error for a column that the table does not have.
 const UnknownColumn = "has no column"
 
@@ -174,9 +156,9 @@ func (c *compiler) field(parent *expr, n *syntax.Node) *expr {
 	default:
 		c.fail("a value of type %s has no fields", TypeName(parent.typ))
 	}
-	i := find(parent.typ.Fields, n)
+	i := fieldname.Find(parent.typ.Fields, n)
 	if i < 0 {
-		c.fail("%s %s %s%s", cmp.Or(parent.name, "the struct"), UnknownColumn, syntax.Quote(n.Text), suggest(n.Text, names(parent.typ.Fields)))
+		c.fail("%s %s %s%s", cmp.Or(parent.name, "the struct"), UnknownColumn, syntax.Quote(n.Text), advice.Suggest(n.Text, fieldname.Of(parent.typ.Fields)))
 	}
 	return c.child(parent, i)
 }
@@ -188,14 +170,14 @@ func (c *compiler) qualified(n *syntax.Node) *expr {
 	}
 	c.pos = n.Pos
 	if j := c.joinNamed(n.Args[0]); j != nil {
-		if j.typ.Kind != column.Struct || find(j.typ.Fields, n) < 0 {
+		if j.typ.Kind != column.Struct || fieldname.Find(j.typ.Fields, n) < 0 {
 			if e := c.ofJoin(j, n); e != nil {
 				return e
 			}
 		}
 		return c.field(c.element(j), n)
 	}
-	if n.Args[0].Text == c.table && (find(c.columns, n) >= 0 || find(c.columns, n.Args[0]) < 0) {
+	if n.Args[0].Text == c.table && (fieldname.Find(c.columns, n) >= 0 || fieldname.Find(c.columns, n.Args[0]) < 0) {
 		return c.ofTable(n)
 	}
 	return nil
@@ -261,12 +243,12 @@ func (c *compiler) resolve(n *syntax.Node) *expr {
 			if j.typ.Kind != column.Struct {
 				continue
 			}
-			if i := find(j.typ.Fields, n); i >= 0 && !j.merges(j.typ.Fields[i].Name) {
+			if i := fieldname.Find(j.typ.Fields, n); i >= 0 && !j.merges(j.typ.Fields[i].Name) {
 				found = append(found, c.child(c.element(j), i))
 			}
 		}
 	}
-	if found == nil || level < 0 && find(c.columns, n) >= 0 {
+	if found == nil || level < 0 && fieldname.Find(c.columns, n) >= 0 {
 		found = append(found, c.ofTable(n))
 	}
 	if len(found) > 1 {
@@ -276,25 +258,27 @@ func (c *compiler) resolve(n *syntax.Node) *expr {
 }
 
 func (c *compiler) ofTable(n *syntax.Node) *expr {
-	if i := find(c.columns, n); i >= 0 {
+	if i := fieldname.Find(c.columns, n); i >= 0 {
 		return c.child(c.row(), i)
 	}
 	if e := c.metadata(n.Text); e != nil {
 		c.indexUses += int(fromBool(e.ofElement))
 		return e
 	}
-	advice := suggest(n.Text, names(c.columns))
-	if n.Quoted && !strings.Contains(advice, "did you mean") {
-		advice = "; strings take single quotes" + advice
+	hint := advice.Suggest(n.Text, fieldname.Of(c.columns))
+	if n.Text == c.table {
+		hint = "; " + advice.WholeRow
+	} else if n.Quoted && !c.isOptional(n) && !strings.Contains(hint, "did you mean") {
+		hint = "; strings take single quotes" + hint
 	}
 	subject := "table " + c.table
 	if c.rule != "" {
 		subject = "a rule sees only the selected columns, and the result"
 	}
-	mistake := subject + " " + UnknownColumn + " " + syntax.Quote(n.Text) + advice
-	e := c.absent(n, mistake)
-	if e == nil {
+	if mistake := subject + " " + UnknownColumn + " " + syntax.Quote(n.Text) + hint; n.Text == c.table || !c.await(n, mistake, true) {
 		c.fail("%s", mistake)
 	}
+	e := c.null(column.Type{})
+	e.name, e.absent = n.Text, n
 	return e
 }

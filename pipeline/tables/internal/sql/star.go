@@ -2,12 +2,13 @@ package sql
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -27,7 +28,7 @@ func (c *compiler) starred(star *syntax.Node) (all []starred) {
 		}
 		return all
 	}
-	if of := star.Args[0]; of.Kind == syntax.Name && of.Text == c.table {
+	if of := star.Args[0]; c.isOfTable(star) {
 		return c.children(c.row())
 	} else if j := c.joinNamed(of); j != nil && j.Source.Text != "unnest" {
 		return c.columnsOf(j)
@@ -65,15 +66,17 @@ func (c *compiler) children(e *expr) (out []starred) {
 	return out
 }
 
-// matches reports whether a name in the query may mean a field.
-func matches(n *syntax.Node, field string) bool {
-	return field == n.Text || !n.Quoted && strings.ToLower(field) == n.Text
-}
-
 func (p *Program) addStar(c *compiler, item syntax.Item) {
 	c.pos = item.Pos
 	all := c.starred(item.Node)
-	changes, absent, hidden := placeChanges(all, item.Changes)
+	fields := make([]column.Field, len(all))
+	for i, s := range all {
+		fields[i] = s.Field
+	}
+	changes, absent, hidden := fieldname.PlaceChanges(fields, item.Changes)
+	for _, change := range absent {
+		c.checkAbsentChange(item.Node, change.Column, fields)
+	}
 	for i, s := range all {
 		switch c.pos = item.Pos; {
 		case changes[i] != nil:
@@ -89,53 +92,26 @@ func (p *Program) addStar(c *compiler, item syntax.Item) {
 	}
 	// A replaced or renamed field gets its column before it arrives, so that a replay gives the same rows.
 	for _, change := range absent {
+		c.optional = change.Column
 		p.addChanged(c, starred{column.Field{Name: change.Column.Text}, func() *expr { return c.compile(change.Column) }}, change)
 	}
 }
 
-// placeChanges returns the change of each column, the changes that have no column, and the names that _extra
-// must not have.
-func placeChanges(all []starred, changes []syntax.Change) (placed []*syntax.Change, absent []syntax.Change, hidden []*syntax.Node) {
-	var fields []column.Field
-	for _, s := range all {
-		fields = append(fields, s.Field)
+// checkAbsentChange treats a name without a column like any other, because a misspelled one would let the field
+// through. A name in double quotes need not have one.
+func (c *compiler) checkAbsentChange(star, n *syntax.Node, fields []column.Field) {
+	if n.Quoted {
+		return
 	}
-	placed = make([]*syntax.Change, len(all))
-	for _, change := range changes {
-		found := false
-		for i, f := range fields {
-			if !matches(change.Column, f.Name) {
-				continue
-			}
-			placed[i], found = &change, true
-			if (change.Value != nil || change.Name != "") && find(fields, change.Column) != i {
-				if placed[i] = nil; change.Value == nil {
-					continue
-				}
-				placed[i] = &syntax.Change{Column: change.Column} // another spelling of a masked field is dropped
-			}
-			for _, alias := range f.Aliases {
-				hidden = append(hidden, &syntax.Node{Text: alias, Quoted: true})
-			}
-		}
-		if hidden = append(hidden, change.Column); !found {
-			refuseMisspelled(change.Column, names(fields))
-			absent = append(absent, change)
-		}
+	mistake := fmt.Sprintf("* %s %s%s (a field that may be absent needs double quotes here)", UnknownColumn, syntax.Quote(n.Text), advice.Suggest(n.Text, fieldname.Of(fields)))
+	if !c.isOfTable(star) || !c.await(n, mistake, false) {
+		syntax.Fail(n.Pos, "%s", mistake)
 	}
-	return placed, absent, hidden
 }
 
-// refuseMisspelled fails for a name without a column, unless it is quoted or probably means a field in _extra.
-// A misspelled name would otherwise let the field through.
-func refuseMisspelled(n *syntax.Node, columns []string) {
-	var lower []string
-	for _, name := range columns {
-		lower = append(lower, strings.ToLower(name))
-	}
-	if !n.Quoted && (!slices.Contains(columns, column.Extra) || config.Near(n.Text, slices.Compact(slices.Sorted(slices.Values(lower)))) != "") {
-		syntax.Fail(n.Pos, "* %s %s%s (a field that may be absent needs double quotes here)", UnknownColumn, syntax.Quote(n.Text), suggest(n.Text, columns))
-	}
+// isOfTable reports whether a star stands for the columns of the table.
+func (c *compiler) isOfTable(star *syntax.Node) bool {
+	return len(star.Args) == 0 || star.Args[0].Kind == syntax.Name && star.Args[0].Text == c.table
 }
 
 func (p *Program) addChanged(c *compiler, s starred, change syntax.Change) {
@@ -152,10 +128,6 @@ func (p *Program) addChanged(c *compiler, s starred, change syntax.Change) {
 	p.addColumn(c, cmp.Or(change.Name, s.Name), e)
 }
 
-func hides(hidden []*syntax.Node, field string) bool {
-	return slices.ContainsFunc(hidden, func(n *syntax.Node) bool { return matches(n, field) })
-}
-
 // withoutMembers returns the column _extra without some fields. It is null if no others remain.
 func (c *compiler) withoutMembers(extra *expr, hidden []*syntax.Node) *expr {
 	if extra.typ.Kind != column.JSON {
@@ -164,7 +136,7 @@ func (c *compiler) withoutMembers(extra *expr, hidden []*syntax.Node) *expr {
 	e := c.materialized(apply1(c, extra.typ, c.value(extra), func(f *frame, object string) (string, error) {
 		f.scratch = f.scratch[:0]
 		for name, value := range jsoncodec.Members(bytesOf(object)) {
-			if !hides(hidden, view(name)) {
+			if !fieldname.Among(hidden, view(name)) {
 				f.scratch = append(append(column.AppendQuoted(append(f.scratch, ','), name), ':'), value...)
 			}
 		}

@@ -31,13 +31,13 @@ func payments() Rows {
 func TestStarWithChanges(t *testing.T) {
 	f := func(query string, want ...string) { t.Helper(); wantOutcomes(t, payments(), nil, query, want...) }
 	const third = `{"id":3,"_extra":{"a\"b":null}}`
-	for _, query := range []string{"select * except (card, addr, cvc) from t", "select t.* exclude (CARD, addr) except cvc from t",
-		"with a as (select * from t) select * except (card, addr, cvc) from a"} {
+	for _, query := range []string{`select * except (card, addr, "CVC") from t`, `select t.* exclude (CARD, addr) except "CVC" from t`,
+		`with a as (select * from t) select * except (card, addr, "CVC") from a`} {
 		f(query, `{"id":1,"_extra":{"new":1}}`, `{"id":2}`, third)
 	}
 	f(`select * except (addr, "cvc") replace (left(card, 1) as card) from t`, `{"id":1,"card":"4","_extra":{"new":1,"CVC":"123"}}`, `{"id":2}`, third)
 	f("select * except (_extra, addr) rename (card as number) replace (id * 2 as id) from t", `{"id":2,"number":"4111"}`, `{"id":4}`, `{"id":6}`)
-	f("select * except (card, addr) replace ('*' as cvc) from t where id = 1", `{"id":1,"_extra":{"new":1},"cvc":"*"}`, "", "")
+	f(`select * except (card, addr) replace ('*' as "CVC") from t where id = 1`, `{"id":1,"_extra":{"new":1},"CVC":"*"}`, "", "")
 	f("select id, addr.* except (geo) from t", `{"id":1,"city":"Köln"}`, `{"id":2}`, `{"id":3}`)
 	f("select id, addr.* except (city) replace (1 as geo) from t where id = 1", `{"id":1,"geo":1}`, "", "")
 }
@@ -67,8 +67,10 @@ func TestStarErrors(t *testing.T) {
 	f("select * except (‸addr.city) from orders", "takes the name of a column alone")
 	f("select * rename (‸j as i) from orders", `two columns are named "i"`)
 	f("select * replace (i + 1‸) from orders", "expected as")
-	if _, err := compileFor(payments(), "select * except (crad) from t", nil); err == nil {
-		t.Error("a misspelled name is taken for a field in _extra")
+	for _, name := range []string{"crad", "kreditkarte"} {
+		if _, err := compileFor(payments(), "select * except ("+name+") from t", nil); err == nil {
+			t.Errorf("%s is taken for a field in _extra", name)
+		}
 	}
 	if _, err := compileFor(payments(), "select * replace ('{}'::json as _extra) from t", nil); err == nil {
 		t.Error("_extra can be replaced")

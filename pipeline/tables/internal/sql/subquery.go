@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/rowset"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
@@ -76,7 +77,7 @@ func (c *compiler) subquery(n *syntax.Node) *expr {
 	}
 	result.pos, result.constant, result.use, result.ofElement = n.Pos, nil, nil, c.uses(max(c.lastList(), 0)) > uses
 	if result.name = n.Text; n.Text == "" {
-		result.name = nameOf(n.Query.Items[0], name)
+		result.name = fieldname.OfItem(n.Query.Items[0], name)
 	}
 	return &result
 }

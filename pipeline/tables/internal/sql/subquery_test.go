@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/fieldname"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
 
@@ -129,7 +130,7 @@ func TestRowsErrors(t *testing.T) {
 
 // The generator writes only valid subqueries. This test passes operands of any type to them.
 func TestSubqueriesOfAnyOperands(t *testing.T) {
-	operands := append(names(newTable(7, 0).Values.Shape().Fields), "null", "'1'", "1.5", "interval '1 day'", "'::1'::inet", "array[j, 1]", "doc::jsonb",
+	operands := append(fieldname.Of(newTable(7, 0).Values.Shape().Fields), "null", "'1'", "1.5", "interval '1 day'", "'::1'::inet", "array[j, 1]", "doc::jsonb",
 		"q", "q", "q", "q", "e", "e.tags", "d / 3", "_twg_index", "__kafka_key", "(select count(*) from unnest(e.tags) as w where w > s)")
 	sources := []string{"unnest(ns) as q", "unnest(items) as q", "unnest(e.tags) as q", "unnest(array[1, 2]) as q", "jsonb_each(doc) as q", "json_array_elements(#) as q",
 		"unnest(ns) as p left join unnest(e.tags) as q on p > j"}

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 )
@@ -206,7 +207,7 @@ func byFormat(from, to column.Type, formats formats) overload {
 		name := c.fixed(args[1], "the format")
 		fn := formats[strings.ReplaceAll(strings.ToLower(name), "-", "")]
 		if fn == nil {
-			syntax.Fail(args[1].pos, "unknown format %s%s", syntax.Quote(name), suggest(name, sortedKeys(formats)))
+			syntax.Fail(args[1].pos, "unknown format %s%s", syntax.Quote(name), advice.Suggest(name, sortedKeys(formats)))
 		}
 		return applyScalar(c, to, args[0], fn)
 	}, from, text)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/timefmt"
@@ -114,7 +115,7 @@ func pick[V any](c *compiler, e *expr, what string, from map[string]V) V {
 	name := strings.ToLower(c.fixed(e, "the "+what))
 	v, ok := from[strings.TrimSuffix(name, "s")]
 	if !ok {
-		syntax.Fail(e.pos, "unknown %s %s%s", what, syntax.Quote(name), suggest(name, sortedKeys(from)))
+		syntax.Fail(e.pos, "unknown %s %s%s", what, syntax.Quote(name), advice.Suggest(name, sortedKeys(from)))
 	}
 	return v
 }
@@ -185,7 +186,7 @@ var errZone = errors.New("unknown time zone")
 func (c *compiler) inZone(t column.Type, args []*expr, fn func(int64, *time.Location) int64) *expr {
 	if v := args[1].constant; v != nil && !v.null[0] && zones.Find(v.texts[0]) == nil {
 		syntax.Fail(args[1].pos, "unknown time zone %s%s", syntax.Quote(v.texts[0]),
-			cmp.Or(suggest(v.texts[0], zones.Names()), "; use UTC or a name such as Europe/Berlin"))
+			cmp.Or(advice.Suggest(v.texts[0], zones.Names()), "; use UTC or a name such as Europe/Berlin"))
 	}
 	var last string
 	var zone *time.Location

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/numeric"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/rowset"
@@ -225,9 +226,11 @@ func joinItems(s *syntax.Select, configured []string) {
 // rowsOf compiles a function that returns rows as a list, and names its columns.
 func (c *compiler) rowsOf(j *joined) *expr {
 	n, columns := j.Source, j.Columns
-	if !slices.Contains(rowFunctions(), n.Text) {
+	if known := slices.Contains(rowFunctions(), n.Text); !known && advice.Functions[n.Text] != "" {
+		syntax.Fail(n.Pos, "%s is not available: %s", n.Text, advice.Functions[n.Text])
+	} else if !known {
 		syntax.Fail(n.Pos, "%s does not return rows%s; for a function that returns a list, write unnest(%.60s(…))",
-			syntax.Quote(n.Text), suggest(n.Text, rowFunctions()), n.Text)
+			syntax.Quote(n.Text), advice.Suggest(n.Text, rowFunctions()), n.Text)
 	} else if len(n.Args) != 1 {
 		syntax.Fail(n.Pos, "%s takes one argument; to pair two lists, use with ordinality and a subscript", n.Text)
 	}

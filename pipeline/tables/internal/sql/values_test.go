@@ -15,6 +15,8 @@ import (
 var valueRules = map[string][]string{
 	"text": {`regexp_replace({text}, '\w', '*', 'g')`, `regexp_replace({text}, '[^[:alnum:]\s]', '', 'g')`, `regexp_replace({text}, '[[:upper:]]\W', '#', 'gi')`,
 		`substring({text} from '[0-9]+')`, `substring({text}, '(a)?[[:lower:]]')`, "substring({text} for {small?})", `regexp_substr({text}, '(\S)\S')`,
+		`regexp_replace({text}, '\m\w', '*', 'g')`, `regexp_replace({text}, '\y', '|', 'g')`, `regexp_replace({text}, '\Y(.)\M', '<\1>', 'gi')`,
+		`array_to_string(regexp_split_to_array({text}, '\M\W*'), '|')`, `regexp_replace({text}, '\x0e4|\x9', '#', 'g')`,
 		"initcap({text})", "translate({text}, 'aéba', {text?})", "reverse({text})", "chr({small} + 3)", "to_hex({int})", `({text} || E'\t\u00e9\\')`,
 		"overlay({text} placing {text?} from {small?})", "overlay({text} placing '**' from 2 for {small?})", "concat_ws({text?}, {text}, null, {bool}, {num})",
 		"{text}::varchar(3)::text", "(string_to_array({text}, {text?}))[{small?}]", "array_to_string(string_to_array({text}, ',', ''), '|')", "array_to_string(ns, {text?})",
@@ -181,7 +183,15 @@ func TestUnsupportedExpressionsSayWhatToWrite(t *testing.T) {
 	f("‸to_char(d, '999.99')", "round(x, 2)::text")
 	f("‸frobnicate(s)", "a stream can add its own")
 	f("s::‸char(3)", "use text")
-	f(`s ~ ‸'\ya'`, `(^|\W)`)
+	f(`s ~ ‸'a\Z'`, `write \z`)
+	f(`s ~ ‸'\x7fffffff'`, "invalid escape")
+	f("doc[‸1.0]", "must be an integer or text")
+	f("doc[‸b]", "must be an integer or text")
+	f("to_jsonb(‸orders)", "jsonb_build_object('a', a")
+	f("to_jsonb(‸orders.*)", "jsonb_build_object('a', a")
+	f("‸jsonb_to_record(doc)", "(i ->> 'qty')::int")
+	wantMistake(t, "select x.a from orders, ‸jsonb_to_recordset(doc) as x(a int, b text)", "(i ->> 'qty')::int")
+	wantMistake(t, "select x.a from orders, ‸json_populate_recordset(null, doc) as x", "(i ->> 'qty')::int")
 	f("‸interval '1 day'", "extract(epoch from")
 }
 

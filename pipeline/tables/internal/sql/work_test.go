@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/jsonb"
 )
 
 // budgeted compiles a query whose records have a budget.
@@ -50,14 +51,14 @@ func TestSubscriptBesideElementsTakesLinearWork(t *testing.T) {
 func TestIndexFindsWhatAScanFinds(t *testing.T) {
 	documents := samples[slices.IndexFunc(samples, func(s sample) bool { return s.name == "doc" })].values
 	for _, document := range append(slices.Clone(documents), ` [ 1 , "a,]" , [ ] ] `, `[1, 2`, `{"a": 1, "a": 2, "b`, "") {
-		items, members := indexItems(document), indexMembers(document)
+		items, members := jsonb.IndexElements(document), jsonb.IndexMembers(document)
 		for i := int64(-6); i < 6; i++ {
-			if got, want := fmt.Sprint(items(i)), fmt.Sprint(item(document, i)); got != want {
+			if got, want := fmt.Sprint(items(i)), fmt.Sprint(jsonb.Element(document, i)); got != want {
 				t.Errorf("%s -> %d is %s, want %s", document, i, got, want)
 			}
 		}
 		for _, name := range []string{"a", "b", "c", ""} {
-			if got, want := fmt.Sprint(members(name)), fmt.Sprint(member(document, name)); got != want {
+			if got, want := fmt.Sprint(members(name)), fmt.Sprint(jsonb.Member(document, name)); got != want {
 				t.Errorf("%s -> %q is %s, want %s", document, name, got, want)
 			}
 		}

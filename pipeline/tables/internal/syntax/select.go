@@ -198,9 +198,13 @@ func (p *parser) source(beforeOn bool) (j Join) {
 		j.Alias = p.tableAlias()
 	}
 	if j.Alias = cmp.Or(j.Alias, j.Source.Text); j.Source.Kind == Call && p.accept("(") {
-		for _, n := range p.names() {
-			j.Columns = append(j.Columns, n.Text)
+		for more := true; more; more = p.accept(",") {
+			j.Columns = append(j.Columns, p.name().Text)
+			if p.peek().kind == word {
+				Fail(j.Source.Pos, "columns with types are not supported after from; %s", Records)
+			}
 		}
+		p.expect(")")
 	}
 	return j
 }

@@ -3,7 +3,9 @@ package syntax
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // Limits of one query or rule.
@@ -90,4 +92,9 @@ type TypeName struct {
 	Args []int
 	List bool // as in text[]
 	Pos  Pos
+}
+
+// IsOperator reports whether a call is written without its name before parentheses.
+func IsOperator(name string) bool {
+	return strings.ContainsAny(name, " +-*/%<=>|~#?@^&") || slices.Contains([]string{"and", "or", "not", "in", "between", "like", "ilike"}, name)
 }

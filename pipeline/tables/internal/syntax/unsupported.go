@@ -42,3 +42,7 @@ const (
 		"or with ordinality to number the elements of a list"
 	onlySelect = "a table is defined by a select alone; the sink whose from names the table writes its rows"
 )
+
+// Records explains the functions that make typed columns of JSON.
+const Records = "select the members with ->> and convert them with ::, as in " +
+	"select i ->> 'sku' as sku, (i ->> 'qty')::int as qty from orders, jsonb_array_elements(items) as i"

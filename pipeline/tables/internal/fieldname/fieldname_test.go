@@ -1,0 +1,17 @@
+package fieldname
+
+import (
+	"testing"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+func TestMisspellingIsOneEditThatIsNotANumber(t *testing.T) {
+	fields := []column.Field{{Name: "Status"}, {Name: "created_at"}, {Name: "line1"}}
+	for name, want := range map[string]bool{"staus": true, "stauts": true, "statuss": true, "stetus": true, "STATUS": true,
+		"updated_at": false, "stts": false, "line2": false, "line": false, "status2": false} {
+		if Misspelled(name, fields) != want {
+			t.Errorf("%s: want %v", name, want)
+		}
+	}
+}
