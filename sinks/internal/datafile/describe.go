@@ -32,7 +32,8 @@ func statisticsOf(g *metadata.RowGroupMetaData, leaf int) chunkStatistics {
 	if stats.HasNullCount() {
 		out.nulls = stats.NullCount()
 	}
-	if stats.HasMinMax() {
+	// A writer omits a bound that is too long, and arrow-go reads it as empty if the other one is there.
+	if stats.HasMinMax() && len(stats.EncodeMax()) > 0 {
 		out.least, out.most = append([]byte{}, stats.EncodeMin()...), append([]byte{}, stats.EncodeMax()...)
 	}
 	return out
