@@ -128,8 +128,8 @@ func TestRowIDsAndCommitTimesIncrease(t *testing.T) {
 
 func TestStatisticsBoundEveryColumnOrNone(t *testing.T) {
 	const unbounded = `{"numRecords":2,"nullCount":{"__kafka_offset":0,"c":0}}`
-	bounded := func(least, most string, nulls int, more string) string {
-		return fmt.Sprintf(`{"numRecords":2,"minValues":{"__kafka_offset":0,"c":%s},"maxValues":{"__kafka_offset":1,"c":%s},"nullCount":{"__kafka_offset":0,"c":%d}%s}`, least, most, nulls, more)
+	bounded := func(least, most string, nulls int) string {
+		return fmt.Sprintf(`{"numRecords":2,"minValues":{"__kafka_offset":0,"c":%s},"maxValues":{"__kafka_offset":1,"c":%s},"nullCount":{"__kafka_offset":0,"c":%d}}`, least, most, nulls)
 	}
 	for _, c := range []struct {
 		stored string
@@ -137,19 +137,23 @@ func TestStatisticsBoundEveryColumnOrNone(t *testing.T) {
 		a, b   any
 		want   string
 	}{
-		{"long", column.Int64, -5, nil, bounded("-5", "-5", 1, "")},
-		{"string", column.Text, "a", strings.Repeat("y", 70), bounded(`"a"`, `"`+strings.Repeat("y", 63)+`z"`, 0, "")},
-		{"string", column.Text, "a", strings.Repeat("y", 300), bounded(`""`, `"`+strings.Repeat("\U0010ffff", 8)+`"`, 0, `,"tightBounds":false`)},
-		{"boolean", column.Bool, true, false, bounded("false", "true", 0, "")},
-		{"double", column.Float64, 0.5, math.Inf(1), bounded("0.5", `"Infinity"`, 0, "")},
+		{"long", column.Int64, -5, nil, bounded("-5", "-5", 1)},
+		{"string", column.Text, "a", strings.Repeat("y", 70), bounded(`"a"`, `"`+strings.Repeat("y", 63)+`z"`, 0)},
+		{"string", column.Text, "a", strings.Repeat("y", 300), bounded(`""`, `"`+strings.Repeat("\U0010ffff", 8)+`"`, 0)},
+		{"boolean", column.Bool, true, false, bounded("false", "true", 0)},
+		{"double", column.Float64, 0.5, math.Inf(1), bounded("0.5", `"Infinity"`, 0)},
+		{"double", column.Float64, nil, -2.5, bounded("-2.5", "-2.5", 1)},
 		{"double", column.Float64, 0.5, math.NaN(), unbounded},
 		{"timestamp", column.Timestamp, 1, 1 << 62, unbounded},
 	} {
 		l := typedLake(t)
 		l.define(plain, map[string]string{"delta.dataSkippingNumIndexedCols": "1"}, nil, "c:"+c.stored)
 		l.write(l.sink(), typed(0, []column.Field{field("c", c.kind)}, []any{c.a}, []any{c.b}))
-		if got := l.view().scan().adds[0].Stats; got != c.want {
-			t.Errorf("got %s, want %s", got, c.want)
+		v := l.view()
+		written, copied := v.scan().adds, v.newUpload()
+		must(0, copied.addCopy(t.Context(), written, [][]int64{nil}))
+		if written[0].Stats != c.want || copied.files[0].Stats != c.want {
+			t.Errorf("got %s, and %s for a copy; want %s", written[0].Stats, copied.files[0].Stats, c.want)
 		}
 	}
 }

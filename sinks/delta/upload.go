@@ -116,7 +116,7 @@ func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[strin
 	}
 	a := &txlog.Add{Partition: partition, Size: s.Tell(), Modified: time.Now().UnixMilli(),
 		Path: ownPrefix(u.definition) + mark + digest(file.MetaData().Schema.String()) + "." + uuid.NewString() + ".parquet"}
-	if a.Stats, err = u.definition.Stats(file.MetaData()); err != nil {
+	if a.Stats, err = u.definition.Stats(file); err != nil {
 		return err
 	}
 	if u.files = append(u.files, a); u.table.index != nil {

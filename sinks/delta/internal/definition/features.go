@@ -1,5 +1,5 @@
 // Package definition interprets the protocol and the metadata of a Delta table: which features it uses, its columns,
-// partitions and retention. It describes data files for the log, and does no I/O.
+// partitions and retention. It describes data files for the log, and does not use the store.
 package definition
 
 import (

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // statsTree mirrors the structs of a table. A leaf has only a value.
@@ -49,15 +49,15 @@ const offsetColumn = "__kafka_offset"
 // Stats returns the statistics of a data file, for the columns that the table indexes and for the offset.
 //
 // The default reader of the Python package deltalake skips a file that has bounds, but none for the top-level column in
-// a filter. Such a column therefore gets the bounds of its type. If its type has none, the file gets no bounds at all.
-func (d *Definition) Stats(meta *metadata.FileMetaData) (string, error) {
+// a filter. Text therefore always gets bounds. If another column has none, the file gets none at all.
+func (d *Definition) Stats(file *parquetfile.File) (string, error) {
+	meta := file.MetaData()
 	stats := struct {
 		Rows  int64      `json:"numRecords"`
 		Least *statsTree `json:"minValues,omitempty"`
 		Most  *statsTree `json:"maxValues,omitempty"`
 		Nulls *statsTree `json:"nullCount"`
-		Tight *bool      `json:"tightBounds,omitempty"`
-	}{meta.NumRows, &statsTree{}, &statsTree{}, &statsTree{}, nil}
+	}{meta.NumRows, &statsTree{}, &statsTree{}, &statsTree{}}
 	indexed, bounded := d.indexed(), true
 	for leaf := range meta.Schema.NumColumns() {
 		stored := meta.Schema.Column(leaf)
@@ -65,7 +65,10 @@ func (d *Definition) Stats(meta *metadata.FileMetaData) (string, error) {
 		if !ok || !indexed[c.ID] || stored.MaxRepetitionLevel() > 0 {
 			continue
 		}
-		nulls, least, most := datafile.Statistics(meta, leaf, c.Type)
+		nulls, least, most, err := datafile.Measure(file, leaf, c.Type)
+		if err != nil {
+			return "", err
+		}
 		if nulls >= 0 {
 			stats.Nulls.set(stored.ColumnPath(), strconv.AppendInt(nil, nulls, 10))
 		}
@@ -74,11 +77,11 @@ func (d *Definition) Stats(meta *metadata.FileMetaData) (string, error) {
 			if nulls == meta.NumRows || len(stored.ColumnPath()) > 1 || c.Type.Equals(iceberg.BinaryType{}) {
 				continue
 			}
-			if lower, upper = boundsOfType(c.Type); lower == nil {
+			if !c.Type.Equals(iceberg.StringType{}) {
 				bounded = false
 				continue
 			}
-			stats.Tight = new(false)
+			lower, upper = quoted(""), quoted(lastText)
 		}
 		stats.Least.set(stored.ColumnPath(), lower)
 		stats.Most.set(stored.ColumnPath(), upper)
@@ -114,17 +117,8 @@ func bound(l iceberg.Literal, t iceberg.Type) json.RawMessage {
 	return nil
 }
 
-// boundsOfType returns nil unless all readers agree on the least and the greatest value. Text has no greatest
-// value; like Spark, the sink uses the last code point, which is not a character.
-func boundsOfType(t iceberg.Type) (lower, upper json.RawMessage) {
-	switch t.(type) {
-	case iceberg.BooleanType:
-		return json.RawMessage("false"), json.RawMessage("true")
-	case iceberg.StringType:
-		return quoted(""), quoted(strings.Repeat(string(utf8.MaxRune), 8))
-	}
-	return nil, nil
-}
+// lastText bounds text that is too long for a file's footer. Like Spark's, it uses the last code point, which is not a character.
+var lastText = strings.Repeat(string(utf8.MaxRune), 8)
 
 // indexed returns the ids of the columns that get statistics.
 func (d *Definition) indexed() map[int]bool {
