@@ -28,9 +28,9 @@ type bed struct {
 	catalog  *servers.TCPFaults // in front of gateway
 	gateway  *servers.CatalogGateway
 
-	bucket   string
-	dsn      string
-	nodesDSN string
+	bucket    string
+	dsn       string // of the sinks' database
+	sourceDSN string // of the Postgres source's
 }
 
 func newBed(t *testing.T) *bed {
@@ -43,7 +43,7 @@ func newBed(t *testing.T) *bed {
 	})
 	starting.Go(func() {
 		// The machine does not crash, so the server loses nothing without fsync.
-		b.postgres, errs[1] = servers.Postgres(ctx, servers.PostgresOptions{Settings: map[string]string{"fsync": "off", "max_connections": "300"}})
+		b.postgres, errs[1] = servers.Postgres(ctx, servers.PostgresOptions{Settings: map[string]string{"fsync": "off", "max_connections": "300", "wal_level": "logical"}})
 		closeLater(t, b.postgres, errs[1])
 	})
 	starting.Go(func() {
@@ -71,6 +71,8 @@ func newBed(t *testing.T) *bed {
 	harness.Must(t, err)
 	b.dsn, err = b.postgres.NewDatabase(ctx)
 	harness.Must(t, err)
+	b.sourceDSN, err = b.postgres.NewDatabase(ctx)
+	harness.Must(t, err)
 	b.startProxies(t)
 	return b
 }
@@ -83,8 +85,6 @@ func (b *bed) startProxies(t *testing.T) {
 	b.database, err = servers.NewTCPFaults(b.postgres.Addr())
 	harness.Must(t, err)
 	closeLater(t, b.database, nil)
-	b.nodesDSN, err = servers.Via(b.dsn, b.database.Addr())
-	harness.Must(t, err)
 	b.gateway = servers.NewCatalogGateway(b.iceberg.URL)
 	t.Cleanup(b.gateway.Close)
 	b.catalog, err = servers.NewTCPFaults(address(b.gateway.URL))
@@ -102,6 +102,13 @@ func closeLater(t *testing.T, server io.Closer, startErr error) {
 // proxies returns the addresses that the nodes connect to.
 func (b *bed) proxies() []string {
 	return append(b.kafka.FaultyBrokers(), address(b.store.Endpoint()), b.database.Addr(), b.catalog.Addr(), strings.TrimPrefix(b.pulsar.URL, "pulsar://"))
+}
+
+// viaProxy returns the nodes' DSN for a database.
+func (b *bed) viaProxy(t *testing.T, dsn string) string {
+	dsn, err := servers.Via(dsn, b.database.Addr())
+	harness.Must(t, err)
+	return dsn
 }
 
 // location returns the nodes' URL for a folder of the bucket.

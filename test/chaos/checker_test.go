@@ -39,7 +39,7 @@ type check struct {
 	Due float64 `json:"due"`
 	// Claim is the status that made them due. The check is skipped if an earlier one covered these records.
 	Claim string `json:"claim"`
-	// Final reads every file again, and also compares the sink with raw.
+	// Final reads every file again, and also compares the sink with raw or with the source table.
 	Final bool `json:"final"`
 	// Erasable lists keys that get no more records. The result has those whose records are all in raw.
 	Erasable []string `json:"erasable"`
@@ -59,8 +59,10 @@ type result struct {
 func (s *soak) startChecker() *checker {
 	client, err := servers.PulsarPythonPath(s.t.Context())
 	harness.Must(s.t, err)
+	deltalake, err := servers.DeltaPythonPath(s.t.Context())
+	harness.Must(s.t, err)
 	setup, err := json.Marshal(object{"pulsar": s.bed.pulsar.URL, "pulsar_client": client, "journal": s.journal.records.Name(), "streams": s.streams, "dsn": s.bed.dsn,
-		"brokers": s.bed.kafka.Brokers(), "endpoint": s.bed.s3.Endpoint(), "bucket": s.bed.bucket})
+		"brokers": s.bed.kafka.Brokers(), "endpoint": s.bed.s3.Endpoint(), "bucket": s.bed.bucket, "source_dsn": s.bed.sourceDSN, "deltalake": deltalake})
 	harness.Must(s.t, err)
 	cmd, err := s.bed.iceberg.PythonCommand(s.t.Context(), modelScript+readersScript+serveScript, string(setup))
 	harness.Must(s.t, err)

@@ -5,6 +5,7 @@ package chaos
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -73,7 +74,7 @@ func (f *fault) reload() {
 func (f *fault) rebuild() {
 	st := pick(f.dice, f.streams)
 	k := pick(f.dice, st.Sinks)
-	if st.WithoutRaw || k.Forwards || 3*f.tally.total() > 2*f.faults || !f.take(maintenance+st.Name) {
+	if st.WithoutRaw || k.Forwards || f.inLastThird() || !f.take(maintenance+st.Name) {
 		return
 	}
 	if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
@@ -98,6 +99,38 @@ func (f *fault) rebuild() {
 	}
 }
 
+// copyTable has the Postgres source copy its table again, and waits until raw has the copy. It repairs mistakes as a
+// rebuild does, and brings erased keys back.
+func (f *fault) copyTable() {
+	st := f.streams[slices.IndexFunc(f.streams, func(st *stream) bool { return st.Table })]
+	copies := func() (n int) {
+		for _, node := range f.nodes {
+			n += strings.Count(node.Log(), `"table":"public.`+st.Name+`","rows"`)
+		}
+		return n
+	}
+	if f.inLastThird() || !f.take(maintenance+st.Name) {
+		return
+	}
+	for _, k := range st.Sinks {
+		if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
+			return
+		}
+	}
+	f.begin("%s", st.Name)
+	f.journal.add(entry{Event: "copy", Stream: st.Name})
+	before := copies()
+	if f.insist(nil, "source", "copy", st.Name, "public."+st.Name) != 0 {
+		return
+	}
+	for copies() == before && sleep(f.ctx, time.Second) {
+	}
+	if f.awaitSlot(st.Name) {
+		f.journal.add(entry{Event: "copied", Stream: st.Name})
+		f.finished.add("copies")
+	}
+}
+
 // stored reports whether the bucket has an object whose key begins with prefix.
 func (s *soak) stored(prefix string) bool {
 	list, err := s.bed.s3.Client().ListObjectsV2(s.t.Context(), &s3.ListObjectsV2Input{Bucket: &s.bed.bucket, Prefix: &prefix})
@@ -118,7 +151,11 @@ func (f *fault) forget() {
 	key := pick(f.dice, keys[max(0, len(keys)-8):]) // recent records are still in logs and open files
 	f.begin("%s in %s", key, st.Name)
 	f.journal.add(entry{Event: "forget", Stream: st.Name, Key: key})
-	if code := f.insist(nil, "forget", "--stream", st.Name, "--key", key, "--yes", "--no-wait"); code != 0 {
+	selection := "--key=" + key
+	if st.Table {
+		selection = "--where=_key.person=" + key
+	}
+	if code := f.insist(nil, "forget", "--stream", st.Name, selection, "--yes", "--no-wait"); code != 0 {
 		return
 	}
 	for sleep(f.ctx, 2*time.Second) {

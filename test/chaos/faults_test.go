@@ -42,6 +42,7 @@ var faultKinds = []struct {
 	{"reload", 5, (*fault).reload},
 	{"rebuild", 4, (*fault).rebuild},
 	{"forget", 4, (*fault).forget},
+	{"table copy", 3, (*fault).copyTable},
 }
 
 // Resources that only one fault at a time may disturb. Nodes, clocks, streams and sinks are others.
@@ -52,7 +53,7 @@ const (
 	catalog  = "catalog"
 	broker   = "broker"
 
-	maintenance = "maintenance of " // a stream, by an erasure or a rebuild
+	maintenance = "maintenance of " // a stream, by an erasure, a rebuild or a copy
 )
 
 // fault is one draw from faultKinds. Its dice depend only on the seed and the number of the draw.
@@ -102,6 +103,9 @@ func (s *soak) inject() {
 		sleep(s.ctx, pause)
 	}
 }
+
+// inLastThird reports whether two thirds of the faults have begun.
+func (s *soak) inLastThird() bool { return 3*s.tally.total() > 2*s.faults }
 
 // take reserves resources until the fault ends. It returns false if another fault has one.
 func (f *fault) take(resources ...string) bool {
@@ -329,6 +333,7 @@ func (f *fault) outage(server string, proxy *servers.TCPFaults) {
 func (f *fault) databaseCrash() {
 	if f.take(database) {
 		f.begin("immediate shutdown")
+		defer f.hidden.begin(database)()
 		harness.Must(f.t, f.bed.postgres.Crash())
 		sleep(f.ctx, between(f.dice, 0, 3*time.Second))
 		harness.Must(f.t, f.bed.postgres.Start(f.t.Context()))

@@ -22,8 +22,8 @@ type journal struct {
 
 // entry is a line of journal.jsonl.
 type entry struct {
-	At     float64 `json:"at"` // Unix time in seconds
-	Event  string  `json:"event"`
+	At     float64 `json:"at"`    // Unix time in seconds
+	Event  string  `json:"event"` // one of those below, or copy and copied, which enclose a repeated copy of a table
 	Stream string  `json:"stream"`
 
 	Record *record `json:"record,omitempty"` // sent: written before any attempt to send it

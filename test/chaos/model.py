@@ -1,5 +1,5 @@
 # What a sink must contain, computed from the producers' journal alone.
-import collections, dataclasses, datetime, decimal, json
+import collections, dataclasses, datetime, decimal, json, math
 
 # place is (partition, offset), or whatever else identifies a stored record. index is None unless the sink is unnested.
 Row = collections.namedtuple("Row", "place index key values")
@@ -47,6 +47,7 @@ class Stream:
     def __init__(self, setup):
         self.setup, self.records, self.at_place = setup, {}, {}
         self.forget, self.forgotten = set(), set()  # keys whose erasure was requested, and has ended
+        self.copied = 0  # when the last repeated copy of the source table ended
 
     def note(self, entry):
         event = entry["event"]
@@ -55,6 +56,11 @@ class Stream:
             self.records.setdefault(r["id"], Record(r["id"], r["key"], r["value"])).sends += 1
         elif event in ("forget", "forgotten"):
             getattr(self, event).add(entry["key"])
+        elif event == "copy":
+            self.copied = math.inf
+            self.forgotten.clear()  # the source still has them
+        elif event == "copied":
+            self.copied = entry["at"]
         for r in (self.records[i] for i in entry.get("ids", [])):
             if event == "posted":
                 r.posts.append(entry["node"])
@@ -76,11 +82,14 @@ class Stream:
         except (TypeError, ValueError, KeyError):
             return None
 
-    def compare(self, sink, rows, due, forgotten):
+    def compare(self, sink, rows, time, forgotten):
         """Returns findings as (kind, text), and the places of each record's copies.
 
-        forgotten are the keys whose erasure had ended before the rows were read.
+        The records that were acknowledged before time are due. forgotten are the keys whose erasure had ended before the rows were read.
         """
+        due, forgotten = [r for r in self.due(time) if r.key not in self.forget], forgotten & self.forgotten
+        if self.setup["table"] and sink["kind"] == "raw":
+            return list(self.compare_events(rows, due, forgotten)), collections.defaultdict(set)
         findings, groups, copies = [], collections.defaultdict(list), collections.defaultdict(set)
         for row in rows:
             groups[row.place].append(row)
@@ -99,9 +108,8 @@ class Stream:
                 findings.append(("doubled", f"{self.records[id]} is at {sorted(places)}"))
         if sink.get("ordered"):
             findings += self.compare_order(rows)
-        due = [r for r in due if r.key not in self.forget]
         if self.setup["latest"] and sink["kind"] != "raw":
-            findings += self.compare_latest(due, copies)
+            findings += self.compare_latest(due, copies, copying=time <= self.copied)
         else:
             findings += [("lost", f"{r} is missing") for r in due if r.rows(sink) and not self.has(sink, r, copies[r.id])]
         return findings, copies
@@ -136,8 +144,8 @@ class Stream:
                     yield "out of order", f"{r} follows offset {last[partition]}"
                 last[partition] = offset
 
-    def compare_latest(self, due, copies):
-        """Each key must show its last due record or a later one. Ids grow with a key's offsets."""
+    def compare_latest(self, due, copies, copying=False):
+        """Each key must show its last due record or a later one. Ids grow with a key's offsets. A copy starts with a truncate."""
         last, shown = {r.key: r for r in due}, collections.defaultdict(list)
         deleted = {r.key: r.id for r in self.records.values() if r.value is None}
         for id in copies:
@@ -148,8 +156,46 @@ class Stream:
         for key, r in last.items():
             if key in shown and max(shown[key]) < r.id:
                 yield "lost", f"{r} is missing: the row is that of record {max(shown[key])}"
-            elif key not in shown and deleted.get(key, 0) < r.id:
+            elif key not in shown and not copying and deleted.get(key, 0) < r.id:
                 yield "lost", f"{r} is missing: the key has no row"
+
+    def compare_source(self, source, rows):
+        """A replica must have the rows of the source table, except for erased keys."""
+        want, got = ({v["person"]: v for v in values if v["person"] not in self.forget} for values in (source, (row.values for row in rows)))
+        return [("differs from the source", f"{key} has {got.get(key)} instead of {want.get(key)}") for key in sorted({*want, *got}) if got.get(key) != want.get(key)]
+
+    def compare_events(self, rows, due, forgotten):
+        """Raw must have each change once and in order, unless a copy has replaced it. The rows' values are change events.
+
+        Together, the events must give the last record of each key.
+        """
+        table, changes, before_copies = {}, [0], set()
+        for row in sorted(rows, key=lambda row: row.place):
+            event, key = row.values, row.key and row.key.decode()
+            if key in forgotten:
+                yield "erased row", f"{key} is at {row.place} after its erasure has ended"
+            if event["op"] == "t":
+                table.clear()
+            elif event["op"] == "d":
+                if table.pop(key, None) is None and key not in self.forget:
+                    yield "doubled", f"{key} is deleted at {row.place}, but has no row"
+            elif r := self.records.get(event["after"]["id"]):
+                table[key] = r.id
+                if key != r.key or event["after"] != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
+                    yield "changed", f"{r} has {event['after']} and the key {key} at {row.place}"
+                if event["op"] == "r":
+                    before_copies.add(changes[-1])
+                else:
+                    if r.id <= changes[-1]:
+                        yield "doubled" if r.id in changes else "out of order", f"{r} follows record {changes[-1]}"
+                    changes.append(r.id)
+            else:
+                yield "invented", f"no record was sent for {row}"
+        for r in due:
+            previous = max(id for id in changes if id <= r.id)
+            if r.value and previous != r.id and previous not in before_copies:
+                yield "lost", f"{r} is missing"
+        yield from self.compare_latest(due, table.values())
 
     def erasable(self, keys, rows, copies):
         """Returns the keys whose records are all in raw, as a sink's rows prove. Later arrivals would not be erased."""
@@ -158,6 +204,8 @@ class Stream:
             ends[partition] = max(ends[partition], offset + 1)
 
         def stored(r):
+            if self.setup["table"]:  # ids grow in the order of the commits
+                return any(places and id >= r.id for id, places in copies.items())
             if r.places:
                 return len(r.places) == r.sends and all(offset < ends[partition] for partition, offset in r.places)
             return bool(copies.get(r.id)) and len(r.posts) <= 1

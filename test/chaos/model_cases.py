@@ -17,11 +17,12 @@ def row(id, key, offset, **changes):
     return Row((0, offset), None, key.encode(), dict(decode(value(id)), **changes))
 
 
-def case(name, want, entries, rows, due=100, latest=False, unnested=False, ordered=False):
-    stream = Stream({"latest": latest})
+def case(name, want, entries, rows, due=100, latest=False, unnested=False, ordered=False, events=False, source=None):
+    stream = Stream({"latest": latest, "table": events or source is not None})
     for entry in entries:
         stream.note(entry)
-    findings, _ = stream.compare({"kind": "postgres", "unnested": unnested, "forwards": ordered, "ordered": ordered}, rows, stream.due(due), stream.forgotten)
+    sink = {"kind": "raw" if events else "postgres", "unnested": unnested, "forwards": ordered, "ordered": ordered}
+    findings = stream.compare(sink, rows, due, stream.forgotten)[0] if source is None else stream.compare_source(source, rows)
     results.append({"name": name, "want": want, "got": ", ".join(sorted({kind for kind, _ in findings}))})
 
 
@@ -63,5 +64,42 @@ case("a key without a row", "lost", updated, [], latest=True)
 case("a deleted key", "", deleted, [], latest=True)
 case("a deleted key with a row", "lost", deleted, [row(2, "ann", 1)], latest=True)
 case("no row after a delete and an insert", "lost", deleted + sent(4, "ann", 3), [], latest=True)
+
+copy = [{"event": "copy"}, {"event": "copied", "at": 50}]
+case("no row during a copy", "", updated + copy[:1], [], latest=True)
+case("a stale row during a copy", "lost", updated + copy[:1], [ann], latest=True)
+case("no row after a copy", "lost", updated + copy, [], latest=True)
+case("an erased row that was copied again", "", two + [forget, forgotten] + copy, [ann, bob], latest=True)
+
+first, second = row(1, "ann", 0, person="ann"), row(2, "bob", 1, person="bob")
+table = [first.values, second.values]
+case("a replica", "", [], [first, second], source=table)
+case("a replica without a row", "differs from the source", [], [first], source=table)
+case("a replica with another row", "differs from the source", [], [first, second], source=table[:1])
+case("a replica with another value", "differs from the source", [], [first, row(2, "bob", 1, person="bob", items=None)], source=table)
+case("a replica without an erased row", "", [forget], [second], source=table)
+
+
+def log(*events):
+    """Returns the rows of raw for events such as ("u", "ann", 2, {"amount": None})."""
+    def event(op, key, id=None, changes={}):
+        unchanged = [name for name, value in changes.items() if value is None]
+        return key and key.encode(), {"op": op, "after": id and dict(decode(value(id)), **changes), "unchanged": unchanged}
+    return [Row((0, offset), None, *event(*e)) for offset, e in enumerate(events)]
+
+
+history = sent(1, "ann") + sent(2, "bob") + sent(3, "bob") + sent(4, "bob") + sent(5, "ann", tombstone=True)
+copied, create, update, last, delete = ("r", "ann", 1), ("c", "bob", 2), ("u", "bob", 3), ("u", "bob", 4), ("d", "ann")
+case("all events", "", history, log(copied, create, update, last, delete), events=True)
+case("a copy that is repeated", "", history, log(copied, ("t", None), copied, ("r", "bob", 2), update, last, delete), events=True)
+case("an update that a copy has replaced", "", history, log(copied, create, ("t", None), copied, ("r", "bob", 4), delete), events=True)
+case("an unchanged value", "", history, log(copied, create, update, ("u", "bob", 4, {"items": None}), delete), events=True)
+case("a missing update", "lost", history, log(copied, create, last, delete), events=True)
+case("a missing delete", "lost", history, log(copied, create, update, last), events=True)
+case("an update twice", "doubled", history, log(copied, create, update, update, last, delete), events=True)
+case("a delete twice", "doubled", history, log(copied, create, update, last, delete, delete), events=True)
+case("swapped events", "out of order", history, log(copied, update, create, last, delete), events=True)
+case("an event with another value", "changed", history, log(copied, create, ("u", "bob", 3, {"items": []}), last, delete), events=True)
+case("an event after its erasure", "erased row", history + [forget, forgotten], log(copied, create, update, last), events=True)
 
 print(json.dumps(results))

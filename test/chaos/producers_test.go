@@ -61,6 +61,9 @@ func (p *people) former() []string {
 	return append([]string{}, p.retired...)
 }
 
+// regular returns one of a few keys that are used throughout a run, and never erased.
+func regular(dice *rand.Rand) string { return fmt.Sprintf("regular-%d", dice.IntN(12)) }
+
 // producer feeds one stream.
 type producer struct {
 	*soak
@@ -89,7 +92,9 @@ func (p *producer) run(ctx context.Context) {
 var notes = []any{"plain", "", nil, "Zoë \"Z\" O'Neil", "tab\tand\nline \\", "注文 🧾"}
 
 // next returns a new record, which is not journaled yet.
-func (p *producer) next(key string) record {
+func (p *producer) next(key string) record { return p.nextWithNote(key, pick(p.dice, notes)) }
+
+func (p *producer) nextWithNote(key string, note any) record {
 	p.count++
 	at := time.Now().UTC()
 	if p.dice.IntN(8) == 0 {
@@ -100,7 +105,7 @@ func (p *producer) next(key string) record {
 		items[i] = object{"sku": fmt.Sprintf("sku-%d", p.dice.IntN(1000)), "qty": 1 + p.dice.IntN(9)}
 	}
 	body, err := json.Marshal(object{"id": p.count, "person": key, "at": at.Format("2006-01-02T15:04:05.000000Z"), "items": items,
-		"amount": json.Number(fmt.Sprintf("%d.%02d", p.dice.IntN(2000)-500, p.dice.IntN(100))), "note": notes[p.dice.IntN(len(notes))]})
+		"amount": json.Number(fmt.Sprintf("%d.%02d", p.dice.IntN(2000)-500, p.dice.IntN(100))), "note": note})
 	harness.Must(p.t, err)
 	return record{ID: p.count, Key: key, Value: new(string(body)), at: at}
 }
@@ -155,7 +160,7 @@ func (s *soak) kafkaSource(topic string, o kafkaOptions) source {
 		}
 		key := p.stream.people.next(p.dice)
 		if o.keyed && p.dice.IntN(3) == 0 {
-			key = fmt.Sprintf("regular-%d", p.dice.IntN(12))
+			key = regular(p.dice)
 		}
 		previous = p.next(key)
 		if o.keyed && p.dice.IntN(8) == 0 {

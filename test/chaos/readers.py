@@ -2,6 +2,7 @@
 import functools, io, json, os, sys
 
 setup = json.loads(sys.argv[1])
+sys.path += [setup["pulsar_client"], setup["deltalake"]]
 # Rows by file name and version, so that a check reads only new files.
 parsed = {}
 
@@ -83,19 +84,36 @@ def read_iceberg(stream, sink):
         scan = iceberg_catalog().load_table(sink["place"]).scan()
     except (NoSuchNamespaceError, NoSuchTableError):
         return []
-    if sink["final"]:
+    if sink["final"] or sink["latest"]:
         return [typed_row(columns) for columns in scan.to_arrow().to_pylist()]
-    # twgd writes no delete files, so the data files are the table.
+    # Without keep: latest, twgd writes no delete files, so the data files are the table.
     return [row for task in scan.plan_files() for row in file_rows(task.file.file_path.removeprefix("s3://"))]
 
 
-def read_postgres(stream, sink):
+def read_delta(stream, sink):
+    """deltalake applies deletion vectors only in its SQL engine."""
+    import deltalake, pyarrow
+    options = {"endpoint": setup["endpoint"], "allow_http": "true", "region": "us-east-1",
+               "access_key_id": os.environ["AWS_ACCESS_KEY_ID"], "secret_access_key": os.environ["AWS_SECRET_ACCESS_KEY"]}
+    try:
+        table = deltalake.DeltaTable(f"s3://{setup['bucket']}/{sink['place']}", storage_options=options)
+    except deltalake.exceptions.TableNotFoundError:
+        return []
+    rows = pyarrow.table(deltalake.QueryBuilder().register("t", table).execute("select * from t").read_all())
+    return [typed_row(columns) for columns in rows.to_pylist()]
+
+
+def select_all(dsn, table):
     import psycopg, psycopg.rows
-    with psycopg.connect(setup["dsn"], row_factory=psycopg.rows.dict_row, connect_timeout=30) as db:
+    with psycopg.connect(dsn, row_factory=psycopg.rows.dict_row, connect_timeout=30) as db:
         try:
-            return [typed_row(columns) for columns in db.execute(f"select * from {sink['place']}")]
+            return db.execute(f"select * from {table}").fetchall()
         except psycopg.errors.UndefinedTable:
             return []
+
+
+def read_postgres(stream, sink):
+    return [typed_row(columns) for columns in select_all(setup["dsn"], sink["place"])]
 
 
 class TopicReader:
@@ -132,7 +150,6 @@ def read_kafka(stream, sink):
 
 @functools.cache
 def pulsar_reader(topic):
-    sys.path.append(setup["pulsar_client"])
     import logging, pulsar
     client = pulsar.Client(setup["pulsar"], operation_timeout_seconds=120, logger=logging.getLogger("pulsar"))  # not to stdout
     return client, client.create_reader(topic, pulsar.MessageId.earliest), []
@@ -155,12 +172,35 @@ def read_raw(stream, sink):
         if f"/{stream}/_" not in info.path:
             for e in fastavro.reader(download(info.path)):
                 if e["kind"] == "record":
-                    value = e["__kafka_value"]
-                    rows.add(Row((e["__kafka_partition"], e["__kafka_offset"]), None, e["__kafka_key"], value and value.decode()))
-    return list(rows)
+                    rows.add(Row((e["__kafka_partition"], e["__kafka_offset"]), None, e["__kafka_key"], e["__kafka_value"]))
+    decode_value = functools.partial(change_event, stream) if sink["table"] else bytes.decode
+    return [row._replace(values=row.values and decode_value(row.values)) for row in rows]
 
 
-READERS = {"parquet": read_files, "files": read_files, "iceberg": read_iceberg, "postgres": read_postgres, "kafka": read_kafka, "pulsar": read_pulsar, "raw": read_raw}
+@functools.cache
+def event_schema(stream):
+    import fastavro
+    stored = (json.loads(json.load(download(info.path))["schema"]["schema"]) for info in objects(f"raw/{stream}/_schemas", ".json"))
+    envelope, = (schema for schema in stored if schema["name"] == "Envelope")
+    return fastavro.parse_schema(envelope)
+
+
+def change_event(stream, value):
+    import fastavro
+    event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream))
+    if event["after"]:
+        event["after"]["items"] = json.loads(event["after"]["items"])
+    return event
+
+
+def with_text_keys(rows):
+    """Decodes the keys of the Postgres source, which are Avro records with one field."""
+    import fastavro
+    return [row._replace(key=row.key and fastavro.schemaless_reader(io.BytesIO(row.key), ["null", "string"]).encode()) for row in rows]
+
+
+READERS = {"parquet": read_files, "files": read_files, "iceberg": read_iceberg, "delta": read_delta,
+           "postgres": read_postgres, "kafka": read_kafka, "pulsar": read_pulsar, "raw": read_raw}
 # These have each record's value as it was sent, instead of columns.
 VERBATIM = {"kafka", "pulsar", "raw"}
 

@@ -18,7 +18,8 @@ def read(stream, sink):
     """Starts over if a file disappears, since twgd compacts and expires files meanwhile."""
     for attempts_left in reversed(range(10 if sink["final"] else 2)):
         try:
-            return READERS[sink["kind"]](stream, sink)
+            rows = READERS[sink["kind"]](stream, sink)
+            return with_text_keys(rows) if sink["table"] else rows
         except OSError:
             if not attempts_left:
                 raise
@@ -37,7 +38,7 @@ def answer(check):
     follow_journal()
     name, stream = check["stream"], streams[check["stream"]]
     sink = next((s for s in stream.setup["sinks"] if s["name"] == check["sink"]), {"kind": "raw", "forwards": False})
-    sink = dict(sink, verbatim=sink["kind"] in VERBATIM, final=check["final"])
+    sink = dict(sink, verbatim=sink["kind"] in VERBATIM, final=check["final"], latest=stream.setup["latest"], table=stream.setup["table"])
     due, forgotten = stream.due(check["due"]), set(stream.forgotten)
     if check["claim"] and len(due) + len(forgotten) <= verified[name, check["sink"]]:
         return {"skipped": True}
@@ -49,12 +50,14 @@ def answer(check):
         traceback.print_exc()
         return {"error": repr(error)}
     follow_journal()  # the sink may have records that were sent while it was read
-    findings, copies = stream.compare(sink, rows, due, forgotten)
+    findings, copies = stream.compare(sink, rows, check["due"], forgotten)
     if check["claim"]:
         verified[name, check["sink"]] = len(due) + len(forgotten)
     kept = [r for r in stream.records.values() if r.key not in stream.forget and r.rows(sink)]
     if sink["kind"] == "raw":
         raw_copies[name] = copies
+    elif check["final"] and sink["table"]:
+        findings += stream.compare_source(select_all(setup["source_dsn"], name), rows)
     elif check["final"] and name in raw_copies and not stream.setup["dedup"] and not stream.setup["latest"]:
         findings += [("differs from raw", f"{r} has {len(copies[r.id])} copies, and {len(raw_copies[name][r.id])} in raw")
                      for r in kept if copies[r.id] and len(copies[r.id]) != len(raw_copies[name][r.id])]

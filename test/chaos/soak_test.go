@@ -67,7 +67,7 @@ type soak struct {
 	leaving   atomic.Pointer[node] // about to be removed permanently; producers give it work
 	hidden    hidden
 	tally     tally // faults by kind
-	finished  tally // erasures and rebuilds
+	finished  tally // erasures, rebuilds and copies
 	claims    tally // checked claims by sink
 
 	mu       sync.Mutex
@@ -155,6 +155,13 @@ func (s *soak) exercise() {
 		s.producers.Wait()
 		sampler.Wait()
 	}()
+	var producers []*producer
+	for i, st := range s.streams {
+		p := &producer{soak: s, stream: st, dice: rand.New(rand.NewPCG(s.seed, 1<<63+uint64(i)))}
+		if producers = append(producers, p); st.source.seed != nil {
+			st.source.seed(p)
+		}
+	}
 	for _, n := range s.nodes {
 		s.injected.Go(n.start)
 	}
@@ -163,8 +170,7 @@ func (s *soak) exercise() {
 	}
 	producing, stopProducing := context.WithCancel(s.ctx)
 	defer stopProducing()
-	for i, st := range s.streams {
-		p := &producer{soak: s, stream: st, dice: rand.New(rand.NewPCG(s.seed, 1<<63+uint64(i)))}
+	for _, p := range producers {
 		s.producers.Go(func() { p.run(producing) })
 	}
 	sampler.Go(func() { s.sample(s.ctx) })
@@ -172,6 +178,7 @@ func (s *soak) exercise() {
 	healed := s.heal(stopProducing)
 	if s.ctx.Err() == nil {
 		s.compare(healed)
+		s.audit()
 	}
 }
 
@@ -209,7 +216,7 @@ func (s *soak) heal(stopProducing func()) (healed bool) {
 			return "no node accepts them", false
 		}
 	}) && s.await("the cluster to settle", deadline, s.clusterSettled) &&
-		s.await("erasures and rebuilds to end", deadline, func() (string, bool) {
+		s.await("erasures, rebuilds and copies to end", deadline, func() (string, bool) {
 			busy := s.taken()
 			return fmt.Sprintf("still busy: %q", busy), len(busy) == 0
 		}) &&
@@ -293,6 +300,21 @@ func (s *soak) compare(healed bool) {
 		records += r.Records
 	}
 	s.t.Logf("%d acknowledged records were compared", records)
+}
+
+// audit has twgd compare the sinks of keep: latest with their sources.
+func (s *soak) audit() {
+	for _, st := range s.streams {
+		if !st.Latest {
+			continue
+		}
+		code, printed := s.responsiveNodes()[0].AskWithin(patience, "audit", "--stream", st.Name, "--end-to-end")
+		s.journal.logf("the audit of %s exited with code %d:\n%s", st.Name, code, printed)
+		s.t.Logf("%s: audit --end-to-end exited with code %d", st.Name, code)
+		if code != 0 {
+			s.report(finding{Kind: "audit", Where: st.Name, Text: printed})
+		}
+	}
 }
 
 func counts(byName map[string]int) string {

@@ -19,11 +19,16 @@ func (s *soak) streamTable() []*stream {
 			extra: "{contract: {unique: true}, dedup: {mode: drop, on: fields, fields: [id], window: 10m, max_entries: 100000}}",
 			Sinks: []sink{s.parquet("lake").with("partition_by", "day"), s.postgres("db", "order_items").unnested(),
 				s.iceberg("ice", "orders").with("partition_by", []string{"day(at)"}), s.files("avro").with("partition_by", "day"),
-				s.kafkaSink("once", "orders-once").with("delivery", "exactly_once").ordered(), s.pulsarSink("pulsar", "orders-copy")},
+				s.kafkaSink("once", "orders-once").with("delivery", "exactly_once").ordered(), s.pulsarSink("pulsar", "orders-copy"),
+				s.delta("delta", "orders").with("partition_by", []string{"day(at)"})},
 		},
 		{
 			Name: "accounts", Latest: true, source: s.kafkaSource("accounts", kafkaOptions{keyed: true}),
-			Sinks: []sink{s.postgres("db", "accounts").with("keep", "latest").with("key", []string{"person"})},
+			Sinks: []sink{s.postgres("db", "accounts").latest(), s.iceberg("ice", "accounts").latest().with("format_version", 3), s.delta("delta", "accounts").latest()},
+		},
+		{
+			Name: "ledger", Latest: true, Table: true, source: s.postgresSource("ledger"),
+			Sinks: []sink{s.postgres("db", "ledger").latest(), s.iceberg("ice", "ledger").latest().with("partition_by", []string{"day(at)"}), s.delta("delta", "ledger").latest()},
 		},
 		{
 			Name: "clicks", source: s.httpSource("127.0.0.1:8080"),
@@ -45,6 +50,7 @@ type stream struct {
 	Name       string `json:"name"`
 	Dedup      bool   `json:"dedup"`       // a record that was sent again may be left out
 	Latest     bool   `json:"latest"`      // sinks have the last record of each key
+	Table      bool   `json:"table"`       // the source is the Postgres table of the same name
 	WithoutRaw bool   `json:"without_raw"` // which rules out forget and rebuild
 	Sinks      []sink `json:"sinks"`
 
@@ -58,6 +64,8 @@ type stream struct {
 // source is the configuration of a source, and the producer that feeds it.
 type source struct {
 	config object
+	// seed is like send, and runs once before the nodes start. It may be nil.
+	seed func(*producer)
 	// send sends a few records, and journals them and their acknowledgement.
 	send func(*producer)
 	// notice is how long twgd may take to see an acknowledged record in the source. It is 0 if twgd
@@ -87,6 +95,8 @@ func (k sink) with(key string, value any) sink {
 	return k
 }
 
+func (k sink) latest() sink { return k.with("keep", "latest").with("key", []string{"person"}) }
+
 func (k sink) ordered() sink {
 	k.Ordered = true
 	return k
@@ -107,7 +117,7 @@ func (s *soak) files(format string) sink {
 }
 
 func (s *soak) postgres(name, table string) sink {
-	return sink{Name: name, Kind: "postgres", Place: table, deadline: "6s", options: object{"dsn": s.bed.nodesDSN, "table": table, "rows": "typed"}}
+	return sink{Name: name, Kind: "postgres", Place: table, deadline: "6s", options: object{"dsn": s.bed.viaProxy(s.t, s.bed.dsn), "table": table, "rows": "typed"}}
 }
 
 func (s *soak) iceberg(name, table string) sink {
@@ -116,18 +126,26 @@ func (s *soak) iceberg(name, table string) sink {
 		"snapshots": object{"keep": 20}, "catalog": object{"uri": "http://" + s.bed.catalog.Addr(), "storage": s.bed.storage()}}}
 }
 
+func (s *soak) delta(name, table string) sink {
+	folder := "delta/" + table
+	return sink{Name: name, Kind: "delta", Place: folder, deadline: "15s", options: object{"to": s.bed.location(folder), "roll": object{"age": "4s"}}}
+}
+
 func (s *soak) kafkaSink(name, topic string) sink {
 	s.createTopic(topic, 1)
 	return sink{Name: name, Kind: "kafka", Place: topic, Forwards: true, deadline: "6s", options: object{"brokers": s.bed.kafka.FaultyBrokers(), "topic": topic}}
 }
 
-// itemsQuery is the derived table of unnested sinks. check.py has its model.
+// itemsQuery is the derived table of unnested sinks. model.py has its model.
 const itemsQuery = "select id, i->>'sku' as sku, amount * (i->>'qty')::integer as total from %s, unnest(json_elements(items)) as i"
 
 // MarshalYAML returns the stream's current configuration.
 func (st *stream) MarshalYAML() (any, error) {
-	out := object{"name": st.Name, "source": st.source.config, "decode": object{"value": object{"format": "json",
-		"columns": object{"id": "bigint", "person": "text", "amount": "decimal(12,2)", "at": "timestamp", "note": "text", "items": "json"}}}}
+	out := object{"name": st.Name, "source": st.source.config}
+	if !st.Table {
+		out["decode"] = object{"value": object{"format": "json",
+			"columns": object{"id": "bigint", "person": "text", "amount": "decimal(12,2)", "at": "timestamp", "note": "text", "items": "json"}}}
+	}
 	if st.WithoutRaw {
 		out["state"] = object{"to": st.bed.location("state")}
 	} else {
