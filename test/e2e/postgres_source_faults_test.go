@@ -30,9 +30,10 @@ func (b *pgBed) addPgbench(server *servers.PostgresServer) {
 	b.exec("DELETE FROM pgbench_accounts WHERE aid > 30000; ALTER TABLE pgbench_history ADD id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY")
 }
 
-// pgbench runs its standard transaction until the returned function is called.
-func (b *pgBed) pgbench(server *servers.PostgresServer) (stop func()) {
-	child := spawnUntilEnd(b.T, exec.Command(server.Program("pgbench"), "--no-vacuum", "--client=3", "--rate=300", "--time=900", b.source))
+// pgbench runs its standard transaction until the returned function is called. options override its arguments.
+func (b *pgBed) pgbench(server *servers.PostgresServer, options ...string) (stop func()) {
+	args := append([]string{"--no-vacuum", "--client=3", "--rate=300", "--time=900"}, options...)
+	child := spawnUntilEnd(b.T, exec.Command(server.Program("pgbench"), append(args, b.source)...))
 	return func() {
 		b.exec("SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'pgbench' AND datname = current_database()")
 		child.Wait(sourcePatience)
