@@ -24,8 +24,6 @@ type journal struct {
 
 	// fault, if not nil, is called before and after each commit takes effect.
 	fault func(landed bool) error
-	// unreadable journals cannot look up their rows, so they cannot recover a range.
-	unreadable bool
 
 	mu      sync.Mutex
 	next    int64
@@ -33,7 +31,7 @@ type journal struct {
 }
 
 func (j *journal) Traits() sinks.Traits {
-	return sinks.Traits{Kind: "journal", Ordered: true, Unreadable: j.unreadable}
+	return sinks.Traits{Kind: "journal", Ordered: true}
 }
 
 func (j *journal) Coverage(context.Context, record.Partition) (record.SpanSet, error) {
@@ -134,7 +132,7 @@ func TestOrderedSinkGetsEachRowOnceDespiteFaults(t *testing.T) {
 
 func TestOrderedSinkCoversTheOffsetsBeforeRaw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, sink := newFixture(t), &journal{unreadable: true}
+		h, sink := newFixture(t), &journal{}
 		h.beginOrdered(sink, h.raw)
 		h.src.Poll(orders, h.assignAt(orders, 500), 500, 600)
 		time.Sleep(10 * time.Second)

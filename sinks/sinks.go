@@ -35,6 +35,10 @@ type Traits struct {
 	// Continues. Coverage must not disturb another writer. Ordered excludes Files and WriteOnly.
 	Ordered bool
 
+	// Replays marks an Ordered sink whose Commit, if IsReplay is true, writes the rows before next that the
+	// destination lacks. Without it, an Ordered sink cannot recover a range.
+	Replays bool
+
 	// Sequenced marks a WriteOnly sink whose destination drops any offset that is not after the last one that it
 	// has. A hole could not be filled later, so corrupt raw blocks a partition, as for an Ordered sink.
 	Sequenced bool

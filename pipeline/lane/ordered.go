@@ -135,7 +135,7 @@ func (l *Lane) reorder(ld *load, cause error, now time.Time) {
 
 // CheckReplay returns why an operator cannot have offsets written to the sink again, or nil.
 func (l *Lane) CheckReplay() error {
-	if l.opt.Ordered && !l.opt.Sink.Traits().Readable() && !sinks.KeepsLatest(l.opt.Sink) { // the others look up what they have
+	if l.opt.Ordered && !l.opt.Sink.Traits().Replays {
 		return fmt.Errorf("sink %s takes each offset once and in order, so it cannot recover a range; "+
 			"to write all of raw again, add a sink with another name and destination", l.opt.Name)
 	}

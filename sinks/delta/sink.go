@@ -76,7 +76,7 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 
 // Traits implements sinks.Sink.
 func (s *Sink) Traits() sinks.Traits {
-	return sinks.Traits{Kind: "delta", Target: s.config.Target(""), Ordered: true}
+	return sinks.Traits{Kind: "delta", Target: s.config.Target(""), Ordered: true, Replays: true}
 }
 
 // Open implements sinks.Sink. With a table per topic, it only checks that the store never overwrites an entry.

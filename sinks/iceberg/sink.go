@@ -86,7 +86,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 
 // Traits implements sinks.Sink.
 func (s *Sink) Traits() sinks.Traits {
-	return sinks.Traits{Kind: "iceberg", Target: s.config.Target(""), Ordered: s.KeepsLatest()}
+	return sinks.Traits{Kind: "iceberg", Target: s.config.Target(""), Ordered: s.KeepsLatest(), Replays: s.KeepsLatest()}
 }
 
 // Open implements sinks.Sink. With a table per topic, it only connects to the catalog.
