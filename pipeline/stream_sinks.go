@@ -101,6 +101,8 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	}
 	if o.relay != nil {
 		options.Moved, options.Prompt = o.relay.Notify, s.cfg.perRecord()
+	} else {
+		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
 	}
 	l := lane.New(options)
 	if o.lanes = append(o.lanes, l); o.relay != nil {

@@ -30,7 +30,8 @@
 // raw, and delivery is at least once.
 //
 // A sink that needs each partition in offset order, or cannot store a row idempotently, sets [Traits.Ordered].
-// Its coverage is one offset for each partition, and it drops the rows before that offset.
+// Its coverage is one offset for each partition, and it drops the rows before that offset. It can recover a range
+// only with [Traits.Replays].
 //
 // # Errors and rejects
 //
@@ -65,6 +66,7 @@
 //	Folder            both    one row per key                               one row per record
 //	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
 //	Keyed             Config  a Folder that can take a derived table        it cannot take one
+//	Rereader          Sink    a Folder takes unchanged values from raw      it has only the records of its loads
 //	Waiter            Sink    records that wait for other rows              the audit cannot name such records
 //	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
 //	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows

@@ -43,6 +43,7 @@ type Keying struct {
 	FromValue     bool // Columns are named like fields of the value instead
 	IgnoreDeletes bool
 	Typed         bool // the sink gets decoded and unwrapped values
+	Rereads       bool // it is a Rereader
 }
 
 // ValueKeyed is implemented by the options of a Folder that can take a row's key from the record's value.

@@ -154,7 +154,7 @@ func (w *Worker) changes(p *plan, s Slice, r derived) (Slice, error) {
 	}
 	s.Misfits, s.Misreads = r.misfits(s)
 	rows := *s.Rows
-	o := r.outcomes(&rows)
+	o := r.outcomes(&rows, w.tap.latest.Rereads && addedColumn(in, column.Unchanged) != nil)
 	rows.Values = l.fill(in, r.Values, o).Extend(l.shape, l.describe(in, o)...)
 	var keyless []int // no row can exist for these
 	for i := range o {
@@ -171,12 +171,13 @@ type outcome struct {
 	result   int32 // its row, or -1
 	deleted  bool
 	filtered bool
+	supplies bool // it is filtered, and the sink gets its values; see sinks.FilteredOut
 	refusal  string
 }
 
 // outcomes returns those of the decoded rows, and gives these a copy of their records in which the filtered
 // ones are tombstones.
-func (r derived) outcomes(decoded *sinks.Batch) []outcome {
+func (r derived) outcomes(decoded *sinks.Batch, rereads bool) []outcome {
 	out := slices.Repeat([]outcome{{result: -1}}, len(decoded.Records))
 	for row, i := range r.Origin {
 		out[i].result = int32(row)
@@ -194,7 +195,7 @@ func (r derived) outcomes(decoded *sinks.Batch) []outcome {
 		if o.filtered = o.result < 0 && o.refusal == "" && rec.Value != nil && textAt(operation, i) != "t"; o.filtered {
 			rec.Value = nil
 		}
-		o.deleted = rec.Value == nil
+		o.deleted, o.supplies = rec.Value == nil, o.filtered && rereads
 	}
 	return out
 }
@@ -207,7 +208,7 @@ func (l changeLayout) fill(stream, result *column.Batch, outcomes []outcome) *co
 		for ; to < len(outcomes) && outcomes[to].result >= 0; to++ {
 			computed = append(computed, outcomes[to].result)
 		}
-		if to = max(to, from+1); outcomes[from].deleted {
+		if to = max(to, from+1); outcomes[from].deleted && !outcomes[from].supplies {
 			out.AppendNull()
 			continue
 		}
@@ -221,7 +222,11 @@ func (l changeLayout) fill(stream, result *column.Batch, outcomes []outcome) *co
 				out.Column(n).AppendNull()
 			}
 		}
-		out.EndRows(to - from)
+		if outcomes[from].deleted {
+			_ = out.EndNullRow() // the stream's batch has had room for these values
+		} else {
+			out.EndRows(to - from)
+		}
 	}
 	return out
 }
@@ -238,10 +243,12 @@ func (l changeLayout) describe(stream *column.Batch, outcomes []outcome) (added 
 		to := column.New(f.Type)
 		for i, o := range outcomes {
 			switch {
-			case f.Name == column.Unchanged && !o.deleted:
+			case f.Name == column.Unchanged && (!o.deleted || o.supplies):
 				appendList(to, l.unchanged(unchangedFields(from, i), columns))
 			case f.Name == column.Refusal && o.refusal != "":
 				to.AppendBytes([]byte(o.refusal))
+			case f.Name == column.Refusal && o.supplies:
+				to.AppendBytes([]byte(sinks.FilteredOut))
 			case f.Name == column.Operation && o.filtered:
 				to.AppendBytes([]byte("d"))
 			case f.Name == column.Operation:

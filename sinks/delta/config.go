@@ -116,6 +116,11 @@ func (c *Config) latest() *keyed.Options {
 	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
 }
 
+// Keying implements sinks.Keyed.
+func (c *Config) Keying() sinks.Keying {
+	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true}
+}
+
 // KeepsLatest implements sinks.Folder.
 func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 

@@ -36,6 +36,7 @@ var (
 	_ sinks.KeyChecker       = (*Sink)(nil)
 	_ sinks.TopicBlocker     = (*Sink)(nil)
 	_ sinks.RepeatedRewriter = (*Sink)(nil)
+	_ sinks.Rereader         = (*Sink)(nil)
 )
 
 // KeepsLatest implements sinks.Folder.
@@ -45,6 +46,13 @@ func (s *Sink) KeepsLatest() bool { return s.keeper != nil }
 func (s *Sink) AcceptRejects(accepts sinks.Accepts) {
 	if s.KeepsLatest() {
 		s.keeper.Accepts = accepts
+	}
+}
+
+// RereadWith implements sinks.Rereader.
+func (s *Sink) RereadWith(reread sinks.Reread) {
+	if s.KeepsLatest() {
+		s.keeper.Reread = reread
 	}
 }
 
@@ -147,6 +155,9 @@ func (u *upserts) next(ctx context.Context, l *tableLoad, v *view) (*change, err
 	}
 	if err != nil || len(txns)+len(plan.Hide) == 0 && !plan.HasRows() {
 		return nil, err
+	}
+	if l.upload != nil && l.upload.named { // the table may have its files, whose rows this plan then hides
+		l.upload.abandon()
 	}
 	if err := l.store(v, plan.Signature(), func(to *upload) error { return to.addPlanned(ctx, plan) }); err != nil {
 		return nil, err

@@ -199,6 +199,24 @@ func TestLatestAfterLostReplyAndReplacedTable(t *testing.T) {
 	l.shows("3 earlier than the other table's delete")
 }
 
+func TestLatestRebuildAfterLostReplyAddsNewFiles(t *testing.T) {
+	l := newReplica(t)
+	s, all := l.sink(), changes(0, event{"u", 1, "a"}, event{"u", 2, "b"})
+	l.write(s, all)
+	w := must(s.Replace())
+	defer w.Discard()
+	must(0, w.Add(all))
+	l.onEntry(storetest.LandsLater)
+	_, err := w.Commit(t.Context(), noRejects)
+	l.fails(err, sinks.Retry, "")
+	l.faults.Land(0, false)
+	first := l.view().scan().adds[0].Path
+	must(w.Commit(t.Context(), noRejects))
+	if l.shows("1 a", "2 b"); l.view().scan().adds[0].Path == first {
+		t.Error("one entry has removed and added the same file")
+	}
+}
+
 func TestLatestRefusesUnsuitableTables(t *testing.T) {
 	for key, want := range map[string]string{"delta.appendOnly": "true", vectorsProperty: "false"} {
 		l := newReplica(t)

@@ -139,7 +139,7 @@ func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 
 // Keying implements sinks.Keyed.
 func (c *Config) Keying() sinks.Keying {
-	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true}
 }
 
 // DeletesBy implements sinks.ValueKeyed.

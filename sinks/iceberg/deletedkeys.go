@@ -27,8 +27,7 @@ func newDeletedKeys(s *Sink, of catalog.Name) *table {
 
 // missing is the error for a table of deleted keys that the sink may not create.
 func (t *table) missing() error {
-	return blocked("keep: latest also needs the table %s; set create: true, or create it with the columns %s and %s, of type binary",
-		t.name, datafile.KeyHash, datafile.Version)
+	return blocked("keep: latest also needs the table %s; set create: true, or create it with %s", t.name, upsert.DeletedColumns)
 }
 
 // readDeletedKeys returns the current version of v's deleted keys.

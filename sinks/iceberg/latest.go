@@ -32,6 +32,7 @@ var (
 	_ sinks.KeyChecker       = (*Sink)(nil)
 	_ sinks.TopicBlocker     = (*Sink)(nil)
 	_ sinks.RepeatedRewriter = (*Sink)(nil)
+	_ sinks.Rereader         = (*Sink)(nil)
 )
 
 // KeepsLatest implements sinks.Folder.
@@ -41,6 +42,13 @@ func (s *Sink) KeepsLatest() bool { return s.keeper != nil }
 func (s *Sink) AcceptRejects(accepts sinks.Accepts) {
 	if s.keeper != nil {
 		s.keeper.Accepts = accepts
+	}
+}
+
+// RereadWith implements sinks.Rereader.
+func (s *Sink) RereadWith(reread sinks.Reread) {
+	if s.KeepsLatest() {
+		s.keeper.Reread = reread
 	}
 }
 

@@ -13,6 +13,12 @@ func TestLatestFollowsModel_Long(t *testing.T) {
 	}
 }
 
+func TestLatestValuesDoNotDependOnLoads_Long(t *testing.T) {
+	for seed := range uint64(30) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { followValues(t, seed, 40, 2+int(seed%5)*3) })
+	}
+}
+
 func TestLatestMergesDeleteFilesAndUpgrades_Long(t *testing.T) {
 	l, f := newReplica(t)
 	l.config.Compact = false

@@ -24,10 +24,12 @@ import (
 // event is a change of the row with an id. Its time is its place among all events.
 type event struct {
 	partition int32
-	op        string // u, d or t
+	op        string // u, d or t; f for an update that a query filters out, and r for one that is rejected
 	id        int64  // 0 is a null key
 	body      string // "=" leaves it unchanged
 	from      int64  // the id before an update of the key, or 0
+	to        int64  // in its delete, the id after it
+	early     int64  // is subtracted from its time
 	offset, n int64
 }
 
@@ -52,21 +54,23 @@ func update(id int64, body string) event { return event{op: "u", id: id, body: b
 var changeShape = &column.Shape{Fields: []column.Field{field("n", column.Int64), field("body", column.Text),
 	{ID: column.FirstAddedID, Name: column.Key, Type: field("", column.Struct, field("id", column.Int64)).Type},
 	{ID: column.FirstAddedID + 1, Name: column.Operation, Type: column.Type{Kind: column.Text}},
-	{ID: column.FirstAddedID + 2, Name: column.Unchanged, Type: column.ListOf(column.Type{Kind: column.Text})}}}
+	{ID: column.FirstAddedID + 2, Name: column.Unchanged, Type: column.ListOf(column.Type{Kind: column.Text})},
+	{ID: column.FirstAddedID + 3, Name: column.Refusal, Type: column.Type{Kind: column.Text}}}}
 
 // changes returns a batch for each event.
 func changes(events ...event) (batches []*sinks.Batch) {
 	for _, e := range events {
 		b := &sinks.Batch{Partition: partition(e.partition), Span: record.Span{From: e.offset, To: e.offset + 1}, Values: column.NewBatch(changeShape),
-			Records: []record.Record{{Offset: e.offset, Timestamp: epoch + e.n}}}
-		for i, has := range []bool{e.op == "u", e.op == "u" && e.body != "=", e.id != 0, true, e.body == "="} {
+			Records: []record.Record{{Offset: e.offset, Timestamp: epoch + e.n - e.early}}}
+		updates, refusal := strings.Contains("ufr", e.op), map[string]string{"f": sinks.FilteredOut, "r": "quality: too small"}[e.op]
+		for i, has := range []bool{updates, updates && e.body != "=", e.id != 0, true, e.body == "=", refusal != ""} {
 			switch c := b.Values.Column(i); {
 			case !has:
 				c.AppendNull()
 			case i == 0:
 				c.AppendInt64(e.n)
-			case i == 1, i == 3:
-				c.AppendBytes([]byte(map[int]string{1: e.body, 3: e.op}[i]))
+			case i == 1, i == 3, i == 5:
+				c.AppendBytes([]byte(map[int]string{1: e.body, 3: strings.NewReplacer("f", "d", "r", "u").Replace(e.op), 5: refusal}[i]))
 			case i == 2:
 				b.Records[0].Key = fmt.Append(nil, e.id)
 				c.Child(0).AppendInt64(e.id)
@@ -76,9 +80,11 @@ func changes(events ...event) (batches []*sinks.Batch) {
 				c.End()
 			}
 		}
-		must(0, map[bool]func() error{true: b.Values.EndRow, false: b.Values.EndNullRow}[e.op == "u"]())
+		must(0, map[bool]func() error{true: b.Values.EndRow, false: b.Values.EndNullRow}[e.op == "u" || e.op == "r"]())
 		if e.from != 0 {
 			b.Records[0].Headers = []record.Header{{Key: "__debezium.oldkey", Value: fmt.Appendf(nil, `{"id":%d}`, e.from)}}
+		} else if e.to != 0 {
+			b.Records[0].Headers = []record.Header{{Key: "__debezium.newkey", Value: fmt.Appendf(nil, `{"id":%d}`, e.to)}}
 		}
 		b.IDs, batches = record.NewHasher(b.Partition).IDs(nil, b.Records), append(batches, b)
 	}
@@ -87,17 +93,21 @@ func changes(events ...event) (batches []*sinks.Batch) {
 
 // applied returns the rows that events leave if they are applied one by one, as "id n body".
 func applied(events []event) (rows []string) {
-	state := map[int64]event{}
+	state, bodies, moved := map[int64]event{}, map[int64]string{}, ""
 	for _, e := range events {
-		switch {
-		case e.op == "t":
+		if e.from != 0 {
+			bodies[e.id] = moved
+		}
+		if e.body == "=" {
+			e.body = bodies[e.id]
+		}
+		switch moved, bodies[e.id] = bodies[e.id], e.body; e.op {
+		case "t":
 			clear(state)
-		case e.op == "d":
+			clear(bodies)
+		case "d", "f":
 			delete(state, e.id)
-		case e.body == "=":
-			e.body = state[e.id].body
-			fallthrough
-		default:
+		case "u":
 			state[e.id] = e
 		}
 	}

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/harness"
@@ -20,14 +21,32 @@ func (r replica) derive(queries ...string) {
 	s.Tables = nil
 	for i, query := range queries {
 		name := string(rune('a' + i))
-		s.Tables, s.Sinks[0].From = append(s.Tables, harness.Table{Name: name, SQL: query}), name
+		s.Tables = append(s.Tables, harness.Table{Name: name, SQL: query})
+		for k := range s.Sinks {
+			s.Sinks[k].From = name
+		}
 	}
 }
 
 func TestLatestRowsOfADerivedTable(t *testing.T) {
 	t.Parallel()
-	const filter = "select * from s where state = 'on'"
-	r := derivedReplica(t, harness.Postgres{}, filter, "select 100 / n as share, bio as about from a")
+	changeDerivedRows(derivedReplica(t, harness.Postgres{}, filteredShares...), "db")
+}
+
+// The audit compares the rows of the Delta table with the same derivation that those in Postgres are compared with.
+func TestLatestRowsOfADerivedTableInTheLake_Long(t *testing.T) {
+	t.Parallel()
+	r := derivedReplica(t, harness.Postgres{})
+	s := &r.node.Streams[0]
+	s.Sinks = append(s.Sinks, harness.Sink{Name: "lake", Deadline: "1h", Other: map[string]any{"delta": map[string]any{"to": "file://" + harness.Dir(t), "keep": "latest", "roll": map[string]any{"age": "1s"}}}})
+	r.derive(filteredShares...)
+	changeDerivedRows(r, "db", "lake")
+}
+
+var filteredShares = []string{"select * from s where state = 'on'", "select 100 / n as share, bio as about from a"}
+
+func changeDerivedRows(r replica, sinks ...string) {
+	compared := func(rows int) string { return fmt.Sprintf("%d rows compared with raw, 0 differences", rows*len(sinks)) }
 	const unchanged = `,"bio":` + placeholder
 	r.load(changeEvent(9, `"state":"on","n":1,"bio":"truncated"`), truncateEvent,
 		changeEvent(1, `"state":"on","n":1,"bio":"one"`), changeEvent(2, `"state":"on","n":1,"bio":"two"`), changeEvent(3, `"state":"on","n":1,"bio":"three"`),
@@ -40,15 +59,17 @@ func TestLatestRowsOfADerivedTable(t *testing.T) {
 
 	r.load(changeEvent(4, `"state":"on","n":4`+unchanged))
 	r.has("id, share::int, about", "1 50 one", "4 25 new")
-	r.expect(0, "2 rows compared with raw, 0 differences", "audit", "--values")
-	harness.Exec(t, r.dsn, "UPDATE orders SET about = 'wrong' WHERE id = 1")
+	r.expect(0, compared(2), "audit", "--values")
+	harness.Exec(r.T, r.dsn, "UPDATE orders SET about = 'wrong' WHERE id = 1")
 	r.expect(3, "offset 7, column about", "audit", "--values")
 
 	r.derive("select * from s where id <> 4", "select n, bio as about from a")
 	r.node.Start()
-	r.expect(0, "", "sink", "rebuild", "s/db")
+	for _, sink := range sinks {
+		r.expect(0, "", "sink", "rebuild", "s/"+sink)
+	}
 	r.has("id, share, n, about", "1 2 one", "2 1 two", "5 0 five")
-	r.expect(0, "3 rows compared with raw, 0 differences", "audit", "--values")
+	r.expect(0, compared(3), "audit", "--values")
 }
 
 func TestDerivedReplicaNeverTakesAnUnchangedValueForNull_Long(t *testing.T) {

@@ -75,6 +75,7 @@ func (j *Job) Run(ctx context.Context, lease *Lease) (Result, error) {
 		repairs: rejects.Repairs{Bucket: j.Bucket, Stream: j.Stream},
 		log:     rejects.NewWriter(rejects.Options{Bucket: j.Bucket, Stream: j.Stream, Node: "rebuild", Instance: lease.holder})}
 	r.deriver = lane.NewDeriver(j.Values, j.Table, j.MaxRecord)
+	lane.AllowRereads(j.Sink, j.Raw, j.Values, j.Table, j.MaxRecord)
 	store := misfits.Store{Bucket: j.Bucket, Stream: j.Stream}
 	old, err := store.Total(ctx)
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
@@ -16,15 +17,20 @@ import (
 // DeletedSuffix follows a table's name in that of its table of deleted keys.
 const DeletedSuffix = "__deleted"
 
+// DeletedColumns describes that table in messages.
+const DeletedColumns = "the columns " + datafile.KeyHash + " and " + datafile.Version + ", of type binary, and the optional string " + datafile.Unchanged
+
 // Deletion is a row of that table.
 type Deletion struct {
 	Key     keyed.KeyHash
 	Version keyed.Version
+	note    []byte // nil for a delete
 }
 
 // DeletedSchema returns its columns, without field ids.
 func DeletedSchema() *schema.Schema {
-	fields := schema.FieldList{schema.NewByteArrayNode(datafile.KeyHash, parquet.Repetitions.Required, -1), schema.NewByteArrayNode(datafile.Version, parquet.Repetitions.Required, -1)}
+	fields := schema.FieldList{schema.NewByteArrayNode(datafile.KeyHash, parquet.Repetitions.Required, -1), schema.NewByteArrayNode(datafile.Version, parquet.Repetitions.Required, -1),
+		schema.MustPrimitive(schema.NewPrimitiveNodeLogical(datafile.Unchanged, parquet.Repetitions.Optional, schema.StringLogicalType{}, parquet.Types.ByteArray, -1, -1))}
 	return schema.NewSchema(schema.MustGroup(schema.NewGroupNode("schema", parquet.Repetitions.Required, fields, -1)))
 }
 
@@ -32,7 +38,7 @@ func DeletedSchema() *schema.Schema {
 func WriteDeleted(r datafile.Rewriter, to *datafile.Spool, columns *mapping.Table, rows []Deletion) error {
 	fit, err := columns.Fit(DeletedSchema())
 	if err != nil || len(fit.Changes)+len(fit.Unfilled) > 0 {
-		return tablesink.Blocked("it must have only the columns %s and %s, of type binary; alter it", datafile.KeyHash, datafile.Version)
+		return tablesink.Blocked("it must have only %s; alter it", DeletedColumns)
 	}
 	w, err := r.NewWriter(to, fit.File)
 	if err != nil {
@@ -47,9 +53,25 @@ func WriteDeleted(r datafile.Rewriter, to *datafile.Spool, columns *mapping.Tabl
 		for i := range some {
 			keys[i], versions[i] = some[i].Key[:], some[i].Version[:]
 		}
-		if err := errors.Join(datafile.WriteColumn(g, keys), datafile.WriteColumn(g, versions), g.Close()); err != nil {
+		if err := errors.Join(datafile.WriteColumn(g, keys), datafile.WriteColumn(g, versions), writeNotes(g, some), g.Close()); err != nil {
 			return err
 		}
 	}
 	return w.Close()
+}
+
+func writeNotes(g file.SerialRowGroupWriter, rows []Deletion) error {
+	to, err := g.NextColumn()
+	if err != nil {
+		return err
+	}
+	var notes []parquet.ByteArray
+	defined := make([]int16, len(rows))
+	for i := range rows {
+		if rows[i].note != nil {
+			notes, defined[i] = append(notes, rows[i].note), 1
+		}
+	}
+	_, err = to.(*file.ByteArrayColumnChunkWriter).WriteBatch(notes, defined, nil)
+	return errors.Join(err, to.Close())
 }

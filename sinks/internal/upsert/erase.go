@@ -38,7 +38,7 @@ func NewErasure(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Erasure
 // after a schema id, which a version cannot show.
 func (e *Erasure) erases(o origin, framed bool) bool {
 	sought, ok := e.rows[logOf(&o.version)]
-	if !ok || !o.known() || o.erased {
+	if !ok || !o.known() || o.fate == erased {
 		return false
 	}
 	offset, timestamp := offsetOf(&o.version), int64(binary.BigEndian.Uint64(o.version[:])^1<<63)
@@ -67,7 +67,7 @@ func (e *Erasure) each(ctx context.Context, v tablesink.Finder, in tablesink.Fil
 		found := false
 		for field, o := range l {
 			if e.erases(o, matches) {
-				o.erased = true
+				o.fate = erased
 				l[field], found = o, true
 			}
 		}
@@ -100,7 +100,7 @@ func (e *Erasure) Also(rows tablesink.Selector) tablesink.Selector {
 // the visible rows of erased records, so that older records do not take their place. Plan.Write yields the other
 // visible ones without the erased values.
 func (e *Erasure) Plan(ctx context.Context, r datafile.Rewriter, s Files, rows tablesink.Selector) (*Plan, error) {
-	p, erased := &Plan{writer: writer{rewriter: r, table: s}}, Positions{}
+	p, removed := &Plan{writer: writer{rewriter: r, table: s}}, Positions{}
 	for i, f := range s.Files {
 		hidden, err := f.hidden(ctx)
 		if err != nil {
@@ -113,7 +113,7 @@ func (e *Erasure) Plan(ctx context.Context, r datafile.Rewriter, s Files, rows t
 		slices.Sort(own)
 		for _, position := range own {
 			if !hidden.Contains(uint32(position)) {
-				erased.Add(f.Location, uint32(position))
+				removed.Add(f.Location, uint32(position))
 			}
 		}
 		err = e.each(ctx, s.Finder, f.File, func(position int64, cleared lineage) {
@@ -125,10 +125,10 @@ func (e *Erasure) Plan(ctx context.Context, r datafile.Rewriter, s Files, rows t
 			return nil, err
 		}
 	}
-	gone, err := s.at(ctx, erased)
+	gone, err := s.at(ctx, removed)
 	for _, row := range gone {
 		if row.key != (key{}) {
-			p.Deleted = append(p.Deleted, Deletion{row.key.hash(), row.version})
+			p.Deleted = append(p.Deleted, Deletion{Key: row.key.hash(), Version: row.version})
 		}
 	}
 	return p, err
@@ -138,7 +138,7 @@ func (e *Erasure) Plan(ctx context.Context, r datafile.Rewriter, s Files, rows t
 func clearing(row place, l lineage) patch {
 	p := patch{base: row}
 	for _, field := range slices.Sorted(maps.Keys(l)) {
-		if p.values = append(p.values, copied{field, l[field], row}); l[field].erased {
+		if p.values = append(p.values, copied{field, l[field], row}); l[field].fate == erased {
 			p.values[len(p.values)-1].from = nowhere
 		}
 	}

@@ -5,7 +5,10 @@
 // delete, truncate and erasure, and must be committed first: an early entry only suppresses rows that its delete
 // would remove. Every version of the table then has at most one visible row per key, from the latest covered record.
 //
-// docs/adr/0066-upserts-by-position.md has the reasons, and docs/formats/iceberg.md the columns.
+// The second table also has notes on records without a row, whose values a commit reads from raw if a later record
+// leaves them unchanged.
+//
+// docs/adr/0066-upserts-by-position.md and 0074 have the reasons, and docs/formats/iceberg.md the columns.
 package upsert
 
 import (
@@ -32,6 +35,8 @@ type Keeper struct {
 
 	// Accepts is as in sinks.TopicBlocker, and may be nil. It must be set before the first load.
 	Accepts sinks.Accepts
+	// Reread is as in sinks.Rereader. The same applies to it.
+	Reread sinks.Reread
 
 	needsEarlier atomic.Bool
 
@@ -162,7 +167,7 @@ func (k *Keeper) Rows(ctx context.Context, t tablesink.Table, b *sinks.Batch) (*
 
 // Keying describes a table with this Key for an audit.
 func (k *Keeper) Keying(stored Key) sinks.Keying {
-	out := sinks.Keying{FromValue: k.options.FromValue, IgnoreDeletes: k.options.IgnoreDeletes, Typed: true}
+	out := sinks.Keying{FromValue: k.options.FromValue, IgnoreDeletes: k.options.IgnoreDeletes, Typed: true, Rereads: true}
 	if !stored.known() {
 		stored = newKey(k.options.Key, k.options.FromValue)
 	}

@@ -19,8 +19,19 @@ import (
 type origin struct {
 	version keyed.Version
 	via     keyed.Version // of the create event that has last brought the value from another key; zero if none has
-	erased  bool          // so the value is null
+	fate    fate
 }
+
+// fate says why a value is null although its record is known.
+type fate byte
+
+const (
+	present fate = iota
+	erased
+	lost // neither the table nor raw has it
+)
+
+var fateMarks = [...]string{erased: "erased:", lost: "lost:"}
 
 func (o origin) known() bool { return o != origin{} }
 
@@ -32,13 +43,9 @@ func (o *origin) entered() *keyed.Version {
 	return &o.version
 }
 
-const erasedMark = "erased:"
-
 // MarshalText implements encoding.TextMarshaler.
 func (o origin) MarshalText() (text []byte, _ error) {
-	if o.erased {
-		text = append(text, erasedMark...)
-	}
+	text = append(text, fateMarks[o.fate]...)
 	if o.via != (keyed.Version{}) {
 		text = hex.AppendEncode(text, o.via[:])
 	}
@@ -50,7 +57,12 @@ func (o origin) MarshalText() (text []byte, _ error) {
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (o *origin) UnmarshalText(text []byte) error {
-	digits, erased := strings.CutPrefix(string(text), erasedMark)
+	digits, marked := string(text), present
+	for _, f := range []fate{erased, lost} {
+		if rest, ok := strings.CutPrefix(string(text), fateMarks[f]); ok {
+			digits, marked = rest, f
+		}
+	}
 	versions, err := hex.DecodeString(digits)
 	size := len(o.version)
 	if *o = (origin{}); len(text) == 0 {
@@ -58,13 +70,30 @@ func (o *origin) UnmarshalText(text []byte) error {
 	} else if err != nil || len(versions) != size && len(versions) != 2*size {
 		return fmt.Errorf("%.200q is not a version", text)
 	}
-	o.version, o.erased = keyed.Version(versions[len(versions)-size:]), erased
+	o.version, o.fate = keyed.Version(versions[len(versions)-size:]), marked
 	copy(o.via[:], versions[:len(versions)-size])
 	return nil
 }
 
 // lineage is the column datafile.Unchanged: the origin of each field that a row's record has left unchanged.
 type lineage map[string]origin
+
+// unsupplied returns the lineage of a record before any other has supplied its unchanged fields.
+func unsupplied(fields []string) lineage {
+	l := lineage{}
+	for _, field := range fields {
+		l[field] = origin{}
+	}
+	return l
+}
+
+// of returns the origin of any field of the record with this lineage and version.
+func (l lineage) of(field string, version keyed.Version) origin {
+	if o, unchanged := l[field]; unchanged {
+		return o
+	}
+	return origin{version: version}
+}
 
 func parseLineage(text []byte) (l lineage, err error) {
 	if err := json.Unmarshal(text, &l); err != nil {

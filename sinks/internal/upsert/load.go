@@ -3,6 +3,8 @@ package upsert
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -37,16 +39,17 @@ type Changes struct {
 	key       Key
 	fitted    bool // some record has had that key
 	runs      map[record.Partition]keyRun
-	all       []change // the deletes; once read is true, all changes by key
+	all       []change // those without a row; once read is true, all changes by key
 	read      bool
 	deletes   int64 // records that have no row and were not rejected
 	truncates keyed.Truncates
 	moves     moves
-	removed   tablesink.Spans // the records whose rows a rebuild removes
+	recalled  []*tablesink.Load // of the last Plan
+	removed   tablesink.Spans   // the records whose rows a rebuild removes
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
-	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, removed: tablesink.Spans{}}
+	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, moves: newMoves(), removed: tablesink.Spans{}}
 }
 
 // Changes returns those of a part.
@@ -67,7 +70,43 @@ func (l *Load) Add(b *sinks.Batch) error {
 	if c.read {
 		return fmt.Errorf("add %v of %v: the writer was closed by Commit", b.Span, b.Partition)
 	}
-	return l.Load.Add(c.add(b, func(i int, reason, detail string) { l.Reject(b, i, reason, detail) }))
+	rows := c.add(b, func(i int, reason, detail string) { l.Reject(b, i, reason, detail) })
+	if err := l.Load.Add(rows); err != nil {
+		return err
+	}
+	return c.addRejected(rows)
+}
+
+// addRejected notes those of the rows from add that the table's columns have rejected.
+func (c *Changes) addRejected(rows *sinks.Batch) error {
+	written, first := c.part.Rows[rows.Partition].Within(rows.Span), len(rows.Values.Shape().Fields)-len(tablesink.StateFields())
+	if written.Len() == int64(len(rows.Records)) {
+		return nil
+	}
+	for i := range rows.Records {
+		if offset := rows.Records[i].Offset; written.Overlaps(record.Span{From: offset, To: offset + 1}) {
+			continue
+		}
+		state := func(n int) column.Value { return rows.Values.Column(first + n).Value(i) }
+		rejected := change{key: keyOf(state(0).Bytes()), version: keyed.Version(state(1).Bytes()), file: inRaw}
+		if !state(2).Null() {
+			l, err := parseLineage(state(2).Bytes())
+			if err != nil {
+				return err
+			}
+			rejected.unchanged = new(slices.Sorted(maps.Keys(l)))
+		}
+		c.all = append(c.all, rejected)
+	}
+	return nil
+}
+
+// Discard implements sinks.Writer.
+func (l *Load) Discard() {
+	for _, c := range l.changes {
+		c.discardRecalled()
+	}
+	l.Load.Discard()
 }
 
 // Remove implements sinks.Replacement.
@@ -132,10 +171,7 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 		c.key = c.keeper.keyFor(c.table, b.Values.Shape(), b.Values)
 	}
 	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key), batch: b, partition: keyed.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
-	var state []*column.Column
-	for _, f := range tablesink.StateFields() {
-		state = append(state, column.New(f.Type))
-	}
+	state := stateColumns()
 	var without []int
 	var hash keyed.KeyHash
 	for i := range b.Records {
@@ -146,10 +182,9 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 		}
 		state[0].AppendBytes(k.append(hash[:0]))
 		state[1].AppendBytes(version[:])
-		unchanged := a.unchanged(i)
-		if hasRow && unchanged != nil {
-			a.noteMove(i, &version, unchanged)
-			state[2].AppendBytes(unchanged.text())
+		if unchanged := a.unchanged(i); hasRow && unchanged != nil {
+			a.noteCreate(i, k, &version, unchanged)
+			state[2].AppendBytes(unsupplied(unchanged).text())
 		} else {
 			state[2].AppendNull()
 		}
@@ -159,6 +194,14 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 	root.EndRows(len(b.Records))
 	rows.Values = root.Extend(a.form.shape, append(a.columns(), state...)...)
 	return rows.Without(without)
+}
+
+// stateColumns returns an empty column for each of tablesink.StateFields.
+func stateColumns() (state []*column.Column) {
+	for _, f := range tablesink.StateFields() {
+		state = append(state, column.New(f.Type))
+	}
+	return state
 }
 
 // adder is the state of Changes.add.
@@ -183,6 +226,9 @@ func (a *adder) text(field, i int) []byte {
 // record handles row i, and returns its key if the table gets the row.
 func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	o, operation, refusal := &a.keeper.options, a.text(a.form.operation, i), a.text(a.form.refusal, i)
+	if string(refusal) == sinks.FilteredOut {
+		refusal = nil
+	}
 	truncate := string(operation) == "t"
 	deleted := truncate || a.batch.Values.Row(i).Null() && (refusal == nil || string(operation) == "d")
 	tombstone := deleted && operation == nil
@@ -199,7 +245,9 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	switch {
 	case refusal != nil:
 		reason, detail, _ := strings.Cut(string(refusal), ": ")
-		a.reject(i, reason, detail)
+		if a.reject(i, reason, detail); keyed && !deleted {
+			a.addWithoutRow(i, k, version, inRaw)
+		}
 		return k, false
 	case truncate:
 		a.truncates.Add(a.batch.Partition.Topic, *version)
@@ -211,22 +259,42 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	if a.fitted = a.fitted || keyed; !keyed {
 		a.reject(i, sinks.ReasonContract, fault.detail)
 	} else if deleted {
-		a.all = append(a.all, change{key: k, version: *version, file: noRow})
-		a.deletes++
+		a.addDelete(i, k, version)
 	}
 	return k, keyed && !deleted
 }
 
-// unchanged returns the lineage that row i has if no earlier record supplies its unchanged values, or nil.
-func (a *adder) unchanged(i int) lineage {
+// addDelete adds a delete, or a record that a query has filtered out.
+func (a *adder) addDelete(i int, k key, version *keyed.Version) {
+	if a.deletes++; string(a.text(a.form.refusal, i)) == sinks.FilteredOut {
+		a.addWithoutRow(i, k, version, filtered)
+		return
+	}
+	a.all = append(a.all, change{key: k, version: *version, file: noRow})
+	a.noteDelete(i, k, version)
+}
+
+// addWithoutRow adds a record whose values stay in raw.
+func (a *adder) addWithoutRow(i int, k key, version *keyed.Version, file int32) {
+	c := change{key: k, version: *version, file: file}
+	if unchanged := a.unchanged(i); unchanged != nil {
+		a.noteCreate(i, k, version, unchanged)
+		c.unchanged = &unchanged
+	}
+	a.all = append(a.all, c)
+}
+
+// unchanged returns the fields that row i leaves unchanged, sorted, or nil.
+func (a *adder) unchanged(i int) (names []string) {
 	if a.form.unchanged == keyed.NoField || a.batch.Values.Column(a.form.unchanged).Value(i).Null() {
 		return nil
 	}
-	fields, l := a.batch.Values.Column(a.form.unchanged).Value(i), lineage{}
+	fields := a.batch.Values.Column(a.form.unchanged).Value(i)
 	for n := range fields.Len() {
-		l[string(fields.At(n).Bytes())] = origin{}
+		names = append(names, string(fields.At(n).Bytes()))
 	}
-	return l
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // columns returns a column for each source of the form.

@@ -2,6 +2,7 @@ package upsert
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -10,31 +11,56 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
-// oldKeyHeader is on the create event that follows a delete if the source has updated a primary key.
-const oldKeyHeader = "__debezium.oldkey"
+// An update of a primary key arrives as a delete and a create event, which name each other's key in these headers.
+const newKeyHeader, oldKeyHeader = "__debezium.newkey", "__debezium.oldkey"
 
-// move is such a create event that leaves values unchanged, which only its old key has.
-type move struct {
-	at     keyed.Version
-	from   key
-	fields []string
+// moves has the changes of keys that concern a load. A create event takes its unchanged values from the old key, as
+// that was before its delete. The two events may be in different partitions, and so arrive in any order.
+type moves struct {
+	leaving  map[key][]note         // of both events, by old key
+	arriving map[keyed.Version]move // by the version of the create event
+
+	// inherit sets these.
+	old    map[key]history
+	values map[sought]value // by the version of the create event
 }
 
-type moves []move
+type move struct{ from, to key }
 
-// inheritance has the values that create events take from their old keys, by version and field.
-type inheritance map[keyed.Version]map[string]value
+func newMoves() moves { return moves{leaving: map[key][]note{}, arriving: map[keyed.Version]move{}} }
 
-// noteMove notes row i if it is a move.
-func (a *adder) noteMove(i int, version *keyed.Version, unchanged lineage) {
+func (ms *moves) clone() moves {
+	return moves{leaving: maps.Clone(ms.leaving), arriving: maps.Clone(ms.arriving)}
+}
+
+func (ms *moves) add(from key, n note) {
+	if ms.leaving[from] = append(slices.Clip(ms.leaving[from]), n); len(n.Unchanged) > 0 {
+		ms.arriving[n.version] = move{from, n.NewKey}
+	}
+}
+
+// otherKey returns the key in a header of row i.
+func (a *adder) otherKey(i int, name string) (_ key, ok bool) {
 	for _, h := range a.batch.Records[i].Headers {
-		if h.Key != oldKeyHeader {
-			continue
+		if h.Key == name {
+			return a.key.hashHeader(h.Value)
 		}
-		if from, ok := a.key.hashHeader(h.Value); ok {
-			a.moves = append(a.moves, move{*version, from, slices.Sorted(maps.Keys(unchanged))})
-			a.all = append(a.all, change{key: from, file: revisit}) // so that it is looked up
-		}
+	}
+	return key{}, false
+}
+
+// noteDelete notes a delete of row i if it is part of a move.
+func (a *adder) noteDelete(i int, k key, version *keyed.Version) {
+	if to, ok := a.otherKey(i, newKeyHeader); ok {
+		a.moves.add(k, note{version: *version, NewKey: to})
+	}
+}
+
+// noteCreate is noteDelete for a record that leaves fields unchanged.
+func (a *adder) noteCreate(i int, k key, version *keyed.Version, unchanged []string) {
+	if from, ok := a.otherKey(i, oldKeyHeader); ok {
+		a.moves.add(from, note{*version, unsupplied(unchanged), k})
+		a.all = append(a.all, change{key: from, file: revisit}) // so that it is looked up
 	}
 }
 
@@ -74,53 +100,102 @@ func (k Key) hashHeader(header []byte) (_ key, ok bool) {
 	return h.sum(), true
 }
 
-// oldKeys returns a map with an empty history for each old key.
-func (ms moves) oldKeys() map[key]history {
-	old := map[key]history{}
-	for _, m := range ms {
-		old[m.from] = history{}
-	}
-	return old
+// precedes reports whether a record may have been before another in the source. Across partitions, equal
+// timestamps do not tell.
+func precedes(a, b *keyed.Version) bool {
+	return !a.After(b) || logOf(a) != logOf(b) && bytes.Equal(a[:keyed.VersionLog], b[:keyed.VersionLog])
 }
 
-// inherit adds the values that each move finds under its old key. Earlier moves come first, since a key may change again.
-func (ms moves) inherit(old map[key]history, to inheritance) {
-	slices.SortStableFunc(ms, func(a, b move) int {
-		switch {
-		case a.at.After(&b.at):
-			return 1
-		case b.at.After(&a.at):
-			return -1
+// reopenMoves finds the create events of earlier commits whose old keys now get earlier records. It returns the
+// changes that have them applied again.
+func (l *lookup) reopenMoves() (changes []change) {
+	if len(l.notes) == 0 {
+		return nil
+	}
+	l.each(func(h *history, _ []stored) {
+		from := h.changes[0].key
+		for _, n := range h.notes {
+			_, open := l.arriving[n.version]
+			if open || !n.isMove() || len(n.Unchanged) == 0 ||
+				!slices.ContainsFunc(h.changes, func(c change) bool { return c.file != revisit && precedes(&c.version, &n.version) }) {
+				continue
+			}
+			l.add(from, n)
+			changes = append(changes, change{key: from, file: revisit},
+				change{key: n.NewKey, version: n.version, file: inRaw, unchanged: new(slices.Sorted(maps.Keys(n.Unchanged)))})
 		}
-		return 0
 	})
-	for _, m := range ms {
-		h := old[m.from].before(&m.at)
+	return changes
+}
+
+// inherit prepares for inherited, and forgets its earlier results.
+func (l *lookup) inherit() {
+	if l.old, l.values = map[key]history{}, map[sought]value{}; len(l.arriving) == 0 {
+		return
+	}
+	l.each(func(h *history, _ []stored) {
+		if k := h.changes[0].key; l.leaving[k] != nil {
+			l.old[k] = *h
+		}
+	})
+}
+
+// inherited returns the value that a record takes from its old key, or the zero value.
+func (s *scope) inherited(at *keyed.Version, field string) value {
+	m, ok := s.arriving[*at]
+	if !ok {
+		return value{}
+	}
+	id := sought{*at, field}
+	v, known := s.values[id]
+	if known {
+		return v
+	}
+	s.values[id] = value{} // which ends a cycle
+	h := s.old[m.from]
+	if last := h.cutBefore(h.departure(m, at)); last != nil {
 		h.applyDeletes()
-		to[m.at] = map[string]value{}
-		for _, field := range m.fields {
-			if v, _ := h.valueOf(field); v.origin.known() {
-				v.origin.via = m.at
-				to[m.at][field] = v
+		if v, _ = h.valueOf(field, last); v.origin.known() {
+			v.origin.via, v.fresh = *at, true
+		}
+	}
+	s.values[id] = v
+	return v
+}
+
+// departure returns the version of the delete event of a move, or that of its create event until the delete arrives.
+func (h *history) departure(m move, created *keyed.Version) (at *keyed.Version) {
+	for _, notes := range [][]note{h.notes, h.leaving[m.from]} {
+		for i := range notes {
+			if n := &notes[i]; n.NewKey == m.to && len(n.Unchanged) == 0 && precedes(&n.version, created) {
+				at = later(at, &n.version)
 			}
 		}
 	}
+	return cmp.Or(at, created)
 }
 
-// before returns the history up to its last row before a version. That leaves out the delete of a move.
-func (h history) before(v *keyed.Version) history {
-	var last *keyed.Version
+// cutBefore ends the history with its last record that has values and is before a version, which leaves out the
+// delete of a move. It returns that record's version, or nil.
+func (h *history) cutBefore(v *keyed.Version) (last *keyed.Version) {
 	if h.row != nil && v.After(&h.row.version) {
 		last = &h.row.version
 	} else {
 		h.row = nil
 	}
 	for i := range h.changes {
-		if c := &h.changes[i]; c.file >= 0 && v.After(&c.version) && (last == nil || c.version.After(last)) {
-			last = &c.version
+		if c := &h.changes[i]; c.hasValues() && v.After(&c.version) {
+			last = later(last, &c.version)
 		}
 	}
-	h.changes = slices.DeleteFunc(slices.Clone(h.changes), func(c change) bool { return last == nil || c.version.After(last) })
-	h.entries = slices.DeleteFunc(slices.Clone(h.entries), func(e stored) bool { return last == nil || e.version.After(last) })
-	return h
+	for i := range h.notes {
+		if n := &h.notes[i]; !n.isMove() && v.After(&n.version) {
+			last = later(last, &n.version)
+		}
+	}
+	if last != nil {
+		h.changes = slices.DeleteFunc(slices.Clone(h.changes), func(c change) bool { return c.version.After(last) })
+		h.entries = slices.DeleteFunc(slices.Clone(h.entries), func(e stored) bool { return e.version.After(last) })
+	}
+	return last
 }

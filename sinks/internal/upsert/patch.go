@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-// place is a row of a file. In a patch, the table's files are numbered after the load's.
+// place is a row of a file. In a patch, the table's files are numbered after the temporary ones.
 type place struct {
 	file     int32
 	position uint32
@@ -39,8 +39,8 @@ type copied struct {
 type writer struct {
 	rewriter datafile.Rewriter
 	table    Files
-	spools   []*datafile.Spool // the load's files
-	files    []*parquetfile.File
+	spools   []*datafile.Spool   // the load's files
+	files    []*parquetfile.File // the same, and then those with values from raw
 	patches  []patch
 	foreign  bool // sources has opened such a file
 }

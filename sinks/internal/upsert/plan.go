@@ -52,7 +52,9 @@ func offsetOf(v *keyed.Version) record.Span {
 }
 
 // Decide returns the Plan for one version of the table. fit returns how a file goes into it, without changes.
+// The Plan is valid until the next call.
 func (c *Changes) Decide(ctx context.Context, t Table, fit func(*parquetfile.Layout) (mapping.Fit, error)) (*Plan, error) {
+	c.discardRecalled()
 	p := &Plan{Hide: Positions{}, writer: writer{rewriter: c.keeper.encoder.Rewriter, table: t.Rows}, newest: map[log]int64{}}
 	for _, f := range c.part.Files {
 		fitted, err := fit(f.Layout)
@@ -162,7 +164,7 @@ func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, 
 	known, err := t.truncates(ctx)
 	for hash, v := range c.truncates {
 		if addTruncate(known, hash, v) {
-			p.Deleted = append(p.Deleted, Deletion{hash, v})
+			p.Deleted = append(p.Deleted, Deletion{Key: hash, Version: v})
 		}
 	}
 	return t.truncations(known), err
@@ -226,81 +228,25 @@ func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncatio
 
 // decideKeys looks up the keys of the load in both tables, and adds the outcome for each to the plan.
 func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncated truncations, p *Plan) error {
-	keys := append(make([]key, 0, len(all)+1), key{}) // which finds the rows that have none
-	for i := range all {
-		if k := all[i].key; k != keys[len(keys)-1] {
-			keys = append(keys, k)
-		}
-	}
-	rows, err := t.Rows.find(ctx, keys)
+	s := &scope{truncated: truncated.removes, again: c.again, supplies: map[sought]supply{}, moves: c.moves.clone()}
+	l, err := s.lookUpMoved(ctx, t, all, p.Hide)
 	if err != nil {
 		return err
 	}
-	rows = slices.DeleteFunc(rows, func(row stored) bool {
-		hidden := p.Hide[t.Rows.Files[row.file].Location]
-		return hidden != nil && hidden.Contains(row.position)
-	})
-	deleted, err := t.Deleted.find(ctx, keys)
-	if err != nil {
-		return err
-	}
-	inherited := inheritance{}
-	each := func(visit func(h *history, visible []stored)) {
-		rows, deleted, h := rows, deleted, new(history)
-		removes := truncated.removes
-		for rest := all; len(rest) > 0; rest = rest[len(h.changes):] {
-			n := 1
-			for n < len(rest) && rest[n].key == rest[0].key {
-				n++
-			}
-			var visible, entries []stored
-			visible, rows = take(rows, rest[0].key)
-			entries, deleted = take(deleted, rest[0].key)
-			*h = history{changes: rest[:n], row: newest(visible), entries: entries, truncated: removes, inherited: inherited, again: c.again}
-			visit(h, visible)
+	for values := l.pending(); len(values) > 0; values = l.pending() {
+		if err := c.recall(ctx, t, values, s, p); err != nil {
+			return err
 		}
 	}
-	partial := Positions{}
-	each(func(h *history, _ []stored) {
-		if h.needsLineage() {
-			partial.Add(t.Rows.Files[h.row.file].Location, h.row.position)
-		}
-	})
-	texts := map[place][]byte{}
-	err = t.Rows.eachLineage(ctx, partial, func(at place, text []byte) error {
-		texts[at] = slices.Clone(text)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	readLineage := func(h *history) {
-		if h.needsLineage() {
-			var failed error
-			h.lineage, failed = parseLineage(texts[place{h.row.file, h.row.position}])
-			if failed != nil && err == nil {
-				err = tablesink.Blocked("%s is corrupt: %v", t.Rows.Files[h.row.file].Location, failed)
-			}
-		}
-	}
-	if len(c.moves) > 0 {
-		old := c.moves.oldKeys()
-		each(func(h *history, _ []stored) {
-			if _, ok := old[h.changes[0].key]; ok {
-				readLineage(h)
-				old[h.changes[0].key] = *h
-			}
-		})
-		c.moves.inherit(old, inherited)
-	}
-	each(func(h *history, visible []stored) {
-		readLineage(h)
+	l.each(func(h *history, visible []stored) {
+		row := h.row
 		out := h.decide()
+		p.Deleted = h.newEntries(p.Deleted, row)
 		if p.add(h, visible, out); out.revoked && c.again {
 			c.keeper.needsEarlier.Store(true)
 		}
 	})
-	return err
+	return nil
 }
 
 // add applies the outcome for a key that has these visible rows. Only another engine can have left more than one.
@@ -309,9 +255,6 @@ func (p *Plan) add(h *history, visible []stored, out outcome) {
 		if row := &visible[i]; row != h.row || !out.keeps {
 			p.Hide.Add(p.table.Files[row.file].Location, row.position)
 		}
-	}
-	if out.deleted != nil {
-		p.Deleted = append(p.Deleted, Deletion{h.changes[0].key.hash(), *out.deleted})
 	}
 	if c := out.from; c != nil {
 		p.newest[logOf(&c.version)] = max(p.newest[logOf(&c.version)], offsetOf(&c.version).From)
@@ -350,7 +293,8 @@ func (p *Plan) Signature() string {
 	for _, patch := range p.patches {
 		text = binary.BigEndian.AppendUint32(append(text[:0], name(patch.base)...), patch.base.position)
 		for _, v := range patch.values {
-			text = binary.BigEndian.AppendUint32(append(append(text, v.origin.version[:]...), name(v.from)...), v.from.position)
+			text = append(append(append(text, v.origin.version[:]...), v.origin.via[:]...), byte(v.origin.fate))
+			text = binary.BigEndian.AppendUint32(append(text, name(v.from)...), v.from.position)
 		}
 		sum.Write(text)
 	}

@@ -76,7 +76,7 @@ func (s *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 	}
 	rows, err := s.view.Deleted.find(s.ctx, keys)
 	s.err = cmp.Or(s.err, err)
-	return slices.ContainsFunc(rows, func(row stored) bool { return row.version.After(&at) })
+	return slices.ContainsFunc(rows, func(row stored) bool { return !row.partial && row.version.After(&at) })
 }
 
 func (s *snapshot) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
@@ -141,7 +141,7 @@ func (r *rowReader) convert(in sinks.StoredRow) (out sinks.StoredRow, ours bool,
 				return out, false, err
 			}
 			for field, o := range l {
-				if !o.known() {
+				if !o.known() || o.fate == lost {
 					out.Missing = append(out.Missing, field)
 				}
 			}

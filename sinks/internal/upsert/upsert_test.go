@@ -44,7 +44,7 @@ func TestIndexFindsKeysInAllSegments(t *testing.T) {
 	const rows = segmentRows + 300
 	deletions := make([]Deletion, rows)
 	for i := range deletions {
-		deletions[i] = Deletion{keyAt(i).hash(), at(0)}
+		deletions[i] = Deletion{Key: keyAt(i).hash(), Version: at(0)}
 		deletions[i].Version[0] = byte(i)
 	}
 	spool := &datafile.Spool{Dir: t.TempDir()}
@@ -110,9 +110,18 @@ func TestWideningKeepsTheHashOfAKey(t *testing.T) {
 }
 
 func FuzzLineage(f *testing.F) {
-	f.Add(lineage{"a": {}, "b": {version: at(1)}, "c": {at(2), at(3), true}}.text())
+	f.Add(lineage{"a": {}, "b": {version: at(1)}, "c": {at(2), at(3), erased}, "d": {version: at(4), fate: lost}}.text())
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if l, err := parseLineage(text); err == nil && !bytes.Equal(must(parseLineage(l.text())).text(), l.text()) {
+			t.Errorf("%q changes when it is stored", text)
+		}
+	})
+}
+
+func FuzzNote(f *testing.F) {
+	f.Add((&note{Unchanged: lineage{"a": {version: at(1)}}, NewKey: key{1, 1 << 63}}).text())
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if n, err := parseNote(at(0), text); err == nil && must(parseNote(at(0), n.text())).NewKey != n.NewKey {
 			t.Errorf("%q changes when it is stored", text)
 		}
 	})

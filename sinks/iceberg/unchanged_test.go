@@ -1,0 +1,164 @@
+package iceberg
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// rereading returns a sink whose raw is the feed, without the expired and the erased records.
+func (l *lake) rereading(f *feed, expired, erased func(event) bool) *Sink {
+	s := l.sink()
+	s.RereadWith(func(_ context.Context, p record.Partition, offsets record.SpanSet, add func(*sinks.Batch) error) (gone record.SpanSet, _ error) {
+		for _, e := range f.events {
+			switch at := (record.Span{From: e.offset, To: e.offset + 1}); {
+			case e.partition != p.Number || !offsets.Overlaps(at) || expired(e):
+			case erased(e):
+				gone.Add(at)
+			default:
+				must(0, add(changes(e)[0]))
+			}
+		}
+		return gone, nil
+	})
+	return s
+}
+
+func never(event) bool { return false }
+
+// apply commits events, of which some may be rejected.
+func (l *lake) apply(s *Sink, events ...event) {
+	l.t.Helper()
+	l.commitRejecting(l.begin(s, changes(events...)...))
+}
+
+func (l *lake) commitRejecting(w sinks.Writer) {
+	defer w.Discard()
+	must(w.Commit(l.t.Context(), func(context.Context, []sinks.Reject) error { return nil }))
+}
+
+// missing returns the offsets of the rows that name a value as missing.
+func (l *lake) missing() (offsets []int64) {
+	must(0, l.unopened("lake").Snapshot(l.t.Context(), func(s sinks.Snapshot) error {
+		for row, err := range s.ReadRows(l.t.Context(), p0, record.NewSpanSet(allOffsets)) {
+			if len(must(row, err).Missing) > 0 {
+				offsets = append(offsets, row.Offset)
+			}
+		}
+		return nil
+	}))
+	slices.Sort(offsets)
+	return offsets
+}
+
+// rowless has, as three loads, a changed key, a rejected record and a filtered one, whose values later records need.
+func rowless(f *feed) [][]event {
+	return [][]event{f.add(update(1, "moved"), update(3, "stale"), update(4, "stale")),
+		f.add(event{op: "d", id: 1, to: 2}, event{op: "r", id: 3, body: "rejected"}, event{op: "f", id: 4, body: "filtered"}, event{op: "f", id: 4, body: "="}),
+		f.add(event{op: "u", id: 2, body: "=", from: 1}, update(3, "="), update(4, "="))}
+}
+
+func TestLatestTakesUnchangedValuesFromRaw(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.rereading(f, never, never)
+	for i, events := range rowless(f) {
+		if l.apply(s, events...); i == 1 && (l.contains("rejected") || l.contains("filtered")) {
+			t.Error("the table has the value of a record without a row")
+		}
+	}
+	l.has("2 7 moved", "3 8 rejected", "4 9 filtered")
+	must(s.Erase(t.Context(), p0, slices.Concat(erased(changes(f.events[4])[0]), erased(changes(f.events[5])[0]))))
+	if l.has("2 7 moved", "3 8 ", "4 9 "); l.contains("rejected") || l.contains("filtered") {
+		t.Error("a copy of an erased value is left")
+	}
+}
+
+func TestLatestNamesValuesThatRawLacks(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.rereading(f, func(e event) bool { return e.op != "f" }, func(e event) bool { return e.op == "f" })
+	for _, events := range rowless(f) {
+		l.apply(s, events...)
+	}
+	if l.has("2 7 ", "3 8 ", "4 9 "); !slices.Equal(l.missing(), []int64{7, 8}) {
+		t.Errorf("the rows at %v name a missing value, want those whose record has expired", l.missing())
+	}
+	l.commitRejecting(l.replacement(l.rereading(f, never, never), changes(f.events[7:]...)...))
+	if l.has("2 7 moved", "3 8 rejected", "4 9 "); len(l.missing()) > 0 {
+		t.Errorf("after a rebuild, the rows at %v name a missing value", l.missing())
+	}
+}
+
+// source makes the events of a table with few keys. A key stays in its partition if keys change.
+type source struct {
+	*feed
+	*rand.Rand
+	changesKeys bool
+	exists      map[int64]bool
+}
+
+func (s *source) emit(e event, sameTime bool) {
+	if e.partition = s.Int32N(2); s.changesKeys {
+		e.partition = int32(e.id % 2)
+	}
+	if last := len(s.events) - 1; sameTime && s.changesKeys && last >= 0 {
+		e.early = s.events[last].early + 1
+	}
+	s.add(e)
+}
+
+func (s *source) step() {
+	id, other, op := 1+s.Int64N(6), 1+s.Int64N(6), []string{"u", "u", "f", "r"}[s.IntN(4)]
+	switch n := s.IntN(8); {
+	case n < 2 || !s.exists[id]:
+		s.exists[id] = true
+		s.emit(event{op: op, id: id, body: fmt.Sprint("text", len(s.events))}, s.IntN(2) == 0)
+	case n == 2:
+		s.exists[id] = false
+		s.emit(event{op: "d", id: id}, false)
+	case n > 4 && s.changesKeys && !s.exists[other]:
+		s.exists[id], s.exists[other] = false, true
+		s.emit(event{op: "d", id: id, to: other}, false)
+		s.emit(event{op: op, id: other, body: "=", from: id}, s.IntN(2) == 0)
+	default:
+		s.emit(event{op: op, id: id, body: "="}, s.IntN(2) == 0)
+	}
+}
+
+// followValues applies two partitions in loads of any size and order, and then rebuilds the table without the filter.
+func followValues(t *testing.T, seed uint64, steps, load int) {
+	l, f := newReplica(t)
+	s := source{f, rand.New(rand.NewPCG(seed, 1)), seed%2 == 0, map[int64]bool{}}
+	for range steps {
+		s.step()
+	}
+	inLoads := func(commit func([]event)) {
+		var left [2][]event
+		for _, e := range f.events {
+			left[e.partition] = append(left[e.partition], e)
+		}
+		for len(left[0])+len(left[1]) > 0 {
+			p := s.IntN(2)
+			if n := min(1+s.IntN(load), len(left[p])); n > 0 {
+				commit(left[p][:n])
+				left[p] = left[p][n:]
+			}
+		}
+	}
+	sink := l.rereading(f, never, never)
+	inLoads(func(events []event) { l.apply(sink, events...) })
+	l.has(applied(f.events)...)
+	for i := range f.events {
+		if f.events[i].op == "f" {
+			f.events[i].op = "u"
+		}
+	}
+	inLoads(func(events []event) { l.commitRejecting(l.replacement(sink, changes(events...)...)) })
+	l.has(applied(f.events)...)
+}
+
+func TestLatestValuesDoNotDependOnLoads(t *testing.T) { followValues(t, 0, 30, 12) }
