@@ -51,6 +51,8 @@ type SinkProgress struct {
 	Rows     int64 `json:"rows"`
 	Rejected int64 `json:"rejected"` // records
 	Misfits  int64 `json:"misfits"`  // values that did not reach a column of their own
+	// Absent describes a field that the sink's queries name, and that no record has had.
+	Absent string `json:"absent,omitempty"`
 }
 
 const (
@@ -117,6 +119,9 @@ func (s *Stream) Recount(p *LoadProgress) {
 		for i := range p.Sinks {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
 			k.Rows, k.Rejected, k.Misfits = totals.Rows, totals.Rejected, totals.Misfits
+			if absent := o.tables.tap(k.Name).NeverArrived(); absent != nil {
+				k.Absent = absent[0].String()
+			}
 		}
 	}
 }
@@ -266,10 +271,10 @@ func (s *Stream) resumes(o *openStream, sink string) func(context.Context) (bool
 	}
 }
 
-// Clean reports whether this process has finished the load without a gap, a reject or a misfit.
+// Clean reports whether this process has finished the load without a gap, a reject, a misfit or an absent field.
 func (p *LoadProgress) Clean() bool {
 	return p.Done && p.Gaps == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
-		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits > 0 })
+		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits > 0 || k.Absent != "" })
 }
 
 // CheckLoad returns an error if a finished load has left a stream or a sink with nothing of what was

@@ -125,6 +125,8 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	}
 	if o.tables, err = s.cfg.openTables(o.bucket, o.raw, false); err != nil {
 		return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
+	} else if o.tables != nil {
+		o.tables.graph.Log = s.log
 	}
 	if s.cfg.Sole() {
 		if err := s.openRelay(o); err != nil {

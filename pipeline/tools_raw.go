@@ -111,7 +111,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		c := &s.Config.Sinks[i]
 		var table *audit.Table
 		if tap := derived.tap(c.Name); tap.Derives() {
-			table = &audit.Table{Tap: tap, Values: s.Config.Decode.Values(s.Bucket, s.Config.Name), MaxRecord: int64(c.MaxRecord)}
+			table = &audit.Table{Tap: tap, Values: s.Config.Decode.Values(objstore.Overlay(s.Bucket), s.Config.Name), MaxRecord: int64(c.MaxRecord)} // it stores no columns
 		}
 		sink, err := s.NewSink(ctx, i)
 		if err != nil {

@@ -187,9 +187,10 @@ func (t *Trial) sampling(n int64, log *slog.Logger) sample.Options {
 // TableCheck is the outcome of type-checking a table against the columns of one topic. It has a shape, a
 // mistake, or a reason why it was not checked.
 type TableCheck struct {
-	Table string
-	Topic string // empty if no topic is known yet
-	Shape *column.Shape
+	Table    string
+	Topic    string // empty if no topic is known yet
+	Shape    *column.Shape
+	Optional string // lists tables.Fit.Optional
 
 	// Mistake is in this table or in one above it. Together with Unchecked, it is a column that is not known yet.
 	Mistake *tables.TableError
@@ -272,20 +273,18 @@ func topicsOf(partitions []record.Partition) (topics []record.Partition) {
 func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) (out []TableCheck) {
 	shape, settled, err := t.learn(ctx, topic, online)
 	for _, table := range t.cfg.Tables {
-		c := TableCheck{Table: table.Name, Topic: topic.Topic, Unchecked: err}
+		c, fit := TableCheck{Table: table.Name, Topic: topic.Topic, Unchecked: err}, tables.Fit{}
 		if err == nil {
-			c.Shape, c.Unchecked = t.graph.Shape(ctx, table, shape)
-			c.Unusable = c.Unchecked != nil && !errors.As(c.Unchecked, new(*tables.TableError))
+			fit, c.Unchecked = t.graph.Fit(ctx, table, shape)
+			c.Shape, c.Optional, c.Unusable = fit.Shape, strings.Join(fit.Optional, ", "), c.Unchecked != nil && !errors.As(c.Unchecked, new(*tables.TableError))
 		}
 		if errors.As(c.Unchecked, &c.Mistake) {
 			c.Undeclared, c.Unchecked = t.graph.Curable(ctx, c.Mistake, shape), nil
+		} else if fit.Absent != nil {
+			c.Mistake, c.Undeclared, c.Unchecked = fit.Absent, true, errAbsent
 		}
 		if c.Undeclared && !settled {
 			c.Unchecked = t.cfg.columnsUnknown(online)
-		} else if c.Shape != nil && errors.As(t.graph.Absent(ctx, table, shape), &c.Mistake) {
-			if c.Undeclared, c.Unchecked = true, errAbsent; !settled {
-				c.Unchecked = t.cfg.columnsUnknown(online)
-			}
 		}
 		out = append(out, c)
 	}

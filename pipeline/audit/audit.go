@@ -446,6 +446,11 @@ func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 				return err
 			}
 		}
+		if a.Rules.Strict {
+			if err := a.tryQueries(ctx, f, i); err != nil {
+				return err
+			}
+		}
 	}
 	a.readNotes(ctx, f)
 	counters := a.counters(ctx, f)

@@ -33,6 +33,7 @@ func (j *judge) tables() {
 				j.note("for sink %s, table %s %s", s.Name, name, remark)
 			}
 		}
+		j.queries(i)
 		if s.Derived && !j.facts.Rows && !j.facts.Values {
 			j.note("sink %s takes a derived table; use --rows to count its written, filtered and rejected rows", s.Name)
 		}

@@ -136,7 +136,9 @@ type Holding struct {
 	waited      record.SpanSet // as in sinks.Waiter
 	values      *valueFacts    // nil if values were not compared
 	tables      tables.Tally
-	underivable error // why the rows of a derived table could not be computed for counting
+	misfitQuery error       // see tryQueries
+	tap         *tables.Tap // set by tryQueries
+	underivable error       // why the rows of a derived table could not be computed for counting
 }
 
 // Never is a value of Young that is above every offset.

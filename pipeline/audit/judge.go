@@ -53,8 +53,8 @@ type Report struct {
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
-	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, source_missing,
-	// source_changed or source_extra
+	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
+	// source_missing, source_changed or source_extra
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`

@@ -29,7 +29,7 @@ func (l *Lane) noteDecoded(ld *load, s sifted, d *decoder) {
 // countMisfits counts the misfits of a committed load, and what derived tables have made of its records.
 func (l *Lane) countMisfits(ld *load, r sinks.Receipt, replayed bool) {
 	if l.opt.Table != nil && !replayed {
-		l.opt.Table.CommittedWithLog(ld.derived, l.opt.Log.With("sink", l.opt.Name))
+		l.opt.Table.Committed(ld.derived)
 	}
 	if l.opt.Misfits == nil || len(ld.misfits)+len(r.Misfits) == 0 {
 		return

@@ -23,6 +23,7 @@ type decoding struct {
 	failed    bool             // the last preparation
 	failedAt  record.Partition // of the batch that was last prepared for
 	again     pause
+	scouted   scouted
 }
 
 func newDecoding(v *schema.Values, tap *tables.Tap, traces tracing.Scope) decoding {
@@ -30,7 +31,7 @@ func newDecoding(v *schema.Values, tap *tables.Tap, traces tracing.Scope) decodi
 		return decoding{}
 	}
 	d := newDecoder(v.Decoder(true), tap, traces, true)
-	return decoding{first: d, decoders: []*decoder{d}, again: newPause()}
+	return decoding{first: d, decoders: []*decoder{d}, again: newPause(), scouted: scouted{map[record.Partition]int64{}, map[topic]int{}}}
 }
 
 // borrow returns an idle decoder, or nil if the sink takes values as bytes.
@@ -67,7 +68,11 @@ func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 	l.beside(ctx, o, func() {
 		ctx, cancel := context.WithTimeout(ctx, prepareTime)
 		defer cancel()
-		o.err = d.prepare(ctx)
+		err := d.prepare(ctx)
+		if needsColumn(err) && l.scout(ctx, d, p) {
+			err = nil
+		}
+		o.err = err
 	})
 }
 

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -74,22 +73,20 @@ func (c Counts) Remarks() (lines []string) {
 	return lines
 }
 
-// Committed counts rows that the tap's sink has made durable.
-func (t *Tap) Committed(tally Tally) { t.CommittedWithLog(tally, slog.New(slog.DiscardHandler)) }
-
-// CommittedWithLog is Committed, and logs the first record that breaks a rule in warn or lacks an absent field.
-func (t *Tap) CommittedWithLog(tally Tally, log *slog.Logger) {
+// Committed counts rows that the tap's sink has made durable. It logs the first record that breaks a rule in warn,
+// or lacks an absent field.
+func (t *Tap) Committed(tally Tally) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for table, c := range tally {
 		for rule := range c.Warnings {
 			if t.totals[table].Warnings[rule] == 0 {
-				log.Warn("a record breaks a rule, and is kept", "table", table, "rule", rule)
+				t.graph.Log.Warn("a record breaks a rule, and is kept", "sink", t.sink, "table", table, "rule", rule)
 			}
 		}
 		for field := range c.Absent {
 			if t.totals[table].Absent[field] == 0 {
-				log.Warn("a query reads a field that has not arrived yet as null; check its spelling", "table", table, "field", field)
+				t.graph.Log.Warn("a query reads a field that has not arrived yet as null; check its spelling", "sink", t.sink, "table", table, "field", field)
 			}
 		}
 	}

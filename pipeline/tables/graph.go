@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -15,6 +17,9 @@ import (
 // Graph is the tables of one stream in one process. It is safe for concurrent use once its taps are made.
 type Graph struct {
 	Definitions
+	// Log may be replaced before any tap is used. By default it discards everything.
+	Log *slog.Logger
+
 	bucket   objstore.Bucket
 	readOnly bool
 	taps     []*Tap
@@ -35,7 +40,7 @@ type Graph struct {
 // New does no I/O. bucket is raw's, and may be nil for a graph that is only tried. A read-only graph
 // records no plans.
 func New(d Definitions, bucket objstore.Bucket, readOnly bool) *Graph {
-	g := &Graph{Definitions: d, bucket: bucket, readOnly: readOnly, shapes: map[string]*column.Shape{}}
+	g := &Graph{Definitions: d, Log: slog.New(slog.DiscardHandler), bucket: bucket, readOnly: readOnly, shapes: map[string]*column.Shape{}}
 	g.outline = sync.OnceValue(g.describeTables)
 	return g
 }
@@ -83,16 +88,24 @@ func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sq
 // Shape returns the columns that the tap's sink gets with the configured plan, if the stream's values have
 // these. A mistake in a query is a *TableError.
 func (t *Tap) Shape(ctx context.Context, shape *column.Shape) (*column.Shape, error) {
-	shape, _, err := t.compile(ctx, shape)
-	return shape, err
+	fit, err := t.fit(ctx, shape)
+	return fit.Shape, err
 }
 
-// compile is Shape, and also returns the first absent field as a *TableError.
-func (t *Tap) compile(ctx context.Context, shape *column.Shape) (_ *column.Shape, absent, _ error) {
+// Fit is the outcome of type-checking a table and those above it.
+type Fit struct {
+	Shape *column.Shape
+	// Absent is the first field that they read as null, because the stream has no column for it yet. It may be nil.
+	Absent *TableError
+	// Optional has such fields if the queries say that they may be absent, by naming them in double quotes.
+	Optional []string
+}
+
+func (t *Tap) fit(ctx context.Context, shape *column.Shape) (Fit, error) {
+	fit, indexed := Fit{Shape: shape}, false
 	if t.plan == nil {
-		return shape, nil, nil
+		return fit, nil
 	}
-	indexed := false
 	for _, n := range t.plan.nodes {
 		functions, err := t.graph.functionsOf(ctx, n)
 		var lookups []*sql.Lookup
@@ -101,15 +114,20 @@ func (t *Tap) compile(ctx context.Context, shape *column.Shape) (_ *column.Shape
 			lookups, err = t.graph.lookupsOf(ctx, n)
 		}
 		if err == nil {
-			program, shape, err = t.graph.compile(n, shape, indexed, functions, lookups...)
+			program, fit.Shape, err = t.graph.compile(n, fit.Shape, indexed, functions, lookups...)
 		}
 		if indexed = n.indexed; err != nil {
-			return nil, nil, err
-		} else if absent == nil {
-			absent = tableError(n.Name, program.FirstAbsent())
+			return Fit{}, err
+		}
+		if first := program.FirstAbsent(); first == nil {
+			fit.Optional = append(fit.Optional, program.Absent()...)
+		} else if fit.Absent == nil {
+			fit.Absent = &TableError{n.Name, first}
 		}
 	}
-	return shape, absent, nil
+	slices.Sort(fit.Optional)
+	fit.Optional = slices.Compact(fit.Optional)
+	return fit, nil
 }
 
 // TypeName returns the SQL name of a column's type.

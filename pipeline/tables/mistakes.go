@@ -43,21 +43,17 @@ func (e *TableError) Inside(prefix string, t Config) config.Inside {
 // Shape returns the columns of a table if the stream's values have these. A mistake in its query, or in one
 // above it, is a *TableError.
 func (g *Graph) Shape(ctx context.Context, table Config, stream *column.Shape) (*column.Shape, error) {
-	tap, err := g.Try(table)
-	if err != nil {
-		return nil, err
-	}
-	return tap.Shape(ctx, stream)
+	fit, err := g.Fit(ctx, table, stream)
+	return fit.Shape, err
 }
 
-// Absent returns a *TableError for the first field that a table, or one above it, reads as null because the
-// stream has no column for it yet. It returns nil if there is none.
-func (g *Graph) Absent(ctx context.Context, table Config, stream *column.Shape) (absent error) {
+// Fit is like Shape, and also returns the absent fields.
+func (g *Graph) Fit(ctx context.Context, table Config, stream *column.Shape) (Fit, error) {
 	tap, err := g.Try(table)
-	if err == nil {
-		_, absent, _ = tap.compile(ctx, stream) // Shape reports the other mistakes
+	if err != nil {
+		return Fit{}, err
 	}
-	return absent
+	return tap.fit(ctx, stream)
 }
 
 // Curable reports whether a mistake in one of the graph's tables may go away if the stream gains a column.

@@ -24,6 +24,7 @@ type Tap struct {
 	schedules map[record.Partition]*schedule // for live workers
 	era       int                            // counts the calls of Forget
 	totals    Tally
+	absent    map[string][]AbsentField // by the key of a node
 }
 
 // Tap returns the tap of a sink. table is empty for the decoded values. written reports whether the sink

@@ -283,6 +283,7 @@ type derived struct {
 	failures []failure     // of the node and those above it
 	misreads []sql.Misread // likewise
 	absent   []string      // fields that the node has read as null
+	suspects []string      // those of them that may be misspelled
 }
 
 type failure struct {
@@ -318,7 +319,9 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 		if err != nil {
 			return s, err
 		}
-		s.Tally[n.Name] = last.counts()
+		if s.Tally[n.Name] = last.counts(); g.Infers && len(last.Records) > 0 {
+			w.tap.noteAbsent(n, last.suspects)
+		}
 	}
 	if w.tap.latest != nil {
 		return w.changes(p, s, last)
@@ -380,7 +383,7 @@ func (w *Worker) run(ctx context.Context, n node, above derived, d Decoding, own
 	} else if err != nil {
 		return out, fmt.Errorf("table %s: %w", n.Name, err)
 	}
-	out.absent = c.Absent()
+	out.absent, out.suspects = c.Absent(), c.Suspects()
 	out.failures, out.misreads = slices.Clip(above.failures), slices.Concat(above.misreads, out.Misreads)
 	for _, f := range out.Failures {
 		out.failures = append(out.failures, failure{n.Name, f})

@@ -36,3 +36,7 @@ for (const [sole, name] of [[false, "raw"], [true, "read"]]) assert.strictEqual(
 assert.deepStrictEqual(summarize({text: "sink unavailable; retrying", count: 4, about: {stream: "a", sink: "db", reason: "refused"}}),
   {summary: "sink unavailable (4 times)", details: "stream a, sink db · retrying · refused"});
 assert.deepStrictEqual(summarize({text: "configuration changed", about: {key: "node.log.level"}}), {summary: "configuration changed", details: "node.log.level"});
+
+vm.runInThisContext(fs.readFileSync(path.join(__dirname, "../page/tables.js"), "utf8"));
+assert.deepStrictEqual(tableCounts({by_sink: {db: {}}, written: 5, filtered: 1, rejected: 0, warnings: {has_email: 1200}, absent: {coupon: 2}}).filter(Boolean),
+  ["5 written, 1 filtered", "rule has_email: 1,200 kept", "field coupon: 2 read before it arrived"]);

@@ -173,7 +173,7 @@ func TestQueryReadsAFieldAsNullUntilItArrives(t *testing.T) {
 	file := l.derivedLake(`sql: "select n, coupon, coalesce(discount, 1) / 2 as half from orders", warn: {has_coupon: coupon is not null}`)
 	l.edited(file, "list: json}", "list: json}, others: infer")
 	l.produce(`{"n": 1}`)
-	l.start(file)
+	stop := l.start(file)
 	l.until("the sink has the row", func() bool { all := l.status().Tables; return len(all) > 1 && all[1].Written == 1 })
 	l.wants(exit.Incomplete, []string{"has not arrived yet", `has no column "coupon"`}, "validate", "-c", file, "--connect")
 	l.produce(`{"n": 2, "coupon": "SPRING", "discount": 3}`)
@@ -181,6 +181,16 @@ func TestQueryReadsAFieldAsNullUntilItArrives(t *testing.T) {
 	const warned = "table t kept 1 record that broke rule has_coupon"
 	l.wants(exit.Done, []string{warned, "table t read field coupon as null in 1 record"}, "status", "-c", file)
 	l.wants(exit.Done, []string{"0 differences", warned}, "audit", "-c", file, "--values", "--strict")
+	if _, metrics := l.get("/metrics"); !strings.Contains(metrics, `twg_table_warned_records_total{rule="has_coupon",sink="lake",stream="orders",table="t"} 1`+"\n") {
+		t.Errorf("the metrics do not count the record:\n%s", metrics)
+	}
+	stop()
+	for _, line := range []string{`msg="a record breaks a rule, and is kept" stream=orders sink=lake table=t rule=has_coupon`,
+		`check its spelling" stream=orders sink=lake table=t field=coupon`, `check its spelling" stream=orders sink=lake table=t field=discount`} {
+		if n := strings.Count(l.lines.String(), line); n != 1 {
+			t.Errorf("the log has %d lines with %s", n, line)
+		}
+	}
 }
 
 func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {

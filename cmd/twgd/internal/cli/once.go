@@ -31,7 +31,7 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 		return exit.With(exit.Failed, err)
 	}
 	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
-		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input; the rest is loaded"))
+		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input, or a query names a field that never arrived; the rest is loaded"))
 	}
 	return nil
 }
@@ -88,7 +88,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 		if k.Misfits > 0 {
 			line += " (values without a matching column; see `twgd audit --values`)"
 		}
-		lines = append(lines, line)
+		if lines = append(lines, line); k.Absent != "" {
+			lines = append(lines, "warning: "+k.Absent)
+		}
 	}
 	return lines
 }

@@ -14,12 +14,13 @@ import (
 
 // checkedTable is a derived table in `validate`, for the columns of one topic.
 type checkedTable struct {
-	Stream  string        `json:"stream"`
-	Table   string        `json:"table"`
-	Topic   string        `json:"topic,omitempty"`
-	Checked bool          `json:"checked"`
-	Reason  string        `json:"reason,omitempty"` // why not
-	Columns []shownColumn `json:"columns,omitempty"`
+	Stream   string        `json:"stream"`
+	Table    string        `json:"table"`
+	Topic    string        `json:"topic,omitempty"`
+	Checked  bool          `json:"checked"`
+	Reason   string        `json:"reason,omitempty"` // why not
+	Columns  []shownColumn `json:"columns,omitempty"`
+	Optional string        `json:"optional,omitempty"` // fields that may be absent, and have not arrived
 	// Suspect is the first column that the table names and that is not known yet.
 	Suspect *config.Problem `json:"suspect,omitempty"`
 
@@ -35,7 +36,7 @@ func checkTables(ctx context.Context, cfg *nodeconfig.Config, connect bool) (out
 		cancel()
 		problems = append(problems, cfg.TableProblems(s, checks)...)
 		for _, c := range checks {
-			t := checkedTable{Stream: s.Name, Table: c.Table, Topic: c.Topic, Checked: c.Unchecked == nil, Columns: sqlColumns(c.Shape), unusable: c.Unusable}
+			t := checkedTable{Stream: s.Name, Table: c.Table, Topic: c.Topic, Checked: c.Unchecked == nil, Columns: sqlColumns(c.Shape), Optional: c.Optional, unusable: c.Unusable}
 			if c.Unchecked != nil {
 				if t.Reason = inOneLine(c.Unchecked); c.Mistake != nil && c.Mistake.Table == c.Table {
 					t.Suspect = new(cfg.ProblemOf(s, c.Mistake))
@@ -65,6 +66,9 @@ func writeCheckedTables(to io.Writer, all []checkedTable) {
 			columns = append(columns, termtext.Quote(c.Name)+" "+termtext.Line(c.Type))
 		}
 		fmt.Fprintf(to, "%s: ok: %s\n", name, strings.Join(columns, ", "))
+		if t.Optional != "" {
+			fmt.Fprintf(to, "  optional fields that have not arrived, so their types are not checked: %s\n", termtext.Line(t.Optional))
+		}
 	}
 }
 

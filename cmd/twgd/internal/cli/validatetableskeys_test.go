@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,4 +40,34 @@ func TestValidateChecksComputedKeysAndTopics(t *testing.T) {
 	l.wants(exit.Usage, []string{"sinks[0].kafka.key_column: table a has no column"}, "validate", "-c", file)
 	l.edited(file, "copy, from: a,", "copy,")
 	l.wants(exit.Usage, []string{"key_column: this option needs from", "topic_column: this option needs from"}, "validate", "-c", file)
+}
+
+func TestValidateRefusesComputedRoutesThatCannotBeRight(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	const (
+		kafka  = `kafka: {brokers: ["127.0.0.1:2"], `
+		pulsar = `pulsar: {url: "pulsar://127.0.0.1:2", `
+	)
+	for sink, want := range map[string]string{
+		"from: rows, " + kafka + "topic: to, key_column: id}":                                                          "below unnest, key_column and topic_column need delivery: exactly_once",
+		"from: rows, " + kafka + "topic: to, key_column: id, delivery: exactly_once}":                                  "",
+		"from: rows, " + pulsar + "topic: to, key_column: id}":                                                         "cannot be used below unnest",
+		"from: asks, " + pulsar + "topic: to, key_column: id}":                                                         "cannot be used with a sidecar",
+		"from: a, " + pulsar + "topic: to, key_column: id}":                                                            "",
+		pulsar + "topic: to, key_column: id}":                                                                          "key_column: this option needs",
+		"from: a, " + pulsar + `topic: "to-{column}", topic_column: sku}`:                                              "pulsar.topic_column: table a has no column",
+		"from: a, " + kafka + "topic: to, topic_column: id}":                                                           "write {column} where the value of topic_column belongs",
+		"from: a, " + kafka + `topic: "to.{column}"}`:                                                                  "{column} needs topic_column",
+		fmt.Sprintf(`from: a, kafka: {brokers: [%q], topic: "{column}", topic_column: id}`, l.broker.ListenAddrs()[0]): "put a prefix before {column}",
+	} {
+		file := l.deriving("{format: json, columns: {id: bigint, list: json}}", `    functions: [{name: f, takes: [bigint], returns: bigint, flight: {to: "grpc://127.0.0.1:2"}}]
+    tables: [{name: a, sql: select id from orders}, {name: rows, sql: "select id from orders, json_array_elements(list)"}, {name: asks, sql: select f(id) as id from orders}]
+`, "a")
+		if l.edited(file, "sinks: [", "sinks: [{name: copy, "+sink+"}, "); want == "" {
+			l.wants(exit.Done, nil, "validate", "-c", file)
+		} else {
+			l.wants(exit.Usage, []string{want}, "validate", "-c", file)
+		}
+	}
 }

@@ -43,11 +43,11 @@ func Of(fields []column.Field) (out []string) {
 }
 
 // Misspelled reports whether a name without a field probably means one of these: it differs only in case, or by one
-// changed, added, missing or swapped letter. Names such as line1 and line2 are different fields.
+// changed, added, missing or swapped letter. Names such as line1 and line2, or id and ip, are different fields.
 func Misspelled(name string, fields []column.Field) bool {
 	return slices.ContainsFunc(fields, func(f column.Field) bool {
 		a, b := strings.ToLower(name), strings.ToLower(f.Name)
-		return a == b || config.Distance(a, b) == 1 && withoutDigits(a) != withoutDigits(b)
+		return a == b || max(len(a), len(b)) > 2 && config.Distance(a, b) == 1 && withoutDigits(a) != withoutDigits(b)
 	})
 }
 

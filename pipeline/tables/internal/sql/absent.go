@@ -117,8 +117,18 @@ func (p *Program) Absent() (fields []string) {
 	return fields
 }
 
-// FirstAbsent returns the place of the first of them that is not optional as an *Error, or nil.
-func (p *Program) FirstAbsent() error {
+// Suspects returns those of them that are not optional.
+func (p *Program) Suspects() (fields []string) {
+	for _, a := range p.awaited {
+		if !a.optional {
+			fields = append(fields, a.name.Text)
+		}
+	}
+	return fields
+}
+
+// FirstAbsent returns the place of the first suspect, or nil.
+func (p *Program) FirstAbsent() *Error {
 	if i := slices.IndexFunc(p.awaited, func(a awaited) bool { return !a.optional }); i >= 0 {
 		return new(p.awaited[i].mistake)
 	}
