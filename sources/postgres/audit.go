@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/tablescan"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
@@ -71,16 +72,28 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 
 // StaleTables implements sources.TableSource. It also finds the changes that no node has seen yet.
 func (c *Config) StaleTables(ctx context.Context, store sources.Store) (out []string, err error) {
-	err = c.inspect(ctx, store, func(_ *catalog.DB, tables []catalog.Table, m *mark) error {
+	err = c.inspect(ctx, store, func(db *catalog.DB, tables []catalog.Table, m *mark) error {
+		witness := db.Witness(ctx, m.Horizon)
 		for _, name := range slices.Sorted(maps.Keys(m.Tables)) {
 			state := m.Tables[name]
-			if i := slices.IndexFunc(tables, func(t catalog.Table) bool { return t.OID == state.OID && t.Member == state.Member }); i >= 0 {
-				if why := cmp.Or(state.Stale, state.Shape.silentChange(&tables[i])); why != "" {
-					out = append(out, fmt.Sprintf("rows of table %s may have changed without events: %s", name, why))
-				}
+			i := slices.IndexFunc(tables, func(t catalog.Table) bool { return t.OID == state.OID && t.Member == state.Member })
+			if i < 0 {
+				continue
+			}
+			why := state.Stale
+			if why == "" {
+				_, why = state.Shape.Next(&tables[i], witness, shape.Sighting{})
+			}
+			if why == "" && tables[i].Unlogged {
+				why = "a partition is unlogged"
+			} else if why != "" && c.Recopy && state.mayRecopy(&tables[i]) {
+				why += ", and the copy that a running node makes after that is not complete"
+			}
+			if why != "" {
+				out = append(out, fmt.Sprintf("rows of table %s may have changed without events: %s", name, why))
 			}
 		}
-		return nil
+		return witness.Err()
 	})
 	return out, err
 }

@@ -7,14 +7,16 @@ import (
 
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 )
 
 // followed is a table whose changes are read.
 type followed struct {
 	*tableLog
-	name string
-	key  []string
-	copy string // see cursor
+	name  string
+	key   []string
+	copy  string       // see cursor
+	shape *shape.Shape // nil if its rows are known to have changed without events
 
 	relation *pgoutput.Relation
 	encoder  *envelope.Encoder // for relation; nil until a change needs it
@@ -29,23 +31,27 @@ type translator struct {
 	outbox     *outbox
 	newEncoder func(context.Context, *followed) (*envelope.Encoder, error)
 
-	message  pgoutput.Message
-	change   envelope.Change
-	commit   envelope.Commit
-	open     bool         // a transaction has begun, and not ended
-	complete pgoutput.LSN // all commits before it have been added
+	message   pgoutput.Message
+	change    envelope.Change
+	commit    envelope.Commit
+	described uint32       // the table that the last message has described, or 0
+	open      bool         // a transaction has begun, and not ended
+	complete  pgoutput.LSN // all commits before it have been added
 }
 
 var errUnexpected = errors.New("the server sent a change that does not match its table or transaction")
 
 // apply handles t.message.
 func (t *translator) apply(ctx context.Context) error {
+	described := t.described
+	t.described = 0
 	switch m := &t.message; m.Kind {
 	case pgoutput.Begin:
 		t.commit, t.open = envelope.Commit{LSN: m.LSN, XID: m.XID, Time: m.Time}, true
 	case pgoutput.Commit:
 		t.complete, t.open = max(t.complete, m.LSN), false
 	case pgoutput.Describe:
+		t.described = m.Relation.OID
 		if f := t.tables[m.Relation.OID]; f != nil && !sameRelation(f.relation, m.Relation) {
 			f.relation, f.encoder = m.Relation, nil
 		}
@@ -56,10 +62,24 @@ func (t *translator) apply(ctx context.Context) error {
 			}
 		}
 	case pgoutput.Insert, pgoutput.Update, pgoutput.Delete:
+		// The first change of a partition follows the descriptions of its table and of the partition itself.
+		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil {
+			if part, known := f.shape.Parts[described]; part.Unused || !known && t.commit.LSN >= f.cursor.LSN {
+				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}}
+			}
+		}
 		return t.addNew(ctx, m.Table)
 	}
 	return nil
 }
+
+// sighting is a change of a table that its shape does not expect. As an error, it ends the session before that change.
+type sighting struct {
+	table uint32
+	shape.Sighting
+}
+
+func (sighting) Error() string { return "a table must be inspected" }
 
 func sameRelation(a, b *pgoutput.Relation) bool {
 	return a != nil && a.Full == b.Full && slices.Equal(a.Columns, b.Columns)
@@ -90,11 +110,16 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 		return errUnexpected
 	}
 	if f.encoder == nil {
+		for _, c := range f.relation.Columns {
+			if f.shape != nil && !f.shape.Expects(c.Name) {
+				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}}
+			}
+		}
 		if f.encoder, err = t.newEncoder(ctx, f); err != nil {
 			return err
 		}
 	}
-	f.cursor = cursor{OID: oid, Copy: f.copy, LSN: f.commit, Changes: f.changes}
+	f.cursor = cursor{OID: oid, Copy: f.copy, Copying: f.cursor.Copying, LSN: f.commit, Changes: f.changes}
 	m := &t.message
 	if m.Kind == pgoutput.Truncate {
 		return t.add(ctx, f, envelope.Change{Op: 't'})

@@ -30,6 +30,7 @@ type Config struct {
 	Publication  string          `yaml:"publication" required:"name the publication" pattern:"^[^\\x00]{1,63}$" form:"a name of up to 63 characters" example:"twgd_shop" doc:"Publication. With tables, it is created or extended as needed. Without, it must exist, and all its tables are read."`
 	Tables       []string        `yaml:"tables" pattern:"^[^\\x00]+\\.[^\\x00]+$" form:"schema.table, without quotes" example:"[public.orders]" doc:"Tables to read. Each is a topic of this name."`
 	Copy         bool            `yaml:"copy" default:"true" doc:"Copy the rows that exist at the stream's first start. Tables that are added later are always copied."`
+	Recopy       bool            `yaml:"recopy" default:"true" doc:"Copy a table again after a statement that changes its rows without logging them, such as adding a column with a default or dropping a partition. Otherwise the audit is incomplete until you run twgd source copy."`
 	TextColumns  []string        `yaml:"text_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.valid_until]" doc:"Columns to read as text, because they have values such as infinity, NaN in a decimal or multidimensional arrays."`
 	Discover     config.Duration `yaml:"discover" default:"30s" min:"100ms" max:"1h" doc:"How often to look for new and altered tables and for requests of twgd source copy, and to measure the retained WAL."`
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
 
@@ -112,10 +114,32 @@ func (c *Config) encoder(ctx context.Context, db *catalog.DB, table string, r *p
 	return envelope.New(ctx, table, columns, embed)
 }
 
+// noteShape stores the shape that a table has in the snapshot of its copy.
+func (s *session) noteShape(ctx context.Context, snap *snapshot) error {
+	empty, err := snap.db.Empty(ctx, snap.table.Leaves())
+	state, now := s.mark.Tables[snap.table.Name], shape.Of(&snap.table, empty)
+	if err != nil || reflect.DeepEqual(state.Shape, now) {
+		return err
+	}
+	state.Shape = now
+	s.mark.Tables[snap.table.Name] = state
+	return s.mark.store(ctx, s.deps.Store)
+}
+
 // copy sends the rows of a table, after a truncate if its log has earlier ones.
 func (s *session) copy(ctx context.Context, name string) error {
 	if s.hopeless != nil {
 		return s.hopeless
+	}
+	state, l := s.mark.Tables[name], s.logs[name]
+	if state.Automatic { // so that the snapshot does not lock the table while a backlog is read
+		now, err := s.db.Position(ctx)
+		if err == nil {
+			err = s.catchUp(ctx, now)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	s.deps.Log.Info("copying a table, once the running transactions have ended", "table", name)
 	snap, err := s.config.openSnapshot(ctx, name)
@@ -123,9 +147,16 @@ func (s *session) copy(ctx context.Context, name string) error {
 		return err
 	}
 	defer snap.close()
-	state, l := s.mark.Tables[name], s.logs[name]
 	if snap.system.ID != s.mark.System || snap.system.Timeline != s.mark.Timeline || snap.table.OID != state.OID || snap.table.Member != state.Member {
 		return errAltered
+	}
+	if state.Automatic {
+		if err := s.catchUp(ctx, snap.point); err != nil {
+			return err
+		}
+	}
+	if err := s.noteShape(ctx, snap); err != nil {
+		return err
 	}
 	encoder, err := s.config.encoder(ctx, snap.db, name, snap.table.Relation(), snap.table.Key, s.embed)
 	if err != nil {
@@ -150,7 +181,7 @@ func (s *session) copy(ctx context.Context, name string) error {
 		return s.outbox.flush(ctx, 0, false)
 	})
 	if isUnreadable(err) {
-		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s`", err, s.deps.Stream, name))
+		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s -c FILE`", err, s.deps.Stream, name))
 		return s.hopeless
 	} else if err != nil {
 		return err

@@ -24,14 +24,16 @@ const (
 // keeper advances the mark to what raw has, and the slot to the mark.
 type keeper struct {
 	*session
-	stream *wal.Stream
-	marked atomic.Uint64 // the position of the last stored mark
-	urgent atomic.Bool   // the server waits for it to advance
+	stream  *wal.Stream
+	marked  atomic.Uint64 // the position of the last stored mark
+	horizon atomic.Uint32 // for the next mark
+	urgent  atomic.Bool   // the server waits for it to advance
 }
 
 func newKeeper(s *session, stream *wal.Stream) *keeper {
 	k := &keeper{session: s, stream: stream}
 	k.marked.Store(uint64(s.mark.LSN))
+	k.horizon.Store(s.mark.Horizon)
 	return k
 }
 
@@ -85,7 +87,7 @@ func (k *keeper) advance(ctx context.Context) error {
 }
 
 func (k *keeper) store(ctx context.Context, durable pgoutput.LSN) error {
-	k.mark.LSN = durable
+	k.mark.LSN, k.mark.Horizon = durable, k.horizon.Load()
 	err := k.mark.store(ctx, k.deps.Store)
 	if err == nil {
 		k.marked.Store(uint64(durable))
@@ -93,12 +95,13 @@ func (k *keeper) store(ctx context.Context, durable pgoutput.LSN) error {
 	return err
 }
 
-// finish confirms what raw has at the end of a session, so that short runs also release WAL.
-func (k *keeper) finish(ctx context.Context) {
+// finish confirms what raw has at the end of a stream, so that short runs also release WAL.
+func (k *keeper) finish(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 	defer cancel()
 	if durable, _ := k.outbox.ledger.state(); durable > k.confirmed() {
-		_ = k.store(ctx, durable) // otherwise the next session skips more
+		err = k.store(ctx, durable)
 	}
-	_ = k.stream.Status(k.confirmed())
+	_ = k.stream.Status(k.confirmed()) // otherwise the next session skips more
+	return err
 }

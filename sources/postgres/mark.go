@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 )
 
 const markFolder = "mark/"
@@ -21,13 +22,15 @@ const markFolder = "mark/"
 type mark struct {
 	Version int `json:"v"`
 	// Reader is drawn at the first start, and identifies the stream's connections on the server.
-	Reader      string                `json:"reader"`
-	System      string                `json:"system"`
-	Database    uint32                `json:"database"`
-	Publication uint32                `json:"publication"`
-	Timeline    int                   `json:"timeline"`
-	LSN         pgoutput.LSN          `json:"lsn"`
-	Tables      map[string]tableState `json:"tables"`
+	Reader      string       `json:"reader"`
+	System      string       `json:"system"`
+	Database    uint32       `json:"database"`
+	Publication uint32       `json:"publication"`
+	Timeline    int          `json:"timeline"`
+	LSN         pgoutput.LSN `json:"lsn"`
+	// Horizon is a catalog.DB.Horizon at which the tables had their shapes, or 0.
+	Horizon uint32                `json:"horizon"`
+	Tables  map[string]tableState `json:"tables"`
 
 	sequence uint64   // of the last attempt to store it
 	obsolete []string // names to delete after the next one is stored
@@ -41,17 +44,22 @@ type tableState struct {
 	Copy string `json:"copy"`
 	// Uncopied means that the log starts without the table's rows.
 	Uncopied bool `json:"uncopied,omitempty"`
+	// Automatic means that the copy was not requested. It then replaces none of the table's changes.
+	Automatic bool `json:"automatic,omitempty"`
 	// Gap is recorded before the copy.
 	Gap string `json:"gap,omitempty"`
-	// Stale says how rows have changed without events since the copy.
-	Stale string `json:"stale,omitempty"`
-	Shape shape  `json:"shape"`
+	// Stale says how rows have changed without events since the last complete copy.
+	Stale string      `json:"stale,omitempty"`
+	Shape shape.Shape `json:"shape"`
 }
 
 // needsCopy reports whether a log lacks the rows that the table's changes build on.
 func (t *tableState) needsCopy(c cursor) bool {
 	return !t.Uncopied && (c.Copy != t.Copy || c.Copying)
 }
+
+// followed reports whether a log takes the table's changes.
+func (t *tableState) followed(c cursor) bool { return t.Automatic || !t.needsCopy(c) }
 
 // pendingGap returns Gap unless the log has it.
 func (t *tableState) pendingGap(c cursor) string {

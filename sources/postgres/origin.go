@@ -30,6 +30,7 @@ type origin struct {
 	schemas  map[string]sources.Header
 	until    pgoutput.LSN // with Deps.Once, where the pass ends; 0 until it is known
 	stuck    pgoutput.LSN // where the last session met a change that cannot be read
+	sighted  sighting     // what has ended the last session, until a mark accounts for it
 	hopeless error        // of a copy that would fail again after repeating its rows
 
 	mu      sync.Mutex
@@ -165,7 +166,7 @@ func (o *origin) embed(ctx context.Context, schema string) (h sources.Header, er
 
 // lost returns the error for a stream that cannot continue where raw ends.
 func (o *origin) lost(cause string) error {
-	return driver.Permanent(fmt.Errorf("%s, so changes may be missing; `twgd source copy %s` records a gap and copies all tables again", cause, o.deps.Stream))
+	return driver.Permanent(fmt.Errorf("%s, so changes may be missing; `twgd source copy %s -c FILE` records a gap and copies all tables again", cause, o.deps.Stream))
 }
 
 // reader implements driver.Reader with the pieces that a session sends it.

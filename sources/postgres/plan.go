@@ -1,12 +1,12 @@
 package postgres
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
 
@@ -36,7 +36,7 @@ func (m *mark) resume(f found, cursors map[string]cursor) (from pgoutput.LSN, lo
 		from, rewound = min(from, end), fmt.Sprintf("the server was promoted at %s, and lacks later changes that raw has", end)
 	}
 	for name, c := range cursors {
-		if t, known := m.Tables[name]; known && !t.needsCopy(c) && c.after(end) {
+		if t, known := m.Tables[name]; known && t.followed(c) && c.after(end) {
 			return 0, rewound
 		}
 	}
@@ -55,76 +55,59 @@ func (m *mark) resume(f found, cursors map[string]cursor) (from pgoutput.LSN, lo
 	return from, ""
 }
 
-// planTables returns the states of the current tables. A table gets a new copy, named by token, if it is new, has
-// been out of the publication or is requested. Tables without a log are omitted.
-func planTables(before map[string]tableState, tables []catalog.Table, cursors map[string]cursor, requested []string, token string) map[string]tableState {
+// planner decides which tables must be copied.
+type planner struct {
+	cursors   map[string]cursor
+	requested []string
+	token     string // names the new copies
+	recopy    bool   // see Config
+	witness   shape.Witness
+	sighted   sighting
+}
+
+// plan returns the states of the current tables. A table gets a new copy if it is new, has been out of the
+// publication, is requested or has changed without events. Tables without a log are omitted.
+func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map[string]tableState {
 	after := map[string]tableState{}
 	for i := range tables {
 		t := &tables[i]
-		c, hasLog := cursors[t.Name]
+		c, hasLog := p.cursors[t.Name]
 		if !hasLog {
 			continue
 		}
 		state := before[t.Name]
-		if state.OID != t.OID || state.Member != t.Member || slices.Contains(requested, t.Name) || slices.Contains(requested, allTables) {
-			state = tableState{OID: t.OID, Member: t.Member, Copy: token, Gap: state.pendingGap(c)}
+		if state.OID != t.OID || state.Member != t.Member || slices.Contains(p.requested, t.Name) || slices.Contains(p.requested, allTables) {
+			state = tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: state.pendingGap(c)}
 		}
-		if now := shapeOf(t); state.needsCopy(c) {
-			state.Stale, state.Shape = "", now
+		if state.needsCopy(c) {
+			state.Shape = shape.Of(t, nil) // until the copy's snapshot has a later one
 		} else {
-			state.Stale, state.Shape = cmp.Or(state.Stale, state.Shape.silentChange(t)), now
+			p.review(&state, t)
 		}
 		after[t.Name] = state
 	}
 	return after
 }
 
-// shape has the parts of a table's definition whose change may alter rows without an event.
-type shape struct {
-	Columns []columnShape `json:"columns,omitempty"`
-	Key     []string      `json:"key,omitempty"`
-	Leaves  []uint32      `json:"partitions,omitempty"`
-	Files   string        `json:"files"`
+// review updates the state of a table whose copy is complete.
+func (p *planner) review(state *tableState, t *catalog.Table) {
+	if state.Automatic {
+		state.Stale = ""
+	}
+	var seen shape.Sighting
+	if p.sighted.table == t.OID {
+		seen = p.sighted.Sighting
+	}
+	if state.Stale == "" {
+		state.Shape, state.Stale = state.Shape.Next(t, p.witness, seen)
+	}
+	if state.Stale == "" {
+		return
+	}
+	if state.Automatic = p.recopy && state.mayRecopy(t); state.Automatic {
+		state.Copy, state.Gap = p.token, ""
+	}
 }
 
-type columnShape struct {
-	Number  int    `json:"n"`
-	Name    string `json:"name"`
-	Version string `json:"xmin"`
-}
-
-func shapeOf(t *catalog.Table) shape {
-	s := shape{Key: t.Key, Leaves: t.Leaves, Files: t.Files}
-	for _, c := range t.Columns {
-		if c.Published {
-			s.Columns = append(s.Columns, columnShape{c.Number, c.Name, c.Version})
-		}
-	}
-	return s
-}
-
-// silentChange describes a change since s after which the events may no longer add up to the table's rows.
-func (s shape) silentChange(t *catalog.Table) string {
-	for _, c := range t.Columns {
-		i := slices.IndexFunc(s.Columns, func(old columnShape) bool { return old.Number == c.Number })
-		switch {
-		case !c.Published:
-		case i < 0 && c.Filled:
-			return fmt.Sprintf("column %s was added with a default", c.Name)
-		case i < 0 && slices.ContainsFunc(s.Columns, func(old columnShape) bool { return old.Name == c.Name }):
-			return fmt.Sprintf("column %s was dropped and added again", c.Name)
-		case i < 0:
-		case s.Columns[i].Name != c.Name:
-			return fmt.Sprintf("column %s was renamed to %s", s.Columns[i].Name, c.Name)
-		case s.Columns[i].Version != c.Version && s.Files != t.Files:
-			return fmt.Sprintf("column %s was altered, and the table rewritten", c.Name)
-		}
-	}
-	if !slices.Equal(s.Key, t.Key) {
-		return "its key has changed"
-	}
-	if slices.ContainsFunc(s.Leaves, func(oid uint32) bool { return !slices.Contains(t.Leaves, oid) }) {
-		return "a partition was detached or dropped"
-	}
-	return ""
-}
+// mayRecopy reports whether a table can be copied without a request. The user has declined the rows of an uncopied one.
+func (t *tableState) mayRecopy(now *catalog.Table) bool { return !t.Uncopied && t.Shape.MayRecopy(now) }

@@ -8,6 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 	"github.com/stream-arrow/twgd/sources/sourcetest"
 )
@@ -44,34 +45,43 @@ func TestResumeOnlyWhereTheServerContinuesRaw(t *testing.T) {
 	}
 }
 
-func TestSilentChangesMakeATableStaleUntilItIsCopied(t *testing.T) {
-	for want, change := range map[string]func(*catalog.Table){
-		"added with a default": func(t *catalog.Table) {
-			t.Columns = append(t.Columns, catalog.Column{Number: 2, Name: "b", Filled: true, Published: true})
-		},
-		"added again": func(t *catalog.Table) { t.Columns[0].Number = 2 },
-		"renamed":     func(t *catalog.Table) { t.Columns[0].Name = "b" },
-		"rewritten":   func(t *catalog.Table) { t.Columns[0].Version, t.Files = "2", "2" },
-		"key":         func(t *catalog.Table) { t.Key = nil },
-		"partition":   func(t *catalog.Table) { t.Leaves = nil },
-		"": func(t *catalog.Table) {
-			t.Columns, t.Leaves, t.Files = append(t.Columns, catalog.Column{Number: 2, Name: "b", Published: true}), []uint32{5, 6}, "2"
-		},
+func TestASilentChangeMakesATableStaleUntilItIsCopied(t *testing.T) {
+	table := func(column, key string) []catalog.Table {
+		return []catalog.Table{{OID: 1, Name: "t", Key: []string{key}, Width: 1, Columns: []catalog.Column{{Number: 1, Name: column, Published: true}}}}
+	}
+	for name, c := range map[string]struct {
+		recopy, uncopied bool
+		key              string
+		automatic        bool
+	}{
+		"by default":           {true, false, "id", true},
+		"without recopy":       {false, false, "id", false},
+		"of an uncopied table": {true, true, "id", false},
+		"with another key":     {true, false, "other", false},
 	} {
-		table := func() []catalog.Table {
-			return []catalog.Table{{OID: 1, Name: "t", Key: []string{"a"}, Leaves: []uint32{5}, Columns: []catalog.Column{{Number: 1, Name: "a", Published: true}}}}
+		states := map[string]tableState{"t": {OID: 1, Copy: "x", Uncopied: c.uncopied, Gap: "recorded", Shape: shape.Of(&table("a", "id")[0], nil)}}
+		plan := func(at cursor, token string, requested ...string) *tableState {
+			p := planner{cursors: map[string]cursor{"t": at}, requested: requested, token: token, recopy: c.recopy, witness: new(catalog.Witness)}
+			states = p.plan(states, table("b", c.key))
+			state := states["t"]
+			return &state
 		}
-		copied, changed := map[string]cursor{"t": {Copy: "x"}}, table()
-		change(&changed[0])
-		states := planTables(nil, table(), map[string]cursor{"t": {}}, nil, "x")
-		for range 2 {
-			states = planTables(states, changed, copied, nil, "y")
-			if s := states["t"]; !strings.Contains(s.Stale, want) || (s.Stale == "") != (want == "") || s.Copy != "x" {
-				t.Errorf("%q: the state is %+v", want, s)
+		at := cursor{Copy: "x"}
+		for _, token := range []string{"y", "unused"} {
+			if s := plan(at, token); s.Stale == "" || s.needsCopy(at) != c.automatic || !s.followed(at) || s.pendingGap(at) != "" || s.Copy == "unused" {
+				t.Errorf("%s: the state is %+v", name, s)
 			}
 		}
-		if s := planTables(states, changed, copied, []string{"t"}, "z")["t"]; s.Stale != "" || !s.needsCopy(copied["t"]) {
-			t.Errorf("%q: after a request, the state is %+v", want, s)
+		if !c.automatic {
+			if s := plan(at, "y", "t"); !s.needsCopy(at) || s.followed(at) {
+				t.Errorf("%s: after a request, the state is %+v", name, s)
+			}
+		}
+		if s := plan(cursor{Copy: "y", Copying: true}, "unused"); (s.Stale != "") != c.automatic {
+			t.Errorf("%s: during the copy, the state is %+v", name, s)
+		}
+		if s := plan(cursor{Copy: "y"}, "unused"); s.Stale != "" || s.Copy != "y" {
+			t.Errorf("%s: after the copy, the state is %+v", name, s)
 		}
 	}
 }
@@ -80,7 +90,8 @@ func TestAGapOutlastsFurtherRequestsUntilItIsRecorded(t *testing.T) {
 	before := map[string]tableState{"t": {OID: 1, Copy: "new", Gap: "lost"}}
 	for copied, want := range map[string]string{"old": "lost", "new": ""} {
 		at := cursor{Copy: copied}
-		if s := planTables(before, []catalog.Table{{OID: 1, Name: "t"}}, map[string]cursor{"t": at}, []string{allTables}, "newer")["t"]; s.pendingGap(at) != want {
+		p := planner{cursors: map[string]cursor{"t": at}, requested: []string{allTables}, token: "newer"}
+		if s := p.plan(before, []catalog.Table{{OID: 1, Name: "t"}})["t"]; s.pendingGap(at) != want {
 			t.Errorf("after the %s copy, the state is %+v", copied, s)
 		}
 	}

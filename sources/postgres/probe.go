@@ -74,7 +74,7 @@ func (s *setup) missingSettings() (all []error) {
 	case !s.slot.Usable:
 		all = append(all, s.config.foreignSlot())
 	case s.slot.Invalid:
-		all = append(all, fmt.Errorf("the server has invalidated replication slot %s; `twgd source copy STREAM` records a gap and copies all tables again", s.config.Slot))
+		all = append(all, fmt.Errorf("the server has invalidated replication slot %s; `twgd source copy STREAM -c FILE` records a gap and copies all tables again", s.config.Slot))
 	}
 	return all
 }
@@ -132,8 +132,11 @@ func (s *setup) caveats() (all []string) {
 	if s.server.UnlimitedWAL {
 		all = append(all, "max_slot_wal_keep_size is not set, so the slot can fill the server's disk while twgd is stopped")
 	}
-	if s.options != nil && !s.options.AllChanges {
-		all = append(all, fmt.Sprintf("publication %s omits some of insert, update, delete and truncate, so a replica can differ from its table", s.config.Publication))
+	if text := s.omission(); text != "" {
+		all = append(all, text)
+	}
+	if s.slot == nil && s.options != nil {
+		all = append(all, fmt.Sprintf("replication slot %s does not exist; the first start creates it, but a stream that has run before is blocked until `twgd source copy STREAM -c FILE`", s.config.Slot))
 	}
 	if s.slot != nil && s.version >= 17 && !s.slot.Failover {
 		all = append(all, fmt.Sprintf("replication slot %s was created without FAILOVER, so a promoted standby will not have it", s.config.Slot))

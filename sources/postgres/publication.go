@@ -72,17 +72,33 @@ func (p *publication) problem(t *catalog.Table) error {
 		return fmt.Errorf("table %s or a partition of it is unlogged, so its changes cannot be read; run ALTER TABLE … SET LOGGED", t.Name)
 	case t.Partitioned && p.options != nil && !p.options.ViaRoot:
 		return fmt.Errorf("table %s is partitioned; run ALTER PUBLICATION %s SET (publish_via_partition_root)", t.Name, catalog.Identifier(p.config.Publication))
-	case t.Partition && slices.ContainsFunc(p.tables, func(root catalog.Table) bool { return slices.Contains(root.Leaves, t.OID) }):
+	case t.Partition && slices.ContainsFunc(p.tables, func(root catalog.Table) bool { return len(root.Path(t.OID)) > 0 }):
 		return fmt.Errorf("table %s is a partition of another listed table; remove it from tables", t.Name)
 	case p.options != nil && !p.options.Updates:
 	case t.Unidentified != "":
 		return fmt.Errorf("table %s has no replica identity, so publishing it would make its updates and deletes fail; "+
-			"add a primary key, or run ALTER TABLE %[1]s REPLICA IDENTITY FULL", t.Unidentified)
+			"add a %s, or run ALTER TABLE %[1]s REPLICA IDENTITY FULL", t.Unidentified, missingKey(t))
 	case t.Full && p.version >= 18 && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return !p.sends(t, c) }):
 		return fmt.Errorf("table %s has REPLICA IDENTITY FULL and a generated column that is not published, so publishing it would make its updates "+
 			"and deletes fail; run ALTER TABLE %s REPLICA IDENTITY DEFAULT", t.Name, t.SQL)
 	}
 	return nil
+}
+
+// missingKey names what a table without a key needs.
+func missingKey(t *catalog.Table) string {
+	if t.DeferrableKey {
+		return "primary key that is not DEFERRABLE"
+	}
+	return "primary key"
+}
+
+// omission describes the changes that an existing publication leaves out, if any.
+func (p *publication) omission() string {
+	if p.options == nil || p.options.AllChanges {
+		return ""
+	}
+	return fmt.Sprintf("publication %s omits some of insert, update, delete and truncate, so a replica can differ from its table", p.config.Publication)
 }
 
 // sends reports whether a column is published, or will be with its table.

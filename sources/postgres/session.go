@@ -65,7 +65,7 @@ func (s *session) round(ctx context.Context) (err error) {
 		return !state.needsCopy(s.logs[t.Name].cursor)
 	})
 	if len(due) == 0 {
-		return s.follow(ctx)
+		return s.follow(ctx, s.conn, 0)
 	}
 	hangUp(s.conn)
 	for _, t := range due {
@@ -111,6 +111,13 @@ func (s *session) prepare(ctx context.Context) error {
 	if lost != "" && !restart {
 		return s.lost(lost)
 	}
+	if next.Timeline != f.system.Timeline {
+		next.Horizon = 0 // a promoted server may reuse transaction ids
+	}
+	witness := s.db.Witness(ctx, next.Horizon)
+	if next.Horizon, err = s.db.Horizon(ctx); err != nil {
+		return err
+	}
 	if s.tables, next.Publication, err = s.publish(ctx); err != nil {
 		return err
 	}
@@ -120,7 +127,10 @@ func (s *session) prepare(ctx context.Context) error {
 		}
 	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
-	next.Tables = planTables(next.Tables, s.tables, cursors, requested, rand.Text()[:12])
+	p := planner{cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
+	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
+		return witness.Err()
+	}
 	for name, t := range next.Tables {
 		if first && !restart && !s.config.Copy {
 			t.Uncopied = true
@@ -128,9 +138,11 @@ func (s *session) prepare(ctx context.Context) error {
 		if lost != "" {
 			t.Gap = lost
 		}
-		if next.Tables[name] = t; t.Stale != "" {
+		if next.Tables[name] = t; t.Stale != "" && t.Automatic {
+			s.deps.Log.Info("a table is copied again, because its rows may have changed without events", "table", name, "cause", t.Stale)
+		} else if t.Stale != "" {
 			s.deps.Log.Warn("rows of a table may have changed without events", "table", name, "cause", t.Stale,
-				"remedy", fmt.Sprintf("twgd source copy %s %s", s.deps.Stream, name))
+				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, name))
 		}
 	}
 	s.tables = slices.DeleteFunc(s.tables, func(t catalog.Table) bool { return s.logs[t.Name] == nil })
@@ -203,6 +215,9 @@ func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) 
 		}
 		statement := p.statement()
 		if statement == "" {
+			if text := p.omission(); text != "" {
+				s.deps.Log.Warn("some changes are not published", "cause", text)
+			}
 			return p.tables, p.options.OID, nil
 		} else if changed {
 			return nil, 0, errors.New("the publication does not list the tables that were added to it")
@@ -235,7 +250,7 @@ func (s *session) adopt(ctx context.Context, next *mark, requests []string) erro
 			return err
 		}
 	}
-	s.mark = next
+	s.mark, s.sighted = next, sighting{}
 	for _, name := range requests {
 		if err := s.deps.Store.Delete(ctx, name); err != nil {
 			return err

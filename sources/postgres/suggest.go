@@ -42,10 +42,12 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 	}
 	for i := range p.tables {
 		t := &p.tables[i]
-		if problem := p.problem(t); problem != nil {
+		if len(c.Tables) == 0 && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Name == "_twg_record_id" }) {
+			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has the column _twg_record_id, like a table that twgd writes.", t.Name))
+		} else if problem := p.problem(t); problem != nil {
 			s.Notes = append(s.Notes, fmt.Sprintf("Left out: %v.", problem))
 		} else if keyed && len(t.Key) == 0 {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has no primary key, which a replica needs.", t.Name))
+			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has no %s, which a replica needs.", t.Name, missingKey(t)))
 		} else if err := s.add(ctx, db, t, rows); err != nil {
 			return s, fmt.Errorf("sampling %s: %w", t.Name, err)
 		}

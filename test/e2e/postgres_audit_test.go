@@ -85,7 +85,6 @@ func auditNamesDifferences(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(6, "audit --values", "rows of table public.items may have changed without events")
 	b.twgd(3, "audit --end-to-end", `table public.items, key id=3, column name: the source has "C", sink db has "c"`,
 		"key id=4, column stock: the source has 5, sink db has NULL", "4 keys differ", "source copy")
-	b.twgd(0, "source copy s public.items")
 	b.twgd(0, "run --once")
 	b.audit(0)
 }
@@ -135,7 +134,7 @@ func (b *pgBed) comparesEveryType(targets ...string) {
 	b.audit(3, want...)
 }
 
-// silently changes rows of the source without publishing that.
+// silently changes rows of the source without publishing that. A node with recopy would copy the tables.
 func (b *pgBed) silently(sql string) {
 	b.Helper()
 	b.exec("ALTER PUBLICATION twgd SET (publish = '')")
@@ -184,6 +183,7 @@ func (b *pgBed) transact() (stop func()) {
 
 // bridgesWrites audits the tables of bank while they are written to. After a change without events, every sink differs.
 func (b *pgBed) bridgesWrites(targets ...string) {
+	b.options["recopy"] = false
 	b.twgd(0, "run --once --strict")
 	b.node.Start()
 	b.await("the node to read the slot", "SELECT active FROM pg_replication_slots WHERE slot_name = current_database()")
@@ -242,6 +242,7 @@ func auditRespectsOmissions(t *testing.T, server *servers.PostgresServer) {
 	b := layPostgres(t, server, `CREATE TABLE people (id int PRIMARY KEY, name text, secret text);
 		INSERT INTO people VALUES (10, 'first', 'x'), (1, 'a', 'x'), (11, 'private', 'x'), (12, 'b', 'x'), (13, 'c', 'x');
 		CREATE PUBLICATION twgd FOR TABLE people (id, name) WHERE (id >= 10)`)
+	b.options["recopy"] = false
 	b.logEvents()
 	b.twgd(0, "run --once")
 	b.audit(0)

@@ -193,8 +193,7 @@ func followsSchemaChanges(t *testing.T, server *servers.PostgresServer) {
 		"ALTER TABLE items ALTER name TYPE text USING upper(name)": "column name was altered",
 	} {
 		b.exec(statement)
-		b.node.Says(sourcePatience, cause, "twgd source copy s public.items")
-		b.twgd(0, "source copy s public.items")
+		b.node.Says(sourcePatience, cause)
 		b.converges("public.items")
 	}
 

@@ -95,7 +95,8 @@ func (p *Placement) Omits(n int) bool {
 	return p.layout.UserDefined && p.extra < 0 && len(p.columns[n]) == 0
 }
 
-// Values returns what a row has for each column of the source. A value that did not fit its column is in _extra.
+// Values returns what a row has for each column of the source. _extra counts only for a field without a column,
+// because a query on the column does not find a value there.
 func (p *Placement) Values(row sinks.StoredRow) []datum.Value {
 	var extra datum.Value
 	if p.extra >= 0 {
@@ -106,7 +107,9 @@ func (p *Placement) Values(row sinks.StoredRow) []datum.Value {
 	}
 	values := make([]datum.Value, len(p.names))
 	for n, name := range p.names {
-		values[n] = extra.Member(name).Named("")
+		if len(p.columns[n]) == 0 {
+			values[n] = extra.Member(name).Named("")
+		}
 		for _, i := range p.columns[n] {
 			if values[n].Kind == datum.Null {
 				values[n] = row.Values[i]

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -8,6 +9,9 @@ import (
 
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
+
+// AllOperations is Table.Operations by default.
+const AllOperations = "insert, update, delete, truncate"
 
 // Table is an ordinary or partitioned table.
 type Table struct {
@@ -22,13 +26,20 @@ type Table struct {
 	Member string
 	Filter string // the publication's row filter
 
-	Columns []Column // all of them
-	Full    bool     // REPLICA IDENTITY FULL
-	// Key has the columns of the replica identity's index, or else of the primary key.
-	Key []string
+	Operations     string // the publication's option publish
+	Options        string // its other options, and its owner
+	OptionsVersion string // changes whenever any of these is set
 
-	Leaves []uint32 // the partitions that hold rows
-	Files  string   // changes when the table or a partition is rewritten
+	Columns []Column // all of them
+	Width   int      // the highest column number, including those of dropped columns
+	// Filled names the columns for which older rows have a default that is not stored in them.
+	Filled []string
+	Full   bool // REPLICA IDENTITY FULL
+	// Key has the columns of the replica identity's index, or else of the primary key.
+	Key           []string
+	DeferrableKey bool // it has a deferrable primary key, which cannot identify rows in the log
+
+	Parts []Part // the table itself and its partitions at all levels, by OID
 
 	// Unidentified names the table, or a partition, whose updates and deletes would fail if it were published.
 	Unidentified string
@@ -45,11 +56,43 @@ type Column struct {
 	Name      string
 	Type      uint32
 	Modifier  int32
-	Version   string // changes when the column is altered
-	Filled    bool   // it has a default, or is an identity
-	Generated string // s for stored, v for virtual, or empty
+	Version   string   // changes when the column is altered
+	Labels    []string // of its enum type, each with its OID
+	Generated string   // s for stored, v for virtual, or empty
 	Published bool
 	Readable  bool
+}
+
+// Part is a table or one of its partitions.
+type Part struct {
+	OID    uint32
+	Name   string
+	Parent uint32 // 0 for the table
+	Link   string // changes when it is attached to its parent again
+	// Born means that it was created as a partition. It may also be false for one whose columns were all altered.
+	Born bool
+	File uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
+}
+
+// Path returns a partition and its ancestors below the table. It is empty if the table has no such partition.
+func (t *Table) Path(oid uint32) (path []Part) {
+	for {
+		i, found := slices.BinarySearchFunc(t.Parts, oid, func(p Part, oid uint32) int { return cmp.Compare(p.OID, oid) })
+		if !found || oid == t.OID {
+			return path
+		}
+		path, oid = append(path, t.Parts[i]), t.Parts[i].Parent
+	}
+}
+
+// Leaves returns the partitions that store rows.
+func (t *Table) Leaves() (oids []uint32) {
+	for _, p := range t.Parts {
+		if p.File != 0 && p.OID != t.OID {
+			oids = append(oids, p.OID)
+		}
+	}
+	return oids
 }
 
 // Relation describes the published columns as the replication stream would.
@@ -97,46 +140,54 @@ func (db *DB) Tables(ctx context.Context, publication string, names ...string) (
 	return db.tables(ctx, publication, "n.nspname || '.' || c.relname IN ("+strings.Join(quoted, ",")+")")
 }
 
-// UserTables returns all tables except partitions, and those of the system, of extensions and of twgd's sink.
+// UserTables returns all tables except partitions, those of the system and of extensions, and twgd's own.
 func (db *DB) UserTables(ctx context.Context, publication string) ([]Table, error) {
 	return db.tables(ctx, publication, `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
-		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = '_twg_record_id')
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`)
 }
 
 func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
 	const identity = `FROM pg_index i WHERE i.indrelid = l.oid AND i.indisvalid AND i.indimmediate`
+	// ATTACH PARTITION updates the row of every user column, and never those of the system columns.
+	const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin AND s.cmin = a.cmin
+		WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped)`
 	return query[Table](ctx, db, `WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = `+literal(publication)+`)
 	SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
-		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full,
-		(SELECT concat_ws('/', p.oid,
+		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full, c.relnatts AS width,
+		concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END, CASE WHEN pubdelete THEN 'delete' END,
+			CASE WHEN pubtruncate THEN 'truncate' END) AS operations,
+		concat_ws('/', pubowner, pubviaroot, `+db.since(18, "pubgencols", "NULL")+`) AS options, p.xmin::text AS optionsversion,
+		CASE WHEN p.oid IS NOT NULL THEN concat_ws('/', p.oid,
 			(SELECT string_agg(r.oid::text, ',' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid
 				AND (r.prrelid = c.oid OR r.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))),
-			`+db.since(15, "(SELECT s.oid FROM pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)", "NULL")+`)
-			FROM pg_publication p WHERE p.pubname = t.pubname) AS member,
+			`+db.since(15, "(SELECT s.oid FROM pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)", "NULL")+`) END AS member,
 		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
 		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
-			'filled', a.atthasdef OR a.atthasmissing OR a.attidentity <> '' OR (SELECT typdefaultbin IS NOT NULL FROM pg_type WHERE oid = a.atttypid),
+			'labels', (SELECT json_agg(e.oid || '=' || enumlabel ORDER BY e.oid) FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid),
 			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),
 			'published', coalesce(`+db.since(15, "a.attname = ANY (t.attnames)", "NULL")+`, true) AND `+db.since(18, "a.attgenerated <> 'v'", "a.attgenerated = ''")+`) ORDER BY a.attnum)
 			FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) AS columns,
 		(SELECT json_agg(a.attname ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum = ANY (
 			(SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND (i.indisreplident OR i.indisprimary)
 			ORDER BY i.indisreplident DESC LIMIT 1)::int2[])) AS key,
-		parts.*, pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable, row_security_active(c.oid) AS rowsecurity
+		EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate) AS deferrablekey,
+		tree.*, leaves.*, pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable, row_security_active(c.oid) AS rowsecurity
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-	LEFT JOIN published t ON t.schemaname = n.nspname AND t.tablename = c.relname,
-	LATERAL (SELECT json_agg(l.oid::int8 ORDER BY l.oid) FILTER (WHERE l.oid <> c.oid) AS leaves, md5(string_agg(l.relfilenode::text, ',' ORDER BY l.oid)) AS files,
-		bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,
+	LEFT JOIN published t ON t.schemaname = n.nspname AND t.tablename = c.relname LEFT JOIN pg_publication p ON p.pubname = t.pubname,
+	LATERAL (SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.relname, 'parent', i.inhparent::int8, 'link', i.xmin::text, 'file', l.relfilenode::int8,
+			'born', `+born+`) ORDER BY l.oid) AS parts,
+		(SELECT json_agg(DISTINCT attname) FROM pg_attribute WHERE attrelid IN (`+treeOf("c.oid")+`) AND atthasmissing) AS filled
+		FROM pg_class l LEFT JOIN pg_inherits i ON i.inhrelid = l.oid AND l.oid <> c.oid WHERE l.oid IN (`+treeOf("c.oid")+`)) tree,
+	LATERAL (SELECT bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,
 		min(l.oid::regclass::text) FILTER (WHERE l.relreplident <> 'f' AND NOT EXISTS (SELECT `+identity+`
 			AND CASE l.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END)) AS unidentified
-		FROM pg_class l WHERE l.oid IN (`+treeOf("c.oid")+`) AND l.relkind = 'r') parts
+		FROM pg_class l WHERE l.oid IN (`+treeOf("c.oid")+`) AND l.relkind = 'r') leaves
 	WHERE c.relkind IN ('r', 'p') AND `+condition+` ORDER BY 2`)
 }
 
 // treeOf returns a query for a table and its partitions. Unlike pg_partition_tree, it takes no locks.
 func treeOf(oid string) string {
-	return `WITH RECURSIVE tree(oid) AS (SELECT ` + oid + ` UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = tree.oid
+	return `WITH RECURSIVE tree(oid) AS (SELECT ` + oid + ` UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = tree.oid AND NOT inhdetachpending
 		JOIN pg_class part ON part.oid = inhrelid AND part.relispartition) SELECT oid FROM tree`
 }
 

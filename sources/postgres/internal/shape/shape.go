@@ -1,0 +1,236 @@
+// Package shape detects the statements that change a table's rows without logging them, by comparing two states of
+// the catalog. Where the catalog cannot tell such a statement from a harmless one, it reports a change.
+package shape
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
+)
+
+// Shape is a table as of its last inspection. docs/formats/postgres-source.md describes its JSON.
+type Shape struct {
+	Columns []Column `json:"columns,omitempty"`
+	// Width is the highest column number, including those of dropped columns.
+	Width int `json:"width"`
+	// Dropped names the published columns that were dropped since the copy. Replicas still have their values.
+	Dropped []string `json:"dropped,omitempty"`
+	// Key and Operations are those of the copy.
+	Key        []string `json:"key,omitempty"`
+	Operations string   `json:"operations"`
+	Options    Options  `json:"options"`
+	// Parts has the table and its partitions, by OID.
+	Parts map[uint32]Part `json:"parts"`
+}
+
+// Options identifies the other options of the publication.
+type Options struct {
+	Values  string `json:"values"`
+	Version string `json:"xmin"`
+}
+
+// Column is what a Shape keeps of a catalog.Column.
+type Column struct {
+	Number  int      `json:"n"`
+	Name    string   `json:"name"`
+	Version string   `json:"xmin"`
+	Hidden  bool     `json:"hidden,omitempty"` // it is not published
+	Labels  []string `json:"labels,omitempty"`
+}
+
+// Part is what a Shape keeps of a catalog.Part.
+type Part struct {
+	Link string `json:"link,omitempty"`
+	File uint32 `json:"file,omitempty"`
+	// Unused means that raw has no row of this partition, so that it may be truncated or dropped.
+	Unused bool `json:"unused,omitempty"`
+	// Replaced is a position after an unused partition was last truncated, rewritten or attached again, which may
+	// have undone the changes before it.
+	Replaced pgoutput.LSN `json:"replaced,omitempty"`
+}
+
+// Witness answers what the catalog's rows do not. If it cannot tell, it says no.
+type Witness interface {
+	// Empty returns those of the partitions that hold no rows.
+	Empty(parts []uint32) []uint32
+	// KeptRows reports whether a part has a row from before the last inspection, which only a rewrite that keeps all
+	// rows as they are can leave.
+	KeptRows(t *catalog.Table, part uint32) bool
+	// Position returns one after all commits that the inspected tables show.
+	Position() pgoutput.LSN
+}
+
+// Sighting is a change in the log that has a column or a partition of which a Shape expects none. It reveals what has
+// come and gone between two inspections.
+type Sighting struct {
+	Commit pgoutput.LSN
+	Column string
+	Part   uint32
+}
+
+// Of returns the shape of a table whose rows are read now. The partitions in empty have none.
+func Of(t *catalog.Table, empty []uint32) Shape {
+	s := Shape{Width: t.Width, Key: t.Key, Operations: t.Operations, Options: Options{t.Options, t.OptionsVersion}, Parts: map[uint32]Part{}}
+	for _, c := range t.Columns {
+		s.Columns = append(s.Columns, Column{c.Number, c.Name, c.Version, !c.Published, c.Labels})
+	}
+	for _, p := range t.Parts {
+		s.Parts[p.OID] = Part{Link: p.Link, File: p.File, Unused: slices.Contains(empty, p.OID)}
+	}
+	return s
+}
+
+// MayRecopy reports whether another copy would make the table's replicas right. With another key it would empty
+// them, because they refuse its rows. If the publication omits further changes, they would differ again.
+func (s *Shape) MayRecopy(t *catalog.Table) bool {
+	return slices.Equal(s.Key, t.Key) && (t.Operations == s.Operations || t.Operations == catalog.AllOperations)
+}
+
+// Expects reports whether changes may have a column.
+func (s *Shape) Expects(column string) bool {
+	return s.publishes(column) || slices.Contains(s.Dropped, column)
+}
+
+func (s *Shape) publishes(column string) bool {
+	return slices.ContainsFunc(s.Columns, func(c Column) bool { return c.Name == column && !c.Hidden })
+}
+
+func (s *Shape) column(number int) (Column, bool) {
+	i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Number == number })
+	if i < 0 {
+		return Column{}, false
+	}
+	return s.Columns[i], true
+}
+
+// Next returns the shape that follows s, and describes a change after which the table's events may no longer add up
+// to its rows. seen is the sighting that has led to this inspection, or zero.
+func (s *Shape) Next(t *catalog.Table, w Witness, seen Sighting) (next Shape, change string) {
+	next = Of(t, nil)
+	next.Key, next.Operations, next.Dropped = s.Key, s.Operations, slices.Clip(s.Dropped)
+	for _, c := range s.Columns {
+		if _, kept := next.column(c.Number); !kept && !c.Hidden {
+			next.Dropped = append(next.Dropped, c.Name)
+		}
+	}
+	if change = s.columnChange(t, w); change != "" {
+		return next, change
+	}
+	switch {
+	case !slices.Equal(s.Key, t.Key):
+		return next, "its key has changed"
+	case s.Operations != t.Operations:
+		return next, fmt.Sprintf("the publication's option publish has changed from '%s' to '%s'", s.Operations, t.Operations)
+	case s.Options.Version != t.OptionsVersion && s.Options.Values == t.Options:
+		return next, "the publication's options were changed and restored"
+	}
+	if change = s.partitionChange(t, w, next.Parts); change != "" {
+		return next, change
+	}
+	return next, next.explain(seen)
+}
+
+func (s *Shape) columnChange(t *catalog.Table, w Witness) string {
+	var rewritten []uint32
+	for _, p := range t.Parts {
+		if old, known := s.Parts[p.OID]; known && !old.Unused && old.File != p.File {
+			rewritten = append(rewritten, p.OID)
+		}
+	}
+	width := s.Width
+	for _, c := range t.Columns {
+		old, known := s.column(c.Number)
+		if !known {
+			width++
+		}
+		switch {
+		case !c.Published:
+		case !known && slices.Contains(t.Filled, c.Name):
+			return fmt.Sprintf("column %s was added with a default", c.Name)
+		case !known && len(rewritten) > 0: // a volatile default, or a rewrite that has stored the default in the rows
+			return fmt.Sprintf("column %s was added, and the table rewritten", c.Name)
+		case !known && s.Expects(c.Name):
+			return fmt.Sprintf("column %s was dropped and added again", c.Name)
+		case !known && c.Number > width:
+			return fmt.Sprintf("column %s was added after another was added and dropped", c.Name)
+		case !known:
+		case old.Hidden:
+			return fmt.Sprintf("column %s is now published", c.Name)
+		case old.Name != c.Name:
+			return fmt.Sprintf("column %s was renamed to %s", old.Name, c.Name)
+		case slices.ContainsFunc(old.Labels, func(label string) bool { return !slices.Contains(c.Labels, label) }):
+			return fmt.Sprintf("a value of the type of column %s was renamed", c.Name)
+		case old.Version != c.Version && slices.ContainsFunc(rewritten, func(oid uint32) bool { return !w.KeptRows(t, oid) }):
+			return fmt.Sprintf("column %s was altered, and the table rewritten", c.Name)
+		}
+	}
+	return ""
+}
+
+// partitionChange also marks the unused partitions in next.
+func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Part) string {
+	for _, oid := range slices.Sorted(maps.Keys(s.Parts)) {
+		if old := s.Parts[oid]; oid != t.OID && !old.Unused && old.File != 0 && !s.linked(t, oid) {
+			return "a partition was detached or dropped"
+		}
+	}
+	var unused []catalog.Part
+	var oids []uint32
+	for _, p := range t.Parts {
+		switch old, known := s.Parts[p.OID]; {
+		case p.File == 0, p.OID == t.OID && strings.Contains(t.Operations, "truncate"):
+		case !known || old.Unused:
+			unused, oids = append(unused, p), append(oids, p.OID)
+		case old.File != p.File && !w.KeptRows(t, p.OID):
+			return p.Name + " was truncated or rewritten"
+		}
+	}
+	empty := w.Empty(oids)
+	for _, p := range unused {
+		old, known := s.Parts[p.OID]
+		hasRows := !slices.Contains(empty, p.OID)
+		if hasRows && s.attached(t, p.OID) {
+			return fmt.Sprintf("partition %s was attached", p.Name)
+		}
+		if !known {
+			old.File = p.OID // the number of a table's first file
+		}
+		if old.File != p.File || known && old.Link != p.Link {
+			old.Replaced = w.Position()
+		}
+		next[p.OID] = Part{Link: p.Link, File: p.File, Unused: !hasRows || old.Replaced != 0, Replaced: old.Replaced}
+	}
+	return ""
+}
+
+// linked reports whether a part has belonged to the table ever since s.
+func (s *Shape) linked(t *catalog.Table, oid uint32) bool {
+	path := t.Path(oid)
+	return len(path) > 0 && !slices.ContainsFunc(path, func(p catalog.Part) bool { return s.Parts[p.OID].Link != p.Link })
+}
+
+// attached reports whether a partition has been outside the table since s, where its changes are not published.
+func (s *Shape) attached(t *catalog.Table, oid uint32) bool {
+	return slices.ContainsFunc(t.Path(oid), func(p catalog.Part) bool { return s.Parts[p.OID].Link != p.Link && !p.Born })
+}
+
+// explain updates s for a sighting, or describes the change that it reveals.
+func (s *Shape) explain(seen Sighting) string {
+	part, exists := s.Parts[seen.Part]
+	switch {
+	case seen.Column != "" && !s.Expects(seen.Column):
+		return fmt.Sprintf("column %s was added, and then renamed or dropped", seen.Column)
+	case seen.Part == 0:
+	case !exists:
+		return "a partition was detached or dropped"
+	case seen.Commit < part.Replaced:
+		return "a partition was truncated or rewritten"
+	default:
+		s.Parts[seen.Part] = Part{Link: part.Link, File: part.File}
+	}
+	return ""
+}
