@@ -19,6 +19,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // benchRows is the size of a load, benchValue that of a value in bytes.
@@ -88,7 +89,7 @@ func BenchmarkJSONFault(b *testing.B) {
 	doc := benchBytes(rand.New(rand.NewPCG(1, 2)), JSONB)
 	b.SetBytes(int64(len(doc)))
 	for b.Loop() {
-		if jsonFault(doc) != "" {
+		if pgtext.JSONFault(doc) != "" {
 			b.Fatal("refused")
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 const ordersAs = `CREATE TABLE orders (_twg_record_id uuid PRIMARY KEY, __kafka_topic text NOT NULL, __kafka_partition integer NOT NULL,
@@ -397,7 +398,7 @@ func TestCountTellsTwinsApart(t *testing.T) {
 	f(JSONB, map[record.Partition][]int64{orders0: nil, again: nil})
 }
 
-// jsonFault agrees with the server.
+// JSONFault agrees with the server.
 func TestJSONAsTheServerReadsIt(t *testing.T) {
 	d := newDatabase(t, server)
 	for _, doc := range append(jsonDocuments, strings.Repeat("[", 1000)+strings.Repeat("]", 1000)) {
@@ -405,7 +406,7 @@ func TestJSONAsTheServerReadsIt(t *testing.T) {
 		if _, err := d.sql.Exec(t.Context(), "SELECT $1::jsonb", json.RawMessage(doc)); err != nil {
 			want = sqlState(err)
 		}
-		if got := jsonFault([]byte(doc)); got != want {
+		if got := pgtext.JSONFault([]byte(doc)); got != want {
 			t.Errorf("%.60q: we say %q, the server %q", doc, got, want)
 		}
 	}

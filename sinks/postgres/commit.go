@@ -13,6 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/hunt"
 )
 
 // begin returns the statements that open a transaction. It depends on no setting of the user or the
@@ -34,7 +35,7 @@ func begin(timeout time.Duration) []statement {
 // It first locks the coverage rows of its partitions, so that two writers of one partition run one
 // after another. If none of the spans is covered yet, it copies the rows straight into the table.
 // Otherwise, or if an id already exists, it copies them into a temporary table and inserts those
-// with new ids. hunt finds the rows that the server rejects.
+// with new ids. A hunt finds the rows that the server rejects.
 //
 // If the answer to COMMIT is lost, the outcome is unknown and the error is Retry. The next Commit
 // sees in the coverage what happened, and merging existing rows changes nothing.
@@ -334,11 +335,11 @@ func (w *writer) beginGroup(g rowGroup) {
 
 func (w *writer) writeGroup(ctx context.Context, g rowGroup) error {
 	w.beginGroup(g)
-	h := newHunt(len(g.rows))
-	for s, more := h.next(); more; s, more = h.next() {
-		err := w.put(ctx, g.rows[s.from:s.to])
+	h := hunt.New(len(g.rows))
+	for s, more := h.Next(); more; s, more = h.Next() {
+		err := w.put(ctx, g.rows[s.From:s.To])
 		if err == nil {
-			h.good(s)
+			h.Good(s)
 			w.next = keep
 			continue
 		}
@@ -365,7 +366,7 @@ func createTemporary(table string, columns []target) string {
 }
 
 // judge decides if an error is the fault of a row in s. Any other error ends the attempt.
-func (w *writer) judge(h *hunt, s stretch, err error) error {
+func (w *writer) judge(h *hunt.Hunt, s hunt.Stretch, err error) error {
 	var e *pgconn.PgError
 	if !errors.As(err, &e) || w.conn.IsClosed() {
 		return err
@@ -377,7 +378,7 @@ func (w *writer) judge(h *hunt, s stretch, err error) error {
 	case f.code == "23505" && !w.merge:
 		w.next = undo
 		w.startMerge()
-		h.again(s)
+		h.Again(s)
 	default:
 		w.next = undo
 		line := faultLine(e)
@@ -386,8 +387,8 @@ func (w *writer) judge(h *hunt, s stretch, err error) error {
 		}
 		if w.table.indexed {
 			w.blameRecord(h, s, line, f)
-		} else if h.failed(s, line) {
-			w.load.refuse(w.group.rows[s.from], f)
+		} else if h.Failed(s, line) {
+			w.load.refuse(w.group.rows[s.From], f)
 		}
 	}
 	return nil

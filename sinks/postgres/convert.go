@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // mismatch says why a column cannot hold a value.
@@ -148,7 +149,7 @@ func appendString(b, s []byte) []byte {
 }
 
 func documentFromString(b []byte, f format, s []byte) []byte {
-	if doc := bytes.TrimSpace(s); len(doc) > 0 && (doc[0] == '{' || doc[0] == '[') && jsonFault(s) == "" {
+	if doc := bytes.TrimSpace(s); len(doc) > 0 && (doc[0] == '{' || doc[0] == '[') && pgtext.JSONFault(s) == "" {
 		return appendValue(b, f, s)
 	}
 	return sized(b, f, func(b []byte) []byte { return column.AppendQuoted(b, s) })

@@ -16,6 +16,16 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/pgconnect"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
+)
+
+// SQLSTATEs that are found without the server.
+const (
+	invalidText    = pgtext.InvalidText
+	untranslatable = pgtext.Untranslatable
+	notInEncoding  = pgtext.NotInEncoding
+	outOfTime      = "22008" // datetime_field_overflow
+	tooLarge       = "54000" // program_limit_exceeded
 )
 
 // conditions maps the SQLSTATEs of rejected rows to PostgreSQL's names for them. Rejects show these

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/hunt"
 )
 
 // A table of unnested rows has several rows for a record. They are adjacent in a load, and are written
@@ -88,11 +89,11 @@ func (w *writer) writeRecords(ctx context.Context) error {
 			w.starts = append(w.starts, i)
 		}
 	}
-	h := newHunt(len(w.starts))
+	h := hunt.New(len(w.starts))
 	w.starts = append(w.starts, len(w.load.rows))
-	for s, more := h.next(); more; s, more = h.next() {
-		if err := w.putRecords(ctx, w.starts[s.from], w.starts[s.to]); err == nil {
-			h.good(s)
+	for s, more := h.Next(); more; s, more = h.Next() {
+		if err := w.putRecords(ctx, w.starts[s.From], w.starts[s.To]); err == nil {
+			h.Good(s)
 			w.next = keep
 		} else if err := w.judge(h, s, err); err != nil {
 			return err
@@ -122,14 +123,14 @@ func (w *writer) putRecords(ctx context.Context, from, to int) error {
 }
 
 // blameRecord tells the hunt that one of the records in s has failed, at a line of the COPY or at -1.
-func (w *writer) blameRecord(h *hunt, s stretch, line int, f fault) {
+func (w *writer) blameRecord(h *hunt.Hunt, s hunt.Stretch, line int, f fault) {
 	at := -1
 	if line >= 0 && line < len(w.group.rows) {
 		after, _ := slices.BinarySearch(w.starts, w.group.rows[line]+1)
-		at = after - 1 - s.from
+		at = after - 1 - s.From
 	}
-	if h.failed(s, at) {
-		w.load.refuseRecord(w.starts[s.from], f)
+	if h.Failed(s, at) {
+		w.load.refuseRecord(w.starts[s.From], f)
 	}
 }
 

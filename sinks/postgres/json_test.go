@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // jsonDocuments has valid and invalid documents. An end-to-end test compares our verdict on each
@@ -24,7 +26,7 @@ func TestJSONFault(t *testing.T) {
 	}
 	f := func(doc, want string) {
 		t.Helper()
-		if got := jsonFault([]byte(doc)); got != want {
+		if got := pgtext.JSONFault([]byte(doc)); got != want {
 			t.Errorf("%.60q: %q, want %q", doc, got, want)
 		}
 	}
@@ -44,7 +46,7 @@ func TestJSONFault(t *testing.T) {
 // surrogates and U+0000.
 func checkJSON(t *testing.T, doc []byte) {
 	t.Helper()
-	got := jsonFault(doc)
+	got := pgtext.JSONFault(doc)
 	switch {
 	case !utf8.Valid(doc) || bytes.IndexByte(doc, 0) >= 0:
 		if got != notInEncoding {

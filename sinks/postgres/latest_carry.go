@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // docs/formats/postgres.md describes carriedTable.
@@ -161,10 +162,10 @@ func (c *carrier) holdRecord(i int) {
 		if cell != nil {
 			text = appendCellText([]byte{}, f, cell)
 		}
-		if textFault(text) != "" || f == formatJSONB && jsonFault(text) != "" {
+		if pgtext.TextFault(text) != "" || f == formatJSONB && pgtext.JSONFault(text) != "" {
 			text = nil
 		}
-		if !slices.Contains(change.Unchanged, name) && textFault([]byte(name)) == "" {
+		if !slices.Contains(change.Unchanged, name) && pgtext.TextFault([]byte(name)) == "" {
 			c.addEntry(change.Key, kindValue, change.Version[:], []byte(name), text, nil)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
@@ -311,7 +312,7 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 		if b, m = p.cell(b, p.plan.index[c.name]); m != exact {
 			return b, unfitKey(x.table, p.at.shape, c, m.in(c.name))
 		}
-		if c.typ.format == formatText && textFault(b[start+4:]) != "" {
+		if c.typ.format == formatText && pgtext.TextFault(b[start+4:]) != "" {
 			return b, unfitKey(x.table, p.at.shape, c, fault{code: notInEncoding, column: c.name, cause: "the value is not valid text"})
 		}
 	}
@@ -319,7 +320,9 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 }
 
 // isObject reports whether an undecoded key is a JSON object.
-func isObject(key []byte) bool { return bytes.HasPrefix(key, []byte("{")) && jsonFault(key) == "" }
+func isObject(key []byte) bool {
+	return bytes.HasPrefix(key, []byte("{")) && pgtext.JSONFault(key) == ""
+}
 
 // unchanged returns Change.Unchanged for the placer's row. A field may get its column only later, and
 // its stored value may be in _extra.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 func versionAt(offset int64) keyed.Version {
@@ -52,7 +53,7 @@ func FuzzHashHeader(f *testing.F) {
 		f.Add([]byte(same))
 	}
 	f.Fuzz(func(test *testing.T, header []byte) {
-		if _, ok := t.hashHeader(header); ok && jsonFault(bytes.TrimSpace(header)) != "" {
+		if _, ok := t.hashHeader(header); ok && pgtext.JSONFault(bytes.TrimSpace(header)) != "" {
 			test.Errorf("%q is accepted", header)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // numeral is the number digits × 10^exponent. digits has no leading zeros, and is empty for 0.
@@ -28,7 +29,7 @@ const (
 // parseNumeral parses a number in JSON syntax, and stores its digits in buffer.
 func parseNumeral(buffer, s []byte) (numeral, mismatch) {
 	n := numeral{digits: buffer[:0]}
-	if scan := (jsonScan{b: s}); !scan.number() || scan.i != len(s) {
+	if !pgtext.IsNumber(s) {
 		return n, badSyntax
 	}
 	fraction := 0

@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
+	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
 // load holds encoded rows in pooled chunks, with an index of them. It allocates nothing per row.
@@ -69,7 +70,7 @@ func (l *load) Add(b *sinks.Batch) error {
 	l.cover(b.Partition, b.Span)
 	part := l.part(b.Partition)
 	e := newEncoder(l.layout, b.Partition)
-	topic, first := textFault([]byte(b.Partition.Topic)), len(l.rows)
+	topic, first := pgtext.TextFault([]byte(b.Partition.Topic)), len(l.rows)
 	for i := range b.Records {
 		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i], indexed && i > 0 && b.IDs[i] == b.IDs[i-1])
 	}
@@ -181,11 +182,11 @@ func valueFault(f format, v []byte) string {
 	case v == nil:
 		return ""
 	case f == formatText:
-		return textFault(v)
+		return pgtext.TextFault(v)
 	case f == formatJSONB:
-		return jsonFault(v)
+		return pgtext.JSONFault(v)
 	case f == formatJSON:
-		if code := textFault(v); code != "" {
+		if code := pgtext.TextFault(v); code != "" {
 			return code
 		}
 	}
@@ -250,7 +251,7 @@ func (l *load) refit(to layout) {
 		r, id := decode(old.layout, old.row(i), p.wild)
 		r.Transactional = p.transactional
 		e := newEncoder(to, l.parts[p.part])
-		l.addRow(&e, p.part, textFault([]byte(l.parts[p.part].Topic)), id, &r, p.sibling)
+		l.addRow(&e, p.part, pgtext.TextFault([]byte(l.parts[p.part].Topic)), id, &r, p.sibling)
 		l.rows[i].shape, l.rows[i].at, l.rows[i].extraExpected = p.shape, p.at, p.extraExpected
 	}
 	for i := range l.reported {
@@ -281,95 +282,4 @@ func (l *load) relent(rows []int) {
 			l.sent += int64(l.rows[i].to - l.rows[i].from)
 		}
 	}
-}
-
-// hunt finds the bad ones among n rows by writing ranges of them in ascending order. The caller
-// writes the range that next returns and reports the result. Each row ends up in a range that was
-// written, or in bad.
-//
-// A failed COPY names the row at which it stopped. hunt then tries the rows before it (which should
-// be good), that row alone (which should fail), and the rest. That makes three tries per bad row,
-// for any number of rows, plus log4(n/16) while the ranges grow again. If the server names no row,
-// or has named a wrong one, ranges are halved, which takes 2·log2(n) tries per bad row.
-//
-// A row is rejected only after it has failed alone. There are always fewer than 2·n tries, because
-// each failure splits a range in two or three until single rows are left.
-type hunt struct {
-	n    int
-	rest []stretch // ranges still to try, the next one last
-	// limit is the maximum length of the next range. It is short after an early failure, so that a
-	// load with many bad rows is not sent over and over.
-	limit int
-	deaf  bool // the server has named a wrong row: halve from now on
-	tries int
-	bad   []int
-}
-
-// stretch is the range [from, to) of rows. cleared means that the server's hint says they are good,
-// suspects that it says this single row is bad.
-type stretch struct {
-	from, to          int
-	cleared, suspects bool
-}
-
-// minLimit is the minimum value of limit after a failure.
-const minLimit = 16
-
-func newHunt(n int) *hunt {
-	h := &hunt{n: n, limit: n}
-	h.push(stretch{from: 0, to: n})
-	return h
-}
-
-func (h *hunt) push(s stretch) {
-	if s.from < s.to {
-		h.rest = append(h.rest, s)
-	}
-}
-
-// next returns the next range to try, or false if there is none.
-func (h *hunt) next() (stretch, bool) {
-	last := len(h.rest) - 1
-	if last < 0 {
-		return stretch{}, false
-	}
-	s := h.rest[last]
-	h.rest = h.rest[:last]
-	if s.to-s.from > h.limit {
-		h.push(stretch{from: s.from + h.limit, to: s.to, cleared: s.cleared})
-		s.to = s.from + h.limit
-	}
-	h.tries++
-	return s, true
-}
-
-// again puts back a range that must be tried in another way.
-func (h *hunt) again(s stretch) { h.push(s) }
-
-// good reports that the rows of s are written.
-func (h *hunt) good(s stretch) {
-	h.deaf = h.deaf || s.suspects
-	h.limit = min(max(4*h.limit, minLimit), h.n)
-}
-
-// failed reports that a row of s is bad. line is its index within s according to the server, or
-// negative. It returns true if s is that single row.
-func (h *hunt) failed(s stretch, line int) bool {
-	if s.to-s.from == 1 {
-		h.bad = append(h.bad, s.from)
-		return true
-	}
-	h.deaf = h.deaf || s.cleared || line >= s.to-s.from
-	if h.deaf || line < 0 {
-		mid := s.from + (s.to-s.from)/2
-		h.push(stretch{from: mid, to: s.to})
-		h.push(stretch{from: s.from, to: mid})
-		return false
-	}
-	at := s.from + line
-	h.push(stretch{from: at + 1, to: s.to})
-	h.push(stretch{from: at, to: at + 1, suspects: true})
-	h.push(stretch{from: s.from, to: at, cleared: true})
-	h.limit = max(minLimit, 4*line)
-	return false
 }

@@ -1,39 +1,45 @@
-package postgres
+// Package pgtext finds the text and the JSON that PostgreSQL would refuse, without asking it.
+package pgtext
 
 import (
 	"bytes"
+	"encoding/hex"
 	"unicode/utf8"
 )
 
-// jsonFault returns the SQLSTATE with which PostgreSQL would reject b as jsonb, or "". It is exact
+// JSONFault returns the SQLSTATE with which PostgreSQL would reject b as jsonb, or "". It is exact
 // for syntax, encoding and escapes. What depends on the server, like the range of numbers and the
 // depth of its stack, is left to the server.
-func jsonFault(b []byte) string {
-	if f := textFault(b); f != "" {
+func JSONFault(b []byte) string {
+	if f := TextFault(b); f != "" {
 		return f
 	}
 	s := jsonScan{b: b}
 	if !s.document() && s.fault == "" {
-		return invalidText
+		return InvalidText
 	}
 	return s.fault
 }
 
 // SQLSTATEs that are found without the server.
 const (
-	invalidText    = "22P02" // invalid_text_representation
-	untranslatable = "22P05" // untranslatable_character: \u0000
-	notInEncoding  = "22021" // character_not_in_repertoire
-	outOfTime      = "22008" // datetime_field_overflow
-	tooLarge       = "54000" // program_limit_exceeded
+	InvalidText    = "22P02" // invalid_text_representation
+	Untranslatable = "22P05" // untranslatable_character: \u0000
+	NotInEncoding  = "22021" // character_not_in_repertoire
 )
 
-// textFault returns the SQLSTATE with which PostgreSQL would reject b as text, or "".
-func textFault(b []byte) string {
+// TextFault returns the SQLSTATE with which PostgreSQL would reject b as text, or "".
+func TextFault(b []byte) string {
 	if bytes.IndexByte(b, 0) >= 0 || !utf8.Valid(b) {
-		return notInEncoding
+		return NotInEncoding
 	}
 	return ""
+}
+
+// IsNumber reports whether b is exactly one number in JSON's syntax.
+func IsNumber(b []byte) bool {
+	s := jsonScan{b: b}
+	return s.number() && s.i == len(b)
 }
 
 // jsonScan parses one JSON document (RFC 8259) without recursion. Each open bracket costs one byte,
@@ -44,7 +50,7 @@ type jsonScan struct {
 	depth int
 	outer [64]bool // true for objects, of the outermost brackets
 	inner []bool   // the same for deeper brackets
-	fault string   // set if the SQLSTATE is not invalidText
+	fault string   // set if the SQLSTATE is not InvalidText
 }
 
 func (s *jsonScan) push(object bool) {
@@ -138,7 +144,7 @@ func (s *jsonScan) key() bool {
 }
 
 // peek skips white space and returns the next byte, or 0 at the end. The document has no zero byte,
-// as textFault has checked.
+// as TextFault has checked.
 func (s *jsonScan) peek() byte {
 	for ; s.i < len(s.b); s.i++ {
 		switch c := s.b[s.i]; c {
@@ -254,7 +260,7 @@ func (s *jsonScan) unicode() bool {
 	case !ok, r >= 0xdc00 && r < 0xe000:
 		return false
 	case r == 0:
-		s.fault = untranslatable
+		s.fault = Untranslatable
 		return false
 	case r < 0xd800 || r > 0xdfff:
 		return true
@@ -272,12 +278,10 @@ func (s *jsonScan) hex4() (r rune, ok bool) {
 	if len(s.b)-s.i < 5 {
 		return 0, false
 	}
-	for _, c := range s.b[s.i+1 : s.i+5] {
-		if !(c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F') {
-			return 0, false
-		}
-		r = r<<4 | rune(unhex(c))
+	var code [2]byte
+	if _, err := hex.Decode(code[:], s.b[s.i+1:s.i+5]); err != nil {
+		return 0, false
 	}
 	s.i += 4
-	return r, true
+	return rune(code[0])<<8 | rune(code[1]), true
 }

@@ -1,4 +1,4 @@
-package postgres
+package hunt
 
 import (
 	"math/bits"
@@ -9,10 +9,10 @@ import (
 
 // hints returns the server's hint for a range whose first bad row is first: its index within the
 // range.
-type hints func(first int, s stretch) int
+type hints func(first int, s Stretch) int
 
-func honest(first int, _ stretch) int { return first }
-func silent(int, stretch) int         { return -1 }
+func honest(first int, _ Stretch) int { return first }
+func silent(int, Stretch) int         { return -1 }
 
 // solve runs a hunt over n rows against a server that rejects those in bad. It checks that exactly
 // the others are written, each once and in order, and returns the number of tries.
@@ -22,30 +22,30 @@ func solve(t *testing.T, n int, bad []int, hint hints) int {
 	for _, b := range bad {
 		isBad[b] = true
 	}
-	h := newHunt(n)
+	h := New(n)
 	at := 0
-	for s, more := h.next(); more; s, more = h.next() {
-		if s.from < at || s.from >= s.to || s.to > n {
-			t.Fatalf("tried [%d, %d) after %d", s.from, s.to, at)
+	for s, more := h.Next(); more; s, more = h.Next() {
+		if s.From < at || s.From >= s.To || s.To > n {
+			t.Fatalf("tried [%d, %d) after %d", s.From, s.To, at)
 		}
 		first := -1
-		for i := s.from; i < s.to && first < 0; i++ {
+		for i := s.From; i < s.To && first < 0; i++ {
 			if isBad[i] {
-				first = i - s.from
+				first = i - s.From
 			}
 		}
 		switch {
 		case first < 0:
-			if s.from != at {
-				t.Fatalf("rows [%d, %d) were written, want from %d on", s.from, s.to, at)
+			if s.From != at {
+				t.Fatalf("rows [%d, %d) were written, want from %d on", s.From, s.To, at)
 			}
-			at = s.to
-			h.good(s)
-		case h.failed(s, hint(first, s)):
-			if s.from != at || s.to != at+1 {
-				t.Fatalf("row %d is called bad after %d", s.from, at)
+			at = s.To
+			h.Good(s)
+		case h.Failed(s, hint(first, s)):
+			if s.From != at || s.To != at+1 {
+				t.Fatalf("row %d is called bad after %d", s.From, at)
 			}
-			at = s.to
+			at = s.To
 		}
 	}
 	if at != n || !slices.Equal(h.bad, bad) {
@@ -93,11 +93,11 @@ func TestHuntWithWrongHints(t *testing.T) {
 			}
 		}
 		right := rng.IntN(3)
-		tries := solve(t, n, bad, func(first int, s stretch) int {
+		tries := solve(t, n, bad, func(first int, s Stretch) int {
 			if rng.IntN(3) < right {
 				return first
 			}
-			return rng.IntN(2*(s.to-s.from)+2) - 1
+			return rng.IntN(2*(s.To-s.From)+2) - 1
 		})
 		if most := 6 + len(bad)*(2*bits.Len(uint(n))+6) + n/minLimit; tries > most {
 			t.Errorf("%d tries for %d bad of %d rows, want at most %d", tries, len(bad), n, most)
