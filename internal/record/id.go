@@ -59,7 +59,7 @@ func NewHasher(p Partition) *Hasher {
 
 // ID returns the id of r.
 func (h *Hasher) ID(r *Record) ID {
-	if h.prefix+8+10+len(r.Key)+len(r.Value) <= inline {
+	if h.prefix+identitySize(r) <= inline {
 		return compose(r.Timestamp, sha256.Sum256(appendIdentity(h.buf[:h.prefix], r)))
 	}
 	return compose(r.Timestamp, h.sumLong(r))
@@ -102,6 +102,9 @@ func compose(millis int64, sum [sha256.Size]byte) (id ID) {
 	id[8] = id[8]&0x3f | 0x80 // variant of RFC 9562
 	return id
 }
+
+// identitySize is the most that appendIdentity appends.
+func identitySize(r *Record) int { return 8 + 10 + len(r.Key) + len(r.Value) }
 
 // appendIdentity appends the record's own part of the hash input.
 func appendIdentity(b []byte, r *Record) []byte {

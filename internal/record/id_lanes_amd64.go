@@ -8,12 +8,17 @@ import (
 	"encoding/binary"
 	"sync"
 
+	"github.com/klauspost/cpuid/v2"
 	"golang.org/x/sys/cpu"
 )
 
 // SHA-256 is sequential within a message, but AVX-512 can hash 16 messages at once, one in each 32-bit
-// lane. GODEBUG=cpu.avx512f=off or the build tag purego selects crypto/sha256 instead.
-var useLanes = cpu.X86.HasAVX512F && cpu.X86.HasAVX512BW && !fips140.Enabled()
+// lane, and the SHA extensions two. GODEBUG=cpu.avx512f=off,cpu.avx=off or the build tag purego selects
+// crypto/sha256 instead.
+var (
+	useLanes = cpu.X86.HasAVX512F && cpu.X86.HasAVX512BW && !fips140.Enabled()
+	usePairs = cpu.X86.HasAVX && cpuid.CPU.Supports(cpuid.SHA) && !fips140.Enabled()
+)
 
 const (
 	lanes = 16
@@ -38,19 +43,18 @@ func compressLanes(state *[8][lanes]uint32, first *byte, active uint16)
 
 // laneIDs appends the ids of a prefix of records, and returns the remaining records.
 func (h *Hasher) laneIDs(dst []ID, records []Record) (_ []ID, rest []Record) {
-	if !useLanes || len(records) < lanes {
+	if !useLanes && !usePairs || len(records) < lanes {
 		return dst, records
 	}
 	g := laneGroups.Get().(*laneGroup)
 	defer laneGroups.Put(g)
 	for ; len(records) >= lanes; records = records[lanes:] {
-		hashed := g.hash(h.buf[:h.prefix], records[:lanes])
+		if !useLanes || !g.hash(h.buf[:h.prefix], records[:lanes]) {
+			dst = h.pairIDs(dst, g, records[:lanes])
+			continue
+		}
 		for i := range lanes {
-			if hashed {
-				dst = append(dst, compose(records[i].Timestamp, g.sum(i)))
-			} else {
-				dst = append(dst, h.ID(&records[i]))
-			}
+			dst = append(dst, compose(records[i].Timestamp, g.sum(i)))
 		}
 	}
 	return dst, records
@@ -61,14 +65,14 @@ func (h *Hasher) laneIDs(dst []ID, records []Record) (_ []ID, rest []Record) {
 func (g *laneGroup) hash(prefix []byte, records []Record) bool {
 	longest, total := 0, 0
 	for i := range records {
-		n := len(prefix) + 8 + 10 + len(records[i].Key) + len(records[i].Value)
+		n := len(prefix) + identitySize(&records[i])
 		longest, total = max(longest, n), total+n
 	}
 	if longest > inline || total < longest*lanes/2 {
 		return false
 	}
 	for i := range records {
-		g.sizes[i] = len(padSHA256(appendIdentity(append(g.messages[i][:0], prefix...), &records[i])))
+		g.sizes[i] = len(g.message(i, prefix, &records[i]))
 	}
 	g.state = initialLanes
 	for at := 0; ; at += sha256.BlockSize {
@@ -83,6 +87,11 @@ func (g *laneGroup) hash(prefix []byte, records []Record) bool {
 		}
 		compressLanes(&g.state, &g.messages[0][at], active)
 	}
+}
+
+// message stores the padded hash input of r in a lane, and returns it.
+func (g *laneGroup) message(lane int, prefix []byte, r *Record) []byte {
+	return padSHA256(appendIdentity(append(g.messages[lane][:0], prefix...), r))
 }
 
 func (g *laneGroup) sum(lane int) (sum [sha256.Size]byte) {

@@ -130,6 +130,69 @@ done:
 	VZEROUPPER
 	RET
 
+// SHA-256 of two messages with the SHA extensions. Their instructions have a long latency, so the
+// processor works on one message while it waits for the other.
+//
+// X0       message words plus constants
+// X1-X6    the first message: working variables abef and cdgh, and 16 words of the schedule
+// X7-X12   the same for the second message
+// X13      temporary
+// X14      byteSwap
+
+// FOUR does rounds 4i to 4i+3 with the words w.
+#define FOUR(i, w, abef, cdgh) \
+	VPADDD (i*16)(BX), w, X0; \
+	SHA256RNDS2 X0, abef, cdgh; \
+	VPSHUFD $0x0e, X0, X0; \
+	SHA256RNDS2 X0, cdgh, abef
+
+// READ does four rounds with words from the blocks.
+#define READ(i, v, w) \
+	VMOVDQU (i*16)(SI), v; VPSHUFB X14, v, v; FOUR(i, v, X1, X2); \
+	VMOVDQU (i*16)(DX), w; VPSHUFB X14, w, w; FOUR(i, w, X7, X8)
+
+// EXTEND replaces the oldest four words of the schedule with the next four.
+#define EXTEND(w16, w12, w8, w4) \
+	SHA256MSG1 w12, w16; \
+	VPALIGNR $4, w8, w4, X13; \
+	VPADDD X13, w16, w16; \
+	SHA256MSG2 w4, w16
+
+// SIXTEEN does rounds 4i to 4i+15 with words that it computes.
+#define SIXTEEN(i) \
+	EXTEND(X3, X4, X5, X6); FOUR(i, X3, X1, X2); EXTEND(X9, X10, X11, X12); FOUR(i, X9, X7, X8); \
+	EXTEND(X4, X5, X6, X3); FOUR((i+1), X4, X1, X2); EXTEND(X10, X11, X12, X9); FOUR((i+1), X10, X7, X8); \
+	EXTEND(X5, X6, X3, X4); FOUR((i+2), X5, X1, X2); EXTEND(X11, X12, X9, X10); FOUR((i+2), X11, X7, X8); \
+	EXTEND(X6, X3, X4, X5); FOUR((i+3), X6, X1, X2); EXTEND(X12, X9, X10, X11); FOUR((i+3), X12, X7, X8)
+
+// ADVANCE adds working variables to the state.
+#define ADVANCE(i, v) \
+	VPADDD (i*16)(DI), v, v; \
+	VMOVDQU v, (i*16)(DI)
+
+// func compressPair(state *[2]pairState, a, b *byte, blocks int)
+TEXT ·compressPair(SB), NOSPLIT, $0-32
+	MOVQ state+0(FP), DI
+	MOVQ a+8(FP), SI
+	MOVQ b+16(FP), DX
+	MOVQ blocks+24(FP), CX
+	LEAQ roundConstants<>(SB), BX
+	VMOVDQU byteSwap<>(SB), X14
+	VMOVDQU 0(DI), X1
+	VMOVDQU 16(DI), X2
+	VMOVDQU 32(DI), X7
+	VMOVDQU 48(DI), X8
+
+block:
+	READ(0, X3, X9); READ(1, X4, X10); READ(2, X5, X11); READ(3, X6, X12)
+	SIXTEEN(4); SIXTEEN(8); SIXTEEN(12)
+	ADVANCE(0, X1); ADVANCE(1, X2); ADVANCE(2, X7); ADVANCE(3, X8)
+	ADDQ $64, SI
+	ADDQ $64, DX
+	DECQ CX
+	JNZ block
+	RET
+
 DATA byteSwap<>+0(SB)/8, $0x0405060700010203
 DATA byteSwap<>+8(SB)/8, $0x0c0d0e0f08090a0b
 GLOBL byteSwap<>(SB), RODATA|NOPTR, $16
