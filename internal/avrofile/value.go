@@ -71,6 +71,11 @@ func (d *Decoder) Long() int64 {
 	if d.err != nil {
 		return 0
 	}
+	if d.at < len(d.b) && d.b[d.at] < 0x80 { // most have one byte
+		v := int64(d.b[d.at])
+		d.at++
+		return v>>1 ^ -(v & 1)
+	}
 	v, n := binary.Varint(d.b[d.at:])
 	if n <= 0 {
 		d.fail(errShort)

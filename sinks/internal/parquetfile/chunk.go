@@ -156,11 +156,13 @@ func (c *chunkWriter) byteBounds(values byteValues) {
 		return
 	}
 	least, most := values.at(0), values.at(0)
+	low, high := head(least), head(most)
 	for i := range values.len() {
-		if v := values.at(i); bytes.Compare(v, least) < 0 {
-			least = v
-		} else if bytes.Compare(v, most) > 0 {
-			most = v
+		switch v := values.at(i); {
+		case head(v) <= low && bytes.Compare(v, least) < 0:
+			least, low = v, head(v)
+		case head(v) >= high && bytes.Compare(v, most) > 0:
+			most, high = v, head(v)
 		}
 	}
 	if len(least) <= longestBound && len(most) <= longestBound {

@@ -12,6 +12,14 @@ type dictionary struct {
 	count   int      // of entries
 	indices []uint32 // the entry of each value
 	table   []uint64 // a hash table: the hash of an entry above its number plus one; 0 is free
+	recent  [256]recentEntry
+}
+
+// recentEntry saves the search for a value that is repeated. Head and length identify up to eight bytes.
+type recentEntry struct {
+	head   uint64
+	length uint32 // plus one; 0 is free
+	index  uint32
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -23,17 +31,19 @@ const patience = 4096
 func (d *dictionary) build(values byteValues) bool {
 	n := values.len()
 	d.reset(values.width, n)
-	var last []byte
-	index := uint32(0)
 	for i := range n {
 		v := values.at(i)
-		if i == 0 || !bytes.Equal(v, last) {
-			if len(d.entries.data)+len(v) > pageSize {
-				return false
-			}
-			index, last = d.find(v), v
+		want := recentEntry{head: head(v), length: uint32(len(v)) + 1}
+		recent := &d.recent[want.head*0x9e3779b97f4a7c15>>56]
+		switch {
+		case recent.head == want.head && recent.length == want.length && (len(v) <= 8 || bytes.Equal(v, d.entries.at(int(recent.index)))):
+		case len(d.entries.data)+len(v) > pageSize:
+			return false
+		default:
+			want.index = d.find(v)
+			*recent = want
 		}
-		d.indices = append(d.indices, index)
+		d.indices = append(d.indices, recent.index)
 		if (i+1)%patience == 0 && d.hopeless(i+1, n) {
 			return false
 		}
@@ -63,6 +73,7 @@ func (d *dictionary) reset(width, n int) {
 	}
 	d.table = d.table[:min(cap(d.table), 2<<bits.Len(uint(n)))]
 	clear(d.table)
+	clear(d.recent[:])
 	d.count, d.indices = 0, d.indices[:0]
 	d.entries = byteValues{data: d.entries.data[:0], offsets: append(d.entries.offsets[:0], 0), width: width}
 }

@@ -2,6 +2,7 @@ package parquetfile
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 	"slices"
 )
@@ -163,6 +164,17 @@ func (v *byteValues) at(i int) []byte {
 	return v.data[v.offsets[i]:v.offsets[i+1]]
 }
 
+// head returns the first eight bytes of a value as a big-endian number, padded with zeros. If the heads
+// of two values differ, they have the order of the values.
+func head(v []byte) uint64 {
+	if cap(v) < 8 {
+		var padded [8]byte
+		copy(padded[:], v)
+		return binary.BigEndian.Uint64(padded[:])
+	}
+	return binary.BigEndian.Uint64(v[:8]) &^ (math.MaxUint64 >> (8 * uint(len(v))))
+}
+
 // size returns how many bytes all values have.
 func (v *byteValues) size() int {
 	if v.width > 0 {
@@ -176,11 +188,23 @@ func (v *byteValues) appendPlain(dst []byte, from, to int) []byte {
 	if v.width > 0 {
 		return append(dst, v.data[from*v.width:to*v.width]...)
 	}
-	for i := from; i < to; i++ {
-		value := v.at(i)
-		dst = append(binary.LittleEndian.AppendUint32(dst, uint32(len(value))), value...)
+	const short = 32 // a move of a fixed size needs no call
+	at := len(dst)
+	dst = slices.Grow(dst, int(v.offsets[to]-v.offsets[from])+4*(to-from)+short)
+	dst = dst[:cap(dst)]
+	start := v.offsets[from]
+	for _, end := range v.offsets[from+1 : to+1] {
+		rest, n := v.data[start:], int(end-start)
+		binary.LittleEndian.PutUint32(dst[at:], uint32(n))
+		if n <= short && len(rest) >= short {
+			value := [short]byte(rest)
+			*(*[short]byte)(dst[at+4:]) = value
+		} else {
+			copy(dst[at+4:], rest[:n])
+		}
+		at, start = at+4+n, end
 	}
-	return dst
+	return dst[:at]
 }
 
 // appendDeltaLength appends values as DELTA_LENGTH_BYTE_ARRAY: all lengths, then all bytes as they
