@@ -145,7 +145,7 @@ func (r *retyper) openSinks(ctx context.Context) error {
 				j.Topic, j.Partitions = "", r.partitions // all topics share the altered column
 			}
 			if a := table.PlanRetype(r.field); a.Manual {
-				r.result.Problems = append(r.result.Problems, fmt.Sprintf("sink %s: twgd does not manage this column; run: %s;", j.Name, a.Statement))
+				r.result.Problems = append(r.result.Problems, fmt.Sprintf("sink %s: twgd cannot make this change to its table; replace the sink with one that has a new name and table, or repeat this command after: %s;", j.Name, a.Statement))
 			}
 		}
 	}

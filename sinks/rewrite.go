@@ -56,5 +56,5 @@ type Replacement interface {
 // Alteration is a change to a table. The zero value means that none is needed.
 type Alteration struct {
 	Statement string
-	Manual    bool // the sink does not manage the column, so the table's owner must run Statement
+	Manual    bool // the sink cannot or may not make the change, so the table's owner must run Statement
 }
