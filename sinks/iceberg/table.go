@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -87,7 +89,13 @@ func (t *table) load(ctx context.Context) (*view, error) {
 	return t.loaded(t.sink.catalog.Load(ctx, t.name))
 }
 
+// unusualInName matches the characters that some catalogs refuse in a name.
+var unusualInName = regexp.MustCompile(`[^\pL\pN_.-]`)
+
 func (t *table) loaded(response *catalog.Table, err error) (*view, error) {
+	if errors.Is(err, catalog.ErrRefused) && t.sink.perTopic() && unusualInName.MatchString(strings.Join(t.name, ".")) {
+		err = fmt.Errorf("%w; if the catalog does not accept this name, set rename_topic: [{match: '%s', replace: _}]", err, unusualInName)
+	}
 	if err != nil {
 		return nil, err
 	}
