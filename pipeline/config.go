@@ -116,6 +116,16 @@ func (s *Config) SinkNames() (names []string) {
 	return names
 }
 
+// keepsLatest reports whether any sink keeps one row per key.
+func (s *Config) keepsLatest() bool {
+	for i := range s.Sinks {
+		if sinks.KeepsLatest(s.Sinks[i].Options) {
+			return true
+		}
+	}
+	return false
+}
+
 // Active reports whether records are checked for duplicates.
 func (x DedupConfig) Active() bool { return x.Mode == "measure" || x.Mode == "drop" }
 
@@ -141,6 +151,9 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 	}
 	if source, ok := s.Source.Options.(sources.Declarable); ok {
 		source.Declare(s.Decode.Value.Columns)
+	}
+	if source, ok := s.Source.Options.(sources.Sharded); ok && s.keepsLatest() && !d.Given(path+".source."+s.Source.Kind+".shards") {
+		source.Unshard()
 	}
 	if !d.Given(path + ".raw.flush.bytes") {
 		s.Raw.Flush.Bytes = s.Raw.defaultFlushBytes()

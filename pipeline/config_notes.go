@@ -82,6 +82,9 @@ func (s *Config) deliveryNotes() (out []string) {
 	if advice := sources.Describe(s.Source.Options).Note; advice != "" {
 		note("%s", advice)
 	}
+	if source, ok := s.Source.Options.(sources.Sharded); ok && source.Unordered() && s.keepsLatest() {
+		note("shards are read in no particular order, so keep: latest may keep an older row of a key that is in several files; to prevent that, remove shards")
+	}
 	for _, k := range s.Sinks {
 		if r, ok := k.Options.(sinks.Relaxable); ok && k.relaxed {
 			note("sink %s is not durable: %s", k.Name, r.Relaxed())

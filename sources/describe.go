@@ -14,6 +14,16 @@ type Declarable interface {
 	Declare(columns map[string]string)
 }
 
+// Sharded is implemented by a Config whose option shards spreads the input over partitions regardless of
+// its keys, so that the records of a key have no order.
+type Sharded interface {
+	// Unshard sets one shard. It is called before the Config is used, if a sink keeps the latest record of
+	// each key and the option is not set.
+	Unshard()
+	// Unordered reports whether there are several shards.
+	Unordered() bool
+}
+
 // Description states the guarantees of a source. It is derived from the options alone.
 type Description struct {
 	Traits   Traits

@@ -46,6 +46,7 @@
 //	Interface    On      Enables                                        Without it
 //	Described    Config  stated guarantees; typed sinks without decode  the source is assumed to be replayable
 //	Declarable   Config  text as written in declared text columns       the source does not learn the declarations
+//	Sharded      Config  one shard by default under keep: latest        the default is unchanged
 //	Reviewable   Config  audit --end-to-end                             that audit needs Rereadable
 //	TableSource  Config  audit --end-to-end compares database tables    that audit needs Reviewable
 //	Rereadable   Config  streams without raw; audit --end-to-end        raw is required

@@ -28,7 +28,7 @@ type Config struct {
 	Topic       string          `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
 	Key         string          `yaml:"key" default:"" doc:"Top-level column that becomes the record key, for twgd forget --key."`
 	RateLimit   int             `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Shards      int             `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. With 1, versions are read strictly in order."`
+	Shards      int             `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, versions are read strictly in order."`
 	Poll        config.Duration `yaml:"poll" default:"30s" min:"100ms" max:"24h" doc:"Interval at which each node asks for the table's version. Providers may throttle intervals below 10s."`
 
 	transport http.RoundTripper // nil except in tests
@@ -65,6 +65,12 @@ func (c *Config) Ranges(context.Context) (map[sources.Partition]sources.Span, er
 func (c *Config) Describe() sources.Description {
 	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true}
 }
+
+// Unshard implements sources.Sharded.
+func (c *Config) Unshard() { c.Shards = 1 }
+
+// Unordered implements sources.Sharded.
+func (c *Config) Unordered() bool { return c.Shards > 1 }
 
 // New implements sources.Config.
 func (c *Config) New(deps sources.Deps) (sources.Source, error) {

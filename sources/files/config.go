@@ -36,7 +36,7 @@ type Config struct {
 	Topic     string             `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
 	Key       string             `yaml:"key" default:"" doc:"Top-level field that becomes the record key, for twgd forget --key."`
 	RateLimit int                `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Shards    int                `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. With 1, files are read strictly in the order of their discovery."`
+	Shards    int                `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, files are read strictly in the order of their discovery."`
 	Poll      config.Duration    `yaml:"poll" default:"0s" max:"24h" doc:"Interval between listings. 0s means 1s for a directory and 10s for a bucket."`
 	Settle    config.Duration    `yaml:"settle" default:"5s" max:"24h" doc:"How long a binary or compressed file, or a document, must be unchanged before it is read, and how long a new CSV file is given to show its layout. With --once, it is the wait for a last line without a newline, and other waits last at most 1s."`
 	LastLine  config.Duration    `yaml:"last_line" default:"1m" max:"720h" doc:"How long a text file must be unchanged before a last line without a newline is read. A complete JSON object waits only for settle."`
@@ -110,6 +110,12 @@ func (c *Config) Ranges(context.Context) (map[record.Partition]record.Span, erro
 func (c *Config) Describe() sources.Description {
 	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true, XML: c.format() == format.XML}
 }
+
+// Unshard implements sources.Sharded.
+func (c *Config) Unshard() { c.Shards = 1 }
+
+// Unordered implements sources.Sharded.
+func (c *Config) Unordered() bool { return c.Shards > 1 }
 
 // New implements sources.Config.
 func (c *Config) New(deps sources.Deps) (sources.Source, error) {
