@@ -70,7 +70,7 @@ func (b *interrupting) Create(ctx context.Context, key string, body []byte) erro
 
 func (l *lake) suspended(meanwhile func()) *Sink {
 	s := must(newSink(l.config, l.deps, &interrupting{l.bucket, meanwhile}))
-	l.t.Cleanup(s.upkeep.stop)
+	l.t.Cleanup(s.upkeep.Stop)
 	return s
 }
 

@@ -62,19 +62,9 @@ func parseFeed(app string) (f feed, ok bool) {
 }
 
 // writer returns the identity under which this sink stores its offsets.
-func (s *Sink) writer(ctx context.Context) (w writer, err error) {
-	s.mu.Lock()
-	w = writer{s.deps.Stream, s.deps.Name, s.streamID}
-	s.mu.Unlock()
-	if w.id == (record.ID{}) && s.deps.StreamID != nil {
-		if w.id, err = s.deps.StreamID(ctx); err != nil {
-			return w, fmt.Errorf("look up the stream id: %w", err)
-		}
-		s.mu.Lock()
-		s.streamID = w.id
-		s.mu.Unlock()
-	}
-	return w, nil
+func (s *Sink) writer(ctx context.Context) (writer, error) {
+	id, err := s.streamID.Get(ctx, &s.deps)
+	return writer{s.deps.Stream, s.deps.Name, id}, err
 }
 
 // restoredOffsets remembers the offsets that a RESTORE has brought back, until a commit records them.

@@ -21,7 +21,6 @@ import (
 	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
@@ -33,22 +32,22 @@ import (
 
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
-	config  Config
-	deps    sinks.Deps
-	bucket  objstore.Bucket
-	place   string // the bucket's location, without a query and with a trailing slash
-	path    string // of a table within the bucket; empty unless it depends on the topic
-	terms   []mapping.Term
-	unborn  *mapping.Table // the columns of a table that does not exist
-	encoder *tablesink.Encoder
-	keeper  *upsert.Keeper // nil unless the sink keeps one row per key
-	indexes tablesink.IndexCache
-	upkeep  upkeep
-	probed  atomic.Bool
+	config   Config
+	deps     sinks.Deps
+	bucket   objstore.Bucket
+	place    string // the bucket's location, without a query and with a trailing slash
+	path     string // of a table within the bucket; empty unless it depends on the topic
+	terms    []mapping.Term
+	unborn   *mapping.Table // the columns of a table that does not exist
+	encoder  *tablesink.Encoder
+	keeper   *upsert.Keeper // nil unless the sink keeps one row per key
+	indexes  tablesink.IndexCache
+	upkeep   *tablesink.Upkeep
+	streamID tablesink.StreamID
+	probed   atomic.Bool
 
-	mu       sync.Mutex
-	tables   map[string]*table // by path
-	streamID record.ID
+	mu     sync.Mutex
+	tables map[string]*table // by path
 }
 
 var _ sinks.VersionReporter = (*Sink)(nil)
@@ -70,7 +69,7 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 	if c.KeepsLatest() {
 		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
 	}
-	s.upkeep.ctx, s.upkeep.cancel = context.WithCancel(context.Background())
+	s.upkeep = tablesink.NewUpkeep(&s.deps, "Delta")
 	return s, nil
 }
 
@@ -99,7 +98,7 @@ func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(c
 
 // Close stops the table maintenance and closes the bucket.
 func (s *Sink) Close() error {
-	s.upkeep.stop()
+	s.upkeep.Stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tables {
@@ -147,21 +146,10 @@ var blocked = tablesink.Blocked
 
 // classify converts an error to a sinks.Error.
 func classify(doing string, err error) *sinks.Error {
-	out := &sinks.Error{Kind: sinks.Retry, Reason: err.Error()}
-	if e, ok := errors.AsType[*sinks.Error](err); ok {
-		out.Kind, out.Reason = e.Kind, e.Reason
-	} else if errors.Is(err, txlog.ErrCorrupt) {
-		out.Kind = sinks.Blocked
-	} else if errors.As(err, new(*objstore.Error)) {
-		out.Reason = objstore.Describe(err)
-	}
+	out := tablesink.Classify("delta: "+doing, err, txlog.ErrCorrupt)
 	if e, ok := errors.AsType[*objstore.Error](err); ok && errors.Is(e, objstore.ErrNotFound) && !strings.Contains(e.Key, txlog.Dir) && !errors.As(err, new(*sinks.Error)) {
 		out.Reason += "; if the file is lost, take it out of the table with FSCK REPAIR TABLE or deltalake's repair(), and write its rows again with twgd recover"
+		out.Err = tablesink.Cause{Text: out.Reason, Err: err}
 	}
-	if errors.Is(err, objstore.ErrPermission) {
-		out.Kind = sinks.Blocked
-	}
-	out.Reason = "delta: " + doing + ": " + out.Reason
-	out.Err = tablesink.Cause{Text: out.Reason, Err: err}
 	return out
 }

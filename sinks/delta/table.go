@@ -33,9 +33,10 @@ type table struct {
 	log      txlog.Log
 	restored restoredOffsets
 	asked    round
+	examined int64 // the version at which maintenance was last started
 
-	files  fileCache
-	upkeep tableUpkeep
+	files    fileCache
+	vacuumed time.Time // used only by the maintenance
 
 	// With keep: latest:
 	index       *upsert.Index

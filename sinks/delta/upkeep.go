@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/deltavector"
@@ -20,78 +19,34 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-// upkeep compacts, checkpoints and vacuums in the background, one table at a time, so that it delays no receipt.
-type upkeep struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-
-	mu      sync.Mutex // guards the fields of tableUpkeep, and orders schedule and stop
-	running sync.WaitGroup
-	turn    sync.Mutex // held while a table is maintained
-}
-
-type tableUpkeep struct {
-	scheduled bool
-	examined  int64     // the table's version when it was last scheduled
-	notBefore time.Time // after a failure
-	warned    map[string]time.Time
-
-	vacuumed time.Time // guarded by upkeep.turn
-}
-
 const (
-	upkeepEvery   = 4 // versions
-	upkeepBackoff = 30 * time.Second
-	vacuumEvery   = time.Hour
-	warnEvery     = 10 * time.Minute
+	upkeepEvery = 4 // versions
+	vacuumEvery = time.Hour
 )
 
-func (u *upkeep) stop() {
-	u.mu.Lock()
-	u.cancel()
-	u.mu.Unlock()
-	u.running.Wait()
-}
-
-// schedule starts the maintenance after a load was committed.
+// schedule starts the maintenance after a load was committed. The caller holds the turn.
 func (v *view) schedule() {
-	u, t, version := &v.sink.upkeep, v.table, v.state.Version
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if since := version - t.upkeep.examined; since >= 0 && since < upkeepEvery || t.upkeep.scheduled || time.Now().Before(t.upkeep.notBefore) || u.ctx.Err() != nil {
-		return
+	if since := v.state.Version - v.examined; (since < 0 || since >= upkeepEvery) && v.sink.upkeep.Start(v.table, v.maintain) {
+		v.examined = v.state.Version
 	}
-	t.upkeep.scheduled, t.upkeep.examined = true, version
-	u.running.Go(func() {
-		err := t.maintain(u.ctx)
-		if err != nil && u.ctx.Err() == nil {
-			t.warn("Delta table maintenance failed; retrying after a later commit", err)
-		}
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		if t.upkeep.scheduled = false; err != nil {
-			t.upkeep.notBefore = time.Now().Add(upkeepBackoff)
-		}
-	})
 }
 
 var _ sinks.Maintainer = (*Sink)(nil)
 
 // Maintain implements sinks.Maintainer for the tables that the sink has read or written.
-func (s *Sink) Maintain(ctx context.Context) (err error) {
-	defer context.AfterFunc(ctx, s.upkeep.cancel)() // the background work may hold the turn
-	for _, t := range s.seenTables() {
-		for ; t != nil; t = t.deletedKeys {
-			err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
+func (s *Sink) Maintain(ctx context.Context) error {
+	return s.upkeep.Now(ctx, func() (err error) {
+		for _, t := range s.seenTables() {
+			for ; t != nil; t = t.deletedKeys {
+				err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
+			}
 		}
-	}
-	return err
+		return err
+	})
 }
 
 // maintain does what the last version that was read shows to be due.
 func (t *table) maintain(ctx context.Context) error {
-	t.sink.upkeep.turn.Lock()
-	defer t.sink.upkeep.turn.Unlock()
 	var compact, checkpoint, vacuum bool
 	err := t.inTurn(ctx, func() error {
 		if t.log.State == nil || t.log.State.Version < 0 {
@@ -210,7 +165,7 @@ func (t *table) checkpoint(ctx context.Context) error {
 // vacuumDue is true at intervals, along with a checkpoint or if one of twgd's files has expired.
 func (v *view) vacuumDue(checkpoint bool) bool {
 	kept, _ := v.retention() // vacuum reports the error
-	if v.sink.config.Vacuum == 0 || time.Since(v.upkeep.vacuumed) < min(kept, vacuumEvery) {
+	if v.sink.config.Vacuum == 0 || time.Since(v.vacuumed) < min(kept, vacuumEvery) {
 		return false
 	}
 	own, limit := ownPrefix(v.Definition), time.Now().Add(-kept)
@@ -256,7 +211,7 @@ func (t *table) vacuum(ctx context.Context) error {
 	if err == nil && !strings.EqualFold(v.Metadata.Properties["delta.enableExpiredLogCleanup"], "false") {
 		_, err = t.store.Clean(ctx, time.Now().Add(-logKept), v.state.Version)
 	}
-	t.upkeep.vacuumed = time.Now()
+	t.vacuumed = time.Now()
 	return err
 }
 
@@ -305,17 +260,4 @@ func (t *table) fence(ctx context.Context, keys []string, erased int64) (after *
 		return c, nil
 	})
 	return after, err
-}
-
-// warn logs a problem that does not stop the sink, at a limited rate.
-func (t *table) warn(message string, err error) {
-	t.sink.upkeep.mu.Lock()
-	defer t.sink.upkeep.mu.Unlock()
-	if t.upkeep.warned == nil {
-		t.upkeep.warned = map[string]time.Time{}
-	}
-	if time.Since(t.upkeep.warned[message]) > warnEvery {
-		t.upkeep.warned[message] = time.Now()
-		t.sink.deps.Log.Warn(message, "error", t.Failure("maintain", err).Error())
-	}
 }

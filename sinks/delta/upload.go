@@ -82,7 +82,7 @@ func (u *upload) abandon() {
 	defer cancel()
 	for i := 0; i < len(u.keys) && !u.named; i++ {
 		if err := u.table.store.Delete(ctx, u.keys[i]); err != nil {
-			u.table.warn("cannot delete an unused file", err)
+			u.table.sink.upkeep.Warn(u.table, "cannot delete an unused file", err)
 			return
 		}
 	}

@@ -46,7 +46,7 @@ func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Cha
 	}
 	if len(missing) == 0 && len(absent) == 0 {
 		l.covered(ctx, v, have)
-		v.sink.upkeep.schedule(v)
+		v.schedule()
 		return nil, nil
 	}
 	if err := v.checkOtherWriters(ctx, key, missing); err != nil {

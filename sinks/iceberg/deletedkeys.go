@@ -53,7 +53,7 @@ func (v *view) addDeletedKeys(ctx context.Context, rows []upsert.Deletion) error
 	err := v.deletedKeys.transact(ctx, v.deletedKeys.loadOrCreateKeys, func(keys *view) (*catalog.Change, error) {
 		owned := keys.meta.Properties[ownerProperty] == v.meta.UUID
 		if u.review(ctx, keys); u.committed(keys) && owned {
-			keys.sink.upkeep.schedule(keys)
+			keys.schedule()
 			return nil, nil
 		}
 		edit, err := snapshots.Edit{Operation: "append"}, error(nil)

@@ -205,7 +205,7 @@ func (m *merge) finish(ctx context.Context, v *view, have coverage.Coverage) err
 	}
 	v.index.Prune(s.keyed(s.data).Files)
 	if m.covered(ctx, v, have); !m.rebuilds { // which would compact the same files after each of its commits
-		v.sink.upkeep.schedule(v)
+		v.schedule()
 	}
 	return nil
 }

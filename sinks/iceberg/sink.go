@@ -23,7 +23,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
@@ -48,11 +47,11 @@ type Sink struct {
 
 	manifests snapshots.Cache
 	indexes   tablesink.IndexCache
-	upkeep    upkeep
+	upkeep    *tablesink.Upkeep
+	streamID  tablesink.StreamID
 
-	mu       sync.Mutex
-	tables   map[string]*table // by name
-	streamID record.ID
+	mu     sync.Mutex
+	tables map[string]*table // by name
 }
 
 var _ sinks.Sink = (*Sink)(nil)
@@ -80,7 +79,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	if c.KeepsLatest() {
 		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
 	}
-	s.upkeep.init()
+	s.upkeep = tablesink.NewUpkeep(&s.deps, "Iceberg")
 	return s, nil
 }
 
@@ -118,7 +117,7 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet
 
 // Close stops the table maintenance and closes all connections.
 func (s *Sink) Close() (err error) {
-	s.upkeep.stop()
+	s.upkeep.Stop()
 	s.catalog.Close()
 	for _, t := range s.allTables() {
 		if err = errors.Join(err, t.files.Close()); t.index != nil {
@@ -157,19 +156,9 @@ func (s *Sink) allTables() (tables []*table) {
 }
 
 // coverageKey returns the name under which this sink's coverage is stored.
-func (s *Sink) coverageKey(ctx context.Context) (_ string, err error) {
-	s.mu.Lock()
-	id := s.streamID
-	s.mu.Unlock()
-	if id == (record.ID{}) && s.deps.StreamID != nil {
-		if id, err = s.deps.StreamID(ctx); err != nil {
-			return "", fmt.Errorf("look up the stream id: %w", err)
-		}
-		s.mu.Lock()
-		s.streamID = id
-		s.mu.Unlock()
-	}
-	return coveragePrefix + s.deps.Stream + "." + s.deps.Name + "." + id.String(), nil
+func (s *Sink) coverageKey(ctx context.Context) (string, error) {
+	id, err := s.streamID.Get(ctx, &s.deps)
+	return coveragePrefix + s.deps.Stream + "." + s.deps.Name + "." + id.String(), err
 }
 
 // blocked returns an error that persists until an operator acts.
@@ -179,16 +168,5 @@ func blocked(format string, args ...any) error {
 
 // classify converts an error to a sinks.Error.
 func classify(doing string, err error) *sinks.Error {
-	out := &sinks.Error{Kind: sinks.Retry, Reason: err.Error()}
-	if e, ok := errors.AsType[*sinks.Error](err); ok {
-		out.Kind, out.Reason = e.Kind, e.Reason
-	} else if errors.As(err, new(*objstore.Error)) {
-		out.Reason = objstore.Describe(err)
-	}
-	if errors.Is(err, catalog.ErrRefused) || errors.Is(err, objstore.ErrPermission) || errors.Is(err, snapshots.ErrCorrupt) {
-		out.Kind = sinks.Blocked
-	}
-	out.Reason = "iceberg: " + doing + ": " + out.Reason
-	out.Err = tablesink.Cause{Text: out.Reason, Err: err}
-	return out
+	return tablesink.Classify("iceberg: "+doing, err, catalog.ErrRefused, snapshots.ErrCorrupt)
 }

@@ -1,0 +1,109 @@
+package tablesink
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+const (
+	upkeepBackoff = 30 * time.Second
+	warnEvery     = 10 * time.Minute
+)
+
+// Upkeep maintains the tables of a sink in the background, one at a time, so that it delays no receipt. It is safe
+// for concurrent use.
+type Upkeep struct {
+	deps    *sinks.Deps
+	format  string // of the tables, for messages
+	ctx     context.Context
+	cancel  context.CancelFunc
+	turn    sync.Mutex // held while a table is maintained
+	running sync.WaitGroup
+
+	mu        sync.Mutex
+	suspended bool
+	started   map[Table]bool
+	failed    map[Table]time.Time
+	warned    map[warning]time.Time
+}
+
+type warning struct {
+	table   Table
+	message string
+}
+
+// NewUpkeep returns an Upkeep for tables of a format, such as Iceberg. The caller must stop it.
+func NewUpkeep(deps *sinks.Deps, format string) *Upkeep {
+	u := &Upkeep{deps: deps, format: format, started: map[Table]bool{}, failed: map[Table]time.Time{}, warned: map[warning]time.Time{}}
+	u.ctx, u.cancel = context.WithCancel(context.Background())
+	return u
+}
+
+// Start runs work in the background and returns true, unless earlier work on the table is unfinished or has just failed.
+func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.started[t] || time.Since(u.failed[t]) < upkeepBackoff || u.suspended || u.ctx.Err() != nil {
+		return false
+	}
+	u.started[t] = true
+	u.running.Go(func() {
+		u.turn.Lock()
+		err := work(u.ctx)
+		u.turn.Unlock()
+		if err != nil && u.ctx.Err() == nil {
+			u.Warn(t, u.format+" table maintenance failed; retrying after a later commit", err)
+		}
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if delete(u.started, t); err != nil {
+			u.failed[t] = time.Now()
+		}
+	})
+	return true
+}
+
+// Now waits for the background work, and calls work in its place. If ctx ends first, it cancels that work permanently.
+func (u *Upkeep) Now(ctx context.Context, work func() error) error {
+	u.Suspend(true)
+	defer u.Suspend(false)
+	stop := context.AfterFunc(ctx, u.cancel)
+	u.Wait()
+	if stop(); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	u.turn.Lock()
+	defer u.turn.Unlock()
+	return work()
+}
+
+// Suspend sets whether Start refuses all work.
+func (u *Upkeep) Suspend(on bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.suspended = on
+}
+
+// Wait waits for the work that was started.
+func (u *Upkeep) Wait() { u.running.Wait() }
+
+// Stop cancels the background work, and waits for it.
+func (u *Upkeep) Stop() {
+	u.mu.Lock()
+	u.cancel()
+	u.mu.Unlock()
+	u.Wait()
+}
+
+// Warn logs a problem that does not stop the sink, at a limited rate.
+func (u *Upkeep) Warn(t Table, message string, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if w := (warning{t, message}); time.Since(u.warned[w]) > warnEvery {
+		u.warned[w] = time.Now()
+		u.deps.Log.Warn(message, "error", t.Failure("maintain", err).Error())
+	}
+}
