@@ -23,6 +23,7 @@ type Stream struct {
 	Decode     map[string]any   `yaml:"decode,omitempty,flow"`
 	Dedup      *Dedup           `yaml:"dedup,omitempty,flow"`
 	Functions  []map[string]any `yaml:"functions,omitempty"`
+	Lookups    []map[string]any `yaml:"lookups,omitempty"`
 	Secrets    []map[string]any `yaml:"secrets,omitempty"`
 	Tables     []Table          `yaml:"tables,omitempty"`
 	Sinks      []Sink           `yaml:"sinks,omitempty"`

@@ -47,3 +47,15 @@ func TestValidateChecksFunctions(t *testing.T) {
 	l.must(os.WriteFile(module, []byte("\x00asm\x01\x00\x00\x00"), 0o600))
 	l.wants(exit.Failed, []string{`f.wasm: the module exports no function "f"`}, "validate", "-c", config("wasm: "+module))
 }
+
+func TestUnusedFilesThatCannotBeLoadedOnlyGetAWarning(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.deriving("{format: json, columns: {id: bigint}}", "    functions: [{name: f, wasm: "+l.dir+"/f.wasm, takes: [bigint], returns: text}]\n"+
+		"    lookups: [{name: names, file: "+l.dir+"/names.csv, key: [id]}]\n    tables: [{name: a, sql: select id from orders}]\n", "a")
+	l.wants(exit.Done, []string{"no table calls function f yet, and it cannot be loaded", "no such file", "cannot be loaded: lookup names: "}, "validate", "-c", file)
+	l.must(os.WriteFile(filepath.Join(l.dir, "f.wasm"), []byte("\x00asm\x01\x00\x00\x00"), 0o600))
+	l.wants(exit.Done, []string{`the module exports no function "f"`}, "validate", "-c", file)
+	l.start(file)
+	l.wants(exit.Done, nil, "reload", "-c", file)
+}

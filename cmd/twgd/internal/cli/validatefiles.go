@@ -16,7 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
-// checkDecoding reads the schema files and returns warnings about each stream's decode section.
+// checkDecoding reads the schema files and returns warnings about each stream's decode section and unused files.
 // Without connect it reads only local files; with connect, the probes report an unusable schema.
 func checkDecoding(ctx context.Context, cfg *nodeconfig.Config, connect bool) (notes []string, failed []connection) {
 	for i := range cfg.Streams {
@@ -32,7 +32,7 @@ func checkDecoding(ctx context.Context, cfg *nodeconfig.Config, connect bool) (n
 				warnings = append(warnings, sampleDedup(ctx, s)...)
 			}
 		}
-		for _, w := range warnings {
+		for _, w := range append(warnings, s.Definitions().CheckUnused()...) {
 			notes = append(notes, fmt.Sprintf("stream %s: %s", s.Name, termtext.Line(w)))
 		}
 		if connect || strings.HasPrefix(string(s.Raw.To), "file:") {

@@ -11,7 +11,7 @@ import (
 )
 
 // changedLookups reads the files of lookups, and returns a change for each whose rows differ from those in effect.
-// It fails if a file is refused, so that the streams continue with the rows that they have.
+// It fails if a file that a table joins is refused, so that the streams continue with the rows that they have.
 func changedLookups(from, to *nodeconfig.Config) (changes []config.Change, err error) {
 	for _, s := range to.Streams {
 		var before []tables.LookupConfig
@@ -20,7 +20,7 @@ func changedLookups(from, to *nodeconfig.Config) (changes []config.Change, err e
 		}
 		for _, l := range s.Lookups {
 			digest, err := l.Digest()
-			if err != nil {
+			if err != nil && s.Definitions().Joins(l.Name) {
 				return nil, fmt.Errorf("stream %s: %w", s.Name, err)
 			}
 			i := slices.IndexFunc(before, func(old tables.LookupConfig) bool { return old.Name == l.Name && old.File == l.File })
