@@ -15,13 +15,15 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// faultKinds lists the faults with their relative frequencies. A function applies one fault, and
-// returns when it has ended. It returns without calling begin if the fault is not possible now.
-var faultKinds = []struct {
+type faultKind struct {
 	name   string
 	weight int
 	apply  func(*fault)
-}{
+}
+
+// faultKinds lists the faults with their relative frequencies. A function applies one fault, and
+// returns when it has ended. It returns without calling begin if the fault is not possible now.
+var faultKinds = []faultKind{
 	{"kill", 9, (*fault).kill},
 	{"restart", 6, (*fault).restart},
 	{"scale", 3, (*fault).scale},

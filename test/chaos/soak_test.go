@@ -24,6 +24,7 @@ import (
 var (
 	faultsFlag = flag.Int("faults", 200, "number of faults")
 	seedFlag   = flag.Uint64("seed", 0, "seed of the faults and records; 0 chooses one")
+	onlyFlag   = flag.String("only", "", "kinds of faults to apply, separated by commas; empty means all")
 	holdFlag   = flag.Duration("hold", 0, "how long the nodes and servers of a failed run stay up for inspection")
 )
 
@@ -31,6 +32,12 @@ func TestChaos(t *testing.T) {
 	program, err := harness.Build(t.Context(), harness.Dir(t))
 	harness.Must(t, err)
 	s := newSoak(t, program, *faultsFlag)
+	for name := range strings.FieldsFuncSeq(*onlyFlag, func(r rune) bool { return r == ',' }) {
+		if !slices.ContainsFunc(faultKinds, func(k faultKind) bool { return k.name == name }) {
+			t.Fatalf("-only names %q, which is not in faultKinds", name)
+		}
+		s.only = append(s.only, name)
+	}
 	for _, f := range s.run() {
 		t.Error(f)
 	}
