@@ -203,19 +203,15 @@ func (w *Writer) describe(data snapshots.Entry, location string, format iceberg.
 }
 
 // writeVectors replaces the vectors of some data files. The new ones share a Puffin file.
+//
+// They are stored and listed from the smallest to the largest. DuckDB 1.5 extends a read to the next cached range if that
+// adds no more than the read's own size, and then applies the first vector in that buffer to the files of the others too.
 func (w *Writer) writeVectors(ctx context.Context, live map[string]snapshots.Entry, all upsert.Positions) error {
 	if len(all) == 0 {
 		return nil
 	}
 	var content bytes.Buffer
-	out, err := puffin.NewWriter(&content)
-	locations, blobs := slices.Sorted(maps.Keys(all)), make([]puffin.BlobMetadata, len(all))
-	for i := 0; i < len(locations) && err == nil; i++ {
-		blobs[i], err = addVector(out, locations[i], all[locations[i]])
-	}
-	if err == nil {
-		err = out.Finish()
-	}
+	blobs, err := writePuffin(&content, all)
 	if err != nil {
 		return fmt.Errorf("encode deletion vectors: %w", err)
 	}
@@ -223,12 +219,13 @@ func (w *Writer) writeVectors(ctx context.Context, live map[string]snapshots.Ent
 	if err != nil {
 		return err
 	}
-	for i, data := range locations {
+	for _, blob := range blobs {
+		data := blob.Properties[referencedFile]
 		b, err := w.describe(live[data], location, iceberg.PuffinFile, int64(all[data].GetCardinality()), int64(content.Len()))
 		if err != nil {
 			return err
 		}
-		w.edit.Add = append(w.edit.Add, b.ReferencedDataFile(data).ContentOffset(blobs[i].Offset).ContentSizeInBytes(blobs[i].Length).Build())
+		w.edit.Add = append(w.edit.Add, b.ReferencedDataFile(data).ContentOffset(blob.Offset).ContentSizeInBytes(blob.Length).Build())
 		if old, ok := w.set.vectors[data]; ok {
 			w.edit.Remove = append(w.edit.Remove, old.ID())
 		}
@@ -237,20 +234,41 @@ func (w *Writer) writeVectors(ctx context.Context, live map[string]snapshots.Ent
 	return nil
 }
 
-func addVector(to *puffin.Writer, data string, positions *roaring.Bitmap) (none puffin.BlobMetadata, err error) {
+const referencedFile = "referenced-data-file"
+
+// writePuffin writes a vector for each data file, and returns them in the order of the file.
+func writePuffin(to io.Writer, all upsert.Positions) (blobs []puffin.BlobMetadata, err error) {
+	vectors := map[string][]byte{}
+	for data, positions := range all {
+		if vectors[data], err = encodeVector(positions); err != nil {
+			return nil, err
+		}
+	}
+	out, err := puffin.NewWriter(to)
+	if err != nil {
+		return nil, err
+	}
+	bySize := func(a, b string) int { return cmp.Or(cmp.Compare(len(vectors[a]), len(vectors[b])), cmp.Compare(a, b)) }
+	for _, data := range slices.SortedFunc(maps.Keys(all), bySize) {
+		const rowPosition = 2147483645 // the field id of _pos
+		blob, err := out.AddBlob(puffin.BlobMetadataInput{Type: puffin.BlobTypeDeletionVector, SnapshotID: -1, SequenceNumber: -1, Fields: []int32{rowPosition},
+			Properties: map[string]string{referencedFile: data, "cardinality": strconv.FormatUint(all[data].GetCardinality(), 10)}}, vectors[data])
+		if err != nil {
+			return nil, err
+		}
+		blobs = append(blobs, blob)
+	}
+	return blobs, out.Finish()
+}
+
+func encodeVector(positions *roaring.Bitmap) ([]byte, error) {
 	encoded := bytes.NewBuffer(binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(nil, 1), 0)) // see vectorHeader
 	if _, err := positions.WriteTo(encoded); err != nil {
-		return none, err
+		return nil, err
 	}
 	wide, err := dv.DeserializeRoaringPositionBitmap(encoded.Bytes())
 	if err != nil {
-		return none, err
+		return nil, err
 	}
-	blob, err := dv.SerializeDV(wide)
-	if err != nil {
-		return none, err
-	}
-	const rowPosition = 2147483645 // the field id of _pos
-	return to.AddBlob(puffin.BlobMetadataInput{Type: puffin.BlobTypeDeletionVector, SnapshotID: -1, SequenceNumber: -1, Fields: []int32{rowPosition},
-		Properties: map[string]string{"referenced-data-file": data, "cardinality": strconv.FormatUint(positions.GetCardinality(), 10)}}, blob)
+	return dv.SerializeDV(wide)
 }
