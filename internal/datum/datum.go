@@ -183,7 +183,12 @@ func (v Value) Member(name string) Value {
 
 // OfMembers returns an Object. Of members with the same name it keeps the last value. It reuses
 // the slice.
-func OfMembers(members []Value) Value {
+func OfMembers(members []Value) Value { return Value{Kind: Object, Items: distinct(members)} }
+
+func distinct(members []Value) []Value {
+	if !mayRepeat(members) {
+		return members
+	}
 	out, seen := members[:0], make(map[string]int, len(members))
 	for _, m := range members {
 		if i, ok := seen[m.Name]; ok {
@@ -193,5 +198,26 @@ func OfMembers(members []Value) Value {
 		seen[m.Name] = len(out)
 		out = append(out, m)
 	}
-	return Value{Kind: Object, Items: out}
+	return out
+}
+
+// mayRepeat returns false if there are few members and their names differ, which it can tell without a map.
+func mayRepeat(members []Value) bool {
+	if len(members) > 64 {
+		return true
+	}
+	var seen uint64 // a hash of each name selects a bit
+	for i := range members {
+		name, bit := members[i].Name, uint64(1)
+		if name != "" {
+			bit <<= (7*len(name) + 3*int(name[0]) + int(name[len(name)-1])) % 64
+		}
+		for k := 0; seen&bit != 0 && k < i; k++ {
+			if members[k].Name == name {
+				return true
+			}
+		}
+		seen |= bit
+	}
+	return false
 }

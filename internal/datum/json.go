@@ -20,9 +20,16 @@ var ErrTooLarge = fmt.Errorf("more than %d values or %d levels of nesting", MaxV
 
 // ParseJSON parses one JSON value, keeping every digit of numbers. It also accepts a byte order
 // mark, comments, NaN and Infinity, which producers and schema files use. Errors never quote the input.
-func ParseJSON(text string) (Value, error) {
-	p := parser{rest: strings.TrimPrefix(text, "\uFEFF")}
-	v, ok := p.value(0)
+func ParseJSON(text string) (Value, error) { return (*Arena)(nil).ParseJSON(text) }
+
+// ParseJSON is like the function ParseJSON. The items of the result are valid until Reset.
+func (a *Arena) ParseJSON(text string) (v Value, _ error) {
+	p := parser{rest: strings.TrimPrefix(text, "\uFEFF"), arena: a}
+	if a != nil {
+		p.stack = a.stack
+		defer func() { a.stack = p.stack[:0] }()
+	}
+	ok := p.value(&v, 0)
 	p.space()
 	switch {
 	case p.tooLarge:
@@ -35,11 +42,19 @@ func ParseJSON(text string) (Value, error) {
 
 type parser struct {
 	rest     string
+	arena    *Arena
+	stack    []Value // the items of the lists and objects that are still open
 	values   int
 	tooLarge bool
 }
 
 func (p *parser) space() {
+	if p.rest != "" && (p.rest[0] <= ' ' || p.rest[0] == '/') {
+		p.skipSpace()
+	}
+}
+
+func (p *parser) skipSpace() {
 	for p.rest != "" {
 		switch c := p.rest[0]; {
 		case c == ' ' || c == '\t' || c == '\r' || c == '\n':
@@ -54,10 +69,12 @@ func (p *parser) space() {
 	}
 }
 
-func (p *parser) take(token string) (ok bool) {
-	p.space()
-	p.rest, ok = strings.CutPrefix(p.rest, token)
-	return ok
+func (p *parser) take(token byte) bool {
+	if p.space(); p.rest == "" || p.rest[0] != token {
+		return false
+	}
+	p.rest = p.rest[1:]
+	return true
 }
 
 var literals = map[string]Value{
@@ -65,67 +82,85 @@ var literals = map[string]Value{
 	"NaN": OfFloat(Float64, math.NaN()), "Infinity": OfFloat(Float64, math.Inf(1)), "-Infinity": OfFloat(Float64, math.Inf(-1)),
 }
 
-func (p *parser) value(depth int) (v Value, ok bool) {
+// value parses into v, which must be null.
+func (p *parser) value(v *Value, depth int) (ok bool) {
 	if p.values++; p.values > MaxValues || depth > MaxDepth {
 		p.tooLarge = true
-		return v, false
+		return false
 	}
-	p.space()
+	if p.space(); p.rest == "" {
+		return false
+	}
 	source := p.rest
-	switch {
-	case p.take("{"):
-		v.Items, ok = p.items("}", depth)
-		v = OfMembers(v.Items)
-	case p.take("["):
+	switch source[0] {
+	case '{':
+		v.Kind = Object
+		v.Items, ok = p.items('}', depth)
+		v.Items = distinct(v.Items)
+	case '[':
 		v.Kind = List
-		v.Items, ok = p.items("]", depth)
-	case strings.HasPrefix(p.rest, `"`):
-		s, ok := p.quoted()
-		return OfText(s), ok
+		v.Items, ok = p.items(']', depth)
+	case '"':
+		v.Kind = Text
+		v.Text, ok = p.quoted()
+		return ok
 	default:
-		return p.word()
+		return p.word(v)
 	}
 	v.Text = source[:len(source)-len(p.rest)]
-	return v, ok
+	return ok
 }
 
-func (p *parser) word() (Value, bool) {
-	word := p.rest
-	if end := strings.IndexAny(word, ",]} \t\r\n/"); end >= 0 {
-		word = word[:end]
+var endsWord = [256]bool{',': true, ']': true, '}': true, ' ': true, '\t': true, '\r': true, '\n': true, '/': true}
+
+func (p *parser) word(v *Value) (ok bool) {
+	end := 0
+	for end < len(p.rest) && !endsWord[p.rest[end]] {
+		end++
 	}
-	p.rest = p.rest[len(word):]
-	if IsNumber(word) {
-		return Value{Kind: Number, Text: word}, true
+	word := p.rest[:end]
+	if p.rest = p.rest[end:]; IsNumber(word) {
+		v.Kind, v.Text = Number, word
+		return true
 	}
-	v, ok := literals[word]
-	return v, ok
+	*v, ok = literals[word]
+	return ok
 }
 
-func (p *parser) items(end string, depth int) (items []Value, ok bool) {
-	for !p.take(end) {
-		if len(items) > 0 && !p.take(",") {
+// items parses a list or an object from its opening bracket on.
+func (p *parser) items(end byte, depth int) (items []Value, ok bool) {
+	first := len(p.stack)
+	for p.rest = p.rest[1:]; !p.take(end); {
+		if len(p.stack) > first && !p.take(',') {
 			return nil, false
 		}
 		name := ""
-		if end == "}" {
-			if name, ok = p.quoted(); !ok || !p.take(":") {
+		if end == '}' {
+			if name, ok = p.quoted(); !ok || !p.take(':') {
 				return nil, false
 			}
 		}
-		v, ok := p.value(depth + 1)
-		if !ok {
+		var v Value
+		if !p.value(&v, depth+1) {
 			return nil, false
 		}
-		items = append(items, v.Named(name))
+		v.Name = name
+		p.stack = append(p.stack, v)
+	}
+	if len(p.stack) > first {
+		items = append(p.arena.Values(len(p.stack)-first), p.stack[first:]...)
+		clear(p.stack[first:])
+		p.stack = p.stack[:first]
 	}
 	return items, true
 }
 
 func (p *parser) quoted() (string, bool) {
-	p.space()
+	if p.space(); p.rest == "" || p.rest[0] != '"' {
+		return "", false
+	}
 	s, escaped := p.rest, false
-	for i := 1; i < len(s) && s[0] == '"'; i++ {
+	for i := 1; i < len(s); i++ {
 		switch s[i] {
 		case '\\':
 			i, escaped = i+1, true

@@ -1,6 +1,7 @@
 package delta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +25,8 @@ import (
 )
 
 var (
-	_ sinks.Eraser  = (*Sink)(nil)
-	_ sinks.Sweeper = (*Sink)(nil)
+	_ sinks.BulkEraser = (*Sink)(nil)
+	_ sinks.Sweeper    = (*Sink)(nil)
 )
 
 // erasure removes or counts the rows of one table that find selects.
@@ -44,19 +45,50 @@ func (s *Sink) copiedFrom(f sinks.Filter, rows map[record.Partition]sinks.Sought
 	return upsert.NewErasure(f, rows)
 }
 
-// Erase implements sinks.Eraser. It replaces the files that have the rows. Sweep deletes them and the table's history.
-func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
-	offsets, _ := tablesink.Identify(records)
-	e := erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), s.copiedFrom(sinks.Filter{}, map[record.Partition]sinks.Sought{p: {Offsets: offsets}}), &result}
-	err := e.run(ctx, true)
-	return result, e.failure("erase rows from", err)
+// Erase implements sinks.Eraser.
+func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (sinks.EraseResult, error) {
+	results, err := s.EraseAll(ctx, map[record.Partition][]sinks.Erased{p: records})
+	return results[p], err
 }
 
 // Search implements sinks.Eraser.
-func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, _ error) {
-	e := erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), s.copiedFrom(q.Filter, map[record.Partition]sinks.Sought{p: {Below: q.Below}}), &result}
-	err := e.run(ctx, q.Erase)
-	return result, e.failure("search", err)
+func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (sinks.EraseResult, error) {
+	results, err := s.SearchAll(ctx, q.Filter, map[record.Partition]int64{p: q.Below}, q.Erase)
+	return results[p], err
+}
+
+// EraseAll implements sinks.BulkEraser. It replaces the files that have the rows. Sweep deletes them and the table's history.
+func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sinks.Erased) (map[record.Partition]sinks.EraseResult, error) {
+	return tablesink.EraseAll(records, s.tableOf, func(t *table, e *tablesink.Erasure) error {
+		return t.failure("erase rows from", t.erasure(e).run(ctx, true))
+	})
+}
+
+// SearchAll implements sinks.BulkEraser.
+func (s *Sink) SearchAll(ctx context.Context, f sinks.Filter, below map[record.Partition]int64, erase bool) (map[record.Partition]sinks.EraseResult, error) {
+	return tablesink.SearchAll(f, below, s.tableOf, func(t *table, e *tablesink.Erasure) error {
+		if erase {
+			return t.failure("search", t.erasure(e).run(ctx, true))
+		}
+		return t.failure("search", t.count(ctx, e))
+	})
+}
+
+func (t *table) erasure(e *tablesink.Erasure) *erasure {
+	return &erasure{t, e.Find, t.sink.copiedFrom(e.Filter, e.Rows), e.Result}
+}
+
+// count is run without removing, and with a count for each partition.
+func (t *table) count(ctx context.Context, e *tablesink.Erasure) error {
+	s, err := t.scanNow(ctx)
+	if err != nil {
+		return err
+	}
+	matches, err := s.Select(ctx, e.Find)
+	if len(matches) == 0 || err != nil {
+		return err
+	}
+	return cmp.Or(s.view.checkDelete(), e.Count(ctx, s.Scan, matches))
 }
 
 // erasedAtOnce bounds the files of one commit, and so the work that a conflict wastes.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/stream-arrow/twgd/internal/deltavector"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
@@ -325,28 +323,5 @@ func (t *table) audit(ctx context.Context, f func(sinks.Snapshot) error) error {
 	if err != nil {
 		return failure(err)
 	}
-	return t.sink.keeper.Snapshot(ctx, pinned, failure, func(rows sinks.Snapshot) error { return f(&completed{rows, s.withPartitionValues()}) })
-}
-
-// completed is a snapshot whose rows have their partition values.
-type completed struct {
-	sinks.Snapshot
-	complete func(sinks.StoredRow) sinks.StoredRow
-}
-
-// RowsInAnyOrder tells the audit to sort the rows.
-func (*completed) RowsInAnyOrder() {}
-
-// ReadRows implements sinks.RowReader.
-func (c *completed) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
-	return func(yield func(sinks.StoredRow, error) bool) {
-		for row, err := range c.Snapshot.ReadRows(ctx, p, offsets) {
-			if err == nil {
-				row = c.complete(row)
-			}
-			if !yield(row, err) {
-				return
-			}
-		}
-	}
+	return t.sink.keeper.Snapshot(ctx, pinned, failure, f)
 }

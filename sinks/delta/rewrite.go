@@ -66,7 +66,7 @@ func (r *rewrite) next(ctx context.Context, l *tableLoad, v *view) (*change, err
 	c, purpose := &change{operation: "MERGE"}, sha256.New()
 	for _, m := range old {
 		c.remove = append(c.remove, s.adds[m.File])
-		fmt.Fprint(purpose, s.adds[m.File].Path, m.Drop)
+		fmt.Fprint(purpose, s.adds[m.File].Path, tablesink.Digest(m.Drop))
 	}
 	err = l.store(v, string(purpose.Sum(nil)), func(u *upload) error {
 		if err := l.addRows(ctx, u, l.Rows); err != nil {

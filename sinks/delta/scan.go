@@ -107,6 +107,8 @@ func (v *view) file(a *txlog.Add) upsert.File {
 	t, e := v.table, v.Extent(a)
 	f := upsert.File{File: tablesink.File{Location: t.locate(a.Path), Size: a.Size, Rows: e.Rows, Least: e.Least, Most: e.Most,
 		Foreign: foreignRows(a.Path) || v.UserDefined, Shared: v.Shared(a)}}
+	columns := v.Definition
+	f.Constants = func() []datum.Value { return columns.Constants(a) }
 	var read atomic.Pointer[roaring.Bitmap]
 	f.Hidden = func(ctx context.Context) (*roaring.Bitmap, error) {
 		if read.Load() != nil {
@@ -199,7 +201,11 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 	return counts, nil
 }
 
-var _ sinks.RowReader = (*Sink)(nil)
+var (
+	_ sinks.RowReader  = (*Sink)(nil)
+	_ sinks.RowScanner = (*Sink)(nil)
+	_ sinks.Divider    = (*Sink)(nil)
+)
 
 // ReadRows implements sinks.RowReader. Like a query engine, it applies deletion vectors and column mapping, and
 // takes partition values from the log. With keep: latest, the rows are in offset order only within a file.
@@ -208,8 +214,7 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 		t := s.tableOf(p.Topic)
 		scan, err := t.scanNow(ctx)
 		if err == nil {
-			complete := scan.withPartitionValues()
-			each := func(row sinks.StoredRow) bool { return yield(complete(row), nil) }
+			each := func(row sinks.StoredRow) bool { return yield(row, nil) }
 			if s.KeepsLatest() {
 				err = s.keeper.ReadRows(ctx, scan.keyed, nil, p, offsets, each)
 			} else {
@@ -222,35 +227,33 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 	}
 }
 
-// withPartitionValues returns a function that gives a row the partition values of its file. Other engines leave
-// these columns out of their files.
-func (s *scan) withPartitionValues() func(sinks.StoredRow) sinks.StoredRow {
-	constants, layouts := map[string][]datum.Value{}, map[string]*sinks.RowLayout{} // by file
-	for i, f := range s.Files {
-		constants[f.Location] = s.view.Constants(s.adds[i])
+// Divide implements sinks.Divider.
+func (s *Sink) Divide(ctx context.Context, offsets tablesink.Spans, rows, maxRows int64) ([]tablesink.Spans, error) {
+	return tablesink.Divide(ctx, s.tableOf, offsets, rows, maxRows)
+}
+
+// ScanRows implements sinks.RowScanner.
+func (s *Sink) ScanRows(ctx context.Context, offsets tablesink.Spans) iter.Seq2[sinks.RowGroup, error] {
+	return tablesink.ScanRows(ctx, s.tableOf, offsets)
+}
+
+// Scan implements tablesink.Readable.
+func (t *table) Scan(ctx context.Context) (*tablesink.Scan, error) {
+	s, err := t.scanNow(ctx)
+	if err != nil {
+		return nil, err
 	}
-	var values []datum.Value
-	return func(row sinks.StoredRow) sinks.StoredRow {
-		file := row.Layout.File
-		if len(constants[file]) == 0 {
-			return row
-		}
-		if layouts[file] == nil {
-			layouts[file] = new(*row.Layout)
-			layouts[file].Columns = slices.Clone(row.Layout.Columns)
-		}
-		row.Layout, values = layouts[file], append(values[:0], row.Values...)
-		for _, v := range constants[file] {
-			i := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == v.Name })
-			if i < 0 {
-				i, row.Layout.Columns = len(row.Layout.Columns), append(row.Layout.Columns, sinks.StoredColumn{Name: v.Name})
-			}
-			if i == len(values) {
-				values = append(values, v)
-			}
-			values[i] = v.Named("")
-		}
-		row.Values = values
-		return row
+	return s.Scan, nil
+}
+
+// RowGroups implements tablesink.Readable.
+func (t *table) RowGroups(ctx context.Context, offsets tablesink.Spans) iter.Seq2[sinks.RowGroup, error] {
+	s, err := t.scanNow(ctx)
+	switch {
+	case err != nil:
+		return tablesink.NoGroups(err)
+	case t.sink.KeepsLatest():
+		return t.sink.keeper.RowGroups(ctx, s.keyed, nil, offsets)
 	}
+	return s.RowGroups(ctx, offsets, nil)
 }

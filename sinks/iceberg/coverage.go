@@ -184,13 +184,26 @@ func overlap(c coverage.Coverage, with spans) (record.Partition, bool) {
 
 // hasTwin reports whether the table may have rows of another partition with the topic name and number of p.
 func (v *view) hasTwin(ctx context.Context, p record.Partition, within record.Span) (bool, error) {
-	for _, key := range v.writers() {
-		c, err := v.parseCoverage(ctx, key, v.meta.Properties[key])
-		if err != nil || c.HasTwin(p, within) {
-			return err == nil, err
+	return v.twinFinder()(ctx, p, within)
+}
+
+// twinFinder returns hasTwin for many calls, which reads each writer's coverage once.
+func (v *view) twinFinder() func(context.Context, record.Partition, record.Span) (bool, error) {
+	parsed := map[string]coverage.Coverage{}
+	return func(ctx context.Context, p record.Partition, within record.Span) (_ bool, err error) {
+		for _, key := range v.writers() {
+			c, known := parsed[key]
+			if !known {
+				if c, err = v.parseCoverage(ctx, key, v.meta.Properties[key]); err != nil {
+					return false, err
+				}
+			}
+			if parsed[key] = c; c.HasTwin(p, within) {
+				return true, nil
+			}
 		}
+		return false, nil
 	}
-	return false, nil
 }
 
 // sweep lets one request to the catalog serve a lane that asks about all of its partitions in turn.

@@ -17,7 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
-var _ sinks.Eraser = (*Sink)(nil)
+var _ sinks.BulkEraser = (*Sink)(nil)
 
 // erasure removes or counts the rows that find selects.
 type erasure struct {
@@ -43,24 +43,50 @@ func (e *erasure) affected() tablesink.Selector {
 	return e.copied.Also(e.find)
 }
 
-// Erase implements sinks.Eraser. It rewrites the files that have the rows. If older snapshots still reference
-// such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
-func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (result sinks.EraseResult, _ error) {
-	offsets, _ := tablesink.Identify(records)
-	e := &erasure{s.tableOf(p.Topic), tablesink.SelectRecords(p, records), &result, s.copiedFrom(sinks.Filter{}, map[record.Partition]sinks.Sought{p: {Offsets: offsets}})}
-	err := e.run(ctx)
-	return result, e.table.failure("erase rows from", err)
+// Erase implements sinks.Eraser.
+func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (sinks.EraseResult, error) {
+	results, err := s.EraseAll(ctx, map[record.Partition][]sinks.Erased{p: records})
+	return results[p], err
 }
 
 // Search implements sinks.Eraser.
-func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (result sinks.EraseResult, err error) {
-	e := &erasure{s.tableOf(p.Topic), tablesink.SelectQuery(p, q, &result), &result, s.copiedFrom(q.Filter, map[record.Partition]sinks.Sought{p: {Below: q.Below}})}
-	if q.Erase {
-		err = e.run(ctx)
-	} else {
-		err = e.count(ctx)
+func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (sinks.EraseResult, error) {
+	results, err := s.SearchAll(ctx, q.Filter, map[record.Partition]int64{p: q.Below}, q.Erase)
+	return results[p], err
+}
+
+// EraseAll implements sinks.BulkEraser. It rewrites the files that have the rows. If older snapshots still reference
+// such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
+func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sinks.Erased) (map[record.Partition]sinks.EraseResult, error) {
+	return tablesink.EraseAll(records, s.tableOf, func(t *table, e *tablesink.Erasure) error {
+		return t.failure("erase rows from", t.erasure(e).run(ctx))
+	})
+}
+
+// SearchAll implements sinks.BulkEraser.
+func (s *Sink) SearchAll(ctx context.Context, f sinks.Filter, below map[record.Partition]int64, erase bool) (map[record.Partition]sinks.EraseResult, error) {
+	return tablesink.SearchAll(f, below, s.tableOf, func(t *table, e *tablesink.Erasure) error {
+		if erase {
+			return t.failure("search", t.erasure(e).run(ctx))
+		}
+		return t.failure("search", t.count(ctx, e))
+	})
+}
+
+func (t *table) erasure(e *tablesink.Erasure) *erasure {
+	return &erasure{t, e.Find, e.Result, t.sink.copiedFrom(e.Filter, e.Rows)}
+}
+
+func (t *table) count(ctx context.Context, e *tablesink.Erasure) error {
+	s, err := t.Scan(ctx)
+	if err != nil {
+		return err
 	}
-	return result, e.table.failure("search", err)
+	matches, err := s.Select(ctx, e.Find)
+	if err != nil {
+		return err
+	}
+	return e.Count(ctx, s, matches)
 }
 
 // match is a data file with matching rows.

@@ -24,7 +24,7 @@ func (v *view) scan(ctx context.Context) (s *scan, err error) {
 		s.deletes, err = v.tree.Deletes(ctx, v.meta.Current())
 	}
 	s.hidden = new(deletes.Cache).Set(v.files, s.deletes)
-	s.rows = &tablesink.Scan{Finder: v.finder(), Encoder: v.sink.encoder, HasTwin: v.hasTwin}
+	s.rows = &tablesink.Scan{Finder: v.finder(), Encoder: v.sink.encoder, HasTwin: v.twinFinder()}
 	for _, e := range s.data {
 		s.rows.Files = append(s.rows.Files, s.file(e))
 	}

@@ -25,3 +25,6 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 		}
 	}
 }
+
+// ReadsInParallel implements sinks.ParallelReader.
+func (*Sink) ReadsInParallel() {}

@@ -87,6 +87,7 @@ type Store interface {
 	sinks.CopyFinder
 	sinks.FileRewriter
 	sinks.RowReader
+	sinks.ParallelReader
 	sinks.Inventory
 	Versioned(ctx context.Context) bool
 }

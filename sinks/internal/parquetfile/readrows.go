@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -63,7 +65,7 @@ type waitingGroup struct {
 }
 
 type openGroup struct {
-	*rowAssembler
+	*GroupRows
 	bytes int64
 	rows  []RowAt // that remain, by offset
 }
@@ -78,8 +80,7 @@ func (m *rowMerger) enqueue(ctx context.Context, e Source) error {
 	err = f.Groups(func(g *file.RowGroupReader) error {
 		rows, err := m.wantedRows(e, f, index)
 		if len(rows) > 0 {
-			const perCell = 32 // a slice header, levels and the index of rows
-			m.waiting = append(m.waiting, waitingGroup{e, index, rows[0].Offset, g.ByteSize() + perCell*g.NumRows()*int64(g.NumColumns())})
+			m.waiting = append(m.waiting, waitingGroup{e, index, rows[0].Offset, memoryOf(g)})
 		}
 		index++
 		return err
@@ -113,7 +114,7 @@ func (m *rowMerger) run(ctx context.Context, yield func(sinks.StoredRow) bool) e
 		if g == nil || err != nil {
 			return err
 		}
-		row, err := g.row(g.rows[0])
+		row, err := g.Row(g.rows[0])
 		if err != nil || !yield(row) {
 			return err
 		}
@@ -147,7 +148,7 @@ func (m *rowMerger) admit(ctx context.Context, w waitingGroup) error {
 		total += g.bytes
 	}
 	if total > maxOpenBytes {
-		return fmt.Errorf("%s needs more than %d MiB of memory; rewrite it sorted by __kafka_offset, in smaller row groups", w.file.Key, maxOpenBytes>>20)
+		return tooLarge(w.file.Key)
 	}
 	return m.load(ctx, w)
 }
@@ -158,13 +159,43 @@ func (m *rowMerger) load(ctx context.Context, w waitingGroup) (err error) {
 		return err
 	}
 	defer r.Damaged(&err)
-	g, group := &openGroup{bytes: w.bytes}, r.RowGroup(w.index)
+	g := &openGroup{bytes: w.bytes}
 	if g.rows, err = m.wantedRows(w.file, r, w.index); err != nil {
 		return err
 	}
-	if g.rowAssembler, err = newRowAssembler(r, group, w.file.Name); err != nil {
+	if g.GroupRows, err = newGroupRows(r, r.RowGroup(w.index), w.file.Name); err != nil {
 		return err
 	}
 	m.open = append(m.open, g)
 	return nil
+}
+
+// memoryOf estimates the memory of a decoded row group.
+func memoryOf(g *file.RowGroupReader) int64 {
+	const perCell = 32 // a slice header, levels and the index of rows
+	return g.ByteSize() + perCell*g.NumRows()*int64(g.NumColumns())
+}
+
+func tooLarge(key string) error {
+	return fmt.Errorf("%s needs more than %d MiB of memory; rewrite it sorted by __kafka_offset, in smaller row groups", key, maxOpenBytes>>20)
+}
+
+// ReadGroup decodes a row group. name is as in Source. Unlike the other methods, it may be called from several
+// goroutines at once.
+func (f *File) ReadGroup(i int, name func(schema.Node) (string, bool)) (*GroupRows, error) {
+	rows, err := (&File{source: new(*f.source)}).readGroup(f.MetaData(), i, name)
+	if rows == nil && err == nil {
+		return nil, tooLarge(f.Key())
+	}
+	return rows, err
+}
+
+// readGroup returns nil if the group is too large.
+func (f *File) readGroup(footer *metadata.FileMetaData, i int, name func(schema.Node) (string, bool)) (_ *GroupRows, err error) {
+	defer f.Damaged(&err)
+	f.Reader, err = file.NewParquetReader(io.NewSectionReader(f.source, 0, f.source.size), file.WithMetadata(footer))
+	if err != nil || memoryOf(f.RowGroup(i)) > maxOpenBytes {
+		return nil, err
+	}
+	return newGroupRows(f, f.RowGroup(i), name)
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// rowAssembler builds the rows of one row group from the levels and values of its leaf columns.
-type rowAssembler struct {
+// GroupRows builds the rows of one row group from the levels and values of its leaf columns.
+type GroupRows struct {
 	file   *File
-	layout sinks.RowLayout
+	layout *sinks.RowLayout // callers may keep it, which must not keep the columns in memory
 	root   storedNode
 	values []datum.Value
 }
@@ -30,7 +30,7 @@ type storedNode struct {
 	leaves        []*storedLeaf // at or below it
 }
 
-func newRowAssembler(r *File, g *file.RowGroupReader, name func(schema.Node) (string, bool)) (*rowAssembler, error) {
+func newGroupRows(r *File, g *file.RowGroupReader, name func(schema.Node) (string, bool)) (*GroupRows, error) {
 	leaves := make([]*storedLeaf, g.NumColumns())
 	for i := range leaves {
 		var err error
@@ -38,12 +38,13 @@ func newRowAssembler(r *File, g *file.RowGroupReader, name func(schema.Node) (st
 			return nil, fmt.Errorf("read column %q: %w", r.MetaData().Schema.Column(i).Path(), err)
 		}
 	}
-	a := &rowAssembler{file: r, layout: sinks.RowLayout{File: r.source.key, Typed: r.Typed()}}
+	a := &GroupRows{file: r, layout: &sinks.RowLayout{File: r.source.key, Typed: r.Typed()}}
 	a.root.attach(r, name, r.MetaData().Schema.Root(), leaves)
 	a.root.children = slices.DeleteFunc(a.root.children, func(c storedNode) bool { return c.hidden })
 	for _, c := range a.root.children {
 		a.layout.Columns = append(a.layout.Columns, sinks.StoredColumn{Name: c.name})
 	}
+	a.values = make([]datum.Value, len(a.root.children))
 	return a, nil
 }
 
@@ -73,16 +74,22 @@ func (n *storedNode) attach(r *File, name func(schema.Node) (string, bool), node
 	}
 }
 
-func (a *rowAssembler) row(at RowAt) (_ sinks.StoredRow, err error) {
+// Row returns a row, which is valid until the next call.
+func (a *GroupRows) Row(at RowAt) (_ sinks.StoredRow, err error) {
 	defer a.file.Damaged(&err)
 	for _, l := range a.root.leaves {
 		l.at = l.rows[at.Index]
 	}
-	a.values = a.values[:0]
+	clear(a.values)
 	for i := range a.root.children {
-		a.values = append(a.values, a.root.children[i].read())
+		n := &a.root.children[i]
+		if l := n.leaves[0]; n.children != nil || n.repeats {
+			a.values[i] = n.read()
+		} else if l.defs[l.at.level] >= n.def {
+			l.value(l.at.value, &a.values[i])
+		}
 	}
-	return sinks.StoredRow{Offset: at.Offset, Layout: &a.layout, Values: a.values}, nil
+	return sinks.StoredRow{Offset: at.Offset, Layout: a.layout, Values: a.values}, nil
 }
 
 // read consumes the next value of the node, which is a list if the node repeats.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/parquet"
@@ -16,16 +17,16 @@ import (
 // storedLeaf is one decoded column chunk with a read position.
 type storedLeaf struct {
 	defs, reps []int16
-	value      func(i int32) datum.Value
-	rows       []leafPosition // where each row starts
+	value      func(i int32, to *datum.Value) // to is null
+	rows       []leafPosition                 // where each row starts
 	at         leafPosition
 }
 
 type leafPosition struct{ level, value int32 }
 
 // take consumes a value that is not null.
-func (l *storedLeaf) take() datum.Value {
-	v := l.value(l.at.value)
+func (l *storedLeaf) take() (v datum.Value) {
+	l.value(l.at.value, &v)
 	l.at.level++
 	l.at.value++
 	return v
@@ -64,30 +65,30 @@ func decodeStoredLeaf(c file.ColumnChunkReader, n int64) (*storedLeaf, error) {
 	t := c.Descriptor().LogicalType()
 	switch c := c.(type) {
 	case *file.BooleanColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, datum.OfBool)
+		return newStoredLeaf(n, c.ReadBatch, func(v bool, to *datum.Value) { *to = datum.OfBool(v) })
 	case *file.Int32ColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v int32) datum.Value { return storedInteger(t, int64(v)) })
+		return newStoredLeaf(n, c.ReadBatch, storedInteger[int32](t))
 	case *file.Int64ColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v int64) datum.Value { return storedInteger(t, v) })
+		return newStoredLeaf(n, c.ReadBatch, storedInteger[int64](t))
 	case *file.Int96ColumnChunkReader: // Spark's default for timestamps
-		return newStoredLeaf(n, c.ReadBatch, func(v parquet.Int96) datum.Value {
-			return datum.OfEpoch(datum.Timestamp, LegacyMicros(v), time.Microsecond)
+		return newStoredLeaf(n, c.ReadBatch, func(v parquet.Int96, to *datum.Value) {
+			*to = datum.OfEpoch(datum.Timestamp, LegacyMicros(v), time.Microsecond)
 		})
 	case *file.Float32ColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v float32) datum.Value { return datum.OfFloat(datum.Float32, float64(v)) })
+		return newStoredLeaf(n, c.ReadBatch, func(v float32, to *datum.Value) { *to = datum.OfFloat(datum.Float32, float64(v)) })
 	case *file.Float64ColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v float64) datum.Value { return datum.OfFloat(datum.Float64, v) })
+		return newStoredLeaf(n, c.ReadBatch, func(v float64, to *datum.Value) { *to = datum.OfFloat(datum.Float64, v) })
 	case *file.ByteArrayColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v parquet.ByteArray) datum.Value { return storedBytes(t, v) })
+		return newStoredLeaf(n, c.ReadBatch, storedBytes[parquet.ByteArray](t))
 	case *file.FixedLenByteArrayColumnChunkReader:
-		return newStoredLeaf(n, c.ReadBatch, func(v parquet.FixedLenByteArray) datum.Value { return storedBytes(t, v) })
+		return newStoredLeaf(n, c.ReadBatch, storedBytes[parquet.FixedLenByteArray](t))
 	}
 	return nil, fmt.Errorf("unsupported type %v", c.Type())
 }
 
-func newStoredLeaf[T any](n int64, read func(int64, []T, []int16, []int16) (int64, int, error), convert func(T) datum.Value) (*storedLeaf, error) {
+func newStoredLeaf[T any](n int64, read func(int64, []T, []int16, []int16) (int64, int, error), convert func(T, *datum.Value)) (*storedLeaf, error) {
 	c, err := ReadLevels(n, read)
-	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32) datum.Value { return convert(c.Values[i]) }}, err
+	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32, to *datum.Value) { convert(c.Values[i], to) }}, err
 }
 
 // LegacyMicros converts a timestamp in Spark's default encoding. Unlike Int96.ToTime, it is exact outside the years 1678 to 2261.
@@ -100,31 +101,62 @@ var storedUnits = map[schema.TimeUnitType]time.Duration{
 	schema.TimeUnitMillis: time.Millisecond, schema.TimeUnitMicros: time.Microsecond, schema.TimeUnitNanos: time.Nanosecond,
 }
 
-func storedInteger(t schema.LogicalType, v int64) datum.Value {
+// storedInteger returns the conversion for a column of integers.
+func storedInteger[T int32 | int64](t schema.LogicalType) func(T, *datum.Value) {
 	switch t := t.(type) {
 	case schema.DecimalLogicalType:
-		return datum.OfScaled(strconv.FormatInt(v, 10), int(t.Scale()))
+		return func(v T, to *datum.Value) { *to = datum.OfScaled(strconv.FormatInt(int64(v), 10), int(t.Scale())) }
 	case schema.DateLogicalType:
-		return datum.Value{Kind: datum.Date, Int: v}
+		return func(v T, to *datum.Value) { to.Kind, to.Int = datum.Date, int64(v) }
 	case schema.TimeLogicalType:
-		return datum.Value{Kind: datum.Time, Int: (time.Duration(v) * storedUnits[t.TimeUnit()]).Microseconds()}
+		unit := storedUnits[t.TimeUnit()]
+		return func(v T, to *datum.Value) { to.Kind, to.Int = datum.Time, (time.Duration(v) * unit).Microseconds() }
 	case schema.TimestampLogicalType:
+		kind, unit := datum.LocalTimestamp, storedUnits[t.TimeUnit()]
 		if t.IsAdjustedToUTC() {
-			return datum.OfEpoch(datum.Timestamp, v, storedUnits[t.TimeUnit()])
+			kind = datum.Timestamp
 		}
-		return datum.OfEpoch(datum.LocalTimestamp, v, storedUnits[t.TimeUnit()])
+		return func(v T, to *datum.Value) { *to = datum.OfEpoch(kind, int64(v), unit) }
 	}
-	return datum.OfInt(v)
+	var texts textChunks
+	last, text := T(0), "0"
+	return func(v T, to *datum.Value) {
+		if v != last {
+			var digits [20]byte
+			last, text = v, texts.of(strconv.AppendInt(digits[:0], int64(v), 10))
+		}
+		to.Kind, to.Text = datum.Number, text
+	}
 }
 
-func storedBytes(t schema.LogicalType, v []byte) datum.Value {
+// storedBytes returns the conversion for a column of byte arrays.
+func storedBytes[T ~[]byte](t schema.LogicalType) func(T, *datum.Value) {
+	var texts textChunks
+	kind := datum.Bytes
 	switch t := t.(type) {
 	case schema.DecimalLogicalType:
-		return datum.OfDecimal(v, int(t.Scale()))
-	case schema.StringLogicalType, schema.EnumLogicalType, schema.JSONLogicalType:
-		return datum.OfText(string(v))
+		return func(v T, to *datum.Value) { *to = datum.OfDecimal(v, int(t.Scale())) }
 	case schema.UUIDLogicalType:
-		return datum.Value{Kind: datum.UUID, Text: string(v[:16])}
+		return func(v T, to *datum.Value) { to.Kind, to.Text = datum.UUID, texts.of(v[:16]) }
+	case schema.StringLogicalType, schema.EnumLogicalType, schema.JSONLogicalType:
+		kind = datum.Text
 	}
-	return datum.Value{Kind: datum.Bytes, Text: string(v)}
+	return func(v T, to *datum.Value) { to.Kind, to.Text = kind, texts.of(v) }
+}
+
+// textChunks makes many short strings with one allocation.
+type textChunks struct{ chunk strings.Builder }
+
+func (t *textChunks) of(b []byte) string {
+	const chunkSize = 1 << 10
+	if len(b) > chunkSize/4 {
+		return string(b)
+	}
+	if t.chunk.Cap()-t.chunk.Len() < len(b) {
+		t.chunk.Reset()
+		t.chunk.Grow(chunkSize)
+	}
+	start := t.chunk.Len()
+	t.chunk.Write(b)
+	return t.chunk.String()[start:]
 }

@@ -2,6 +2,9 @@ package tablesink
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -14,30 +17,114 @@ import (
 // whether the file is in the table's current version.
 type Selector func(ctx context.Context, v Finder, in File, current bool) ([]int64, error)
 
-// selectRows selects the rows of p that have one of the offsets and pass a test.
-func selectRows(p record.Partition, offsets record.SpanSet, test func(Finder) RowTest) Selector {
-	return func(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
-		runs, err := v.Runs(ctx, in, datafile.OriginOf(p), offsets)
-		if len(runs) == 0 {
-			return nil, err
-		}
-		return v.Filter(ctx, in, runs, test(v))
+// Erasure is the part of a call of sinks.BulkEraser that concerns one table.
+type Erasure struct {
+	Find   Selector
+	Filter sinks.Filter
+	Rows   map[record.Partition]sinks.Sought
+	Result *sinks.EraseResult // that of the first partition
+
+	offsets Spans // among which Find looks
+	results map[record.Partition]*sinks.EraseResult
+}
+
+func newErasure(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Erasure {
+	e := &Erasure{Filter: f, Rows: rows, offsets: Spans{}, results: map[record.Partition]*sinks.EraseResult{}}
+	for p, sought := range rows {
+		set := sought.Offsets.Clone()
+		set.Add(record.Span{To: sought.Below})
+		e.offsets[p], e.results[p] = set, &sinks.EraseResult{}
+	}
+	e.Result = e.results[inOrder(rows)[0]]
+	return e
+}
+
+// addResults adds the results of all partitions to a map.
+func (e *Erasure) addResults(to map[record.Partition]sinks.EraseResult) {
+	for p, result := range e.results {
+		to[p] = *result
 	}
 }
 
-// SelectRecords returns the Selector for Erase of sinks.Eraser.
-func SelectRecords(p record.Partition, records []sinks.Erased) Selector {
-	offsets, ids := Identify(records)
-	return selectRows(p, offsets, func(v Finder) RowTest { return v.HasID(ids) })
+// EraseAll implements that method of sinks.BulkEraser. run must remove the rows from one table.
+func EraseAll[T comparable](records map[record.Partition][]sinks.Erased, tableOf func(topic string) T, run func(T, *Erasure) error) (results map[record.Partition]sinks.EraseResult, err error) {
+	results = map[record.Partition]sinks.EraseResult{}
+	for t, records := range ByTable(records, tableOf) {
+		rows, ids := map[record.Partition]sinks.Sought{}, map[record.ID]bool{}
+		for p, of := range records {
+			offsets, more := Identify(of)
+			rows[p] = sinks.Sought{Offsets: offsets}
+			maps.Copy(ids, more)
+		}
+		e := newErasure(sinks.Filter{}, rows)
+		e.Find = func(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
+			found, err := v.locate(ctx, in, e.offsets)
+			if len(found) == 0 {
+				return nil, err
+			}
+			return v.Filter(ctx, in, found.all(), v.HasID(ids))
+		}
+		err = run(t, e)
+		if e.addResults(results); err != nil {
+			break
+		}
+	}
+	return results, err
 }
 
-// SelectQuery returns the Selector for Search of sinks.Eraser, which fills Keys and Unsearched of result.
-func SelectQuery(p record.Partition, q sinks.Query, result *sinks.EraseResult) Selector {
-	result.Keys = map[string]bool{}
-	test := Passes(q.Filter, result.Keys, func(row parquetfile.RowAt) {
-		result.Unsearched = result.Unsearched.Hull(record.Span{From: row.Offset, To: row.Offset + 1})
-	})
-	return selectRows(p, record.NewSpanSet(record.Span{To: q.Below}), func(Finder) RowTest { return test })
+// SearchAll implements that method of sinks.BulkEraser. run must remove the rows from one table, or call Count.
+func SearchAll[T comparable](f sinks.Filter, below map[record.Partition]int64, tableOf func(topic string) T, run func(T, *Erasure) error) (results map[record.Partition]sinks.EraseResult, err error) {
+	results = map[record.Partition]sinks.EraseResult{}
+	for t, below := range ByTable(below, tableOf) {
+		rows := map[record.Partition]sinks.Sought{}
+		for p, offset := range below {
+			rows[p] = sinks.Sought{Below: offset}
+		}
+		e := newErasure(f, rows)
+		e.Find, e.Result.Keys = e.search, map[string]bool{}
+		err = run(t, e)
+		if e.addResults(results); err != nil {
+			break
+		}
+	}
+	return results, err
+}
+
+// search is the Selector of SearchAll. It fills Keys and Unsearched of the results.
+func (e *Erasure) search(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
+	found, err := v.locate(ctx, in, e.offsets)
+	if len(found) == 0 {
+		return nil, err
+	}
+	blind := false
+	positions, err := v.Filter(ctx, in, found.all(), Passes(e.Filter, e.Result.Keys, func(parquetfile.RowAt) { blind = true }))
+	for p, runs := range found {
+		if result := e.results[p]; blind {
+			result.Unsearched = result.Unsearched.Hull(hull(datafile.Spans(runs)))
+		}
+	}
+	return positions, err
+}
+
+// Count adds the rows that readers see in the matches of Find to the results of their partitions.
+func (e *Erasure) Count(ctx context.Context, s *Scan, matches []Match) error {
+	for _, m := range matches {
+		found, err := s.locateVisible(ctx, s.Files[m.File], e.offsets)
+		if err != nil {
+			return err
+		}
+		for p, runs := range found {
+			e.results[p].Rows += countRows(runs) - countRows(datafile.Without(runs, m.Drop))
+		}
+	}
+	return nil
+}
+
+func countRows(runs []datafile.Run) (n int64) {
+	for _, r := range runs {
+		n += r.Len()
+	}
+	return n
 }
 
 // Match is a data file with matching rows.
@@ -45,6 +132,16 @@ type Match struct {
 	File    int     // index in Scan.Files
 	Drop    []int64 // the matching rows, and those that were deleted before; they ascend without repeats
 	Visible int64   // matching rows that readers see
+}
+
+// Digest identifies some positions.
+func Digest(positions []int64) string {
+	h, encoded := sha256.New(), []byte(nil)
+	for some := range slices.Chunk(positions, 1024) {
+		encoded, _ = binary.Append(encoded[:0], binary.LittleEndian, some) // fails only for other types
+		h.Write(encoded)
+	}
+	return string(h.Sum(nil))
 }
 
 // Select returns the files in which a Selector finds rows.
@@ -66,7 +163,9 @@ func (s *Scan) Matches(ctx context.Context, find func(File) ([]int64, error)) (o
 		if err != nil {
 			return nil, err
 		}
-		m := Match{File: i, Drop: slices.Compact(slices.Sorted(slices.Values(slices.Concat(found, deleted))))}
+		m := Match{File: i, Drop: slices.Concat(found, deleted)}
+		slices.Sort(m.Drop)
+		m.Drop = slices.Compact(m.Drop)
 		for _, position := range found {
 			if _, hidden := slices.BinarySearch(deleted, position); !hidden {
 				m.Visible++

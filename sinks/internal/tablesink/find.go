@@ -3,9 +3,9 @@ package tablesink
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/parquet/file"
@@ -27,6 +27,8 @@ type File struct {
 	Shared      datafile.Shared
 	// Deleted returns the positions of the rows that readers do not see, in ascending order. It may be nil.
 	Deleted func(context.Context) ([]int64, error)
+	// Constants returns the named values that readers take from the table's metadata for all rows. It may be nil.
+	Constants func() []sinks.Value
 }
 
 func (f File) deleted(ctx context.Context) ([]int64, error) {
@@ -56,26 +58,44 @@ func (v Finder) Open(ctx context.Context, e File) (*parquetfile.File, error) {
 
 // Runs returns the rows of a data file with these offsets, including those that delete files hide.
 func (v Finder) Runs(ctx context.Context, e File, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
-	index, err := v.Index(ctx, e, offsets)
-	return datafile.Within(index[o], offsets), err
+	if !e.mayHave(offsets) {
+		return nil, nil
+	}
+	runs, known := v.Indexes.runs(e.Location, o, offsets)
+	if !known {
+		index, err := v.readIndex(ctx, e)
+		if runs = index[o]; err != nil {
+			return nil, err
+		}
+	}
+	return datafile.Within(runs, offsets), nil
 }
 
 // Index returns the index of a data file, or nil if its bounds exclude the offsets.
 func (v Finder) Index(ctx context.Context, e File, offsets record.SpanSet) (datafile.Index, error) {
-	if !offsets.Overlaps(record.Span{From: max(e.Least, 0), To: min(e.Most, AllOffsets.To-1) + 1}) {
+	if !e.mayHave(offsets) {
 		return nil, nil
 	}
-	index := v.Indexes.get(e.Location)
-	if index == nil {
-		f, err := v.Open(ctx, e)
-		if err != nil {
-			return nil, err
-		}
-		if index, err = e.Shared.ReadIndex(f, v.Columns); err != nil {
-			return nil, err
-		}
-		v.Indexes.put(e.Location, index)
+	if index := v.Indexes.get(e.Location); index != nil {
+		return index, nil
 	}
+	return v.readIndex(ctx, e)
+}
+
+func (f File) mayHave(offsets record.SpanSet) bool {
+	return offsets.Overlaps(record.Span{From: max(f.Least, 0), To: min(f.Most, AllOffsets.To-1) + 1})
+}
+
+func (v Finder) readIndex(ctx context.Context, e File) (datafile.Index, error) {
+	f, err := v.Open(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	index, err := e.Shared.ReadIndex(f, v.Columns)
+	if err != nil {
+		return nil, err
+	}
+	v.Indexes.put(e.Location, index)
 	return index, nil
 }
 
@@ -87,6 +107,49 @@ func (v Finder) Visible(ctx context.Context, e File, o datafile.Origin, offsets 
 	}
 	deleted, err := e.deleted(ctx)
 	return datafile.Without(runs, deleted), err
+}
+
+// located holds rows of a file by source partition. Each entry has rows.
+type located map[record.Partition][]datafile.Run
+
+func (l located) all() (runs []datafile.Run) {
+	for _, more := range l {
+		runs = append(runs, more...)
+	}
+	return runs
+}
+
+// locate is Runs for several partitions.
+func (v Finder) locate(ctx context.Context, e File, offsets Spans) (located, error) {
+	found := located{}
+	for p, set := range offsets {
+		if runs, err := v.Runs(ctx, e, datafile.OriginOf(p), set); err != nil {
+			return nil, err
+		} else if len(runs) > 0 {
+			found[p] = runs
+		}
+	}
+	return found, nil
+}
+
+// locateVisible is Visible for several partitions.
+func (v Finder) locateVisible(ctx context.Context, e File, offsets Spans) (located, error) {
+	found, err := v.locate(ctx, e, offsets)
+	if len(found) == 0 {
+		return nil, err
+	}
+	deleted, err := e.deleted(ctx)
+	for p, runs := range found {
+		if found[p] = datafile.Without(runs, deleted); len(found[p]) == 0 {
+			delete(found, p)
+		}
+	}
+	return found, err
+}
+
+// inOrder returns the keys of a map in ascending order.
+func inOrder[V any](m map[record.Partition]V) []record.Partition {
+	return slices.SortedFunc(maps.Keys(m), record.Partition.Compare)
 }
 
 // RowTest reads the columns of a row group that it needs, and returns a predicate on its rows.
@@ -118,7 +181,7 @@ func (v Finder) Filter(ctx context.Context, e File, runs []datafile.Run, test Ro
 		return nil
 	})
 	slices.Sort(positions)
-	return positions, err
+	return slices.Compact(positions), err // partitions with the same origin may bring the same runs
 }
 
 func (v Finder) recordIDs(g *file.RowGroupReader) ([]record.ID, error) {
@@ -149,33 +212,4 @@ func Passes(f sinks.Filter, found map[string]bool, blind func(parquetfile.RowAt)
 			return matches[row.Index]
 		}, err
 	}
-}
-
-// IndexCache saves reading a file again for each of its source partitions.
-type IndexCache struct {
-	mu    sync.Mutex
-	runs  int
-	files map[string]datafile.Index
-}
-
-// maxCachedRuns bounds the cache to about 20 MB.
-const maxCachedRuns = 500_000
-
-func (c *IndexCache) get(location string) datafile.Index {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.files[location]
-}
-
-func (c *IndexCache) put(location string, index datafile.Index) {
-	n := 10
-	for _, runs := range index {
-		n += 3 + len(runs)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.runs += n; c.files == nil || c.runs > maxCachedRuns {
-		c.runs, c.files = n, map[string]datafile.Index{}
-	}
-	c.files[location] = index
 }

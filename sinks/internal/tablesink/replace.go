@@ -2,11 +2,16 @@ package tablesink
 
 import (
 	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // Replacement is what a Load takes the place of, when a sink is rebuilt. Coverage stays as it is.
@@ -14,19 +19,19 @@ type Replacement struct {
 	Removed Spans // the records that lose their rows and get no others
 
 	load  *Load
-	ids   map[record.ID]bool // of the added and the removed records
-	found map[string][]int64 // positions of the old rows, by data file
+	ids   map[[8]byte]struct{} // the tails of those of the added and the removed records
+	found map[string][]int64   // positions of the old rows, by data file
 }
 
 // NewReplacement returns the Replacement of an empty Load, which must get its batches through it.
 func NewReplacement(l *Load) *Replacement {
-	return &Replacement{Removed: Spans{}, load: l, ids: map[record.ID]bool{}, found: map[string][]int64{}}
+	return &Replacement{Removed: Spans{}, load: l, ids: map[[8]byte]struct{}{}, found: map[string][]int64{}}
 }
 
 // Add implements sinks.Writer.
 func (r *Replacement) Add(b *sinks.Batch) error {
 	for _, id := range b.IDs {
-		r.ids[id] = true
+		r.ids[id.Tail()] = struct{}{}
 	}
 	return r.load.Add(b)
 }
@@ -35,7 +40,7 @@ func (r *Replacement) Add(b *sinks.Batch) error {
 func (r *Replacement) Remove(p record.Partition, records []sinks.Erased) {
 	t, set := r.load.PartFor(p), r.Removed[p]
 	for _, gone := range records {
-		r.ids[gone.ID] = true
+		r.ids[gone.ID.Tail()] = struct{}{}
 		set.Add(record.Span{From: gone.Offset, To: gone.Offset + 1})
 	}
 	r.Removed[p], t.Spans[p] = set, r.load.spans[p] // the table now knows p, even if nothing is added
@@ -55,33 +60,56 @@ func (r *Replacement) OldRows(ctx context.Context, s *Scan, part *Part) ([]Match
 }
 
 // find returns the positions of a file's old rows. Another topic of the same name may have their offsets.
-func (r *Replacement) find(ctx context.Context, s *Scan, part *Part, e File) (all []int64, err error) {
+func (r *Replacement) find(ctx context.Context, s *Scan, part *Part, e File) ([]int64, error) {
+	replaced, err := s.locateVisible(ctx, e, part.Rows)
+	if err != nil {
+		return nil, err
+	}
+	removed := Spans{}
 	for p := range part.Spans {
-		for i, offsets := range []record.SpanSet{part.Rows[p], r.Removed[p]} {
-			runs, err := s.Visible(ctx, e, datafile.OriginOf(p), offsets)
-			if err != nil {
-				return nil, err
-			}
-			if len(runs) == 0 {
-				continue
-			}
-			found, err := s.Filter(ctx, e, runs, s.HasID(r.ids))
-			if replaced := i == 0; err == nil && replaced && len(found) > 0 && e.Foreign {
-				err = s.checkOwnColumns(ctx, part, e, found)
-			}
-			if all = append(all, found...); err != nil {
-				return nil, err
+		removed[p] = r.Removed[p]
+	}
+	gone, err := s.locateVisible(ctx, e, removed)
+	if len(replaced)+len(gone) == 0 || err != nil {
+		return nil, err
+	}
+	found, err := s.Filter(ctx, e, append(replaced.all(), gone.all()...), func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		stored, err := s.recordIDs(g)
+		return func(row parquetfile.RowAt) bool { _, ours := r.ids[stored[row.Index].Tail()]; return ours }, err
+	})
+	if err == nil && e.Foreign {
+		err = s.checkReplaced(ctx, part, e, replaced, found)
+	}
+	return found, err
+}
+
+// checkReplaced calls checkOwnColumns for the found rows of the partitions whose new rows are in the same files.
+func (v Finder) checkReplaced(ctx context.Context, part *Part, e File, replaced located, found []int64) error {
+	files, positions := map[string][]*Encoded{}, map[string][]int64{}
+	for p, runs := range replaced {
+		own := slices.DeleteFunc(slices.Clone(part.Files), func(f *Encoded) bool { return f.sources[datafile.OriginOf(p)] != p })
+		key := fmt.Sprint(own) // their addresses
+		files[key] = own
+		for _, position := range datafile.Positions(runs) {
+			if _, old := slices.BinarySearch(found, position); old {
+				positions[key] = append(positions[key], position)
 			}
 		}
 	}
-	return all, nil
+	for key, of := range positions {
+		slices.Sort(of)
+		if err := v.checkOwnColumns(ctx, files[key], e, of); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkOwnColumns refuses to replace rows that another engine has written with a value in a column that
-// the new rows lack. It may be the user's own data, which raw cannot restore.
-func (v Finder) checkOwnColumns(ctx context.Context, part *Part, e File, positions []int64) error {
+// the new files lack. It may be the user's own data, which raw cannot restore.
+func (v Finder) checkOwnColumns(ctx context.Context, files []*Encoded, e File, positions []int64) error {
 	written := map[int]bool{}
-	for _, f := range part.Files {
+	for _, f := range files {
 		fit, err := v.Columns.Fit(f.Layout.Schema())
 		if err != nil {
 			return err

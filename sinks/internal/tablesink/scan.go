@@ -36,11 +36,7 @@ func (s *Scan) Offsets(ctx context.Context, o datafile.Origin, among record.Span
 
 // Count adds the number of rows of p in each span to counts.
 func (s *Scan) Count(ctx context.Context, p record.Partition, spans []record.Span, counts []int64) error {
-	var hull record.Span
-	for _, span := range spans {
-		hull = hull.Hull(span)
-	}
-	twin, err := s.HasTwin(ctx, p, hull)
+	twin, err := s.HasTwin(ctx, p, hull(spans))
 	if err != nil {
 		return err
 	}
@@ -83,32 +79,6 @@ func (v Finder) withoutTwins(ctx context.Context, e File, p record.Partition, ru
 	return datafile.Without(runs, twins), err
 }
 
-// ReadRows yields the rows of p with these offsets. renamed pairs the names that a column has had.
-func (s *Scan) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet, renamed [][2]string, yield func(sinks.StoredRow) bool) error {
-	r := &datafile.OffsetReader{Rewriter: s.Rewriter, Table: s.Columns, Stored: s.Store}
-	foreign := map[string]bool{}
-	for _, e := range s.Files {
-		foreign[e.Location] = e.Foreign
-		runs := func() ([]datafile.Run, error) { return s.Visible(ctx, e, datafile.OriginOf(p), offsets) }
-		if err := r.Select(datafile.Selection{Location: e.Location, Size: e.Size, Runs: runs}); err != nil {
-			return err
-		}
-	}
-	shared, err := s.HasTwin(ctx, p, r.Offsets)
-	if err != nil {
-		return err
-	}
-	return r.Read(ctx, func(row sinks.StoredRow) bool {
-		// Another engine's file has all of the table's columns, under the table's names.
-		row.Layout.Shared, row.Layout.UserDefined = shared, foreign[row.Layout.File]
-		if row.Layout.UserDefined {
-			row.Layout.Renamed = renamed
-		}
-		row.Layout.Converted = true
-		return yield(row)
-	})
-}
-
 // Identify returns the offsets and the ids of records.
 func Identify(records []sinks.Erased) (offsets record.SpanSet, ids map[record.ID]bool) {
 	ids = map[record.ID]bool{}
@@ -134,16 +104,17 @@ func (s *Scan) AddStored(ctx context.Context, records []sinks.Erased, stored *re
 func (s *Scan) addStored(ctx context.Context, e File, offsets record.SpanSet, ids map[record.ID]bool, stored *record.SpanSet) error {
 	index, err := s.Index(ctx, e, offsets)
 	var runs []datafile.Run
-	for origin := range index {
-		more, err := s.Visible(ctx, e, origin, offsets)
-		if runs = append(runs, more...); err != nil {
-			return err
-		}
+	for _, of := range index {
+		runs = append(runs, datafile.Within(of, offsets)...)
 	}
 	if len(runs) == 0 {
 		return err
 	}
-	_, err = s.Filter(ctx, e, runs, func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+	deleted, err := e.deleted(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = s.Filter(ctx, e, datafile.Without(runs, deleted), func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
 		hasID, err := s.HasID(ids)(g)
 		return func(row parquetfile.RowAt) bool {
 			if hasID(row) {
