@@ -1,6 +1,7 @@
 package forget
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,12 +31,20 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 	}
 	var matched []int
 	ends := map[record.Partition]int64{}
-	for _, p := range slices.Compact(slices.SortedFunc(slices.Values(all), record.Partition.Compare)) {
-		var is Progress
-		offsets, err := d.count(ctx, p, &is)
-		if err != nil {
-			return out, err
+	all = slices.Compact(slices.SortedFunc(slices.Values(all), record.Partition.Compare))
+	progress, matches := map[record.Partition]Progress{}, map[record.Partition]record.SpanSet{}
+	d.gathering.each(ctx, all, func(p record.Partition) {
+		if err == nil {
+			var is Progress
+			offsets, failed := d.count(ctx, p, &is)
+			progress[p], matches[p], err = is, offsets, cmp.Or(err, failed)
 		}
+	})
+	if err != nil {
+		return out, err
+	}
+	for _, p := range all {
+		is, offsets := progress[p], matches[p]
 		if out.add(is.Totals); is.Records > 0 {
 			out.Partitions[p.String()] += is.Records
 		}
@@ -92,8 +101,8 @@ func (d *dryRun) countSinks(ctx context.Context, p record.Partition, offsets rec
 		}
 		if err := s.searchOlder(ctx, p, d.matcher, is, false); err != nil {
 			d.failed[s.Name] = fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", s.Name, errors.Unwrap(err))
-		} else {
-			d.failed[s.Name] = s.findMissing(ctx, p, offsets, written[s.Name], &is.Totals)
+		} else if err := s.findMissing(ctx, p, offsets, written[s.Name], &is.Totals); err != nil {
+			d.failed[s.Name] = err
 		}
 	}
 	return d.findUnerasable(ctx, d.selection, p, is)

@@ -217,7 +217,7 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 	if is.Older == 0 || s.Eraser == nil {
 		return nil
 	}
-	got, err := s.Eraser.Search(ctx, p, sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && !m.needsRecords()})
+	got, err := s.call(ctx, &call{partition: p, query: &sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && !m.needsRecords()}})
 	if !m.needsRecords() {
 		is.Matched = m.numbers(is.Matched, got.Keys)
 	}

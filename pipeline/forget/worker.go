@@ -39,6 +39,8 @@ type Sink struct {
 	Problem func() string
 	// Files is nil unless the sink writes files.
 	Files *Files
+
+	gathering *gathering // the worker's
 }
 
 // Options of a Worker.
@@ -85,7 +87,8 @@ type Options struct {
 
 // Worker carries requests out for the partitions of one process.
 type Worker struct {
-	opt Options
+	opt       Options
+	gathering *gathering
 
 	mu      sync.Mutex      // held during Work
 	open    map[string]*job // by id
@@ -115,7 +118,12 @@ func NewWorker(opt Options) *Worker {
 	if opt.Batch == 0 {
 		opt.Batch = 100_000
 	}
-	return &Worker{opt: opt, ended: history{read: map[string]bool{}}}
+	g := &gathering{maxRecords: batchesAtOnce * opt.Batch}
+	opt.Sinks = slices.Clone(opt.Sinks)
+	for i := range opt.Sinks {
+		opt.Sinks[i].gathering = g
+	}
+	return &Worker{opt: opt, gathering: g, ended: history{read: map[string]bool{}}}
 }
 
 // Run works until ctx ends.
@@ -209,12 +217,12 @@ func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, 
 	if err := w.listProblems(ctx, r); err != nil {
 		return false, err
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(w.opt.Owned(ctx)), record.Partition.Compare) {
+	w.gathering.each(ctx, slices.SortedFunc(maps.Keys(w.opt.Owned(ctx)), record.Partition.Compare), func(p record.Partition) {
 		perr := w.partition(ctx, r, p)
 		if perr = errors.Join(perr, w.noteProblem(ctx, r, p.Path(), perr)); perr != nil {
 			err = errors.Join(err, fmt.Errorf("%v: %w", p, perr))
 		}
-	}
+	})
 	if err != nil || !oldest {
 		return false, err
 	}
@@ -499,7 +507,7 @@ func (s Sink) erase(ctx context.Context, p record.Partition, records []sinks.Era
 	if len(records) == 0 || s.Eraser == nil {
 		return nil
 	}
-	got, err := s.Eraser.Erase(ctx, p, records)
+	got, err := s.call(ctx, &call{partition: p, records: records})
 	if err != nil {
 		return &sinkError{s.Name, err}
 	}
