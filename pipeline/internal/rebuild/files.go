@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -17,6 +18,21 @@ var errNewColumns = errors.New("the topic has new columns")
 type unsafeFile string
 
 func (e unsafeFile) Error() string { return string(e) }
+
+// rewriteFiles replaces the files of one partition.
+func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plan plan, rejected rejects.ByReason) error {
+	w, err := r.begin(ctx, plan, rejected)
+	if err != nil {
+		return err
+	}
+	for _, s := range plan.spans {
+		if err := w.rewriteFile(ctx, sink, s); err != nil {
+			return fmt.Errorf("offsets %v: %w", s, err)
+		}
+		r.done += s.Len()
+	}
+	return w.end(ctx, rejected)
+}
 
 // rewriteFile replaces the file with the span s, or records why it cannot.
 func (w *partitionRun) rewriteFile(ctx context.Context, sink sinks.FileRewriter, s record.Span) error {
@@ -78,7 +94,7 @@ func (w *partitionRun) commitFile(ctx context.Context, l *load, had record.SpanS
 	if err := admit(ctx, nil); err != nil {
 		return err
 	}
-	if err := w.commit(ctx, l, admit); err != nil {
+	if err := w.commit(ctx, l.Writer, admit, share{w, l}); err != nil {
 		return err
 	}
 	w.result.Rejected += l.rejected.Len()

@@ -24,7 +24,7 @@ type partitionRun struct {
 	empty            record.SpanSet // files that a query has left without rows
 }
 
-// load is one file or transaction.
+// load is the rows of one partition in a file or transaction.
 type load struct {
 	sinks.Writer
 	shape    *column.Shape
@@ -147,22 +147,31 @@ func (w *partitionRun) logRejects(ctx context.Context, entries []rejects.Entry, 
 	return w.log.Append(ctx, fresh)
 }
 
-// commit commits a load while the lease is valid, and counts its rows.
-func (w *partitionRun) commit(ctx context.Context, l *load, report sinks.Report) error {
-	if err := w.lease.renew(ctx); err != nil {
+// share is what one partition has in a file or transaction.
+type share struct {
+	*partitionRun
+	*load
+}
+
+// commit commits a writer while the lease is valid, and counts its rows.
+func (r *run) commit(ctx context.Context, w sinks.Writer, report sinks.Report, shares ...share) error {
+	if err := r.lease.renew(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitTime)
 	defer cancel()
-	receipt, err := l.Commit(ctx, report)
+	receipt, err := w.Commit(ctx, report)
 	if err != nil {
 		return err
 	}
-	w.result.Rows += receipt.Rows
-	w.misfits.Add(w.Name, append(l.misfits.List(w.Name), receipt.Misfits...))
-	w.checked.Union(receipt.Spans[w.p])
-	w.result.Filtered += int64(len(l.filtered))
-	w.written.Union(l.settled().Intersection(w.logged))
+	r.result.Rows += receipt.Rows
+	r.misfits.Add(r.Name, receipt.Misfits)
+	for _, s := range shares {
+		r.misfits.Add(r.Name, s.load.misfits.List(r.Name))
+		r.result.Filtered += int64(len(s.filtered))
+		s.checked.Union(receipt.Spans[s.p])
+		s.written.Union(s.settled().Intersection(s.logged))
+	}
 	return nil
 }
 

@@ -16,6 +16,9 @@ type plan struct {
 	spans     []record.Span // one per file, or windows of a table
 	empty     []record.Span // files that a query has left without rows
 	obstacles []string
+
+	inRaw   record.Span
+	expired record.SpanSet // offsets that a table covers and raw no longer has
 }
 
 // Supported reports whether the kind of sink can be rebuilt.
@@ -50,7 +53,7 @@ func (j *Job) plan(ctx context.Context) ([]plan, error) {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
 	}
-	return plans, nil
+	return plans, j.findExpiredRows(ctx, plans)
 }
 
 // inRaw returns the offsets that raw has. It is called after the sink was read, which is never ahead.
@@ -109,16 +112,49 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 	if _, bulk := j.Sink.(sinks.BulkRewriter); bulk {
 		window = bulkRows
 	}
-	out := plan{partition: p, spans: recovery.Windows(covered.Within(raw).Spans(), window)}
-	counts, err := j.count(ctx, p, covered.Difference(record.NewSpanSet(raw)))
-	rows := int64(0)
-	for _, n := range counts {
-		rows += n
+	return plan{partition: p, spans: recovery.Windows(covered.Within(raw).Spans(), window), inRaw: raw, expired: covered.Difference(record.NewSpanSet(raw))}, nil
+}
+
+// findExpiredRows adds an obstacle for the rows of a table whose records raw no longer has.
+func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
+	expired := map[record.Partition]record.SpanSet{}
+	for _, p := range plans {
+		if p.expired.Len() > 0 {
+			expired[p.partition] = p.expired
+		}
 	}
-	if rows > 0 {
-		out.obstacles = []string{fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p, plural.Phrase(rows, "row has", "rows have"), raw)}
+	rows, err := j.countAll(ctx, expired)
+	for i, p := range plans {
+		if n := rows[p.partition]; n > 0 {
+			plans[i].obstacles = []string{fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p.partition, plural.Phrase(n, "row has", "rows have"), p.inRaw)}
+		}
 	}
-	return out, err
+	return err
+}
+
+func (j *Job) countAll(ctx context.Context, offsets map[record.Partition]record.SpanSet) (map[record.Partition]int64, error) {
+	rows := map[record.Partition]int64{}
+	if scanner, ok := j.Sink.(sinks.RowScanner); ok && sinks.KeepsLatest(j.Sink) {
+		for group, err := range scanner.ScanRows(ctx, offsets) {
+			if err == nil {
+				err = group(func(p record.Partition, _ sinks.StoredRow) error { rows[p]++; return nil })
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		return rows, nil
+	}
+	for p, set := range offsets {
+		counts, err := j.count(ctx, p, set)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		for _, n := range counts {
+			rows[p] += n
+		}
+	}
+	return rows, nil
 }
 
 // count reads the rows of a table that cannot count them, because it keeps one per key.

@@ -112,34 +112,28 @@ func (r *run) rewrite(ctx context.Context) error {
 			r.problem(text)
 		}
 	}
-	for _, p := range plans {
-		if err := r.rewritePartition(ctx, p, rejected[p.partition]); err != nil {
-			return fmt.Errorf("%v: %w", p.partition, err)
+	switch sink := r.Sink.(type) {
+	case sinks.FileRewriter:
+		for _, p := range plans {
+			if err := r.rewriteFiles(ctx, sink, p, rejected[p.partition]); err != nil {
+				return fmt.Errorf("%v: %w", p.partition, err)
+			}
 		}
+	case sinks.TableRewriter:
+		return r.rewriteTable(ctx, sink, plans, rejected)
 	}
 	return nil
 }
 
-func (r *run) rewritePartition(ctx context.Context, plan plan, rejected rejects.ByReason) error {
+func (r *run) begin(ctx context.Context, plan plan, rejected rejects.ByReason) (*partitionRun, error) {
 	repaired, err := r.repairs.Offsets(ctx, r.Name, plan.partition)
-	if err != nil {
-		return err
-	}
-	w := &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...)}
-	for _, s := range plan.spans {
-		switch sink := r.Sink.(type) {
-		case sinks.FileRewriter:
-			err = w.rewriteFile(ctx, sink, s)
-		case sinks.TableRewriter:
-			err = w.rewriteRows(ctx, sink, s)
-		}
-		if err != nil {
-			return fmt.Errorf("offsets %v: %w", s, err)
-		}
-		r.done += s.Len()
-	}
-	n, err := r.repairs.Update(ctx, r.Name, w.p, rejected, w.checked, w.written)
-	r.result.Repaired += n
+	return &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...)}, err
+}
+
+// end records which rejected records of a rewritten partition have rows.
+func (w *partitionRun) end(ctx context.Context, rejected rejects.ByReason) error {
+	n, err := w.repairs.Update(ctx, w.Name, w.p, rejected, w.checked, w.written)
+	w.result.Repaired += n
 	return err
 }
 

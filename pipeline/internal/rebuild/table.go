@@ -3,8 +3,12 @@ package rebuild
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -19,36 +23,162 @@ const (
 const (
 	bulkRows  = 500_000
 	bulkBytes = 128 << 20
+
+	// A commit may grow to these if it then replaces whole files.
+	wholeRows  = 4_000_000
+	wholeBytes = 512 << 20
 )
 
-// rewriteRows updates the rows of s.
-func (w *partitionRun) rewriteRows(ctx context.Context, sink sinks.TableRewriter, s record.Span) error {
-	duplicates, records, err := w.duplicates(ctx, s)
+// part is offsets that are rewritten in one transaction, unless they exceed its limits.
+type part map[record.Partition][]record.Span
+
+// divide returns the parts of a table. whole means that they follow its files.
+func (r *run) divide(ctx context.Context, plans []plan) (parts []part, whole bool, err error) {
+	divider, shares := r.Sink.(sinks.Divider)
+	if _, bulk := r.Sink.(sinks.BulkRewriter); !bulk || !shares {
+		return inOrder(plans, 0), false, nil
+	}
+	if sinks.KeepsLatest(r.Sink) { // it copies no files, and its rows take values from earlier records
+		return inOrder(plans, bulkRows), false, nil
+	}
+	offsets := map[record.Partition]record.SpanSet{}
+	for _, p := range plans {
+		offsets[p.partition] = record.NewSpanSet(p.spans...)
+	}
+	divided, err := divider.Divide(ctx, offsets, bulkRows, wholeRows)
+	for _, sets := range divided {
+		spans := part{}
+		for p, set := range sets {
+			spans[p] = set.Spans()
+		}
+		parts = append(parts, spans)
+	}
+	return parts, true, err
+}
+
+// inOrder returns a part for each span, or for as many as have this number of offsets together.
+func inOrder(plans []plan, offsets int64) (parts []part) {
+	room := int64(0)
+	for _, p := range plans {
+		for _, s := range p.spans {
+			if room -= s.Len(); room < 0 {
+				parts, room = append(parts, part{}), offsets-s.Len()
+			}
+			last := parts[len(parts)-1]
+			last[p.partition] = append(last[p.partition], s)
+		}
+	}
+	return parts
+}
+
+// rewriteTable updates the rows of all partitions.
+func (r *run) rewriteTable(ctx context.Context, sink sinks.TableRewriter, plans []plan, rejected map[record.Partition]rejects.ByReason) error {
+	parts, whole, err := r.divide(ctx, plans)
 	if err != nil {
 		return err
 	}
-	stored, err := sink.WithRows(ctx, records)
-	if err != nil {
-		return err
-	}
-	t := &transactions{partitionRun: w, sink: sink}
+	t := &transactions{run: r, sink: sink, whole: whole}
 	defer t.discard()
-	err = w.read(ctx, s, duplicates.Difference(stored), func(s slice) error { return t.write(ctx, s) })
-	if err != nil {
-		return err
+	runs, left := map[record.Partition]*partitionRun{}, map[record.Partition]int{}
+	for _, p := range plans {
+		if runs[p.partition], err = r.begin(ctx, p, rejected[p.partition]); err != nil {
+			return fmt.Errorf("%v: %w", p.partition, err)
+		}
 	}
-	return t.flush(ctx)
+	for _, spans := range parts {
+		for p := range spans {
+			left[p]++
+		}
+	}
+	for _, spans := range parts {
+		var concerned []*partitionRun
+		for _, p := range slices.SortedFunc(maps.Keys(spans), record.Partition.Compare) {
+			concerned = append(concerned, runs[p])
+		}
+		if err := t.rewritePart(ctx, concerned, spans); err != nil {
+			return err
+		}
+		for _, w := range concerned {
+			if left[w.p]--; left[w.p] > 0 {
+				continue
+			}
+			if err := w.end(ctx, rejected[w.p]); err != nil {
+				return fmt.Errorf("%v: %w", w.p, err)
+			}
+		}
+	}
+	return nil
 }
 
 // transactions groups batches into transactions.
 type transactions struct {
-	*partitionRun
-	sink sinks.TableRewriter
-	open *load
+	*run
+	sink  sinks.TableRewriter
+	whole bool // see divide
+
+	open   sinks.Writer // nil between transactions
+	shares []share
+	noRows int64 // records in it that were rejected or filtered out
 }
 
-func (t *transactions) write(ctx context.Context, s slice) error {
-	if l := t.open; l != nil && (!l.takes(s.Rows) || l.full()) {
+func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, spans part) error {
+	duplicates := make([][]sinks.Erased, len(runs))
+	for i, w := range runs {
+		for _, s := range spans[w.p] {
+			_, more, err := w.duplicates(ctx, s)
+			if duplicates[i] = append(duplicates[i], more...); err != nil {
+				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
+			}
+		}
+	}
+	stored, err := t.withRows(ctx, duplicates)
+	if err != nil {
+		return err
+	}
+	for i, w := range runs {
+		skip := offsetsOf(duplicates[i]).Difference(stored[i])
+		for _, s := range spans[w.p] {
+			if err := w.read(ctx, s, skip, func(s slice) error { return t.write(ctx, w, s) }); err != nil {
+				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
+			}
+			t.done += s.Len()
+		}
+	}
+	if err := t.flush(ctx); err != nil && len(runs) == 1 {
+		return fmt.Errorf("%v: offsets %v: %w", runs[0].p, record.NewSpanSet(spans[runs[0].p]...), err)
+	} else if err != nil {
+		return fmt.Errorf("%v and %s: %w", runs[0].p, plural.Count(len(runs)-1, "other partition"), err)
+	}
+	return nil
+}
+
+func offsetsOf(records []sinks.Erased) (offsets record.SpanSet) {
+	for _, r := range records {
+		offsets.Add(only(r.Offset))
+	}
+	return offsets
+}
+
+// withRows is WithRows for the records of several partitions. Few have rows, so one search for all of them
+// usually suffices.
+func (t *transactions) withRows(ctx context.Context, records [][]sinks.Erased) ([]record.SpanSet, error) {
+	some, err := t.sink.WithRows(ctx, slices.Concat(records...))
+	if len(records) == 1 || err != nil {
+		return []record.SpanSet{some}, err
+	}
+	stored := make([]record.SpanSet, len(records))
+	for i, of := range records {
+		if of = slices.DeleteFunc(slices.Clone(of), func(r sinks.Erased) bool { return !some.Overlaps(only(r.Offset)) }); len(of) > 0 && err == nil {
+			stored[i], err = t.sink.WithRows(ctx, of)
+		}
+	}
+	return stored, err
+}
+
+// write adds a slice. The slices of one partition must follow each other.
+func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err error) {
+	continues := func() bool { return len(t.shares) > 0 && t.last().partitionRun == w }
+	if t.open != nil && (continues() && !t.last().takes(s.Rows) || t.full()) {
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
@@ -58,88 +188,129 @@ func (t *transactions) write(ctx context.Context, s slice) error {
 		if err != nil {
 			return err
 		}
-		t.open = newLoad(writer)
+		t.open = writer
 	}
-	return t.add(t.open, s)
+	if !continues() {
+		t.shares = append(t.shares, share{w, newLoad(t.open)})
+	}
+	t.noRows += int64(len(s.Rejects) + len(s.filtered))
+	return w.add(t.last().load, s)
 }
 
-// full reports whether the load has reached the limits of a transaction.
-func (l *load) full() bool {
-	size := l.Size()
-	rows := size.Rows + int64(len(l.entries)+len(l.filtered))
-	if _, bulk := l.Writer.(sinks.Replacement); bulk {
+func (t *transactions) last() share { return t.shares[len(t.shares)-1] }
+
+// full reports whether the open transaction has reached its limits.
+func (t *transactions) full() bool {
+	size := t.open.Size()
+	rows := size.Rows + t.noRows
+	switch _, bulk := t.open.(sinks.Replacement); {
+	case t.whole:
+		return size.Rows > wholeRows || t.noRows >= bulkRows || size.Held >= bulkBytes || size.Out >= wholeBytes
+	case bulk:
 		return rows >= bulkRows || max(size.Held, size.Out) >= bulkBytes
 	}
 	return rows >= transactionRows || size.Held >= transactionBytes
 }
 
 // remove deletes the rows of some records. A table that has a history keeps it.
-func (t *transactions) remove(ctx context.Context, records []sinks.Erased) error {
+func (t *transactions) remove(ctx context.Context, records map[record.Partition][]sinks.Erased) error {
 	bulk, ok := t.sink.(sinks.BulkRewriter)
 	if !ok {
-		_, err := t.sink.Erase(ctx, t.p, records)
-		return err
+		for p, of := range records {
+			if _, err := t.sink.Erase(ctx, p, of); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	w, err := bulk.Replace()
 	if err != nil {
 		return err
 	}
 	defer w.Discard()
-	w.Remove(t.p, records)
-	return t.commit(ctx, newLoad(w), nil)
+	for p, of := range records {
+		w.Remove(p, of)
+	}
+	return t.commit(ctx, w, nil)
 }
 
-// flush commits the open load. Its offsets are already covered, so rejects can be logged afterwards.
+// flush commits the open transaction. Its offsets are already covered, so rejects can be logged afterwards.
 func (t *transactions) flush(ctx context.Context) error {
+	if t.open == nil {
+		return nil
+	}
 	defer t.discard()
-	replacement, bulk := t.open.Writer.(sinks.Replacement)
-	if bulk {
-		replacement.Remove(t.p, t.open.filtered)
+	replacement, bulk := t.open.(sinks.Replacement)
+	filtered, shares := map[record.Partition][]sinks.Erased{}, map[record.Partition]share{}
+	for _, s := range t.shares {
+		if shares[s.p] = s; bulk {
+			replacement.Remove(s.p, s.filtered)
+		} else if len(s.filtered) > 0 {
+			filtered[s.p] = s.filtered
+		}
 	}
 	err := t.commit(ctx, t.open, func(_ context.Context, refused []sinks.Reject) error {
-		t.reject(t.open, refused)
+		for i, r := range refused {
+			s := t.last()
+			if len(shares) > 1 {
+				s = shares[r.Partition]
+			}
+			s.reject(s.load, refused[i:i+1])
+		}
 		return nil
-	})
-	if err == nil && !bulk && len(t.open.filtered) > 0 {
-		err = t.remove(ctx, t.open.filtered)
+	}, t.shares...)
+	if err == nil && len(filtered) > 0 {
+		err = t.remove(ctx, filtered)
 	}
 	if err != nil {
 		return err
 	}
-	return t.settleRejects(ctx, t.open)
+	return t.settleRejects(ctx)
 }
 
-// settleRejects logs the rejects of a committed load. Rows that these records already have are removed
+// settleRejects logs the rejects of a committed transaction. Rows that these records already have are removed
 // if that is allowed, and otherwise reported.
-func (t *transactions) settleRejects(ctx context.Context, l *load) error {
-	records := make([]sinks.Erased, len(l.entries))
-	for i, e := range l.entries {
-		records[i] = sinks.Erased{Offset: e.Span.From, ID: e.ID}
+func (t *transactions) settleRejects(ctx context.Context) error {
+	records := make([][]sinks.Erased, len(t.shares))
+	for i, s := range t.shares {
+		for _, e := range s.entries {
+			records[i] = append(records[i], sinks.Erased{Offset: e.Span.From, ID: e.ID})
+		}
 	}
-	stale, err := t.sink.WithRows(ctx, records)
+	stale, err := t.withRows(ctx, records)
 	if err != nil {
 		return err
 	}
-	t.result.Rejected += l.rejected.Len() - stale.Len()
-	if stale.Len() > 0 && !t.AllowRejects {
-		t.problem(fmt.Sprintf("%v: %s", t.p, l.nowRejected(stale)))
-		t.written.Union(stale.Intersection(t.logged))
-		return t.logRejects(ctx, l.entries, stale)
+	doomed, rows := map[record.Partition][]sinks.Erased{}, int64(0)
+	for i, s := range t.shares {
+		var kept record.SpanSet
+		switch t.result.Rejected += s.rejected.Len() - stale[i].Len(); {
+		case stale[i].Len() == 0:
+		case t.AllowRejects:
+			doomed[s.p], rows = records[i], rows+stale[i].Len()
+		default:
+			kept = stale[i]
+			t.problem(fmt.Sprintf("%v: %s", s.p, s.nowRejected(kept)))
+			s.written.Union(kept.Intersection(s.logged))
+		}
+		if err := s.logRejects(ctx, s.entries, kept); err != nil {
+			return err
+		}
 	}
-	if err := t.logRejects(ctx, l.entries, record.SpanSet{}); err != nil || stale.Len() == 0 {
+	if rows == 0 {
+		return nil
+	}
+	if err := t.remove(ctx, doomed); err != nil {
 		return err
 	}
-	if err := t.remove(ctx, records); err != nil {
-		return err
-	}
-	t.result.Rejected += stale.Len()
-	t.result.Removed += stale.Len()
+	t.result.Rejected += rows
+	t.result.Removed += rows
 	return nil
 }
 
 func (t *transactions) discard() {
 	if t.open != nil {
 		t.open.Discard()
-		t.open = nil
 	}
+	t.open, t.shares, t.noRows = nil, nil, 0
 }
