@@ -53,6 +53,8 @@ func (a *auditor) readAvailable(ctx context.Context, p record.Partition, s recor
 
 // noteArchived lists each archived object once per partition.
 func (a *auditor) noteArchived(r ArchivedRange) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for i := range a.facts.Archived {
 		if known := &a.facts.Archived[i]; known.Partition == r.Partition && (known.Span.Overlaps(r.Span) || known.Reason == r.Reason) {
 			known.Span = known.Span.Hull(r.Span)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
@@ -90,6 +92,8 @@ type auditor struct {
 	facts Facts
 	trail *rejects.Index
 	notes *raw.DuplicateLog
+	cores int
+	mu    sync.Mutex // guards Progress and facts.Archived while partitions are compared
 
 	rejects bool // the reject log has entries
 
@@ -120,7 +124,7 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 	if o.Window <= 0 {
 		o.Window = 100_000
 	}
-	a := &auditor{Options: o}
+	a := &auditor{Options: o, cores: runtime.GOMAXPROCS(0)}
 	a.facts = Facts{Stream: o.Stream, File: o.File, Program: o.Program, At: o.Now(), Rows: o.Rows}
 	a.Sinks = slices.DeleteFunc(slices.Clone(o.Sinks), func(s Sink) bool {
 		skip := slices.Contains(o.SkipSinks, s.Name)

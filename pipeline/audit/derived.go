@@ -173,12 +173,12 @@ func (a *auditor) findMisreads(ctx context.Context, f *PartitionFacts, i int) *v
 func (j *rowJoin) pairDerived(ctx context.Context, d lane.Derived) (found int) {
 	seen := make([]bool, d.To-d.From)
 	for ; j.more && j.row.Offset == d.Record.Offset; j.advance() {
-		if j.row.Layout.Shared && !j.comparer.HasID(j.row, d.ID) {
+		if j.row.Layout.Shared && !j.team.First().HasID(j.row, d.ID) {
 			continue
 		}
 		n, ok := 0, len(seen) == 1
 		if index := d.Rows.Index(); index != nil {
-			n, ok = slices.BinarySearch(index[d.From:d.To], j.comparer.IndexOf(j.row))
+			n, ok = slices.BinarySearch(index[d.From:d.To], j.team.First().IndexOf(j.row))
 		}
 		if !ok || seen[n] {
 			j.result.Add(compare.NotDerived, "", d.Record.Offset)
@@ -186,7 +186,7 @@ func (j *rowJoin) pairDerived(ctx context.Context, d lane.Derived) (found int) {
 		}
 		seen[n], found = true, found+1
 		r := compare.Record{Record: &d.Rows.Records[d.From+n], Partition: j.partition, ID: d.ID}
-		j.err = j.comparer.CompareDerived(ctx, r, d.Rows.Values.Row(d.From+n), j.row, j.result)
+		j.err = j.team.First().CompareDerived(ctx, r, d.Rows.Values.Row(d.From+n), j.row, j.result)
 	}
 	return found
 }

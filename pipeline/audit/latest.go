@@ -23,7 +23,7 @@ import (
 type latestTable struct {
 	*auditor
 	sink       int
-	comparer   *compare.Comparer
+	team       *compare.Team
 	partitions []*latestPartition
 
 	snapshot sinks.Snapshot
@@ -50,10 +50,13 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 	if decode != nil {
 		decode = decode.ForReplica(nil)
 	}
-	c := compare.New(decode, a.HideValues)
-	if a.Sinks[i].Table != nil {
-		c.Derive = a.deriveLatest(i)
+	comparers := a.comparers(decode)
+	for _, c := range comparers {
+		if a.Sinks[i].Table != nil {
+			c.Derive = a.deriveLatest(i)
+		}
 	}
+	team := compare.NewTeam(comparers...)
 	_, perTopic := a.Sinks[i].Sink.(sinks.PerTopic)
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
@@ -65,10 +68,10 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 			topic = f.Partition.Topic
 		}
 		if tables[topic] == nil {
-			tables[topic] = &latestTable{auditor: a, sink: i, comparer: c}
+			tables[topic] = &latestTable{auditor: a, sink: i, team: team}
 		}
 		t := tables[topic]
-		f.Sinks[i].values = &valueFacts{fed: c.Fed}
+		f.Sinks[i].values = &valueFacts{}
 		t.partitions = append(t.partitions, &latestPartition{PartitionFacts: f, table: t, values: f.Sinks[i].values})
 	}
 	for topic, t := range tables {
@@ -107,11 +110,48 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		if err := t.fold(ctx, rejected); err != nil {
 			return err
 		}
-		t.winners, t.ahead = t.keys.Cursor(ctx), t.keys.Cursor(ctx)
-		for _, p := range t.partitions {
-			if err := p.compareRows(ctx); err != nil {
-				return err
+		return t.compareRows(ctx)
+	})
+}
+
+// readRows calls f with a source of the rows that have these offsets. It reads each file once, if the snapshot can.
+func (t *latestTable) readRows(ctx context.Context, offsets map[record.Partition]record.SpanSet, f func(rowSource) error) error {
+	if scanner, ok := t.snapshot.(sinks.RowScanner); ok && len(offsets) > 0 {
+		rows, err := spool.Scan(ctx, scanner, offsets, min(t.cores, maxReaders))
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		return f(scannedRows(rows))
+	}
+	if _, unordered := t.snapshot.(sinks.UnorderedSnapshot); !unordered {
+		return f(t.snapshot.ReadRows)
+	}
+	return f(func(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+		return spool.ByOffset(ctx, t.snapshot.ReadRows(ctx, p, offsets))
+	})
+}
+
+// dropRepaired removes the offsets from rejected that have been written since.
+func (t *latestTable) dropRepaired(ctx context.Context, rejected map[record.Partition]record.SpanSet) error {
+	hulls := map[record.Partition]record.SpanSet{}
+	for _, p := range t.partitions {
+		if set := rejected[p.Partition]; set.Len() > 0 {
+			hulls[p.Partition] = record.NewSpanSet(hull(set))
+		}
+	}
+	return t.readRows(ctx, hulls, func(rows rowSource) error {
+		for p, offsets := range hulls {
+			var repaired record.SpanSet
+			for row, err := range rows(ctx, p, offsets) {
+				if err != nil {
+					return err
+				}
+				if !row.Layout.Shared && rejected[p].Overlaps(only(row.Offset)) {
+					repaired.Add(only(row.Offset))
+				}
 			}
+			rejected[p] = rejected[p].Difference(repaired)
 		}
 		return nil
 	})
@@ -119,6 +159,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 
 // fold finds the latest record of each key, and reports those that the table has rejected, even outside a sample.
 func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]record.SpanSet) error {
+	if err := t.dropRepaired(ctx, rejected); err != nil {
+		return err
+	}
 	for _, p := range t.partitions {
 		if err := p.fold(ctx, rejected[p.Partition]); err != nil {
 			return err
@@ -149,8 +192,7 @@ func (t *latestTable) rejected(ctx context.Context) (map[record.Partition]record
 	})
 }
 
-// fold adds the partition's covered records to the table's keys. A record in the reject log counts as
-// rejected unless it has been written since.
+// fold adds the partition's covered records to the table's keys.
 func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) error {
 	t := p.table
 	if len(p.Chain.Damage) > 0 {
@@ -162,18 +204,6 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	}
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
 	p.covered, p.values.expired = covered.Within(record.Span{From: first, To: Never}), covered.Within(record.Span{To: first}).Len()
-	var repaired record.SpanSet
-	if rejected.Len() > 0 {
-		for row, err := range t.snapshot.ReadRows(ctx, p.Partition, record.NewSpanSet(hull(rejected))) {
-			if err != nil {
-				return err
-			}
-			if !row.Layout.Shared && rejected.Overlaps(only(row.Offset)) {
-				repaired.Add(only(row.Offset))
-			}
-		}
-	}
-	rejected = rejected.Difference(repaired)
 	var told time.Time
 	for _, s := range p.covered.Spans() {
 		err := t.Raw.Read(ctx, p.Partition, s, func(b *record.Batch) error {
@@ -198,18 +228,17 @@ func hull(set record.SpanSet) (all record.Span) {
 }
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
-	for i := range b.Records {
-		r := &b.Records[i]
-		if err := p.foldRecord(ctx, r, rejected.Overlaps(only(r.Offset))); err != nil {
+	return p.table.team.Identify(ctx, p.Partition, b.Records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {
+		if err := p.foldRecord(r, id, err, rejected.Overlaps(only(r.Offset))); err != nil {
 			return fmt.Errorf("offset %d: %w", r.Offset, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
-func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, rejected bool) error {
+// foldRecord adds a record, given the results of Identify.
+func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err error, rejected bool) error {
 	t := p.table
-	id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
 	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	switch {
 	case id.Op == "t":
@@ -229,7 +258,7 @@ func (p *latestPartition) foldRecord(ctx context.Context, r *record.Record, reje
 		return nil
 	}
 	change := fold.Change{Unchanged: id.Unchanged, Rejected: rejected && !p.deletedSince(r, id)}
-	if id.Deleted {
+	if id.Leaves {
 		t.keys.Leave(id.Row, at, id.Other)
 	} else {
 		change.OldKey = id.Other
@@ -256,31 +285,40 @@ func isStale(key *fold.Key) bool {
 	return rejected
 }
 
-func (p *latestPartition) compareRows(ctx context.Context) error {
+func (t *latestTable) compareRows(ctx context.Context) error {
+	t.winners, t.ahead = t.keys.Cursor(ctx), t.keys.Cursor(ctx)
+	wanted := map[record.Partition]record.SpanSet{}
+	for _, p := range t.partitions {
+		v := p.values
+		v.ranges = t.Sample.choose(p.covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+		if v.sampled = subtract(p.covered, v.ranges).Len() > 0; p.covered.Len() > 0 {
+			wanted[p.Partition] = v.ranges
+		}
+	}
+	t.Progress("reading the rows of sink " + t.Sinks[t.sink].Name)
+	return t.readRows(ctx, wanted, func(rows rowSource) error {
+		for _, p := range t.partitions {
+			if err := p.compareRows(ctx, rows); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (p *latestPartition) compareRows(ctx context.Context, rows rowSource) error {
 	t, v := p.table, p.values
-	v.ranges = t.Sample.choose(p.covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))
-	if v.sampled = subtract(p.covered, v.ranges).Len() > 0; p.covered.Len() == 0 {
+	if p.covered.Len() == 0 {
 		return nil
 	}
 	p.suppliers = newSuppliers(t.Raw, t.ahead, &p.Partition, v.ranges)
 	defer func() { p.suppliers = nil }()
 	defer p.rowless.Close()
-	if err := p.joinRows(ctx); err != nil {
+	j := rowJoin{team: t.team, result: &v.Result, partition: p.Partition, ids: record.NewHasher(p.Partition), covered: p.covered, latest: p}
+	if err := t.join(ctx, &j, v.ranges, rows, t.Sinks[t.sink].Name); err != nil {
 		return err
 	}
 	return p.reportRowless(ctx)
-}
-
-func (p *latestPartition) joinRows(ctx context.Context) error {
-	t, v := p.table, p.values
-	rows := t.snapshot.ReadRows(ctx, p.Partition, v.ranges)
-	if _, unordered := t.snapshot.(sinks.UnorderedSnapshot); unordered {
-		rows = spool.ByOffset(ctx, rows)
-	}
-	next, stop := iter.Pull2(rows)
-	defer stop()
-	j := rowJoin{comparer: t.comparer, result: &v.Result, partition: p.Partition, ids: record.NewHasher(p.Partition), covered: p.covered, latest: p, next: next}
-	return t.join(ctx, &j, v.ranges, t.Sinks[t.sink].Name)
 }
 
 // withoutRow notes a record that has no row, if it is the latest of its key.
@@ -298,7 +336,7 @@ func (p *latestPartition) reportRowless(ctx context.Context) error {
 	t, c := p.table, p.rowless.Cursor(ctx)
 	for c.Next() {
 		r := spool.Record(binenc.NewReader(c.Entry()))
-		id, err := t.comparer.Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+		id, err := t.team.First().Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
 		if err != nil && !compare.IsUndecodable(err) { // otherwise it was rejected, and its key deleted later
 			return err
 		}
@@ -323,12 +361,17 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 	if isStale(key) { // which is reported already
 		return nil
 	}
-	earlier := func(field string) (by compare.Record, err error) {
-		if at, ok := key.Supplier(field); ok {
-			by.Partition = *at.Partition
-			by.Record, err = p.suppliers.get(ctx, r.Offset, at)
+	suppliers := map[fold.Position]compare.Record{} // read now, because the comparison may be postponed
+	for _, at := range key.Suppliers() {
+		by := compare.Record{Partition: *at.Partition}
+		if by.Record, err = p.suppliers.get(ctx, r.Offset, at); err != nil {
+			return fmt.Errorf("offset %d: %w", r.Offset, err)
 		}
-		return by, err
+		suppliers[at] = by
 	}
-	return t.comparer.CompareLatest(ctx, r, row, compare.Latest{Keying: t.keying, Earlier: earlier}, &p.values.Result)
+	earlier := func(field string) compare.Record {
+		at, _ := key.Supplier(field)
+		return suppliers[at]
+	}
+	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier}, &p.values.Result)
 }

@@ -8,11 +8,15 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -27,41 +31,199 @@ type valueFacts struct {
 	fed     func(column string) bool
 }
 
-// compareValues compares the rows of all sinks with raw, one partition of one sink at a time.
+const (
+	// maxReaders bounds the partitions or row groups that are read at once, each of which holds a row group in
+	// memory. Further cores share the comparisons.
+	maxReaders = 8
+
+	// Sizes of a part of a sinks.Divider, whose rows wait in a temporary file. Each part reads raw once for each
+	// partition in it.
+	partRows         = 250_000
+	rowsPerPartition = 2_000
+	maxPartRows      = 10_000_000
+)
+
+// compareValues compares the rows of all sinks with raw, one sink at a time.
 func (a *auditor) compareValues(ctx context.Context) {
 	a.facts.Values = true
 	for i := range a.Sinks {
 		if sinks.KeepsLatest(a.Sinks[i].Sink) && a.facts.Sinks[i].readable() {
 			a.compareLatest(ctx, i)
-			continue
+		} else {
+			a.compareSink(ctx, i)
 		}
-		c := compare.New(a.Decode, a.HideValues)
-		for n := range a.facts.Partitions {
-			switch f := &a.facts.Partitions[n]; {
-			case f.Chain == nil || len(f.Chain.Damage) > 0 || ctx.Err() != nil:
-			case a.facts.Sinks[i].readable():
-				f.Sinks[i].values = a.comparePartition(ctx, f, i, c)
-			case a.facts.Sinks[i].hidesRows():
-				f.Sinks[i].values = a.findMisreads(ctx, f, i)
-			}
-		}
+		a.joinResults(i)
 	}
 }
 
-// comparePartition starts again if retention has deleted segments or files while they were read.
-func (a *auditor) comparePartition(ctx context.Context, f *PartitionFacts, i int, c *compare.Comparer) *valueFacts {
-	for first := a.firstRetained(ctx, f, i); ; {
-		v := a.compareFrom(ctx, f, i, c, first)
-		if v.err == nil && !slices.ContainsFunc(v.Tallies(), unpaired) {
-			return v
+// joinResults makes the results of sink i independent of the order in which its partitions were compared.
+func (a *auditor) joinResults(i int) {
+	var all []*valueFacts
+	var results []*compare.Result
+	for _, f := range a.facts.Partitions {
+		if v := f.Sinks[i].values; v != nil {
+			all, results = append(all, v), append(results, &v.Result)
 		}
-		now := a.firstRetained(ctx, f, i)
-		if now <= first {
-			v.erasing = a.erasing(ctx)
-			return v
-		}
-		first = now
 	}
+	fed := compare.Join(results)
+	for _, v := range all {
+		v.fed = fed
+	}
+}
+
+// comparers returns one comparer for each core.
+func (a *auditor) comparers(decode *schema.Values) []*compare.Comparer {
+	all := make([]*compare.Comparer, a.cores)
+	for n := range all {
+		all[n] = compare.New(decode, a.HideValues)
+	}
+	return all
+}
+
+// sinkValues is the comparison of a sink that has rows for each record.
+type sinkValues struct {
+	*auditor
+	sink      int
+	reader    sinks.RowReader // nil if the sink is none
+	comparers []*compare.Comparer
+}
+
+// partitionValues is the part of it that concerns one partition.
+type partitionValues struct {
+	*PartitionFacts
+	values  *valueFacts
+	first   int64          // retained offset
+	covered record.SpanSet // from there on
+	tables  tables.Tally   // nil unless the sink takes a derived table
+}
+
+// rowSource returns the rows of a partition with some offsets.
+type rowSource func(context.Context, record.Partition, record.SpanSet) iter.Seq2[sinks.StoredRow, error]
+
+func (a *auditor) compareSink(ctx context.Context, i int) {
+	s := &sinkValues{auditor: a, sink: i, comparers: a.comparers(a.Decode)}
+	s.reader, _ = a.Sinks[i].Sink.(sinks.RowReader)
+	var all []*partitionValues
+	for n := range a.facts.Partitions {
+		switch f := &a.facts.Partitions[n]; {
+		case f.Chain == nil || len(f.Chain.Damage) > 0 || ctx.Err() != nil:
+		case a.facts.Sinks[i].readable():
+			all = append(all, s.begin(f, a.firstRetained(ctx, f, i)))
+		case a.facts.Sinks[i].hidesRows():
+			f.Sinks[i].values = a.findMisreads(ctx, f, i)
+		}
+	}
+	s.compare(ctx, all)
+	for _, p := range all {
+		s.finish(ctx, p)
+	}
+}
+
+// begin selects the offsets to compare.
+func (s *sinkValues) begin(f *PartitionFacts, first int64) *partitionValues {
+	h := &f.Sinks[s.sink]
+	covered := h.Coverage.Within(record.Span{From: first, To: f.Chain.Next})
+	v := &valueFacts{ranges: s.Sample.choose(covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))}
+	v.sampled, v.expired = subtract(covered, v.ranges).Len() > 0, h.Coverage.Within(record.Span{From: h.Deleted.To, To: first}).Len()
+	if s.reader == nil {
+		v.err = errors.New("this type of sink cannot read its rows back")
+	}
+	return &partitionValues{PartitionFacts: f, values: v, first: first, covered: covered}
+}
+
+// finish stores a partition's result. It starts again if retention has deleted segments or files while they were read.
+func (s *sinkValues) finish(ctx context.Context, p *partitionValues) {
+	for p.values.err != nil || slices.ContainsFunc(p.values.Tallies(), unpaired) {
+		now := s.firstRetained(ctx, p.PartitionFacts, s.sink)
+		if now <= p.first {
+			p.values.erasing = s.erasing(ctx)
+			break
+		}
+		p = s.begin(p.PartitionFacts, now)
+		s.compare(ctx, []*partitionValues{p})
+	}
+	h := &p.Sinks[s.sink]
+	if h.values = p.values; p.tables != nil && p.values.err == nil && !p.values.sampled {
+		h.tables = p.tables
+	}
+}
+
+// compare compares the selected offsets. If files hold rows of several partitions, it reads each file once.
+func (s *sinkValues) compare(ctx context.Context, all []*partitionValues) {
+	wanted := map[record.Partition]record.SpanSet{}
+	for _, p := range all {
+		if p.values.err == nil && p.values.ranges.Len() > 0 {
+			wanted[p.Partition] = p.values.ranges
+		}
+	}
+	divider, divides := s.reader.(sinks.Divider)
+	scanner, scans := s.reader.(sinks.RowScanner)
+	_, parallel := s.reader.(sinks.ParallelReader)
+	var parts []map[record.Partition]record.SpanSet
+	if divides && scans && len(wanted) > 1 {
+		s.Progress("indexing the files of sink " + s.Sinks[s.sink].Name)
+		parts, _ = divider.Divide(ctx, wanted, max(partRows, rowsPerPartition*int64(len(wanted))), maxPartRows)
+	}
+	for _, part := range parts {
+		if rows, err := spool.Scan(ctx, scanner, part, min(s.cores, maxReaders)); err == nil {
+			s.comparePart(ctx, all, part, scannedRows(rows), true)
+			rows.Close()
+		} else { // this tells which partitions the error concerns, and needs no temporary file
+			s.comparePart(ctx, all, part, s.reader.ReadRows, parallel)
+		}
+	}
+	if len(parts) == 0 && len(wanted) > 0 {
+		s.comparePart(ctx, all, wanted, s.reader.ReadRows, parallel)
+	}
+}
+
+func scannedRows(s *spool.Scanned) rowSource {
+	return func(ctx context.Context, p record.Partition, _ record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+		return s.Rows(ctx, p)
+	}
+}
+
+// comparePart compares some offsets of each partition. parallel says whether several may be read at once.
+func (s *sinkValues) comparePart(ctx context.Context, all []*partitionValues, part map[record.Partition]record.SpanSet, rows rowSource, parallel bool) {
+	todo := make(chan *partitionValues, len(part))
+	for _, p := range all {
+		if p.values.err == nil && part[p.Partition].Len() > 0 {
+			todo <- p
+		}
+	}
+	close(todo)
+	readers, archived := 1, len(s.facts.Archived)
+	if parallel && !s.facts.Sole { // a source is read again over one connection
+		readers = min(len(todo), s.cores, maxReaders)
+	}
+	var wg sync.WaitGroup
+	for n := range readers {
+		team := compare.NewTeam(s.comparers[n*s.cores/readers : (n+1)*s.cores/readers]...)
+		wg.Go(func() {
+			for p := range todo {
+				p.values.err = s.compareRanges(ctx, p, team, part[p.Partition], rows)
+			}
+		})
+	}
+	wg.Wait()
+	slices.SortStableFunc(s.facts.Archived[archived:], func(a, b ArchivedRange) int { return a.Partition.Compare(b.Partition) })
+}
+
+func (s *sinkValues) compareRanges(ctx context.Context, p *partitionValues, team *compare.Team, ranges record.SpanSet, rows rowSource) (err error) {
+	j := rowJoin{team: team, result: &p.values.Result, partition: p.Partition, ids: record.NewHasher(p.Partition), covered: p.covered, excused: p.Sinks[s.sink].Trail}
+	if p.Dropped > 0 {
+		j.duplicates = &dropping{notes: s.notes, p: p.Partition, ids: j.ids}
+	}
+	if j.table, err = s.derivation(ctx, p.Partition, s.sink); err != nil {
+		return err
+	}
+	if j.table != nil {
+		if p.tables == nil {
+			p.tables = j.table.tally
+		}
+		j.table.tally = p.tables
+	}
+	return s.join(ctx, &j, ranges, rows, s.Sinks[s.sink].Name)
 }
 
 func unpaired(t *compare.Tally) bool {
@@ -84,45 +246,21 @@ func (a *auditor) erasing(ctx context.Context) bool {
 	return len(requests) > len(a.facts.Forgotten) || slices.ContainsFunc(a.facts.Forgotten, func(f Forgotten) bool { return f.Waits })
 }
 
-func (a *auditor) compareFrom(ctx context.Context, f *PartitionFacts, i int, c *compare.Comparer, first int64) *valueFacts {
-	h, p := &f.Sinks[i], f.Partition
-	covered := h.Coverage.Within(record.Span{From: first, To: f.Chain.Next})
-	v := &valueFacts{fed: c.Fed, ranges: a.Sample.choose(covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))}
-	v.sampled, v.expired = subtract(covered, v.ranges).Len() > 0, h.Coverage.Within(record.Span{From: h.Deleted.To, To: first}).Len()
-	reader, ok := a.Sinks[i].Sink.(sinks.RowReader)
-	if !ok {
-		v.err = errors.New("this type of sink cannot read its rows back")
-	}
-	if !ok || covered.Len() == 0 {
-		return v
-	}
-	j := rowJoin{comparer: c, result: &v.Result, partition: p, ids: record.NewHasher(p), covered: covered, excused: h.Trail}
-	if f.Dropped > 0 {
-		j.duplicates = &dropping{notes: a.notes, p: p, ids: j.ids}
-	}
-	if j.table, v.err = a.derivation(ctx, p, i); v.err != nil {
-		return v
-	}
-	next, stop := iter.Pull2(reader.ReadRows(ctx, p, v.ranges))
-	defer stop()
-	j.next = next
-	v.err = a.join(ctx, &j, v.ranges, a.Sinks[i].Name)
-	if j.table != nil && v.err == nil && !v.sampled {
-		h.tables = j.table.tally
-	}
-	return v
-}
-
 // errJoinStopped ends the reading of raw after the error in rowJoin.err.
 var errJoinStopped = errors.New("comparison stopped")
 
-// join feeds the records of some ranges to j.
-func (a *auditor) join(ctx context.Context, j *rowJoin, ranges record.SpanSet, sink string) error {
+// join feeds the records and the rows of some ranges to j.
+func (a *auditor) join(ctx context.Context, j *rowJoin, ranges record.SpanSet, rows rowSource, sink string) error {
+	next, stop := iter.Pull2(rows(ctx, j.partition, ranges))
+	defer stop()
+	j.next = next
 	var told time.Time
 	take := func(b *record.Batch) error {
 		if now := time.Now(); now.Sub(told) > time.Second {
 			told = now
+			a.mu.Lock()
 			a.Progress(fmt.Sprintf("comparing values of %v in sink %s: offset %d", j.partition, sink, b.First))
+			a.mu.Unlock()
 		}
 		if j.batch(ctx, b); j.err != nil {
 			return errJoinStopped

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,9 +10,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// rowJoin pairs records with rows. Both arrive in offset order, so it holds one row at a time.
+// rowJoin pairs records with rows. Both arrive in offset order, so it holds few rows at a time.
 type rowJoin struct {
-	comparer   *compare.Comparer
+	team       *compare.Team
 	result     *compare.Result
 	partition  record.Partition
 	ids        *record.Hasher
@@ -20,6 +21,8 @@ type rowJoin struct {
 	duplicates *dropping                 // nil if none were dropped
 	latest     *latestPartition          // nil if the sink has a row for each record
 	table      *derivation               // nil unless the sink takes a derived table
+
+	batchIDs []record.ID
 
 	next func() (sinks.StoredRow, error, bool)
 	row  sinks.StoredRow
@@ -43,10 +46,12 @@ func (j *rowJoin) batch(ctx context.Context, b *record.Batch) {
 		j.derivedBatch(ctx, b, dropped)
 		return
 	}
+	defer func() { j.err = cmp.Or(j.team.Flush(ctx, j.result), j.err) }() // while the records are valid
+	j.batchIDs = j.ids.IDs(j.batchIDs[:0], b.Records)
 	for i := 0; i < len(b.Records) && j.err == nil; i++ {
 		r := &b.Records[i]
 		j.rowsBefore(r.Offset)
-		if !j.covered.Overlaps(only(r.Offset)) || j.pair(ctx, r) || j.err != nil {
+		if !j.covered.Overlaps(only(r.Offset)) || j.pair(ctx, r, j.batchIDs[i]) || j.err != nil {
 			continue
 		}
 		if j.latest != nil {
@@ -69,17 +74,16 @@ func (j *rowJoin) rowsBefore(offset int64) {
 }
 
 // pair compares a record with its row, and reports whether it has one.
-func (j *rowJoin) pair(ctx context.Context, r *record.Record) (found bool) {
-	id := j.ids.ID(r)
+func (j *rowJoin) pair(ctx context.Context, r *record.Record, id record.ID) (found bool) {
 	for ; j.more && j.row.Offset == r.Offset; j.advance() {
 		switch {
-		case j.row.Layout.Shared && !j.comparer.HasID(j.row, id):
+		case j.row.Layout.Shared && !j.team.First().HasID(j.row, id):
 		case found:
 			j.result.Add(compare.NoRecord, "", r.Offset)
 		case j.latest != nil:
 			found, j.err = true, j.latest.compareRow(ctx, compare.Record{Record: r, Partition: j.partition, ID: id}, j.row)
 		default:
-			found, j.err = true, j.comparer.Compare(ctx, compare.Record{Record: r, Partition: j.partition, ID: id}, j.row, j.result)
+			found, j.err = true, j.team.Compare(ctx, compare.Record{Record: r, Partition: j.partition, ID: id}, j.row, nil, j.result)
 		}
 	}
 	return found

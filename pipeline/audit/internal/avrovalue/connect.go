@@ -1,6 +1,7 @@
 package avrovalue
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"strconv"
@@ -10,12 +11,38 @@ import (
 
 var errConnect = errors.New("the payload does not match its Connect schema")
 
-// FromConnect applies the schema of a Kafka Connect JSON envelope to its payload. The result is what
-// Decode returns for the same value in Avro.
-func FromConnect(schema, payload datum.Value) (datum.Value, error) {
-	v, err := fromConnect(schema, payload)
+// Connect is the schema of a Kafka Connect JSON envelope, or a part of it.
+type Connect struct {
+	node
+	kind         string
+	field        string    // its name in a struct
+	fields       []Connect // of a struct
+	keys, values *Connect  // of a map; an array has only values
+}
+
+// ParseConnect reads a schema.
+func ParseConnect(schema datum.Value) *Connect {
+	c := &Connect{kind: schema.Member("type").Text, field: schema.Member("field").Text,
+		node: node{logical: schema.Member("name").Text, scale: whole(schema.Member("parameters").Member("scale"))}}
+	switch c.kind {
+	case "struct":
+		for _, f := range schema.Member("fields").Items {
+			c.fields = append(c.fields, *ParseConnect(f))
+		}
+	case "array":
+		c.values = ParseConnect(schema.Member("items"))
+	case "map":
+		c.keys, c.values = ParseConnect(schema.Member("keys")), ParseConnect(schema.Member("values"))
+	}
+	return c
+}
+
+// Apply applies the schema to a payload. The result is what Decode returns for the same value in Avro. arena may be nil.
+func (c *Connect) Apply(payload datum.Value, arena *datum.Arena) (datum.Value, error) {
+	v := payload
+	err := c.apply(&v, arena)
 	switch {
-	case schema.Member("type").Text != "struct":
+	case c.kind != "struct":
 		v = datum.Value{Kind: datum.Object, Items: []datum.Value{v.Named("value")}}
 	case v.Kind != datum.Object && v.Or != nil: // a logical type that is carried in a struct
 		v = *v.Or
@@ -23,31 +50,33 @@ func FromConnect(schema, payload datum.Value) (datum.Value, error) {
 	return v, err
 }
 
-func fromConnect(schema, v datum.Value) (_ datum.Value, err error) {
-	if v.Kind == datum.Null {
-		return datum.Value{}, nil
+// apply replaces v by its typed form, without a name.
+func (c *Connect) apply(v *datum.Value, arena *datum.Arena) (err error) {
+	if v.Name = ""; v.Kind == datum.Null {
+		return nil
 	}
-	n := node{logical: schema.Member("name").Text, scale: whole(schema.Member("parameters").Member("scale"))}
-	v.Name = ""
-	switch kind := schema.Member("type").Text; kind {
+	switch c.kind {
 	case "struct", "array", "map":
-		v, err = connectItems(kind, schema, v)
+		*v, err = c.items(v, arena)
 	case "bytes":
 		if v.Kind == datum.Number {
-			return v, nil
+			return nil
 		}
 		var b []byte
 		b, err = base64.StdEncoding.DecodeString(v.Text)
-		v = datum.Value{Kind: datum.Bytes, Text: string(b)}
+		*v = datum.Value{Kind: datum.Bytes, Text: string(b)}
 	case "float", "float32":
-		v, err = connectFloat(datum.Float32, v.Text, 32)
+		*v, err = connectFloat(datum.Float32, v.Text, 32)
 	case "double", "float64":
-		v, err = connectFloat(datum.Float64, v.Text, 64)
+		*v, err = connectFloat(datum.Float64, v.Text, 64)
 	}
 	if err != nil {
-		return v, errConnect
+		return errConnect
 	}
-	return n.interpret(v), nil
+	if c.logical != "" {
+		*v = c.interpret(*v)
+	}
+	return nil
 }
 
 func connectFloat(kind datum.Kind, text string, bits int) (datum.Value, error) {
@@ -55,41 +84,48 @@ func connectFloat(kind datum.Kind, text string, bits int) (datum.Value, error) {
 	return datum.OfFloat(kind, f), err
 }
 
-func connectItems(kind string, schema, v datum.Value) (datum.Value, error) {
-	out := datum.Value{Kind: v.Kind}
-	var errs error
-	add := func(to *datum.Value, schema, item datum.Value, name string) {
-		typed, err := fromConnect(schema, item)
-		to.Items, errs = append(to.Items, typed.Named(name)), errors.Join(errs, err)
-	}
+func (c *Connect) items(v *datum.Value, arena *datum.Arena) (out datum.Value, err error) {
 	if !v.Nested() {
-		return v, errConnect
+		return out, errConnect
 	}
-	if kind == "struct" {
-		members := make(map[string]datum.Value, len(v.Items))
-		for _, item := range v.Items {
-			members[item.Name] = item
-		}
-		for _, f := range schema.Member("fields").Items {
-			name := f.Member("field").Text
-			add(&out, f, members[name], name)
-		}
-		return out, errs
+	out = datum.Value{Kind: v.Kind, Items: arena.Values(max(len(c.fields), len(v.Items)))}
+	add := func(to *datum.Value, schema *Connect, item *datum.Value, name string) {
+		to.Items = append(to.Items, *item)
+		added := &to.Items[len(to.Items)-1]
+		err, added.Name = cmp.Or(err, schema.apply(added, arena)), name
 	}
-	for _, item := range v.Items {
-		switch {
-		case kind == "array":
-			add(&out, schema.Member("items"), item, "")
+	if c.kind == "struct" {
+		var members map[string]*datum.Value // only if the payload has another order
+		for i := range c.fields {
+			f := &c.fields[i]
+			if i < len(v.Items) && v.Items[i].Name == f.field {
+				add(&out, f, &v.Items[i], f.field)
+				continue
+			}
+			if members == nil {
+				members = make(map[string]*datum.Value, len(v.Items))
+				for k := range v.Items {
+					members[v.Items[k].Name] = &v.Items[k]
+				}
+			}
+			add(&out, f, cmp.Or(members[f.field], new(datum.Value)), f.field)
+		}
+		return out, err
+	}
+	for i := range v.Items {
+		switch item := &v.Items[i]; {
+		case c.kind == "array":
+			add(&out, c.values, item, "")
 		case v.Kind == datum.Object:
-			add(&out, schema.Member("values"), item, item.Name)
+			add(&out, c.values, item, item.Name)
 		case len(item.Items) != 2:
-			return v, errConnect
+			return out, errConnect
 		default:
 			entry := datum.Value{Kind: datum.Object}
-			add(&entry, schema.Member("keys"), item.Items[0], "key")
-			add(&entry, schema.Member("values"), item.Items[1], "value")
+			add(&entry, c.keys, &item.Items[0], "key")
+			add(&entry, c.values, &item.Items[1], "value")
 			out.Items = append(out.Items, entry)
 		}
 	}
-	return out, errs
+	return out, err
 }

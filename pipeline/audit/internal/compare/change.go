@@ -17,6 +17,7 @@ import (
 type Change struct {
 	Key       datum.Value // an Object; null if the key is null or is not decoded
 	Deleted   bool        // the record is a tombstone or a delete event
+	Filtered  bool        // or a query has filtered it out, and later records may take its values; see sinks.FilteredOut
 	Op        string      // of a change event
 	Unchanged []string    // the fields that keep their values
 
@@ -61,13 +62,14 @@ func (d *decoder) key(ctx context.Context, topic string, r *record.Record) (_ da
 		}
 		d.keys.aliases = d.aliases
 	}
+	d.keys.memory = d.memory
 	asValue := schema.KeyAsValue(r)
 	fields, c, err := d.keys.unwrapped(ctx, topic, &asValue)
 	if err != nil || c.Deleted {
 		return datum.Value{}, err
 	}
 	key := datum.Value{Kind: datum.Object}
-	for _, f := range fields {
+	for _, f := range converted(fields) {
 		switch {
 		case f.ignored || f.optional && f.Name == column.RecordType:
 		case f.optional: // null, or read as null
@@ -117,8 +119,8 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		if !v.schemaless {
 			listed = v.Member("unchanged")
 		}
-		if u.Replica {
-			c.before, _ = d.fieldsOf(v.document("before")) // most events have none
+		if u.Replica && v.Member("before").Kind != datum.Null {
+			c.before, _ = d.fieldsOf(v.document("before"))
 		}
 		if c.Op = v.Member("op").Text; c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"
@@ -143,8 +145,9 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 // omitUnchanged moves the fields that hold the placeholder to c.Unchanged, unless c.before has their
 // values. connect says that the value had a schema, from which ignored fields are removed.
 func (c *Change) omitUnchanged(fields []field, placeholder string, connect bool) []field {
-	kept := fields[:0]
-	for _, f := range fields {
+	kept := 0
+	for n := range fields {
+		f := &fields[n]
 		if isPlaceholder(f.Value, placeholder) {
 			i := slices.IndexFunc(c.before, func(old field) bool { return old.Name == f.Name })
 			if i < 0 || isBlank(c.before[i].Value) || isPlaceholder(c.before[i].Value, placeholder) {
@@ -153,11 +156,14 @@ func (c *Change) omitUnchanged(fields []field, placeholder string, connect bool)
 				}
 				continue
 			}
-			f = c.before[i]
+			f = &c.before[i]
 		}
-		kept = append(kept, f)
+		if f != &fields[kept] {
+			fields[kept] = *f
+		}
+		kept++
 	}
-	return kept
+	return fields[:kept]
 }
 
 // payload is a value outside its Connect envelope.
@@ -176,7 +182,7 @@ func (d *decoder) payload(ctx context.Context, topic string, r *record.Record) (
 	if s.Encoding != schema.JSON {
 		fields, err := d.fields(ctx, topic, r)
 		p.Kind = datum.Object
-		for _, f := range fields {
+		for _, f := range converted(fields) {
 			if f.optional && f.Name == column.RecordType {
 				p.typeName = f.Text
 			} else {
@@ -186,14 +192,17 @@ func (d *decoder) payload(ctx context.Context, topic string, r *record.Record) (
 		return p, err
 	}
 	u := d.config.Unwrap
-	if p.Value = datum.OfText(string(encoded)); !u.Text {
-		p.Value, err = datum.ParseJSON(string(encoded))
+	var definition *avrovalue.Connect
+	switch {
+	case u.Text:
+		p.Value = datum.OfText(string(encoded))
+	case u.Connect:
+		p.Value, definition, err = d.envelopes.open(encoded, d.memory.arena())
+	default:
+		p.Value, err = d.memory.arena().ParseJSON(string(encoded))
 	}
-	if definition, ok := envelope(p.Value); ok && u.Connect {
-		if p.Value = p.Member("payload"); definition.Kind != datum.Null && p.Kind != datum.Null {
-			p.Value, err = avrovalue.FromConnect(definition, p.Value)
-			p.connect = true
-		}
+	if p.connect = definition != nil && p.Kind != datum.Null; p.connect {
+		p.Value, err = definition.Apply(p.Value, d.memory.arena())
 	}
 	if err != nil {
 		return p, malformedError{err}
@@ -204,15 +213,6 @@ func (d *decoder) payload(ctx context.Context, topic string, r *record.Record) (
 	return p, nil
 }
 
-// envelope returns the schema of a value that has only the members schema and payload.
-func envelope(v datum.Value) (definition datum.Value, ok bool) {
-	has := func(name string) bool {
-		return slices.ContainsFunc(v.Items, func(item datum.Value) bool { return item.Name == name })
-	}
-	definition = v.Member("schema")
-	return definition, len(v.Items) == 2 && has("schema") && has("payload") && (definition.Kind == datum.Null || definition.Kind == datum.Object)
-}
-
 func (d *decoder) fieldsOf(p payload) ([]field, error) {
 	if p.Kind != datum.Object {
 		return nil, malformedError{errors.New("the value has no row")}
@@ -220,10 +220,10 @@ func (d *decoder) fieldsOf(p payload) ([]field, error) {
 	if p.schemaless {
 		return d.jsonFields([]byte(p.Text), d.config.Others == json.Infer)
 	}
-	out := make([]field, len(p.Items), len(p.Items)+1)
-	for i, item := range p.Items {
-		out[i] = d.field(item)
-		if _, declared := d.declared[item.Name]; p.connect && !declared && d.config.Others == json.Ignore {
+	out := d.memory.fields(len(p.Items))
+	for i := range p.Items {
+		if declared := d.setField(&out[i], &p.Items[i]); p.connect && !declared && d.config.Others == json.Ignore {
+			out[i].convert() // it may be declared under an alias
 			out[i].ignored, out[i].optional = true, true
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -24,31 +26,37 @@ type Comparer struct {
 	// Derive is set for a sink that keeps the latest rows of a derived table.
 	Derive func(context.Context, Record) (Derivation, error)
 
-	config  *schema.Values
-	hide    bool
-	decoder *decoder        // nil until the first typed row
-	fed     map[string]bool // columns that are declared, or named like a field of a compared record
+	config      *schema.Values
+	hide        bool
+	decoder     *decoder        // nil until the first typed row
+	declared    map[string]bool // the columns of decode.value.columns
+	memory      scratch
+	normalizing *sync.Mutex // held while a column normalizes a value; a Team shares it
+	latest      *Latest     // set during CompareLatest
 
-	latest *Latest          // set during CompareLatest
-	layout *sinks.RowLayout // of the previous row
-	index  map[string]int   // of its columns
-	names  aliases          // see aliases; nil until they are needed
+	layout  *sinks.RowLayout // of the previous row
+	index   map[string]int   // of its columns
+	meta    [metaColumns]int // the same for metadata, or -1
+	inOrder []int            // the same for the fields of the previous record
+	names   aliases          // see aliases; nil until they are needed
+	used    []bool           // the columns of the current row that have been compared
+	found   [4]int           // memory for candidates
+
+	fedIn *Result
+	fed   []bool // the columns that fedIn knows to be fed
 }
 
 // New returns a Comparer. config may be nil if rows are not typed. If hide is true, results contain
 // no values.
 func New(config *schema.Values, hide bool) *Comparer {
-	c := &Comparer{config: config, hide: hide, fed: map[string]bool{OtherNames: true}}
+	c := &Comparer{config: config, hide: hide, normalizing: new(sync.Mutex), declared: map[string]bool{}}
 	if config != nil {
 		for _, f := range config.Columns {
-			c.fed[f.Name], c.fed[shortname.Of(f.Name)] = true, true
+			c.declared[f.Name], c.declared[shortname.Of(f.Name)] = true, true
 		}
 	}
 	return c
 }
-
-// Fed reports whether a column receives values from records, as far as the compared ones show.
-func (c *Comparer) Fed(column string) bool { return c.fed[column] }
 
 // Record is a record with its identity.
 type Record struct {
@@ -63,14 +71,53 @@ type pair struct {
 	record Record
 	row    sinks.StoredRow
 	result *Result
-	used   []bool // columns that have been compared
+}
+
+func (c *Comparer) pair(r Record, row sinks.StoredRow, result *Result) pair {
+	if c.use(row.Layout); c.fedIn != result {
+		c.fedIn = result
+		clear(c.fed)
+	}
+	clear(c.used)
+	return pair{c, r, row, result}
+}
+
+// feed notes that a column is named like a field.
+func (p *pair) feed(column int) {
+	if !p.fed[column] {
+		p.fed[column] = true
+		p.result.feed(p.layout.Columns[column].Name)
+	}
+}
+
+// columnOf returns the index of the column with a name, or -1. The field with that name is number n of its record.
+func (c *Comparer) columnOf(n int, name string) int {
+	if n < len(c.inOrder) && c.layout.Columns[c.inOrder[n]].Name == name {
+		return c.inOrder[n]
+	}
+	i, ok := c.index[name]
+	if !ok {
+		return -1
+	}
+	if n < len(c.inOrder) {
+		c.inOrder[n] = i
+	} else if n == len(c.inOrder) {
+		c.inOrder = append(c.inOrder, i)
+	}
+	return i
 }
 
 func (c *Comparer) use(l *sinks.RowLayout) {
 	if c.layout == l {
 		return
 	}
-	c.layout, c.index, c.names = l, make(map[string]int, len(l.Columns)), nil
+	previous, sameName := c.layout, func(a, b sinks.StoredColumn) bool { return a.Name == b.Name }
+	if c.layout = l; previous != nil && slices.EqualFunc(previous.Columns, l.Columns, sameName) && slices.Equal(previous.Renamed, l.Renamed) {
+		c.names = nil
+		return // the rows of several files may alternate
+	}
+	c.index, c.inOrder, c.names = make(map[string]int, len(l.Columns)), nil, nil
+	c.used, c.fed = make([]bool, len(l.Columns)), make([]bool, len(l.Columns))
 	for i, column := range l.Columns {
 		c.index[column.Name] = i
 	}
@@ -81,6 +128,12 @@ func (c *Comparer) use(l *sinks.RowLayout) {
 			if _, taken := c.index[name]; !taken && strings.HasPrefix(name, "_") {
 				c.index[name] = i
 			}
+		}
+	}
+	for m, name := range metaNames {
+		i, ok := c.index[name]
+		if c.meta[m] = i; !ok {
+			c.meta[m] = -1
 		}
 	}
 }
@@ -98,18 +151,24 @@ func (c *Comparer) aliases() aliases {
 	return c.names
 }
 
+// normalize calls Normalize of a column, which need not be safe for concurrent use.
+func (c *Comparer) normalize(ctx context.Context, column *sinks.StoredColumn, v datum.Value) (datum.Value, error) {
+	c.normalizing.Lock()
+	defer c.normalizing.Unlock()
+	return column.Normalize(ctx, v)
+}
+
 // HasID reports whether a row has this record id.
 func (c *Comparer) HasID(row sinks.StoredRow, id record.ID) bool {
 	c.use(row.Layout)
-	i, ok := c.index[idColumn]
-	return ok && row.Values[i].Text == string(id[:])
+	i := c.meta[idColumn]
+	return i >= 0 && row.Values[i].Text == string(id[:])
 }
 
 // Compare adds the differences between a record and its row to result. An error means that a
 // schema or the sink is unavailable.
 func (c *Comparer) Compare(ctx context.Context, r Record, row sinks.StoredRow, result *Result) error {
-	c.use(row.Layout)
-	p := pair{c, r, row, result, make([]bool, len(row.Values))}
+	p := c.pair(r, row, result)
 	p.metadata()
 	var err error
 	if row.Layout.Typed {
@@ -132,7 +191,7 @@ func (c *Comparer) Compare(ctx context.Context, r Record, row sinks.StoredRow, r
 
 // note counts an outcome, and keeps the detail of the first one.
 func (p *pair) note(o Outcome, name string, detail func() string) {
-	if t := p.result.Add(o, name, p.record.Offset); t.Count == 1 {
+	if t, first := p.result.add(o, name, p.record.Offset); first {
 		if t.Detail = detail(); p.layout.File != "" {
 			t.Detail += " in " + p.layout.File
 		}

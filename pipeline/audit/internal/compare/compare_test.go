@@ -3,6 +3,7 @@ package compare
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -111,5 +112,30 @@ func TestResultIsBounded(t *testing.T) {
 	all := r.Tallies()
 	if len(all) != maxNames+1 || all[0].Name != OtherNames || all[0].Count != 900 || len(all[0].Offsets) != maxOffsets || len(all[1].Name) > 2*maxShown {
 		t.Errorf("%d tallies, starting with %+v", len(all), all[0])
+	}
+}
+
+func TestMergedResultsAreLikeOne(t *testing.T) {
+	var whole, merged Result
+	for part := range int64(4) {
+		partial := Result{partial: true}
+		for offset := 90 * part; offset < 90*part+90; offset++ {
+			for _, r := range []*Result{&whole, &partial} {
+				r.Add(Extra, fmt.Sprint(offset*7%150), offset)
+			}
+		}
+		merged.merge(&partial)
+	}
+	if !reflect.DeepEqual(merged.Tallies(), whole.Tallies()) {
+		t.Errorf("the tallies differ, and begin with %+v and %+v", merged.Tallies()[0], whole.Tallies()[0])
+	}
+}
+
+func TestAColumnThatAnEarlierPartitionFeedsExplainsNoValue(t *testing.T) {
+	stray := func() *Result { return compareWith(t, New(jsonValues(), false), `{}`, `{"n":1,"mine":1}`) }
+	results := []*Result{stray(), compareWith(t, New(jsonValues(), false), `{"n":1}`, `{"n":1}`), stray()}
+	fed := Join(results)
+	if before, after := results[0].Tallies(), results[2].Tallies(); before[1].Key != (Key{Unexplained, "n"}) || after[0].Key != (Key{Differs, "n"}) || after[0].Detail == "" || !fed("n") || fed("mine") {
+		t.Errorf("got %+v and %+v", before[1], after[0])
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // sameEncoded reports whether got is the interval, bit string or point that Debezium encodes as want.
-func sameEncoded(ctx context.Context, c *sinks.StoredColumn, want, got datum.Value) (bool, error) {
+func (p *pair) sameEncoded(ctx context.Context, c *sinks.StoredColumn, want, got datum.Value) (bool, error) {
 	if got.Kind != datum.Text || c.Normalize == nil {
 		return false, nil
 	}
@@ -35,7 +35,7 @@ func sameEncoded(ctx context.Context, c *sinks.StoredColumn, want, got datum.Val
 	default:
 		return false, nil
 	}
-	normal, err := c.Normalize(ctx, datum.OfText(literal))
+	normal, err := p.normalize(ctx, c, datum.OfText(literal))
 	return sameBits(normal, got), err
 }
 

@@ -23,11 +23,38 @@ type field struct {
 	ignored  bool // because of others: ignore
 	code     bool // a text such as 01234, which no number stores
 
-	extra  datum.Value // what the row has for it in _extra
-	placed bool        // a column has its value
+	// pending is the field's declaration until convert has been called. Most values match their column as
+	// they are, and a conversion costs more than all the rest of the comparison.
+	pending *declaration
+
+	extra  *datum.Value // what the row has for it in _extra; nil instead of null
+	placed bool         // a column has its value
 
 	declaredPart *datum.Value // of a declared struct or list: its value, in which undeclared members may be missing
 	partly       bool         // a column has only that
+}
+
+// declaration is a column of decode.value.columns.
+type declaration struct {
+	column.Type
+	how column.Conversion
+}
+
+// convert adds the form that the field's declaration gives it, and reports whether that was still to be done.
+func (f *field) convert() bool {
+	d := f.pending
+	if f.pending = nil; d != nil {
+		f.allow(d.Type, d.how)
+	}
+	return d != nil
+}
+
+// converted calls convert for all fields, and returns them.
+func converted(fields []field) []field {
+	for i := range fields {
+		fields[i].convert()
+	}
+	return fields
 }
 
 // malformedError means that a value contradicts its schema.
@@ -42,12 +69,15 @@ const maxSchemas = 1000
 type decoder struct {
 	config   *schema.Values
 	unframer *schema.Unframer
-	declared map[string]column.Type
+	declared map[string]*declaration
 	aliases  aliases
 	schemas  map[string]parsedSchema // by text
 	protos   protoSchemas
 	loose    map[string]func([]byte) bool // of the current record; see schema.Unframer.LooseFields
 	keys     *decoder                     // nil until the first decoded key
+
+	envelopes envelopes
+	memory    *scratch // nil if the decoded values must stay valid
 }
 
 type parsedSchema struct {
@@ -61,9 +91,9 @@ func newDecoder(ctx context.Context, v *schema.Values) (*decoder, error) {
 	if v == nil {
 		return nil, errors.New("the sink has typed rows, but decode.value is not set")
 	}
-	d := &decoder{config: v, unframer: v.Unframer(), declared: map[string]column.Type{}, aliases: aliases{}, schemas: map[string]parsedSchema{}}
+	d := &decoder{config: v, unframer: v.Unframer(), declared: map[string]*declaration{}, aliases: aliases{}, schemas: map[string]parsedSchema{}}
 	for _, c := range v.Columns {
-		d.declared[c.Name] = c.Type
+		d.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name]}
 	}
 	err := v.EachStored(ctx, func(s schema.Schema) {
 		if s.Encoding == schema.Avro {
@@ -125,10 +155,7 @@ func (d *decoder) avroFields(s schema.Schema, payload []byte) ([]field, error) {
 	if err != nil {
 		return nil, malformedError{err}
 	}
-	out := make([]field, 0, len(v.Items)+1)
-	for _, item := range v.Items {
-		out = append(out, d.field(item))
-	}
+	out := d.fieldsFor(v.Items)
 	// Rows that were written before the topic got this column have null in it.
 	return append(out, field{Value: datum.OfText(p.Name).Named(column.RecordType), optional: true}), nil
 }
@@ -156,25 +183,30 @@ const doubleDigits = 15
 
 // jsonFields decodes an object. If doubles is true, undeclared fractions may be read as doubles.
 func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
-	v, err := datum.ParseJSON(string(payload))
+	v, err := d.memory.arena().ParseJSON(string(payload))
 	if err == nil && v.Kind != datum.Object {
 		err = errors.New("the value is not a JSON object")
 	}
 	if err != nil {
 		return nil, malformedError{err}
 	}
-	out := make([]field, len(v.Items))
-	for i, item := range v.Items {
+	out := d.memory.fields(len(v.Items))
+	for i := range v.Items {
+		item := &v.Items[i]
 		isCode, loose := d.loose[item.Name]
 		if isCode != nil && item.Kind == datum.Text && isCode([]byte(strings.TrimSpace(item.Text))) {
-			out[i] = field{Value: item, code: true}
+			out[i] = field{Value: *item, code: true}
 			continue
 		}
-		if out[i] = d.field(item); loose {
+		declared := d.setField(&out[i], item)
+		if loose {
+			out[i].convert()
 			out[i].allowLoose()
 		}
-		switch _, declared := d.declared[item.Name]; {
-		case declared:
+		if declared {
+			continue
+		}
+		switch out[i].convert(); { // it may be declared under an alias
 		case d.config.Others == json.Ignore:
 			out[i].ignored, out[i].optional = true, true
 		case doubles && item.Kind == datum.Number && len(item.Text) > doubleDigits && !isInteger(item.Text):
@@ -186,21 +218,45 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 	return out, nil
 }
 
-func (d *decoder) field(v datum.Value) field {
-	if d.config.TruncateNanos {
-		allowMicros(&v)
+// fieldsFor returns a field for each member of a record.
+func (d *decoder) fieldsFor(members []datum.Value) []field {
+	out := d.memory.fields(len(members))
+	for i := range members {
+		d.setField(&out[i], &members[i])
 	}
-	f := field{Value: v, optional: v.Kind == datum.Null}
-	for _, name := range append([]string{v.Name}, d.aliases[v.Name]...) {
-		if t, ok := d.declared[name]; ok && !v.Nested() {
-			f.allow(t, d.config.Conversions[name])
-			break
-		} else if v.Text != "" && (t.Kind == column.Struct || t.Kind == column.List) { // only JSON has its text
-			d.declareNested(&f, t)
-			break
+	return out
+}
+
+// setField gives an empty field its value, and reports whether a column is declared with exactly its name.
+func (d *decoder) setField(f *field, v *datum.Value) (declared bool) {
+	f.Value, f.optional = *v, v.Kind == datum.Null
+	if d.config.TruncateNanos {
+		allowMicros(&f.Value)
+	}
+	own := d.declared[v.Name]
+	if !d.declare(f, own) {
+		for _, name := range d.aliases[v.Name] {
+			if d.declare(f, d.declared[name]) {
+				break
+			}
 		}
 	}
-	return f
+	return own != nil
+}
+
+// declare reports whether a declaration, which may be nil, applies to a field.
+func (d *decoder) declare(f *field, as *declaration) bool {
+	switch {
+	case as == nil:
+		return false
+	case !f.Nested():
+		f.pending = as
+	case f.Text != "" && (as.Kind == column.Struct || as.Kind == column.List): // only JSON has its text
+		d.declareNested(f, as.Type)
+	default:
+		return false
+	}
+	return true
 }
 
 // allow adds the result of a conversion to the forms in which the field may be stored.

@@ -27,12 +27,11 @@ func (c *Comparer) CompareDerived(ctx context.Context, r Record, want column.Val
 	if c.decoder == nil {
 		c.decoder = new(decoder) // a query's columns have no aliases
 	}
-	c.use(row.Layout)
-	p := pair{c, r, row, result, make([]bool, len(row.Values))}
+	p := c.pair(r, row, result)
 	p.metadata()
 	p.tombstone(r.Value == nil)
 	for _, f := range want.Type().Fields {
-		c.fed[f.Name] = true
+		result.feed(f.Name)
 	}
 	if err := p.placeAll(ctx, derivedFields(want)); err != nil {
 		return err
@@ -67,15 +66,16 @@ type Derivation struct {
 
 	fields    []field
 	unchanged []string
+	filtered  bool // as in Change
 }
 
 // DerivationOf copies a row that the sink gets.
 func DerivationOf(row column.Value) (d Derivation) {
-	if d.Deleted = row.Null(); d.Deleted {
-		return d
-	}
-	d.fields = derivedFields(row)
+	d.Deleted, d.fields = row.Null(), derivedFields(row)
 	for i, f := range row.Type().Fields {
+		if f.Name == column.Refusal && f.ID >= column.FirstAddedID {
+			d.filtered = ofColumn(row.At(i)).Text == sinks.FilteredOut
+		}
 		if f.Name == column.Unchanged && f.ID >= column.FirstAddedID {
 			for _, name := range ofColumn(row.At(i)).Items {
 				d.unchanged = append(d.unchanged, name.Text)
@@ -99,7 +99,7 @@ func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field
 	for i := 0; result != nil && i < len(d.Misread); i++ {
 		result.Add(ReadAsNull, d.Misread[i], r.Offset)
 	}
-	change.Deleted, change.Unchanged = d.Deleted, d.unchanged
+	change.Deleted, change.Filtered, change.Unchanged = d.Deleted, d.filtered, d.unchanged
 	return slices.DeleteFunc(d.fields, func(f field) bool { return slices.Contains(d.unchanged, f.Name) }), change, err
 }
 

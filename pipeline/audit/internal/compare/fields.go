@@ -11,11 +11,11 @@ import (
 
 // fields compares the value of a typed row.
 func (p *pair) fields(ctx context.Context) (err error) {
-	if p.decoder == nil {
-		if p.decoder, err = newDecoder(ctx, p.config); err != nil {
-			return err
-		}
+	if err := p.prepare(ctx); err != nil {
+		return err
 	}
+	p.reuseMemory()
+	defer p.releaseMemory()
 	fields, change, err := p.rowOf(ctx, p.record, p.result)
 	if err == nil && p.latest != nil {
 		fields, err = p.latestFields(ctx, fields, change)
@@ -41,7 +41,7 @@ func (p *pair) placeAll(ctx context.Context, fields []field) error {
 	// Fields such as t and T compete for a column. One that is in _extra has the weaker claim.
 	for _, pass := range [...]struct{ inExtra, exact bool }{{false, true}, {false, false}, {true, false}} {
 		for i := range fields {
-			if f := &fields[i]; !f.placed && pass.inExtra == (f.extra.Kind != datum.Null) {
+			if f := &fields[i]; !f.placed && pass.inExtra == (f.extra != nil) && !(pass.exact && p.placePlain(i, f)) {
 				if err := p.place(ctx, f, pass.exact); err != nil {
 					return err
 				}
@@ -55,9 +55,35 @@ func (p *pair) placeAll(ctx context.Context, fields []field) error {
 	return nil
 }
 
+// placePlain places field number n if the column with its name plainly has its value. That is what place would do,
+// at a fraction of the cost.
+func (p *pair) placePlain(n int, f *field) bool {
+	i := p.columnOf(n, f.Name)
+	switch {
+	case i < 0 || p.used[i] || f.ignored:
+		return false
+	case f.Kind == datum.Null && f.Or == nil && p.row.Values[i].Kind == datum.Null && p.isSoleName(f.Name):
+	case !f.code && plainlyStores(&f.Value, &p.row.Values[i]):
+		p.used[i] = true
+	default:
+		return false
+	}
+	p.feed(i)
+	f.placed = true
+	return true
+}
+
+// isSoleName reports whether a field that has a column with its name can be in no other.
+func (p *pair) isSoleName(name string) bool {
+	return len(p.aliases()[name]) == 0 && (!p.layout.UserDefined || shortname.Of(name) == name)
+}
+
 // extra compares the members of _extra with the fields, and stores them there.
 func (p *pair) extra(fields []field) {
-	doc := p.take(column.Extra)
+	doc := *p.take(extraColumn)
+	if doc.Kind == datum.Null {
+		return
+	}
 	if doc.Kind == datum.Text {
 		doc.Kind = datum.JSON
 	}
@@ -66,16 +92,23 @@ func (p *pair) extra(fields []field) {
 		return
 	}
 	left, m := newMembers(doc.Items), p.matcher()
+	take := func(names ...string) *datum.Value {
+		if v := left.take(names...); v.Kind != datum.Null {
+			return new(v)
+		}
+		return nil
+	}
 	for i := range fields {
-		fields[i].extra = left.take(fields[i].Name, m.withoutNUL(fields[i].Name))
+		fields[i].extra = take(fields[i].Name, m.withoutNUL(fields[i].Name))
 	}
 	for i := range fields {
 		f := &fields[i]
-		if f.extra.Kind == datum.Null && f.Kind != datum.Null {
-			f.extra = left.take(p.decoder.aliases[f.Name]...)
+		if f.extra == nil && f.Kind != datum.Null {
+			f.extra = take(p.decoder.aliases[f.Name]...)
 		}
-		if f.extra.Kind != datum.Null {
-			p.report(Differs, column.Extra+"."+f.extra.Name, m.diff(f.Value, f.extra))
+		if f.extra != nil {
+			f.convert()
+			p.report(Differs, column.Extra+"."+f.extra.Name, m.diff(f.Value, *f.extra))
 		}
 	}
 	for _, v := range left.rest() {
@@ -83,8 +116,10 @@ func (p *pair) extra(fields []field) {
 	}
 }
 
-// candidates returns the columns that may hold a field and have not been compared, the best first.
-func (p *pair) candidates(f *field, exact bool) (out []int) {
+// candidates returns the columns that may hold a field and have not been compared, the best first. The
+// result is valid until the next call.
+func (p *pair) candidates(f *field, exact bool) []int {
+	out := p.found[:0]
 	add := func(name string) {
 		if i, ok := p.index[name]; ok && !p.used[i] {
 			out = append(out, i)
@@ -94,11 +129,14 @@ func (p *pair) candidates(f *field, exact bool) (out []int) {
 		add(f.Name)
 		return out
 	}
-	for _, name := range append([]string{f.Name}, p.aliases()[f.Name]...) {
-		add(name)
-		if short := shortname.Of(name); short != name && p.layout.UserDefined {
-			add(short)
+	addSpellings := func(name string) {
+		if add(name); p.layout.UserDefined && shortname.Of(name) != name {
+			add(shortname.Of(name))
 		}
+	}
+	addSpellings(f.Name)
+	for _, name := range p.aliases()[f.Name] {
+		addSpellings(name)
 	}
 	if len(out) == 0 && p.layout.UserDefined && p.layout.Converted { // a Delta table's files have its own spelling
 		for _, c := range p.layout.Columns {
@@ -117,14 +155,14 @@ func (p *pair) place(ctx context.Context, f *field, exact bool) error {
 	for _, i := range p.candidates(f, exact) {
 		c, got := &p.layout.Columns[i], p.row.Values[i]
 		if !f.ignored {
-			p.fed[c.Name] = true
+			p.feed(i)
 		}
 		if got.Kind == datum.Null || f.altered(got) {
 			continue
 		}
-		f.placed = m.diff(f.Value, got) == nil
+		f.placed = plainlyStores(&f.Value, &got) || m.diff(f.Value, got) == nil || f.convert() && m.diff(f.Value, got) == nil
 		for form := &f.Value; form != nil && !f.placed && c.Normalize != nil && form.Kind != datum.Null; form = form.Or {
-			normal, err := c.Normalize(ctx, *form)
+			normal, err := p.normalize(ctx, c, *form)
 			if err != nil {
 				return err
 			}
@@ -132,7 +170,7 @@ func (p *pair) place(ctx context.Context, f *field, exact bool) error {
 		}
 		if !f.placed && p.config != nil && p.config.Unwrap.Debezium {
 			var err error
-			if f.placed, err = sameEncoded(ctx, c, f.Value, got); err != nil {
+			if f.placed, err = p.sameEncoded(ctx, c, f.Value, got); err != nil {
 				return err
 			}
 		}
@@ -155,8 +193,9 @@ func (p *pair) account(f *field) {
 	if f.placed || f.Kind == datum.Null {
 		return
 	}
-	columns, inExtra := p.candidates(f, false), f.extra.Kind != datum.Null
-	switch _, hasExtra := p.index[column.Extra]; {
+	f.convert()
+	columns, inExtra := p.candidates(f, false), f.extra != nil
+	switch hasExtra := p.has(extraColumn); {
 	case f.ignored && !inExtra:
 		p.result.Add(Ignored, f.Name, p.record.Offset)
 	case f.optional:
@@ -193,15 +232,15 @@ func (p *pair) blame(f *field, columns []int, inExtra bool) {
 
 // leftovers reports stored values that come from no field.
 func (p *pair) leftovers() {
-	for i, c := range p.layout.Columns {
-		switch got := p.row.Values[i]; {
+	for i := range p.layout.Columns {
+		switch c, got := &p.layout.Columns[i], &p.row.Values[i]; {
 		case p.used[i] || got.Kind == datum.Null:
 		case c.HasDefault:
 			p.result.Add(Defaulted, c.Name, p.record.Offset)
-		case p.layout.UserDefined && !p.fed[c.Name]:
-			p.report(Unexplained, c.Name, &mismatch{got: got})
+		case p.layout.UserDefined && !p.declared[c.Name] && !p.result.Fed(c.Name):
+			p.report(Unexplained, c.Name, &mismatch{got: *got})
 		default:
-			p.report(Differs, c.Name, &mismatch{got: got})
+			p.report(Differs, c.Name, &mismatch{got: *got})
 		}
 	}
 }

@@ -18,12 +18,15 @@ import (
 type Latest struct {
 	sinks.Keying
 	// Earlier returns the latest record of the row's key that carries a field, or the zero value.
-	Earlier func(field string) (Record, error)
+	Earlier func(field string) Record
 }
 
 // Identity says which row a record belongs to. Its keys are equal for the records that share a row.
 type Identity struct {
-	Change
+	Deleted   bool // these three are as in Change
+	Op        string
+	Unchanged []string
+	Leaves    bool // the source has deleted the key
 	// Row is empty if the record lacks a part of the key. Otherwise Fields has the fields for
 	// sinks.Snapshot.DeletedAfter.
 	Row    string
@@ -38,35 +41,36 @@ type Identity struct {
 // still set if only the value is at fault.
 func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id Identity, err error) {
 	if !k.Typed {
-		return Identity{Change: Change{Deleted: r.Value == nil}, Row: bytesKey(r.Key)}, nil
+		return Identity{Deleted: r.Value == nil, Leaves: r.Value == nil, Row: bytesKey(r.Key)}, nil
 	}
-	if c.decoder == nil {
-		if c.decoder, err = newDecoder(ctx, c.config); err != nil {
-			return id, err
-		}
+	if err := c.prepare(ctx); err != nil {
+		return id, err
 	}
-	var fields []field
-	fields, id.Change, err = c.rowOf(ctx, r, nil)
+	c.reuseMemory()
+	defer c.releaseMemory()
+	fields, change, err := c.rowOf(ctx, r, nil)
+	id.Deleted, id.Op, id.Unchanged = change.Deleted, change.Op, change.Unchanged
 	if IsUndecodable(err) && c.config.Key != nil {
 		var ofKey error
-		if id.Change.Key, ofKey = c.decoder.key(ctx, r.Partition.Topic, r.Record); ofKey != nil {
+		if change.Key, ofKey = c.decoder.key(ctx, r.Partition.Topic, r.Record); ofKey != nil {
 			return id, ofKey
 		}
 	}
 	switch {
 	case k.FromValue && id.Deleted:
-		id.Row, id.Fields = valueKey(id.before, k)
+		id.Row, id.Fields = valueKey(change.before, k)
 	case k.FromValue:
 		id.Row, id.Fields = valueKey(fields, k)
-		if old, _ := valueKey(id.before, k); id.Op == "u" && old != id.Row && id.Row != "" {
+		if old, _ := valueKey(change.before, k); id.Op == "u" && old != id.Row && id.Row != "" {
 			id.Vacated = old
 		}
 	case len(k.Columns) == 0:
 		id.Row = bytesKey(r.Key)
 	case r.Key != nil:
-		id.Row = joinKey(k, func(name string) datum.Value { return keyValue(r, id.Change, name, k) })
+		id.Row = joinKey(k, func(name string) datum.Value { return keyValue(r, change, name, k) })
 	}
-	id.Other = otherKey(r, id.Deleted, k)
+	id.Leaves = change.Deleted && !change.Filtered
+	id.Other = otherKey(r, id.Leaves, k)
 	return id, err
 }
 
@@ -159,11 +163,12 @@ func named(items []datum.Value, name string) int {
 }
 
 func fieldNamed(fields []field, name string) int {
-	items := make([]datum.Value, len(fields))
 	for i := range fields {
-		items[i].Name = fields[i].Name
+		if fields[i].Name == name {
+			return i
+		}
 	}
-	return named(items, name)
+	return slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.Name, name) })
 }
 
 // keyValue returns what the record's key has for a key column.
@@ -183,9 +188,9 @@ func keyValue(r Record, change Change, name string, k sinks.Keying) datum.Value 
 	return change.Key.Items[i]
 }
 
-// CompareLatest is Compare for the row of a key.
-func (c *Comparer) CompareLatest(ctx context.Context, r Record, row sinks.StoredRow, l Latest, result *Result) error {
-	c.latest = &l
+// CompareLatest is Compare for the row of a key, unless l is nil.
+func (c *Comparer) CompareLatest(ctx context.Context, r Record, row sinks.StoredRow, l *Latest, result *Result) error {
+	c.latest = l
 	defer func() { c.latest = nil }()
 	return c.Compare(ctx, r, row, result)
 }
@@ -194,7 +199,11 @@ func (c *Comparer) CompareLatest(ctx context.Context, r Record, row sinks.Stored
 func (p *pair) latestFields(ctx context.Context, fields []field, change Change) ([]field, error) {
 	fields = slices.DeleteFunc(fields, func(f field) bool { return f.Name == column.Key && change.Key.Kind != datum.Null })
 	for _, name := range p.latest.Columns {
-		if i := fieldNamed(fields, name); !p.latest.FromValue && (i < 0 || fields[i].optional) {
+		i := fieldNamed(fields, name)
+		if i >= 0 {
+			fields[i].convert()
+		}
+		if !p.latest.FromValue && (i < 0 || fields[i].optional) {
 			if i >= 0 {
 				fields = slices.Delete(fields, i, i+1)
 			}
@@ -213,9 +222,9 @@ func (p *pair) latestFields(ctx context.Context, fields []field, change Change) 
 
 // unchanged returns the field as an earlier record has it.
 func (p *pair) unchanged(ctx context.Context, name string) (out []field, err error) {
-	by, err := p.latest.Earlier(name)
+	by := p.latest.Earlier(name)
 	var change Change
-	if err == nil && by.Record != nil {
+	if by.Record != nil {
 		out, change, err = p.rowOf(ctx, by, nil)
 	}
 	stored := p.stored(name)
@@ -225,7 +234,7 @@ func (p *pair) unchanged(ctx context.Context, name string) (out []field, err err
 		p.note(Unsupplied, name, func() string {
 			return fmt.Sprintf("the record at offset %d, which may have set it, cannot be decoded", by.Offset)
 		})
-	case by.Record != nil && !change.Deleted || err != nil:
+	case by.Record != nil && (!change.Deleted || change.Filtered && !p.isMissing(name)) || err != nil:
 		return slices.DeleteFunc(out, func(f field) bool { return f.Name != name }), err
 	case empty && p.shouldStore(name) && (change.Deleted || p.isMissing(name)), isPlaceholder(parsed(stored), p.config.Unwrap.Placeholder):
 		p.note(Unsupplied, name, func() string { return "no earlier record of its key has it" })

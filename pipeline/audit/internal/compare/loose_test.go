@@ -12,9 +12,10 @@ import (
 func TestSampledRowsKeepCodesAndHaveNestedMarkers(t *testing.T) {
 	d, err := newDecoder(t.Context(), jsonValues())
 	check(t, err)
-	d.declared["o"], err = schema.ParseType("struct<n: bigint, s: text>")
+	nested, err := schema.ParseType("struct<n: bigint, s: text>")
 	check(t, err)
-	d.declared["zip"], d.declared["month"] = column.Type{Kind: column.Int64}, column.Type{Kind: column.Int64}
+	integer := &declaration{Type: column.Type{Kind: column.Int64}}
+	d.declared["o"], d.declared["zip"], d.declared["month"] = &declaration{Type: nested}, integer, integer
 	d.loose = map[string]func([]byte) bool{"zip": infer.Spelling{}.Codes("zip"), "month": infer.Spelling{Zeros: true}.Codes("month"), "o": nil}
 	for _, c := range []struct {
 		value, stored string

@@ -45,11 +45,11 @@ func (d *decoder) conform(v datum.Value, t column.Type, path string, loose, part
 // accountRest reports where the members are that a field's declared struct lacks.
 func (p *pair) accountRest(f *field) {
 	switch {
-	case f.extra.Kind != datum.Null:
+	case f.extra != nil:
 		p.result.Add(Extra, f.Name, p.record.Offset)
 	case p.config != nil && p.config.Others == json.Ignore:
 		p.result.Add(Ignored, f.Name, p.record.Offset)
-	case p.layout.UserDefined && !p.has(column.Extra):
+	case p.layout.UserDefined && !p.has(extraColumn):
 		p.result.Add(Dropped, f.Name, p.record.Offset)
 	default:
 		p.report(Lost, f.Name, &mismatch{want: f.Value})

@@ -45,9 +45,5 @@ func (d *decoder) protobufFields(s schema.Schema, payload []byte) ([]field, erro
 	} else if err != nil {
 		return nil, malformedError{err}
 	}
-	var out []field
-	for _, item := range v.Items {
-		out = append(out, d.field(item))
-	}
-	return append(out, field{Value: datum.OfText(p.Name).Named(column.RecordType), optional: true}), nil
+	return append(d.fieldsFor(v.Items), field{Value: datum.OfText(p.Name).Named(column.RecordType), optional: true}), nil
 }

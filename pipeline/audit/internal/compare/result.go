@@ -54,36 +54,102 @@ type Key struct {
 type Tally struct {
 	Key
 	Count   int64
-	Offsets []int64 // the first few
+	Offsets []int64 // the lowest few
 	Detail  string  // about the first one
 }
 
 // Result summarizes comparisons in bounded memory. The zero value is empty.
 type Result struct {
-	Rows    int64 // that were compared with a record
+	Rows int64 // that were compared with a record
+
 	tallies map[Key]*Tally
+	inOrder []*Tally // of their creation
 	names   map[Outcome]int
+	fed     map[string]bool // the columns that are named like a field of a compared record
+	partial bool            // it is merged into another one, which limits the names
 }
 
 // Add counts an outcome at an offset, and returns its tally.
 func (r *Result) Add(o Outcome, name string, offset int64) *Tally {
+	t, _ := r.add(o, name, offset)
+	return t
+}
+
+// add also reports whether the offset is the tally's lowest.
+func (r *Result) add(o Outcome, name string, offset int64) (t *Tally, first bool) {
+	t = r.tally(Key{o, shorten(name)})
+	t.Count++
+	return t, t.addOffset(offset)
+}
+
+func (t *Tally) addOffset(offset int64) (first bool) {
+	at := len(t.Offsets)
+	for at > 0 && t.Offsets[at-1] > offset {
+		at--
+	}
+	if at < maxOffsets {
+		t.Offsets = slices.Insert(t.Offsets[:min(len(t.Offsets), maxOffsets-1)], at, offset)
+	}
+	return at == 0
+}
+
+func (r *Result) tally(key Key) *Tally {
+	if t := r.tallies[key]; t != nil {
+		return t
+	}
 	if r.tallies == nil {
 		r.tallies, r.names = map[Key]*Tally{}, map[Outcome]int{}
 	}
-	key := Key{o, shorten(name)}
-	if r.tallies[key] == nil && r.names[o] >= maxNames {
-		key.Name = OtherNames
+	if r.names[key.Outcome] >= maxNames && key.Name != OtherNames && !r.partial {
+		return r.tally(Key{key.Outcome, OtherNames})
 	}
-	t := r.tallies[key]
-	if t == nil {
-		t = &Tally{Key: Key{o, strings.Clone(key.Name)}} // the name may be a slice of a large value
-		r.tallies[t.Key] = t
-		r.names[o]++
-	}
-	if t.Count++; len(t.Offsets) < maxOffsets {
-		t.Offsets = append(t.Offsets, offset)
-	}
+	t := &Tally{Key: Key{key.Outcome, strings.Clone(key.Name)}} // the name may be a slice of a large value
+	r.tallies[t.Key], r.inOrder = t, append(r.inOrder, t)
+	r.names[key.Outcome]++
 	return t
+}
+
+// Fed reports whether a column receives values from records, as far as the compared ones show.
+func (r *Result) Fed(column string) bool { return r.fed[column] }
+
+func (r *Result) feed(column string) {
+	if r.fed == nil {
+		r.fed = map[string]bool{}
+	}
+	r.fed[column] = true
+}
+
+// merge adds the result of later comparisons, as if they had been made with r.
+func (r *Result) merge(later *Result) {
+	r.Rows += later.Rows
+	for _, from := range later.inOrder {
+		key := from.Key
+		if key.Outcome == Unexplained && r.fed[key.Name] {
+			key.Outcome = Differs
+		}
+		t := r.tally(key)
+		t.Count += from.Count
+		for _, offset := range from.Offsets {
+			if t.addOffset(offset) {
+				t.Detail = from.Detail
+			}
+		}
+	}
+	for column := range later.fed {
+		r.feed(column)
+	}
+}
+
+// Join completes the results of a sink's partitions as if they had been compared in this order. A column that a
+// record of one partition has fed explains no value in a later one. It returns Fed for all of them.
+func Join(results []*Result) (fed func(column string) bool) {
+	all := map[string]bool{}
+	for _, r := range results {
+		joined := Result{fed: all}
+		joined.merge(r)
+		*r = joined
+	}
+	return func(column string) bool { return all[column] || column == OtherNames }
 }
 
 // Tallies returns the counts, ordered by outcome and name.

@@ -39,7 +39,7 @@ func (c *Comparer) Event(ctx context.Context, topic string, r *record.Record, co
 		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.Header) bool { return h.Key == record.HeaderInvalid })
 	}
 	fields, change, err := c.decoder.unwrapped(ctx, topic, r)
-	e.Op, e.Unchanged, e.Before, e.After = change.Op, change.Unchanged, inOrder(change.before, columns), inOrder(fields, columns)
+	e.Op, e.Unchanged, e.Before, e.After = change.Op, change.Unchanged, inOrder(converted(change.before), columns), inOrder(converted(fields), columns)
 	return e, err
 }
 
@@ -130,7 +130,7 @@ func (c *Comparer) Differ(ctx context.Context, name string, want, got datum.Valu
 	}
 	same := IsNull(want) && IsNull(got)
 	if !IsNull(want) && !IsNull(got) {
-		same, err = sameAsSource(ctx, c.decoder.field(withDocuments(want).Named(name)).Value, got, in, n)
+		same, err = sameAsSource(ctx, converted(c.decoder.fieldsFor([]datum.Value{withDocuments(want).Named(name)}))[0].Value, got, in, n)
 	}
 	if same || err != nil {
 		return "", "", err

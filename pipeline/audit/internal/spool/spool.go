@@ -96,35 +96,54 @@ func appendValue(b []byte, v *datum.Value) []byte {
 }
 
 // Values reads a value of AppendValues.
-func Values(r *binenc.Reader) []datum.Value {
-	values := make([]datum.Value, Count(r))
+func Values(r *binenc.Reader) []datum.Value { return valueReader{Reader: r}.values() }
+
+// valueReader reads values, and allocates little if it has a copy of the input and an arena.
+type valueReader struct {
+	*binenc.Reader
+	input string // empty, or all that the Reader was given
+	arena *datum.Arena
+}
+
+func (r valueReader) text() string {
+	if r.input == "" {
+		return String(r.Reader)
+	}
+	n := len(r.Take(r.Uvarint()))
+	end := len(r.input) - r.Len()
+	return r.input[end-n : end]
+}
+
+func (r valueReader) values() []datum.Value {
+	n := Count(r.Reader)
+	values := r.arena.Values(n)[:n]
 	for i := range values {
-		readValue(r, &values[i])
+		r.value(&values[i])
 	}
 	return values
 }
 
-func readValue(r *binenc.Reader, v *datum.Value) {
+func (r valueReader) value(v *datum.Value) {
 	v.Kind = datum.Kind(r.Byte())
 	parts := r.Byte()
 	if parts&hasNumber != 0 {
 		v.Int, v.Nanos = r.Varint(), int32(r.Varint())
 	}
 	if parts&hasText != 0 {
-		v.Text = String(r)
+		v.Text = r.text()
 	}
 	if parts&hasName != 0 {
-		v.Name = String(r)
+		v.Name = r.text()
 	}
 	if parts&hasItems != 0 {
-		v.Items = Values(r)
+		v.Items = r.values()
 	}
 	if parts&hasType != 0 {
-		v.Type = Strings(r)
+		v.Type = Strings(r.Reader)
 	}
 	if parts&hasOr != 0 {
 		v.Or = &datum.Value{}
-		readValue(r, v.Or)
+		r.value(v.Or)
 	}
 }
 
