@@ -80,7 +80,7 @@ func (o *overwrite) next(ctx context.Context, v *view) (*catalog.Change, error) 
 	}
 	edit, purpose := snapshots.Edit{Operation: "overwrite"}, []string{fmt.Sprint(v.meta.CurrentSchemaID, v.meta.DefaultSpecID)}
 	for _, m := range old {
-		edit.Remove, purpose = append(edit.Remove, m.Location), append(purpose, fmt.Sprint(m.Location, m.drop))
+		edit.Remove, purpose = append(edit.Remove, m.Location), append(purpose, m.Location+tablesink.Digest(m.drop))
 	}
 	if slices.Sort(purpose); strings.Join(purpose, " ") != o.uploadFor || !o.upload.reusable(v) {
 		if err := o.storeAll(ctx, v, old); err != nil {

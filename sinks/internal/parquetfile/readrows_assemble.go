@@ -78,7 +78,7 @@ func (n *storedNode) attach(r *File, name func(schema.Node) (string, bool), node
 func (a *GroupRows) Row(at RowAt) (_ sinks.StoredRow, err error) {
 	defer a.file.Damaged(&err)
 	for _, l := range a.root.leaves {
-		l.at = l.rows[at.Index]
+		l.seek(at.Index)
 	}
 	clear(a.values)
 	for i := range a.root.children {

@@ -3,6 +3,7 @@ package parquetfile
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,18 +19,34 @@ import (
 type storedLeaf struct {
 	defs, reps []int16
 	value      func(i int32, to *datum.Value) // to is null
-	rows       []leafPosition                 // where each row starts
+	rows       []leafPosition                 // where each row starts; nil if all rows have the same single level, which is then stored once
+	taken      datum.Value                    // for take, because a local variable would escape to the heap
 	at         leafPosition
 }
 
 type leafPosition struct{ level, value int32 }
 
 // take consumes a value that is not null.
-func (l *storedLeaf) take() (v datum.Value) {
-	l.value(l.at.value, &v)
+func (l *storedLeaf) take() datum.Value {
+	l.taken = datum.Value{}
+	l.value(l.at.value, &l.taken)
 	l.at.level++
 	l.at.value++
-	return v
+	return l.taken
+}
+
+// seek moves to the start of a row.
+func (l *storedLeaf) seek(row int) {
+	if l.rows == nil {
+		l.at = leafPosition{value: int32(row)}
+	} else {
+		l.at = l.rows[row]
+	}
+}
+
+// isUniform reports whether each of n rows has one level, and all have the same.
+func (l *storedLeaf) isUniform(n int64) bool {
+	return n > 0 && int64(len(l.defs)) == n && slices.Max(l.reps) == 0 && slices.Min(l.defs) == slices.Max(l.defs)
 }
 
 func readStoredLeaf(g *file.RowGroupReader, i int) (*storedLeaf, error) {
@@ -47,6 +64,10 @@ func readStoredLeaf(g *file.RowGroupReader, i int) (*storedLeaf, error) {
 	l, err := decodeStoredLeaf(c, chunk.NumValues())
 	if err != nil {
 		return nil, err
+	}
+	if l.isUniform(g.NumRows()) {
+		l.defs, l.reps = []int16{l.defs[0]}, []int16{0}
+		return l, nil
 	}
 	l.rows = make([]leafPosition, 0, g.NumRows())
 	values, present := int32(0), c.Descriptor().MaxDefinitionLevel()
@@ -88,7 +109,8 @@ func decodeStoredLeaf(c file.ColumnChunkReader, n int64) (*storedLeaf, error) {
 
 func newStoredLeaf[T any](n int64, read func(int64, []T, []int16, []int16) (int64, int, error), convert func(T, *datum.Value)) (*storedLeaf, error) {
 	c, err := ReadLevels(n, read)
-	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32, to *datum.Value) { convert(c.Values[i], to) }}, err
+	values := c.Values // without the levels, which may be dropped
+	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32, to *datum.Value) { convert(values[i], to) }}, err
 }
 
 // LegacyMicros converts a timestamp in Spark's default encoding. Unlike Int96.ToTime, it is exact outside the years 1678 to 2261.
