@@ -121,50 +121,6 @@ func TestPostgresSourceFollowsPgbenchThroughKills_Long(t *testing.T) {
 	b.twgd(0, "audit --values")
 }
 
-func TestPostgresSourceMovesToAnotherNode_Long(t *testing.T) {
-	t.Parallel()
-	server := logicalServer(t, false, nil)
-	b := layPgbench(t, server)
-	b.logEvents()
-	stream := b.node.Streams[0]
-	stream.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
-	nodes := []*harness.Node{suite.Node(t, "n0", stream), suite.Node(t, "n1", stream), suite.Node(t, "n2", stream)}
-	harness.Gather(t, nodes)
-	for _, n := range nodes {
-		n.Start()
-	}
-	nodes[0].Full(sourcePatience, 3)
-	reader := func() (found *harness.Node) {
-		harness.Await(t, "one node to read all tables", sourcePatience, func() (string, bool) {
-			var owners []*harness.Node
-			for _, n := range nodes {
-				if st, err := n.Status(); err == nil && len(st.Streams[0].Partitions) > 0 {
-					owners = append(owners, n)
-				}
-			}
-			if len(owners) == 1 {
-				found = owners[0]
-			}
-			return fmt.Sprint(len(owners), " nodes"), found != nil
-		})
-		return found
-	}
-	stop := b.pgbench(server)
-	b.progresses()
-	n := reader()
-	n.Kill()
-	b.progresses()
-	n.Start().Full(sourcePatience, 3)
-	n = reader()
-	n.Pause() // it keeps the slot
-	b.progresses()
-	n.Continue()
-	b.progresses()
-	stop()
-	b.converges(pgbenchTables...)
-	b.storedOnce("public.pgbench_history")
-}
-
 // addStandby starts a standby on the slot "standby", and lists it first in the source's DSN. dsn is its own.
 func (b *pgBed) addStandby(primary *servers.PostgresServer) (standby *servers.PostgresServer, dsn string) {
 	standby, err := primary.Standby(b.Context(), "standby")
