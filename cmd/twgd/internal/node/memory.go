@@ -55,10 +55,11 @@ func (l heapLimit) set() {
 	}
 }
 
-// followHeap keeps setting the limit of the current plan until stop is called. GOMEMLIMIT takes
-// precedence, unless the node's limit is lower.
+// followHeap keeps setting the limit of the current plan until stop is called. If GOMEMLIMIT is the
+// node's limit, the heap may grow to the ceiling, which saves collections.
 func followHeap(goMemLimit int64, plan func() flow.Plan) (stop func()) {
 	if plan().Limit == goMemLimit {
+		debug.SetMemoryLimit(newHeapLimit(plan()).most)
 		return func() {}
 	}
 	newHeapLimit(plan()).set()

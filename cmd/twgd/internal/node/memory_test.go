@@ -91,13 +91,13 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 		t.Errorf("the limit is still %d", got)
 	}
 
-	debug.SetMemoryLimit(123456789)
-	followHeap(123456789, func() flow.Plan { return cfg.Demand().Fit(123456789) })()
-	if got := debug.SetMemoryLimit(-1); got != 123456789 {
-		t.Errorf("GOMEMLIMIT is overruled by %d", got)
+	const ceiling = (4040*mib - binaryBytes) / 10 * 9
+	followHeap(4040*mib, func() flow.Plan { return cfg.Demand().Fit(4040 * mib) })()
+	if got := debug.SetMemoryLimit(-1); got != ceiling {
+		t.Errorf("a GOMEMLIMIT far above the plan gives the limit %d, want %d", got, ceiling)
 	}
 	followHeap(math.MaxInt64, func() flow.Plan { return cfg.Demand().Fit(0) })()
-	if got := debug.SetMemoryLimit(-1); got == 123456789 {
+	if got := debug.SetMemoryLimit(-1); got == ceiling {
 		t.Error("no limit is set at the start")
 	}
 }
