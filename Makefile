@@ -233,7 +233,7 @@ bench: tools build $(if $(ARGS),,bench-columns)
 bench-columns: go
 	$(GO) test -p 1 -run '^$$' -bench '^Benchmark(Append|Typed)$$' -benchtime 3s -count 5 ./pipeline/codec/avro ./pipeline/codec/json ./sinks/parquet
 
-##   bench-peers    benchmark twgd against pyarrow, ClickHouse and Bento; select with ARGS="-peers ..."
+##   bench-peers    benchmark twgd against pyarrow, ClickHouse, Flink and Bento; select with ARGS="-peers ..."
 .PHONY: bench-peers
 bench-peers: build
 	$(GO) run ./test/bench -only peers $(ARGS)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/test/servers"
 )
@@ -139,6 +140,24 @@ func (b *bench) stream(topic, raw, sinks string) string {
 	b.groups++
 	return fmt.Sprintf("  - name: bench\n    source: {kafka: {brokers: [%q], topics: [%s], group: bench-%d}}\n    raw: {to: %q}\n    sinks: [%s]\n",
 		b.kafka.Brokers()[0], topic, b.groups, raw, sinks)
+}
+
+// fillTopic creates a topic with the records, compressed with lz4.
+func (b *bench) fillTopic(ctx context.Context, topic string, w workload) error {
+	if _, err := b.kafka.CreateTopic(ctx, topic, int32(len(w)), nil); err != nil {
+		return err
+	}
+	return w.produce(ctx, b.kafka.Brokers(), topic, kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+}
+
+// loadTopic runs `twgd run --once` over a topic, with raw below dir.
+func (b *bench) loadTopic(ctx context.Context, dir, topic, sink, decode string) (used, error) {
+	return b.runOnce(ctx, dir, "\n"+b.stream(topic, "file://"+dir+"/raw", sink)+"    decode: "+decode+"\n")
+}
+
+// typedLake is a typed Parquet sink in the folder lake of dir.
+func typedLake(dir string) string {
+	return fmt.Sprintf(`{name: lake, parquet: {to: "file://%s/lake", rows: typed, metadata: key}}`, dir)
 }
 
 // laneQueue is the key of a sink that says what its lane may hold.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/test/servers"
@@ -15,7 +17,7 @@ import (
 // manyFiles is the number of files whose memory is measured.
 const manyFiles = 100_000
 
-// duckDBScript converts NDJSON to Parquet with the same types and compression as twgd. It reports
+// duckDBScript converts a file to Parquet with the same types and compression as twgd. It reports
 // the CPU time of that statement, and fails if twgd's lake has other rows.
 const duckDBScript = `
 import duckdb, json, sys, time
@@ -24,7 +26,7 @@ columns = dict(c.split(": ") for c in sys.argv[2].strip("{}").replace("timestamp
 db = duckdb.connect()
 db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false")
 start = time.process_time()
-db.execute(f"copy (from read_ndjson('{d}/all.ndjson', columns = {columns})) to '{d}/duckdb.parquet' (compression zstd)")
+db.execute(f"copy (from read_{sys.argv[3]}('{d}/all', columns = {columns})) to '{d}/duckdb.parquet' (compression zstd)")
 cpu = time.process_time() - start
 digest = f"select count(*), sum(hash({', '.join(columns)})) from read_parquet(?)"
 ours, theirs = (db.execute(digest, [f"{d}/{files}"]).fetchone() for files in ("lake/**/*.parquet", "duckdb.parquet"))
@@ -32,47 +34,64 @@ assert ours == theirs, f"twgd's rows differ from DuckDB's: {ours}, {theirs}"
 print(json.dumps(cpu))
 `
 
-// measureFiles loads NDJSON into typed Parquet with `twgd run --once`: from one file beside DuckDB,
-// and from many small ones.
+// measureFiles loads files into typed Parquet with `twgd run --once`: one of NDJSON and one of CSV beside
+// DuckDB, and many small ones.
 func measureFiles(ctx context.Context, b *bench) error {
-	var ours, theirs []float64
 	orders, _ := newFlatOrders(max(b.records, manyFiles), 1, time.Now())
 	lines := make([][]byte, len(orders[0]))
 	for i, r := range orders[0] {
 		lines[i] = append(r.Value, '\n')
 	}
-	for range b.runs {
-		u, duckDB, err := b.loadFiles(ctx, [][]byte{bytes.Join(lines[:b.records], nil)})
-		if err != nil {
-			return err
+	for _, file := range []struct {
+		format  string
+		content []byte
+	}{{"ndjson", bytes.Join(lines[:b.records], nil)}, {"csv", ordersAsCSV(lines[:b.records])}} {
+		var ours, theirs []float64
+		for range b.runs {
+			u, duckDB, err := b.loadFiles(ctx, file.format, [][]byte{file.content})
+			if err != nil {
+				return err
+			}
+			ours, theirs = append(ours, float64(b.records)/u.cpu.Seconds()), append(theirs, float64(b.records)/duckDB)
 		}
-		ours, theirs = append(ours, float64(b.records)/u.cpu.Seconds()), append(theirs, float64(b.records)/duckDB)
+		b.report.addRivals(strings.ToUpper(file.format)+" file to typed Parquet", "DuckDB", ours, theirs, 0.6)
 	}
-	u, _, err := b.loadFiles(ctx, lines[:manyFiles])
+	u, _, err := b.loadFiles(ctx, "ndjson", lines[:manyFiles])
 	if err != nil {
 		return err
 	}
-	b.report.add("NDJSON file to typed Parquet: twgd", "records/CPU-s", ours)
-	b.report.add("NDJSON file to typed Parquet: DuckDB", "records/CPU-s", theirs)
-	b.report.add("NDJSON file: records/CPU-s of twgd / of DuckDB", "ratio", ratios(ours, theirs), aim{AtLeast: 0.6})
 	b.report.add("100,000 files: peak RSS", "MB", []float64{float64(u.peak) / 1e6}, aim{AtMost: 300})
 	b.report.add("100,000 files", "files/CPU-s", []float64{manyFiles / u.cpu.Seconds()})
 	return nil
 }
 
+// ordersAsCSV converts lines of flat orders, whose values have no commas, quotes or braces.
+func ordersAsCSV(lines [][]byte) []byte {
+	header := regexp.MustCompile(`: \w+|[{} ]`).ReplaceAllString(flatOrderColumns, "")
+	out := []byte(header + "\n")
+	for _, line := range lines {
+		for member := range bytes.SplitSeq(line, []byte(",")) {
+			_, value, _ := bytes.Cut(member, []byte(":"))
+			out = append(append(out, bytes.Trim(value, "\"}\n")...), ',')
+		}
+		out[len(out)-1] = '\n'
+	}
+	return out
+}
+
 // loadFiles returns what twgd used, including its startup, and DuckDB's CPU seconds.
-func (b *bench) loadFiles(ctx context.Context, files [][]byte) (u used, duckDB float64, err error) {
+func (b *bench) loadFiles(ctx context.Context, format string, files [][]byte) (u used, duckDB float64, err error) {
 	err = b.inScratch(func(dir string) error {
 		if err := os.Mkdir(filepath.Join(dir, "in"), 0o755); err != nil {
 			return err
 		}
 		for i, content := range files {
-			if err := os.WriteFile(filepath.Join(dir, "in", fmt.Sprintf("orders-%06d.ndjson", i)), content, 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "in", fmt.Sprintf("orders-%06d.%s", i, format)), content, 0o644); err != nil {
 				return err
 			}
 		}
 		// DuckDB takes minutes for so many files.
-		if err := os.WriteFile(filepath.Join(dir, "all.ndjson"), bytes.Join(files, nil), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "all"), bytes.Join(files, nil), 0o644); err != nil {
 			return err
 		}
 		if u, err = b.runOnce(ctx, dir, fmt.Sprintf(`
@@ -80,11 +99,11 @@ func (b *bench) loadFiles(ctx context.Context, files [][]byte) (u used, duckDB f
     source: {files: {from: "file://%[1]s/in"}}
     raw: {to: "file://%[1]s/raw"}
     decode: {value: {format: json, columns: %[2]s}}
-    sinks: [{name: lake, parquet: {to: "file://%[1]s/lake", rows: typed, metadata: key}}]
-`, dir, flatOrderColumns)); err != nil {
+    sinks: [%[3]s]
+`, dir, flatOrderColumns, typedLake(dir))); err != nil {
 			return err
 		}
-		return servers.PythonJSON(ctx, duckDBScript, nil, &duckDB, dir, flatOrderColumns)
+		return servers.PythonJSON(ctx, duckDBScript, nil, &duckDB, dir, flatOrderColumns, format)
 	})
 	return u, duckDB, err
 }

@@ -28,6 +28,10 @@ type digest struct {
 
 // newFlatOrders returns n JSON orders of 12 scalar fields and about 250 bytes, and their digest.
 func newFlatOrders(n, partitions int, now time.Time) (workload, digest) {
+	return newFlatOrdersOf(flatOrderTopic, n, partitions, now)
+}
+
+func newFlatOrdersOf(topic string, n, partitions int, now time.Time) (workload, digest) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	oneOf := func(values ...string) string { return values[rng.IntN(len(values))] }
 	w, d := make(workload, partitions), digest{Rows: n}
@@ -39,7 +43,7 @@ func newFlatOrders(n, partitions int, now time.Time) (workload, digest) {
 			rng.IntN(8) == 0, at.Format("2006-01-02T15:04:05.000000Z"))
 		p, offset := i%partitions, int64(i/partitions)
 		w[p] = append(w[p], record.Record{Key: fmt.Appendf(nil, "%08x", i), Value: value, Offset: offset, Timestamp: at.UnixMilli()})
-		hash := md5.Sum(fmt.Appendf(nil, "%s %d %d %s", flatOrderTopic, p, offset, value))
+		hash := md5.Sum(fmt.Appendf(nil, "%s %d %d %s", topic, p, offset, value))
 		d.Sum += binary.BigEndian.Uint64(hash[:])
 	}
 	return w, d
@@ -52,12 +56,15 @@ rows, total = duckdb.execute("""
     select count(*), sum(('0x' || md5(concat_ws(' ', __kafka_topic, __kafka_partition, __kafka_offset, to_json(struct_pack(
         id, customer, quantity, sku, status, currency, city, email, note, price, gift,
         created_at := strftime(make_timestamp(epoch_us(created_at)), '%Y-%m-%dT%H:%M:%S.%fZ')))))[:16])::ubigint)
-    from read_parquet(?)""", [sys.argv[1] + "/lake/**/*.parquet"]).fetchone()
+    from read_parquet(?)""", [sys.argv[1] + "/**/*.parquet"]).fetchone()
 print(json.dumps({"Rows": rows, "Sum": total % 2**64}))
 `
 
-// check compares the Parquet files below dir with the produced records.
-func (d digest) check(ctx context.Context, dir string) error {
+// check compares the folder lake in dir with the produced records.
+func (d digest) check(ctx context.Context, dir string) error { return d.compare(ctx, dir+"/lake") }
+
+// compare compares the Parquet files below dir with the produced records.
+func (d digest) compare(ctx context.Context, dir string) error {
 	var got digest
 	if err := servers.PythonJSON(ctx, digestScript, nil, &got, dir); err != nil {
 		return err

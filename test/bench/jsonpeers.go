@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
@@ -37,7 +35,7 @@ type jsonPeer struct {
 // jsonPeers installs and returns the selected peers.
 func (b *bench) jsonPeers(ctx context.Context) (out []*jsonPeer, err error) {
 	if slices.Contains(b.peers, "pyarrow") {
-		out = append(out, &jsonPeer{name: "librdkafka + pyarrow", script: pyarrowScript, lead: 1.5})
+		out = append(out, &jsonPeer{name: "librdkafka + pyarrow", script: pyarrowScript, lead: 2})
 	}
 	if slices.Contains(b.peers, "clickhouse") {
 		dir, err := servers.ClickHouse(ctx)
@@ -52,13 +50,25 @@ func (b *bench) jsonPeers(ctx context.Context) (out []*jsonPeer, err error) {
 // measureJSONPeers writes one JSON backlog to typed Parquet with twgd and each peer in turn.
 func measureJSONPeers(ctx context.Context, b *bench) error {
 	rivals, err := b.jsonPeers(ctx)
-	if err != nil || len(rivals) == 0 {
+	flink := slices.Contains(b.peers, "flink")
+	if err != nil || len(rivals) == 0 && !flink {
 		return err
 	}
-	f, err := b.flatOrderFlow(ctx)
-	if err != nil {
+	w, want := newFlatOrders(b.records, b.partitions, time.Now())
+	if err := b.fillTopic(ctx, flatOrderTopic, w); err != nil {
 		return err
 	}
+	f := b.flatOrderFlow(want)
+	if len(rivals) > 0 {
+		err = b.againstScripts(ctx, f, rivals)
+	}
+	if err != nil || !flink {
+		return err
+	}
+	return measureFlink(ctx, b, f, want)
+}
+
+func (b *bench) againstScripts(ctx context.Context, f flow, rivals []*jsonPeer) error {
 	idle, err := b.idlePass(ctx, f)
 	if err != nil {
 		return err
@@ -87,7 +97,7 @@ func measureJSONPeers(ctx context.Context, b *bench) error {
 	for _, r := range rivals {
 		b.addJSONPasses(r.name, r.passes)
 		b.report.add("JSON: records/CPU-s of twgd / of "+r.name, "ratio", ratios(sum(r.passes.costs()), sum(twgd.costs())), aim{AtLeast: r.lead})
-		b.report.add("JSON: records/CPU-s of twgd without raw / of "+r.name, "ratio", ratios(sum(r.passes.costs()), sum(sole.costs())), aim{AtLeast: max(2, r.lead)})
+		b.report.add("JSON: records/CPU-s of twgd without raw / of "+r.name, "ratio", ratios(sum(r.passes.costs()), sum(sole.costs())), aim{AtLeast: r.lead})
 	}
 	b.report.addSteps(ofBacklog, f.name, twgd, f.n)
 	return nil
@@ -98,12 +108,8 @@ func (b *bench) addJSONPasses(name string, p passes, memory ...aim) {
 	b.report.add("JSON: "+name+", peak RSS", "MB", p.each(func(p pass) float64 { return float64(p.peak) / 1e6 }), memory...)
 }
 
-// flatOrderFlow fills a topic with flat orders and returns twgd's flow into Parquet.
-func (b *bench) flatOrderFlow(ctx context.Context) (flow, error) {
-	if _, err := b.kafka.CreateTopic(ctx, flatOrderTopic, int32(b.partitions), nil); err != nil {
-		return flow{}, err
-	}
-	w, want := newFlatOrders(b.records, b.partitions, time.Now())
+// flatOrderFlow returns twgd's flow of the flat orders into Parquet.
+func (b *bench) flatOrderFlow(want digest) flow {
 	f := flow{name: "JSON + Parquet", topic: flatOrderTopic, n: b.records, metric: "twg_sink_rows_total", check: want.check}
 	f.written = func(dir string) error { return checkParquet(dir, b.records) }
 	f.sinks = func(dir string) string {
@@ -112,7 +118,7 @@ func (b *bench) flatOrderFlow(ctx context.Context) (flow, error) {
 	f.more = func() (string, error) {
 		return "    decode: {value: {format: json, columns: " + flatOrderColumns + "}}\n", nil
 	}
-	return f, w.produce(ctx, b.kafka.Brokers(), flatOrderTopic, kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+	return f
 }
 
 // run measures one pass, from the end of the peer's startup until all rows are in finished files.

@@ -20,7 +20,7 @@ type contest struct {
 }
 
 // peerNames are the values of -peers.
-var peerNames = []string{"pyarrow", "clickhouse", "bento"}
+var peerNames = []string{"pyarrow", "clickhouse", "flink", "bento"}
 
 // measurePeers compares twgd with the selected peers.
 func measurePeers(ctx context.Context, b *bench) error {

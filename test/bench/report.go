@@ -73,6 +73,13 @@ func (r *report) add(name, unit string, values []float64, aims ...aim) {
 	r.Figures = append(r.Figures, f)
 }
 
+// addRivals adds the records per CPU-second of twgd and of a peer, and their ratio.
+func (r *report) addRivals(workload, peer string, ours, theirs []float64, lead float64) {
+	r.add(workload+": twgd", "records/CPU-s", ours)
+	r.add(workload+": "+peer, "records/CPU-s", theirs)
+	r.add(workload+": records/CPU-s of twgd / of "+peer, "ratio", ratios(ours, theirs), aim{AtLeast: lead})
+}
+
 // table is the report for people.
 func (r *report) table() string {
 	var b strings.Builder

@@ -29,25 +29,7 @@ var (
 
 // installDebezium returns the folder with the jars of the embedded engine and the PostgreSQL connector.
 func installDebezium(ctx context.Context) (lib string, err error) {
-	return installDebeziumJars(ctx, "debezium-", debeziumPom)
-}
-
-func installDebeziumJars(ctx context.Context, name string, project []byte) (lib string, err error) {
-	if _, err := need("Debezium", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
-		return "", err
-	}
-	dir, err := installed(ctx, name+debeziumVersion, func(ctx context.Context, dir string) error {
-		mvn, err := need("Debezium", "mvn", "apt-get install maven")
-		if err != nil {
-			return err
-		}
-		pom := filepath.Join(dir, "pom.xml")
-		if err := os.WriteFile(pom, project, 0o644); err != nil {
-			return err
-		}
-		return runTool(ctx, nil, mvn, "-q", "-B", "-ntp", "-f", pom, mavenDependency+":copy-dependencies", "-DoutputDirectory="+filepath.Join(dir, "lib"))
-	})
-	return filepath.Join(dir, "lib"), err
+	return installJars(ctx, "Debezium", "debezium-"+debeziumVersion, debeziumPom)
 }
 
 // DebeziumServer is Debezium's PostgreSQL connector with default settings. It sends a snapshot and
@@ -65,7 +47,7 @@ func Debezium(ctx context.Context, dsn string, brokers []string, prefix string, 
 	if slices.Contains(settings, avroConverter) {
 		name, project = "debezium-avro-", avroDebeziumPom
 	}
-	lib, err := installDebeziumJars(ctx, name, project)
+	lib, err := installJars(ctx, "Debezium", name+debeziumVersion, project)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,26 @@
+package servers
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+)
+
+// installJars returns the folder with the dependencies of a Maven project. name is its folder in the cache.
+func installJars(ctx context.Context, program, name string, project []byte) (lib string, err error) {
+	if _, err := need(program, "java", "apt-get install openjdk-17-jre-headless"); err != nil {
+		return "", err
+	}
+	dir, err := installed(ctx, name, func(ctx context.Context, dir string) error {
+		mvn, err := need(program, "mvn", "apt-get install maven")
+		if err != nil {
+			return err
+		}
+		pom := filepath.Join(dir, "pom.xml")
+		if err := os.WriteFile(pom, project, 0o644); err != nil {
+			return err
+		}
+		return runTool(ctx, nil, mvn, "-q", "-B", "-ntp", "-f", pom, mavenDependency+":copy-dependencies", "-DoutputDirectory="+filepath.Join(dir, "lib"))
+	})
+	return filepath.Join(dir, "lib"), err
+}
