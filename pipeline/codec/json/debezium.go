@@ -67,6 +67,9 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 		return codec.ErrShape
 	}
 	p.change.Unchanged, p.before = p.change.Unchanged[:0], nil
+	if p.options.Flattened && p.isWhole(value) {
+		return p.row.Append(to, value)
+	}
 	checked, err := Check(value)
 	switch {
 	case p.options.Flattened && (err != nil || checked[0] != '{'):
@@ -98,7 +101,9 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	case 'd', 't':
 		return cdc.AppendEmpty(to, p.change.Operation)
 	case 'u', 'c': // an update of the key becomes a delete and a create
-		row = p.omitUnchanged(row)
+		if !p.isWhole(row) {
+			row = p.omitUnchanged(row)
+		}
 	}
 	return p.row.Append(to, row)
 }
@@ -127,6 +132,11 @@ func (p *changeProgram) AppendBefore(to *column.Batch, fields []string) error {
 func (p *changeProgram) unquote(value []byte) (text []byte, ok bool) {
 	p.text, ok = AppendUnquoted(p.text[:0], value)
 	return p.text, ok
+}
+
+// isWhole reports whether omitUnchanged is certain to omit nothing.
+func (p *changeProgram) isWhole(row []byte) bool {
+	return len(p.unfit) == 0 && !p.placeholder.MayBeIn(row)
 }
 
 // omitUnchanged returns the row without the members that hold the placeholder or are unfit.

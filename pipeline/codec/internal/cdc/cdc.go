@@ -2,6 +2,7 @@
 package cdc
 
 import (
+	"bytes"
 	"crypto/md5"
 	"encoding/base64"
 	"encoding/hex"
@@ -114,3 +115,9 @@ func (p *Placeholder) IsText(s []byte) bool {
 
 // IsElement is like IsText for the only element of an array, which may also be a UUID.
 func (p *Placeholder) IsElement(s []byte) bool { return p.IsText(s) || string(s) == p.uuid }
+
+// MayBeIn reports whether JSON text may have one of the forms. It is quicker than testing each value.
+func (p *Placeholder) MayBeIn(text []byte) bool {
+	return bytes.IndexByte(text, '\\') >= 0 || bytes.IndexByte(text, '[') >= 0 ||
+		slices.ContainsFunc(p.texts, func(t string) bool { return bytes.Contains(text, []byte(t)) })
+}
