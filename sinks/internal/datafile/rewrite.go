@@ -108,7 +108,7 @@ func (r Rewriter) rewrite(ctx context.Context, inputs []Input, l layout, n int, 
 		}
 	}
 	for first := 0; first < n && len(parts) > 0; first += outputsAtOnce {
-		p := pass{Rewriter: r, layout: l, first: int32(first)}
+		p := pass{Rewriter: r, layout: l, first: int32(first), options: withoutDictionaries(parts[0])}
 		if err := p.run(ctx, parts, emit); err != nil {
 			return err
 		}
@@ -116,11 +116,26 @@ func (r Rewriter) rewrite(ctx context.Context, inputs []Input, l layout, n int, 
 	return nil
 }
 
+// typicalRows is how many rows show whether a column's values repeat.
+const typicalRows = 10_000
+
+// withoutDictionaries turns off the dictionaries that the writer of a row group has found not to pay.
+func withoutDictionaries(p part) (options []parquet.WriterProperty) {
+	g := p.File.MetaData().RowGroup(p.group)
+	for leaf := 0; leaf < g.NumColumns() && g.NumRows() >= typicalRows; leaf++ {
+		if chunk, err := g.ColumnChunk(leaf); err == nil && !chunk.HasDictionaryPage() {
+			options = append(options, parquet.WithDictionaryPath(chunk.PathInSchema(), false))
+		}
+	}
+	return options
+}
+
 // pass writes the outputs from first up to first+outputsAtOnce.
 type pass struct {
 	Rewriter
 	layout
 	first   int32
+	options []parquet.WriterProperty
 	spools  [outputsAtOnce]Spool
 	writers [outputsAtOnce]*file.Writer
 }
@@ -193,7 +208,7 @@ func (w writeOnly) Write(p []byte) (int, error) { return w.s.Write(p) }
 
 func (p *pass) begin(i int32) (_ file.SerialRowGroupWriter, err error) {
 	if p.writers[i] == nil {
-		if p.writers[i], err = p.NewWriter(&p.spools[i], p.schema); err != nil {
+		if p.writers[i], err = p.NewWriter(&p.spools[i], p.schema, p.options...); err != nil {
 			return nil, err
 		}
 	}
@@ -254,7 +269,8 @@ func (physical[T]) scatter(g *file.RowGroupReader, leaf int, route []int32, to m
 func scatterLevels[T any](in parquetfile.Levels[T], present int16, route []int32, to map[int32]file.ColumnChunkWriter) error {
 	outs := map[int32]*parquetfile.Levels[T]{}
 	for output := range to {
-		outs[output] = new(parquetfile.Levels[T])
+		share := len(in.Defs) / len(to)
+		outs[output] = &parquetfile.Levels[T]{Values: make([]T, 0, len(in.Values)/len(to)), Defs: make([]int16, 0, share), Reps: make([]int16, 0, share)}
 	}
 	var out *parquetfile.Levels[T]
 	row := -1
