@@ -67,6 +67,7 @@
 //	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
 //	Keyed             Config  a Folder that can take a derived table        it cannot take one
 //	Rereader          Sink    a Folder takes unchanged values from raw      it has only the records of its loads
+//	RejectNoter       Writer  knowing which records could not be decoded    it does not hear of them
 //	Waiter            Sink    records that wait for other rows              the audit cannot name such records
 //	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
 //	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows

@@ -14,6 +14,12 @@ type Rereader interface {
 // It is safe for concurrent use.
 type Reread func(ctx context.Context, p Partition, offsets SpanSet, f func(*Batch) error) (erased SpanSet, _ error)
 
+// RejectNoter is implemented by a Writer that must know of the records that its batches lack.
+type RejectNoter interface {
+	// NoteRejects is called before each Commit, with all records that were rejected instead of added.
+	NoteRejects([]Reject)
+}
+
 // FilteredOut is the column.Refusal of a record that a query has filtered out, for a sink with Keying.Rereads and
 // rows with column.Unchanged. The record is not rejected, but deletes its key. Its row is null, yet the columns that
 // the query selects as they are have its values. The sink must not store these unless the key gets a row again.

@@ -150,6 +150,9 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 		if err := report(ctx, ld.rejects); err != nil {
 			return sinks.Receipt{}, refused(err)
 		}
+		if w, ok := ld.sink.(sinks.RejectNoter); ok {
+			w.NoteRejects(ld.rejects)
+		}
 	}
 	asked := l.askAll(ld.sink)
 	receipt, err := ld.sink.Commit(l.withInherited(ld.spans.Context(ctx), ld), report)

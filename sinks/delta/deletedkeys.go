@@ -61,6 +61,18 @@ func (v *view) addDeletedKeys(ctx context.Context, rows []upsert.Deletion) error
 	}))
 }
 
+// superseded returns the rows that a compaction of the scanned files may drop, if they have deleted keys.
+func (s *scan) superseded(ctx context.Context) (upsert.Positions, error) {
+	if !s.view.sink.KeepsLatest() || s.view.deletedKeys != nil {
+		return nil, nil
+	}
+	var locations []string
+	for _, f := range s.Files {
+		locations = append(locations, f.Location)
+	}
+	return s.view.scan().keyed.Superseded(ctx, locations)
+}
+
 // adopt returns the change that creates the table of deleted keys, or empties that of an earlier table.
 func (v *view) adopt(deleted *view) (*change, error) {
 	d := definition.Blank(v.sink.newProperties())

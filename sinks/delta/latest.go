@@ -58,10 +58,19 @@ func (s *Sink) RereadWith(reread sinks.Reread) {
 func (s *Sink) RewriteAgain() bool { return s.KeepsLatest() && s.keeper.RewriteAgain() }
 
 // CheckKeys implements sinks.KeyChecker.
-func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) (err error) {
-	if s.KeepsLatest() && b.Values != nil {
-		_, err = s.keeper.Rows(ctx, s.tableOf(b.Partition.Topic), b)
+func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
+	if !s.KeepsLatest() || b.Values == nil {
+		return nil
 	}
+	t := s.tableOf(b.Partition.Topic)
+	scan, err := t.scanNow(ctx)
+	if err == nil {
+		err = scan.keyed.CheckRows(ctx)
+	}
+	if err != nil {
+		return t.failure("commit to", err)
+	}
+	_, err = s.keeper.Rows(ctx, t, b)
 	return err
 }
 

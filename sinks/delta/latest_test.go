@@ -140,17 +140,17 @@ func TestLatestCompactionKeepsNewerDeletes(t *testing.T) {
 	})
 }
 
-// optimize replaces each file as Spark does, by one without the partition column.
-func (l *lake) optimize(column string) {
+// optimize replaces each file by one without a column, as Spark does with the partition column.
+func (l *lake) optimize(column, without string) {
 	ctx, s := l.t.Context(), l.view().scan()
 	for i, a := range s.adds {
 		in := must(s.Open(ctx, s.Files[i]))
-		c := s.Rewriter.NewComposer(must(datafile.Union([]*schema.Schema{in.MetaData().Schema}, func(n schema.Node) bool { return n.Name() != column })))
+		c := s.Rewriter.NewComposer(must(datafile.Union([]*schema.Schema{in.MetaData().Schema}, func(n schema.Node) bool { return n.Name() != without })))
 		for _, piece := range must(c.Read(ctx, in, datafile.Positions([]datafile.Run{{Span: record.Span{To: in.NumRows()}}}), func(int) bool { return true })) {
 			must(0, c.Add(must(c.Cells(piece))))
 		}
 		copied, data := *a, must(must(c.Finish()).ReadRange(ctx, "", 0, -1))
-		copied.Path, copied.Size = fmt.Sprintf("%s=%s/part-%d.parquet", column, *a.Partition[column], i), int64(len(data))
+		copied.Path, copied.Size = fmt.Sprintf("%s=%s/part-%d-%s.parquet", column, *a.Partition[column], i, without), int64(len(data))
 		c.Close()
 		l.faults.Put(copied.Path, data)
 		l.commit(txlog.Action{Remove: a.Removal(time.Now(), false)}, txlog.Action{Add: &copied})
@@ -164,7 +164,7 @@ func TestLatestErasesCopiedValues(t *testing.T) {
 	l.write(s, first)
 	l.write(s, changes(4, event{"u", 1, "="}))
 	must(0, l.try(s, changes(5, event{"u", 3, "="})))
-	l.optimize("region")
+	l.optimize("region", "region")
 	gone := []sinks.Erased{{Offset: 0, ID: first.IDs[0]}, {Offset: 2, ID: first.IDs[2]}}
 	must(s.Erase(t.Context(), p0, gone))
 	offsets, _ := tablesink.Identify(gone)
@@ -215,6 +215,33 @@ func TestLatestRebuildAfterLostReplyAddsNewFiles(t *testing.T) {
 	if l.shows("1 a", "2 b"); l.view().scan().adds[0].Path == first {
 		t.Error("one entry has removed and added the same file")
 	}
+}
+
+func TestLatestFindsRowsOfOtherWritersBeforeACommit(t *testing.T) {
+	l := newReplica(t)
+	l.config.PartitionBy = []string{"region"}
+	s, b := l.sink(), changes(0, event{"u", 1, "a"})
+	l.write(s, b)
+	l.optimize("region", "region")
+	must(0, s.CheckKeys(t.Context(), b))
+	l.optimize("region", datafile.KeyHash)
+	l.fails(s.CheckKeys(t.Context(), b), sinks.Blocked, "has rows that twgd did not write")
+}
+
+func TestLatestCompactionDropsSupersededDeletes(t *testing.T) {
+	l := newReplica(t)
+	s := l.sink()
+	for offset := range int64(3) {
+		l.write(s, changes(offset, event{"d", 1, ""}))
+	}
+	keys := s.tableOf("").deletedKeys
+	before := must(keys.scanNow(t.Context()))
+	must(0, before.view.merge(t.Context(), [][]*txlog.Add{before.adds}))
+	if after := must(keys.scanNow(t.Context())).Files; len(after) != 1 || after[0].Rows != 1 {
+		t.Errorf("the deleted keys are in %+v", after)
+	}
+	must(l.begin(s, changes(1, event{"u", 1, "older"})).Commit(sinks.WithReplay(t.Context()), noRejects))
+	l.shows()
 }
 
 func TestLatestRefusesUnsuitableTables(t *testing.T) {

@@ -118,10 +118,15 @@ func (v *view) merge(ctx context.Context, groups [][]*txlog.Add) (err error) {
 	u, s := v.newUpload(), v.scanOf(slices.Concat(groups...), v.file)
 	defer u.abandon()
 	hidden := make([][]int64, len(s.Files))
+	superseded, err := s.superseded(ctx)
+	if err != nil {
+		return err
+	}
 	for i, f := range s.Files {
 		if hidden[i], err = f.Deleted(ctx); err != nil {
 			return err
 		}
+		hidden[i] = slices.Concat(hidden[i], superseded.Of(f.Location))
 	}
 	for _, files := range groups {
 		if err := u.addCopy(ctx, files, hidden); err != nil {

@@ -118,10 +118,14 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 // returns those files. Files with the same field ids differ if a column was widened.
 func (s *scan) merge(ctx context.Context, u *upload, files []snapshots.Entry) (merged []snapshots.Entry, err error) {
 	inputs, entries := map[string][]datafile.Input{}, map[string][]snapshots.Entry{}
+	superseded, err := s.supersededKeys(ctx, files)
+	if err != nil {
+		return nil, err
+	}
 	for _, e := range files {
 		spool := &datafile.Spool{Dir: u.view.sink.deps.SpoolDir}
 		defer spool.Close()
-		var hidden []int64
+		hidden := superseded.Of(e.Location)
 		if s.deletedKeys != nil {
 			if hidden, err = s.deletedIn(ctx, e); err != nil {
 				return nil, err

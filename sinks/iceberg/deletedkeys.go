@@ -80,6 +80,22 @@ func (v *view) addDeletedKeys(ctx context.Context, rows []upsert.Deletion) error
 	return nil
 }
 
+// supersededKeys returns the rows that a compaction of some files may drop, if v is a table of deleted keys.
+func (v *view) supersededKeys(ctx context.Context, files []snapshots.Entry) (upsert.Positions, error) {
+	if !v.ofKeys {
+		return nil, nil
+	}
+	s, err := v.scan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var locations []string
+	for _, e := range files {
+		locations = append(locations, e.Location)
+	}
+	return s.keyed(s.data).Superseded(ctx, locations)
+}
+
 // takeOver returns the edit that removes the keys of an earlier table.
 func (v *view) takeOver(ctx context.Context, owner *view) (edit snapshots.Edit, _ error) {
 	data, err := v.tree.Data(ctx, v.meta.Current())

@@ -56,10 +56,19 @@ func (s *Sink) RereadWith(reread sinks.Reread) {
 func (s *Sink) RewriteAgain() bool { return s.keeper != nil && s.keeper.RewriteAgain() }
 
 // CheckKeys implements sinks.KeyChecker.
-func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) (err error) {
-	if s.keeper != nil && b.Values != nil {
-		_, err = s.keeper.Rows(ctx, s.tableOf(b.Partition.Topic), b)
+func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
+	if s.keeper == nil || b.Values == nil {
+		return nil
 	}
+	t := s.tableOf(b.Partition.Topic)
+	scan, err := t.current(ctx)
+	if scan != nil && err == nil {
+		err = scan.keyed(scan.data).CheckRows(ctx)
+	}
+	if err != nil {
+		return t.failure("commit to", err)
+	}
+	_, err = s.keeper.Rows(ctx, t, b)
 	return err
 }
 

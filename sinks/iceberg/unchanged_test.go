@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -93,6 +94,51 @@ func TestLatestNamesValuesThatRawLacks(t *testing.T) {
 	}
 }
 
+func TestLatestDoesNotKeepValuesFromBeforeAnUndecodedRecord(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.rereading(f, func(e event) bool { return e.body == "huge" }, never)
+	l.apply(s, f.add(update(1, "stale"), update(2, "stale"), update(3, "stays"))...)
+	batches := changes(f.add(update(1, "huge"), update(2, "huge"), update(1, "="))...)
+	var rejects []sinks.Reject
+	for i, b := range batches[:2] {
+		rejects, batches[i] = append(rejects, sinks.Reject{Partition: p0, Record: &b.Records[0]}), b.Without([]int{0})
+	}
+	w := l.begin(s, batches...)
+	w.(sinks.RejectNoter).NoteRejects(rejects)
+	l.commitRejecting(w)
+	l.apply(s, f.add(update(2, "="), update(3, "="))...)
+	if l.has("1 5 ", "2 6 ", "3 7 stays"); !slices.Equal(l.missing(), []int64{5, 6}) {
+		t.Errorf("the rows at %v name a missing value", l.missing())
+	}
+	l.commitRejecting(l.replacement(s, changes(f.events[3:5]...)...))
+	l.has("1 5 huge", "2 6 huge", "3 7 stays")
+}
+
+// compactDeletedKeys merges all files of the table of deleted keys, and returns the number of its rows.
+func (l *lake) compactDeletedKeys(s *Sink) (rows int64) {
+	keys := s.tableOf("").deletedKeys
+	if scan := must(keys.current(l.t.Context())); scan != nil {
+		must(0, scan.compactGroups(l.t.Context(), [][]snapshots.Entry{scan.data}))
+		for _, e := range must(keys.current(l.t.Context())).data {
+			rows += e.Rows
+		}
+	}
+	return rows
+}
+
+func TestLatestCompactionDropsSupersededNotes(t *testing.T) {
+	l, f := newReplica(t)
+	s := l.rereading(f, never, never)
+	for _, body := range []string{"old", "new", "=", "="} {
+		l.apply(s, f.add(event{op: "f", id: 1, body: body}, event{op: "d", id: 2})...)
+	}
+	if rows := l.compactDeletedKeys(s); rows != 4 {
+		t.Errorf("%d rows are left, want an entry for each key and the notes of two records", rows)
+	}
+	l.apply(s, f.add(update(1, "="))...)
+	l.has("1 8 new")
+}
+
 // source makes the events of a table with few keys. A key stays in its partition if keys change.
 type source struct {
 	*feed
@@ -136,6 +182,8 @@ func followValues(t *testing.T, seed uint64, steps, load int) {
 	for range steps {
 		s.step()
 	}
+	l.config.Compact = false
+	sink := l.rereading(f, never, never)
 	inLoads := func(commit func([]event)) {
 		var left [2][]event
 		for _, e := range f.events {
@@ -145,11 +193,12 @@ func followValues(t *testing.T, seed uint64, steps, load int) {
 			p := s.IntN(2)
 			if n := min(1+s.IntN(load), len(left[p])); n > 0 {
 				commit(left[p][:n])
-				left[p] = left[p][n:]
+				if left[p] = left[p][n:]; s.IntN(4) == 0 {
+					l.compactDeletedKeys(sink)
+				}
 			}
 		}
 	}
-	sink := l.rereading(f, never, never)
 	inLoads(func(events []event) { l.apply(sink, events...) })
 	l.has(applied(f.events)...)
 	for i := range f.events {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/servers"
 )
 
 // derivedReplica keeps the latest rows of the last of some tables, which are named a, b and so on.
@@ -33,14 +34,56 @@ func TestLatestRowsOfADerivedTable(t *testing.T) {
 	changeDerivedRows(derivedReplica(t, harness.Postgres{}, filteredShares...), "db")
 }
 
-// The audit compares the rows of the Delta table with the same derivation that those in Postgres are compared with.
+// inTheLake adds an Iceberg and a Delta sink to a replica. The result returns the rows of both, as pyiceberg and
+// deltalake read them.
+func (r replica) inTheLake() (read func(columns ...string) []string) {
+	l, dir, s := newLakehouse(r.T, servers.IcebergOptions{}), harness.Dir(r.T), &r.node.Streams[0]
+	s.Sinks = append(s.Sinks, l.sink(map[string]any{"keep": "latest"})[0],
+		harness.Sink{Name: "delta", Deadline: "1h", Other: map[string]any{"delta": map[string]any{"to": "file://" + dir, "keep": "latest"}}})
+	deltalake, err := servers.DeltaPythonPath(r.Context())
+	harness.Must(r.T, err)
+	const script = `sys.path.append(sys.argv[1])
+import deltalake, pyarrow
+delta = pyarrow.table(deltalake.QueryBuilder().register("t", deltalake.DeltaTable(sys.argv[2])).execute("select * from t").read_all())
+print(json.dumps([sorted(" ".join(str(row[c]) for c in sys.argv[3:]) for row in t.to_pylist()) for t in (catalog().load_table("sales.orders").scan().to_arrow(), delta)]))`
+	return func(columns ...string) []string {
+		var tables [2][]string
+		harness.Must(r.T, l.catalog.Python(r.Context(), script, nil, &tables, append([]string{deltalake, dir}, columns...)...))
+		r.compare("deltalake", tables[1], tables[0])
+		return tables[0]
+	}
+}
+
 func TestLatestRowsOfADerivedTableInTheLake_Long(t *testing.T) {
 	t.Parallel()
 	r := derivedReplica(t, harness.Postgres{})
-	s := &r.node.Streams[0]
-	s.Sinks = append(s.Sinks, harness.Sink{Name: "lake", Deadline: "1h", Other: map[string]any{"delta": map[string]any{"to": "file://" + harness.Dir(t), "keep": "latest", "roll": map[string]any{"age": "1s"}}}})
+	read := r.inTheLake()
 	r.derive(filteredShares...)
-	changeDerivedRows(r, "db", "lake")
+	changeDerivedRows(r, "db", "lake", "delta")
+	r.compare("pyiceberg", read("id", "n", "about"), []string{"1 2 one", "2 1 two", "5 0 five"})
+}
+
+func TestRowsReturnToTheLakeWithTheirUnchangedValues_Long(t *testing.T) {
+	t.Parallel()
+	r := derivedReplica(t, harness.Postgres{})
+	read, s := r.inTheLake(), &r.node.Streams[0]
+	s.Sinks = s.Sinks[1:]
+	r.derive("select id, n, bio as about from s where n > 0")
+	const unchanged = `,"bio":` + placeholder
+	r.load(changeEvent(1, `"n":1,"bio":"shown"`), changeEvent(2, `"n":1,"bio":"stale"`), changeEvent(3, `"n":1,"bio":"moved"`), changeEvent(5, `"n":0,"bio":"private"`))
+	r.load(changeEvent(1, `"n":0`+unchanged), changeEvent(2, `"n":0,"bio":"hidden"`), withHeader(changeEvent(3, ""), "__debezium.newkey", `{"id":4}`))
+	r.load(changeEvent(1, `"n":2`+unchanged), changeEvent(2, `"n":2`+unchanged), withHeader(changeEvent(4, `"n":2`+unchanged), "__debezium.oldkey", `{"id":3}`))
+	r.compare("pyiceberg", read("id", "about"), []string{"1 shown", "2 hidden", "4 moved"})
+	r.expect(0, "6 rows compared with raw, 0 differences", "audit", "--values")
+
+	r.node.Start()
+	r.expect(0, "", "forget", "--where", "after.bio=private", "--reason", "test", "--yes")
+	r.expect(0, "", "forget", "--where", "after.bio=hidden", "--reason", "test", "--yes")
+	r.stop()
+	r.load(changeEvent(5, `"n":1`+unchanged), changeEvent(1, `"n":3,"bio":`))
+	r.load(changeEvent(1, `"n":4`+unchanged))
+	r.compare("pyiceberg", read("id", "about"), []string{"1 None", "2 None", "4 moved", "5 None"})
+	r.expect(3, "column about: the value is lost", "audit", "--values")
 }
 
 var filteredShares = []string{"select * from s where state = 'on'", "select 100 / n as share, bio as about from a"}

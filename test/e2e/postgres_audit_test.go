@@ -298,6 +298,8 @@ func (b *pgBed) replicateToIceberg() {
 func auditComparesEveryTypeInIceberg(t *testing.T, server *servers.PostgresServer) {
 	b := layEveryType(t, server)
 	b.replicateToIceberg()
+	b.twgd(0, "run --once --strict")
+	b.exec("UPDATE large SET id = 20 WHERE id = 2; UPDATE large SET id = 21 WHERE id = 20")
 	b.comparesEveryType("lake")
 }
 

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"math"
 	"slices"
 	"sort"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -49,6 +51,14 @@ func (p Positions) Add(location string, position uint32) {
 	p[location].Add(position)
 }
 
+// Of returns those of one file in ascending order.
+func (p Positions) Of(location string) (positions []int64) {
+	for position := range roaring.Values(cmp.Or(p[location], roaring.New())) {
+		positions = append(positions, int64(position))
+	}
+	return positions
+}
+
 // stored is a row of a table.
 type stored struct {
 	state
@@ -69,7 +79,7 @@ func (s Files) find(ctx context.Context, keys []key) (rows []stored, err error) 
 			found, err := g.find(&r, keys, hidden)
 			for _, row := range found {
 				if row.file = int32(i); row.key == (key{}) {
-					return tablesink.Blocked("%s has rows that twgd did not write with keep: latest; delete them, or use another table", f.Location)
+					return errForeignRows(f.Location)
 				}
 				rows = append(rows, row)
 			}
@@ -79,13 +89,39 @@ func (s Files) find(ctx context.Context, keys []key) (rows []stored, err error) 
 			return nil, err
 		}
 	}
-	slices.SortFunc(rows, func(a, b stored) int {
+	sortSpread(rows, func(row *stored) uint64 { return row.key.high }, func(a, b stored) int {
 		if c := a.key.compare(b.key); c != 0 {
 			return c
 		}
 		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.position, b.position))
 	})
 	return rows, nil
+}
+
+func errForeignRows(location string) error {
+	return tablesink.Blocked("%s has rows that twgd did not write with keep: latest; delete them, or use another table", location)
+}
+
+// CheckRows returns the error with which the rows of other engines would block a commit. It reads all footers, and
+// the files in which a row may lack its key.
+func (s Files) CheckRows(ctx context.Context) error {
+	var suspects []File
+	for _, f := range s.Files {
+		content, err := s.Open(ctx, f.File)
+		if err != nil {
+			return err
+		}
+		leaf := s.Columns.Leaf(content.MetaData().Schema, datafile.KeyHash)
+		for g := range content.NumRowGroups() {
+			if nulls, _ := countNulls(content.MetaData().RowGroup(g), leaf); leaf < 0 || f.Foreign && nulls != 0 {
+				suspects = append(suspects, f)
+				break
+			}
+		}
+	}
+	s.Files = suspects
+	_, err := s.find(ctx, []key{{}})
+	return err
 }
 
 // each visits the rows of file i for whose positions wanted returns true.
@@ -158,9 +194,9 @@ func (g *segment) find(r *blockReader, keys []key, hidden *roaring.Bitmap) (rows
 
 // withVersions completes rows, and sorts them by position.
 func (g *segment) withVersions(r *blockReader, rows []stored) ([]stored, error) {
-	slices.SortFunc(rows, func(a, b stored) int { return cmp.Compare(a.position, b.position) })
-	per := g.versions.perBlock()
+	per, step := g.versions.perBlock(), math.MaxUint64/uint64(g.versions.items)
 	index := func(row *stored) int { return int(int64(row.position) - g.position) }
+	sortSpread(rows, func(row *stored) uint64 { return uint64(index(row)) * step }, func(a, b stored) int { return cmp.Compare(a.position, b.position) })
 	var blocks []int
 	for i := range rows {
 		if b := index(&rows[i]) / per; len(blocks) == 0 || blocks[len(blocks)-1] != b {

@@ -12,7 +12,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -230,7 +229,7 @@ func (x *Index) encode(to io.Writer, content *parquetfile.File, columns *mapping
 	w, entries := &blockWriter{Writer: bufio.NewWriterSize(to, blocksAhead*blockSize)}, make([]entry, 0, min(content.NumRows(), segmentRows))
 	endSegment := func() {
 		w.endBlock()
-		slices.SortFunc(entries, func(a, b entry) int { return a.key.compare(b.key) })
+		sortSpread(entries, func(e *entry) uint64 { return e.key.high }, func(a, b entry) int { return a.key.compare(b.key) })
 		var item [entrySize]byte
 		for _, e := range entries {
 			w.add(binary.BigEndian.AppendUint32(e.key.append(item[:0]), e.place))

@@ -1,7 +1,7 @@
 // Package upsert implements keep: latest for tables of immutable Parquet files whose rows can be hidden by position.
 // It knows no table format: a sink describes a version of its table as Files, and commits what a Plan says.
 //
-// Each row has the hash of its key and the version of its record. A second, append-only table has these two for each
+// Each row has the hash of its key and the version of its record. A second table has these two for each
 // delete, truncate and erasure, and must be committed first: an early entry only suppresses rows that its delete
 // would remove. Every version of the table then has at most one visible row per key, from the latest covered record.
 //

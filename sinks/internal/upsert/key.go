@@ -199,6 +199,9 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 func (r *keyReader) surplusFault(s *column.Shape, field string) keyFault {
 	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && keyed.FieldFor(valueFields(s), field) != keyed.NoField,
 		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row, or use another table", field, r.list())}
+	if len(r.Columns) == 1 {
+		f.advice += "; if the source has renamed its key column, rename it back, since a table's key cannot be renamed"
+	}
 	if field == column.Extra {
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream"
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/arrow-go/v18/parquet/metadata"
 
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -158,10 +159,22 @@ func allGroups(_, _ int64) bool { return true }
 
 // allNull reports whether the footer shows that a column chunk has no value.
 func allNull(g *file.RowGroupReader, leaf int) bool {
-	chunk, err := g.MetaData().ColumnChunk(leaf)
+	nulls, all := countNulls(g.MetaData(), leaf)
+	return nulls == all
+}
+
+// countNulls returns the nulls of a column chunk, or -1 if the footer does not say, and the number of all its values.
+func countNulls(g *metadata.RowGroupMetaData, leaf int) (nulls, all int64) {
+	if leaf < 0 {
+		return -1, 0
+	}
+	chunk, err := g.ColumnChunk(leaf)
 	if err != nil {
-		return false
+		return -1, 0
 	}
 	stats, err := chunk.Statistics()
-	return err == nil && stats != nil && stats.HasNullCount() && stats.NullCount() == chunk.NumValues()
+	if err != nil || stats == nil || !stats.HasNullCount() {
+		return -1, 0
+	}
+	return stats.NullCount(), chunk.NumValues()
 }

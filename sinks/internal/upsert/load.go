@@ -44,12 +44,13 @@ type Changes struct {
 	deletes   int64 // records that have no row and were not rejected
 	truncates keyed.Truncates
 	moves     moves
-	recalled  []*tablesink.Load // of the last Plan
-	removed   tablesink.Spans   // the records whose rows a rebuild removes
+	undecoded map[keyed.Version]bool // the records that were rejected before the sink
+	recalled  []*tablesink.Load      // of the last Plan
+	removed   tablesink.Spans        // the records whose rows a rebuild removes
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
-	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, moves: newMoves(), removed: tablesink.Spans{}}
+	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, moves: newMoves(), undecoded: map[keyed.Version]bool{}, removed: tablesink.Spans{}}
 }
 
 // Changes returns those of a part.

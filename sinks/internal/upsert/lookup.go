@@ -91,6 +91,7 @@ func (l *lookup) readTexts(ctx context.Context, t Table) error {
 	return t.Deleted.eachLineage(ctx, notes, func(at place, text []byte) error {
 		e := entries[at]
 		n, err := parseNote(e.version, text)
+		n.at = at
 		l.notes[e.key] = append(l.notes[e.key], n)
 		return corrupt(t.Deleted, at, err)
 	})

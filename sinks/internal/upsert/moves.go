@@ -59,7 +59,7 @@ func (a *adder) noteDelete(i int, k key, version *keyed.Version) {
 // noteCreate is noteDelete for a record that leaves fields unchanged.
 func (a *adder) noteCreate(i int, k key, version *keyed.Version, unchanged []string) {
 	if from, ok := a.otherKey(i, oldKeyHeader); ok {
-		a.moves.add(from, note{*version, unsupplied(unchanged), k})
+		a.moves.add(from, note{version: *version, Unchanged: unsupplied(unchanged), NewKey: k})
 		a.all = append(a.all, change{key: from, file: revisit}) // so that it is looked up
 	}
 }

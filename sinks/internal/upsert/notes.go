@@ -18,6 +18,7 @@ import (
 //   - With both, it is the create event that takes the Unchanged fields from this key.
 type note struct {
 	version   keyed.Version
+	at        place   // in the table, if it is stored
 	Unchanged lineage `json:"unchanged,omitempty"`
 	NewKey    key     `json:"new_key,omitzero"`
 }

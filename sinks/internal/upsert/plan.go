@@ -111,7 +111,7 @@ func (c *Changes) readRows(files []*parquetfile.File, columns *mapping.Table) er
 			return err
 		}
 	}
-	slices.SortFunc(all, byKey)
+	sortSpread(all, func(c *change) uint64 { return c.key.high }, byKey)
 	c.all, c.read = all, true
 	return nil
 }
@@ -230,6 +230,9 @@ func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncatio
 func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncated truncations, p *Plan) error {
 	s := &scope{truncated: truncated.removes, again: c.again, supplies: map[sought]supply{}, moves: c.moves.clone()}
 	l, err := s.lookUpMoved(ctx, t, all, p.Hide)
+	if err == nil {
+		err = l.findUndecoded(ctx, t.Deleted, c.noteUndecoded(p))
+	}
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package upsert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -84,6 +85,21 @@ func TestIndexFindsKeysInAllSegments(t *testing.T) {
 
 func hiding(positions ...uint32) func(context.Context) (*roaring.Bitmap, error) {
 	return func(context.Context) (*roaring.Bitmap, error) { return roaring.BitmapOf(positions...), nil }
+}
+
+func TestSortSpreadSortsAnyRanks(t *testing.T) {
+	for _, n := range []int{0, 1, 9, 1000} {
+		for _, step := range []uint64{0, 1, 0x9e3779b97f4a7c15} {
+			var got []uint64
+			for i := range n {
+				got = append(got, uint64(n-i)%300*step)
+			}
+			want := slices.Sorted(slices.Values(got))
+			if sortSpread(got, func(v *uint64) uint64 { return *v }, cmp.Compare); !slices.Equal(got, want) {
+				t.Errorf("%d multiples of %d are not sorted", n, step)
+			}
+		}
+	}
 }
 
 func TestWideningKeepsTheHashOfAKey(t *testing.T) {
