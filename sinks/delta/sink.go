@@ -99,6 +99,7 @@ func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(c
 // Close stops the table maintenance and closes the bucket.
 func (s *Sink) Close() error {
 	s.upkeep.Stop()
+	s.indexes.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tables {

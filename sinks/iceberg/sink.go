@@ -118,6 +118,7 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet
 // Close stops the table maintenance and closes all connections.
 func (s *Sink) Close() (err error) {
 	s.upkeep.Stop()
+	s.indexes.Close()
 	s.catalog.Close()
 	for _, t := range s.allTables() {
 		if err = errors.Join(err, t.files.Close()); t.index != nil {
