@@ -96,3 +96,17 @@ def maintain(location, rounds):
 
 def count(location, predicate):
     return read(location, "deltalake", "select count(*) from t where " + predicate)[0][0].as_py()
+
+
+def vacuum(location):
+    table(location).vacuum(retention_hours=0, enforce_retention_duration=False, dry_run=False, full=True)
+
+
+def skipped_by_pyarrow(location):
+    """Returns the filters for a stored value with which the default reader does not return its row."""
+    import pyarrow.fs, pyarrow.parquet
+    # With deltalake's own file system, pyarrow's threads can abort the interpreter when it exits.
+    t = table(location).to_pyarrow_dataset(filesystem=pyarrow.fs.SubTreeFileSystem(place(location)[0], pyarrow.fs.LocalFileSystem()))
+    rows = t.to_table().to_pylist()
+    filters = [(row["id"], (name, op, v)) for row in rows for name, v in row.items() if v is not None and v == v for op in ("=", ">=", "<=")]
+    return [str(f) for id, f in filters if id not in t.to_table(filter=pyarrow.parquet.filters_to_expression([f]))["id"].to_pylist()] if filters else ["no rows"]

@@ -128,3 +128,33 @@ func TestDeltaWithSpark_Long(t *testing.T) {
 	expect(sql("select id, gift_wrap.paper from %s where id between 21 and 22 and __kafka_timestamp > '2020-01-01' order by id", latest), "21 red", "22 blue")
 	sql("")
 }
+
+func TestDeltaSkippingAndRetypeWithSpark_Long(t *testing.T) {
+	t.Parallel()
+	sql := startSpark(t, servers.DeltaSpark)
+	d, filters := deltaOfExtremes(t)
+	for predicate, want := range filters {
+		if got := slices.Sorted(slices.Values(sql("select id from %s where %s", d.inSpark(), predicate))); strings.Join(got, " ") != want {
+			t.Errorf("%s: Spark reads %q, want %s", predicate, got, want)
+		}
+	}
+	retypeWithSpark(t, sql)
+	sql("")
+}
+
+// retypeWithSpark runs the statements that columns retype asks for.
+func retypeWithSpark(t *testing.T, sql sparkSQL) {
+	d := newDeltaTable(t)
+	b := layOrders(t, d, nil)
+	b.node.Start()
+	b.sendOrders(0, 1, `,"qty":1`)
+	b.sendOrders(1, 2, `,"qty":1.5`)
+	b.stop()
+	retype := []string{"columns", "retype", "--column", "qty", "--type", "double"}
+	for _, statement := range []string{"ALTER TABLE delta.`" + d.to + "` SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name')", "ALTER TABLE delta.`" + d.to + "` DROP COLUMN `qty`"} {
+		b.exits(5, statement, retype...)
+		sql("%s", statement)
+	}
+	b.exits(0, "2 rows rebuilt", retype...)
+	d.answers(map[string][]string{"select id, qty, _extra from t order by id": {"0 1.0 None", "1 1.5 None"}})
+}

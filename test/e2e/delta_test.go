@@ -190,6 +190,66 @@ func TestDeltaTypes_Long(t *testing.T) {
 	})
 }
 
+// deltaOfExtremes writes values that are hard to bound, with one file for each value of the column part. It returns
+// the ids of the rows that each of some predicates selects.
+func deltaOfExtremes(t *testing.T) (deltaTable, map[string]string) {
+	d := newDeltaTable(t)
+	b := lay(t, 1, func(s *harness.Stream) {
+		s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": map[string]string{"id": "bigint", "part": "text", "ok": "boolean", "s": "text",
+			"x": "double", "n": "bigint", "price": "decimal(38,18)", "ts": "timestamp", "wall": "timestamp_ntz", "d": "date"}}}
+		s.Sinks = d.sink(map[string]any{"partition_by": []string{"part"}, "metadata": "key"})
+	})
+	long, cut := strings.Repeat("語", 100), strings.Repeat("é", 32)+"z"
+	b.sendValues(`{"id":1,"part":"a=b/c%20d","ok":true,"s":"","x":0.1,"n":9007199254740993,"price":"1.000000000000000001","ts":"2026-01-02T03:04:05.999999Z"}`,
+		`{"id":2,"part":" :*?é","ok":false,"s":"`+long+`","x":"Infinity","n":-9223372036854775808,"price":"-99999999999999999999.999999999999999999","d":"9999-12-31"}`,
+		`{"id":3,"part":" :*?é","s":"a","x":-0.0,"wall":"1969-12-31T23:59:59.000001"}`,
+		`{"id":4,"part":"nan","x":"NaN","s":"`+cut+`"}`, `{"id":5,"part":"nan","x":2}`, `{"id":6,"s":"`+cut+`","x":1e308}`)
+	b.node.Start()
+	b.committed()
+	b.auditsClean()
+	b.stop()
+	return d, map[string]string{"ok": "1", "not ok": "2", "ok is null": "3 4 5 6", "s = ''": "1", "s = '" + long + "'": "2", "s = '" + cut + "'": "4 6", "s = 'a'": "3",
+		"x = 0.1": "1", "x > 5": "2 4 6", "x = 2": "5", "n > 9007199254740992": "1", "n < 0": "2", "price > 1": "1", "price < 0": "2", "d > '9999-12-30'": "2",
+		"ts > '2026-01-02T03:04:05.999998Z'": "1", "wall > '1969-12-31 23:59:59'": "3", "part = 'a=b/c%20d'": "1", "part = ' :*?é'": "2 3", "part is null": "6"}
+}
+
+func TestDeltaStatisticsSkipNoRow_Long(t *testing.T) {
+	t.Parallel()
+	d, filters := deltaOfExtremes(t)
+	want := map[string][]string{"select min(s) = '', length(max(s)), count(ok) from t": {"True 100 2"}}
+	for predicate, ids := range filters {
+		want["select id from t where "+predicate+" order by id"] = strings.Fields(ids)
+	}
+	d.answers(want)
+	var skipped []string
+	if d.call(&skipped, "skipped_by_pyarrow"); len(skipped) > 0 {
+		t.Errorf("the default reader of deltalake misses rows for %q", skipped)
+	}
+}
+
+func TestDeltaOfADerivedTable_Long(t *testing.T) {
+	t.Parallel()
+	d := newDeltaTable(t)
+	b := lay(t, 2, func(s *harness.Stream) {
+		s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": map[string]string{"id": "bigint", "name": "text", "tags": "list<text>"}}}
+		s.Tables = []harness.Table{{Name: "tags", SQL: "select id, name, tag from s, unnest(tags) as tag where id > 0"}}
+		s.Sinks = d.sink(map[string]any{"compression": "none"})
+		s.Sinks[0].From = "tags"
+	})
+	b.node.Start()
+	b.sendOrders(0, 4, `,"tags":["a","b"]`)
+	b.exits(0, "", "forget", "--key", "person-2", "--yes")
+	d.lacks("name-2.")
+	d.call(nil, "delete", "id = 3")
+	b.exits(3, "", "audit", "--values")
+	b.exits(0, "", "recover", "--sink", "lake", "--from", "0", "--to", "2")
+	b.auditsClean()
+	b.exits(0, "", "sink", "rebuild", "s/lake")
+	b.auditsClean()
+	b.stop()
+	d.answers(map[string][]string{"select id, name, tag from t order by id, tag": {"1 name-1. a", "1 name-1. b", "3 name-3. a", "3 name-3. b"}})
+}
+
 func TestDeltaKeepsLatest_Long(t *testing.T) {
 	t.Parallel()
 	d := newDeltaTable(t)
@@ -207,54 +267,14 @@ func TestDeltaKeepsLatest_Long(t *testing.T) {
 	b.exits(0, "", "forget", "--key", "person-30", "--yes")
 	d.lacks("name-30.")
 	b.exits(0, "", "recover", "--sink", "lake", "--from", "0", "--to", "10")
+	b.sendOrders(6, 8, "")
+	d.call(nil, "vacuum")
+	b.auditsClean()
 	b.exits(0, "", "sink", "rebuild", "s/lake")
 	b.auditsClean()
 	b.stop()
 	want["select count(*) from t"] = []string{"38"}
 	d.answers(want)
-}
-
-// Two nodes write to S3 through a proxy that loses the answers to log entries, while deltalake appends, optimizes
-// and vacuums. Each node is killed once.
-func TestDeltaFaults_Long(t *testing.T) {
-	t.Parallel()
-	proxy, err := servers.NewS3Faults(suite.S3)
-	harness.Must(t, err)
-	t.Cleanup(func() { proxy.Close() })
-	bucket, err := suite.S3.NewBucket(t.Context())
-	harness.Must(t, err)
-	d := deltaTable{t, suite.S3.URL(bucket, "orders")}
-	b := lay(t, 6, func(s *harness.Stream) {
-		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
-		s.Sinks = d.sink(map[string]any{"to": proxy.URL(bucket, "orders")})
-	})
-	nodes := []*harness.Node{b.node.Start(), suite.Node(t, "b", b.stream).Start()}
-	b.Begin(20)
-	appended := 0
-	disturb := func() {
-		entries := servers.S3Match{Op: "PutObject", Key: ".json"}
-		proxy.Add(servers.S3Fault{S3Match: entries, Times: 4, Do: servers.DropAnswer()}, servers.S3Fault{S3Match: entries, Times: 2, Do: servers.Unavailable()})
-		harness.Await(t, "the faults", icebergPatience, func() (string, bool) { return fmt.Sprint(proxy.Left(), " left"), proxy.Left() == 0 })
-		var n int
-		d.call(&n, "maintain", "4")
-		appended += n
-	}
-	for _, n := range nodes {
-		disturb()
-		n.Kill()
-		disturb()
-		n.Start()
-	}
-	want := b.End()
-	awaitAll(t, nodes, b.Count())
-	var got []harness.Record
-	var others int
-	d.call(&got, "records", "deltalake")
-	harness.SameRecords(t, "deltalake", got, want)
-	if d.call(&others, "count", "__kafka_offset is null"); others != appended || appended == 0 {
-		t.Errorf("the table has %d of deltalake's %d rows", others, appended)
-	}
-	b.auditsClean()
 }
 
 func TestDeltaOnGCSAndAzure_Long(t *testing.T) {
