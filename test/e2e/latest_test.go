@@ -179,10 +179,10 @@ func TestDebeziumReplicatesTablesThroughKills_Long(t *testing.T) {
 	change(60, capturedChanges[:1]) // for the snapshot
 
 	prefix, dsn := fmt.Sprintf("shop%x", seed), suite.Database(t)
-	stock := suite.TopicNamed(t, prefix+".public.stock", 2, nil)
+	stock, lakes := suite.TopicNamed(t, prefix+".public.stock", 2, nil), newLakeReplicas(t)
 	b := layOn(t, suite.TopicNamed(t, prefix+".public.items", 3, nil), func(s *harness.Stream) {
 		s.Source.Kafka.Topics = append(s.Source.Kafka.Topics, stock.Name)
-		s.Decode, s.Sinks = debeziumDecoding, []harness.Sink{latestPerTopic(dsn)}
+		s.Decode, s.Sinks = debeziumDecoding, append(lakes.sinks(), latestPerTopic(dsn))
 	})
 	connector, err := servers.Debezium(t.Context(), source, suite.Kafka.Brokers(), prefix)
 	harness.Must(t, err)
@@ -206,10 +206,11 @@ func TestDebeziumReplicatesTablesThroughKills_Long(t *testing.T) {
 	harness.Exec(t, source, "INSERT INTO items (id, name) VALUES (100, 'last'); INSERT INTO stock VALUES ('last', 0, 0)")
 	total := 0
 	// Lists are stored as jsonb, and Debezium strips trailing zeros from a numeric without a scale.
-	for table, columns := range map[string]string{
+	compared := map[string]string{
 		"items": "id, name, quantity, price, ratio, active, day, clock, local, at, ref, doc, body, image, to_jsonb(tags), trim_scale(exact), note",
 		"stock": "shop, item, n, body",
-	} {
+	}
+	for table, columns := range compared {
 		query := "SELECT ROW(" + columns + ")::text FROM %s ORDER BY 1"
 		want := harness.Query[string](t, source, fmt.Sprintf(query, table))
 		awaitRows(t, dsn, fmt.Sprintf(query, `"`+prefix+".public."+table+`"`), want...)
@@ -218,7 +219,11 @@ func TestDebeziumReplicatesTablesThroughKills_Long(t *testing.T) {
 	if n := harness.Query[int](t, dsn, `SELECT count(*) FROM "`+b.topic.Name+`" WHERE _twg_unchanged ? 'body' AND note IS NOT NULL`)[0]; n == 0 {
 		t.Error("no row has an unchanged TOAST value and the new column")
 	}
-	b.expect(0, fmt.Sprintf("%d rows compared with raw, 0 differences\n", total), "audit", "--values")
+	b.node.WaitUntil("the lakes", icebergPatience, func(s harness.StreamStatus) bool { return s.Complete(s.Raw()) })
+	lakes.equal(b.topic.Name, source, "items", compared["items"],
+		map[string]string{"id": "int64", "quantity": "int32", "price": "decimal128(12, 2)", "ratio": "double", "active": "bool", "day": "date32", "local": "timestamp[us]", "at": "timestamp[us, tz="})
+	lakes.equal(stock.Name, source, "stock", compared["stock"], map[string]string{"item": "int32"})
+	b.expect(0, fmt.Sprintf("%d rows compared with raw, 0 differences\n", 3*total), "audit", "--values")
 }
 
 // A crash of the server loses commits that twgd has seen succeed, because its WAL writer is slow.
