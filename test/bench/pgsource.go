@@ -34,7 +34,11 @@ CREATE PROCEDURE change(first bigint, steps bigint) LANGUAGE plpgsql AS $$ BEGIN
 	END LOOP;
 END $$`
 
-const changesPerStep = 40
+const (
+	changesPerStep = 40
+	// maxRoundChanges limits the time of Debezium's rounds.
+	maxRoundChanges = 100_000
+)
 
 // follower is a process that reads the changes of a database.
 type follower struct {
@@ -86,7 +90,7 @@ func measurePostgresSource(ctx context.Context, b *bench) (err error) {
 		}
 		followers[i].db = db
 	}
-	steps := max(b.records/2/changesPerStep, 1)
+	steps := max(min(b.records/2, maxRoundChanges)/changesPerStep, 1)
 	var spent [2]costs
 	for round := range b.runs + 1 {
 		for i, f := range followers {
@@ -94,6 +98,7 @@ func measurePostgresSource(ctx context.Context, b *bench) (err error) {
 			if err != nil {
 				return err
 			}
+			b.say("round %d of %d: %s took %.2f CPU-s for %d changes", round, b.runs, [...]string{"twgd", "Debezium"}[i], c.cpu.Seconds(), steps*changesPerStep)
 			if round > 0 {
 				spent[i] = append(spent[i], c)
 			}
@@ -153,14 +158,21 @@ func followWithDebezium(ctx context.Context, dsn string, closers *[]func() error
 	}
 	*closers = append(*closers, connector.Close)
 	return follower{pid: connector.PID(), await: func(changes int) error {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-		defer cancel()
-		for {
+		const patience = 2 * time.Minute
+		for sent, moved := int64(0), time.Now(); sent < int64(changes); time.Sleep(250 * time.Millisecond) {
 			ends, err := admin.ListEndOffsets(ctx, topic)
-			if end, _ := ends.Lookup(topic, 0); err != nil || end.Offset >= int64(changes) {
-				return err
+			if end, _ := ends.Lookup(topic, 0); end.Offset > sent {
+				sent, moved = end.Offset, time.Now()
 			}
-			time.Sleep(100 * time.Millisecond)
+			if connector.PID() == 0 {
+				err = errors.New("its process has ended")
+			} else if time.Since(moved) > patience {
+				err = fmt.Errorf("no progress for %v", patience)
+			}
+			if err != nil {
+				return fmt.Errorf("after %d of Debezium's %d changes: %w", sent, changes, err)
+			}
 		}
+		return nil
 	}}, nil
 }
