@@ -71,6 +71,10 @@
 //	Waiter            Sink    records that wait for other rows              the audit cannot name such records
 //	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
 //	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows
+//	Divider           Sink    audit and rebuild follow the table's files    they take one partition at a time
+//	RowScanner        Sink    a Divider's files are audited in one pass     they are read for each partition
+//	ParallelReader    Sink    audit --values reads on all cores             it reads one partition at a time
+//	BulkEraser        Sink    forget erases several partitions in one pass  it erases one at a time
 //	Maintainer        Sink    run --once finishes due maintenance           Close may interrupt it
 //	RowChecker        Sink    validate --connect checks recent records      only the known columns are checked
 //	KeyChecker        Sink    validate --connect checks a Folder's keys     bad keys are found when they are written
