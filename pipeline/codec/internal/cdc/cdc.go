@@ -90,7 +90,7 @@ func (u *Unfit) Retry(decode func() error) error {
 //   - An array has one element that IsElement accepts, or a number for each of Bytes.
 type Placeholder struct {
 	Bytes []byte
-	texts []string
+	texts [][]byte
 	uuid  string
 }
 
@@ -102,7 +102,7 @@ func NewPlaceholder(text string) *Placeholder {
 	id[6], id[8] = id[6]&0x0f|0x30, id[8]&0x3f|0x80
 	return &Placeholder{
 		Bytes: b,
-		texts: []string{text, base64.StdEncoding.EncodeToString(b), base64.URLEncoding.EncodeToString(b), hex.EncodeToString(b), fmt.Sprintf("{%s:%s}", quoted, quoted)},
+		texts: [][]byte{b, base64.StdEncoding.AppendEncode(nil, b), base64.URLEncoding.AppendEncode(nil, b), hex.AppendEncode(nil, b), fmt.Appendf(nil, "{%s:%s}", quoted, quoted)},
 		uuid:  fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]),
 	}
 }
@@ -110,7 +110,7 @@ func NewPlaceholder(text string) *Placeholder {
 // IsText reports whether s is the placeholder itself, in one of the encodings for binary columns, or
 // as an hstore in JSON.
 func (p *Placeholder) IsText(s []byte) bool {
-	return len(s) >= len(p.Bytes) && slices.ContainsFunc(p.texts, func(t string) bool { return t == string(s) })
+	return len(s) >= len(p.Bytes) && slices.ContainsFunc(p.texts, func(t []byte) bool { return bytes.Equal(t, s) })
 }
 
 // IsElement is like IsText for the only element of an array, which may also be a UUID.
@@ -119,5 +119,5 @@ func (p *Placeholder) IsElement(s []byte) bool { return p.IsText(s) || string(s)
 // MayBeIn reports whether JSON text may have one of the forms. It is quicker than testing each value.
 func (p *Placeholder) MayBeIn(text []byte) bool {
 	return bytes.IndexByte(text, '\\') >= 0 || bytes.IndexByte(text, '[') >= 0 ||
-		slices.ContainsFunc(p.texts, func(t string) bool { return bytes.Contains(text, []byte(t)) })
+		slices.ContainsFunc(p.texts, func(t []byte) bool { return bytes.Contains(text, t) })
 }
