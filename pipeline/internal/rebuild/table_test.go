@@ -41,6 +41,7 @@ func (f *fixture) sharedTable(values ...string) *countedCommits {
 			must(f.t, err)
 		}
 		rows := sinks.FromRecords(b, record.NewHasher(b.Partition).IDs(nil, b.Records))
+		rows.Span.From = 0 // a new table continues there
 		must(f.t, w.Add(rows))
 		_, err = f.Raw.Append(ctx, b.Partition, []*record.Batch{b})
 		must(f.t, err)

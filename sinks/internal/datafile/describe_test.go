@@ -19,7 +19,11 @@ func TestLongTextGivesNoWrongUpperBound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, longest := w.AppendRowGroup(), strings.Repeat("z", 300)
+	g, err := w.AppendRowGroupChecked()
+	if err != nil {
+		t.Fatal(err)
+	}
+	longest := strings.Repeat("z", 300)
 	err = errors.Join(WriteColumn(g, []parquet.ByteArray{[]byte("a"), []byte(longest)}), g.Close(), w.Close())
 	f, openErr := spool.Open(t.Context(), "the file")
 	if err = errors.Join(err, openErr); err != nil {
