@@ -23,7 +23,12 @@ type auditPosition struct {
 	last    map[uint32]catalog.Change // of each table between the slot and point; nil if unknown
 	peekErr error
 	stalled bool // raw has made no progress for auditPatience
+
+	unreadSince time.Time // zero while a node is reading the slot
 }
+
+// reconnectTime is how long a slot may be inactive while a node is running. A node reconnects when a table changes.
+const reconnectTime = 3 * time.Second
 
 func (p *auditPosition) String() string { return p.point.String() }
 
@@ -60,7 +65,13 @@ func (p *auditPosition) Await(ctx context.Context, topic string, cursor func() (
 		if now != before {
 			before, moved = now, time.Now()
 		}
+		if now.read {
+			p.unreadSince = time.Time{}
+		} else if p.unreadSince.IsZero() {
+			p.unreadSince = time.Now()
+		}
 		switch p.stalled = p.stalled || time.Since(moved) > auditPatience; {
+		case !now.read && time.Since(p.unreadSince) < reconnectTime:
 		case !now.read && p.peekErr != nil:
 			return fmt.Errorf("it differs, no node is reading the source, and whether raw is behind is unknown: %w", p.peekErr)
 		case !now.read:
