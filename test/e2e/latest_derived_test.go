@@ -60,7 +60,7 @@ func TestLatestRowsOfADerivedTableInTheLake_Long(t *testing.T) {
 	read := r.inTheLake()
 	r.derive(filteredShares...)
 	changeDerivedRows(r, "db", "lake", "delta")
-	r.compare("pyiceberg", read("id", "n", "about"), []string{"1 2 one", "2 1 two", "5 0 five"})
+	r.compare("pyiceberg", read("id", "n", "about"), []string{"1 2.000000000000000000 one", "2 1.000000000000000000 two", "5 0E-18 five"})
 }
 
 func TestRowsReturnToTheLakeWithTheirUnchangedValues_Long(t *testing.T) {

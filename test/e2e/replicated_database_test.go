@@ -204,7 +204,10 @@ func TestSparkCompactsAReplicatedDatabase_Long(t *testing.T) {
 	b.storedOnce("public.pgbench_history")
 	t.Logf("%s transactions of pgbench; the audit has compared %d rows", b.value("SELECT count(*) FROM pgbench_history"), b.audit(0).Source.Records)
 
-	b.silently("UPDATE kinds SET instant = instant + '1 us' WHERE id = 1")
+	for _, n := range d.nodes {
+		n.KillIfRunning()
+	}
+	b.exec("UPDATE kinds SET instant = instant + '1 us' WHERE id = 1")
 	if found := d.differences(export, "public.kinds"); len(found) != 1+3*len(lakeVersions) {
 		t.Errorf("not every reader sees one changed value: %q", found)
 	}
