@@ -9,7 +9,7 @@ import (
 )
 
 // FlinkVersion is as pinned in flink.pom.xml.
-const FlinkVersion = "2.1.3"
+const FlinkVersion = "2.1.1"
 
 var (
 	//go:embed flink.pom.xml
