@@ -21,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
@@ -254,7 +255,7 @@ Try in another terminal:
 
 %[5]s
 
-`, d.rate, d.started.page(), d.dir, d.started.commands(shellWord(program)), end)
+`, d.rate, d.started.page(), d.dir, d.started.commands(termtext.ShellWord(program)), end)
 }
 
 // watch prints the progress every two seconds.

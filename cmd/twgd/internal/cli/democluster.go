@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
 // demoCluster runs the nodes of a demo in this process. The user may stop them and start them again as
@@ -131,7 +132,7 @@ Check the result at any time:
   %[1]s status -c %[3]s
   %[1]s sql -c %[3]s --table sales
   %[1]s audit -c %[3]s --rows
-`, program, shellWord(c.members[0].file), shellWord(c.members[1].file))
+`, program, termtext.ShellWord(c.members[0].file), termtext.ShellWord(c.members[1].file))
 }
 
 // progress asks every node what it reads, and whether it leads.

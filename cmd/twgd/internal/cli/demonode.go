@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
 // demoNode is a node without peers.
@@ -39,7 +40,7 @@ func (n *demoNode) page() string { return n.node.Address() }
 func (n *demoNode) drain() error { return nil }
 
 func (n *demoNode) commands(program string) string {
-	return fmt.Sprintf("  %[1]s status -c %[2]s\n  %[1]s raw cat -c %[2]s --limit 3\n  %[1]s sql -c %[2]s --table sales\n  %[1]s audit -c %[2]s --rows\n", program, shellWord(n.config))
+	return fmt.Sprintf("  %[1]s status -c %[2]s\n  %[1]s raw cat -c %[2]s --limit 3\n  %[1]s sql -c %[2]s --table sales\n  %[1]s audit -c %[2]s --rows\n", program, termtext.ShellWord(n.config))
 }
 
 func (n *demoNode) progress() demoProgress { return ordersProgress(new(n.node.Status())) }

@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -146,7 +147,7 @@ func lockStopped(m *migration) (unlock func(), err error) {
 	}
 	lock, err := objstore.Lock(path)
 	if errors.Is(err, objstore.ErrLocked) && m.dryRun {
-		m.progress.Note("the node or another migration is running; before a real run, stop the node with `twgd stop -c %s`", shellWord(m.file))
+		m.progress.Note("the node or another migration is running; before a real run, stop the node with `twgd stop -c %s`", termtext.ShellWord(m.file))
 		return func() {}, nil
 	}
 	if errors.Is(err, objstore.ErrLocked) {

@@ -11,13 +11,14 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/format1"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // planFormat1 is the planner for data in storage format 1.
 func planFormat1(ctx context.Context, m *migration) ([]migrate.Step, error) {
-	opt := format1.Options{DataDir: m.cfg.Node.DataDir, Streams: m.streams, Partial: len(m.streams) < len(m.cfg.Streams), Command: "twgd migrate -c " + shellWord(m.file), DryRun: m.dryRun}
+	opt := format1.Options{DataDir: m.cfg.Node.DataDir, Streams: m.streams, Partial: len(m.streams) < len(m.cfg.Streams), Command: "twgd migrate -c " + termtext.ShellWord(m.file), DryRun: m.dryRun}
 	if spool := filepath.Join(opt.DataDir, "spool"); isDir(spool) { // the system's directory may be small or read-only
 		opt.SpoolDir = spool
 	}

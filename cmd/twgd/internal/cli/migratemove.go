@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/move"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -92,7 +93,7 @@ func (m *migration) planMove(ctx context.Context, old *migration, was, is *pipel
 		if err != nil || len(steps) == 0 {
 			return err
 		}
-		return migrate.Refuse("stream %s %w: run `twgd migrate -c %s` first", c.Name, errEarlierFormat, shellWord(old.file))
+		return migrate.Refuse("stream %s %w: run `twgd migrate -c %s` first", c.Name, errEarlierFormat, termtext.ShellWord(old.file))
 	}
 	steps, err := move.Plan(ctx, s, m.progress)
 	if old == m && errors.Is(err, errEarlierFormat) {
@@ -100,7 +101,7 @@ func (m *migration) planMove(ctx context.Context, old *migration, was, is *pipel
 		return nil, nil
 	}
 	if err == nil && old == m {
-		err = move.NoteEmpty(ctx, is, "twgd migrate -c "+shellWord(m.file), m.progress)
+		err = move.NoteEmpty(ctx, is, "twgd migrate -c "+termtext.ShellWord(m.file), m.progress)
 	}
 	if err == nil && len(steps) > 0 && m.cfg.Cluster.Peers() {
 		err = move.NoteLocalQuarantine(ctx, s, m.cfg.Node.DataDir, m.progress)
@@ -114,7 +115,7 @@ func (m *migration) command(old *migration) string {
 		if abs, err := filepath.Abs(file); err == nil {
 			file = abs
 		}
-		return shellWord(file)
+		return termtext.ShellWord(file)
 	}
 	line := "twgd migrate -c " + word(m.file)
 	if old != m {

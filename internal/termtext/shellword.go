@@ -1,4 +1,4 @@
-package cli
+package termtext
 
 import (
 	"regexp"
@@ -7,8 +7,8 @@ import (
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=+,@-]+$`)
 
-// shellWord quotes an argument of a command that the user may paste into a shell.
-func shellWord(s string) string {
+// ShellWord quotes an argument of a command that the user may paste into a shell.
+func ShellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
 	}
