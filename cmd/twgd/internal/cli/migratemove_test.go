@@ -318,6 +318,14 @@ func TestMoveNamesWhatStays(t *testing.T) {
 	m.wants(exit.Done, []string{"its files stay in file://" + m.dir + "/lake/orders", "1 file is left", ".torn"}, "migrate", "-c", m.new, "--from", m.old)
 }
 
+func TestMoveNamesADeltaTableThatStays(t *testing.T) {
+	m := newMover(t, toSharedRaw, `to: "file://DIR/nfs/lake"`)
+	for _, file := range []string{m.old, m.new} {
+		m.edited(file, "parquet: {", "delta: {rows: bytes, ")
+	}
+	m.wants(exit.Done, []string{"Delta table of sink lake is not moved; copy file://" + m.dir + "/lake to"}, "migrate", "-c", m.new, "--from", m.old)
+}
+
 // A move renumbers the owner entries, so the old list of spent ones would name entries that fence running nodes.
 func TestMoveDropsTheListOfShortRuns(t *testing.T) {
 	m := newMover(t, toSharedRaw, toSharedLake)

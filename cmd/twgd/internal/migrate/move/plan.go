@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/sinks/delta"
 	"github.com/stream-arrow/twgd/sinks/files"
 	"github.com/stream-arrow/twgd/sinks/parquet"
 )
@@ -121,6 +122,11 @@ func (m *plan) compare(p *migrate.Progress) error {
 				m.New.Name, was.kind, sink.Name, folder{at: was.To, stream: m.New.Name})
 		case !slices.Contains(m.New.SinkNames(), sink.Name):
 			p.Note("%s: the new configuration has no sink %s, so `twgd forget` does not reach its rows", m.New.Name, sink.Name)
+		default:
+			if from := deltaPlace(m.Old, sink.Name); from != "" && from != deltaPlace(m.New, sink.Name) {
+				p.Note("%s: the Delta table of sink %s is not moved; copy %s to the sink's new location before you start a node, "+
+					"and delete the original, which `twgd forget` does not reach", m.New.Name, sink.Name, from)
+			}
 		}
 	}
 	add(transfer{kind: quarantine, what: "the quarantine", from: folder{at: m.Old.Quarantine.To}, to: folder{at: m.New.Quarantine.To}})
@@ -148,6 +154,16 @@ func lakeOf(c *pipeline.Config, sink string) *fileSink {
 		}
 	}
 	return nil
+}
+
+// deltaPlace returns the location of a Delta sink, or nothing if the stream has none of that name.
+func deltaPlace(c *pipeline.Config, sink string) string {
+	for _, k := range c.Sinks {
+		if o, ok := k.Options.(*delta.Config); ok && k.Name == sink {
+			return o.To.Place()
+		}
+	}
+	return ""
 }
 
 // checkApart refuses destinations that overlap a source, whose removal would then delete copies.
