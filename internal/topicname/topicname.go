@@ -2,6 +2,7 @@
 package topicname
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -110,3 +111,9 @@ func (r *Rules) String() string {
 	}
 	return fmt.Sprintf(" renamed by %q", []Rule(*r))
 }
+
+// unsafeInFolder matches what could leave a topic's folder, hide it from Spark, or need escaping in a location.
+var unsafeInFolder = regexp.MustCompile(`^\.|\.$|[^\pL\pN._-]`)
+
+// Folder returns the folder for a name. Different names can have the same one.
+func Folder(name string) string { return unsafeInFolder.ReplaceAllString(cmp.Or(name, "_"), "_") }

@@ -103,7 +103,7 @@ func (l *load) abandon() {
 
 // nextAppend returns the change that brings the load closer to being covered, or nil if it is.
 func nextAppend(ctx context.Context, l *tableLoad, v *view) (*change, error) {
-	txns, err := v.offsets.advance(l.writer, l.Spans)
+	txns, err := l.advance(v)
 	if err != nil || l.upload.done() {
 		return nil, err
 	}

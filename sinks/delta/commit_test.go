@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -269,4 +270,21 @@ func TestLostDataFileNamesTheRepair(t *testing.T) {
 	must(0, l.bucket.Delete(t.Context(), l.stored(".parquet")[0]))
 	_, err := l.sink().Count(t.Context(), p0, []record.Span{{To: 2}})
 	l.fails(err, sinks.Retry, "FSCK REPAIR TABLE")
+}
+
+func TestReplicasOfTwoTopicsDoNotShareAFolderByAccident(t *testing.T) {
+	l := newReplica(t)
+	l.config.To = "mem://lake/{topic}"
+	of := func(topic string) *sinks.Batch {
+		b := changes(0, event{"u", 1, "a"})
+		b.Partition.Topic = topic
+		return b
+	}
+	s := l.sink()
+	l.fails(l.try(s, of("a b"), of("a_b")), sinks.Blocked, `"a b" and "a_b" both get this folder`)
+	l.write(s, of("a b"))
+	l.fails(l.try(s, of("a/b")), sinks.Blocked, `"a b" and "a/b" both get this folder`)
+
+	l.config.RenameTopic = &topicname.Rules{{Match: "/", Replace: "-"}, {Match: "_", Replace: " "}}
+	l.write(l.sink(), of("a/b"), of("a_b")) // the second shares the table on purpose
 }

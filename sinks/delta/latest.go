@@ -136,7 +136,7 @@ func (u *upserts) Discard() {
 // next decides again for each version of the table. Versions make covered records harmless, so a replay is a load
 // like any other.
 func (u *upserts) next(ctx context.Context, l *tableLoad, v *view) (*change, error) {
-	txns, err := v.offsets.advance(l.writer, l.Spans)
+	txns, err := l.advance(v)
 	if u.rebuilds {
 		err = l.checkCovered(v)
 	}

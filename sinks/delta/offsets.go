@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,6 +118,30 @@ func (v *view) corrections() map[string]int64 {
 		}
 	}
 	return txns
+}
+
+// advance returns the txn actions that cover the load. With keep: latest, it refuses topics that share the table only
+// because their names differ in characters that a folder cannot have: their rows would replace each other.
+func (l *tableLoad) advance(v *view) (map[string]int64, error) {
+	if s := l.table.sink; s.perTopic() && s.KeepsLatest() {
+		var topics []string
+		for p := range l.Spans {
+			topics = append(topics, p.Topic)
+		}
+		for f, next := range v.offsets {
+			if f.writer == l.writer && next > 0 {
+				topics = append(topics, f.Topic)
+			}
+		}
+		slices.Sort(topics)
+		for _, topic := range slices.Compact(topics) {
+			if s.config.RenameTopic.Apply(topic) != s.config.RenameTopic.Apply(topics[0]) {
+				return nil, blocked("the topics %q and %q both get this folder, and would replace each other's rows; "+
+					"set rename_topic to give another name to one that the table does not have yet", topics[0], topic)
+			}
+		}
+	}
+	return v.offsets.advance(l.writer, l.Spans)
 }
 
 // advance returns the txn actions that cover the spans, or a Fenced error if they would leave a hole.

@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -113,13 +112,10 @@ func (s *Sink) Close() error {
 
 func (s *Sink) perTopic() bool { return s.path != "" }
 
-// unsafeInFolder matches what could leave a topic's folder, hide it from Spark, or need escaping in a location.
-var unsafeInFolder = regexp.MustCompile(`^\.|\.$|[^\pL\pN._-]`)
-
 func (s *Sink) tableOf(topic string) *table {
 	path := s.path
 	if s.perTopic() {
-		path = strings.ReplaceAll(path, topicname.Placeholder, unsafeInFolder.ReplaceAllString(cmp.Or(s.config.RenameTopic.Apply(topic), "_"), "_"))
+		path = strings.ReplaceAll(path, topicname.Placeholder, topicname.Folder(s.config.RenameTopic.Apply(topic)))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
