@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // Probe tests one connection of a stream. It changes nothing, except that a database gets the
@@ -42,7 +44,7 @@ func (s *Config) Probes() (out []Probe) {
 	add := func(what string, try func(context.Context) error) {
 		out = append(out, Probe{What: what, Try: func(ctx context.Context) ([]TopicPlace, error) { return nil, try(ctx) }})
 	}
-	add("source", s.Source.Options.Probe)
+	add("source", s.probeSource)
 	out = append(out, s.rawProbe(), bucketProbe("quarantine", string(s.Quarantine.To)))
 	out = append(out, s.forwardProbes()...)
 	switch v := &s.Decode.Value; {
@@ -70,6 +72,21 @@ func (s *Config) Probes() (out []Probe) {
 		out = append(out, p)
 	}
 	return out
+}
+
+// probeSource also checks that the source can continue where raw ends.
+func (s *Config) probeSource(ctx context.Context) error {
+	source, resumable := s.Source.Options.(sources.Resumable)
+	if err := s.Source.Options.Probe(ctx); err != nil || !resumable {
+		return err
+	}
+	r, err := OpenRaw(ctx, s)
+	if errors.Is(err, fs.ErrNotExist) { // nothing was stored yet
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("cannot check the stream's position: %w", err)
+	}
+	return errors.Join(source.ProbePosition(ctx, readOnlyStore{r.SourceStore()}), r.Close())
 }
 
 // rawProbe also opens the store, which a node refuses in another layout or format, or during a migration.

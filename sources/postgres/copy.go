@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
@@ -181,7 +182,7 @@ func (s *session) copy(ctx context.Context, name string) error {
 		return s.outbox.flush(ctx, 0, false)
 	})
 	if isUnreadable(err) {
-		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s -c FILE`", err, s.deps.Stream, name))
+		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s -c FILE`", err, s.deps.Stream, termtext.ShellWord(name)))
 		return s.hopeless
 	} else if err != nil {
 		return err

@@ -165,8 +165,10 @@ func (o *origin) embed(ctx context.Context, schema string) (h sources.Header, er
 }
 
 // lost returns the error for a stream that cannot continue where raw ends.
-func (o *origin) lost(cause string) error {
-	return driver.Permanent(fmt.Errorf("%s, so changes may be missing; `twgd source copy %s -c FILE` records a gap and copies all tables again", cause, o.deps.Stream))
+func (o *origin) lost(cause string) error { return positionLost(o.deps.Stream, cause) }
+
+func positionLost(stream, cause string) error {
+	return driver.Permanent(fmt.Errorf("%s, so changes may be missing; `twgd source copy %s -c FILE` records a gap and copies all tables again", cause, stream))
 }
 
 // reader implements driver.Reader with the pieces that a session sends it.

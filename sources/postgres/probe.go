@@ -51,6 +51,42 @@ func (c *Config) Probe(ctx context.Context) error {
 	return setupError(all)
 }
 
+var _ sources.Resumable = (*Config)(nil)
+
+// ProbePosition implements sources.Resumable. A stream that was asked to copy all tables needs no position.
+func (c *Config) ProbePosition(ctx context.Context, store sources.Store) error {
+	// The requests are read first, because a node deletes one only after it has replaced the slot and the mark.
+	if _, requested, err := readRequests(ctx, store); err != nil || slices.Contains(requested, allTables) {
+		return err
+	}
+	// Before the first mark, a node may be creating the publication and the slot.
+	if m, err := readMark(ctx, store); err != nil || m == nil {
+		return err
+	}
+	server, err := c.server()
+	if err != nil {
+		return err
+	}
+	db, err := server.sql(ctx)
+	if err != nil {
+		return err
+	}
+	defer hangUp(db.Conn)
+	conn, err := server.replication(ctx)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	f, m, err := c.observe(ctx, db, conn, store)
+	if err != nil || m == nil {
+		return err
+	}
+	if _, lost := m.resume(f, nil); lost != "" {
+		return positionLost("STREAM", lost)
+	}
+	return nil
+}
+
 // setupError returns nil if there are no problems.
 func setupError(problems []error) error {
 	if len(problems) == 0 {
@@ -134,9 +170,6 @@ func (s *setup) caveats() (all []string) {
 	}
 	if text := s.omission(); text != "" {
 		all = append(all, text)
-	}
-	if s.slot == nil && s.options != nil {
-		all = append(all, fmt.Sprintf("replication slot %s does not exist; the first start creates it, but a stream that has run before is blocked until `twgd source copy STREAM -c FILE`", s.config.Slot))
 	}
 	if s.slot != nil && s.version >= 17 && !s.slot.Failover {
 		all = append(all, fmt.Sprintf("replication slot %s was created without FAILOVER, so a promoted standby will not have it", s.config.Slot))

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -142,44 +144,50 @@ func (s *session) prepare(ctx context.Context) error {
 			s.deps.Log.Info("a table is copied again, because its rows may have changed without events", "table", name, "cause", t.Stale)
 		} else if t.Stale != "" {
 			s.deps.Log.Warn("rows of a table may have changed without events", "table", name, "cause", t.Stale,
-				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, name))
+				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, termtext.ShellWord(name)))
 		}
 	}
 	s.tables = slices.DeleteFunc(s.tables, func(t catalog.Table) bool { return s.logs[t.Name] == nil })
 	return s.adopt(ctx, &next, requests)
 }
 
-// inspect reads the state of the server and then the mark, which the slot's last user cannot advance any more.
+// inspect reads the state of the server and the mark, and checks that the session can have the slot.
 func (s *session) inspect(ctx context.Context) (f found, err error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
-	server, err := s.db.Server(ctx)
-	if err != nil {
+	if f, s.mark, err = s.config.observe(ctx, s.db, s.conn, s.deps.Store); err != nil || f.slot == nil {
 		return f, err
 	}
-	if server.WALLevel != "logical" {
-		return f, driver.Permanent(walLevelError(server))
+	return f, s.checkFree(ctx, f.slot)
+}
+
+// observe reads the slot and then the mark, so that a slot which has only followed marks is not after the one that
+// it returns. conn is a replication connection.
+func (c *Config) observe(ctx context.Context, db *catalog.DB, conn *pgconn.PgConn, store sources.Store) (f found, m *mark, err error) {
+	server, err := db.Server(ctx)
+	if err != nil {
+		return f, nil, err
 	}
-	publication, err := s.db.Publication(ctx, s.config.Publication)
+	if server.WALLevel != "logical" {
+		return f, nil, driver.Permanent(walLevelError(server))
+	}
+	publication, err := db.Publication(ctx, c.Publication)
 	if f.database = server.DatabaseOID; publication != nil {
 		f.publication = publication.OID
 	}
 	if err == nil {
-		f.slot, err = s.db.Slot(ctx, s.config.Slot)
+		f.slot, err = db.Slot(ctx, c.Slot)
 	}
 	if err == nil {
-		s.mark, err = readMark(ctx, s.deps.Store)
+		m, err = readMark(ctx, store)
 	}
 	if err == nil {
-		f.system, err = wal.Identify(ctx, s.conn)
+		f.system, err = wal.Identify(ctx, conn)
 	}
-	if err == nil && s.mark != nil && f.system.Timeline > s.mark.Timeline {
-		f.switches, err = wal.History(ctx, s.conn, f.system.Timeline)
+	if err == nil && m != nil && f.system.Timeline > m.Timeline {
+		f.switches, err = wal.History(ctx, conn, f.system.Timeline)
 	}
-	if err != nil || f.slot == nil {
-		return f, err
-	}
-	return f, s.checkFree(ctx, f.slot)
+	return f, m, err
 }
 
 // checkFree returns an error if the session cannot have an existing slot. In a cluster, it ends the connection of the
