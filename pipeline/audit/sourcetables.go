@@ -27,6 +27,8 @@ type SourceTableReport struct {
 	Rows        int64  `json:"rows"`        // of the source that were compared
 	Bridged     int64  `json:"bridged"`     // among them, those whose latest changes were taken from raw because the sink did not have them yet
 	Differences int64  `json:"differences"` // keys
+	// Behind means that the sink lacks records of the table that are no longer pending. Findings name them.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // compareTables compares the source's tables with each replica. For all other sinks it compares them with
@@ -56,14 +58,21 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 	return err
 }
 
-// findStaleTables asks the source for tables whose rows may have changed without change events.
+// findStaleTables asks the source for tables whose rows may have changed without change events. After the loss of its
+// position, that is all of them.
 func (a *auditor) findStaleTables(ctx context.Context) {
 	source, ok := a.Broker.(sources.TableSource)
 	if !ok || a.SkipSource || a.EndToEnd || a.facts.Broker != "" {
 		return
 	}
 	var err error
-	if a.facts.stale, err = source.StaleTables(ctx, a.Source.Store); err != nil {
+	if resumable, ok := source.(sources.Resumable); ok {
+		err = resumable.ProbePosition(ctx, a.Source.Store)
+	}
+	if err == nil {
+		a.facts.stale, err = source.StaleTables(ctx, a.Source.Store)
+	}
+	if err != nil {
 		a.facts.Broker = err.Error()
 	}
 }
@@ -76,10 +85,13 @@ func (j *judge) staleTables() {
 
 // sourceTables judges the comparison of the source's tables.
 func (j *judge) sourceTables(s *sourceFacts) {
-	sum := j.report.Source
+	sum, aboutCoverage := j.report.Source, len(j.report.Findings)
 	var differing []string
 	for _, r := range s.tables {
 		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged}
+		report.Behind = slices.ContainsFunc(j.report.Findings[:aboutCoverage], func(f Finding) bool {
+			return f.Topic == r.Table && f.Sink == r.Sink && (f.Kind == "missing" || f.Kind == "lost" || f.Kind == "waiting")
+		})
 		unchecked := len(j.report.Unchecked)
 		if j.tableDiffers(r, s.erasing) {
 			report.Differences = r.Keys
@@ -94,7 +106,7 @@ func (j *judge) sourceTables(s *sourceFacts) {
 	}
 	for _, table := range differing {
 		j.note("to read table %s again, fix the cause and run:\n  %s source copy -c %s %s %s",
-			termtext.Quote(table), cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, termtext.Quote(table))
+			termtext.Quote(table), cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, termtext.Line(termtext.ShellWord(table)))
 	}
 	var gone []string
 	for _, f := range j.facts.Partitions {
@@ -137,6 +149,9 @@ func (j *judge) tableDiffers(r *sourcetable.Result, erasing bool) bool {
 	if r.Unknown > 0 {
 		j.unchecked(at, "%s of table %s could not be compared with %s: the latest event is marked as invalid, or the sink was in the middle of a change of the key",
 			plural.Count(r.Unknown, "row"), table, target)
+	}
+	if r.Unapplied != "" && r.Err == nil {
+		j.unchecked(at, "table %s was compared only with raw, because %s has not applied %s; if it does not catch up, see `twgd status`", table, target, r.Unapplied)
 	}
 	switch {
 	case r.Err != nil:
@@ -206,10 +221,16 @@ func (s *SourceReport) tablesSummary(tables []SourceTableReport) string {
 	for _, t := range tables {
 		text += fmt.Sprintf("\n  %s and %s", termtext.Quote(t.Table), targetOf(&sourcetable.Result{Sink: t.Sink}))
 		if t.Position != "" {
-			text += fmt.Sprintf(" at %s: %s, %s", t.Position, plural.Count(t.Rows, "row"), plural.Phrase(t.Differences, "key differs", "keys differ"))
+			text += fmt.Sprintf(" at %s: %s", t.Position, plural.Count(t.Rows, "row"))
+		}
+		if t.Differences > 0 || t.Position != "" && t.Complete && !t.Behind {
+			text += ", " + plural.Phrase(t.Differences, "key differs", "keys differ")
 		}
 		if t.Bridged > 0 {
 			text += fmt.Sprintf("; %d with later changes from raw", t.Bridged)
+		}
+		if t.Behind {
+			text += "; the sink is BEHIND"
 		}
 		if !t.Complete {
 			text += "; INCOMPLETE"

@@ -35,6 +35,9 @@ func TestAuditOfSourceTables_Long(t *testing.T) {
 				"finds a gap":                          auditFindsAGap,
 				"respects filters and erased keys":     auditRespectsOmissions,
 				"compares raw for other sinks":         auditComparesRaw,
+				"reports a blocked replica":            auditReportsABlockedReplica,
+				"finds an erased row that is back":     auditFindsAnErasedRowThatIsBack,
+				"finds values that no longer fit":      auditFindsRetypedColumns,
 				"uses the key of a replica":            auditUsesTheReplicasKey,
 				"compares every type in Iceberg":       auditComparesEveryTypeInIceberg,
 				"compares Iceberg during writes":       auditBridgesWritesInIceberg,
@@ -220,8 +223,8 @@ func auditBridgesAPausedSink(t *testing.T, server *servers.PostgresServer) {
 	b.node.Start()
 	b.await("the node to read the slot", "SELECT active FROM pg_replication_slots WHERE slot_name = current_database()")
 	b.exec("UPDATE branches SET balance = 1; UPDATE branches SET id = 3 WHERE id = 2; UPDATE branches SET id = 4 WHERE id = 3; TRUNCATE emptied; INSERT INTO emptied VALUES (2)")
-	if r := b.audit(0); r.SourceTables[0].Bridged != 2 || r.SourceTables[1].Bridged != 1 {
-		t.Errorf("the comparisons are %+v, want all rows bridged", r.SourceTables)
+	if r := b.audit(6).SourceTables; r[0].Bridged != 2 || !r[0].Complete || r[1].Bridged != 1 || r[1].Complete {
+		t.Errorf("the comparisons are %+v, want all rows bridged, and that of the truncated table incomplete", r)
 	}
 	harness.Exec(t, b.replica, `UPDATE "public.branches" SET charter = 'edited' WHERE id = 2`)
 	b.audit(3, "db branches id=4 charter changed")
@@ -311,4 +314,71 @@ func auditBridgesWritesInIceberg(t *testing.T, server *servers.PostgresServer) {
 	if r := b.audit(3, "lake branches id=2 charter changed"); r.Source.Erased != 1 {
 		t.Errorf("%d keys were recognized as erased, want 1", r.Source.Erased)
 	}
+}
+
+// addLakes adds an Iceberg replica and a Delta replica.
+func (b *pgBed) addLakes() {
+	s, d := &b.node.Streams[0], newDeltaTable(b.T)
+	iceberg := newLakehouse(b.T, servers.IcebergOptions{}).sink(map[string]any{"table": "sales.{topic}", "rows": "typed", "keep": "latest"})[0]
+	delta := d.sink(map[string]any{"to": d.to + "/{topic}", "keep": "latest"})[0]
+	iceberg.Name, delta.Name = "iceberg", "delta"
+	s.Sinks = append(s.Sinks, iceberg, delta)
+}
+
+func auditReportsABlockedReplica(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, "CREATE TABLE log (n int); ALTER TABLE log REPLICA IDENTITY FULL; INSERT INTO log VALUES (1)", "public.log")
+	b.replicateToIceberg()
+	b.node.Streams[0].Sinks[0].Deadline = "1h"
+	b.twgd(1, "run --once", "the records have no key")
+	b.twgd(6, "audit --end-to-end", "1 row; 1 with later changes from raw; INCOMPLETE", "sink lake has not applied any of its records")
+
+	b = layPostgres(t, server, items, "public.items")
+	b.node.Streams[0].Sinks[0].Deadline = "1s"
+	b.twgd(0, "run --once")
+	b.exec("ALTER TABLE items DROP CONSTRAINT items_pkey, ADD PRIMARY KEY (id, name); UPDATE items SET name = name")
+	b.twgd(1, "run --once", `table public."public.items": the record keys have the field "name"`)
+	harness.Await(t, "the deadline", sourcePatience, func() (string, bool) {
+		code, printed := b.node.Ask("audit", "--end-to-end")
+		return printed, code == 3 && strings.Contains(printed, "2 rows; 2 with later changes from raw; the sink is BEHIND")
+	})
+}
+
+func auditFindsAnErasedRowThatIsBack(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, `CREATE TABLE people (id int PRIMARY KEY, name text, cv text); ALTER TABLE people ALTER cv SET STORAGE EXTERNAL;
+		INSERT INTO people SELECT n, 'old', repeat('private', 1000) FROM generate_series(1, 3) n`, "public.people")
+	b.addLakes()
+	b.twgd(0, "run --once")
+	b.node.Start()
+	change := func(sql string, records int64) {
+		t.Helper()
+		b.exec(sql)
+		b.node.WaitUntil("the change", sourcePatience, func(s harness.StreamStatus) bool {
+			return s.Sink("db").Covers(records) && s.Sink("iceberg").Covers(records) && s.Sink("delta").Covers(records)
+		})
+	}
+	change("UPDATE people SET name = 'new' WHERE id = 3", 4)
+	b.twgd(0, "forget --stream s --where name=old --yes") // the third row stays, without its cv
+	change("UPDATE people SET name = 'back' WHERE id = 1", 5)
+	var want []string
+	for _, sink := range []string{"db", "iceberg", "delta"} {
+		want = append(want, sink+" people id=1 cv changed", sink+" people id=3 cv changed")
+	}
+	if r := b.audit(3, want...); r.Source.Erased != 3 {
+		t.Errorf("%d keys were recognized as erased, want the second in each sink", r.Source.Erased)
+	}
+	if printed := b.twgd(3, "audit --end-to-end", "the source has a value that `twgd forget` may have erased, sink db has NULL"); strings.Contains(printed, "private") {
+		t.Errorf("the audit prints an erased value:\n%s", printed)
+	}
+	change("DELETE FROM people WHERE id = 1; UPDATE people SET cv = NULL WHERE id = 3", 7)
+	b.audit(0)
+}
+
+func auditFindsRetypedColumns(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, "CREATE TABLE prices (id int PRIMARY KEY, price numeric(6, 2), at timestamp); INSERT INTO prices VALUES (1, 1.25, '2024-01-01')", "public.prices")
+	b.addLakes()
+	b.twgd(0, "run --once")
+	b.exec("ALTER TABLE prices ALTER price TYPE numeric(14, 4), ALTER at TYPE timestamptz; UPDATE prices SET price = 1.2345")
+	b.twgd(0, "run --once")
+	// The lakes store the time in UTC, and the column in Postgres widens to the new scale.
+	b.audit(3, "db prices id=1 at changed", "iceberg prices id=1 price changed", "delta prices id=1 price changed")
 }

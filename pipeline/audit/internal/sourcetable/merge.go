@@ -210,6 +210,9 @@ func (m *merger) report(d Difference, values []datum.Value) {
 	m.add(d)
 }
 
+// possiblyErased stands for a value that a report must not show.
+const possiblyErased = "a value that `twgd forget` may have erased"
+
 func (m *merger) compareValues(ctx context.Context, want *sourceRow, got *row) error {
 	t := m.of
 	var changed []Difference
@@ -234,9 +237,12 @@ func (m *merger) compareValues(ctx context.Context, want *sourceRow, got *row) e
 			unknown = true
 		case origin == unchanged && m.partial:
 			expired = true
-		case compare.IsNull(got.values[i]) && (cleared || m.erased(want.values, want.key)): // an unchanged value
-			cleared = true
+		case origin == unchanged && m.replica == nil && (cleared || m.erased(want.values, want.key)):
+			cleared = true // from raw. A replica that has the row again differs, since its readers get a wrong value.
 		default:
+			if origin != logged && compare.IsNull(got.values[i]) && t.erasedRecords() > 0 {
+				inSource = possiblyErased
+			}
 			changed = append(changed, Difference{Kind: Changed, Column: name, Source: inSource, Stored: inTarget})
 		}
 	}

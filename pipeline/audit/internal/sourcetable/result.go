@@ -34,6 +34,9 @@ type Result struct {
 	Position string // in the source's log
 	Err      error  // why the table was not completely compared
 
+	// Unapplied names what a replica lacks if none of its rows could be used, so that all were taken from raw.
+	Unapplied string
+
 	Rows    int64 // of the source that were compared
 	Bridged int64 // among them, those with changes that the replica had not received yet
 

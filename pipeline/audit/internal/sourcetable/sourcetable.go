@@ -226,6 +226,7 @@ func (t *table) mergeTargets(ctx context.Context, at sources.TablePosition) {
 			t.Progress("comparing table " + t.Topic)
 			target.Result = Result{Table: t.Topic, Sink: target.Sink, Position: at.String(), Foreign: target.foreign}
 			target.Err = target.compare(ctx)
+			target.Unapplied = target.unapplied()
 		}
 	}
 }

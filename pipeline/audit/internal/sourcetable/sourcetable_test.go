@@ -239,3 +239,16 @@ func TestRowsThatTheConfigurationExplainsAreCounted(t *testing.T) {
 		t.Errorf("%+v, want one row that was never copied and one that was kept", *r)
 	}
 }
+
+func TestReplicaWithoutUsableRowsIsNotReportedAsCompared(t *testing.T) {
+	w := newWorld(rand.New(rand.NewPCG(1, 0)), false)
+	truncate := int64(len(w.log))
+	w.change("t", nil, nil, "")
+	w.change("c", nil, &item{ID: 100}, "")
+	for replicated, want := range map[int64]string{0: "any of its records", truncate: "its latest truncate or copy", truncate + 1: ""} {
+		w.place(replicated, truncate+2, truncate+2)
+		if replica, raw := w.compare(t, false); replica.Unapplied != want || raw.Unapplied != "" || replica.Keys > 0 {
+			t.Errorf("at offset %d: %+v and %+v, want the replica to lack %q", replicated, *replica, *raw, want)
+		}
+	}
+}

@@ -28,11 +28,24 @@ type target struct {
 	placements []*compare.Placement
 	foreign    int64    // rows that no record has written, and that cannot be read
 	from       position // of the first record that the rows may lack
+	written    bool     // it covers some record of the table
 }
 
 func (g *target) usable() bool { return g.Err == nil }
 
 func (g *target) differs() bool { return g.usable() && g.Keys > 0 }
+
+// unapplied returns Result.Unapplied after a merge.
+func (g *target) unapplied() string {
+	switch {
+	case g.replica == nil:
+	case !g.written && g.Bridged > 0:
+		return "any of its records"
+	case g.written && g.of.bridge.truncated > g.from:
+		return "its latest truncate or copy"
+	}
+	return ""
+}
 
 // readReplica reads the rows and the coverage of one snapshot.
 func (g *target) readReplica(ctx context.Context) error {
@@ -78,6 +91,7 @@ func (g *target) findBridge(ctx context.Context, s sinks.Snapshot) error {
 		if err != nil {
 			return err
 		}
+		g.written = g.written || covered.Len() > 0
 		first := c.From
 		if missing := covered.Missing(record.Span{From: c.From, To: math.MaxInt64}); len(missing) > 0 {
 			first = missing[0].From
