@@ -46,8 +46,10 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has the column _twg_record_id, like a table that twgd writes.", t.Name))
 		} else if problem := p.problem(t); problem != nil {
 			s.Notes = append(s.Notes, fmt.Sprintf("Left out: %v.", problem))
+		} else if keyed && len(t.Key) == 0 && t.DeferrableKey {
+			s.Notes = append(s.Notes, fmt.Sprintf("Left out: the primary key of table %s is DEFERRABLE, so it cannot identify the rows of a replica.", t.Name))
 		} else if keyed && len(t.Key) == 0 {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has no %s, which a replica needs.", t.Name, missingKey(t)))
+			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has no primary key, which a replica needs.", t.Name))
 		} else if err := s.add(ctx, db, t, rows); err != nil {
 			return s, fmt.Errorf("sampling %s: %w", t.Name, err)
 		}

@@ -24,6 +24,7 @@ type database struct {
 	given  string // the URL with its password
 	public string // without
 	postgres.Suggestion
+	renames []rename
 }
 
 func (d *draft) setSourceDatabase(from string) error {
@@ -78,6 +79,7 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 		return errors.New(strings.Join(append([]string{"--from: the database has no table that can be read."}, db.Notes...), " "))
 	}
 	d.records, d.warnings, source.Tables = db.Rows, db.Notes, db.Tables
+	d.nameReplicas()
 	if _, err := d.load(); err != nil {
 		return ArgumentError{err}
 	}

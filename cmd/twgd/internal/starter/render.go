@@ -191,7 +191,7 @@ func (d *draft) renderSink(y *document) {
 	case d.Delta && d.database != nil:
 		folder, query, _ := strings.Cut(string(d.lake), "?")
 		to := strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
-		y.line(3, "- {name: lake, delta: {to: %s%s, keep: latest}} # a replica of each table", scalar(to), rows)
+		y.line(3, "- {name: lake, delta: {to: %s%s%s, keep: latest}} # a replica of each table", scalar(to), d.database.renameOption(), rows)
 	case d.Delta && d.decodesKey():
 		y.line(3, "- {name: lake, delta: {to: %s%s, keep: latest}} # a replica", scalar(string(d.lake)), rows)
 	case d.Delta:
@@ -199,7 +199,7 @@ func (d *draft) renderSink(y *document) {
 	case d.dsn == "":
 		y.line(3, "- {name: lake, parquet: {to: %s%s}}", scalar(string(d.lake)), rows)
 	case d.database != nil:
-		y.line(3, `- {name: db, postgres: {dsn: %s, table: "{topic}"%s, keep: latest}} # a replica of each table`, scalar(d.dsn), rows)
+		y.line(3, `- {name: db, postgres: {dsn: %s, table: "{topic}"%s%s, keep: latest}} # a replica of each table`, scalar(d.dsn), d.database.renameOption(), rows)
 	case d.decodesKey():
 		y.line(3, "- {name: db, postgres: {dsn: %s, table: %s%s, keep: latest}} # a replica", scalar(d.dsn), scalar(d.Name), rows)
 	default:
