@@ -353,6 +353,9 @@ func cutQuoted(s string) (part, rest string, err error) {
 
 // String returns the name for messages.
 func (n name) String() string {
+	if strings.Contains(n.table, ".") { // as with {topic}
+		n.table = quote(n.table)
+	}
 	if n.schema == "" {
 		return n.table
 	}

@@ -55,8 +55,8 @@ func surplusKey(t *table, s *column.Shape, field string) keyFault {
 	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField }):
 		f.advice = otherKeyFields(t, s)
 	default:
-		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; add that column to the primary key, "+
-			"or set key: [%[2]s] if that still identifies a row", field, t.keyList())
+		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; if the source has renamed a key column, "+
+			"rename it in this table too; otherwise add that column to the primary key, or set key: [%[2]s] if that still identifies a row", field, t.keyList())
 		f.certain = keyed.FieldFor(s.Fields, field) != noField
 	}
 	return f

@@ -190,17 +190,20 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 	decoded := b.Values.Column(r.key).Value(i)
 	for _, field := range r.surplus {
 		if !decoded.Null() && !decoded.At(field).Null() {
-			return key{}, r.surplusFault(b.Values.Shape(), decoded.Type().Fields[field].Name)
+			return key{}, r.surplusFault(b.Values.Shape(), decoded, field)
 		}
 	}
 	return r.readFields(h, decoded, "key")
 }
 
-func (r *keyReader) surplusFault(s *column.Shape, field string) keyFault {
+func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int) keyFault {
+	field := key.Type().Fields[surplus].Name
 	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && keyed.FieldFor(valueFields(s), field) != keyed.NoField,
 		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row, or use another table", field, r.list())}
-	if len(r.Columns) == 1 {
-		f.advice += "; if the source has renamed its key column, rename it back, since a table's key cannot be renamed"
+	if n := slices.IndexFunc(r.fields, func(i int) bool { return i == keyed.NoField || key.At(i).Null() }); n >= 0 {
+		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s, and a table's key cannot be renamed or replaced; "+
+			"restore the source table's key and copy its rows again (with a Postgres source, `twgd source copy`), "+
+			"or load it into another table with a new stream", field, r.Columns[n])
 	}
 	if field == column.Extra {
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream"
