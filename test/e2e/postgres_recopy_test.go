@@ -22,6 +22,8 @@ func TestPostgresSourceCopiesAfterUnloggedChanges_Long(t *testing.T) {
 			"while it runs":               copiesWhileRunning,
 			"after a change of a type":    findsValuesThatNoLongerFit,
 			"after a publication's pause": copiesWhatAPublicationOmitted,
+			"after SET LOGGED":            copiesWhatWasUnlogged,
+			"after SET SCHEMA":            copiesATableThatLeftItsSchema,
 			"unless that is not allowed":  reportsStaleTables,
 		} {
 			t.Run(fmt.Sprintf("version 18 %v/%s", version18, name), func(t *testing.T) {
@@ -74,7 +76,9 @@ var alterations = map[string]alteration{
 	"parts_attached":        {partitionedTable, []string{createTable + " PARTITION BY HASH (id); CREATE TABLE @_sub PARTITION OF @_new FOR VALUES WITH (MODULUS 1, REMAINDER 0)", "INSERT INTO @_new VALUES (31)", attachTable}, nil, "trrr"},
 	"part_dropped_unseen":   {partitionedTable, []string{createPartition, "INSERT INTO @ VALUES (31)", "DROP TABLE @_new"}, nil, "ctrr"},
 	"part_truncated_unseen": {partitionedTable, []string{"INSERT INTO @ VALUES (21)", "TRUNCATE @_empty"}, []string{createPartition, "INSERT INTO @ VALUES (31)", "TRUNCATE @_new"}, "ctrrctrr"},
-	"part_used_then_gone":   {partitionedTable, []string{"INSERT INTO @ VALUES (21)"}, []string{"DROP TABLE @_empty"}, "ctrr"},
+	"part_unlogged": {partitionedTable, []string{"ALTER TABLE @_empty SET UNLOGGED", "INSERT INTO @ VALUES (21)", "ALTER TABLE @_empty SET LOGGED"},
+		[]string{strings.Replace(createPartition, "TABLE", "UNLOGGED TABLE", 1), "INSERT INTO @ VALUES (31)", "ALTER TABLE @_new SET LOGGED"}, "trrrtrrrr"},
+	"part_used_then_gone": {partitionedTable, []string{"INSERT INTO @ VALUES (21)"}, []string{"DROP TABLE @_empty"}, "ctrr"},
 
 	"part_created":        {partitionedTable, []string{createPartition, "INSERT INTO @ VALUES (31)"}, []string{"INSERT INTO @ VALUES (32)"}, "cc"},
 	"empty_part_attached": {partitionedTable, []string{createTable, attachTable}, []string{"INSERT INTO @ VALUES (31)"}, "c"},
@@ -203,4 +207,38 @@ func findsValuesThatNoLongerFit(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(0, "columns retype --topic public.prices --column at --type timestamp --allow-misfits")
 	b.equal("public.prices")
 	b.audit(0)
+}
+
+func copiesWhatWasUnlogged(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+"CREATE TABLE numbers (id int PRIMARY KEY); CREATE PUBLICATION twgd FOR ALL TABLES")
+	b.logEvents()
+	b.twgd(0, "run --once")
+	for _, statement := range []string{"TRUNCATE @", "ALTER TABLE @ SET UNLOGGED", "INSERT INTO @ VALUES (3)", "ALTER TABLE @ SET LOGGED"} {
+		b.exec(strings.ReplaceAll(statement, "@", "items") + ";" + strings.ReplaceAll(statement, "@", "numbers"))
+	}
+	b.twgd(6, "audit", "items was truncated or rewritten")
+	b.twgd(0, "run --once --strict")
+	b.equal("public.items", "public.numbers")
+
+	b.exec("TRUNCATE items; INSERT INTO items VALUES (4)")
+	b.twgd(0, "run --once --strict")
+	if got := b.operations("public.items"); got != "rrttrtc" {
+		t.Errorf("the events are %s", got)
+	}
+}
+
+func copiesATableThatLeftItsSchema(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+"CREATE SCHEMA staging; CREATE PUBLICATION twgd FOR TABLES IN SCHEMA public")
+	b.logEvents()
+	b.twgd(0, "run --once")
+	b.exec("ALTER TABLE items SET SCHEMA staging")
+	b.exec("DELETE FROM staging.items WHERE id = 1")
+	b.exec("ALTER TABLE staging.items SET SCHEMA public")
+	b.twgd(0, "run --once --strict")
+	b.equal("public.items")
+	b.exec("VACUUM (FULL, FREEZE) items, pg_depend")
+	b.twgd(0, "run --once --strict")
+	if got := b.operations("public.items"); got != "rrtr" {
+		t.Errorf("the events are %s", got)
+	}
 }

@@ -25,6 +25,8 @@ type Table struct {
 	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
 	Member string
 	Filter string // the publication's row filter
+	// Implicit means that the publication does not name it, as with FOR ALL TABLES. Only then can it be made unlogged.
+	Implicit bool
 
 	Operations     string // the publication's option publish
 	Options        string // its other options, and its owner
@@ -72,6 +74,8 @@ type Part struct {
 	// Born means that it was created as a partition. It may also be false for one whose columns were all altered.
 	Born bool
 	File uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
+	// Toast is the OID of its TOAST table, or 0. A rewrite by ALTER TABLE replaces that, and TRUNCATE does not.
+	Toast uint32
 }
 
 // Path returns a partition and its ancestors below the table. It is empty if the table has no such partition.
@@ -151,6 +155,9 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	// ATTACH PARTITION updates the row of every user column, and never those of the system columns.
 	const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin AND s.cmin = a.cmin
 		WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped)`
+	// SET SCHEMA updates the row in pg_depend that links a table to its schema.
+	const inSchema = `(SELECT s.oid || '@' || d.xmin::text FROM pg_publication_namespace s, pg_depend d WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid
+		AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid LIMIT 1)`
 	return query[Table](ctx, db, `WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = `+literal(publication)+`)
 	SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
 		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full, c.relnatts AS width,
@@ -160,8 +167,9 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 		CASE WHEN p.oid IS NOT NULL THEN concat_ws('/', p.oid,
 			(SELECT string_agg(r.oid::text, ',' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid
 				AND (r.prrelid = c.oid OR r.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))),
-			`+db.since(15, "(SELECT s.oid FROM pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)", "NULL")+`) END AS member,
+			`+db.since(15, inSchema, "NULL")+`) END AS member,
 		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
+		NOT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) AS implicit,
 		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
 			'labels', (SELECT json_agg(e.oid || '=' || enumlabel ORDER BY e.oid) FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid),
 			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),
@@ -175,7 +183,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN published t ON t.schemaname = n.nspname AND t.tablename = c.relname LEFT JOIN pg_publication p ON p.pubname = t.pubname,
 	LATERAL (SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.relname, 'parent', i.inhparent::int8, 'link', i.xmin::text, 'file', l.relfilenode::int8,
-			'born', `+born+`) ORDER BY l.oid) AS parts,
+			'toast', l.reltoastrelid::int8, 'born', `+born+`) ORDER BY l.oid) AS parts,
 		(SELECT json_agg(DISTINCT attname) FROM pg_attribute WHERE attrelid IN (`+treeOf("c.oid")+`) AND atthasmissing) AS filled
 		FROM pg_class l LEFT JOIN pg_inherits i ON i.inhrelid = l.oid AND l.oid <> c.oid WHERE l.oid IN (`+treeOf("c.oid")+`)) tree,
 	LATERAL (SELECT bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,

@@ -44,8 +44,9 @@ type Column struct {
 
 // Part is what a Shape keeps of a catalog.Part.
 type Part struct {
-	Link string `json:"link,omitempty"`
-	File uint32 `json:"file,omitempty"`
+	Link  string `json:"link,omitempty"`
+	File  uint32 `json:"file,omitempty"`
+	Toast uint32 `json:"toast,omitempty"`
 	// Unused means that raw has no row of this partition, so that it may be truncated or dropped.
 	Unused bool `json:"unused,omitempty"`
 	// Replaced is a position after an unused partition was last truncated, rewritten or attached again, which may
@@ -79,7 +80,7 @@ func Of(t *catalog.Table, empty []uint32) Shape {
 		s.Columns = append(s.Columns, Column{c.Number, c.Name, c.Version, !c.Published, c.Labels})
 	}
 	for _, p := range t.Parts {
-		s.Parts[p.OID] = Part{Link: p.Link, File: p.File, Unused: slices.Contains(empty, p.OID)}
+		s.Parts[p.OID] = Part{Link: p.Link, File: p.File, Toast: p.Toast, Unused: slices.Contains(empty, p.OID)}
 	}
 	return s
 }
@@ -182,7 +183,7 @@ func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Par
 	var oids []uint32
 	for _, p := range t.Parts {
 		switch old, known := s.Parts[p.OID]; {
-		case p.File == 0, p.OID == t.OID && strings.Contains(t.Operations, "truncate"):
+		case p.File == 0, p.OID == t.OID && onlyTruncated(t, old, p):
 		case !known || old.Unused:
 			unused, oids = append(unused, p), append(oids, p.OID)
 		case old.File != p.File && !w.KeptRows(t, p.OID):
@@ -199,12 +200,21 @@ func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Par
 		if !known {
 			old.File = p.OID // the number of a table's first file
 		}
+		if hasRows && old.File != p.File { // it may have received them while it was unlogged
+			return p.Name + " was truncated or rewritten"
+		}
 		if old.File != p.File || known && old.Link != p.Link {
 			old.Replaced = w.Position()
 		}
-		next[p.OID] = Part{Link: p.Link, File: p.File, Unused: !hasRows || old.Replaced != 0, Replaced: old.Replaced}
+		next[p.OID] = Part{Link: p.Link, File: p.File, Toast: p.Toast, Unused: !hasRows || old.Replaced != 0, Replaced: old.Replaced}
 	}
 	return ""
+}
+
+// onlyTruncated reports whether a new file of the table itself can be left to the log, which has its truncates. SET
+// LOGGED also gives it a new file, with rows that the log does not have.
+func onlyTruncated(t *catalog.Table, old Part, now catalog.Part) bool {
+	return strings.Contains(t.Operations, "truncate") && (!t.Implicit || old.Toast != 0 && old.Toast == now.Toast)
 }
 
 // linked reports whether a part has belonged to the table ever since s.
@@ -230,7 +240,7 @@ func (s *Shape) explain(seen Sighting) string {
 	case seen.Commit < part.Replaced:
 		return "a partition was truncated or rewritten"
 	default:
-		s.Parts[seen.Part] = Part{Link: part.Link, File: part.File}
+		s.Parts[seen.Part] = Part{Link: part.Link, File: part.File, Toast: part.Toast}
 	}
 	return ""
 }

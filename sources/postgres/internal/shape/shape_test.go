@@ -27,6 +27,13 @@ func plain() *catalog.Table {
 		Columns: []catalog.Column{{Number: 1, Name: "a", Published: true, Labels: []string{"7=sad"}}}}
 }
 
+// unnamed returns a table of a publication FOR ALL TABLES.
+func unnamed(toast uint32) *catalog.Table {
+	t := plain()
+	t.Implicit, t.Parts[0].Toast = true, toast
+	return t
+}
+
 func partitioned() *catalog.Table {
 	t := plain()
 	t.Parts = []catalog.Part{{OID: root}, {OID: used, Parent: root, Link: "1", File: used}, {OID: unused, Parent: root, Link: "1", File: unused}}
@@ -77,14 +84,19 @@ func TestOnlyUnloggedChangesAreReported(t *testing.T) {
 		"new type":           {table: plain(), alter: alter, want: "altered"},
 		"vacuumed":           {table: plain(), alter: alter, witness: witness{kept: true}},
 		"truncated":          {table: plain(), alter: rewrite(0)},
+		"unnamed, truncated": {table: unnamed(5), alter: rewrite(0)},
+		"unnamed, logged":    {table: unnamed(5), alter: func(t *catalog.Table) { t.Parts[0].File, t.Parts[0].Toast = 9, 10 }, want: "rewritten"},
+		"unnamed, no toast":  {table: unnamed(0), alter: rewrite(0), want: "rewritten"},
+		"unnamed, vacuumed":  {table: unnamed(0), alter: rewrite(0), witness: witness{kept: true}},
+		"filled unlogged":    {table: partitioned(), alter: rewrite(2), want: "rewritten"},
 		"new key":            {table: plain(), alter: func(t *catalog.Table) { t.Key = []string{"a"} }, want: "key"},
 		"fewer operations":   {table: plain(), alter: func(t *catalog.Table) { t.Operations = "insert" }, want: "to 'insert'"},
 		"restored options":   {table: plain(), alter: func(t *catalog.Table) { t.OptionsVersion = "2" }, want: "restored"},
 		"new owner":          {table: plain(), alter: func(t *catalog.Table) { t.OptionsVersion, t.Options = "2", "2" }},
 		"partition emptied":  {table: partitioned(), alter: rewrite(1), want: "truncated"},
 		"partition vacuumed": {table: partitioned(), alter: rewrite(1), witness: witness{kept: true}},
-		"emptied after use":  {table: partitioned(), alter: rewrite(2), seen: Sighting{Commit: 99, Part: unused}, want: "truncated"},
-		"emptied before use": {table: partitioned(), alter: rewrite(2), seen: Sighting{Commit: 100, Part: unused}},
+		"emptied after use":  {table: partitioned(), alter: rewrite(2), witness: witness{empty: true}, seen: Sighting{Commit: 99, Part: unused}, want: "truncated"},
+		"emptied before use": {table: partitioned(), alter: rewrite(2), witness: witness{empty: true}, seen: Sighting{Commit: 100, Part: unused}},
 		"created":            {table: partitioned(), alter: addPart(true), seen: Sighting{Commit: 1, Part: added}},
 		"attached":           {table: partitioned(), alter: addPart(false), want: "attached"},
 		"attached empty":     {table: partitioned(), alter: addPart(false), witness: witness{empty: true}},
