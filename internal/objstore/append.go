@@ -46,16 +46,12 @@ type AppendFile struct {
 }
 
 // CreateAppend creates an append file that begins with header. It returns ErrExists if the name is
-// taken, and creates a missing directory. When it returns nil, the header and the name are durable.
-// The file gets its name after the header is on disk, so a name never leads to half a header. A nil
-// fsys means the operating system's.
+// taken. The directory must be durable, as it is if it holds an object or a lock. When CreateAppend
+// returns nil, the header and the name are durable. The file gets its name after the header is on
+// disk, so a name never leads to half a header. A nil fsys means the operating system's.
 func CreateAppend(fsys FS, path string, header []byte) (*AppendFile, error) {
 	fsys = orOS(fsys)
-	dir := filepath.Dir(path)
-	if err := makePath(fsys, dir); err != nil {
-		return nil, refuseMissing("create", path, err)
-	}
-	t, err := createTemp(fsys, dir)
+	t, err := createTemp(fsys, filepath.Dir(path))
 	if err != nil {
 		return nil, refuseMissing("create", path, err)
 	}

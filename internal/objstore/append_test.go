@@ -147,7 +147,7 @@ func (o *owner) start() {
 	o.faults()
 	var err error
 	if name == "" {
-		o.file, err = objstore.CreateAppend(o.disk, fileName(0), []byte(header))
+		o.file, err = objstore.CreateAppendWithPath(o.disk, fileName(0), []byte(header))
 	} else {
 		o.file, err = objstore.OpenAppend(o.disk, name, valid, last)
 		if seq, _ := strconv.Atoi(filepath.Base(name)); len(blocks) < seq {

@@ -16,7 +16,7 @@ import (
 // newAppend returns an append file with one block on an empty disk.
 func newAppend(t *testing.T, fsys objstore.FS, path string) *objstore.AppendFile {
 	t.Helper()
-	f, err := objstore.CreateAppend(fsys, path, []byte(header))
+	f, err := objstore.CreateAppendWithPath(fsys, path, []byte(header))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestBrokenFileTakesNoMore(t *testing.T) {
 
 func TestCreateAppendIsCreateOnlyAndLeavesNothing(t *testing.T) {
 	disk := storetest.NewDisk(5)
-	f, err := objstore.CreateAppend(disk, fileName(0), []byte(header))
+	f, err := objstore.CreateAppendWithPath(disk, fileName(0), []byte(header))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -159,14 +159,14 @@ func surelyNot(err error) bool {
 	return fileKind(err) != nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EMLINK)
 }
 
-// inDir creates the directory and calls f, and does so once more if the directory was removed in
-// between. done is true if f was called last, so that the error is its own.
+// inDir creates the directory and calls f, and does so once more if a directory has been removed.
+// done is true if f was called last, so that the error is its own.
 func (b *fileBucket) inDir(dir string, f func() error) (done bool, err error) {
-	if err := b.makeDir(dir); err != nil {
-		return false, err
+	if err = b.makeDir(dir); err == nil {
+		done, err = true, f()
 	}
-	if err := f(); !errors.Is(err, fs.ErrNotExist) {
-		return true, err
+	if !errors.Is(err, fs.ErrNotExist) {
+		return done, err
 	}
 	b.mu.Lock()
 	clear(b.mu.made)
@@ -184,6 +184,7 @@ func (b *fileBucket) distrust(dir string) {
 	b.mu.unsynced[dir] = true
 }
 
+// makeDir is makePath for a directory of the bucket. It syncs each directory of the path only once.
 func (b *fileBucket) makeDir(dir string) error {
 	b.mu.RLock()
 	made := b.mu.made[dir]
@@ -191,13 +192,27 @@ func (b *fileBucket) makeDir(dir string) error {
 	if made {
 		return nil
 	}
-	if err := makeDir(b.fs, b.root, dir); err != nil {
+	if err := b.makeNewDir(dir); err != nil {
 		return err
 	}
 	b.mu.Lock()
 	b.mu.made[dir] = true
 	b.mu.Unlock()
 	return nil
+}
+
+func (b *fileBucket) makeNewDir(dir string) error {
+	if dir == b.root {
+		return makePath(b.fs, dir)
+	}
+	parent := filepath.Dir(dir)
+	if err := b.makeDir(parent); err != nil {
+		return err
+	}
+	if _, err := makeOne(b.fs, dir); err != nil {
+		return err
+	}
+	return b.fs.SyncDir(parent)
 }
 
 func (b *fileBucket) link(t *temp, path string) error { return b.fs.Link(t.path, path) }

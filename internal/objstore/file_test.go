@@ -256,11 +256,32 @@ func TestRootMayBeASymbolicLink(t *testing.T) {
 
 // TestRemovedDirectoryIsMadeAgain checks that a process continues if an operator removes its
 // directory.
+func TestSiblingDirectoriesShareTheSyncsOfTheirPath(t *testing.T) {
+	disk := storetest.NewDisk(1)
+	b := open(t, "file:///data/raw", objstore.Options{FS: disk})
+	syncs := 0
+	for _, key := range []string{"stream/topic/0/a", "stream/topic/1/a"} {
+		syncs = 0
+		disk.Fault(func(op storetest.Op) error {
+			if op.Name == "syncdir" {
+				syncs++
+			}
+			return nil
+		})
+		if err := b.Create(t.Context(), key, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if syncs != 2 {
+		t.Errorf("%d directories were synced, want the new one and its parent", syncs)
+	}
+}
+
 func TestRemovedDirectoryIsMadeAgain(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, "file://"+dir, objstore.Options{})
-	for range 2 {
-		if err := b.Create(t.Context(), "a/b/c", nil); err != nil {
+	for _, key := range []string{"a/b/c", "a/b/c", "a/new/c"} {
+		if err := b.Create(t.Context(), key, nil); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.RemoveAll(dir + "/a"); err != nil {

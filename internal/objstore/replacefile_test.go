@@ -16,7 +16,7 @@ func TestReplaceFileIsWhole(t *testing.T) {
 	before, after := strings.Repeat("before ", 2000), strings.Repeat("after ", 3000)
 	for n, ended := 0, false; !ended; n++ {
 		d := storetest.NewDisk(uint64(n))
-		if _, err := objstore.CreateAppend(d, "/dir/file", []byte(before)); err != nil {
+		if _, err := objstore.CreateAppendWithPath(d, "/dir/file", []byte(before)); err != nil {
 			t.Fatal(err)
 		}
 		ops := 0

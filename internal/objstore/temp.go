@@ -118,24 +118,8 @@ func removeOrphan(fsys FS, name string) {
 	}
 }
 
-// makeDir creates a directory below root and makes its path durable. It also syncs existing
-// directories, because the process that created one may have died before its own sync.
-func makeDir(fsys FS, root, dir string) error {
-	if dir == root {
-		return makePath(fsys, root)
-	}
-	parent := filepath.Dir(dir)
-	if err := makeDir(fsys, root, parent); err != nil {
-		return err
-	}
-	_, err := makeOne(fsys, dir)
-	if err == nil {
-		err = fsys.SyncDir(parent)
-	}
-	return err
-}
-
-// makePath does the same up to the root of the file system. It ignores errors of directories that
+// makePath creates a directory and makes its path durable. It also syncs existing directories, because
+// the process that created one may have died before its own sync. It ignores errors of directories that
 // it has not created, which may be inaccessible or unable to sync.
 func makePath(fsys FS, dir string) error {
 	parent := filepath.Dir(dir)
