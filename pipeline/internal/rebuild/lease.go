@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 )
@@ -104,6 +106,26 @@ func (l *Lease) keep(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return l.renew(ctx)
+}
+
+// during keeps the lease while f runs, and cancels f's context if that fails. f must not use the lease.
+func (l *Lease) during(ctx context.Context, f func(context.Context) error) error {
+	group, running := errgroup.WithContext(ctx)
+	done := make(chan struct{})
+	group.Go(func() error {
+		for tick := time.Tick(renewEvery); ; {
+			select {
+			case <-done:
+				return nil
+			case <-tick:
+				if err := l.renew(ctx); err != nil {
+					return err
+				}
+			}
+		}
+	})
+	group.Go(func() error { defer close(done); return f(running) })
+	return group.Wait()
 }
 
 // Release deletes the lease, even if ctx has ended, unless another rebuild has taken it.

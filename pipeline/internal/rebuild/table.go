@@ -45,7 +45,11 @@ func (r *run) divide(ctx context.Context, plans []plan) (parts []part, whole boo
 	for _, p := range plans {
 		offsets[p.partition] = record.NewSpanSet(p.spans...)
 	}
-	divided, err := divider.Divide(ctx, offsets, bulkRows, wholeRows)
+	var divided []map[record.Partition]record.SpanSet
+	err = r.lease.during(ctx, func(ctx context.Context) (err error) { // it indexes every file
+		divided, err = divider.Divide(ctx, offsets, bulkRows, wholeRows)
+		return err
+	})
 	for _, sets := range divided {
 		spans := part{}
 		for p, set := range sets {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -66,6 +68,24 @@ func (f *fixture) tableHas(table sinks.RowReader, want string) {
 	if strings.Join(got, " ") != want {
 		f.t.Errorf("the table has %q, want %q", got, want)
 	}
+}
+
+// slowIndex is a table that takes longer to index than a lease lasts.
+type slowIndex struct{ *delta.Sink }
+
+func (s slowIndex) Divide(ctx context.Context, offsets map[record.Partition]record.SpanSet, rows, maxRows int64) ([]map[record.Partition]record.SpanSet, error) {
+	time.Sleep(leaseTime)
+	return s.Sink.Divide(ctx, offsets, rows, maxRows)
+}
+
+func TestLeaseIsKeptWhileFilesAreIndexed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.Sink = slowIndex{f.sharedTable("a b", "c").Sink}
+		if r, err := f.try(t.Context()); err != nil || r.Rows != 3 {
+			t.Errorf("got %d rows and %v, want 3 rows", r.Rows, err)
+		}
+	})
 }
 
 func TestPartitionsThatShareFilesShareCommits(t *testing.T) {
