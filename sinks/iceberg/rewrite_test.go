@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -74,6 +75,24 @@ func TestRewriteLeavesARecreatedTopicAlone(t *testing.T) {
 		got[r.ID] += 1 + len(r.Record.Headers)
 	}
 	if len(got) != 2 || got[rows(p, 0, 1).IDs[0]] != 2 || got[rows(twin, 0, 1).IDs[0]] != 1 {
+		t.Errorf("rows and headers by id: %v", got)
+	}
+}
+
+func TestRewriteKeepsARejectedRowBesideARecreatedTopic(t *testing.T) {
+	l, p, twin := newLake(t, startFake(t)), partition(0), partition(0)
+	twin.TopicID[0]++
+	s := l.sink()
+	l.write(s, rows(p, 0, 1))
+	l.write(s, rows(twin, 0, 1))
+	rejected := rows(p, 0, 1)
+	rejected.Records[0].Headers = []record.Header{{Key: "\xff"}}
+	must(l.replacement(s, rejected, edited(twin, 0, 1)).Commit(t.Context(), func(context.Context, []sinks.Reject) error { return nil }))
+	got := map[record.ID]int{}
+	for _, r := range l.read(t, p) {
+		got[r.ID] += 1 + len(r.Record.Headers)
+	}
+	if len(got) != 2 || got[rejected.IDs[0]] != 1 || got[rows(twin, 0, 1).IDs[0]] != 2 {
 		t.Errorf("rows and headers by id: %v", got)
 	}
 }

@@ -33,7 +33,12 @@ func (r *Replacement) Add(b *sinks.Batch) error {
 	for _, id := range b.IDs {
 		r.ids[id.Tail()] = struct{}{}
 	}
-	return r.load.Add(b)
+	before := len(r.load.rejects.List)
+	err := r.load.Add(b)
+	for _, rejected := range r.load.rejects.List[before:] { // these keep their old rows, unless Remove is called
+		delete(r.ids, rejected.ID.Tail())
+	}
+	return err
 }
 
 // Remove implements sinks.Replacement.
