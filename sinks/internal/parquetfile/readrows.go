@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/schema"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -180,22 +181,42 @@ func tooLarge(key string) error {
 	return fmt.Errorf("%s needs more than %d MiB of memory; rewrite it sorted by __kafka_offset, in smaller row groups", key, maxOpenBytes>>20)
 }
 
-// ReadGroup decodes a row group. name is as in Source. Unlike the other methods, it may be called from several
-// goroutines at once.
-func (f *File) ReadGroup(i int, name func(schema.Node) (string, bool)) (*GroupRows, error) {
-	rows, err := (&File{source: new(*f.source)}).readGroup(f.MetaData(), i, name)
-	if rows == nil && err == nil {
-		return nil, tooLarge(f.Key())
+// groupMemory limits the row groups that the calls of WithGroup hold together.
+var groupMemory = semaphore.NewWeighted(maxOpenBytes)
+
+// WithGroup decodes a row group as soon as there is memory for it, and calls use. name is as in Source. Unlike
+// the other methods, it may be called from several goroutines at once.
+func (f *File) WithGroup(ctx context.Context, i int, name func(schema.Node) (string, bool), use func(*GroupRows) error) error {
+	own := &File{source: new(*f.source)}
+	group, size, err := own.openGroup(f.MetaData(), i)
+	if err != nil {
+		return err
 	}
-	return rows, err
+	if size < 0 || size > maxOpenBytes {
+		return tooLarge(f.Key())
+	}
+	if err := groupMemory.Acquire(ctx, size); err != nil {
+		return err
+	}
+	defer groupMemory.Release(size)
+	rows, err := own.decodeGroup(group, name)
+	if err != nil {
+		return err
+	}
+	return use(rows)
 }
 
-// readGroup returns nil if the group is too large.
-func (f *File) readGroup(footer *metadata.FileMetaData, i int, name func(schema.Node) (string, bool)) (_ *GroupRows, err error) {
+func (f *File) openGroup(footer *metadata.FileMetaData, i int) (_ *file.RowGroupReader, memory int64, err error) {
 	defer f.Damaged(&err)
 	f.Reader, err = file.NewParquetReader(io.NewSectionReader(f.source, 0, f.source.size), file.WithMetadata(footer))
-	if err != nil || memoryOf(f.RowGroup(i)) > maxOpenBytes {
-		return nil, err
+	if err != nil {
+		return nil, 0, err
 	}
-	return newGroupRows(f, f.RowGroup(i), name)
+	group := f.RowGroup(i)
+	return group, memoryOf(group), nil
+}
+
+func (f *File) decodeGroup(group *file.RowGroupReader, name func(schema.Node) (string, bool)) (_ *GroupRows, err error) {
+	defer f.Damaged(&err)
+	return newGroupRows(f, group, name)
 }

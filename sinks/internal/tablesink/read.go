@@ -76,28 +76,32 @@ func (s *Scan) groupsOf(ctx context.Context, view rowView, offsets Spans, shared
 	for i, g := range f.MetaData().RowGroups {
 		first := next
 		next += g.NumRows
-		groups = append(groups, func(take func(record.Partition, sinks.StoredRow) error) (err error) {
-			var rows *parquetfile.GroupRows // nil until one is wanted
-			view := view
-			for _, p := range inOrder(found) {
-				wanted := datafile.Rows(found[p], first, g.NumRows)
-				if len(wanted) > 0 && rows == nil {
-					if rows, err = f.ReadGroup(i, s.Columns.FieldName); err != nil {
-						return err
-					}
-				}
-				slices.SortStableFunc(wanted, func(a, b parquetfile.RowAt) int { return cmp.Compare(a.Offset, b.Offset) })
-				for _, at := range wanted {
-					row, err := rows.Row(at)
-					if err == nil {
-						err = take(p, view.complete(row, shared[p]))
-					}
-					if err != nil {
-						return err
-					}
+		groups = append(groups, func(take func(record.Partition, sinks.StoredRow) error) error {
+			wanted := map[record.Partition][]parquetfile.RowAt{}
+			for p, runs := range found {
+				if at := datafile.Rows(runs, first, g.NumRows); len(at) > 0 {
+					slices.SortStableFunc(at, func(a, b parquetfile.RowAt) int { return cmp.Compare(a.Offset, b.Offset) })
+					wanted[p] = at
 				}
 			}
-			return nil
+			if len(wanted) == 0 {
+				return nil
+			}
+			view := view
+			return f.WithGroup(ctx, i, s.Columns.FieldName, func(rows *parquetfile.GroupRows) error {
+				for _, p := range inOrder(wanted) {
+					for _, at := range wanted[p] {
+						row, err := rows.Row(at)
+						if err == nil {
+							err = take(p, view.complete(row, shared[p]))
+						}
+						if err != nil {
+							return err
+						}
+					}
+				}
+				return nil
+			})
 		})
 	}
 	return groups, nil
