@@ -279,6 +279,9 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 		if next, err = w.step(ctx, r, p, &is); !next || err != nil {
 			return err
 		}
+		if _, ours := w.opt.Owned(ctx)[p]; !ours { // a step can be long, and the new owner's progress must stay
+			return nil
+		}
 		is.Version = version
 		err = put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), is)
 	}
