@@ -28,7 +28,7 @@ type heapLimit struct {
 
 // unplanned is what a process holds besides budgets and queues: encoders and decoders with their
 // windows, blocks on their way to disk, read-ahead, and the collector's own room.
-const unplanned = 96 << 20
+const unplanned = 80 << 20
 
 // binaryBytes is the resident part of the executable, which the garbage collector does not count.
 const binaryBytes = 40 << 20
@@ -44,7 +44,7 @@ func newHeapLimit(p flow.Plan) heapLimit {
 }
 
 // at returns the limit while live bytes of the heap are in use.
-func (l heapLimit) at(live int64) int64 { return min(max(l.planned, live/2*3), l.most) }
+func (l heapLimit) at(live int64) int64 { return min(max(l.planned, live/4*5), l.most) }
 
 // set sets the limit for what the last collection found in use.
 func (l heapLimit) set() {

@@ -69,7 +69,7 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 		t.Errorf("%d bytes are planned", l.planned)
 	}
 	l := heapLimit{planned: 300, most: 900}
-	for live, want := range map[int64]int64{0: 300, 200: 300, 202: 303, 400: 600, 600: 900, 5000: 900} {
+	for live, want := range map[int64]int64{0: 300, 240: 300, 244: 305, 480: 600, 720: 900, 5000: 900} {
 		if got := l.at(live); got != want {
 			t.Errorf("%d bytes in use: a limit of %d, want %d", live, got, want)
 		}
@@ -80,7 +80,7 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 	held := make([]byte, 100*mib)
 	runtime.GC()
 	l.set()
-	if got := debug.SetMemoryLimit(-1); got < 150*mib {
+	if got := debug.SetMemoryLimit(-1); got < 125*mib {
 		t.Errorf("the limit is %d while %d are in use", got, len(held))
 	}
 	runtime.KeepAlive(held)
