@@ -293,7 +293,7 @@ func appendNumber(dst, v []byte, decimal byte) ([]byte, bool) {
 	if fraction {
 		n = 1 + digits(v[1:])
 		out, v = append(append(out, '.'), v[1:n]...), v[n:]
-		if significant := bytes.Trim(out[start:], "0."); len(significant)-bytes.Count(significant, []byte(".")) > maxFloatDigits {
+		if len(out)-start > maxFloatDigits && significantDigits(out[start:]) > maxFloatDigits {
 			return dst, false
 		}
 	}
@@ -301,6 +301,11 @@ func appendNumber(dst, v []byte, decimal byte) ([]byte, bool) {
 		return dst, false
 	}
 	return append(out, v...), true
+}
+
+func significantDigits(number []byte) int {
+	number = bytes.Trim(number, "0.")
+	return len(number) - bytes.Count(number, []byte("."))
 }
 
 func isExponent(v []byte, fraction bool) bool {
