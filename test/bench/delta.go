@@ -85,7 +85,7 @@ func measureDeltaSpark(ctx context.Context, b *bench) error {
 		}
 		spark := each(func(i int) float64 { return float64(b.work.count()) / seconds[i] }, len(seconds))
 		b.report.add("Spark Structured Streaming", "records/CPU-s", spark)
-		b.report.add("rows per CPU-second, twgd / Spark", "ratio", ratios(own, spark), aim{AtLeast: 3})
+		b.report.addLead("Kafka to Delta", "Spark Structured Streaming", ratios(own, spark), 3)
 		return nil
 	})
 }

@@ -81,7 +81,7 @@ func measureFlink(ctx context.Context, b *bench, f flow, want digest) (err error
 		name := "Flink SQL " + servers.FlinkVersion
 		b.addJSONPasses("twgd into Iceberg", ours, aim{AtMost: 300})
 		b.addJSONPasses(name, theirs)
-		b.report.add("JSON into Iceberg: records/CPU-s of twgd / of "+name, "ratio", ratios(sum(theirs.costs()), sum(ours.costs())), aim{AtLeast: 3})
+		b.report.addLead("JSON to Iceberg", name, ratios(sum(theirs.costs()), sum(ours.costs())), 3)
 		b.report.addSteps(ofBacklog, f.name, ours, f.n)
 		return nil
 	})

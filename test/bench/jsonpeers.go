@@ -96,7 +96,7 @@ func (b *bench) againstScripts(ctx context.Context, f flow, rivals []*jsonPeer) 
 	b.addJSONPasses("twgd without raw", sole, aim{AtMost: 300})
 	for _, r := range rivals {
 		b.addJSONPasses(r.name, r.passes)
-		b.report.add("JSON: records/CPU-s of twgd / of "+r.name, "ratio", ratios(sum(r.passes.costs()), sum(twgd.costs())), aim{AtLeast: r.lead})
+		b.report.addLead("JSON to Parquet", r.name, ratios(sum(r.passes.costs()), sum(twgd.costs())), r.lead)
 		b.report.add("JSON: records/CPU-s of twgd without raw / of "+r.name, "ratio", ratios(sum(r.passes.costs()), sum(sole.costs())), aim{AtLeast: r.lead})
 	}
 	b.report.addSteps(ofBacklog, f.name, twgd, f.n)

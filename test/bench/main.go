@@ -12,6 +12,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,6 +44,7 @@ type options struct {
 	only       []string
 	peers      []string
 	json       bool
+	chart      string // file for the chart; empty for none
 	profile    string // directory for profiles; empty for none
 }
 
@@ -82,6 +84,9 @@ func main() {
 	stop()
 	if r != nil {
 		print(r, o.json)
+		if o.chart != "" {
+			err = errors.Join(err, os.WriteFile(o.chart, []byte(r.chart()), 0o644))
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -120,6 +125,7 @@ func parseOptions(args []string) (o options, err error) {
 	selected := f.String("peers", strings.Join(peerNames, ","), "programs that the sections peers and tables compare twgd with, separated by commas")
 	quick := f.Bool("quick", false, "small and short: shows that the bench works, its figures mean little")
 	f.BoolVar(&o.json, "json", false, "print JSON instead of a table")
+	f.StringVar(&o.chart, "chart", "", "a file for an SVG chart of twgd beside its peers")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -169,7 +175,7 @@ func (o *options) wants(name string) bool {
 	return len(o.only) == 0 && name != peers && name != deltaSpark || slices.Contains(o.only, name)
 }
 
-// run measures. Where a section fails the report has those before it.
+// run measures. If a section fails, it still runs the others.
 func run(ctx context.Context, o options) (_ *report, err error) {
 	begin := time.Now()
 	b, err := newBench(ctx, o)
@@ -178,15 +184,16 @@ func run(ctx context.Context, o options) (_ *report, err error) {
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
 	for _, s := range sections {
-		if !o.wants(s.name) {
+		if !o.wants(s.name) || ctx.Err() != nil {
 			continue
 		}
 		b.say("%s", s.name)
 		b.report.section = s.name
-		if err := s.run(ctx, b); err != nil {
-			return &b.report, fmt.Errorf("%s: %w", s.name, err)
+		if failed := s.run(ctx, b); failed != nil {
+			b.say("%s failed", s.name)
+			err = errors.Join(err, fmt.Errorf("%s: %w", s.name, failed))
 		}
 	}
 	b.report.Took = time.Since(begin).Seconds()
-	return &b.report, nil
+	return &b.report, cmp.Or(err, ctx.Err())
 }

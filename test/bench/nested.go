@@ -95,6 +95,6 @@ func measureNested(ctx context.Context, b *bench) error {
 			return err
 		}
 	}
-	b.report.addRivals("nested JSON to Parquet", "DuckDB", ours, theirs, 1)
+	b.report.addRivals("Nested JSON to Parquet", "DuckDB", ours, theirs, 1)
 	return nil
 }

@@ -34,6 +34,9 @@ func measurePartitions(ctx context.Context, b *bench) error {
 			}
 		}
 	}
-	b.report.addRivals(fmt.Sprint(counts[1], " partitions"), fmt.Sprint("twgd with ", counts[0]), rates[1], rates[0], 0.75)
+	for i, n := range counts {
+		b.report.add(fmt.Sprint(n, " partitions"), "records/CPU-s", rates[i])
+	}
+	b.report.add(fmt.Sprintf("%d partitions / %d", counts[1], counts[0]), "ratio", ratios(rates[1], rates[0]), aim{AtLeast: 0.75})
 	return nil
 }

@@ -115,5 +115,5 @@ func (b *bench) addContest(c contest, twgd, bento rival) {
 	if len(c.tables) > 0 {
 		add("records/CPU-s of the server", func(r rival) []float64 { return r.server.perCPUSecond(n) })
 	}
-	b.report.add(c.name+": records/CPU-s of twgd / of Bento", "ratio", ratios(twgd.passes.costs().perCPUSecond(n), bento.passes.costs().perCPUSecond(n)), aim{AtLeast: 5})
+	b.report.addLead("Avro "+c.name, "Bento", ratios(twgd.passes.costs().perCPUSecond(n), bento.passes.costs().perCPUSecond(n)), 5)
 }

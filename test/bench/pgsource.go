@@ -107,7 +107,7 @@ func measurePostgresSource(ctx context.Context, b *bench) (err error) {
 	twgd, debezium := spent[0].perCPUSecond(steps*changesPerStep), spent[1].perCPUSecond(steps*changesPerStep)
 	b.report.add("twgd", "changes/CPU-s", twgd)
 	b.report.add("Debezium", "changes/CPU-s", debezium)
-	b.report.add("twgd / Debezium, by CPU", "ratio", ratios(twgd, debezium), aim{AtLeast: 3})
+	b.report.addLead("Postgres changes", "Debezium", ratios(twgd, debezium), 3)
 	return nil
 }
 

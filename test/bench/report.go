@@ -30,6 +30,10 @@ type figure struct {
 	Median  float64   `json:"median"`
 	Aim     *aim      `json:"aim,omitempty"`
 	Met     *bool     `json:"met,omitempty"`
+
+	// Both are empty unless the figure is twgd's rate relative to another program's.
+	Workload string `json:"workload,omitempty"`
+	Peer     string `json:"peer,omitempty"`
 }
 
 // column is the CPU of one flow by step, in nanoseconds a record, run by run.
@@ -77,7 +81,14 @@ func (r *report) add(name, unit string, values []float64, aims ...aim) {
 func (r *report) addRivals(workload, peer string, ours, theirs []float64, lead float64) {
 	r.add(workload+": twgd", "records/CPU-s", ours)
 	r.add(workload+": "+peer, "records/CPU-s", theirs)
-	r.add(workload+": records/CPU-s of twgd / of "+peer, "ratio", ratios(ours, theirs), aim{AtLeast: lead})
+	r.addLead(workload, peer, ratios(ours, theirs), lead)
+}
+
+// addLead adds the ratios of twgd's records per CPU-second to a peer's, which the chart shows.
+func (r *report) addLead(workload, peer string, values []float64, lead float64) {
+	r.add(workload+": records/CPU-s of twgd / of "+peer, "ratio", values, aim{AtLeast: lead})
+	f := &r.Figures[len(r.Figures)-1]
+	f.Workload, f.Peer = workload, peer
 }
 
 // table is the report for people.

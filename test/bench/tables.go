@@ -174,7 +174,7 @@ func (b *bench) addTables(rivals []*rival, n int) {
 	b.report.add("CPU with all columns / with no table", "ratio", cpuRatio(allColumns, noTable), aim{AtMost: 1.15})
 	b.report.add("CPU with the typical query / with no table", "ratio", cpuRatio(typical, noTable), aim{AtMost: 1.15})
 	if len(rivals) > bento {
-		b.report.add("records/CPU-s of twgd / of Bento", "ratio", cpuRatio(bento, typical), aim{AtLeast: 10})
+		b.report.addLead("Filter and projection", "Bento", cpuRatio(bento, typical), 10)
 		b.report.add("records/CPU-s of twgd without raw / of Bento", "ratio", cpuRatio(bento, withoutRaw))
 	}
 }

@@ -67,9 +67,7 @@ func measureUpserts(ctx context.Context, b *bench) (err error) {
 			return err
 		}
 	}
-	b.report.add("Iceberg upserts: twgd", "rows/CPU-s", ours)
-	b.report.add("Iceberg upserts: Spark MERGE", "rows/CPU-s", theirs)
-	b.report.add("Iceberg upserts per CPU-second: twgd / Spark MERGE", "ratio", ratios(ours, theirs), aim{AtLeast: 3})
+	b.report.addRivals("Iceberg upserts", "Spark MERGE", ours, theirs, 3)
 	return nil
 }
 
