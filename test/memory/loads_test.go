@@ -100,6 +100,14 @@ func TestHugeRecords(t *testing.T) {
 	topic := suite.Topic(t, 3, map[string]string{"max.message.bytes": "40000000"})
 	b := produce(t, topic, 12, randomDocuments(30_000_000), kgo.ProducerBatchMaxBytes(40_000_000), kgo.MaxBufferedRecords(1))
 	newLoad(t, b, 1, 1, documentColumns).run().wantRows(b.records, documentIntact)
+
+	t.Setenv("GOMEMLIMIT", "460MiB")
+	l := newLoad(t, b, 1, 1, documentColumns)
+	l.streams[0].Source.Kafka.Group += "-again"
+	l.run().wantRows(b.records, documentIntact)
+	if l.peak >= 450<<20 {
+		t.Errorf("with GOMEMLIMIT=460MiB, the peak RSS is %d MiB, want less than 450", l.peak>>20)
+	}
 }
 
 // Columns are inferred, and each of 200,000 records has a new key.

@@ -46,6 +46,7 @@ type load struct {
 	streams []harness.Stream
 	lakes   []string
 	heap    int64 // bytes in the saved heap profile
+	peak    int64 // RSS of the last run
 }
 
 func newLoad(t *testing.T, b backlog, streams, sinks int, decode map[string]any) *load {
@@ -92,6 +93,7 @@ func (l *load) run() *load {
 		pending := slices.ContainsFunc(status.Streams, func(s harness.StreamStatus) bool { return !s.Complete(int64(l.records)) })
 		return fmt.Sprintf("%.2000s (error: %v)", status, err), len(status.Streams) == len(l.streams) && !pending
 	})
+	l.peak = last.PeakRSS
 	t.Logf("peak RSS %d of %d MiB (%s), CPU %v, elapsed %v", last.PeakRSS>>20, *limitMiB, method, last.CPU, time.Since(begin).Round(time.Second))
 	if code := node.Stop(); code != 0 {
 		t.Fatalf("the node exited with code %d after SIGTERM", code)

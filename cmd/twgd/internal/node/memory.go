@@ -30,15 +30,16 @@ type heapLimit struct {
 // windows, blocks on their way to disk, read-ahead, and the collector's own room.
 const unplanned = 80 << 20
 
-// binaryBytes is the resident part of the executable, which the garbage collector does not count.
-const binaryBytes = 40 << 20
+// uncounted is resident beyond the garbage collector's limit: about 60 MiB of the executable, and freed
+// memory that has not been returned yet. Under a small limit, the kernel keeps less of the executable.
+const uncounted = 80 << 20
 
 // newHeapLimit makes the limit of a plan. The ceiling is 90 % of the node's memory limit, less the
 // memory that is used outside of the Go heap.
 func newHeapLimit(p flow.Plan) heapLimit {
 	l := heapLimit{planned: unplanned + p.Overhead() + flow.Scaled(p.Budgets+p.Queues, p.Scale), most: math.MaxInt64}
 	if p.Limit > 0 {
-		l.most = max(p.Limit-p.Dedup-binaryBytes, p.Limit/4) / 10 * 9 // not below a quarter, so that the collector can rest
+		l.most = max(p.Limit-p.Dedup-min(uncounted, p.Limit/3), p.Limit/4) / 10 * 9 // not below a quarter, so that the collector can rest
 	}
 	return l
 }

@@ -53,7 +53,7 @@ func TestMemoryLimitOfTheCgroup(t *testing.T) {
 	f("configured above the cgroup", one(600), 600)
 	goMemLimit = 650
 	f("GOMEMLIMIT", one(1000), 650)
-	for limit, want := range map[int64]int64{0: math.MaxInt64, 2*outside + binaryBytes: outside / 10 * 9, outside + 100: (outside + 100) / 4 / 10 * 9} {
+	for limit, want := range map[int64]int64{0: math.MaxInt64, 2*outside + uncounted: outside / 10 * 9, outside + 100: (outside + 100) / 4 / 10 * 9} {
 		if got := newHeapLimit(cfg.Demand().Fit(limit)).most; got != want {
 			t.Errorf("heap ceiling for a limit of %d: %d, want %d", limit, got, want)
 		}
@@ -91,7 +91,7 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 		t.Errorf("the limit is still %d", got)
 	}
 
-	const ceiling = (4040*mib - binaryBytes) / 10 * 9
+	const ceiling = (4040*mib - uncounted) / 10 * 9
 	followHeap(4040*mib, func() flow.Plan { return cfg.Demand().Fit(4040 * mib) })()
 	if got := debug.SetMemoryLimit(-1); got != ceiling {
 		t.Errorf("a GOMEMLIMIT far above the plan gives the limit %d, want %d", got, ceiling)
