@@ -191,9 +191,14 @@ func (c *listening) postWithBacklog(to, via *fleet.Node) (resume func()) {
 	c.t.Helper()
 	each := func(command string) {
 		for _, sink := range []string{"db", "lake", "copy"} {
-			if code, out := via.Ask("sink", command, "s/"+sink); code != 0 {
-				c.t.Fatalf("sink %s exits with code %d: %s", command, code, out)
-			}
+			// A busy node may confirm too late, which gives code 6.
+			harness.Await(c.t, "all nodes to confirm the "+command, time.Minute, func() (string, bool) {
+				code, out := via.Ask("sink", command, "s/"+sink)
+				if code != 0 && code != 6 {
+					c.t.Fatalf("sink %s exits with code %d: %s", command, code, out)
+				}
+				return out, code == 0
+			})
 		}
 	}
 	each("pause")
