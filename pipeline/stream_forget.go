@@ -25,6 +25,9 @@ import (
 func (s *Stream) forgetter(o *openStream) *forget.Worker {
 	opt := s.cfg.forgetOptions(o.bucket, o.rejects.bucket, o.raw, o.sinks, o.tables)
 	opt.Owned, opt.Notices, opt.Log = o.stillOwned, o.notices, s.log
+	if !o.exclusive() {
+		opt.Owns = o.raw.Owns
+	}
 	if o.relay != nil {
 		opt.Raw = relay.Empty{State: o.raw, End: o.relay.Head}
 	}

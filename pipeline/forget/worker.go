@@ -53,6 +53,9 @@ type Options struct {
 	// Owned lists what raw has of the partitions that this process may change.
 	Owned func(context.Context) map[record.Partition]record.Span
 
+	// Owns, if set, reports whether a partition from Owned is still this process's. It is called after each step.
+	Owns func(context.Context, record.Partition) (bool, error)
+
 	// Quarantine removes the rows for which gone returns true from the quarantine.
 	Quarantine func(ctx context.Context, gone func(*quarantine.Row) bool) error
 
@@ -279,8 +282,10 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 		if next, err = w.step(ctx, r, p, &is); !next || err != nil {
 			return err
 		}
-		if _, ours := w.opt.Owned(ctx)[p]; !ours { // a step can be long, and the new owner's progress must stay
-			return nil
+		if w.opt.Owns != nil { // a step can be long, and a new owner's progress must stay
+			if ours, err := w.opt.Owns(ctx, p); !ours || err != nil {
+				return err
+			}
 		}
 		is.Version = version
 		err = put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), is)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -57,7 +58,7 @@ func newDesk(t *testing.T, b *storetest.FaultBucket) *desk {
 // work makes a worker with the sinks.
 func (d *desk) work() {
 	d.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: d.bucket, Raw: watchedRaw{d.store, d}, Batch: 2, Sinks: d.sinks,
-		Oldest: func(created time.Time) { d.oldest = created },
+		Oldest: func(created time.Time) { d.oldest = created }, Owns: d.store.Owns,
 		Owned: func(ctx context.Context) map[record.Partition]record.Span {
 			head, _ := d.store.Head(ctx, orders)
 			return map[record.Partition]record.Span{orders: {From: head.Genesis, To: head.Next}}
@@ -188,6 +189,34 @@ func TestWorkerGoesOn(t *testing.T) {
 		all, err := forget.List(t.Context(), b, "s")
 		if err != nil || len(all) != 1 || all[0].Select != nil || all[0].Ended.IsZero() || all[0].Reason != "request 1" {
 			t.Errorf("%+v, %v", all, err)
+		}
+	})
+}
+
+func TestFormerOwnerKeepsTheProgressOfTheNewOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := storetest.NewFaultBucket()
+		d := newDesk(t, b)
+		d.put(0, 10)
+		time.Sleep(time.Second)
+		r, err := forget.Add(t.Context(), b, "s", "request 1", forget.Selection{Keys: [][]byte{[]byte("3")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var moved forget.Progress
+		d.beforeRead = func() { // another node takes the partition during the search
+			d.beforeRead = nil
+			next := newDesk(t, b)
+			if err := next.worker.Work(t.Context()); err != nil {
+				t.Error(err)
+			}
+			moved, _ = forget.ProgressOf(t.Context(), b, "s", r.ID, orders)
+		}
+		if err := d.worker.Work(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if is := d.step(r, forget.Sinks); is.Rows["lake"] != 2 || !reflect.DeepEqual(is, moved) {
+			t.Errorf("the progress is %+v, and the new owner stored %+v", is, moved)
 		}
 	})
 }

@@ -110,6 +110,15 @@ func (s *Store) Owned() map[record.Partition]record.Span {
 	return out
 }
 
+// Owns reports whether Owned has a partition after CheckOwned.
+func (s *Store) Owns(ctx context.Context, p record.Partition) (bool, error) {
+	if err := s.CheckOwned(ctx); err != nil {
+		return false, err
+	}
+	_, ours := s.Owned()[p]
+	return ours, nil
+}
+
 // CheckOwned finds out which partitions other processes have taken over.
 func (s *Store) CheckOwned(ctx context.Context) error {
 	if m, ok := s.medium.(*logs); ok {
