@@ -254,8 +254,6 @@ func TestRootMayBeASymbolicLink(t *testing.T) {
 	}
 }
 
-// TestRemovedDirectoryIsMadeAgain checks that a process continues if an operator removes its
-// directory.
 func TestSiblingDirectoriesShareTheSyncsOfTheirPath(t *testing.T) {
 	disk := storetest.NewDisk(1)
 	b := open(t, "file:///data/raw", objstore.Options{FS: disk})
@@ -277,6 +275,8 @@ func TestSiblingDirectoriesShareTheSyncsOfTheirPath(t *testing.T) {
 	}
 }
 
+// TestRemovedDirectoryIsMadeAgain checks that a process continues if an operator removes its
+// directory.
 func TestRemovedDirectoryIsMadeAgain(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, "file://"+dir, objstore.Options{})

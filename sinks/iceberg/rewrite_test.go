@@ -64,36 +64,31 @@ func TestRewriteReplacesAndRemovesInOneSnapshot(t *testing.T) {
 }
 
 func TestRewriteLeavesARecreatedTopicAlone(t *testing.T) {
-	l, p, twin := newLake(t, startFake(t)), partition(0), partition(0)
+	p, twin := partition(0), partition(0)
 	twin.TopicID[0]++
-	s := l.sink()
-	l.write(s, rows(p, 0, 1))
-	l.write(s, rows(twin, 0, 1))
-	must(0, l.try(l.replacement(s, edited(p, 0, 1))))
-	got := map[record.ID]int{}
-	for _, r := range l.read(t, p) {
-		got[r.ID] += 1 + len(r.Record.Headers)
-	}
-	if len(got) != 2 || got[rows(p, 0, 1).IDs[0]] != 2 || got[rows(twin, 0, 1).IDs[0]] != 1 {
-		t.Errorf("rows and headers by id: %v", got)
-	}
-}
-
-func TestRewriteKeepsARejectedRowBesideARecreatedTopic(t *testing.T) {
-	l, p, twin := newLake(t, startFake(t)), partition(0), partition(0)
-	twin.TopicID[0]++
-	s := l.sink()
-	l.write(s, rows(p, 0, 1))
-	l.write(s, rows(twin, 0, 1))
 	rejected := rows(p, 0, 1)
 	rejected.Records[0].Headers = []record.Header{{Key: "\xff"}}
-	must(l.replacement(s, rejected, edited(twin, 0, 1)).Commit(t.Context(), func(context.Context, []sinks.Reject) error { return nil }))
-	got := map[record.ID]int{}
-	for _, r := range l.read(t, p) {
-		got[r.ID] += 1 + len(r.Record.Headers)
-	}
-	if len(got) != 2 || got[rejected.IDs[0]] != 1 || got[rows(twin, 0, 1).IDs[0]] != 2 {
-		t.Errorf("rows and headers by id: %v", got)
+	for name, c := range map[string]struct {
+		batches      []*sinks.Batch
+		edited, kept record.Partition
+	}{
+		"the other is not rewritten":  {[]*sinks.Batch{edited(p, 0, 1)}, p, twin},
+		"the other's row is rejected": {[]*sinks.Batch{rejected, edited(twin, 0, 1)}, twin, p},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLake(t, startFake(t))
+			s := l.sink()
+			l.write(s, rows(p, 0, 1))
+			l.write(s, rows(twin, 0, 1))
+			must(l.replacement(s, c.batches...).Commit(t.Context(), func(context.Context, []sinks.Reject) error { return nil }))
+			got := map[record.ID]int{}
+			for _, r := range l.read(t, p) {
+				got[r.ID] += 1 + len(r.Record.Headers)
+			}
+			if len(got) != 2 || got[rows(c.edited, 0, 1).IDs[0]] != 2 || got[rows(c.kept, 0, 1).IDs[0]] != 1 {
+				t.Errorf("rows and headers by id: %v", got)
+			}
+		})
 	}
 }
 
