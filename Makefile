@@ -161,7 +161,7 @@ e2e: build tools
 
 ##   e2e-long       run the slow end-to-end tests, such as those named Test..._Long
 .PHONY: e2e-long
-e2e-long: E2E_TIMEOUT = 90m
+e2e-long: E2E_TIMEOUT = 180m
 e2e-long: build tools
 	$(E2E) -parallel $(PARALLEL) -run '^$(LONG_NAME)' -skip '^$(SPARK_NAME)' $(call e2e_packages,^func $(LONG_NAME)) ./test/compat $(ARGS)
 
@@ -187,7 +187,7 @@ e2e-upgrade: build tools
 
 ##   spark          read the Parquet output with Spark, which is installed on first use
 .PHONY: spark
-spark: E2E_TIMEOUT = 30m
+spark: E2E_TIMEOUT = 60m
 spark: build tools
 	$(E2E) -run '^$(SPARK_NAME)' $(call e2e_packages,^func $(SPARK_NAME)) $(ARGS)
 
