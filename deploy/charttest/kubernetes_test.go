@@ -5,6 +5,8 @@ package charttest
 import (
 	"fmt"
 	"maps"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -41,9 +43,13 @@ func TestKubernetes(t *testing.T) {
 	run("resize", resize)
 }
 
-// deploy installs or upgrades the release.
-func deploy(chart, example, flags string) string {
-	return fmt.Sprintf("helm upgrade --install twgd %s -f ../chart/examples/%s%s %s", chart, example, builtInKinds, flags)
+// deploy installs or upgrades the release with the current chart and one of its examples.
+func deploy(example, flags string) string {
+	return deployValues(currentChart, filepath.Join(currentChart, "examples", example)) + " " + flags
+}
+
+func deployValues(chart, file string) string {
+	return fmt.Sprintf("helm upgrade --install twgd %s -f %s%s", chart, file, builtInKinds)
 }
 
 // nodes waits until the StatefulSet owns that many pods. It returns their UIDs by name, and the
@@ -88,12 +94,19 @@ func (n namespace) checkJoin() {
 	}
 }
 
+// upgradeFromRelease keeps the released chart's own example, as its users keep their values. The
+// current examples select a newer configuration version.
 func upgradeFromRelease(n namespace, example string, replicas int) {
-	n.run(deploy(releasedChart, example, ""))
+	dir := n.TempDir()
+	if out, err := exec.Command("tar", "-xzf", releasedChart, "-C", dir).CombinedOutput(); err != nil {
+		n.Fatalf("unpacking the released chart: %v\n%s", err, out)
+	}
+	values := filepath.Join(dir, "twgd", "examples", example)
+	n.run(deployValues(releasedChart, values))
 	check := n.unchanged(replicas)
 	n.run("helm upgrade twgd " + currentChart + " --reuse-values")
 	check("an upgrade that reuses the values")
-	n.run(deploy(currentChart, example, ""))
+	n.run(deployValues(currentChart, values))
 	check("the upgrade")
 	if replicas > 1 {
 		n.checkJoin()
@@ -103,7 +116,7 @@ func upgradeFromRelease(n namespace, example string, replicas int) {
 }
 
 func installAndUninstall(n namespace) {
-	n.run(deploy(currentChart, "five-nodes.yaml", "--set 'secrets={db.credentials,db-credentials,"+strings.Repeat("long.", 40)+"name}',preStop=true"))
+	n.run(deploy("five-nodes.yaml", "--set 'secrets={db.credentials,db-credentials,"+strings.Repeat("long.", 40)+"name}',preStop=true"))
 	n.nodes(5)
 	n.checkJoin()
 	pods := func() int { return len(get[core.PodList](n, "pods").Items) }
@@ -116,16 +129,16 @@ func installAndUninstall(n namespace) {
 }
 
 func scale(n namespace) {
-	n.run(deploy(currentChart, "three-nodes.yaml", ""))
+	n.run(deploy("three-nodes.yaml", ""))
 	first, revision := n.nodes(3)
 	for _, replicas := range []int{5, 1, 3} {
-		n.run(deploy(currentChart, "three-nodes.yaml", fmt.Sprint("--set replicas=", replicas)))
+		n.run(deploy("three-nodes.yaml", fmt.Sprint("--set replicas=", replicas)))
 		if pods, rev := n.nodes(replicas); rev != revision || pods["twgd-0"] != first["twgd-0"] {
 			n.Errorf("scaling to %d replicas restarts the pods", replicas)
 		}
 		n.checkJoin()
 	}
-	n.run(deploy(currentChart, "three-nodes.yaml", "--set node.shutdown_grace=2m"))
+	n.run(deploy("three-nodes.yaml", "--set node.shutdown_grace=2m"))
 	if _, rev := n.nodes(3); rev == revision {
 		n.Error("a change of the node section does not restart the pods")
 	}
@@ -136,7 +149,7 @@ func resize(n namespace) {
 	n.run(`echo '{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "expandable"},
 		"provisioner": "example.com/none", "allowVolumeExpansion": true}' | kubectl create -f -`)
 	withSize := func(size string) string {
-		return deploy(currentChart, "three-nodes.yaml", "--set storage.className=expandable,storage.size="+size)
+		return deploy("three-nodes.yaml", "--set storage.className=expandable,storage.size="+size)
 	}
 	refused := func(command, want string) string {
 		_, err := n.try(command)
