@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // erasedOffsets is what remains of a batch after its request has ended. It lets an audit tell erased
@@ -14,6 +15,8 @@ import (
 type erasedOffsets struct {
 	Version int           `json:"version"`
 	Offsets []record.Span `json:"offsets"`
+	// Replicas had all these records before they left raw, and so remember their keys.
+	Replicas []string `json:"replicas,omitempty"`
 }
 
 const erasedVersion = 1
@@ -22,12 +25,19 @@ func erasedKey(stream, request string, p record.Partition, n int) string {
 	return fmt.Sprintf("%s/_forget/erased/%s/%s/%d%s", stream, request, p.Path(), n, suffix)
 }
 
-func erasedOf(records []found) erasedOffsets {
+// erasedOf must be called while raw still has the records.
+func (w *Worker) erasedOf(p record.Partition, records []found) erasedOffsets {
 	var set record.SpanSet
 	for _, f := range records {
 		set.Add(record.Span{From: f.Offset, To: f.Offset + 1})
 	}
-	return erasedOffsets{erasedVersion, set.Spans()}
+	erased := erasedOffsets{Version: erasedVersion, Offsets: set.Spans()}
+	for _, s := range w.opt.Sinks {
+		if len(records) > 0 && sinks.KeepsLatest(s.Eraser) && s.Covers(p, set) {
+			erased.Replicas = append(erased.Replicas, s.Name)
+		}
+	}
+	return erased
 }
 
 // Erased describes the records that requests have removed from a partition of raw.
@@ -35,10 +45,22 @@ type Erased struct {
 	Offsets record.SpanSet
 	// Others counts the records whose offsets were not kept, as by release 0.2.0. All are before Below.
 	Others, Below int64
+	// InReplica has, by sink, the offsets that a replica is known to have received before they were erased.
+	InReplica map[string]record.SpanSet
+}
+
+// UnknownTo counts the records whose keys none of these replicas may remember.
+func (e Erased) UnknownTo(replicas ...string) int64 {
+	var known record.SpanSet
+	for _, name := range replicas {
+		known.Union(e.InReplica[name])
+	}
+	return e.Offsets.Len() - known.Len() + e.Others
 }
 
 // ErasedIn returns what the requests have removed from a partition, or are about to.
 func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, requests []Request, p record.Partition) (out Erased, err error) {
+	out.InReplica = map[string]record.SpanSet{}
 	for _, r := range requests {
 		progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
 		if err != nil {
@@ -54,6 +76,11 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 				set := record.NewSpanSet(kept.Offsets...)
 				out.Offsets.Union(set)
 				others -= set.Len()
+				for _, name := range kept.Replicas {
+					received := out.InReplica[name]
+					received.Union(set)
+					out.InReplica[name] = received
+				}
 			}
 		}
 		if others > 0 {

@@ -221,6 +221,43 @@ func TestFormerOwnerKeepsTheProgressOfTheNewOne(t *testing.T) {
 	})
 }
 
+// replica is a sink that keeps the latest row of each key.
+type replica struct{ *desk }
+
+func (replica) KeepsLatest() bool { return true }
+
+func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := storetest.NewFaultBucket()
+		d := newDesk(t, b)
+		d.put(0, 20)
+		for name, end := range map[string]int64{"current": 20, "behind": 15} {
+			covers := func(_ record.Partition, offsets record.SpanSet) bool {
+				return offsets.Within(record.Span{To: end}).Len() == offsets.Len()
+			}
+			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d}, Covers: covers})
+		}
+		d.work()
+		time.Sleep(time.Second)
+		r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte("3")}})
+		if err == nil {
+			err = d.worker.Work(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for sinks, want := range map[string]int64{"": 4, "lake": 4, "behind": 2, "current": 0, "behind current": 0} { // in batches of two
+			if got := erased.UnknownTo(strings.Fields(sinks)...); got != want {
+				t.Errorf("%d records are unknown to %q, want %d", got, sinks, want)
+			}
+		}
+	})
+}
+
 func TestSelection(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	r := &record.Record{Key: []byte("k"), Timestamp: 5000}

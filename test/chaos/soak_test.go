@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/test/fleet"
 	"github.com/stream-arrow/twgd/test/harness"
 )
@@ -318,10 +320,24 @@ func (s *soak) audit() {
 		code, printed := s.responsiveNodes()[0].AskWithin(patience, "audit", "--stream", st.Name, "--end-to-end")
 		s.journal.logf("the audit of %s exited with code %d:\n%s", st.Name, code, printed)
 		s.t.Logf("%s: audit --end-to-end exited with code %d", st.Name, code)
-		if code != 0 {
+		if code != 0 && !s.lacksOnlyErasedKeys(st.Name) {
 			s.report(finding{Kind: "audit", Where: st.Name, Text: printed})
 		}
 	}
+}
+
+// lacksOnlyErasedKeys reports whether an audit is incomplete for no other reason than that all replicas were behind
+// during an erasure, so that none remembers its key. The checker has compared their rows with the journal.
+func (s *soak) lacksOnlyErasedKeys(stream string) bool {
+	code, printed := s.responsiveNodes()[0].AskWithin(patience, "audit", "--stream", stream, "--end-to-end", "-o", "json")
+	var reports []audit.Report
+	start := strings.Index(printed, "[\n")
+	if code != 6 || start < 0 || json.NewDecoder(strings.NewReader(printed[start:])).Decode(&reports) != nil || len(reports) != 1 {
+		return false
+	}
+	return len(reports[0].Unchecked) > 0 && !slices.ContainsFunc(reports[0].Unchecked, func(f audit.Finding) bool {
+		return !strings.Contains(f.Text, "cannot be told from those that `twgd forget` has erased")
+	})
 }
 
 func counts(byName map[string]int) string {

@@ -37,6 +37,7 @@ func TestAuditOfSourceTables_Long(t *testing.T) {
 				"compares raw for other sinks":         auditComparesRaw,
 				"reports a blocked replica":            auditReportsABlockedReplica,
 				"finds an erased row that is back":     auditFindsAnErasedRowThatIsBack,
+				"knows keys that a replica never had":  auditKnowsErasedKeysThatAReplicaNeverHad,
 				"finds values that no longer fit":      auditFindsRetypedColumns,
 				"uses the key of a replica":            auditUsesTheReplicasKey,
 				"compares every type in Iceberg":       auditComparesEveryTypeInIceberg,
@@ -341,6 +342,26 @@ func auditReportsABlockedReplica(t *testing.T, server *servers.PostgresServer) {
 		code, printed := b.node.Ask("audit", "--end-to-end")
 		return printed, code == 3 && strings.Contains(printed, "2 rows; 2 with later changes from raw; the sink is BEHIND")
 	})
+}
+
+// A replica that reads raw after an erasure does not learn the erased keys.
+func auditKnowsErasedKeysThatAReplicaNeverHad(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+"INSERT INTO items VALUES (3, 'c')", "public.items")
+	b.twgd(0, "run --once")
+	b.node.Start()
+	b.twgd(0, "forget --stream s --where _key.id=1 --yes")
+	b.node.Stop()
+	b.addLakes()
+	b.twgd(0, "run --once")
+	if r := b.audit(0); r.Source.Erased != 3 {
+		t.Errorf("%d keys were recognized as erased, want one in each sink", r.Source.Erased)
+	}
+	if printed := b.twgd(6, "audit --end-to-end --skip-sink db", "cannot be told from those that `twgd forget` has erased"); strings.Contains(printed, "id=1") {
+		t.Errorf("the audit names an erased key:\n%s", printed)
+	}
+
+	b.silently("INSERT INTO items VALUES (4, 'd')")
+	b.audit(3, "db items id=4 missing", "iceberg items id=4 missing", "delta items id=4 missing")
 }
 
 func auditFindsAnErasedRowThatIsBack(t *testing.T, server *servers.PostgresServer) {

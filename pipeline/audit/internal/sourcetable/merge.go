@@ -103,13 +103,13 @@ func (g *target) replay(h hash, rows, events *side, left func(position, *row)) (
 // merger compares one target with the source.
 type merger struct {
 	*target
-	erased     func(values []datum.Value, key []byte) bool
+	erased     erasedTest
 	departures extsort.Table // the rows that have left their keys, by position
 	partial    bool          // the target is raw, and lacks the rows that have not changed since its beginning
 }
 
 // merge fills in the target's Result.
-func (g *target) merge(ctx context.Context, erased func([]datum.Value, []byte) bool) error {
+func (g *target) merge(ctx context.Context, erased erasedTest) error {
 	t := g.of
 	m := merger{target: g, erased: erased, partial: g.replica == nil && t.bridge.expired > t.bridge.truncated}
 	defer m.departures.Close()

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
@@ -163,56 +161,4 @@ func (g *target) readRows(ctx context.Context, s sinks.Snapshot) error {
 		}
 	}
 	return nil
-}
-
-// erasedRecords returns the number of the table's records that forget has removed.
-func (t *table) erasedRecords() (n int64) {
-	for _, e := range t.erased {
-		n += e.Offsets.Len() + e.Others
-	}
-	return n
-}
-
-// compare merges the target with the source. If records were erased, a replica tells which keys they had.
-func (g *target) compare(ctx context.Context) error {
-	t, witness := g.of, g
-	if g.replica == nil {
-		if i := slices.IndexFunc(t.targets, func(other *target) bool { return other.table != nil && other.usable() }); i >= 0 {
-			witness = t.targets[i]
-		}
-	}
-	if t.erasedRecords() == 0 || witness.table == nil {
-		g.MayBeErased = t.erasedRecords()
-		return g.merge(ctx, func([]datum.Value, []byte) bool { return false })
-	}
-	return witness.table.Snapshot(ctx, func(s sinks.Snapshot) error {
-		return g.merge(ctx, func(values []datum.Value, key []byte) bool { return witness.wasErased(s, values, key) })
-	})
-}
-
-// wasErased reports whether the replica's last deletion of a source row's key is at an erased record.
-func (g *target) wasErased(s sinks.Snapshot, values []datum.Value, key []byte) bool {
-	t := g.of
-	var fields []string
-	for _, name := range g.keying.Columns {
-		if i := t.column(name); g.keying.FromValue && i >= 0 && values[i].Kind == datum.Bytes {
-			fields = append(fields, values[i].Text)
-		} else if g.keying.FromValue && i >= 0 {
-			fields = append(fields, values[i].Plain())
-		}
-	}
-	for n, c := range t.chains {
-		deletedFrom := func(offset int64) bool {
-			p, r := c.partition, &record.Record{Key: key, Offset: offset - 1}
-			if offset == 0 { // only a record of another partition can be before it
-				p.Number, r.Offset, r.Timestamp = p.Number+1, 0, math.MinInt64
-			}
-			return s.DeletedAfter(p, r, fields...)
-		}
-		spans := t.erased[n].Offsets.Spans()
-		if i := sort.Search(len(spans), func(i int) bool { return !deletedFrom(spans[i].To) }); i < len(spans) && deletedFrom(spans[i].From) {
-			return true
-		}
-	}
-	return false
 }
