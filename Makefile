@@ -96,7 +96,7 @@ test: go
 ##   long           run the model and property tests at full length
 .PHONY: long
 long: go
-	$(GOTEST) $(LONG)
+	$(GOTEST) -timeout 30m $(LONG)
 
 ##   race           run the unit tests of packages that start goroutines with the race detector; needs a C compiler
 .PHONY: race
@@ -139,7 +139,7 @@ fmt-check: go
 	@bad=$$($$($(GO) env GOROOT)/bin/gofmt -l .); \
 	[ -z "$$bad" ] || { echo "fmt-check: gofmt -w would change:" >&2; echo "$$bad" >&2; exit 1; }
 
-##   fuzz           run each fuzz target for FUZZTIME (5s)
+##   fuzz           run each fuzz target for FUZZTIME (5s), and for at least 200 new inputs
 .PHONY: fuzz
 fuzz: go
 	test/tools/fuzz.sh $(FUZZTIME) $(call packages,^func Fuzz)

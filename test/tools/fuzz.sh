@@ -12,15 +12,28 @@ trap 'rm -rf "$tmp"' EXIT
 # says something else.
 overdue() { grep -qx '    context deadline exceeded' "$tmp/output" && ! grep -qE 'Failing input|panic|fuzzing process' "$tmp/output"; }
 
+# fuzz PACKAGE NAME TIME runs one target. Minimizing is limited, because it would use up a short run.
+fuzz() {
+	echo "fuzz: $1 $2 for $3"
+	(cd "$1" && "$tmp/test" -test.paniconexit0 -test.run '^$' -test.fuzz "^$2\$" -test.fuzztime "$3" -test.fuzzminimizetime 20x -test.fuzzcachedir "$corpus/$path") 2>&1 |
+		tee "$tmp/output" || overdue
+}
+
+# last PATTERN prints the number that the last matching line of the output has in place of \([0-9]*\), or 0.
+last() { { echo 0; sed -n "s|.*$1.*|\1|p" "$tmp/output"; } | tail -n 1; }
+
+# On a busy machine, the time can end before the known inputs have run. Such a target runs again for a number of inputs.
+new_inputs=200
 failed=()
 for package in "${@:2}"; do
 	"$go" test -c -vet=off -ldflags="-s -w" -fuzz . -o "$tmp/test" "$package"
 	path=$("$go" list "$package")
 	names=$(cd "$package" && "$tmp/test" -test.list '^Fuzz')
 	for name in $names; do
-		echo "fuzz: $package $name for $time"
-		(cd "$package" && "$tmp/test" -test.paniconexit0 -test.run '^$' -test.fuzz "^$name\$" -test.fuzztime "$time" -test.fuzzcachedir "$corpus/$path") 2>&1 |
-			tee "$tmp/output" || overdue || failed+=("$package $name")
+		fuzz "$package" "$name" "$time" && {
+			least=$(($(last '/\([0-9]*\) completed') + new_inputs))
+			(($(last 'execs: \([0-9]*\)') >= least)) || fuzz "$package" "$name" "${least}x"
+		} || failed+=("$package $name")
 	done
 	rm "$tmp/test"
 done
