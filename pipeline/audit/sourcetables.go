@@ -160,11 +160,12 @@ func (j *judge) tableDiffers(r *sourcetable.Result, erasing bool) bool {
 	case erasing:
 		j.unchecked(at, "table %s differs from %s while a forget request is in progress; audit again when it has finished", table, target)
 	case r.Keys <= r.MayBeErased:
-		j.unchecked(at, "table %s differs from %s in %s; they cannot be told from those that `twgd forget` has erased, until they are deleted in the source too",
+		j.unchecked(at, "table %s differs from %s in %s; such keys cannot be told from those that `twgd forget` has erased, until they are deleted in the source too",
 			table, target, plural.Count(r.Keys, "key"))
 	default:
 		if r.MayBeErased > 0 {
-			j.note("up to %d of the keys of table %s that differ from %s were erased by `twgd forget`", r.MayBeErased, table, target)
+			j.note("up to %d of the keys of table %s that differ from %s were erased by `twgd forget`, so missing keys and the source's values are not shown; "+
+				"a copy brings back erased rows unless they are deleted in the source first", r.MayBeErased, table, target)
 		}
 		return true
 	}
@@ -217,6 +218,12 @@ func (s *SourceReport) tablesSummary(tables []SourceTableReport) string {
 	}
 	if s.Expired > 0 {
 		text += fmt.Sprintf("; %s older than raw and could not be compared with it", plural.Phrase(s.Expired, "row is", "rows are"))
+	}
+	if slices.ContainsFunc(tables, func(t SourceTableReport) bool { return t.Sink != tables[0].Sink }) {
+		text += "; these are totals of the comparisons below"
+	}
+	if slices.ContainsFunc(tables, func(t SourceTableReport) bool { return !t.Complete }) {
+		text += "; INCOMPLETE"
 	}
 	for _, t := range tables {
 		text += fmt.Sprintf("\n  %s and %s", termtext.Quote(t.Table), targetOf(&sourcetable.Result{Sink: t.Sink}))

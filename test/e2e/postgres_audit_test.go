@@ -356,12 +356,13 @@ func auditKnowsErasedKeysThatAReplicaNeverHad(t *testing.T, server *servers.Post
 	if r := b.audit(0); r.Source.Erased != 3 {
 		t.Errorf("%d keys were recognized as erased, want one in each sink", r.Source.Erased)
 	}
-	if printed := b.twgd(6, "audit --end-to-end --skip-sink db", "cannot be told from those that `twgd forget` has erased"); strings.Contains(printed, "id=1") {
-		t.Errorf("the audit names an erased key:\n%s", printed)
-	}
+	printed := b.twgd(6, "audit --end-to-end --skip-sink db", "cannot be told from those that `twgd forget` has erased", "totals of the comparisons below; INCOMPLETE")
 
 	b.silently("INSERT INTO items VALUES (4, 'd')")
 	b.audit(3, "db items id=4 missing", "iceberg items id=4 missing", "delta items id=4 missing")
+	if printed += b.twgd(3, "audit --end-to-end --skip-sink db", "the source has a row that sink delta lacks", "are not shown"); strings.Contains(printed, "id=1") {
+		t.Errorf("the audit names an erased key:\n%s", printed)
+	}
 }
 
 func auditFindsAnErasedRowThatIsBack(t *testing.T, server *servers.PostgresServer) {

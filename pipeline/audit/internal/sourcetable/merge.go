@@ -204,7 +204,11 @@ func (m *merger) compareKey(ctx context.Context, want *sourceRow, got *state) er
 }
 
 func (m *merger) report(d Difference, values []datum.Value) {
-	if m.Keys++; len(m.Named) < MaxNamed {
+	if m.Keys++; d.Kind == Missing && m.MayBeErased > 0 { // its name may be what was erased
+		m.count(d)
+		return
+	}
+	if len(m.Named) < MaxNamed {
 		d.Key = m.of.label(values)
 	}
 	m.add(d)
@@ -240,7 +244,7 @@ func (m *merger) compareValues(ctx context.Context, want *sourceRow, got *row) e
 		case origin == unchanged && m.replica == nil && (cleared || m.erased(want.values, want.key)):
 			cleared = true // from raw. A replica that has the row again differs, since its readers get a wrong value.
 		default:
-			if origin != logged && compare.IsNull(got.values[i]) && t.erasedRecords() > 0 {
+			if m.MayBeErased > 0 || origin != logged && compare.IsNull(got.values[i]) && t.erasedRecords() > 0 {
 				inSource = possiblyErased
 			}
 			changed = append(changed, Difference{Kind: Changed, Column: name, Source: inSource, Stored: inTarget})

@@ -54,11 +54,16 @@ type Result struct {
 	Omitted     []string // columns for which a user's table has no place
 }
 
-func (r *Result) add(d Difference) {
+// count records a difference without its key and values.
+func (r *Result) count(d Difference) {
 	if r.Counts == nil {
 		r.Counts = map[Class]int64{}
 	}
-	if r.Counts[Class{d.Kind, d.Column}]++; len(r.Named) < MaxNamed {
+	r.Counts[Class{d.Kind, d.Column}]++
+}
+
+func (r *Result) add(d Difference) {
+	if r.count(d); len(r.Named) < MaxNamed {
 		r.Named = append(r.Named, d)
 	}
 }

@@ -46,6 +46,7 @@ type world struct {
 	source, replica                       map[int]item
 	uncopied, ignoresDeletes              bool
 	behind                                error // of Await
+	erased                                forget.Erased
 }
 
 func (w *world) change(op string, before, after *item, header string) {
@@ -167,7 +168,7 @@ func (w *world) compare(t *testing.T, hide bool) (replica, raw *Result) {
 	t.Helper()
 	values := &schema.Values{Bucket: objstore.Overlay(nil), Source: w, Others: jsoncodec.Infer, Unwrap: schema.Unwrapping{Debezium: true, Placeholder: schema.DefaultPlaceholder}}
 	results, err := Compare(t.Context(), Options{Source: w, Raw: w, Replicas: []Replica{{"db", w}}, WithRaw: true, Progress: func(string) {},
-		Comparer: compare.New(values.ForReplica(nil), hide), Erased: func(record.Partition) (forget.Erased, error) { return forget.Erased{}, nil }})
+		Comparer: compare.New(values.ForReplica(nil), hide), Erased: func(record.Partition) (forget.Erased, error) { return w.erased, nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,6 +238,21 @@ func TestRowsThatTheConfigurationExplainsAreCounted(t *testing.T) {
 	w.source[100], w.replica[101] = item{ID: 100}, item{ID: 101}
 	if r, _ := w.compare(t, false); r.Uncopied != 1 || r.Kept != 1 || r.Keys > 0 {
 		t.Errorf("%+v, want one row that was never copied and one that was kept", *r)
+	}
+}
+
+func TestKeysAndValuesThatMayBeErasedAreCountedButNotShown(t *testing.T) {
+	w := newWorld(rand.New(rand.NewPCG(1, 0)), false)
+	w.source[100], w.source[101], w.replica[101] = item{ID: 100}, item{101, 1, "private"}, item{101, 1, "b"}
+	w.erased.Offsets = record.NewSpanSet(record.Span{To: 1})
+	r, _ := w.compare(t, false)
+	if want := []Difference{{Changed, "id=101", "large", possiblyErased, `"b"`}}; !slices.Equal(r.Named, want) || r.Keys != 2 || r.Counts[Class{Kind: Missing}] != 1 {
+		t.Errorf("%+v, want a missing key without a name, and %v", *r, want)
+	}
+
+	w.erased.InReplica = map[string]record.SpanSet{"db": w.erased.Offsets}
+	if r, _ = w.compare(t, false); len(r.Named) != 2 || r.MayBeErased != 0 {
+		t.Errorf("%+v, want both keys named, since the replica would remember an erased one", *r)
 	}
 }
 
