@@ -131,7 +131,7 @@ func readSectionHead(in *source) (info SectionInfo, err error) {
 	if err != nil {
 		return info, err
 	}
-	return SectionInfo{Name: string(b[1 : 1+size]), Version: binary.BigEndian.Uint16(b[1+size:])}, nil
+	return SectionInfo{Name: string(b[1:][:size]), Version: binary.BigEndian.Uint16(b[1:][size:])}, nil
 }
 
 // source reads, and hashes what it reads.

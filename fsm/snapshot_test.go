@@ -186,6 +186,7 @@ func FuzzSection(f *testing.F) {
 	f.Add("leases", []byte{0, 0, 0, 0, 0, 0})
 	f.Add("settings", []byte{1, 1, 'k', 1, 'v'})
 	f.Add("dedup", []byte{0, 0})
+	f.Add(string(bytes.Repeat([]byte("n"), 255)), []byte{0})
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
 		if len(name) > 255 {
 			return
