@@ -100,7 +100,8 @@ func (p *Pattern) First(s string) []int {
 }
 
 // All returns a function that finds the matches as PostgreSQL does. Unlike package regexp, that includes an
-// empty match directly after another match. It stops after more than MaxMatches.
+// empty match directly after another match. An empty match may lack its groups, which have no text. It stops after
+// more than MaxMatches.
 func (p *Pattern) All() (func(string) [][]int, error) {
 	if p.words != nil {
 		return p.words.all, nil

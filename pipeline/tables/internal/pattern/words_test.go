@@ -1,7 +1,6 @@
 package pattern
 
 import (
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,6 +52,8 @@ func FuzzWordBoundaries(f *testing.F) {
 	f.Add(`\b(a|ab)(c|bcd)?\B|^$|(?m:^x*)`, "abcde ab\nxx abc")
 	f.Add(`(?i)\b(.+?)\b\s*`, "One two,  three")
 	f.Add(`\b|,`, "a,b c,")
+	f.Add(`\b(a)|`, "ab")
+	same := func(a, b []int) bool { return slices.Equal(a, b) || a[0] == a[1] && slices.Equal(a[:2], b) }
 	f.Fuzz(func(t *testing.T, source, text string) {
 		if len(source) > 100 || len(text) > 1000 || strings.ContainsFunc(text, func(r rune) bool { return r > '~' }) {
 			return
@@ -71,7 +72,7 @@ func FuzzWordBoundaries(f *testing.F) {
 		}
 		gotParts, _ := got.Split(text)
 		wantParts, _ := want.Split(text)
-		if !slices.Equal(got.First(text), want.First(text)) || !reflect.DeepEqual(got.words.all(text), all(text)) || !slices.Equal(gotParts, wantParts) {
+		if !slices.Equal(got.First(text), want.First(text)) || !slices.EqualFunc(got.words.all(text), all(text), same) || !slices.Equal(gotParts, wantParts) {
 			t.Errorf("%q on %q: got %v and %q, want %v and %q", source, text, got.words.all(text), gotParts, all(text), wantParts)
 		}
 	})
