@@ -71,6 +71,7 @@
 //	Waiter            Sink    records that wait for other rows              the audit cannot name such records
 //	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
 //	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows
+//	TableIdentifier   Sink    audit notices a Folder's replaced table       it may name keys that forget erased
 //	Divider           Sink    audit and rebuild follow the table's files    they take one partition at a time
 //	RowScanner        Sink    a Divider's files are audited in one pass     they are read for each partition
 //	ParallelReader    Sink    audit --values reads on all cores             it reads one partition at a time

@@ -13,3 +13,9 @@ type ForeignRowCounter interface {
 	// RowsOutside counts the rows that name no topic, or that name the topic of p but no offset of p.
 	RowsOutside(ctx context.Context, p Partition) (int64, error)
 }
+
+// TableIdentifier is implemented by a Folder that can tell a table from an earlier one with the same name.
+type TableIdentifier interface {
+	// TableID returns a value that changes when the topic's table is created again. It is empty if there is no table.
+	TableID(ctx context.Context, topic string) (string, error)
+}

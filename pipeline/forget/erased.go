@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -15,7 +16,7 @@ import (
 type erasedOffsets struct {
 	Version int           `json:"version"`
 	Offsets []record.Span `json:"offsets"`
-	// Replicas had all these records before they left raw, and so remember their keys.
+	// Replicas had all these records before they left raw, and so remember their keys. See ReplicaID.
 	Replicas []string `json:"replicas,omitempty"`
 }
 
@@ -25,16 +26,34 @@ func erasedKey(stream, request string, p record.Partition, n int) string {
 	return fmt.Sprintf("%s/_forget/erased/%s/%s/%d%s", stream, request, p.Path(), n, suffix)
 }
 
-// erasedOf must be called while raw still has the records.
-func (w *Worker) erasedOf(p record.Partition, records []found) erasedOffsets {
+// ReplicaID identifies a sink's table of a topic, so that a later table is not taken to remember what that one did.
+func ReplicaID[T any](ctx context.Context, name string, sink T, topic string) (string, error) {
+	tables, ok := any(sink).(sinks.TableIdentifier)
+	if !ok {
+		return name, nil
+	}
+	id, err := tables.TableID(ctx, topic)
+	return name + "/" + id, err
+}
+
+// identifyTimeout limits how long unreachable replicas delay the erasure of a batch from raw.
+const identifyTimeout = 10 * time.Second
+
+// erasedOf must be called while raw still has the records. It omits a replica that cannot be identified, which
+// only makes the audit more cautious.
+func (w *Worker) erasedOf(ctx context.Context, p record.Partition, records []found) erasedOffsets {
 	var set record.SpanSet
 	for _, f := range records {
 		set.Add(record.Span{From: f.Offset, To: f.Offset + 1})
 	}
 	erased := erasedOffsets{Version: erasedVersion, Offsets: set.Spans()}
+	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
 	for _, s := range w.opt.Sinks {
 		if len(records) > 0 && sinks.KeepsLatest(s.Eraser) && s.Covers(p, set) {
-			erased.Replicas = append(erased.Replicas, s.Name)
+			if id, err := ReplicaID(ctx, s.Name, s.Eraser, p.Topic); err == nil {
+				erased.Replicas = append(erased.Replicas, id)
+			}
 		}
 	}
 	return erased
@@ -45,15 +64,15 @@ type Erased struct {
 	Offsets record.SpanSet
 	// Others counts the records whose offsets were not kept, as by release 0.2.0. All are before Below.
 	Others, Below int64
-	// InReplica has, by sink, the offsets that a replica is known to have received before they were erased.
+	// InReplica has, by ReplicaID, the offsets that a replica is known to have received before they were erased.
 	InReplica map[string]record.SpanSet
 }
 
 // UnknownTo counts the records whose keys none of these replicas may remember.
 func (e Erased) UnknownTo(replicas ...string) int64 {
 	var known record.SpanSet
-	for _, name := range replicas {
-		known.Union(e.InReplica[name])
+	for _, id := range replicas {
+		known.Union(e.InReplica[id])
 	}
 	return e.Offsets.Len() - known.Len() + e.Others
 }
@@ -76,10 +95,10 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 				set := record.NewSpanSet(kept.Offsets...)
 				out.Offsets.Union(set)
 				others -= set.Len()
-				for _, name := range kept.Replicas {
-					received := out.InReplica[name]
+				for _, id := range kept.Replicas {
+					received := out.InReplica[id]
 					received.Union(set)
-					out.InReplica[name] = received
+					out.InReplica[id] = received
 				}
 			}
 		}

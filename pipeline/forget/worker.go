@@ -395,7 +395,7 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 	if err != nil {
 		return err
 	}
-	if err := put(ctx, w.opt.Bucket, erasedKey(w.opt.Stream, r.ID, p, is.Batches), w.erasedOf(p, records)); err != nil {
+	if err := put(ctx, w.opt.Bucket, erasedKey(w.opt.Stream, r.ID, p, is.Batches), w.erasedOf(ctx, p, records)); err != nil {
 		return err
 	}
 	return put(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, is.Batches), batch{version, records, written})

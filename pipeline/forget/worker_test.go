@@ -222,20 +222,31 @@ func TestFormerOwnerKeepsTheProgressOfTheNewOne(t *testing.T) {
 }
 
 // replica is a sink that keeps the latest row of each key.
-type replica struct{ *desk }
+type replica struct {
+	*desk
+	unreachable bool
+}
 
 func (replica) KeepsLatest() bool { return true }
+
+func (r replica) TableID(ctx context.Context, _ string) (string, error) {
+	if r.unreachable {
+		<-ctx.Done()
+		return "1", ctx.Err()
+	}
+	return "1", nil
+}
 
 func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := storetest.NewFaultBucket()
 		d := newDesk(t, b)
 		d.put(0, 20)
-		for name, end := range map[string]int64{"current": 20, "behind": 15} {
+		for name, end := range map[string]int64{"current": 20, "behind": 15, "down": 20} {
 			covers := func(_ record.Partition, offsets record.SpanSet) bool {
 				return offsets.Within(record.Span{To: end}).Len() == offsets.Len()
 			}
-			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d}, Covers: covers})
+			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, name == "down"}, Covers: covers})
 		}
 		d.work()
 		time.Sleep(time.Second)
@@ -250,7 +261,7 @@ func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for sinks, want := range map[string]int64{"": 4, "lake": 4, "behind": 2, "current": 0, "behind current": 0} { // in batches of two
+		for sinks, want := range map[string]int64{"": 4, "lake": 4, "behind/1": 2, "current/1": 0, "behind/1 current/1": 0, "current/2": 4, "down/1": 4} { // in batches of two
 			if got := erased.UnknownTo(strings.Fields(sinks)...); got != want {
 				t.Errorf("%d records are unknown to %q, want %d", got, sinks, want)
 			}

@@ -300,6 +300,16 @@ func (s *scan) keepDeletes(ctx context.Context, now *view, old []*txlog.Add, c *
 	return copies.hide(ctx, positions, c)
 }
 
+// TableID implements sinks.TableIdentifier.
+func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
+	t := s.tableOf(topic)
+	v, err := t.snapshot(ctx)
+	if err != nil || !v.exists() {
+		return "", t.failure("identify", err)
+	}
+	return v.state.Metadata.ID, nil
+}
+
 // Snapshot implements sinks.Snapshotter.
 func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
 	return s.tableOf("").audit(ctx, f)

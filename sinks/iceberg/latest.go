@@ -360,6 +360,18 @@ func (u *upload) proposeCopies(ctx context.Context, before *scan, v *view, old [
 	return u.proposeHiding(ctx, now, edit, hide, stated)
 }
 
+// TableID implements sinks.TableIdentifier.
+func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
+	t := s.tableOf(topic)
+	v, err := t.load(ctx)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return "", nil
+	} else if err != nil {
+		return "", t.failure("identify", err)
+	}
+	return v.meta.UUID, nil
+}
+
 // Snapshot implements sinks.Snapshotter.
 func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
 	return s.tableOf("").snapshot(ctx, f)

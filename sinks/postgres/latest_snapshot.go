@@ -42,6 +42,22 @@ func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) (resu
 	return errors.Join(err, result)
 }
 
+// TableID implements sinks.TableIdentifier with the table's OID.
+func (s *Sink) TableID(ctx context.Context, _ string) (id string, err error) {
+	t := s.table()
+	if t == nil {
+		return "", s.notOpen()
+	}
+	err = s.session(ctx, "identify "+t.name.String(), func(ss *session) error {
+		rows, err := ss.query(ctx, "SELECT to_regclass($1)::oid", t.name.sql())
+		if err == nil {
+			id = string(rows[0][0])
+		}
+		return err
+	})
+	return id, err
+}
+
 // keyedTable returns the table as it is now. Another writer may have added its key or columns.
 func (s *Sink) keyedTable(ctx context.Context) (*table, error) {
 	if s.table() == nil {

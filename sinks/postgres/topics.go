@@ -200,6 +200,15 @@ func (m *topicTables) Erase(ctx context.Context, p record.Partition, records []s
 	return s.Erase(ctx, p, records)
 }
 
+// TableID implements sinks.TableIdentifier.
+func (m *topicTables) TableID(ctx context.Context, topic string) (string, error) {
+	s, err := m.existing(ctx, topic)
+	if s == nil {
+		return "", err
+	}
+	return s.TableID(ctx, topic)
+}
+
 func (m *topicTables) Search(ctx context.Context, p record.Partition, q sinks.Query) (sinks.EraseResult, error) {
 	s, err := m.existing(ctx, p.Topic)
 	if s == nil {

@@ -38,6 +38,7 @@ func TestAuditOfSourceTables_Long(t *testing.T) {
 				"reports a blocked replica":            auditReportsABlockedReplica,
 				"finds an erased row that is back":     auditFindsAnErasedRowThatIsBack,
 				"knows keys that a replica never had":  auditKnowsErasedKeysThatAReplicaNeverHad,
+				"does not trust a replaced replica":    auditDoesNotTrustAReplacedReplica,
 				"finds values that no longer fit":      auditFindsRetypedColumns,
 				"uses the key of a replica":            auditUsesTheReplicasKey,
 				"compares every type in Iceberg":       auditComparesEveryTypeInIceberg,
@@ -363,6 +364,36 @@ func auditKnowsErasedKeysThatAReplicaNeverHad(t *testing.T, server *servers.Post
 	if printed += b.twgd(3, "audit --end-to-end --skip-sink db", "the source has a row that sink delta lacks", "are not shown"); strings.Contains(printed, "id=1") {
 		t.Errorf("the audit names an erased key:\n%s", printed)
 	}
+}
+
+// A new table under the name of an old sink does not remember the keys that were erased from the old table.
+func auditDoesNotTrustAReplacedReplica(t *testing.T, server *servers.PostgresServer) {
+	withErasedKey := func() *pgBed {
+		b := layPostgres(t, server, items+"INSERT INTO items VALUES (3, 'c')", "public.items")
+		b.addLakes()
+		b.twgd(0, "run --once")
+		b.node.Start()
+		b.twgd(0, "forget --stream s --where _key.id=1 --yes")
+		b.node.Stop()
+		return b
+	}
+	b := withErasedKey()
+	b.silently("INSERT INTO items VALUES (4, 'd')")
+	for _, others := range [][2]string{{"db", "iceberg"}, {"db", "delta"}, {"iceberg", "delta"}} { // any one old table suffices
+		b.twgd(3, fmt.Sprintf("audit --end-to-end --skip-sink %s --skip-sink %s", others[0], others[1]), "key id=4")
+	}
+
+	b = withErasedKey()
+	harness.Exec(t, b.replica, `DROP TABLE "public.items"; DELETE FROM _twg_coverage`)
+	b.node.Streams[0].Sinks = b.node.Streams[0].Sinks[:1]
+	b.addLakes()
+	b.twgd(0, "run --once")
+	if printed := b.twgd(6, "audit --end-to-end", "cannot be told from those that `twgd forget` has erased"); strings.Contains(printed, "id=1") {
+		t.Errorf("the audit names an erased key:\n%s", printed)
+	}
+	b.exec("DELETE FROM items WHERE id = 1")
+	b.twgd(0, "run --once")
+	b.audit(0)
 }
 
 func auditFindsAnErasedRowThatIsBack(t *testing.T, server *servers.PostgresServer) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -27,14 +28,18 @@ type erasedTest func(values []datum.Value, key []byte) bool
 func (g *target) compare(ctx context.Context) error {
 	t := g.of
 	var witnesses []*target
-	var names []string
+	var ids []string
 	for _, other := range t.targets {
 		if t.erasedRecords() > 0 && other.table != nil && other.usable() {
-			witnesses, names = append(witnesses, other), append(names, other.Sink)
+			id, err := forget.ReplicaID(ctx, other.Sink, other.replica.Sink, t.Topic)
+			if err != nil {
+				return err
+			}
+			witnesses, ids = append(witnesses, other), append(ids, id)
 		}
 	}
 	for _, e := range t.erased {
-		g.MayBeErased += e.UnknownTo(names...)
+		g.MayBeErased += e.UnknownTo(ids...)
 	}
 	return withWitnesses(ctx, witnesses, nil, func(erased erasedTest) error { return g.merge(ctx, erased) })
 }
