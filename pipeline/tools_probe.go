@@ -31,6 +31,8 @@ type Probe struct {
 	Versioned *bool
 	// Unsampled, if not nil, is set by Try: the sink can compare records with its table, but got none.
 	Unsampled *bool
+	// NotChecked, if not nil, is set by Try: what else its success does not prove.
+	NotChecked *[]string
 }
 
 // TopicPlace says where a field of a topic's values goes in a sink with rows: typed.
@@ -65,13 +67,15 @@ func (s *Config) Probes() (out []Probe) {
 		})
 	}
 	for i := range s.Sinks {
-		p := Probe{What: "sink " + s.Sinks[i].Name, Versioned: new(bool), Unsampled: new(bool)}
-		p.Try = func(ctx context.Context) ([]TopicPlace, error) {
-			return s.probeSink(ctx, &s.Sinks[i], p.Versioned, p.Unsampled)
-		}
-		out = append(out, p)
+		out = append(out, s.sinkProbe("sink "+s.Sinks[i].Name, &s.Sinks[i]))
 	}
 	return out
+}
+
+func (s *Config) sinkProbe(what string, c *SinkConfig) Probe {
+	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string)}
+	p.Try = func(ctx context.Context) ([]TopicPlace, error) { return s.probeSink(ctx, c, p) }
+	return p
 }
 
 // probeSource also checks that the source can continue where raw ends.
@@ -127,7 +131,7 @@ func probeBucket(ctx context.Context, url string, versioned *bool) error {
 }
 
 // probeSink opens the sink like a node does, but creates no table.
-func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned, unsampled *bool) (places []TopicPlace, err error) {
+func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places []TopicPlace, err error) {
 	raw, err := objstore.Open(ctx, string(s.Raw.To), objstore.Options{})
 	if err != nil {
 		return nil, err
@@ -148,21 +152,26 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, versioned, unsamp
 	if err != nil && sinks.KindOf(err) != sinks.Blocked {
 		return nil, err
 	}
-	*versioned = err == nil && sinkVersioned(ctx, sink)
+	*p.Versioned = err == nil && sinkVersioned(ctx, sink)
 	if err == nil && c.Options.Typed() {
 		places, err = s.places(ctx, sink, s.TableOf(c), raw)
 	} else if tables, ok := sink.(sinks.PerTopic); ok && err == nil {
 		err = s.probeTables(ctx, tables)
 	}
 	_, checks := sink.(sinks.RowChecker)
-	*unsampled = err == nil && checks && c.Options.Typed()
-	if (err == nil && sinks.KeepsLatest(sink) || *unsampled) && s.TableOf(c) == "" {
-		err = s.probeRecords(ctx, sink, c, unsampled)
+	*p.Unsampled = err == nil && checks && c.Options.Typed()
+	if (err == nil && sinks.KeepsLatest(sink) || *p.Unsampled) && s.TableOf(c) == "" {
+		err = s.probeRecords(ctx, sink, c, p.Unsampled)
 	}
 	// Missing privileges come first, because they may be the cause of the other error.
 	if checker, ok := sink.(sinks.AccessChecker); ok {
 		if denied := checker.CheckAccess(ctx); denied != nil {
 			return places, denied
+		}
+	}
+	for _, part := range []any{c.Options, sink} {
+		if partly, ok := part.(sinks.PartlyProbed); ok {
+			*p.NotChecked = append(*p.NotChecked, partly.NotProbed()...)
 		}
 	}
 	return places, err
@@ -269,9 +278,7 @@ func (c *Config) probeEarlierRows(ctx context.Context, raw objstore.Bucket, name
 // forwardProbes tests the sink that the quarantine forwards to, if there is one.
 func (s *Config) forwardProbes() (out []Probe) {
 	for _, name := range s.Quarantine.forwardNames() {
-		out = append(out, Probe{What: name, Try: func(ctx context.Context) ([]TopicPlace, error) {
-			return s.probeSink(ctx, &SinkConfig{Name: "quarantine", Choice: s.Quarantine.Choice}, new(bool), new(bool))
-		}})
+		out = append(out, s.sinkProbe(name, &SinkConfig{Name: "quarantine", Choice: s.Quarantine.Choice}))
 	}
 	return out
 }

@@ -17,6 +17,7 @@ type Inspectable interface {
 }
 
 // PartlyProbed is implemented by options with which a sink can be opened although it cannot be written to.
+// A Sink implements it if that depends on the destination, and is then asked after CheckAccess.
 type PartlyProbed interface {
 	// NotProbed says what `twgd validate --connect` cannot check with these options, and what would let it.
 	NotProbed() []string

@@ -17,7 +17,7 @@ func (c Options) Dialer(ctx context.Context) (*Dialer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
-	d := &Dialer{Addresses: s.Addresses, Method: "token"}
+	d := &Dialer{Addresses: s.Addresses, Listener: c.ListenerName, Method: "token"}
 	if s.TLS {
 		d.TLS = func() (*tls.Config, error) {
 			config, err := c.TLS.files().Load()
@@ -73,6 +73,12 @@ type credentialError struct{ error }
 
 func (e credentialError) Unwrap() error { return e.error }
 
+// says reports whether a broker's answer contains a text, for causes that have no code of their own.
+func says(err error, text string) bool {
+	answer, ok := errors.AsType[*Error](err)
+	return ok && strings.Contains(answer.Text, text)
+}
+
 // Refusal returns err with the next step if an operator must act on it, and otherwise nil. permission
 // is the one that the caller needs: consume or produce.
 func Refusal(err error, permission string) error {
@@ -82,6 +88,10 @@ func Refusal(err error, permission string) error {
 		return err
 	case Is(err, Unauthenticated):
 		advice = "the broker refused the credentials; check token, token_file, oauth2 or tls.cert_file"
+	case says(err, "prefixed by the authentication role"):
+		advice = "the namespace has the subscription mode Prefix, so set subscription to a name that starts with the role"
+	case says(err, "the broker do not have") && says(err, " listener"):
+		advice = "set listener_name to a name in the brokers' advertisedListeners"
 	case Is(err, Unauthorized):
 		advice = "grant the role the " + permission + " permission"
 	case Is(err, TopicNotFound):

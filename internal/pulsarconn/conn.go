@@ -121,6 +121,7 @@ func Is(err error, code Code) bool {
 // Dialer connects to a cluster.
 type Dialer struct {
 	Addresses []string                    // host:port, tried in order
+	Listener  string                      // the advertised listener that lookups ask for; may be empty
 	TLS       func() (*tls.Config, error) // nil for plain TCP
 	Method    string                      // of authentication; may be empty
 	Token     func() (string, error)      // may be nil

@@ -34,7 +34,12 @@ func (d *Dialer) DialOwner(ctx context.Context, topic string) (*Conn, error) {
 	}
 	service, authoritative := c.address, int64(0)
 	for range maxRedirects {
-		f, err := c.request(ctx, cmdLookup, 2, builder{}.text(1, topic).int(3, authoritative))
+		lookup := builder{}.text(1, topic).int(3, authoritative)
+		if d.Listener != "" {
+			const advertisedListener = 7
+			lookup = lookup.text(advertisedListener, d.Listener)
+		}
+		f, err := c.request(ctx, cmdLookup, 2, lookup)
 		if err != nil {
 			c.Close()
 			return nil, err

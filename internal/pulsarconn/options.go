@@ -15,6 +15,7 @@ import (
 // Options are the keys that the source and the sink have in common.
 type Options struct {
 	URL, Token, TokenFile string
+	ListenerName          string
 	OAuth2                OAuth2Config
 	TLS                   TLSConfig
 }

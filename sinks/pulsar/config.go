@@ -20,6 +20,7 @@ type Config struct {
 	sinks.Defaults
 
 	URL              string           `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	ListenerName     string           `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
 	Topic            string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
 	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Namespace        string           `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
@@ -67,7 +68,7 @@ var (
 const Placeholder = topicname.Placeholder
 
 func (c *Config) connection() pulsarconn.Options {
-	return pulsarconn.Options{URL: c.URL, Token: c.Token, TokenFile: c.TokenFile, OAuth2: pulsarconn.OAuth2Config(c.OAuth2), TLS: pulsarconn.TLSConfig(c.TLS)}
+	return pulsarconn.Options{URL: c.URL, ListenerName: c.ListenerName, Token: c.Token, TokenFile: c.TokenFile, OAuth2: pulsarconn.OAuth2Config(c.OAuth2), TLS: pulsarconn.TLSConfig(c.TLS)}
 }
 
 // Complete implements sinks.Completer.

@@ -15,6 +15,7 @@ import (
 	"net"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
@@ -33,6 +34,8 @@ type sink struct {
 	history history
 	idle    *time.Timer // closes unused producers
 
+	produced atomic.Bool // a broker has authorized a trial producer
+
 	turn     forward.Turn // held while talking to the brokers; guards the fields below
 	stream   record.ID
 	topics   map[pulsarconn.Topic]*topic
@@ -44,6 +47,7 @@ type sink struct {
 
 var (
 	_ sinks.AccessChecker = (*sink)(nil)
+	_ sinks.PartlyProbed  = (*sink)(nil)
 	_ sinks.Warner        = (*sink)(nil)
 )
 
@@ -114,6 +118,18 @@ func (s *sink) CheckAccess(ctx context.Context) error {
 	})
 }
 
+// NotProbed implements sinks.PartlyProbed. Only a producer shows the permission, and it would create its topic.
+func (s *sink) NotProbed() []string {
+	switch t := s.config.template(); {
+	case s.produced.Load():
+		return nil
+	case s.config.fixedTopic():
+		return []string{fmt.Sprintf("whether the role has the produce permission, and the broker creates %s; create the topic first", t)}
+	default:
+		return []string{"whether the role has the produce permission, because the topic depends on the records; see pulsar-admin namespaces permissions " + t.Namespace}
+	}
+}
+
 // tryProducer creates a producer and sends nothing. A topic that requires a schema may refuse it.
 func (s *sink) tryProducer(ctx context.Context, t *topic) error {
 	l := t.links[0]
@@ -123,6 +139,7 @@ func (s *sink) tryProducer(ctx context.Context, t *topic) error {
 		_, err = conn.Produce(ctx, l.name, "twgd-check-"+rand.Text(), nil)
 	}
 	if err == nil || pulsarconn.Is(err, pulsarconn.IncompatibleSchema) {
+		s.produced.Store(true)
 		return nil
 	}
 	return s.classify(t.name.String(), err)

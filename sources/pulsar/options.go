@@ -22,6 +22,7 @@ import (
 // Config is the section source.pulsar of a stream's configuration. Package config explains the tags.
 type Config struct {
 	URL          string          `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	ListenerName string          `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
 	Namespace    string          `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of topics_regex, and of topics given by their short name."`
 	Topics       []string        `yaml:"topics" example:"[orders]" doc:"Topics to read, such as orders or persistent://tenant/namespace/orders."`
 	TopicsRegex  string          `yaml:"topics_regex" default:"" doc:"Alternative to topics: an unanchored regular expression (RE2) for the short names in namespace."`
@@ -43,7 +44,7 @@ type OAuth2Config pulsarconn.OAuth2Config
 type TLSConfig pulsarconn.TLSConfig
 
 func (c *Config) connection() pulsarconn.Options {
-	return pulsarconn.Options{URL: c.URL, Token: c.Token, TokenFile: c.TokenFile, OAuth2: pulsarconn.OAuth2Config(c.OAuth2), TLS: pulsarconn.TLSConfig(c.TLS)}
+	return pulsarconn.Options{URL: c.URL, ListenerName: c.ListenerName, Token: c.Token, TokenFile: c.TokenFile, OAuth2: pulsarconn.OAuth2Config(c.OAuth2), TLS: pulsarconn.TLSConfig(c.TLS)}
 }
 
 // Check implements sources.Config.

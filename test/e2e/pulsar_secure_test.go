@@ -95,6 +95,54 @@ func TestPulsarSecureServer_Long(t *testing.T) {
 			t.Errorf("Open returned %v", err)
 		}
 	})
+	t.Run("validate tests the produce permission or says that it has not", func(t *testing.T) {
+		s := secure(t)
+		s.create("copy", 0)
+		s.admin(http.MethodPost, "namespaces/"+s.namespace+"/permissions/writer", []string{"produce"}, nil)
+		for _, c := range []struct {
+			role, topic       string
+			denied, unchecked bool
+		}{{"writer", "copy", false, false}, {"reader", "copy", true, false}, {"reader", "new", false, true}, {"reader", "eu-{topic}", false, true}} {
+			sink := s.sink("copy", c.topic, map[string]any{"token": servers.PulsarToken(c.role, later)})
+			code, out := suite.Node(t, "a", s.stream("s", sink)).Ask("validate", "--connect")
+			if (code != 0) != c.denied || strings.Contains(out, "grant the role the produce permission") != c.denied ||
+				strings.Contains(out, "not checked: whether the role has the produce permission") != c.unchecked {
+				t.Errorf("%+v: exit code %d: %s", c, code, out)
+			}
+		}
+	})
+	t.Run("subscription mode Prefix", func(t *testing.T) {
+		s := secure(t)
+		s.admin(http.MethodPost, "namespaces/"+s.namespace+"/subscriptionAuthMode", "Prefix", nil)
+		s.config.Token = token
+		const advice = "set subscription to a name that starts with the role"
+		for _, s.config.Subscription = range []string{"", "twgd"} {
+			if err := s.config.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), advice) {
+				t.Errorf("Probe returned %v", err)
+			}
+			if held := s.firstHeld(); held.Passing || !strings.Contains(held.Reason, advice) {
+				t.Errorf("held as %+v", held)
+			}
+		}
+		s.config.Subscription = "reader-twgd"
+		s.expect(s.load(), 0, 10, "")
+	})
+	t.Run("listener name", func(t *testing.T) {
+		s := secure(t)
+		s.config.ListenerName = "external"
+		before := server.External.Accepted()
+		s.expect(s.load(), 0, 10, "")
+		read := server.External.Accepted()
+		s.retain()
+		sink := s.newSink(t, server.TLSURL, func(c *pulsarsink.Config) {
+			c.ListenerName, c.TLS.CAFile, c.Topic, c.Create = "external", server.Certificates.CA, "copy", true
+		})
+		harness.Must(t, sink.Open(t.Context()))
+		commitTo(t, t.Context(), sink, 0, 1)
+		if keys, written := s.keys(t, "copy"), server.External.Accepted(); keys != "0 1" || before != 0 || read == 0 || written == read {
+			t.Errorf("stored %s; the listener had %d connections before, %d after reading and %d after writing", keys, before, read, written)
+		}
+	})
 	t.Run("oauth2 tokens are renewed", func(t *testing.T) {
 		s := secure(t)
 		s.config.OAuth2, s.config.Discover = oauth, 0
@@ -113,6 +161,7 @@ func TestPulsarSecureServer_Long(t *testing.T) {
 			"refused the credentials": func(c *pulsar.Config) { c.Token = servers.PulsarToken("reader", time.Now().Add(-time.Hour)) },
 			"consume permission":      func(c *pulsar.Config) { c.Token = servers.PulsarToken("stranger", later) },
 			"invalid_client":          func(c *pulsar.Config) { c.OAuth2 = oauth; c.OAuth2.ClientSecret = "wrong" },
+			"set listener_name":       func(c *pulsar.Config) { c.ListenerName = "none" },
 			"tls.ca_file":             func(c *pulsar.Config) { c.TLS.CAFile = "" },
 		} {
 			s.config = valid

@@ -104,6 +104,7 @@ type PulsarServer struct {
 	URL, AdminURL string
 	TLSURL        string       // with Secure
 	Certificates  Certificates // with Secure
+	External      *TCPFaults   // with Secure: the proxy that the TLS listener named external advertises
 
 	dir     string
 	ports   *ports
@@ -196,7 +197,11 @@ func (p *PulsarServer) configure(options PulsarOptions) (err error) {
 		if err := p.writeChain(); err != nil {
 			return err
 		}
+		if p.External, err = NewTCPFaults(loopback(secure)); err != nil {
+			return err
+		}
 		p.TLSURL = "pulsar+ssl://" + loopback(secure)
+		config += fmt.Sprintf("internalListenerName=internal\nadvertisedListeners=internal:%s,internal:%s,external:pulsar+ssl://%s\n", p.URL, p.TLSURL, p.External.Addr())
 		config += fmt.Sprintf(pulsarSecureConfig, secure, p.Certificates.Server, p.Certificates.CA, base64.StdEncoding.EncodeToString([]byte(pulsarSigningKey)))
 	}
 	return errors.Join(os.WriteFile(filepath.Join(p.dir, "standalone.conf"), []byte(config), 0o644),
@@ -298,6 +303,9 @@ func (p *PulsarServer) Kill() error {
 func (p *PulsarServer) Close() (err error) {
 	if p.process != nil {
 		err = p.Kill()
+	}
+	if p.External != nil {
+		err = errors.Join(err, p.External.Close())
 	}
 	if p.ports != nil {
 		p.ports.release()

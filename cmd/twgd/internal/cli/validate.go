@@ -223,6 +223,7 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	defer cancel()
 	var out []connection
 	var tries []func(context.Context) ([]pipeline.TopicPlace, error)
+	notChecked := map[int]*[]string{} // by index in out
 	add := func(stream, what string, f func(context.Context) ([]pipeline.TopicPlace, error)) {
 		out, tries = append(out, connection{Stream: stream, What: what}), append(tries, f)
 	}
@@ -239,17 +240,20 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 		for _, p := range cfg.Streams[i].Probes() {
 			add(cfg.Streams[i].Name, p.What, p.Try)
 			out[len(out)-1].Versioned, out[len(out)-1].Unsampled = p.Versioned, p.Unsampled
-			out[len(out)-1].NotChecked = notProbed(&cfg.Streams[i], p.What)
+			notChecked[len(out)-1] = p.NotChecked
 		}
 	}
 	var trying sync.WaitGroup
 	for i, f := range tries {
 		trying.Go(func() {
 			places, err := f(ctx)
+			if err == nil && notChecked[i] != nil {
+				out[i].NotChecked = *notChecked[i]
+			}
 			if setup, ok := errors.AsType[*sources.SetupError](err); ok {
 				out[i].Error, out[i].Steps = "the server is not set up for this source", setup.Steps
 			} else if err != nil {
-				out[i].Error, out[i].NotChecked = inOneLine(err), nil
+				out[i].Error = inOneLine(err)
 			} else if unsampled := out[i].Unsampled; unsampled != nil && *unsampled {
 				out[i].NotChecked = append(out[i].NotChecked, "whether records fit; no records were compared with the table, only the columns that are already known")
 			}
@@ -260,16 +264,6 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	}
 	trying.Wait()
 	return out
-}
-
-// notProbed returns what the probe of a sink cannot check.
-func notProbed(s *pipeline.Config, what string) []string {
-	for _, k := range s.Sinks {
-		if sink, ok := k.Options.(sinks.PartlyProbed); ok && what == "sink "+k.Name {
-			return sink.NotProbed()
-		}
-	}
-	return nil
 }
 
 // inOneLine formats an error without repeating its cause: a sink's reason already includes the
