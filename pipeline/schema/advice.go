@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/infer"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
@@ -28,6 +29,21 @@ func (d *BatchDecoder) advise(name string) {
 	case !d.declares(name):
 		d.Log.Info("another type would hold the misfits of a column; pass it to `twgd columns retype`",
 			"topic", d.lacks.topic.Topic, "column", name, "type", TypeName(holding(f.Type, extraValues(d.batch, name))))
+	}
+}
+
+// warnShortened logs, once per column, that its times lose digits. prefix precedes the column's name.
+func (d *BatchDecoder) warnShortened(p record.Partition, prefix string, values *column.Batch) {
+	if d.Log == nil || !values.Root().HasShortened() {
+		return
+	}
+	t := d.topicOf(p)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, f := range values.Shape().Fields {
+		if values.Column(i).HasShortened() {
+			d.warn(t, "times are cut to microseconds; the sinks do not get the further digits", "column", prefix+f.Name)
+		}
 	}
 }
 

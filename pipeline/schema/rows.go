@@ -111,8 +111,12 @@ func (d *BatchDecoder) taken(t *topic) string {
 func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *column.Batch, refused []Refused, ok bool) {
 	clear(d.newInline)
 	d.changes, d.keysLack = d.changes[:0], false
-	if values, refused, ok = d.decodeValues(b, bounds); !ok || d.Key == nil && !d.Unwrap.FindsUnchanged() {
-		return values, refused, ok
+	if values, refused, ok = d.decodeValues(b, bounds); !ok {
+		return nil, nil, false
+	}
+	d.warnShortened(b.Partition, "", values)
+	if d.Key == nil && !d.Unwrap.FindsUnchanged() {
+		return values, refused, true
 	}
 	t := d.topicOf(b.Partition)
 	if d.taken(t) != "" {
@@ -125,6 +129,7 @@ func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *colum
 		if d.keysLack = !ok; !ok {
 			return nil, nil, false
 		}
+		d.warnShortened(b.Partition, column.Key+".", keys)
 		values.Truncate(keys.Rows())
 		refused = mergeRefused(refused, refusedKeys, keys.Rows())
 		if keyShape = keys.Shape(); len(keyShape.Fields) > 0 {

@@ -60,6 +60,7 @@ func compileCoercion(w *schema, t column.Type, path string, declared *column.Con
 
 func (d *decoder) coerce(o *op, c *column.Column, i int) int {
 	from := len(d.out)
+	d.shortened = false
 	end := d.spell(o, o.writer, i)
 	if end < 0 {
 		return -1
@@ -68,6 +69,9 @@ func (d *decoder) coerce(o *op, c *column.Column, i int) int {
 	d.out = d.out[:from]
 	switch {
 	case cause == "":
+		if how := o.coercion.declared; d.shortened && (how == nil || how.Round == column.RoundNever) {
+			c.MarkShortened()
+		}
 	case o.coercion.declared != nil:
 		return d.refuse(o, codec.Unfit, "cannot convert to "+c.Type().String()+": "+cause)
 	default:

@@ -30,6 +30,7 @@ type decoder struct {
 	out    []byte // JSON that is being written
 	fault  codec.Error
 
+	shortened bool // spell has dropped digits of a time
 	converter json.Converter
 	digits    []byte // scratch space for a number
 }

@@ -33,6 +33,11 @@ func (m *semantic) split(ticks int64) (micros, nanos int64, ok bool) {
 	return micros, nanos, micros >= firstMicros && micros < endMicros
 }
 
+// shortens reports whether split drops digits of a count.
+func (m *semantic) shortens(ticks int64) bool {
+	return m.truncate && m.unit < time.Microsecond && ticks%1000 != 0
+}
+
 // ticks decodes a time that is carried as a number into a column of its own type.
 func (d *decoder) ticks(o *op, c *column.Column, i int) int {
 	v, i := d.long(i)
@@ -48,6 +53,9 @@ func (d *decoder) ticks(o *op, c *column.Column, i int) int {
 		c.AppendInt32(int32(v))
 	default:
 		c.AppendInt64(micros)
+		if m.shortens(v) {
+			c.MarkShortened()
+		}
 	}
 	return i
 }
@@ -96,6 +104,7 @@ var layouts = [...]string{
 func (d *decoder) spellTime(m *semantic, i int) int {
 	v, i := d.long(i)
 	micros, nanos, ok := m.split(v)
+	d.shortened = d.shortened || m.shortens(v)
 	at := time.UnixMicro(micros).Add(time.Duration(nanos))
 	switch {
 	case i < 0:
@@ -155,7 +164,9 @@ func (d *decoder) spellText(m *semantic, i int) int {
 		text = bytes.TrimSuffix(text, []byte("Z"))
 	}
 	if m.truncate {
-		text = withoutNanos(text)
+		short := withoutNanos(text)
+		zeros := bytes.Count(text, []byte("0")) - bytes.Count(short, []byte("0"))
+		text, d.shortened = short, d.shortened || len(text)-len(short) > zeros
 	}
 	d.out = column.AppendQuoted(d.out, text)
 	return i

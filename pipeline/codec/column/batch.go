@@ -170,6 +170,7 @@ func (c *Column) append(from *Column, i, j int) {
 			c.offsets[c.rows+1+k] += moved
 		}
 	}
+	c.copyShortened(c.rows, from, i, j)
 	c.rows += j - i
 	switch c.typ.Kind {
 	case Int32, Date:

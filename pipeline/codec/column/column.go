@@ -21,6 +21,8 @@ type Column struct {
 	data     []byte
 	children []*Column
 	room     *room
+
+	shortened []int // the rows that MarkShortened has marked, ascending
 }
 
 // room is shared by the columns of a batch. Offsets have 32 bits, which bounds what a column holds.
@@ -187,7 +189,7 @@ func (c *Column) forget(n int) {
 		c.nulls -= c.nullsIn(n, len(c.valid))
 		c.valid = c.valid[:n]
 	}
-	c.rows = n
+	c.rows, c.shortened = n, c.shortenedIn(0, n)
 	switch c.typ.Kind {
 	case Bool:
 		c.data = c.data[:n]

@@ -9,6 +9,9 @@ func (c *Column) Take(from *Column, rows []int32) {
 		c.append(from, int(rows[0]), int(rows[0])+len(rows))
 		return
 	}
+	for n := 0; len(from.shortened) > 0 && n < len(rows); n++ {
+		c.copyShortened(c.rows+n, from, int(rows[n]), int(rows[n])+1)
+	}
 	switch c.typ.Kind {
 	case Bool:
 		c.data = take(c.data, from.data, rows)

@@ -18,6 +18,7 @@ type member struct {
 	typ    column.Type
 	strict bool              // the column was declared: what it cannot hold is refused, and else kept as JSON
 	loose  bool              // see Format.Loose
+	cuts   bool              // times lose their digits beyond microseconds, although no column option says so
 	isCode func([]byte) bool // see Format.Codes; may be nil
 	object *object           // of a Struct
 	item   *member           // of a List or a Map

@@ -187,6 +187,9 @@ func (d *decoder) convert(m *member, c *column.Column, i int) int {
 		if !d.code(m, i) {
 			cause = d.converter.Append(c, d.b[i:end], m.how)
 		}
+		if m.cuts && cause == tooFine {
+			cause = d.appendShortened(c, d.b[i:end], m.how)
+		}
 		if cause == "" {
 			return end
 		}

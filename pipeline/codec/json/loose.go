@@ -14,7 +14,10 @@ func (f Format) adapt(name string, m *member) {
 	case kind >= column.Int32 && kind <= column.Decimal:
 		m.isCode = f.Codes[name]
 	case (kind == column.Timestamp || kind == column.LocalTimestamp) && !m.strict && (m.loose || f.Times):
-		m.how.Round = column.RoundDown
+		m.cuts = m.how.Round == column.RoundNever
+		if !m.cuts {
+			m.how.Round = column.RoundDown
+		}
 	}
 }
 
@@ -30,6 +33,15 @@ func (f Format) adaptAll(m *member, loose bool) {
 			f.adaptAll(below, loose)
 		}
 	}
+}
+
+// appendShortened is Converter.Append for a time that is too fine for its column.
+func (d *decoder) appendShortened(c *column.Column, value []byte, how column.Conversion) (cause string) {
+	how.Round = column.RoundDown
+	if cause = d.converter.Append(c, value, how); cause == "" {
+		c.MarkShortened()
+	}
+	return cause
 }
 
 const losesCharacter = "a code such as 007 or +49 would lose a character; declare text and run `twgd columns retype`, or set the column option codes_as_numbers"

@@ -24,7 +24,12 @@ func (d *decoder) convertValue(o *op, c *column.Column, it item) bool {
 	case c.Type().Kind != column.JSON && o.kind == protoreflect.BytesKind, text && c.Type().Kind == column.Bytes:
 		return d.storeBinary(o, c, it.bytes())
 	}
-	return d.writeValue(o.field, it) && d.store(o, c, scalarType(o.field))
+	d.shortened = false
+	ok := d.writeValue(o.field, it) && d.store(o, c, scalarType(o.field))
+	if ok && d.shortened && (o.declared == nil || o.declared.Round == column.RoundNever) {
+		c.MarkShortened()
+	}
+	return ok
 }
 
 // isNormal reports whether a value is known to be valid and in normal form.

@@ -25,6 +25,7 @@ type decoder struct {
 	types     *model
 	out       []byte // JSON that is being written
 	maxOut    int    // how much more JSON the value may become
+	shortened bool   // instant has dropped digits of the current value
 	depth     int    // the Any messages around the one that is being written
 	converter json.Converter
 	scratch   []byte
@@ -214,6 +215,7 @@ const minSeconds, maxSeconds = -62135596800, 253402300799
 func (d *decoder) instant(parts *[3]item) (seconds, nanos int64, valid bool) {
 	seconds, nanos = int64(parts[0].v), int64(int32(parts[1].v))
 	if valid = seconds >= minSeconds && seconds <= maxSeconds && nanos >= 0 && nanos < 1e9; valid && d.truncate {
+		d.shortened = d.shortened || nanos%1000 != 0
 		nanos -= nanos % 1000
 	}
 	return seconds, nanos, valid
@@ -221,11 +223,15 @@ func (d *decoder) instant(parts *[3]item) (seconds, nanos int64, valid bool) {
 
 func (d *decoder) timestamp(o *op, c *column.Column, it item) bool {
 	parts, ok := readParts(o.field.message, it)
+	d.shortened = false
 	seconds, nanos, valid := d.instant(&parts)
 	if !ok || !valid || nanos%1000 != 0 {
 		return d.misfit(o, c)
 	}
 	c.AppendInt64(seconds*1e6 + nanos/1000)
+	if d.shortened {
+		c.MarkShortened()
+	}
 	return true
 }
 
