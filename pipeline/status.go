@@ -99,6 +99,9 @@ type SinkStatus struct {
 	// Lost counts offsets of other nodes' partitions that the sink had and has lost. Their owners may not know yet.
 	Lost int64 `json:"lost_records,omitempty"`
 
+	// Merged counts the rows that keep: latest has replaced or deleted with a record of another source row, since the stream was started or reloaded.
+	Merged int64 `json:"merged_rows,omitempty"`
+
 	Misfits []MisfitStatus `json:"misfits,omitempty"` // totals of the whole stream, largest first
 
 	*SinkGaps // nil in the status of a node of a release without these fields
@@ -271,6 +274,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		} else {
 			st.Sinks = append(st.Sinks, sinkStatus(l, st.Partitions))
 		}
+		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
 		if a := o.agents[i]; a.Found() {
 			st.Sinks[i].Lost = a.Backlog().Lost

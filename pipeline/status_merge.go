@@ -155,6 +155,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 	}
 	to := &st.Sinks[i]
 	to.Rate, to.Lost = to.Rate+k.Rate, max(to.Lost, k.Lost)
+	to.Merged += k.Merged
 	to.Misfits = mergeMisfits(to.Misfits, k.Misfits)
 	if n.Recovers {
 		return

@@ -27,6 +27,11 @@ const (
 
 func (st *Status) verdict() Verdict {
 	v := st.ofFlow()
+	for _, k := range st.Sinks {
+		if k.Merged > 0 && (v.Level == good || v.Level == work) {
+			return Verdict{warn, fmt.Sprintf("the key of sink %s does not identify a row (merged rows: %d); %s", k.Name, k.Merged, v.Text)}
+		}
+	}
 	if misfits := st.misfitSummary(); misfits != "" && (v.Level == good || v.Level == work) {
 		return Verdict{warn, misfits + "; " + v.Text}
 	}

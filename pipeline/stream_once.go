@@ -49,8 +49,9 @@ type SinkProgress struct {
 
 	// What this process has committed.
 	Rows     int64 `json:"rows"`
-	Rejected int64 `json:"rejected"` // records
-	Misfits  int64 `json:"misfits"`  // values that did not reach a column of their own
+	Rejected int64 `json:"rejected"`              // records
+	Misfits  int64 `json:"misfits"`               // values that did not reach a column of their own
+	Merged   int64 `json:"merged_rows,omitempty"` // as in SinkStatus
 	// Absent describes a field that the sink's queries name, and that no record has had.
 	Absent string `json:"absent,omitempty"`
 }
@@ -118,7 +119,7 @@ func (s *Stream) Recount(p *LoadProgress) {
 		}
 		for i := range p.Sinks {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
-			k.Rows, k.Rejected, k.Misfits = totals.Rows, totals.Rejected, totals.Misfits
+			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
 			if absent := o.tables.tap(k.Name).NeverArrived(); absent != nil {
 				k.Absent = absent[0].String()
 			}
@@ -189,7 +190,7 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 			p.Done = p.Done && known && len(missing) == 0 && !slices.ContainsFunc(l.Holding(id), have.Overlaps)
 		}
 		totals := l.Totals()
-		k.Rows, k.Rejected, k.Misfits = totals.Rows, totals.Rejected, totals.Misfits
+		k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
 		p.Sinks, p.sample.Pending = append(p.Sinks, k), p.sample.Pending+k.Pending
 	}
 	if p.stored {
@@ -271,10 +272,10 @@ func (s *Stream) resumes(o *openStream, sink string) func(context.Context) (bool
 	}
 }
 
-// Clean reports whether this process has finished the load without a gap, a reject, a misfit or an absent field.
+// Clean reports whether this process has finished the load without a gap, a reject, a misfit, a merged row or an absent field.
 func (p *LoadProgress) Clean() bool {
 	return p.Done && p.Gaps == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
-		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits > 0 || k.Absent != "" })
+		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits+k.Merged > 0 || k.Absent != "" })
 }
 
 // CheckLoad returns an error if a finished load has left a stream or a sink with nothing of what was

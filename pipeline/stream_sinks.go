@@ -21,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // sinkUse has the fields of sinks.Deps that depend on who opens the sink: a lane, a rebuild, or a
@@ -44,6 +45,7 @@ func (s *Config) newSink(ctx context.Context, bucket objstore.Bucket, c *SinkCon
 	return c.Options.New(ctx, sinks.Deps{
 		Stream: s.Name, Name: c.Name, StreamID: streamID(bucket, s.Name), Indexed: s.traitsOf(c).Indexed, Schema: schema.FindEmbedded(bucket, s.Name),
 		ReadOnly: use.readOnly, SpoolDir: use.spoolDir, Queue: use.queue, NotDurable: use.notDurable, Resumes: use.resumes, Notes: use.notes, Noted: use.noted,
+		ExactCreates: sources.Describe(s.Source.Options).Changes, ShortenKeys: s.Decode.Key.Nanoseconds == "truncate",
 		First: use.first, Client: use.client, Peers: use.peers, Log: cmp.Or(use.log, slog.New(slog.DiscardHandler)).With("sink", c.Name),
 	})
 }
@@ -93,6 +95,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Report:     func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
 		Accepts:    s.cfg.acceptRejects(o.bucket, c, sink),
 		Admit:      s.cfg.admits(o.bucket, c.Name, sink),
+		AdmitTopic: s.cfg.admitsTopics(o, c, sink),
 		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:      use.noted,
 		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),

@@ -2,7 +2,7 @@ package sinks
 
 // Keyed is implemented by the options of a Folder that can take a derived table.
 type Keyed interface {
-	// Keying returns FromValue, IgnoreDeletes and Rereads as they are configured.
+	// Keying returns Columns, FromValue, IgnoreDeletes, Rereads and AllowMerges as they are configured.
 	Keying() Keying
 }
 

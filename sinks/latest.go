@@ -44,6 +44,10 @@ type Keying struct {
 	IgnoreDeletes bool
 	Typed         bool // the sink gets decoded and unwrapped values
 	Rereads       bool // it is a Rereader
+	AllowMerges   bool // records of different source rows are meant to share a row
+	ExactCreates  bool // as in Deps
+	// Shortened has those of Columns whose times may be cut to microseconds before keys are compared.
+	Shortened []string
 }
 
 // ValueKeyed is implemented by the options of a Folder that can take a row's key from the record's value.

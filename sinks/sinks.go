@@ -213,6 +213,9 @@ type Receipt struct {
 	Rows     int64
 	Bytes    int64 // written to the destination
 	Rejected int64 // records, however many rows each had
+	// Merged counts the rows that a Folder has replaced or deleted with a record of another source row. It is 0
+	// with Keying.AllowMerges, and in replays and rebuilds.
+	Merged int64
 
 	// Holds is the complete coverage of these partitions, including Spans, as read during the commit. It is
 	// nil if that would take another request.
@@ -317,6 +320,10 @@ type Deps struct {
 	NotDurable bool
 	// Indexed means that a record may have several rows; see Deriving.
 	Indexed bool
+	// ExactCreates means that the source's change events create or copy a row only once, until it is deleted or truncated.
+	ExactCreates bool
+	// ShortenKeys means that the configuration asks for the times in keys to be cut to microseconds.
+	ShortenKeys bool
 	// Resumes, if not nil, reports whether the stream remembers earlier writes of the sink. A file sink
 	// must then refuse a location that it has never used, because those rows would not be written again.
 	Resumes func(context.Context) (bool, error)

@@ -28,6 +28,8 @@ type TableValue = datum.Value
 type Table struct {
 	Topic   string
 	Columns []TableColumn
+	// Unique has the columns of each unique index that covers all rows.
+	Unique [][]string
 
 	// Uncopied means that the stream started without the rows that the table had then.
 	Uncopied bool

@@ -25,6 +25,7 @@ type latestTable struct {
 	sink       int
 	team       *compare.Team
 	partitions []*latestPartition
+	shared     bool // they have several topics
 
 	snapshot sinks.Snapshot
 	keying   sinks.Keying
@@ -57,32 +58,30 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		}
 	}
 	team := compare.NewTeam(comparers...)
-	_, perTopic := a.Sinks[i].Sink.(sinks.PerTopic)
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
-		f, topic := &a.facts.Partitions[n], ""
+		f := &a.facts.Partitions[n]
 		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 {
 			continue
 		}
-		if perTopic {
-			topic = f.Partition.Topic
+		name := sinks.TableName(a.Sinks[i].Sink, f.Partition.Topic)
+		if tables[name] == nil {
+			tables[name] = &latestTable{auditor: a, sink: i, team: team}
 		}
-		if tables[topic] == nil {
-			tables[topic] = &latestTable{auditor: a, sink: i, team: team}
-		}
-		t := tables[topic]
+		t := tables[name]
 		f.Sinks[i].values = &valueFacts{}
 		t.partitions = append(t.partitions, &latestPartition{PartitionFacts: f, table: t, values: f.Sinks[i].values})
+		t.shared = t.shared || f.Partition.Topic != t.partitions[0].Partition.Topic
 	}
-	for topic, t := range tables {
-		err := t.compareTopic(ctx, topic)
+	for name, t := range tables {
+		err := t.compareTopic(ctx, t.partitions[0].Partition.Topic)
 		erasing := a.erasing(ctx)
 		for _, p := range t.partitions {
 			if p.values.erasing = erasing; p.values.err == nil {
 				p.values.err = err
 			}
 		}
-		delete(tables, topic) // frees its buffers
+		delete(tables, name) // frees its buffers
 	}
 }
 
@@ -178,6 +177,9 @@ func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]re
 	for _, at := range t.keys.IgnoredTruncates() {
 		values[at.Partition].Add(compare.Untruncated, "", at.Offset)
 	}
+	if err := t.keys.Merges(ctx, func(at fold.Position) { values[at.Partition].Add(compare.Merged, "", at.Offset) }); err != nil {
+		return err
+	}
 	return t.keys.Rejected(ctx, func(at fold.Position) { values[at.Partition].Add(compare.Stale, "", at.Offset) })
 }
 
@@ -258,6 +260,7 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 		return nil
 	}
 	change := fold.Change{Unchanged: id.Unchanged, Rejected: rejected && !p.deletedSince(r, id)}
+	t.trace(r, id, at, rejected)
 	if id.Leaves {
 		t.keys.Leave(id.Row, at, id.Other)
 	} else {
@@ -270,6 +273,22 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 		t.keys.Add(id.Vacated, at, fold.Change{})
 	}
 	return t.keys.Err()
+}
+
+// trace notes the source row of a record, unless the table's key leaves no doubt about it.
+func (t *latestTable) trace(r *record.Record, id compare.Identity, at fold.Position, rejected bool) {
+	k := &t.keying
+	keyless := r.Key == nil && k.ExactCreates && !k.IgnoreDeletes
+	if k.AllowMerges || !t.shared && !keyless && id.Rest == "" || id.Deleted && k.IgnoreDeletes {
+		return
+	}
+	if !rejected || id.Deleted {
+		t.keys.Trace(id.Row, at, fold.Origin{Rest: id.Rest, Creates: keyless && (id.Op == "c" || id.Op == "r" || id.Vacated != "")})
+	}
+	if id.Vacated != "" && !k.IgnoreDeletes {
+		at.Deleted = true
+		t.keys.Trace(id.Vacated, at, fold.Origin{Rest: id.Rest})
+	}
 }
 
 // deletedSince reports whether the table has deleted a record's key at that record or later. That is the

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/merged"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -21,7 +22,8 @@ type ValuesReport struct {
 	Rows        int64         `json:"rows"` // compared with their records
 	Differences int64         `json:"differences"`
 	Sampled     bool          `json:"sampled"`
-	Expired     int64         `json:"expired"` // offsets that were not compared because raw no longer has them
+	Expired     int64         `json:"expired"`               // offsets that were not compared because raw no longer has them
+	Merged      int64         `json:"merged_rows,omitempty"` // replaced or deleted by a record of another source row
 	Fields      []FieldReport `json:"fields"`
 }
 
@@ -98,6 +100,8 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "cannot decode the record: "+t.Detail))
 	case unpaired(t) && v.erasing:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
+	case o == compare.Merged:
+		j.merged(finding(rowsMerged, "the record replaces or deletes the row of another source row, such as one with another key or topic"))
 	case o == compare.Stale:
 		differs("rows_stale", "the latest record of its key was rejected, so the table lacks that change")
 	case o == compare.Untruncated:
@@ -120,6 +124,19 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		if j.Strict && (o == compare.Misfit || o == compare.Dropped || o == compare.ReadAsNull) {
 			differs("misfit", "the value is "+statusTexts[status])
 		}
+	}
+}
+
+const rowsMerged = "rows_merged"
+
+// merged reports merged rows, which fail only a strict audit.
+func (j *judge) merged(f Finding) {
+	j.report.Values.Merged += f.Count
+	f.Text += "; " + merged.Remedy
+	if j.Strict {
+		j.report.Findings = append(j.report.Findings, f)
+	} else {
+		j.note("%s", f.Text)
 	}
 }
 
@@ -167,7 +184,7 @@ func (j *judge) valueRemedies() {
 			j.note("if an edited query has changed the type of the column in sink %s, run this instead:\n  %s sink rebuild -c %s %s/%s",
 				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
 		}
-		if !j.facts.Sole && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil }) {
+		if !j.facts.Sole && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil && f.Kind != rowsMerged }) {
 			j.note("to rewrite sink %s from raw, fix the cause and run:\n  %s sink rebuild -c %s %s/%s",
 				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
 		}
@@ -193,6 +210,9 @@ func (v *ValuesReport) summary(sole bool) string {
 	}
 	if n := by["null"]; n > 0 {
 		text += fmt.Sprintf(", %s read as null by a query", plural.Count(n, "value"))
+	}
+	if v.Merged > 0 {
+		text += ", " + plural.Count(v.Merged, "merged row")
 	}
 	if v.Expired > 0 {
 		text += fmt.Sprintf("; %s no longer in %s and could not be compared", plural.Phrase(v.Expired, "offset is", "offsets are"), with)

@@ -55,6 +55,8 @@ type Options struct {
 
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
+	// AdmitTopic, if not nil, is asked before each commit. A sinks.TopicError blocks only that topic.
+	AdmitTopic func(context.Context, record.Partition) error
 
 	// Prompt commits rows as soon as no other commit is under way, whatever Roll.Age is.
 	Prompt bool

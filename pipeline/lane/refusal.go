@@ -154,6 +154,18 @@ func (l *Lane) report(ld *load) sinks.Report {
 	}
 }
 
+func (l *Lane) admitTopics(ctx context.Context, ld *load) error {
+	if l.opt.AdmitTopic == nil {
+		return nil
+	}
+	for p := range ld.sink.Spans() {
+		if err := l.opt.AdmitTopic(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // accepts asks whether a topic may be refused entirely. A yes is valid for a while.
 func (l *Lane) accepts(ctx context.Context, t topic) (bool, error) {
 	l.mu.Lock()

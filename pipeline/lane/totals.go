@@ -1,12 +1,16 @@
 package lane
 
-import "github.com/stream-arrow/twgd/sinks"
+import (
+	"github.com/stream-arrow/twgd/internal/merged"
+	"github.com/stream-arrow/twgd/sinks"
+)
 
 // Totals count what a lane has committed since it was created.
 type Totals struct {
 	Rows     int64
 	Rejected int64 // records
 	Misfits  int64 // values
+	Merged   int64 // rows, as in sinks.Receipt
 }
 
 // Totals includes every load that Holding no longer returns.
@@ -21,6 +25,10 @@ func (l *Lane) addTotals(ld *load, r sinks.Receipt) {
 	defer l.mu.Unlock()
 	t := &l.mu.totals
 	t.Rows, t.Rejected = t.Rows+r.Rows, t.Rejected+r.Rejected
+	if t.Merged == 0 && r.Merged > 0 {
+		l.opt.Log.Warn("the sink's key does not identify a row", "sink", l.opt.Name, "detail", merged.Describe(r.Merged), "event", true)
+	}
+	t.Merged += r.Merged
 	for _, n := range ld.misfits {
 		t.Misfits += n
 	}

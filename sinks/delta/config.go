@@ -33,6 +33,7 @@ type Config struct {
 	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has; for a new table, all fields of decode.key, or else the bytes of the key."`
 	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
 	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own."`
@@ -113,12 +114,12 @@ func (c *Config) Check(report config.Report) {
 }
 
 func (c *Config) latest() *keyed.Options {
-	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", AllowMerges: c.AllowMerges}
 }
 
 // Keying implements sinks.Keyed.
 func (c *Config) Keying() sinks.Keying {
-	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true}
+	return sinks.Keying{Columns: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true, AllowMerges: c.AllowMerges}
 }
 
 // KeepsLatest implements sinks.Folder.

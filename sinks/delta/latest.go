@@ -300,6 +300,9 @@ func (s *scan) keepDeletes(ctx context.Context, now *view, old []*txlog.Add, c *
 	return copies.hide(ctx, positions, c)
 }
 
+// TableName implements sinks.TableNamer.
+func (s topicTables) TableName(topic string) string { return s.tableOf(topic).name }
+
 // TableID implements sinks.TableIdentifier.
 func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 	t := s.tableOf(topic)

@@ -34,6 +34,7 @@ type Config struct {
 	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has, or its identifier fields; for a new table, all fields of decode.key, or else the bytes of the key."`
 	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
@@ -123,7 +124,7 @@ func (c *Config) Check(report config.Report) {
 }
 
 func (c *Config) latest() *keyed.Options {
-	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	return &keyed.Options{Key: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", AllowMerges: c.AllowMerges}
 }
 
 func (c *Config) checkKeep(report config.Report) {
@@ -139,7 +140,7 @@ func (c *Config) KeepsLatest() bool { return c.Keep == "latest" }
 
 // Keying implements sinks.Keyed.
 func (c *Config) Keying() sinks.Keying {
-	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true}
+	return sinks.Keying{Columns: c.Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", Rereads: true, AllowMerges: c.AllowMerges}
 }
 
 // DeletesBy implements sinks.ValueKeyed.

@@ -360,6 +360,9 @@ func (u *upload) proposeCopies(ctx context.Context, before *scan, v *view, old [
 	return u.proposeHiding(ctx, now, edit, hide, stated)
 }
 
+// TableName implements sinks.TableNamer.
+func (s topicTables) TableName(topic string) string { return s.tableOf(topic).name.String() }
+
 // TableID implements sinks.TableIdentifier.
 func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 	t := s.tableOf(topic)

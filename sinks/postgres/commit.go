@@ -91,6 +91,7 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	}
 	receipt := sinks.Receipt{Spans: w.written, Waiting: w.waits, Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
 	if w.latest != nil {
+		receipt.Merged = l.merged
 		s.noteKeyRuns(w.latest.keys.runs)
 		for i := range w.latest.faults {
 			if !l.isRefused(i) {
@@ -194,6 +195,9 @@ func (w *writer) commit(ctx context.Context, report sinks.Report) error {
 	steps, err := cover()
 	if err != nil {
 		return err
+	}
+	if w.latest != nil {
+		w.load.merged = max(w.load.merged, w.latest.countMerges())
 	}
 	return w.finish(ctx, steps)
 }

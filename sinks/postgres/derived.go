@@ -27,7 +27,7 @@ func (*Config) CheckDerived(bool) string { return "" }
 
 // Keying implements sinks.Keyed.
 func (c *Config) Keying() sinks.Keying {
-	return sinks.Keying{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	return sinks.Keying{Columns: c.latest().Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", AllowMerges: c.AllowMerges}
 }
 
 // addedComment is the comment of a column that the sink has added for a field.

@@ -23,6 +23,8 @@ type upserter struct {
 	singly    bool            // the rows of the current group are applied one at a time
 	faults    map[int]fault   // of the rows that wait
 	accepted  map[string]bool // by topic: its rows are rejected instead of waiting
+
+	stored map[keyed.KeyHash][]keyed.Event // what the table had for the keys of the load; nil unless merges are counted
 }
 
 // sendColumns follow the other columns of a row in the temporary table.
@@ -66,6 +68,9 @@ func (u *upserter) writeRows(ctx context.Context) error {
 		return err
 	}
 	if err := u.applyTruncates(ctx, carried); err != nil || !slices.Contains(u.keys.keyed, true) {
+		return err
+	}
+	if err := u.watchMerges(ctx); err != nil {
 		return err
 	}
 	c := &carrier{upserter: u, active: carried}
@@ -190,6 +195,9 @@ func (u *upserter) stage(ctx context.Context, rows []int) error {
 		script += " (FORMAT binary)"
 	}
 	if _, err := u.copyIn(ctx, script, u.load.reader(rows, encoder), u.load.sent); err != nil {
+		return err
+	}
+	if err := u.readStored(ctx); err != nil {
 		return err
 	}
 	return u.checkIdentities(ctx)

@@ -127,6 +127,16 @@ func (p *placer) keyCell(b []byte, k int) ([]byte, mismatch) {
 	return p.fromValue(b, t, key.At(from.field), &from.document)
 }
 
+// shortened reports whether the row's value for key column k is a time that has lost digits.
+func (p *placer) shortened(k int) bool {
+	if e := p.at.envelope; e.sources != nil {
+		key, ok := p.envelopeValue(e.key)
+		return ok && key.At(e.sources[k].field).Shortened()
+	}
+	field := p.at.sources[k].field
+	return p.has(field) && p.values.At(field).Shortened()
+}
+
 // rawKey returns the bytes of the key of row i.
 func (l *load) rawKey(i int) []byte { return l.metadata(i, colKey) }
 
@@ -156,6 +166,7 @@ type identifier struct {
 	vacated []keyed.Change              // for each row: the delete of its key before an update; nil if no update changes a key
 
 	truncates []int // the truncate events to apply
+	merges    keyed.Merges
 
 	cells, identity []byte // scratch space
 }
@@ -165,6 +176,7 @@ type identifier struct {
 func (x *identifier) identify() (upserts, deletes, vacating []int) {
 	l := x.load
 	upserts, x.keyed, x.runs = make([]int, 0, len(l.rows)), make([]bool, len(l.rows)), map[record.Partition]keyRun{}
+	columns := x.table.keyNames()
 	for i := range l.rows {
 		var f keyFault
 		l.changes[i].Unchanged = nil
@@ -180,14 +192,16 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 			l.changes[i].Unchanged = x.unchanged()
 		}
 		x.refuseUndecoded(i)
-		if x.keyed[i] && x.vacates(i) { // even if it is rejected, because no later record has the old key
+		moved := x.keyed[i] && x.vacates(i)
+		x.noteOrigin(i, columns, moved)
+		if moved { // even if it is rejected, because no later record has the old key
 			vacating = append(vacating, i)
 		}
 		tombstone := deleted && x.operation() == 0
 		if l.isRefused(i) || deleted && x.table.latest.IgnoreDeletes || tombstone && x.table.latest.FromValue {
 			continue
 		}
-		if p := l.parts[l.rows[i].part]; x.keyed[i] || !tombstone { // which only repeats the key of a delete
+		if p := l.parts[l.rows[i].part]; x.keyed[i] || f.lasting || !tombstone { // which only repeats the key of a delete
 			x.runs[p] = x.runs[p].with(f)
 		}
 		switch {
@@ -240,6 +254,9 @@ func (x *identifier) vacates(i int) bool {
 	}
 	var f keyFault
 	if x.cells, f = x.appendKeyBefore(x.cells[:0], i); f.code != "" {
+		if p := x.load.parts[x.load.rows[i].part]; f.lasting {
+			x.runs[p] = x.runs[p].with(f)
+		}
 		return false
 	}
 	key := hashKey(&x.identity, x.table.key, x.cells)
@@ -299,7 +316,7 @@ func (x *identifier) appendKeyBefore(b []byte, i int) ([]byte, keyFault) {
 	p.seekTo(i, before)
 	defer p.seek(i)
 	b, f := x.appendKeyCells(b)
-	if f.code == noKeyBefore.code {
+	if f.code == noKeyBefore.code && !f.lasting {
 		f = noKeyBefore
 	}
 	return b, f
@@ -311,6 +328,9 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 		start, m := len(b), exact
 		if b, m = p.cell(b, p.plan.index[c.name]); m != exact {
 			return b, unfitKey(x.table, p.at.shape, c, m.in(c.name))
+		}
+		if p.shortened(p.plan.index[c.name]) && !x.load.sink.shortensKeys() {
+			return b, shortenedKey(x.table, c)
 		}
 		if c.typ.format == formatText && pgtext.TextFault(b[start+4:]) != "" {
 			return b, unfitKey(x.table, p.at.shape, c, fault{code: notInEncoding, column: c.name, cause: "the value is not valid text"})

@@ -24,6 +24,7 @@ type keyFault struct {
 	fault
 	advice  string // what is wrong and what to change, if all keys are like this one
 	certain bool   // the source table has changed, so later keys will be like this one
+	lasting bool   // later keys that fit do not make it an exception
 }
 
 func contract(column, cause string) fault {
@@ -44,6 +45,11 @@ func objectKey(name string) keyFault {
 	return keyFault{fault: contract(name, "the record key is a JSON object with this field; set decode.key, or the column would get the whole object"),
 		advice: "the record keys are JSON objects, which column " + name + " would get whole; set decode.key to {format: json} to use their fields, " +
 			"or to {format: text} to store them as they are"}
+}
+
+// shortenedKey is the fault of a time that has lost digits.
+func shortenedKey(t *table, c found) keyFault {
+	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(c.name, t.latest.FromValue), lasting: true}
 }
 
 // surplusKey is the fault of a key with a field that the primary key lacks.
@@ -92,12 +98,13 @@ func otherKeyFields(t *table, s *column.Shape) string {
 		t.keyList(), strings.Join(fields, ", "))
 }
 
-func (t *table) keyList() string {
-	var key []string
+func (t *table) keyList() string { return strings.Join(t.keyNames(), ", ") }
+
+func (t *table) keyNames() (key []string) {
 	for _, c := range t.key {
 		key = append(key, c.name)
 	}
-	return strings.Join(key, ", ")
+	return key
 }
 
 // checkKeyFields returns an error if the known fields of a topic show that its keys do not fit.
@@ -126,12 +133,17 @@ type keyRun struct {
 	advice  string // of the last key; empty if that fits without doubt
 	length  int    // of the run of rejected keys with that advice
 	certain bool
+	lasting bool
 	whole   bool // the run includes all keys of the load
 }
 
 // with returns the run after one more key.
 func (r keyRun) with(f keyFault) keyRun {
 	switch {
+	case r.lasting:
+		return r
+	case f.lasting:
+		return keyRun{fitted: r.fitted, advice: f.advice, length: 1, certain: true, lasting: true}
 	case f.advice == "":
 		return keyRun{fitted: true}
 	case f.code == "":
@@ -181,12 +193,9 @@ func (s *Sink) noteKeyRuns(runs map[record.Partition]keyRun) {
 // The lane then tries the topic again with any later records, so one that fits ends the block.
 func (x *identifier) checkKeys(ctx context.Context, ss *session) error {
 	s := x.load.sink
-	if x.load.rewrite != nil { // a rebuild reports its rejects
-		return nil
-	}
 	for _, p := range slices.SortedFunc(maps.Keys(x.runs), record.Partition.Compare) {
 		r := s.keyRunAfter(p, x.runs[p])
-		if r.advice == "" {
+		if r.advice == "" || x.load.rewrite != nil && !r.lasting { // a rebuild reports its rejects
 			continue
 		}
 		exception := !r.blocks()

@@ -152,10 +152,14 @@ func hashFields(key []found, fields []string) (_ keyed.KeyHash, ok bool) {
 }
 
 func (v *snapshot) Keying() sinks.Keying {
-	k := sinks.Keying{FromValue: v.table.latest.FromValue, IgnoreDeletes: v.table.latest.IgnoreDeletes, Typed: v.sink.opts.ValueAs == Typed}
+	k := sinks.Keying{FromValue: v.table.latest.FromValue, IgnoreDeletes: v.table.latest.IgnoreDeletes, Typed: v.sink.opts.ValueAs == Typed,
+		AllowMerges: v.table.latest.AllowMerges, ExactCreates: v.sink.opts.exactCreates}
 	if !v.table.keyedByBytes() {
 		for _, c := range v.table.key {
 			k.Columns = append(k.Columns, c.name)
+			if f := c.typ.format; v.sink.shortensKeys() && (f == formatTime || f == formatTimestamp || f == formatLocalTimestamp) {
+				k.Shortened = append(k.Shortened, c.name)
+			}
 		}
 	}
 	return k

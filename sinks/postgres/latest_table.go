@@ -18,9 +18,12 @@ type Latest struct {
 	Key           []string // the key's columns; by default the table's primary key
 	FromValue     bool     // they are fields of the value, not of the key
 	IgnoreDeletes bool
+	AllowMerges   bool // see sinks.Keying
 }
 
 func (o *Latest) options() *keyed.Options { return (*keyed.Options)(o) }
+
+func (s *Sink) shortensKeys() bool { return s.opts.Latest.AllowMerges || s.opts.shortenKeys }
 
 // KeepsLatest implements sinks.Folder.
 func (s *Sink) KeepsLatest() bool { return s.opts.Latest != nil }

@@ -68,6 +68,8 @@ type Options struct {
 
 	metadata metacol.Policy
 	rename   *topicname.Rules
+
+	exactCreates, shortenKeys bool // as in sinks.Deps
 }
 
 // ValueAs is the type of the column __kafka_value.
@@ -266,6 +268,7 @@ type Config struct {
 	Key              *[]string        `yaml:"key" doc:"Columns that identify a row with keep: latest. Default: the table's primary key; for a new table, all fields of decode.key, or else the bytes of the key."`
 	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	NUL              string           `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
 	Batch            BatchConfig      `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
 
@@ -299,7 +302,7 @@ func (c *Config) Check(report func(key, found, problem string)) {
 
 // latest returns the options of keep: latest. Key is a pointer so that Config stays comparable.
 func (c *Config) latest() *keyed.Options {
-	o := &keyed.Options{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore"}
+	o := &keyed.Options{FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", AllowMerges: c.AllowMerges}
 	if c.Key != nil {
 		o.Key = *c.Key
 	}
@@ -357,7 +360,8 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 		keep = (*Latest)(c.latest())
 	}
 	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
-		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace"})
+		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
+		exactCreates: d.ExactCreates, shortenKeys: d.ShortenKeys})
 	if err != nil {
 		return nil, err
 	}

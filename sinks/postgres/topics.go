@@ -148,6 +148,9 @@ func (m *topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, e
 	return s, s.reopen(ctx, true)
 }
 
+// TableName implements sinks.TableNamer.
+func (m *topicTables) TableName(topic string) string { return m.root.opts.rename.Apply(topic) }
+
 // existing returns nil if the sink has never written the topic's table.
 func (m *topicTables) existing(ctx context.Context, topic string) (*Sink, error) {
 	s := m.sink(topic)

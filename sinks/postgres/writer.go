@@ -33,6 +33,7 @@ type load struct {
 	refused  map[int]fault // rows known to be rejected
 	reported map[int]bool  // those that are in the reject log
 	sent     int64         // bytes of all rows that are not rejected
+	merged   int64         // as in sinks.Receipt; a repeated commit no longer finds the replaced rows
 }
 
 // place is the position of a row: chunks[chunk][from:to].

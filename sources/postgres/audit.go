@@ -58,6 +58,9 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 				return err
 			}
 			scan.Uncopied = m.Tables[scan.Topic].Uncopied
+			if scan.Unique, err = db.UniqueKeys(ctx, &tables[i]); err != nil {
+				return err
+			}
 			out = append(out, scan.Table)
 		}
 		return nil

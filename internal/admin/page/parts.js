@@ -26,7 +26,7 @@ function backlog(records, seconds, done) {
 
 const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 
-const sinkLevel = (k) => k.misfits && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
+const sinkLevel = (k) => (k.misfits || k.merged_rows) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
 const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
 
 // flow shows the way of the records.
@@ -34,6 +34,7 @@ function flow(s) {
   const topics = Object.keys(s.topics || {});
   const sinks = element("div", undefined, "sinks", ...s.sinks.map(k => box(k.name, sinkLevel(k), k.state === "live" ? perSecond(k.rate) : `${k.state}, ${perSecond(k.rate)}`,
     k.state === "live" ? `${duration(k.behind_s)} behind${s.sole_sink ? "" : " raw"}` : backlog(k.behind_records, k.behind_s, k.done_s), k.left_out ? "no column for " + k.left_out.join(", ") : "",
+    k.merged_rows ? `merged rows: ${count(k.merged_rows)}` : "",
     k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : "")));
   const parts = [box("source", stateLevels[s.state] || "good", topics.length === 1 ? topics[0] : topics.length > 0 ? `${topics.length} topics` : "", `${count(existing(s))} ${existing(s) === 1 ? "partition" : "partitions"}`),
     element("i"), box(intakeLabel(s.sole_sink), rawLevel(s), perSecond(s.rate), backlog(s.behind_records, s.behind_s, s.done_s))];

@@ -17,6 +17,7 @@ type Options struct {
 	Key           []string // the key's columns; by default those that the table already has
 	FromValue     bool     // they are fields of the value, not of the key
 	IgnoreDeletes bool
+	AllowMerges   bool // see sinks.Keying
 }
 
 // RecordKey is the column with the bytes of a record's key, which may serve as a table's key.
@@ -31,6 +32,8 @@ func (o *Options) Check(keeps, typed bool, report func(key, found, problem strin
 	switch {
 	case !keeps && (len(o.Key) > 0 || o.FromValue || o.IgnoreDeletes):
 		report("keep", "", "key, key_from and deletes need keep: latest")
+	case !keeps && o.AllowMerges:
+		report("allow_merges", "", "needs keep: latest")
 	case !typed && (o.FromValue || len(o.Key) > 0 && !slices.Equal(o.Key, []string{RecordKey})):
 		report("key", "", "key columns need rows: typed; with rows: bytes, the bytes of the record's key identify a row")
 	case o.FromValue && len(o.Key) == 0:

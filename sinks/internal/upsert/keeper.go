@@ -121,9 +121,12 @@ func (k *Keeper) formOf(s *column.Shape, by Key) *form {
 			clear(k.forms)
 		}
 		k.forms[id] = newForm(s, newKeyReader(s, by, len(k.options.Key) > 0))
+		k.forms[id].shortens = k.shortensKeys()
 	}
 	return k.forms[id]
 }
+
+func (k *Keeper) shortensKeys() bool { return k.options.AllowMerges || k.encoder.Deps.ShortenKeys }
 
 // newForm leaves out the envelope, and fills the key columns from the record's key unless they are in the value.
 func newForm(s *column.Shape, keys keyReader) *form {
@@ -167,7 +170,8 @@ func (k *Keeper) Rows(ctx context.Context, t tablesink.Table, b *sinks.Batch) (*
 
 // Keying describes a table with this Key for an audit.
 func (k *Keeper) Keying(stored Key) sinks.Keying {
-	out := sinks.Keying{FromValue: k.options.FromValue, IgnoreDeletes: k.options.IgnoreDeletes, Typed: true, Rereads: true}
+	out := sinks.Keying{FromValue: k.options.FromValue, IgnoreDeletes: k.options.IgnoreDeletes, Typed: true, Rereads: true,
+		AllowMerges: k.options.AllowMerges, ExactCreates: k.encoder.Deps.ExactCreates}
 	if !stored.known() {
 		stored = newKey(k.options.Key, k.options.FromValue)
 	}
@@ -182,6 +186,9 @@ func (k *Keeper) Keying(stored Key) sinks.Keying {
 func (c *Changes) checkKeys(ctx context.Context) error {
 	k := c.keeper
 	for p, run := range c.runs {
+		if !run.lasting && (c.again || sinks.IsReplay(ctx)) { // these report their rejects
+			continue
+		}
 		advice := run.advice
 		if c.key.isBytes() && !k.encoder.Metadata.ForTable(c.table.Columns().Has).Has(metacol.PartOf(keyed.RecordKey)) {
 			advice = "the keys are not decoded, and the option metadata leaves them out; set decode.key, or metadata: all"

@@ -106,6 +106,7 @@ type keyFault struct {
 	detail  string
 	advice  string // what to change if all keys are like this one
 	certain bool   // the source table has changed, so later keys will be like this one
+	lasting bool   // later keys that fit do not make it an exception
 }
 
 var (
@@ -121,6 +122,7 @@ type keyReader struct {
 	fields      []int // for each column: of the value or of the decoded key; keyed.NoField if it has none
 	surplus     []int // fields of the decoded key that must be null, or different keys would share a row
 	key, before int   // fields of the shape
+	shortens    bool  // times may have lost digits
 }
 
 // isEnvelope reports whether a field describes the record instead of being part of its value.
@@ -214,7 +216,7 @@ func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int)
 // readBefore returns the key of the row that the change event in row i deletes or updates.
 func (r *keyReader) readBefore(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 	if r.before != keyed.NoField {
-		if k, fault := r.readFields(h, b.Values.Column(r.before).Value(i), "value"); fault == (keyFault{}) {
+		if k, fault := r.readFields(h, b.Values.Column(r.before).Value(i), "value"); fault == (keyFault{}) || fault.lasting {
 			return k, fault
 		}
 	}
@@ -227,6 +229,10 @@ func (r *keyReader) readFields(h *hasher, from column.Value, part string) (key, 
 			h.parts = h.parts[:0]
 			return key{}, keyFault{detail: "the record " + part + " has no value for key column " + r.Columns[n],
 				advice: fmt.Sprintf("the record %ss have no value for key column %s; correct the option key, or declare the field under decode.%[1]s", part, r.Columns[n])}
+		}
+		if !r.shortens && from.At(field).Shortened() {
+			h.parts = h.parts[:0]
+			return key{}, keyFault{detail: keyed.ShortenedDetail, advice: keyed.ShortenedAdvice(r.Columns[n], r.FromValue), certain: true, lasting: true}
 		}
 		h.add(from.At(field))
 	}
@@ -243,9 +249,11 @@ type keyRun struct {
 }
 
 func (r keyRun) with(f keyFault) keyRun {
-	if f == (keyFault{}) {
+	switch {
+	case r.lasting:
+	case f == keyFault{}:
 		return keyRun{}
-	} else if f.advice != r.advice && !r.certain {
+	case f.lasting, f.advice != r.advice && !r.certain:
 		return keyRun{f, 1}
 	}
 	return keyRun{r.keyFault, r.length + 1}

@@ -44,6 +44,8 @@ type Changes struct {
 	deletes   int64 // records that have no row and were not rejected
 	truncates keyed.Truncates
 	moves     moves
+	merges    keyed.Merges
+	merged    int64                  // rows, according to the last Plan
 	undecoded map[keyed.Version]bool // the records that were rejected before the sink
 	recalled  []*tablesink.Load      // of the last Plan
 	removed   tablesink.Spans        // the records whose rows a rebuild removes
@@ -139,9 +141,6 @@ func (l *Load) deletes() (n int64) {
 // CommitWith is that of tablesink.Load, after the keys were checked.
 func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *tablesink.Part) error) (sinks.Receipt, error) {
 	for _, c := range l.changes {
-		if l.again || sinks.IsReplay(ctx) { // these report their rejects
-			break
-		}
 		if err := c.checkKeys(ctx); err != nil {
 			return sinks.Receipt{}, err
 		}
@@ -149,6 +148,9 @@ func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(
 	receipt, err := l.Load.CommitWith(ctx, report, commit)
 	if err == nil {
 		receipt.Rows += l.deletes()
+		for _, c := range l.changes {
+			receipt.Merged += c.merged
+		}
 	}
 	return receipt, err
 }
@@ -237,11 +239,16 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		return key{}, false
 	}
 	k, fault := a.form.read(&a.hasher, a.batch, i)
-	keyed := fault == keyFault{}
+	keyed, moved := fault == keyFault{}, false
 	if keyed && o.FromValue && !o.IgnoreDeletes && string(operation) == "u" { // even if it is rejected: no later record has the old key
 		if old, fault := a.form.readBefore(&a.hasher, a.batch, i); fault == (keyFault{}) && old != k {
-			a.all, a.fitted = append(a.all, change{key: old, version: *version, file: noRow}), true
+			a.all, a.fitted, moved = append(a.all, change{key: old, version: *version, file: noRow}), true, true
+		} else if fault.lasting {
+			a.run = a.run.with(fault)
 		}
+	}
+	if keyed {
+		a.noteOrigin(i, version, operation, moved)
 	}
 	switch {
 	case refusal != nil:
@@ -254,7 +261,7 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		a.truncates.Add(a.batch.Partition.Topic, *version)
 		a.deletes++
 		return k, false
-	case keyed || !tombstone: // which only repeats the key of a delete
+	case keyed || fault.lasting || !tombstone: // which only repeats the key of a delete
 		a.run = a.run.with(fault)
 	}
 	if a.fitted = a.fitted || keyed; !keyed {

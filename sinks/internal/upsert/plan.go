@@ -11,6 +11,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
@@ -235,6 +236,9 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 	}
 	if err != nil {
 		return err
+	}
+	if !c.keeper.options.AllowMerges && !c.again && !sinks.IsReplay(ctx) {
+		c.merged = c.countMerges(t, l)
 	}
 	for values := l.pending(); len(values) > 0; values = l.pending() {
 		if err := c.recall(ctx, t, values, s, p); err != nil {

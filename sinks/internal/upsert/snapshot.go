@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -54,7 +55,18 @@ type snapshot struct {
 // RowsInAnyOrder tells the audit to sort the rows.
 func (*snapshot) RowsInAnyOrder() {}
 
-func (s *snapshot) Keying() sinks.Keying { return s.keeper.Keying(s.view.Key) }
+func (s *snapshot) Keying() sinks.Keying {
+	k := s.keeper.Keying(s.view.Key)
+	if !s.keeper.shortensKeys() || s.view.Rows.Columns == nil {
+		return k
+	}
+	for _, name := range k.Columns {
+		if f, ok := s.view.Rows.Columns.Schema().FindFieldByNameCaseInsensitive(name); ok && strings.HasPrefix(f.Type.Type(), "time") {
+			k.Shortened = append(k.Shortened, name)
+		}
+	}
+	return k
+}
 
 func (s *snapshot) Coverage(_ context.Context, p record.Partition) (record.SpanSet, error) {
 	return s.view.Coverage[p].Clone(), nil

@@ -32,7 +32,7 @@ func (prog *Program) auditCommand() *cobra.Command {
 	f.BoolVar(&o.Rows, "rows", false, "count the rows in the sinks instead of trusting their coverage; reads all of raw")
 	f.BoolVar(&o.Full, "full", false, "read all of raw, including segments verified by a previous audit")
 	f.BoolVar(&o.Rules.AcceptGaps, "accept-gaps", false, "do not fail on gaps recorded in raw")
-	f.BoolVar(&o.Rules.Strict, "strict", false, "fail if any record is rejected, a query is blocked or names a field that never arrived or, with --values, any value missed its column or was dropped")
+	f.BoolVar(&o.Rules.Strict, "strict", false, "fail if any record is rejected, a query is blocked or names a field that never arrived or, with --values, a replica has merged rows, or any value missed its column or was dropped")
 	f.BoolVar(&o.SkipSource, "skip-source", false, "compare only raw and the sinks, without connecting to the source")
 	f.StringArrayVar(&o.SkipSinks, "skip-sink", nil, "do not audit the sink with this `NAME`; may be repeated")
 	f.BoolVar(&o.Values, "values", false, "decode raw and compare it with the values stored in each sink")

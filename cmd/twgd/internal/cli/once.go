@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/internal/merged"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -31,7 +32,7 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 		return exit.With(exit.Failed, err)
 	}
 	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
-		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, skipped or misfitted some of its input, or a query names a field that never arrived; the rest is loaded"))
+		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, merged, skipped or misfitted some of its input, or a query names a field that never arrived; the rest is loaded"))
 	}
 	return nil
 }
@@ -90,6 +91,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 		}
 		if lines = append(lines, line); k.Absent != "" {
 			lines = append(lines, "warning: "+k.Absent)
+		}
+		if k.Merged > 0 {
+			lines = append(lines, "warning: sink "+k.Name+": "+merged.Describe(k.Merged))
 		}
 	}
 	return lines

@@ -32,7 +32,7 @@ func (prog *Program) runCommand() *cobra.Command {
 	file := configFlag(cmd)
 	found := cmd.Flags().Bool("found", false, "create the cluster even if nodes in cluster.join are unreachable; they must have no cluster state")
 	once := cmd.Flags().Bool("once", false, "load what the sources have now, then exit")
-	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input, misfitted a value or lacked a field that a query names")
+	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input, merged rows of a replica, misfitted a value or lacked a field that a query names")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *strict && !*once {
 			return exit.With(exit.Usage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))

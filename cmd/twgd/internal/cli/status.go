@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/events"
+	"github.com/stream-arrow/twgd/internal/merged"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -253,6 +254,9 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 		}
 		for _, warning := range k.Warnings {
 			fmt.Fprintf(to, "  %s: %s\n", k.Name, termtext.Line(warning))
+		}
+		if k.Merged > 0 {
+			fmt.Fprintf(to, "  %s: %s\n", k.Name, merged.Describe(k.Merged))
 		}
 		if len(k.LeftOut) > 0 {
 			fmt.Fprintf(to, "  %s: the table has no column for %s\n", k.Name, termtext.Line(strings.Join(k.LeftOut, ", ")))

@@ -35,6 +35,8 @@ type Identity struct {
 	Other string
 	// Vacated is the key that the row had before an update, if its fields in the value have changed.
 	Vacated string
+	// Rest is what the record's key has besides Row, or "".
+	Rest string
 }
 
 // Identify returns the identity of a record. After an error for which IsUndecodable is true, Row is
@@ -69,9 +71,47 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	case r.Key != nil:
 		id.Row = joinKey(k, func(name string) datum.Value { return keyValue(r, change, name, k) })
 	}
+	id.Rest = restOfKey(r, change.Key, id.Fields, k)
 	id.Leaves = change.Deleted && !change.Filtered
 	id.Other = otherKey(r, id.Leaves, k)
 	return id, err
+}
+
+// restOfKey returns Identity.Rest, given the decoded key and Identity.Fields.
+func restOfKey(r Record, key datum.Value, fields []string, k sinks.Keying) string {
+	switch {
+	case len(k.Columns) == 0 || len(r.Key) == 0:
+		return ""
+	case key.Kind == datum.Null && k.FromValue:
+		return bytesKey(r.Key)
+	}
+	var rest []string
+	for _, member := range key.Items {
+		i := slices.IndexFunc(k.Columns, func(name string) bool { return strings.EqualFold(name, member.Name) })
+		if len(key.Items) == 1 && len(k.Columns) == 1 && member.Name == "value" {
+			i = 0
+		}
+		inRow := i >= 0 && !slices.Contains(k.Shortened, k.Columns[i]) && (i >= len(fields) || fields[i] == member.Plain())
+		if !inRow && member.Kind != datum.Null {
+			rest = append(rest, strconv.Quote(member.Name)+strconv.Quote(canonical(member)))
+		}
+	}
+	slices.Sort(rest)
+	return strings.Join(rest, "")
+}
+
+// inMicroseconds returns a time as a column of microseconds holds it.
+func inMicroseconds(v datum.Value) datum.Value {
+	v.Nanos -= v.Nanos % 1000
+	if v.Kind != datum.Text {
+		return v
+	}
+	for _, kind := range []column.Kind{column.Timestamp, column.LocalTimestamp, column.Time} {
+		if cut, ok := convert(v, column.Type{Kind: kind}, column.Conversion{Round: column.RoundDown}); ok {
+			return cut
+		}
+	}
+	return v
 }
 
 func bytesKey(key []byte) string {
@@ -87,6 +127,9 @@ func joinKey(k sinks.Keying, value func(column string) datum.Value) (key string)
 		v := value(name)
 		if v.Kind == datum.Null {
 			return ""
+		}
+		if slices.Contains(k.Shortened, name) {
+			v = inMicroseconds(v)
 		}
 		key += strconv.Quote(canonical(v))
 	}

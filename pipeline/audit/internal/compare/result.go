@@ -32,6 +32,7 @@ const (
 	Unsupplied                     // a record leaves a field unchanged, and neither raw nor the row has the value
 	ReadAsNull                     // a query has read a field as null, because its value does not fit its column
 	Untruncated                    // a table with one row per key has rows that a truncate event should have removed
+	Merged                         // a record replaces or deletes the row of another source row
 )
 
 // Limits of a Result. Producers choose field names, so their number and length are unbounded.

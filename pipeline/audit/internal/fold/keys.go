@@ -25,6 +25,9 @@ type Keys struct {
 	departures extsort.Table  // by old key; empty unless moves
 	moved      extsort.Sorter // keys that wait for all departures
 	rows       extsort.Sorter // by partition and offset
+
+	traces extsort.Sorter             // by key, then by time
+	clocks map[record.Partition]int64 // the highest timestamp that was traced
 }
 
 // truncate is the latest truncate event of a partition.
@@ -59,7 +62,7 @@ func New(partitions []*record.Partition) *Keys { return &Keys{codec: newCodec(pa
 
 // Close removes the temporary files.
 func (ks *Keys) Close() error {
-	return errors.Join(ks.changes.Close(), ks.departures.Close(), ks.moved.Close(), ks.rows.Close())
+	return errors.Join(ks.changes.Close(), ks.departures.Close(), ks.moved.Close(), ks.rows.Close(), ks.traces.Close())
 }
 
 // Err returns the first error of Add or Leave.

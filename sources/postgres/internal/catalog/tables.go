@@ -193,6 +193,18 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	WHERE c.relkind IN ('r', 'p') AND `+condition+` ORDER BY 2`)
 }
 
+// UniqueKeys returns the columns of each unique index that covers all rows and has no expression.
+func (db *DB) UniqueKeys(ctx context.Context, t *Table) (keys [][]string, _ error) {
+	indexes, err := query[struct{ Columns []string }](ctx, db, `SELECT json_agg(a.attname ORDER BY a.attnum) AS columns FROM pg_index i
+		JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
+		WHERE i.indrelid = `+strconv.FormatUint(uint64(t.OID), 10)+` AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
+		GROUP BY i.indexrelid, i.indisprimary ORDER BY i.indisprimary DESC, i.indexrelid`)
+	for _, index := range indexes {
+		keys = append(keys, index.Columns)
+	}
+	return keys, err
+}
+
 // treeOf returns a query for a table and its partitions. Unlike pg_partition_tree, it takes no locks.
 func treeOf(oid string) string {
 	return `WITH RECURSIVE tree(oid) AS (SELECT ` + oid + ` UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = tree.oid AND NOT inhdetachpending

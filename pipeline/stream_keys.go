@@ -1,0 +1,84 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/pipeline/internal/replicakey"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// checksKey reports whether a sink's key is compared with the source's catalog. That says nothing about a key that
+// a query computes.
+func (s *Config) checksKey(c *SinkConfig) bool {
+	_, hasTables := s.Source.Options.(sources.TableSource)
+	k, keyed := sinks.KeyingOf(c.Options)
+	return hasTables && keyed && sinks.KeepsLatest(c.Options) && !k.AllowMerges && (!k.FromValue || s.TableOf(c) == "")
+}
+
+// keyCheck returns the check of a sink for which checksKey is true. Keys do not depend on what the source has stored.
+func (s *Config) keyCheck(c *SinkConfig, sink sinks.Sink) *replicakey.Check {
+	k, _ := sinks.KeyingOf(c.Options)
+	return &replicakey.Check{Sink: sink, Key: k.Columns, Source: s.Source.Options.(sources.TableSource), Store: sourcestore.New(objstore.Overlay(nil), s.Name)}
+}
+
+// admitsTopics returns the lane.Options.AdmitTopic of a sink.
+func (s *Config) admitsTopics(o *openStream, c *SinkConfig, sink sinks.Sink) func(context.Context, record.Partition) error {
+	if !s.checksKey(c) {
+		return nil
+	}
+	check := s.keyCheck(c, sink)
+	return func(ctx context.Context, p record.Partition) error { return check.Admit(ctx, p, o.raw.Chains) }
+}
+
+// probeKey returns the error with which a node would refuse a topic because of the sink's key. created is false if
+// the sink has no table yet.
+func (s *Config) probeKey(ctx context.Context, c *SinkConfig, sink sinks.Sink, created bool) error {
+	if !s.checksKey(c) {
+		return nil
+	}
+	return s.withTrial(ctx, true, func(t *Trial) (err error) {
+		var stored []record.Partition
+		if t.raw != nil && created {
+			if stored, err = t.raw.Chains(ctx); err != nil {
+				return err
+			}
+		}
+		refusals, err := s.keyCheck(c, sink).Refusals(ctx, stored)
+		if len(refusals) == 0 {
+			return err
+		}
+		return &sinks.Error{Kind: sinks.Blocked, Reason: refusals[slices.Min(slices.Collect(maps.Keys(refusals)))]}
+	})
+}
+
+// keyWarnings describes the keys that the source's catalog does not show to be unique.
+func (s *Config) keyWarnings(ctx context.Context) (out []string) {
+	for i := range s.Sinks {
+		c := &s.Sinks[i]
+		if !s.checksKey(c) {
+			continue
+		}
+		var doubts []string
+		sink, err := s.newSink(ctx, objstore.Overlay(nil), c, sinkUse{readOnly: true})
+		if err == nil {
+			doubts, err = s.keyCheck(c, sink).Doubts(ctx)
+			err = errors.Join(err, sink.Close())
+		}
+		if err != nil {
+			doubts = append(doubts, err.Error())
+		}
+		for _, text := range doubts {
+			out = append(out, fmt.Sprintf("stream %s: sink %s: %s", s.Name, c.Name, termtext.Line(text)))
+		}
+	}
+	return out
+}
