@@ -19,6 +19,9 @@ const (
 	tryFor    = 1500 * time.Millisecond
 	firstWait = time.Millisecond
 	longWait  = 100 * time.Millisecond
+	// Tries of a claim grow up to longestClaimTry. Claims are large, so an overloaded leader may need
+	// more than tryFor for each, and repeating them adds to its load.
+	longestClaimTry = 4 * tryFor
 )
 
 // leaseProposer brings the commands and questions of leases to the leader.
@@ -43,12 +46,19 @@ var errNoLeader = fmt.Errorf("no leader reachable: %w", quorum.ErrNotLeader{})
 // is unknown, since the leader stopped leading or did not answer in time, the call is repeated:
 // every command may be committed twice without harm.
 func (n *Node) callLeader(ctx context.Context, method string, body []byte) ([]byte, error) {
-	pause := firstWait
+	pause, bound := firstWait, tryFor
+	if method == methodBackup || method == methodLeave {
+		bound = backupWithin // a backup waits for its upload, a leave for leader.run
+	}
+	claim := method == methodPropose && len(body) > 0 && body[0] == fsm.RouteDedup
 	for {
-		changed := n.leaderChanged.next()
-		reply, again, err := n.tryLeader(ctx, method, body)
+		changed, began := n.leaderChanged.next(), time.Now()
+		reply, again, err := n.tryLeader(ctx, bound, method, body)
 		if !again || ctx.Err() != nil {
 			return reply, err
+		}
+		if claim && time.Since(began) >= bound {
+			bound = min(2*bound, longestClaimTry)
 		}
 		t := time.NewTimer(pause)
 		select {
@@ -64,11 +74,7 @@ func (n *Node) callLeader(ctx context.Context, method string, body []byte) ([]by
 }
 
 // tryLeader calls once: this node if it leads, else the leader or, if that is unknown, any peer.
-func (n *Node) tryLeader(ctx context.Context, method string, body []byte) (reply []byte, again bool, err error) {
-	bound := tryFor
-	if method == methodBackup || method == methodLeave {
-		bound = backupWithin // a backup waits for its upload, a leave for leader.run
-	}
+func (n *Node) tryLeader(ctx context.Context, bound time.Duration, method string, body []byte) (reply []byte, again bool, err error) {
 	within, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	if r := n.current(); r != nil {
@@ -290,6 +296,29 @@ type dedupProposer struct{ n *Node }
 func (d dedupProposer) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 	reply, err := d.n.callLeader(ctx, methodPropose, routed(fsm.RouteDedup, cmd))
 	return reply, leaderless(err)
+}
+
+// DedupLeader lets a dedupset.Filter wait for a slow leader.
+func (n *Node) DedupLeader() dedupset.Leader { return dedupProposer{n} }
+
+// Present implements dedupset.Leader. It allows for one election after the node's start, and after
+// its last contact with a leader.
+func (d dedupProposer) Present() bool {
+	n := d.n
+	n.mu.Lock()
+	absent := min(time.Since(n.mu.answered), time.Since(n.mu.leaderSeen))
+	r := n.mu.replica
+	n.mu.Unlock()
+	return absent < electedWithin || r != nil && r.q.State().LeaderID != ""
+}
+
+// Stats implements dedupset.Leader.
+func (d dedupProposer) Stats(ctx context.Context) ([]dedupset.Stats, error) {
+	reply, err := d.n.callLeader(ctx, methodQuery, routed(fsm.RouteDedup, nil))
+	if err != nil {
+		return nil, leaderless(err)
+	}
+	return dedupset.ParseStats(reply)
 }
 
 // leaderless marks an error that means that no node leads.

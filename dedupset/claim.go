@@ -88,6 +88,7 @@ func (f *Filter) send(ctx context.Context, key *[32]byte, rows [][24]byte) ([]He
 
 // ask sends a claim.
 func (f *Filter) ask(ctx context.Context, cmd []byte, rows int) ([]Held, Code, *Unavailable) {
+	sent := time.Now()
 	reply, un := f.propose(ctx, cmd)
 	if un != nil {
 		return nil, 0, un
@@ -96,25 +97,27 @@ func (f *Filter) ask(ctx context.Context, cmd []byte, rows int) ([]Held, Code, *
 	if err != nil {
 		return nil, 0, &Unavailable{Reason: ReasonRefused, Err: err}
 	}
-	return held, code, nil
+	if len(held) > 0 {
+		un = f.confirm(ctx, sent)
+	}
+	return held, code, un
 }
 
 // propose sends a command. If the slot came late in the call, a timeout does not count as a failure
 // of the cluster.
 func (f *Filter) propose(ctx context.Context, cmd []byte) ([]byte, *Unavailable) {
-	had := f.left(ctx)
+	end, limited := ctx.Deadline()
+	late := limited && time.Until(end) < f.o.Timeout/2
 	reply, err := f.o.Proposer.Propose(ctx, cmd)
 	if err != nil {
 		un := unavailable(ctx, err)
-		un.silent = un.Reason == ReasonTimeout && had < f.o.Timeout/2
+		un.silent = un.Reason == ReasonTimeout && late
 		return nil, un
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.answered = time.Now()
 	return reply, nil
-}
-
-func (f *Filter) left(ctx context.Context) time.Duration {
-	end, _ := ctx.Deadline()
-	return time.Until(end)
 }
 
 // unavailable maps an error of the Proposer to its reason.

@@ -26,6 +26,8 @@ var ErrNoLeader = errors.New("the cluster has no leader")
 // FilterOptions configure a Filter.
 type FilterOptions struct {
 	Proposer Proposer
+	// Leader makes calls wait beyond Timeout while a leader answers. With nil, they never do.
+	Leader Leader
 	// Key returns the cluster's current key for content hashes.
 	Key     func(context.Context) ([32]byte, error)
 	Stream  string
@@ -37,7 +39,7 @@ type FilterOptions struct {
 	Log      *slog.Logger // nil means silent
 }
 
-// MaxTimeout is the maximum time of a call. A new claim is kept for longer than that, even if the
+// MaxTimeout is the maximum timeout of a call. A new claim is kept for longer than that, even if the
 // set is full.
 const MaxTimeout = 2 * time.Second
 
@@ -46,7 +48,8 @@ const defaultInFlight = 4
 // Filter asks the dedup set of one stream which contents other records hold. It is safe for
 // concurrent use, and starts nothing that outlives a call.
 //
-// A call never blocks for long. It ends within its timeout, whatever fails, and then returns
+// A call waits while FilterOptions.Leader is present, until no command has been answered for ten
+// seconds. Otherwise it ends within its timeout. A call that fails returns
 // *Unavailable, which means that its records pass unchecked. The cluster may have executed the
 // claim nevertheless, or may do so later. That is harmless: the records then hold their contents,
 // as they should. A record is never its own duplicate, because the set knows it by the tail of its
@@ -55,6 +58,8 @@ type Filter struct {
 	o         FilterOptions
 	slots     chan struct{} // one token per command in flight
 	declaring chan struct{} // one token during a declaration
+
+	warnForgotten sync.Once
 
 	mu struct {
 		sync.Mutex
@@ -67,6 +72,9 @@ type Filter struct {
 		declared *[8]byte
 		round    uint64 // number of declarations
 		warned   bool   // different terms were logged
+
+		answered   time.Time // when a command was last answered
+		leaderless bool      // at the last checkLeader
 	}
 }
 
@@ -114,6 +122,7 @@ func (u *Unavailable) Unwrap() error { return u.Err }
 // have another one. The error is an *Unavailable. If the circuit is open, Key fails at once, which
 // saves the hashing.
 func (f *Filter) Key(ctx context.Context) ([32]byte, error) {
+	f.checkLeader()
 	f.mu.Lock()
 	key, shut := f.mu.key, f.mu.circuit.Refuses(time.Now())
 	f.mu.Unlock()
@@ -124,7 +133,7 @@ func (f *Filter) Key(ctx context.Context) ([32]byte, error) {
 	if un != nil {
 		return [32]byte{}, un
 	}
-	within, cancel := context.WithTimeout(ctx, f.o.Timeout)
+	within, cancel := f.limit(ctx, t)
 	defer cancel()
 	fresh, un := f.fetch(within)
 	if un == nil {
@@ -149,7 +158,7 @@ func (f *Filter) Claim(ctx context.Context, key *[32]byte, rows [][24]byte) ([]H
 	if un != nil {
 		return nil, un
 	}
-	within, cancel := context.WithTimeout(ctx, f.o.Timeout)
+	within, cancel := f.limit(ctx, t)
 	defer cancel()
 	s := dedupeRows(rows)
 	held, un := f.claim(within, key, s.parts(most))

@@ -58,7 +58,8 @@ const group = 128
 
 // A young claim is never evicted, whatever the cap. A call may repeat a claim until its timeout,
 // which is shorter than youth. If the claim were evicted in between, another record could claim the
-// content, and each of the two would be called a duplicate of the other.
+// content, and each of the two would be called a duplicate of the other. Filter.confirm covers
+// calls that take longer.
 const (
 	youth      = MaxTimeout + MaxTimeout/4
 	youthGrain = youth / 8

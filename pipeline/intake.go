@@ -76,18 +76,26 @@ type DuplicateCheck struct {
 	Drop bool // do not offer duplicates to the lanes; otherwise they are only counted
 
 	// Patience is how long a check may take while the batches that wait for one hold more than a
-	// quarter of the budget. 0 means 250 ms.
+	// quarter of the budget, unless Answering returns true. 0 means 250 ms.
 	Patience time.Duration
 
 	// Starting reports whether the dedup set is about to become available, as during a restore. It
 	// must stop doing so within a bounded time. Until then checks are postponed, unless the waiting
-	// batches hold more than a quarter of the budget. It may be nil.
+	// batches hold more than a quarter of the budget and Answering returns false. It may be nil.
 	Starting func() bool
 
 	// Log stores the duplicates that will be dropped. They are durable when it returns nil. It is
 	// called only if Drop is set, and in the order of each partition's offsets. Calls overlap only if
 	// the earlier one has exceeded its time limit.
 	Log func(ctx context.Context, dropped raw.Duplicates) error
+
+	// Answering reports whether the cluster answers checks, however slowly. While it does, batches
+	// wait for their check, and the budget pauses the source. It must not block. nil means never.
+	Answering func() bool
+
+	// Passed is called with the span of each batch that leaves the check, and with an empty span where
+	// an assignment starts. It must not block. It may be nil.
+	Passed func(p record.Partition, s record.Span, checked bool)
 }
 
 // Gate is a sink whose coverage limits the positions that are committed to the source.

@@ -124,7 +124,7 @@ var (
 	descFlow        = describe("flow_state", "0 normal, 1 recovery, 2 degraded, 3 critical.")
 	descTransitions = describe("flow_transitions_total", "Changes of the flow control state.")
 	descStuck       = describe("flow_stuck", "0 not stuck, 1 warning, 2 /live fails, 3 exiting.")
-	descBottleneck  = describe("bottleneck", "1 for the stage that limits throughput: source, memory, raw or sink.", "stage", "sink")
+	descBottleneck  = describe("bottleneck", "1 for the stage that limits throughput: source, memory, raw, dedup or sink.", "stage", "sink")
 	descPressure    = describe("ingest_pressure", "Intake load from 0 to 1, for autoscaling. 1 is a full budget or 30s of unread input.")
 )
 

@@ -48,7 +48,8 @@ type DedupSet struct {
 	Proposer dedupset.Proposer
 	Key      func(context.Context) ([32]byte, error)
 	Stats    func() []dedupset.Stats
-	Starting func() bool // see DuplicateCheck.Starting; may be nil
+	Starting func() bool     // see DuplicateCheck.Starting; may be nil
+	Leader   dedupset.Leader // nil: slow checks pass records unchecked
 }
 
 // client returns the name of this process for brokers and other nodes.
@@ -159,6 +160,9 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if slices.ContainsFunc(s.cfg.Sinks, func(c SinkConfig) bool { return c.Options.Typed() }) {
 		guard.Go(ctx, &running, func() { o.misfits.Run(beside) })
 	}
+	if o.dedup != nil {
+		guard.Go(ctx, &running, func() { o.dedup.spans.Run(beside, s.log) })
+	}
 	if o.schemas != nil {
 		guard.Go(ctx, &running, func() { o.schemas.Run(beside) })
 	}
@@ -178,6 +182,9 @@ const flushTime = 2 * time.Second
 func (s *Stream) flush(ctx context.Context, o *openStream) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
 	defer cancel()
+	if err := o.dedup.flush(ctx); err != nil {
+		s.log.Warn("the latest duplicate checks were not recorded before shutdown; the audit will list their offsets", "error", err)
+	}
 	if err := o.misfits.Flush(ctx); err != nil {
 		s.log.Warn("the latest misfit counts were not stored before shutdown", "error", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
+	"github.com/stream-arrow/twgd/pipeline/internal/dedupspans"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
@@ -22,6 +23,7 @@ type deduplication struct {
 	patience time.Duration
 	starting func() bool
 	checker  *dedup.Checker
+	spans    *dedupspans.Ledger
 	filter   *dedupset.Filter // nil without a cluster
 }
 
@@ -32,11 +34,11 @@ func (s *Stream) openDedup(o *openStream) (*deduplication, error) {
 	if !c.Active() || !s.opt.Ingest {
 		return nil, nil
 	}
-	d := &deduplication{mode: c.Mode, window: time.Duration(c.Window), patience: time.Duration(c.Timeout)}
+	d := &deduplication{mode: c.Mode, window: time.Duration(c.Window), patience: time.Duration(c.Timeout), spans: dedupspans.NewLedger(o.bucket, s.cfg.Name)}
 	var claims dedup.Claims
 	if s.opt.Dedup != nil {
 		d.filter = dedupset.NewFilter(dedupset.FilterOptions{Proposer: s.opt.Dedup.Proposer, Key: s.opt.Dedup.Key, Stream: s.cfg.Name,
-			Window: d.window, Entries: int64(c.MaxEntries), Log: s.log})
+			Leader: s.opt.Dedup.Leader, Window: d.window, Entries: int64(c.MaxEntries), Log: s.log})
 		claims, d.starting = d.filter, s.opt.Dedup.Starting
 	} else {
 		s.log.Warn("duplicates are not detected, because cluster.size is 0; set it to 1 for a single node")
@@ -93,7 +95,19 @@ func (d *deduplication) check(r *rejectLog) *DuplicateCheck {
 	if d == nil {
 		return nil
 	}
-	return &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Starting: d.starting, Log: r.logDuplicates}
+	c := &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Starting: d.starting, Log: r.logDuplicates, Passed: d.spans.Add}
+	if d.filter != nil {
+		c.Answering = d.filter.Answering
+	}
+	return c
+}
+
+// flush stores which offsets were checked.
+func (d *deduplication) flush(ctx context.Context) error {
+	if d == nil {
+		return nil
+	}
+	return d.spans.Flush(ctx)
 }
 
 // status completes the counts of the intake; st is nil without dedup.

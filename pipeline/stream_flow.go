@@ -183,7 +183,7 @@ func (s *Stream) Tune(to *Config) bool {
 type FlowStatus struct {
 	State      string  `json:"state"`            // normal, recovery, degraded, critical
 	Reason     string  `json:"reason,omitempty"` // why it is throttled
-	Bottleneck string  `json:"bottleneck"`       // source, sink, raw, memory
+	Bottleneck string  `json:"bottleneck"`       // source, sink, dedup, raw, memory
 	Sink       string  `json:"sink,omitempty"`   // the sink that is the bottleneck
 	Pressure   float64 `json:"pressure"`         // of the intake, from 0 to 1
 	Stuck      bool    `json:"stuck,omitempty"`

@@ -40,12 +40,13 @@ func (l Load) Next(s Sample, m Machine) Load {
 const (
 	Source = "source"
 	Sink   = "sink"
+	Dedup  = "dedup"
 	Raw    = "raw"
 	Memory = "memory"
 )
 
 // Bottlenecks lists the stages, least urgent first.
-var Bottlenecks = []string{Source, Sink, Raw, Memory}
+var Bottlenecks = []string{Source, Sink, Dedup, Raw, Memory}
 
 // Bottleneck names the stage that limits a stream. It is Source if all later stages keep up.
 func Bottleneck(c *Settings, m Machine, l Load, sinkBusy bool) string {
@@ -56,6 +57,8 @@ func Bottleneck(c *Settings, m Machine, l Load, sinkBusy bool) string {
 		return Raw
 	case sinkBusy: // so it is slower than raw
 		return Sink
+	case l.Buffers >= c.BuffersDegraded && m.checking:
+		return Dedup
 	case l.Buffers >= c.BuffersDegraded:
 		return Raw
 	}

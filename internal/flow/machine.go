@@ -22,6 +22,7 @@ type Sample struct {
 	Buffers      float64 // fraction of the current budget in use
 	FailedWrites int     // consecutive failed writes to raw
 	Writing      bool    // a write to raw is in progress
+	Checking     bool    // most of the buffers are stored, and wait for deduplication
 	Assigned     bool    // the stream has partitions
 	Read, Stored int64   // counters that change when records are read, and stored in raw
 	Unread       int64   // offsets that the source could deliver now
@@ -67,6 +68,7 @@ type Machine struct {
 	Paused    bool  // a critical condition holds now, so the source must not be read
 	RawSilent bool  // no write to raw has completed for StallAfter, however little is buffered
 
+	checking  bool      // of the last sample
 	confirmed time.Time // when State was entered, or its condition last held
 	active    time.Time // when Active last held
 	draining  time.Time // when the buffers last had room, or raw stored something
@@ -104,7 +106,8 @@ func (m *Machine) track(c *Settings, s Sample) {
 		m.answered = s.At
 	}
 	m.RawSilent = s.Writing && s.At.Sub(m.answered) >= c.StallAfter
-	if m.draining.IsZero() || s.Stored != m.stored || s.Buffers < c.BuffersDegraded {
+	m.checking = s.Checking
+	if m.draining.IsZero() || s.Checking || s.Stored != m.stored || s.Buffers < c.BuffersDegraded {
 		m.draining, m.stored = s.At, s.Stored
 	}
 	if !m.assigned.IsZero() {

@@ -72,6 +72,9 @@ func (c *Circuit) Admit(now time.Time) (Ticket, bool) {
 	return Ticket{c.open, c.epoch}, true
 }
 
+// Current returns a ticket for an outcome that is known without an attempt.
+func (c *Circuit) Current() Ticket { return Ticket{epoch: c.epoch} }
+
 // Succeed records that an attempt was answered. It returns true if that has closed the circuit.
 func (c *Circuit) Succeed(t Ticket) (closed bool) {
 	if t.epoch != c.epoch || !c.open {

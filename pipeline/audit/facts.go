@@ -60,6 +60,8 @@ type Facts struct {
 
 	stale []string // source tables whose rows may have changed without change events
 
+	dedupUnreadable string // why the history of duplicate checks could not be read
+
 	source *sourceFacts // nil if the source's records were not compared
 }
 
@@ -100,6 +102,8 @@ type PartitionFacts struct {
 	Dropped         int64          // records that were dropped as duplicates, by the duplicate log
 	WithoutOriginal record.SpanSet // dropped records without an original in raw; only known if all of raw is read
 	Sinks           []Holding      // in the order of Facts.Sinks
+
+	dedup *DedupReport
 }
 
 // Chain is raw's chain of a partition.

@@ -100,6 +100,7 @@ func (r *Report) headline() string {
 	if r.Verdict == Unaccounted && !r.Complete {
 		text += "; INCOMPLETE: some checks could not run"
 	}
+	text += r.dedupCaveat()
 	if len(r.Unverified) > 0 {
 		text += "; " + strings.Join(r.Unverified, ", ") + ": " + acknowledged
 	}

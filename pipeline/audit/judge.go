@@ -34,7 +34,7 @@ type Report struct {
 	Notes      []string          `json:"notes"` // remarks on the numbers, not problems
 
 	Complete      bool      `json:"complete"`  // every requested check ran
-	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, values
+	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, dedup, values
 	SourceSkipped bool      `json:"source_skipped"`
 
 	SourceWithoutOffsets bool `json:"source_without_offsets,omitempty"` // why it was skipped
@@ -81,6 +81,8 @@ type PartitionReport struct {
 	Raw        *RawReport   `json:"raw"`
 	Unread     *int64       `json:"unread"` // offsets that the source has and raw has not yet
 	Sinks      []SinkReport `json:"sinks"`
+
+	Dedup *DedupReport `json:"dedup,omitempty"` // nil without deduplication, or if it has checked everything
 }
 
 // RawReport has the numbers of a chain.
@@ -167,6 +169,7 @@ func (j *judge) whole() {
 		j.report.Findings = append(j.report.Findings, Finding{Kind: "duplicate_log", Text: "cannot read the duplicate log, so dropped duplicates count as missing: " + j.facts.Notes})
 	}
 	j.forgotten()
+	j.dedupHistory()
 	j.earlierRows()
 	j.unverifiable()
 	j.soleNotes()
@@ -218,7 +221,7 @@ func (j *judge) found(p record.Partition, kind, sink string, s *record.Span, for
 func (j *judge) partition(f *PartitionFacts) {
 	p := f.Partition
 	out := PartitionReport{Topic: p.Topic, TopicID: hex.EncodeToString(p.TopicID[:]), Partition: p.Number, Generation: p.Generation,
-		Broker: f.Log, Sinks: []SinkReport{}}
+		Broker: f.Log, Sinks: []SinkReport{}, Dedup: f.dedup}
 	within := record.Span{}
 	end := int64(0)
 	if c := f.Chain; c != nil {

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/minio/highwayhash"
 
@@ -169,11 +170,15 @@ func (s *Checker) count(ctx context.Context, w *work, batches []Batch, sub *[32]
 	return v
 }
 
+const identityTimeout = 10 * time.Second
+
 // within returns the identity of the raw store that has the records.
 func (s *Checker) within(ctx context.Context) (*[32]byte, error) {
 	if raw := s.raw.Load(); raw != nil || s.opt.Raw == nil {
 		return raw, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
 	raw, err := s.opt.Raw(ctx)
 	if err != nil {
 		return nil, err

@@ -10,10 +10,12 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
-// A check waits fetchTime for schemas. After a failure none are fetched for fetchPause, so that an unreachable
-// registry does not slow the stream.
+// A check waits fetchTime for schemas, which includes its own decoding on a busy CPU. After a failure none are
+// fetched for fetchPause, and then only for retryTime, so that an unreachable registry slows the stream little.
 const (
-	fetchTime  = time.Second
+	fetchTime  = 10 * time.Second
+	retryTime  = time.Second
+	retryFor   = time.Minute // after the pause
 	fetchPause = 5 * time.Second
 )
 
@@ -67,7 +69,11 @@ func (p *decoding) begin(ctx context.Context) (d *decoders) {
 	} else {
 		d = p.newDecoders()
 	}
-	d.fetching, d.stop = context.WithTimeout(ctx, fetchTime)
+	limit := fetchTime
+	if time.Since(p.resume) < retryFor {
+		limit = retryTime
+	}
+	d.fetching, d.stop = context.WithTimeout(ctx, limit)
 	if d.failed, d.paused = false, time.Now().Before(p.resume); d.paused {
 		d.stop()
 	}

@@ -210,6 +210,12 @@ func TestRegistryOutagePassesRecordsAndDelaysLittle(t *testing.T) {
 		if waited := time.Since(began); waited != fetchTime || r.requests != 2 {
 			t.Errorf("waited %v for %d requests", waited, r.requests)
 		}
+		time.Sleep(fetchPause)
+		began = time.Now()
+		f.expect(NoSchema, "", framed(2, "\x02b\x02"+long(7)))
+		if waited := time.Since(began); waited != retryTime {
+			t.Errorf("waited %v after the pause", waited)
+		}
 		r.down = false
 		time.Sleep(fetchPause)
 		f.expect("duplicate", "", framed(2, "\x02b\x02"+long(7)))

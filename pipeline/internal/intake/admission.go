@@ -165,6 +165,7 @@ func (c *ingest) assign(a sources.Assignment) {
 	for _, l := range c.opt.Lanes {
 		l.Fill(a.Partition, record.Span{From: genesis.(int64), To: a.Next})
 	}
+	c.recordPassed(a.Partition, record.Span{From: a.Next, To: a.Next}, true)
 	c.opt.Log.Info("reading a partition", "partition", a.Partition.String(), "from", a.Next)
 }
 
@@ -220,7 +221,7 @@ func (c *ingest) release(partitions []record.Partition, lost bool, done func()) 
 func (c *ingest) settled(p *partition) bool {
 	position := p.tracker.Position()
 	last, known := c.points.LastCommitted(p.id)
-	return p.idle() && (known && last >= position || p.answered >= position || p.head.Last < 0)
+	return p.idle() && !c.stage.checking(p.id) && (known && last >= position || p.answered >= position || p.head.Last < 0)
 }
 
 // releaseSettled ends a revocation as soon as everything is stored and committed. It is called when

@@ -21,6 +21,9 @@ type DuplicateCheck struct {
 	Patience time.Duration
 	Starting func() bool
 	Log      func(ctx context.Context, dropped raw.Duplicates) error
+
+	Answering func() bool
+	Passed    func(p record.Partition, s record.Span, checked bool)
 }
 
 // dedupOutcome is the outcome of a check, or of a write to the duplicate log.
@@ -49,7 +52,8 @@ func (c *ingest) stepDedup(ctx context.Context, now time.Time) {
 		return
 	}
 	c.stage.room = c.budget.Cap / 4
-	starting := c.opt.Duplicates.Starting
+	starting, answering := c.opt.Duplicates.Starting, c.opt.Duplicates.Answering
+	c.stage.answering = answering != nil && answering()
 	c.stage.postpone(now, c.leaving.IsZero() && starting != nil && starting())
 	c.stage.expire(now)
 	for g := c.stage.ask(now); g != nil; g = c.stage.ask(now) {
@@ -69,7 +73,10 @@ func (c *ingest) askDuplicates(ctx context.Context, g *group) {
 		offered[i] = b.offered
 		offered[i].Batch.Retain()
 	}
-	ctx, cancel := context.WithDeadline(ctx, g.asked.Add(askBound))
+	cancel := func() {}
+	if c.opt.Duplicates.Answering == nil {
+		ctx, cancel = context.WithDeadline(ctx, g.asked.Add(askBound))
+	}
 	c.tasks.begin("checking for duplicates", func() {
 		defer cancel()
 		batches := make([]dedup.Batch, len(offered))
@@ -140,14 +147,25 @@ func (c *ingest) offerChecked(now time.Time) {
 			l.Offer(b.offered)
 		}
 		c.opt.Metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
+		c.recordPassed(b.offered.Batch.Partition, b.offered.Batch.Span(), !b.unchecked)
 		c.budget.Give(b.taken)
 	}
 	for _, b := range all {
 		c.left(b.offered.Batch.Partition)
+		if p := c.parts[b.offered.Batch.Partition]; p != nil {
+			c.releaseSettled(p)
+		}
 		b.offered.Batch.Release()
 	}
 	if len(all) > 0 {
 		c.opt.Metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
+	}
+}
+
+// recordPassed calls DuplicateCheck.Passed, if there is one.
+func (c *ingest) recordPassed(p record.Partition, s record.Span, checked bool) {
+	if d := c.opt.Duplicates; d != nil && d.Passed != nil {
+		d.Passed(p, s, checked)
 	}
 }
 

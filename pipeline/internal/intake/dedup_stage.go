@@ -21,9 +21,10 @@ import (
 // offsets in order too: one write runs at a time, with all groups in front of the first one that has
 // no answer yet.
 //
-// No request can block the stage. Each has a time limit, after which its batches leave whole. While
-// the stage holds much of the budget, a check has less time, so that the source is not paused. If
-// every slot is taken by a request that hangs beyond its limit, batches do not wait for a slot.
+// While the cluster is answering, checks have no time limit here. Their batches fill the budget,
+// which pauses the source. Otherwise a check has a time limit, after which its batches leave whole.
+// It is shorter while the stage holds much of the budget, so that an outage does not pause the source.
+// If every slot is taken by a request that hangs beyond its limit, batches do not wait for a slot.
 // Writes to the duplicate log have a circuit breaker: if raw's store accepts segments but hangs on
 // this log, batches with duplicates leave whole immediately, except for one probe at a time with a
 // short limit.
@@ -31,28 +32,30 @@ import (
 // Invariants: a batch leaves once. It leaves without its duplicates only after they are in the log.
 // bytes is the sum of the budget's bytes that the batches in the stage hold.
 type dedupStage struct {
-	drop     bool
-	patience time.Duration                  // how long a check may take while the stage holds more than room
-	room     int64                          // bytes; set by the owner
-	waiting  []*staged                      // not yet in a request
-	lines    map[record.Partition][]*staged // all batches in the stage, in order
-	asking   dedupQueue
-	noting   dedupQueue
-	circuit  retry.Circuit // of writes to the duplicate log
-	answers  []*group      // groups with duplicates to log, by number
-	asked    int           // groups so far
-	ready    []*staged     // may leave
-	bytes    int64
-	counts   DedupCounts
+	drop      bool
+	patience  time.Duration                  // time limit of a check during an outage, while the stage holds more than room
+	room      int64                          // bytes; set by the owner
+	answering bool                           // the cluster answers checks; set by the owner
+	waiting   []*staged                      // not yet in a request
+	lines     map[record.Partition][]*staged // all batches in the stage, in order
+	asking    dedupQueue
+	noting    dedupQueue
+	circuit   retry.Circuit // of writes to the duplicate log
+	answers   []*group      // groups with duplicates to log, by number
+	asked     int           // groups so far
+	ready     []*staged     // may leave
+	bytes     int64
+	counts    DedupCounts
 
 	postponed time.Time // when to look again whether checks may start; zero if they may
 }
 
 // staged is a batch in the stage.
 type staged struct {
-	offered *lane.Offered
-	taken   int64 // bytes of the budget
-	settled bool  // it may leave after those before it
+	offered   *lane.Offered
+	taken     int64 // bytes of the budget
+	settled   bool  // it may leave after those before it
+	unchecked bool  // it may have duplicates that were not found, or not dropped
 }
 
 // group is a set of batches that are checked together.
@@ -83,8 +86,8 @@ type dedupQueue struct {
 const (
 	groupRecords = 10_000           // records in a group, unless one batch has more; about what fits into one entry of the replicated log
 	groups       = 4                // concurrent checks; as many writes to the log may hang
-	askBound     = 5 * time.Second  // far above the time limit of a claim itself
-	noteBound    = 10 * time.Second // from the answer on
+	askBound     = 5 * time.Second  // during an outage; far above the time limit of a claim itself
+	noteBound    = 10 * time.Second // of a write to the log; during an outage, from the answer on
 	probeBound   = 2 * time.Second  // of a write to the log while the circuit is open; a failure that takes longer counts as hanging
 	firstPause   = time.Second      // of the circuit
 	longestPause = 10 * time.Second
@@ -153,11 +156,15 @@ func (s *dedupStage) empty() bool { return s == nil || len(s.lines) == 0 && len(
 // holds reports whether the stage has a batch of p.
 func (s *dedupStage) holds(p record.Partition) bool { return s != nil && len(s.lines[p]) > 0 }
 
+// checking reports whether p has batches whose check is expected to finish. Only a partition's owner
+// can log its duplicates, so a revocation waits for them.
+func (s *dedupStage) checking(p record.Partition) bool { return s.holds(p) && s.answering }
+
 // postpone holds checks back while the dedup set is starting. A stage that holds too much would
-// pause the source, so it checks anyway.
+// pause the source, so it checks anyway unless a leader is expected.
 func (s *dedupStage) postpone(now time.Time, starting bool) {
 	s.postponed = time.Time{}
-	if starting && len(s.waiting) > 0 && s.bytes <= s.room {
+	if starting && len(s.waiting) > 0 && (s.answering || s.bytes <= s.room) {
 		s.postponed = now.Add(postponeFor)
 	}
 }
@@ -186,9 +193,9 @@ func (s *dedupStage) ask(now time.Time) *group {
 	return g
 }
 
-// hurry shortens the time of the checks if the stage holds too much.
+// hurry shortens the time of the checks if the stage holds too much during an outage.
 func (s *dedupStage) hurry() {
-	if s.bytes <= s.room {
+	if s.answering || s.bytes <= s.room {
 		return
 	}
 	for _, g := range s.asking.under {
@@ -218,6 +225,7 @@ func (s *dedupStage) answered(g *group, v dedup.Verdict, err error, now time.Tim
 		waits[t.of] = true
 	}
 	for _, b := range g.batches {
+		b.unchecked = v.Unkeyed[dedup.NoSchema] > 0
 		if !waits[b] {
 			s.settle(b)
 		}
@@ -321,17 +329,31 @@ func (s *dedupStage) pass(g *group, reason string) {
 func (s *dedupStage) passOne(b *staged, records int, reason string) {
 	if !b.settled {
 		s.counts.Unavailable[reason] += int64(records)
+		b.unchecked = true
 		s.settle(b)
+	}
+}
+
+// extend restarts the time limits of the checks, and of the answers that wait for their turn at the log.
+func (s *dedupStage) extend(now time.Time) {
+	for _, g := range s.asking.under {
+		g.bound = now.Add(askBound)
+	}
+	for _, g := range s.answers {
+		g.bound = now.Add(noteBound)
 	}
 }
 
 // expire lets batches leave if their request has exceeded its time limit, or if they wait for a
 // slot and all slots hang.
 func (s *dedupStage) expire(now time.Time) {
+	if s.answering {
+		s.extend(now)
+	}
 	s.hurry()
 	s.asking.expire(now, func(g *group) { s.pass(g, uncheckedTimeout) })
 	s.noting.expire(now, func(g *group) { s.pass(g, uncheckedLog); s.circuit.Fail(now, g.attempt, 0) })
-	if s.asking.stuck() {
+	if !s.answering && s.asking.stuck() {
 		s.passWaiting(uncheckedTimeout)
 	}
 	s.answers = slices.DeleteFunc(s.answers, func(g *group) bool {

@@ -25,6 +25,7 @@ func (c *ingest) sample(now time.Time) flow.Sample {
 	if c.waiting.empty() {
 		s.Buffers = min(1, float64(c.budget.InFlight())/float64(c.budget.Cap))
 	}
+	s.Checking = c.stage.holding() > c.budget.InFlight()/2
 	s.Rate, _ = c.meter.Rate(now, 0)
 	heldTopics := map[string]bool{}
 	for id := range c.held {

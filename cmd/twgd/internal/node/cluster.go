@@ -135,7 +135,7 @@ func (p *clusterNode) status() (json.RawMessage, error) {
 func (p *clusterNode) coordinate(o *pipeline.Options) {
 	o.Leases, o.Shared, o.RecoveryShare = p.node.Leases(), true, p.recoveryShare
 	o.Peers, o.Notices = &p.peers, p.notices
-	o.Dedup = &pipeline.DedupSet{Proposer: p.node.Dedup(), Key: p.node.DedupKey, Stats: p.node.DedupStats, Starting: p.node.Starting}
+	o.Dedup = &pipeline.DedupSet{Proposer: p.node.Dedup(), Key: p.node.DedupKey, Stats: p.node.DedupStats, Starting: p.node.Starting, Leader: p.node.DedupLeader()}
 }
 
 var processStates = map[cluster.ProcessState]liveness.State{
