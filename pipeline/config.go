@@ -75,7 +75,7 @@ type DedupConfig struct {
 	On         string          `yaml:"on" default:"value" enum:"value|fields|key" doc:"What is compared. value: the bytes of the value. fields: fields and key_fields. key: the whole key, decoded if decode.key is set."`
 	Fields     []string        `yaml:"fields" form:"a field path such as pay.sum" pattern:"^[^.$\\[\\]][^.\\[\\]]*(\\.[^.\\[\\]]+)*$" example:"#[order_id, meta.attempt]" doc:"Paths into the value for on: fields. The value is JSON, or is decoded by decode.value. A record that lacks one is never a duplicate."`
 	KeyFields  []string        `yaml:"key_fields" form:"a field path such as order.id" pattern:"^[^.$\\[\\]][^.\\[\\]]*(\\.[^.\\[\\]]+)*$" example:"#[order_id]" doc:"Paths into the key for on: fields, instead of or beside fields. The key is JSON, or is decoded by decode.key."`
-	Timeout    config.Duration `yaml:"timeout" default:"250ms" min:"10ms" max:"2s" doc:"Timeout of a duplicate check while waiting batches hold over a quarter of budget; otherwise 2s. A batch then passes unchecked. At most half of window. Delays sinks, not intake."`
+	Timeout    config.Duration `yaml:"timeout" default:"250ms" min:"10ms" max:"2s" doc:"How long a duplicate check may hold up a backlog (over a quarter of budget) while no leader answers. Its records then pass unchecked. A leader that answers slowly is waited for. At most half of window."`
 	MaxEntries int             `yaml:"max_entries" default:"5000000" min:"1000" max:"500000000" doc:"Maximum entries, about 33 bytes each on every voter and standby. The oldest are evicted first."`
 }
 

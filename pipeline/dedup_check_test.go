@@ -345,8 +345,8 @@ func TestTheDeafAreNotWaitedFor(t *testing.T) {
 	f(nil, deaf, 11*time.Second)
 }
 
-// A revoked partition is released without waiting for claims. Its stored batches are still checked,
-// offered and written soon.
+// During an outage, a revoked partition is released without waiting for claims. Its stored batches
+// are still checked, offered and written soon.
 func TestRevokedWhileScreening(t *testing.T) {
 	lo := lane.Options{Roll: sinks.Roll{Rows: 1000, Age: 10 * time.Minute}, Deadline: time.Hour}
 	dedupOutcome(t, true, lo, pipeline.IntakeOptions{}, func(h *fixture, j *judge) {
@@ -405,9 +405,9 @@ func TestShutdownNamesScreeningThatHangs(t *testing.T) {
 	})
 }
 
-// While the quorum answers after 1.9 s, a stream that leaves room in the budget is checked whole, and
-// one that does not is stored as fast as without deduplication.
-func TestSlowAnswersDoNotSlowTheIntake(t *testing.T) {
+// During an outage in which checks take 1.9 s, a stream that leaves room in the budget is checked whole,
+// and one that does not is stored as fast as without deduplication.
+func TestOutageDoesNotSlowTheIntake(t *testing.T) {
 	f := func(budget int64, check func(d *pipeline.DedupStatus) bool) {
 		t.Helper()
 		opt := pipeline.IntakeOptions{Budget: budget, Flush: pipeline.Flush{Records: 10, Age: 100 * time.Millisecond}}

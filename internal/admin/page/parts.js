@@ -132,7 +132,7 @@ function aside(s) {
 function repeated(dedup) {
   const sum = (byReason) => Object.values(byReason || {}).reduce((a, b) => a + b, 0);
   let text = `${count(dedup.duplicates)} of ${count(dedup.checked)} records were duplicates, ${count(dedup.dropped)} of them dropped; `
-    + `${count(sum(dedup.unavailable))} were not checked (cluster unavailable), ${count(sum(dedup.unkeyed))} had no content.`;
+    + `${count(sum(dedup.unavailable))} were not checked, ${count(sum(dedup.unkeyed))} had no content.`;
   if (dedup.reason) text += ` Deduplication suspended: ${dedup.reason}.`;
   if (dedup.window_held_s !== null && dedup.window_held_s < dedup.window_s) text += ` Only the last ${duration(dedup.window_held_s)} are compared, because dedup.max_entries is reached.`;
   return element("p", text);

@@ -41,13 +41,14 @@ func TestSummaryOfALoadCountsDuplicates(t *testing.T) {
 	if p.Dedup == nil || *p.Dedup != (dedup.Summary{Unchecked: 2}) { // there is no cluster
 		t.Errorf("got %+v", p.Dedup)
 	}
+	l.wants(exit.Done, []string{"2 offsets not checked for duplicates", "2 offsets in [0, 2) passed deduplication unchecked"}, "audit", "-c", file)
 	missing := map[string]int64{dedup.MissingField: 5}
 	for want, summary := range map[string]*dedup.Summary{
-		"duplicates: 3 found, 2 dropped; 7 records checked, 1 not checked, 5 without content;": dedup.Summarize(7, 3, 2, map[string]int64{"timeout": 1}, missing),
-		"5 without content;warning: dedup found nothing to compare":                            dedup.Summarize(0, 0, 0, nil, missing),
+		"duplicates: 3 found, 2 dropped; 7 records checked, 1 not checked, 5 without content;warning: 1 record passed unchecked": dedup.Summarize(7, 3, 2, map[string]int64{"timeout": 1}, missing),
+		"5 without content;warning: dedup found nothing to compare":                                                              dedup.Summarize(0, 0, 0, nil, missing),
 	} {
 		got := strings.Join(loadDetails(pipeline.LoadProgress{Dedup: summary}), ";") + ";"
-		if !strings.Contains(got, want) || strings.Contains(got, "warning") != (summary.Checked == 0) {
+		if !strings.Contains(got, want) || strings.Contains(got, "nothing to compare") != (summary.Checked == 0) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

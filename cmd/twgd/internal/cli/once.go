@@ -74,6 +74,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 	if d := p.Dedup; d != nil {
 		lines = append(lines, fmt.Sprintf("duplicates: %d found, %d dropped; %s checked, %d not checked, %d without content",
 			d.Duplicates, d.Dropped, plural.Count(d.Checked, "record"), d.Unchecked, d.NoContent))
+		if d.Unchecked > 0 {
+			lines = append(lines, "warning: "+plural.Count(d.Unchecked, "record")+" passed unchecked, so sinks may have duplicates (see `twgd audit`)")
+		}
 		if d.Warning != "" {
 			lines = append(lines, "warning: "+d.Warning)
 		}

@@ -147,7 +147,7 @@ func writeDedup(to io.Writer, d *pipeline.DedupStatus) {
 	if d.Mode == "drop" {
 		fmt.Fprintf(to, ", %d dropped", d.Dropped)
 	}
-	fmt.Fprintf(to, "; %s, %s\n", reasons("not checked", "cluster unavailable", d.Unavailable), reasons("without content", "", d.Unkeyed))
+	fmt.Fprintf(to, "; %s, %s\n", reasons("not checked", d.Unavailable), reasons("without content", d.Unkeyed))
 	if d.Reason != "" {
 		fmt.Fprintf(to, "  deduplication suspended: %s\n", d.Reason)
 	}
@@ -156,16 +156,13 @@ func writeDedup(to io.Writer, d *pipeline.DedupStatus) {
 	}
 }
 
-// reasons formats counts by reason. usual is the reason to show if nothing was counted.
-func reasons(what, usual string, by map[string]int64) string {
+// reasons formats counts by reason.
+func reasons(what string, by map[string]int64) string {
 	var each []string
 	for _, r := range slices.Sorted(maps.Keys(by)) {
 		if by[r] > 0 {
 			each = append(each, fmt.Sprintf("%s %d", r, by[r]))
 		}
-	}
-	if len(each) == 0 && usual != "" {
-		each = []string{usual}
 	}
 	return fmt.Sprintf("%d %s%s", total(by), what, because(strings.Join(each, ", ")))
 }
