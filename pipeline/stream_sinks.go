@@ -45,8 +45,8 @@ func (s *Config) newSink(ctx context.Context, bucket objstore.Bucket, c *SinkCon
 	return c.Options.New(ctx, sinks.Deps{
 		Stream: s.Name, Name: c.Name, StreamID: streamID(bucket, s.Name), Indexed: s.traitsOf(c).Indexed, Schema: schema.FindEmbedded(bucket, s.Name),
 		ReadOnly: use.readOnly, SpoolDir: use.spoolDir, Queue: use.queue, NotDurable: use.notDurable, Resumes: use.resumes, Notes: use.notes, Noted: use.noted,
-		ExactCreates: sources.Describe(s.Source.Options).Changes, ShortenKeys: s.Decode.Key.Nanoseconds == "truncate",
-		First: use.first, Client: use.client, Peers: use.peers, Log: cmp.Or(use.log, slog.New(slog.DiscardHandler)).With("sink", c.Name),
+		ExactCreates: sources.Describe(s.Source.Options).Changes,
+		First:        use.first, Client: use.client, Peers: use.peers, Log: cmp.Or(use.log, slog.New(slog.DiscardHandler)).With("sink", c.Name),
 	})
 }
 

@@ -322,8 +322,6 @@ type Deps struct {
 	Indexed bool
 	// ExactCreates means that the source's change events create or copy a row only once, until it is deleted or truncated.
 	ExactCreates bool
-	// ShortenKeys means that the configuration asks for the times in keys to be cut to microseconds.
-	ShortenKeys bool
 	// Resumes, if not nil, reports whether the stream remembers earlier writes of the sink. A file sink
 	// must then refuse a location that it has never used, because those rows would not be written again.
 	Resumes func(context.Context) (bool, error)

@@ -102,6 +102,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 	defer t.keys.Close()
 	return source.Snapshot(ctx, func(s sinks.Snapshot) error {
 		t.snapshot, t.keying = s, s.Keying()
+		if d := t.Decode; !t.keying.AllowMerges && (d == nil || d.Key == nil || !d.Key.TruncateNanos) {
+			t.keying.Shortened = nil
+		}
 		rejected, err := t.rejected(ctx)
 		if err != nil {
 			return fmt.Errorf("read the reject log: %w", err)

@@ -96,7 +96,9 @@ func (j *judge) sourceTables(s *sourceFacts) {
 		if j.tableDiffers(r, s.erasing) {
 			report.Differences = r.Keys
 			j.nameDifferences(r)
-			if !slices.Contains(differing, r.Table) {
+			if j.hasMerged(r.Sink) {
+				j.note("sink %s has merged rows, which another copy of table %s would not separate", r.Sink, termtext.Quote(r.Table))
+			} else if !slices.Contains(differing, r.Table) {
 				differing = append(differing, r.Table)
 			}
 		}

@@ -140,6 +140,19 @@ func (j *judge) merged(f Finding) {
 	}
 }
 
+// hasMerged reports whether the comparison of values has found merged rows in a sink.
+func (j *judge) hasMerged(sink string) bool {
+	for i, s := range j.facts.Sinks {
+		for _, p := range j.facts.Partitions {
+			if s.Name == sink && i < len(p.Sinks) && p.Sinks[i].values != nil &&
+				slices.ContainsFunc(p.Sinks[i].values.Tallies(), func(t *compare.Tally) bool { return t.Outcome == compare.Merged }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // tallyFinding names the first place of a tally, and counts the others.
 func tallyFinding(p record.Partition, sink string, t *compare.Tally, kind, text string) Finding {
 	f := findingAt(p, kind, sink)

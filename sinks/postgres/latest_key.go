@@ -129,10 +129,6 @@ func (p *placer) keyCell(b []byte, k int) ([]byte, mismatch) {
 
 // shortened reports whether the row's value for key column k is a time that has lost digits.
 func (p *placer) shortened(k int) bool {
-	if e := p.at.envelope; e.sources != nil {
-		key, ok := p.envelopeValue(e.key)
-		return ok && key.At(e.sources[k].field).Shortened()
-	}
 	field := p.at.sources[k].field
 	return p.has(field) && p.values.At(field).Shortened()
 }
@@ -201,7 +197,7 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 		if l.isRefused(i) || deleted && x.table.latest.IgnoreDeletes || tombstone && x.table.latest.FromValue {
 			continue
 		}
-		if p := l.parts[l.rows[i].part]; x.keyed[i] || f.lasting || !tombstone { // which only repeats the key of a delete
+		if p := l.parts[l.rows[i].part]; x.keyed[i] || !tombstone { // which only repeats the key of a delete
 			x.runs[p] = x.runs[p].with(f)
 		}
 		switch {
@@ -329,8 +325,8 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 		if b, m = p.cell(b, p.plan.index[c.name]); m != exact {
 			return b, unfitKey(x.table, p.at.shape, c, m.in(c.name))
 		}
-		if p.shortened(p.plan.index[c.name]) && !x.load.sink.shortensKeys() {
-			return b, shortenedKey(x.table, c)
+		if x.table.latest.options().RefusesShortened() && p.shortened(p.plan.index[c.name]) {
+			return b, shortenedKey(c)
 		}
 		if c.typ.format == formatText && pgtext.TextFault(b[start+4:]) != "" {
 			return b, unfitKey(x.table, p.at.shape, c, fault{code: notInEncoding, column: c.name, cause: "the value is not valid text"})

@@ -48,8 +48,8 @@ func objectKey(name string) keyFault {
 }
 
 // shortenedKey is the fault of a time that has lost digits.
-func shortenedKey(t *table, c found) keyFault {
-	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(c.name, t.latest.FromValue), lasting: true}
+func shortenedKey(c found) keyFault {
+	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(c.name), lasting: true}
 }
 
 // surplusKey is the fault of a key with a field that the primary key lacks.

@@ -157,7 +157,7 @@ func (v *snapshot) Keying() sinks.Keying {
 	if !v.table.keyedByBytes() {
 		for _, c := range v.table.key {
 			k.Columns = append(k.Columns, c.name)
-			if f := c.typ.format; v.sink.shortensKeys() && (f == formatTime || f == formatTimestamp || f == formatLocalTimestamp) {
+			if f := c.typ.format; !v.table.latest.options().RefusesShortened() && (f == formatTime || f == formatTimestamp || f == formatLocalTimestamp) {
 				k.Shortened = append(k.Shortened, c.name)
 			}
 		}

@@ -23,8 +23,6 @@ type Latest struct {
 
 func (o *Latest) options() *keyed.Options { return (*keyed.Options)(o) }
 
-func (s *Sink) shortensKeys() bool { return s.opts.Latest.AllowMerges || s.opts.shortenKeys }
-
 // KeepsLatest implements sinks.Folder.
 func (s *Sink) KeepsLatest() bool { return s.opts.Latest != nil }
 

@@ -69,7 +69,7 @@ type Options struct {
 	metadata metacol.Policy
 	rename   *topicname.Rules
 
-	exactCreates, shortenKeys bool // as in sinks.Deps
+	exactCreates bool // as in sinks.Deps
 }
 
 // ValueAs is the type of the column __kafka_value.
@@ -361,7 +361,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	}
 	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
-		exactCreates: d.ExactCreates, shortenKeys: d.ShortenKeys})
+		exactCreates: d.ExactCreates})
 	if err != nil {
 		return nil, err
 	}

@@ -134,11 +134,11 @@ func (m *Merges) unrelated(row, next *Event) bool {
 const ShortenedDetail = "the key has a time with digits beyond microseconds, which the decoder cuts"
 
 // ShortenedAdvice says what to change if the values of a key column have lost digits.
-func ShortenedAdvice(name string, fromValue bool) string {
-	remedy := "set key: [" + RecordKey + "]"
-	if fromValue {
-		remedy = "set decode.value.nanoseconds: extra, run `twgd columns retype -c FILE --stream STREAM --column " + name + " --type text`"
-	}
-	return "key column " + name + " has times with digits beyond microseconds, and cutting them could merge rows; to keep them, " + remedy +
-		", and give the sink a new name and table; to cut them, set allow_merges: true"
+func ShortenedAdvice(name string) string {
+	return "key column " + name + " has times with digits beyond microseconds, and cutting them could merge rows; if that is intended, set allow_merges: true; " +
+		"otherwise give the sink a new name and table, set decode.value.nanoseconds: extra, and run `twgd columns retype -c FILE --stream STREAM --column " + name + " --type text`"
 }
+
+// RefusesShortened reports whether a key that has lost digits blocks its topic. The record's own key loses them
+// only on request, and Merges compares its bytes.
+func (o *Options) RefusesShortened() bool { return o.FromValue && !o.AllowMerges }

@@ -121,12 +121,10 @@ func (k *Keeper) formOf(s *column.Shape, by Key) *form {
 			clear(k.forms)
 		}
 		k.forms[id] = newForm(s, newKeyReader(s, by, len(k.options.Key) > 0))
-		k.forms[id].shortens = k.shortensKeys()
+		k.forms[id].shortens = !k.options.RefusesShortened()
 	}
 	return k.forms[id]
 }
-
-func (k *Keeper) shortensKeys() bool { return k.options.AllowMerges || k.encoder.Deps.ShortenKeys }
 
 // newForm leaves out the envelope, and fills the key columns from the record's key unless they are in the value.
 func newForm(s *column.Shape, keys keyReader) *form {

@@ -232,7 +232,7 @@ func (r *keyReader) readFields(h *hasher, from column.Value, part string) (key, 
 		}
 		if !r.shortens && from.At(field).Shortened() {
 			h.parts = h.parts[:0]
-			return key{}, keyFault{detail: keyed.ShortenedDetail, advice: keyed.ShortenedAdvice(r.Columns[n], r.FromValue), certain: true, lasting: true}
+			return key{}, keyFault{detail: keyed.ShortenedDetail, advice: keyed.ShortenedAdvice(r.Columns[n]), certain: true, lasting: true}
 		}
 		h.add(from.At(field))
 	}

@@ -261,7 +261,7 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		a.truncates.Add(a.batch.Partition.Topic, *version)
 		a.deletes++
 		return k, false
-	case keyed || fault.lasting || !tombstone: // which only repeats the key of a delete
+	case keyed || !tombstone: // which only repeats the key of a delete
 		a.run = a.run.with(fault)
 	}
 	if a.fitted = a.fitted || keyed; !keyed {

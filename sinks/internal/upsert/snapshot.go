@@ -57,7 +57,7 @@ func (*snapshot) RowsInAnyOrder() {}
 
 func (s *snapshot) Keying() sinks.Keying {
 	k := s.keeper.Keying(s.view.Key)
-	if !s.keeper.shortensKeys() || s.view.Rows.Columns == nil {
+	if s.keeper.options.RefusesShortened() || s.view.Rows.Columns == nil {
 		return k
 	}
 	for _, name := range k.Columns {
