@@ -17,7 +17,7 @@ const (
 	VersionLog      = 8  // partition number and a hash of the topic
 	VersionPosition = 20 // generation and offset
 	versionOffset   = 24
-	VersionKey      = 32 // a hash of the key's bytes, for audits
+	VersionKey      = 32 // a hash of the key's bytes, for audits and Merges
 )
 
 // VersionOf returns the part of a version that all records of a partition share.

@@ -25,7 +25,7 @@ func (prog *Program) runCommand() *cobra.Command {
 			"With --once, it loads what the sources have now, waits for the sinks, does the maintenance that is due, and exits.\n" +
 			"It exits with code 1 if a source or sink is blocked for ten seconds or unavailable for a minute, if it loaded nothing of\n" +
 			"what was there, if a sink has none of its rows, or if maintenance failed. With --strict, it exits with code 3 if this run\n" +
-			"rejected a record, skipped input or misfitted a value, or if a query names a field that no record has had.",
+			"rejected a record, skipped input, merged rows or misfitted a value, or if a query names a field that no record has had.",
 		Example: "  twgd run -c /etc/twgd/twgd.yaml\n  twgd run -c load.yaml --once",
 		Args:    usage(cobra.NoArgs),
 	}
