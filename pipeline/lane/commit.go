@@ -165,6 +165,10 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	if err == nil && l.opt.Ranges != nil {
 		err = ofRanges(l.opt.Ranges.Written(ctx, ld.key, onlySpan(ld)))
 	}
+	if errors.Is(err, sinks.ErrUnfinished) {
+		l.answered(asked, sinks.Receipt{Holds: receipt.Holds})
+		return receipt, err
+	}
 	if err != nil {
 		l.answered(asked, sinks.Receipt{})
 		return receipt, refused(err)
@@ -261,6 +265,13 @@ func (r *commitOutcome) ended(l *Lane, now time.Time) {
 		l.covered(r.receipt, r.took)
 		l.park(r.receipt, now, r.took)
 		l.discard(r.load)
+		l.healthy()
+	case errors.Is(r.err, sinks.ErrUnfinished):
+		l.took, r.load.failing = now, time.Time{}
+		l.ready = slices.Insert(l.ready, 0, r.load)
+		for p := range r.receipt.Holds {
+			l.tell(p)
+		}
 		l.healthy()
 	case sinks.KindOf(r.err) == sinks.Fenced && l.InOrder():
 		l.reorder(r.load, r.err, now)

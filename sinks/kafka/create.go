@@ -44,9 +44,6 @@ const (
 	timestampDifference = "message.timestamp.difference.max.ms"
 )
 
-// timestampLimits are in the order in which they are omitted if the brokers refuse a topic's settings.
-var timestampLimits = []string{timestampDifference, timestampBefore, timestampAfter}
-
 // limits are the settings that a topic takes from its sources, besides the cleanup policy. -1 is no limit.
 var limits = []string{retentionMillis, retentionBytes, "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms", timestampAfter}
 
@@ -99,7 +96,7 @@ func looser(a, b string) bool {
 var errNoSourceYet = errors.New("the source topics do not exist")
 
 // create creates a missing topic for the records of a source topic, which is empty if none has arrived.
-func (s *sink) create(ctx context.Context, name, source string) (err error) {
+func (s *sink) create(ctx context.Context, name, source string) error {
 	switch {
 	case s.isCoverageTopic(name):
 		return s.createCoverageTopic(ctx)
@@ -112,56 +109,30 @@ func (s *sink) create(ctx context.Context, name, source string) (err error) {
 	case s.deps.ReadOnly:
 		return forward.Failure(sinks.Blocked, sinks.ErrNotCreated, "topic %s does not exist", name)
 	}
+	return s.createCopy(ctx, name, source, false)
+}
+
+// createCopy creates a topic with the settings that topic_settings selects. With trial, it only asks whether it could.
+func (s *sink) createCopy(ctx context.Context, name, source string, trial bool) (err error) {
 	like, remedy := blueprint{partitions: -1}, "create it, or grant CREATE on it"
 	if s.config.LikeSource() && s.config.source != nil {
 		if like, err = s.likeSource(ctx, name, source); err != nil {
 			return err
 		}
 	}
-	created, err := s.createTopic(ctx, name, like)
-	for _, setting := range timestampLimits { // each is unknown to some versions of Kafka
-		if _, set := like.settings[setting]; set && (err == kerr.InvalidConfig || err == kerr.PolicyViolation) {
-			delete(like.settings, setting)
-			created, err = s.createTopic(ctx, name, like)
-		}
-	}
+	created, err := s.createTopic(ctx, name, like, trial)
 	if created {
 		s.noteCreation(ctx, name, source)
 	}
-	refusal, answered := err.(*kerr.Error)
 	switch {
-	case !answered:
+	case !errors.As(err, new(*creationError)):
 		return err
-	case refusal.Retriable:
-		return topicError(name, err)
-	case like.settings != nil && (err == kerr.PolicyViolation || err == kerr.InvalidConfig || err == kerr.InvalidPartitions):
+	case like.settings != nil && (refusesSettings(err) || errors.Is(err, kerr.InvalidPartitions)):
 		remedy = "the brokers refuse the source's settings, so create it, or set topic_settings: broker"
+	case refusesSettings(err):
+		remedy = "create it with settings that the brokers allow"
 	}
-	return forward.Failure(sinks.Blocked, err, "topic %s does not exist and cannot be created; %s", name, remedy)
-}
-
-// createTopic returns a broker's refusal as a *kerr.Error. An existing topic is not an error.
-func (s *sink) createTopic(ctx context.Context, name string, like blueprint) (created bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: like.partitions, ReplicationFactor: -1}
-	for setting, value := range like.settings {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: setting, Value: &value})
-	}
-	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, s.client)
-	if err != nil {
-		return false, err
-	}
-	for _, t := range resp.Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err == nil {
-			created = true
-			s.deps.Log.Info("created a topic", "topic", name)
-		} else if err != kerr.TopicAlreadyExists {
-			return false, err
-		}
-	}
-	return created, nil
+	return forward.Failure(sinks.Blocked, nil, "topic %s does not exist and cannot be created (%v); %s", name, err, remedy)
 }
 
 // likeSource asks the source's brokers for the settings of the topics that feed a new one.

@@ -59,9 +59,12 @@ type shipment struct {
 	invalid  map[int]error // by index: the records that the broker has named as the cause of err
 }
 
-// deliver sends all queues.
-func (w *writer) deliver(ctx context.Context) error {
+// deliver sends all queues. yield is as for awaitQuota.
+func (w *writer) deliver(ctx context.Context, yield time.Time) error {
 	for failures := 0; len(w.queues) > 0; {
+		if err := w.sink.awaitQuota(ctx, yield); err != nil {
+			return err
+		}
 		advanced, err := w.round(ctx)
 		if advanced {
 			failures = 0
@@ -89,7 +92,7 @@ func (w *writer) round(ctx context.Context) (advanced bool, err error) {
 		for _, h := range all {
 			h.stamped, h.repeated = to.by.stamp(h.to, h.queue.head)
 		}
-		guard.Go(ctx, &requests, func() { produce(ctx, to, all) })
+		guard.Go(ctx, &requests, func() { s.produce(ctx, to, all) })
 	}
 	requests.Wait()
 	lost := false
@@ -154,7 +157,7 @@ func (q *queue) next() []*row {
 const zstdProduceVersion = 7
 
 // produce sends one request, and stores the outcomes in the shipments.
-func produce(ctx context.Context, to requestKey, all []*shipment) {
+func (s *sink) produce(ctx context.Context, to requestKey, all []*shipment) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32((requestTimeout / 3).Milliseconds())
 	if to.by.transactional() {
@@ -182,6 +185,9 @@ func produce(ctx context.Context, to requestKey, all []*shipment) {
 			h.err = err
 		}
 		return
+	}
+	if s.quota.note(time.Duration(resp.ThrottleMillis) * time.Millisecond) {
+		s.deps.Log.Warn(s.quotaWarning())
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {

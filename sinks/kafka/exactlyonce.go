@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -108,8 +109,72 @@ func (p part) end() int64 {
 // written reports whether the coverage includes the part.
 func (p part) written() bool { return p.end() <= p.next }
 
-// transact commits one transaction for each source partition, and returns their coverage. The transactions
-// take each step together.
+// transactAll commits the writer in portions that the brokers' quota allows. It returns the latest coverage that
+// it has seen, also with an error.
+func (w *writer) transactAll(ctx context.Context, report sinks.Report) (holds map[record.Partition]record.SpanSet, _ error) {
+	for yield := yieldTime(ctx); holds == nil || !w.coveredBy(holds); {
+		if err := w.sink.awaitQuota(ctx, yield); err != nil {
+			return holds, err
+		}
+		switch covered, err := w.transact(ctx, report); {
+		case err == nil:
+			holds = covered
+		case !errors.Is(err, errPartlyRefused): // after which the next attempt has fewer records
+			return holds, err
+		}
+	}
+	return holds, nil
+}
+
+func (w *writer) coveredBy(holds map[record.Partition]record.SpanSet) bool {
+	for p, spans := range w.spans {
+		if rest := spans.Difference(holds[p]); rest.Len() > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// portion returns the unwritten parts, cut after the record at which their rows reach limit bytes, and that size.
+func (w *writer) portion(all []part, limit int) (due []part, size int) {
+	cuts := map[record.Partition]int64{}
+	for _, r := range w.runs {
+		if _, cut := cuts[r.source]; cut {
+			continue
+		}
+		rows := r.between(w.sink.sessions[r.source].next, math.MaxInt64)
+		for i := range rows {
+			if size >= limit && (i == 0 || rows[i].offset != rows[i-1].offset) {
+				cuts[r.source] = rows[i].offset
+				break
+			}
+			size += rows[i].size()
+		}
+	}
+	for _, p := range all {
+		if end, cut := cuts[p.source]; cut {
+			p.spans = sinks.Prefix(end)
+		}
+		if !p.written() {
+			due = append(due, p)
+		}
+	}
+	if len(due) == 0 { // runs that are not in order cannot be cut
+		due = slices.DeleteFunc(slices.Clone(all), part.written)
+	}
+	return due, size
+}
+
+// between returns the rows with offsets in [from, to).
+func (r *run) between(from, to int64) []row {
+	byOffset := func(r row, offset int64) int { return cmp.Compare(r.offset, offset) }
+	first, _ := slices.BinarySearchFunc(r.rows, from, byOffset)
+	n, _ := slices.BinarySearchFunc(r.rows[first:], to, byOffset)
+	return r.rows[first : first+n]
+}
+
+// transact commits the next portion in one transaction for each source partition, and returns the coverage. The
+// transactions take each step together.
 func (w *writer) transact(ctx context.Context, report sinks.Report) (map[record.Partition]record.SpanSet, error) {
 	s := w.sink
 	select {
@@ -119,11 +184,13 @@ func (w *writer) transact(ctx context.Context, report sinks.Report) (map[record.
 		return nil, classify(ctx.Err())
 	}
 	var all, due []part
+	var size int
 	err := s.exclusive(ctx, func() (err error) {
 		if all, err = w.resume(ctx); err != nil {
 			return err
 		}
-		unwritten := slices.DeleteFunc(slices.Clone(all), part.written)
+		var unwritten []part
+		unwritten, size = w.portion(all, s.quota.limit())
 		if err := w.checkDestinations(ctx, all); err != nil {
 			return err
 		}
@@ -142,6 +209,7 @@ func (w *writer) transact(ctx context.Context, report sinks.Report) (map[record.
 	if err == nil {
 		err = s.exclusive(ctx, func() error { return w.commitParts(ctx, due) })
 	}
+	s.quota.adapt(size, err == nil)
 	if err != nil {
 		abort(ctx, due)
 		return nil, err
@@ -229,7 +297,7 @@ func (w *writer) checkDestinations(ctx context.Context, parts []part) error {
 	return nil
 }
 
-// routeFromNext queues the rows that the coverage does not include. An earlier attempt was aborted, so its
+// routeFromNext queues the parts' rows that the coverage does not include. An earlier attempt was aborted, so its
 // acknowledgements do not count.
 func (w *writer) routeFromNext(ctx context.Context, parts []part) error {
 	clear(w.queues)
@@ -239,11 +307,14 @@ func (w *writer) routeFromNext(ctx context.Context, parts []part) error {
 			return err
 		}
 	}
+	ends := map[record.Partition]int64{}
+	for _, p := range parts {
+		ends[p.source] = p.end()
+	}
 	for _, r := range w.runs {
 		t := w.sink.sessions[r.source]
-		first, _ := slices.BinarySearchFunc(r.rows, t.next, func(r row, next int64) int { return cmp.Compare(r.offset, next) })
-		if first < len(r.rows) {
-			if err := w.route(ctx, r.source, r.rows[first:], &t.producer); err != nil {
+		if rows := r.between(t.next, ends[r.source]); len(rows) > 0 {
+			if err := w.route(ctx, r.source, rows, &t.producer); err != nil {
 				return err
 			}
 		}
@@ -264,7 +335,7 @@ func (w *writer) writeRows(ctx context.Context, parts []part) error {
 		w.sink.expireTopics() // one of them may have been deleted
 		return err
 	}
-	if err := w.deliver(ctx); err != nil || !w.partlyRefused {
+	if err := w.deliver(ctx, time.Time{}); err != nil || !w.partlyRefused {
 		return err
 	}
 	return forward.Failure(sinks.Retry, errPartlyRefused, "the transaction must start again")
@@ -284,7 +355,7 @@ func (w *writer) commitParts(ctx context.Context, parts []part) error {
 		entry := &row{body: appendBody(nil, &record.Record{Key: []byte(p.key), Value: p.after.encode()}, nil), timestamp: time.Now().UnixMilli()}
 		w.queue(&p.producer, destination{w.sink.config.CoverageTopic, 0}).rows = []*row{entry}
 	}
-	if err := w.deliver(ctx); err != nil {
+	if err := w.deliver(ctx, time.Time{}); err != nil {
 		return err
 	}
 	return inParallel(ctx, parts, func(p part) error {

@@ -126,7 +126,7 @@ func (s *sink) noteCreation(ctx context.Context, name, source string) {
 // warnOfGap adds a warning for a topic, and returns it.
 func (s *sink) warnOfGap(topic string) string {
 	text := fmt.Sprintf("topic %s was created after the sink had started to deliver, so it lacks any earlier records; %s", topic, sendAgain)
-	if known := s.Warnings(); !slices.Contains(known, text) {
+	if known := s.gapWarnings(); !slices.Contains(known, text) {
 		known = append(known, text)
 		s.warnings.Store(&known)
 	}
@@ -135,6 +135,13 @@ func (s *sink) warnOfGap(topic string) string {
 
 // Warnings implements sinks.Warner.
 func (s *sink) Warnings() []string {
+	if _, throttled := s.quota.pause(); throttled {
+		return append(s.gapWarnings(), s.quotaWarning())
+	}
+	return s.gapWarnings()
+}
+
+func (s *sink) gapWarnings() []string {
 	if known := s.warnings.Load(); known != nil {
 		return slices.Clone(*known)
 	}

@@ -122,11 +122,11 @@ func TestOffsetsThatTheCoverageTopicLostAreSentAgain(t *testing.T) {
 }
 
 func TestOversizedRecordIsTriedWithZstd(t *testing.T) {
-	large := string(bytes.Repeat(noise(100_000), 3)) // snappy does not find repeats at this distance
+	large := string(bytes.Repeat(noise(100_000), 3)) // gzip cannot find repeats at this distance
 	for _, c := range []struct{ chosen, unsupported bool }{{}, {chosen: true}, {unsupported: true}} {
 		transactional(t, func(w *world) {
 			must(0, w.cluster.CreateTopic("small", 1, map[string]string{"max.message.bytes": "150000"}))
-			w.config.Topic = "small"
+			w.config.Topic, w.config.Compression = "small", "gzip"
 			w.config.Complete(sinks.StreamInfo{}, func(key string) bool { return c.chosen && key == "compression" })
 			w.answer(func(records []byte) *kerr.Error {
 				if c.unsupported && records[crcAt+5]&7 == 4 {
@@ -155,7 +155,7 @@ func TestCreatedTopicAcceptsTheTimestampsOfItsSource(t *testing.T) {
 			resp := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
 			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders"}}
 			for _, name := range r.(*kmsg.DescribeConfigsRequest).Resources[0].ConfigNames {
-				if slices.Contains(timestampLimits, name) {
+				if slices.Contains([]string{timestampDifference, timestampBefore, timestampAfter}, name) {
 					resp.Resources[0].Configs = append(resp.Resources[0].Configs, kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: new("5000")})
 				}
 			}

@@ -254,10 +254,11 @@ var errNoCoverageTopic = errors.New("no coverage topic")
 
 func neverCreated(err error) bool { return errors.Is(err, errNoCoverageTopic) }
 
+const createCoverage = "create it with one partition and cleanup.policy=compact"
+
 // createCoverageTopic creates the coverage topic, unless the sink has had one.
 func (s *sink) createCoverageTopic(ctx context.Context) error {
 	name := s.config.CoverageTopic
-	const how = "create it with one partition and cleanup.policy=compact"
 	if s.deps.Notes != nil {
 		notes, _, err := s.deps.Notes.Load(ctx)
 		if err != nil {
@@ -265,22 +266,25 @@ func (s *sink) createCoverageTopic(ctx context.Context) error {
 		}
 		if slices.Contains(notes, transactionsNote) {
 			return forward.Failure(sinks.Blocked, nil, "the coverage topic %s is missing, although the sink has used one; check brokers and coverage_topic, or %s "+
-				"to continue from the position in the stream's store, which may repeat the latest records", name, how)
+				"to continue from the position in the stream's store, which may repeat the latest records", name, createCoverage)
 		}
 	}
 	switch {
 	case !s.config.Create:
-		return forward.Failure(sinks.Blocked, nil, "the coverage topic %s does not exist; %s, %s", name, how, fallback)
+		return forward.Failure(sinks.Blocked, nil, "the coverage topic %s does not exist; %s, %s", name, createCoverage, fallback)
 	case s.deps.ReadOnly:
 		return forward.Failure(sinks.Blocked, errNoCoverageTopic, "the coverage topic %s does not exist: it was deleted, or the sink has not run with delivery: exactly_once yet", name)
 	}
+	return s.requestCoverageTopic(ctx, false)
+}
+
+// requestCoverageTopic asks the brokers to create the coverage topic or, with trial, whether they would.
+func (s *sink) requestCoverageTopic(ctx context.Context, trial bool) error {
+	name := s.config.CoverageTopic
 	// Each start reads the whole topic, and the defaults would keep a gigabyte of records and a day of markers.
-	_, err := s.createTopic(ctx, name, blueprint{1, map[string]string{cleanupPolicy: "compact", "segment.bytes": "52428800", "delete.retention.ms": "600000"}})
-	if err == kerr.PolicyViolation || err == kerr.InvalidConfig {
-		_, err = s.createTopic(ctx, name, blueprint{1, map[string]string{cleanupPolicy: "compact"}})
-	}
-	if refusal, ok := err.(*kerr.Error); ok && !refusal.Retriable {
-		return forward.Failure(sinks.Blocked, err, "the coverage topic %s does not exist and cannot be created (%s); grant CREATE on it, %s, %s", name, refusal.Message, how, fallback)
+	_, err := s.createTopic(ctx, name, blueprint{1, map[string]string{cleanupPolicy: "compact", "segment.bytes": "52428800", "delete.retention.ms": "600000"}}, trial)
+	if errors.As(err, new(*creationError)) {
+		return forward.Failure(sinks.Blocked, nil, "the coverage topic %s does not exist and cannot be created (%v); grant CREATE on it, %s, %s", name, err, createCoverage, fallback)
 	}
 	return err
 }

@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -41,6 +40,7 @@ type sink struct {
 	client     *kgo.Client
 	pool       []*kgo.Client  // the client, and further ones for transactions
 	compressor kgo.Compressor // nil without compression
+	quota      quota
 
 	// transacting is held for a whole commit with transactions, which releases the turn while it reports
 	// rejects. It guards the producers of the sessions. A session's position changes only with both.
@@ -52,6 +52,8 @@ type sink struct {
 	computed *forward.Topics
 	producer producer // for delivery without transactions
 	encoder  encoder
+
+	unchecked []string // by CheckAccess
 
 	sessions map[record.Partition]*session
 	ledger   ledger
@@ -66,6 +68,7 @@ type sink struct {
 
 var (
 	_ sinks.AccessChecker = (*sink)(nil)
+	_ sinks.PartlyProbed  = (*sink)(nil)
 	_ sinks.Warner        = (*sink)(nil)
 )
 
@@ -79,6 +82,7 @@ func newSink(c Config, d sinks.Deps, dial kafkaconn.DialFunc) (_ *sink, err erro
 	s := &sink{config: c, deps: d, dial: dial, turn: forward.NewTurn(), transacting: make(chan struct{}, 1), topics: map[string]*topic{},
 		routed: map[string]record.Partition{}, sessions: map[record.Partition]*session{}, ledger: ledger{prefix: d.Stream + "." + d.Name + "."}}
 	s.ledger.reset()
+	s.quota.portion = firstPortion
 	s.computed = c.routing().NewTopics(d.Notes)
 	to := c.connection()
 	to.ClientID, to.Log, to.Dial = s.clientID(), d.Log, dial
@@ -146,41 +150,6 @@ func (s *sink) Open(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-// Bits in the operations that a broker allows.
-const (
-	readBit  = 1 << kmsg.ACLOperationRead
-	writeBit = 1 << kmsg.ACLOperationWrite
-)
-
-// CheckAccess implements sinks.AccessChecker, for brokers that list the allowed operations.
-func (s *sink) CheckAccess(ctx context.Context) error {
-	return s.exclusive(ctx, func() error {
-		if s.config.fixedTopic() {
-			if err := s.checkTopicAccess(ctx, s.config.Topic, writeBit); err != nil {
-				return err
-			}
-		}
-		if !s.config.ExactlyOnce() {
-			return nil
-		}
-		if err := s.checkTransactions(ctx); err != nil {
-			return err
-		}
-		return s.checkTopicAccess(ctx, s.config.CoverageTopic, readBit|writeBit)
-	})
-}
-
-func (s *sink) checkTopicAccess(ctx context.Context, name string, needed int32) error {
-	topics, err := s.metadata(ctx, name)
-	if err != nil {
-		return err
-	}
-	if allowed := topics[0].AuthorizedOperations; allowed > 0 && allowed&needed != needed || topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-		return s.topicError(name, kerr.TopicAuthorizationFailed)
-	}
-	return nil
 }
 
 // exclusive calls f with the turn, and converts its error to a *sinks.Error.

@@ -161,13 +161,13 @@ func (w *writer) Spans() map[record.Partition]record.SpanSet {
 func (w *writer) Commit(ctx context.Context, report sinks.Report) (_ sinks.Receipt, err error) {
 	var holds map[record.Partition]record.SpanSet
 	if w.sink.config.ExactlyOnce() {
-		for again := true; again; again = errors.Is(err, errPartlyRefused) { // each attempt has fewer records
-			holds, err = w.transact(ctx, report)
-		}
+		holds, err = w.transactAll(ctx, report)
 	} else if err = w.sink.exclusive(ctx, func() error { return w.send(ctx) }); err == nil {
 		err = w.report(ctx, report)
 	}
-	if err != nil {
+	if errors.Is(err, sinks.ErrUnfinished) {
+		return sinks.Receipt{Holds: holds}, err
+	} else if err != nil {
 		return sinks.Receipt{}, err
 	}
 	return sinks.Receipt{Spans: w.Spans(), Holds: holds, Rows: w.size.Rows - w.refused, Bytes: w.sent, Rejected: int64(len(w.rejects))}, nil
@@ -180,7 +180,7 @@ func (w *writer) send(ctx context.Context) error {
 			return err
 		}
 	}
-	return w.deliver(ctx)
+	return w.deliver(ctx, yieldTime(ctx))
 }
 
 // report passes on the rejects that have not been reported yet.

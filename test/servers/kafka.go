@@ -31,6 +31,7 @@ type KafkaOptions struct {
 	Properties map[string]string // more of server.properties; they win over ours
 	Faults     bool              // adds a listener behind a TCPFaults: FaultyBrokers, Faults
 	SASLHost   string            // that the SASL listener advertises; Kerberos needs localhost instead of the default 127.0.0.1
+	Plugin     string            // path of a Java source file whose classes Properties can name
 }
 
 // KafkaServer is one Apache Kafka, broker and KRaft controller in one process.
@@ -88,6 +89,11 @@ func (k *KafkaServer) prepare(ctx context.Context) (err error) {
 	if k.options.Faults {
 		if k.faults, err = NewTCPFaults(k.address(faultsPort)); err != nil {
 			return err
+		}
+	}
+	if k.options.Plugin != "" {
+		if err := runTool(ctx, nil, "java", "-m", "jdk.compiler/com.sun.tools.javac.Main", "-proc:none", "-cp", k.classPath(), "-d", k.pluginDir(), k.options.Plugin); err != nil {
+			return fmt.Errorf("compile the broker's plugin: %w", err)
 		}
 	}
 	if err := k.writeConfig(); err != nil {

@@ -25,10 +25,15 @@ func (k *KafkaServer) writeConfig() error {
 
 func (k *KafkaServer) propertiesFile() string { return filepath.Join(k.dir, "server.properties") }
 func (k *KafkaServer) log4jFile() string      { return filepath.Join(k.dir, "log4j2.properties") }
+func (k *KafkaServer) pluginDir() string      { return filepath.Join(k.dir, "plugin") }
+
+func (k *KafkaServer) classPath() string {
+	return filepath.Join(k.lib, "*") + string(filepath.ListSeparator) + k.pluginDir()
+}
 
 func (k *KafkaServer) javaArgs(heap string, jvm []string) []string {
 	return append(slices.Clone(jvm), "-Xms"+heap, "-Xmx"+heap, "-XX:+ExitOnOutOfMemoryError", "-Djava.awt.headless=true",
-		"-Dlog4j2.configurationFile="+k.log4jFile(), "-cp", filepath.Join(k.lib, "*"))
+		"-Dlog4j2.configurationFile="+k.log4jFile(), "-cp", k.classPath())
 }
 
 // properties is server.properties: our own settings, overridden by the caller's.
