@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
+	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -33,6 +34,7 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 			return h, err
 		},
 	}
+	deps.AdmitCluster = mirror.Guard{Raw: o.raw, Store: deps.Store}.Admit
 	if !exclusive && s.opt.Shared {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}
 	}

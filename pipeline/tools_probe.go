@@ -81,16 +81,25 @@ func (s *Config) sinkProbe(what string, c *SinkConfig) Probe {
 // probeSource also checks that the source can continue where raw ends.
 func (s *Config) probeSource(ctx context.Context) error {
 	source, resumable := s.Source.Options.(sources.Resumable)
-	if err := s.Source.Options.Probe(ctx); err != nil || !resumable {
+	_, clustered := s.Source.Options.(sources.Clustered)
+	if err := s.Source.Options.Probe(ctx); err != nil || !resumable && !clustered {
 		return err
 	}
 	r, err := OpenRaw(ctx, s)
 	if errors.Is(err, fs.ErrNotExist) { // nothing was stored yet
 		return nil
+	} else if err != nil && !resumable { // the probe of raw reports it
+		return nil
 	} else if err != nil {
 		return fmt.Errorf("cannot check the stream's position: %w", err)
 	}
-	return errors.Join(source.ProbePosition(ctx, readOnlyStore{r.SourceStore()}), r.Close())
+	switch err = r.checkCluster(ctx); {
+	case err == nil && resumable:
+		err = source.ProbePosition(ctx, readOnlyStore{r.SourceStore()})
+	case err != nil && errors.Unwrap(err) == nil: // a verdict, which is shown in full, unlike the text of a driver
+		err = &sinks.Error{Kind: sinks.Blocked, Reason: err.Error()}
+	}
+	return errors.Join(err, r.Close())
 }
 
 // rawProbe also opens the store, which a node refuses in another layout or format, or during a migration.

@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
@@ -73,13 +74,26 @@ func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 
 // auditedSource returns how an end-to-end audit reads the source again.
 func (s *RawReader) auditedSource() audit.Source {
-	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{s.SourceStore()}}
+	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{s.SourceStore()}, CheckCluster: s.checkCluster}
 	out.Review, _ = s.Config.Source.Options.(sources.Reviewable)
 	if source, ok := s.Config.Source.Options.(sources.Rereadable); ok {
 		r := relay.Reader{Source: source, Client: "twgd-audit", Lost: func(context.Context, *record.Batch) error { return nil }}
 		out.Read = r.Read
 	}
 	return out
+}
+
+// checkCluster returns the error with which a node would refuse the source's servers.
+func (s *RawReader) checkCluster(ctx context.Context) error {
+	source, ok := s.Config.Source.Options.(sources.Clustered)
+	if !ok {
+		return nil
+	}
+	cluster, err := source.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	return mirror.Guard{Raw: s.Raw, Store: s.SourceStore()}.Check(ctx, cluster)
 }
 
 // readOnlyStore refuses changes to a source's state.

@@ -51,6 +51,7 @@
 //	TableSource  Config  audit --end-to-end compares database tables    that audit needs Reviewable
 //	Rereadable   Config  streams without raw; audit --end-to-end        raw is required
 //	Inspectable  Config  warnings about the origin's settings           there are no such warnings
+//	Clustered    Config  validate and audit detect another cluster      only a running stream does
 //	Resumable    Config  validate and audit detect a lost position      only a running stream does
 //	Copier       Config  twgd source copy                               that command is refused
 //	PartLister   Config  fewer columns with metadata: source            rows have all of Kafka's metadata

@@ -217,6 +217,10 @@ type Deps struct {
 	// stream and retries with backoff. If FirstStart is nil, the offsets last only as long as the process.
 	FirstStart func(ctx context.Context, cluster string, fixed map[Partition]int64) (stored map[Partition]int64, err error)
 
+	// AdmitCluster returns an error if reading a cluster would repeat records that the stream has from another one.
+	// A source calls it if an override hides the cluster's id from FirstStart. It may be nil.
+	AdmitCluster func(context.Context, Cluster) error
+
 	// Stream is the stream's name.
 	Stream string
 

@@ -246,6 +246,11 @@ func (a *auditor) askBroker(ctx context.Context) {
 	a.facts.Topics = sources.TopicErrors(err)
 	if err != nil && !onlyTopicErrors(err) {
 		a.facts.Broker = err.Error()
+	} else if a.Source.CheckCluster != nil {
+		if err := a.Source.CheckCluster(ctx); err != nil {
+			a.facts.Broker = err.Error()
+			return
+		}
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(ranges), record.Partition.Compare) {
 		r := ranges[p]

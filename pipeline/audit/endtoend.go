@@ -28,6 +28,8 @@ type Source struct {
 	// Review is used otherwise. Store has the source's own state.
 	Review sources.Reviewable
 	Store  sources.Store
+	// CheckCluster returns an error if the offsets in raw belong to other servers. It may be nil.
+	CheckCluster func(context.Context) error
 }
 
 // sourceFacts is the result of comparing the source with raw.

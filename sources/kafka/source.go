@@ -42,6 +42,7 @@ const (
 	endsEvery      = time.Second            // interval at which the ends of the logs are reported
 	leaderWithin   = 15 * time.Second       // maximum time for an election, after which a partition without a leader is held
 	heartbeatEvery = time.Second            // a member learns of a rebalance from its next heartbeat
+	admitWithin    = time.Minute            // maximum time to compare a cluster with raw
 	revokeBound    = 10 * time.Second       // maximum time that a revocation waits for the receiver
 )
 
@@ -55,6 +56,8 @@ type Source struct {
 	stop  context.CancelFunc
 	nudge chan struct{} // wakes watch
 	run   sync.WaitGroup
+
+	accepted *string // the real cluster id that admit has last passed; only watch uses it
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at every change of the state below

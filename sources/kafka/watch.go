@@ -18,6 +18,10 @@ func (s *Source) watch() {
 	for {
 		began := time.Now()
 		seen, err := s.wire.topology(s.ctx, s.o.names())
+		var refusal error
+		if err == nil {
+			refusal = s.admit(seen)
+		}
 		if s.ctx.Err() != nil {
 			return
 		}
@@ -25,6 +29,9 @@ func (s *Source) watch() {
 		var missing []key
 		if err != nil {
 			s.unanswered(s.wire.connector.Cause(err, began))
+		} else if refusal != nil {
+			s.answers()
+			s.hinder(otherCluster, refusal.Error())
 		} else {
 			missing = s.see(seen)
 		}
@@ -105,7 +112,6 @@ func (s *Source) sameCluster(id string) bool {
 	}
 	if s.topics == nil {
 		s.cluster = id
-		return true
 	}
 	reason := ""
 	if id != s.cluster {

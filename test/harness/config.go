@@ -35,6 +35,7 @@ type Stream struct {
 type Kafka struct {
 	Brokers    []string           `yaml:"brokers,flow"`
 	Topics     []string           `yaml:"topics,omitempty,flow"`
+	ClusterID  string             `yaml:"cluster_id,omitempty"`
 	Regex      string             `yaml:"topics_regex,omitempty"`
 	Group      string             `yaml:"group,omitempty"`
 	Partitions map[string][]int32 `yaml:"partitions,omitempty,flow"`
