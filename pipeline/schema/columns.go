@@ -20,12 +20,17 @@ type columns struct {
 	bucket   objstore.Bucket // raw's
 	dir      string
 	proposed string // the folder of versions that an operator has not accepted
+	declared string // the folder of their declarations
 	dry      bool   // new versions are not stored
 }
 
 func columnsOf(bucket objstore.Bucket, stream string, p record.Partition) columns {
-	topic := path.Dir(p.Path()) + "/"
-	return columns{bucket: bucket, dir: stream + "/_columns/" + topic, proposed: stream + "/_columns_proposed/" + topic}
+	return columnsIn(bucket, stream, path.Dir(p.Path()))
+}
+
+func columnsIn(bucket objstore.Bucket, stream, folder string) columns {
+	topic := folder + "/"
+	return columns{bucket: bucket, dir: stream + "/_columns/" + topic, proposed: stream + "/_columns_proposed/" + topic, declared: stream + "/_declared/" + topic}
 }
 
 // keptShape is a version of the columns beside raw; docs/formats/columns.md draws it.

@@ -70,9 +70,15 @@ func (v *ValueConfig) completeOptions(d *config.File, path string) {
 	}
 }
 
+// widened returns the columns as far as declarations can change them without a retype.
+func widened(have *column.Shape, declared []column.Field) *column.Shape {
+	grown, _ := have.Grow(declared, column.Rules{MaxColumns: maxTypeWidth})
+	return grown
+}
+
 // ineffective describes the declared columns that already exist with another type and cannot widen.
 func ineffective(declared []column.Field, have *column.Shape) (out []string) {
-	grown, _ := have.Grow(declared, column.Rules{MaxColumns: maxTypeWidth})
+	grown := widened(have, declared)
 	for _, c := range declared {
 		if i := have.Index(c.Name); i >= 0 && !SameType(grown.Fields[i].Type, c.Type) {
 			out = append(out, fmt.Sprintf("%s is %s, declared %s", c.Name, DescribeType(have.Fields[i].Type), DescribeType(c.Type)))

@@ -69,7 +69,7 @@ func (d *BatchDecoder) ExtraExpected() bool {
 // Misfits counts the values that the last successful Decode put in _extra instead of a column, by field.
 func (d *BatchDecoder) Misfits() (out []sinks.Misfit) {
 	shape, expected := d.batch.Shape(), d.ExtraExpected()
-	if expected && !slices.ContainsFunc(shape.Fields, d.mayMisfit) {
+	if expected && !slices.ContainsFunc(shape.Fields, d.valuesOf(d.topicOf(d.lacks.topic)).mayMisfit) {
 		return nil
 	}
 	places := map[string]int{} // in out; -1 for a field that belongs in _extra
@@ -107,7 +107,8 @@ func (d *BatchDecoder) Intact(misfits []sinks.Misfit) (fields []string) {
 // keepsRest reports whether a column is a declared struct or list of JSON values. Such a value is also in _extra
 // if it has members that are not declared. That is a misfit only if new fields are expected to get columns.
 func (d *BatchDecoder) keepsRest(f column.Field) bool {
-	return isNested(f.Type) && !d.mayMisfit(f) && d.topicOf(d.lacks.topic).hasJSON
+	t := d.topicOf(d.lacks.topic)
+	return isNested(f.Type) && !d.valuesOf(t).mayMisfit(f) && t.hasJSON
 }
 
 // mayMisfit is false for a column with its declared type, which rejects what it cannot hold.

@@ -39,7 +39,8 @@ func (v *Values) declares(name string) bool {
 }
 
 func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, error) {
-	format, err := d.format(s)
+	v := d.valuesOf(t)
+	format, err := v.format(s)
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +53,8 @@ func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, erro
 		}
 	}
 	if t.shape.Index(column.Extra) >= 0 {
-		// A column with another type than the declared one rejects nothing: misfits go to _extra.
-		strict := slices.DeleteFunc(slices.Clone(t.shape.Fields), d.mayMisfit)
+		// A column that no declaration has fitted rejects nothing: misfits go to _extra.
+		strict := slices.DeleteFunc(slices.Clone(t.shape.Fields), v.mayMisfit)
 		switch f := format.(type) {
 		case json.Format:
 			f.Columns = strict

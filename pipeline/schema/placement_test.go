@@ -94,11 +94,15 @@ func TestJSONSchemaProperties(t *testing.T) {
 	}
 }
 
-func TestChangedDeclaration(t *testing.T) {
+// As for an inferred column, or one of release 0.3.0.
+func TestDeclarationWithoutAnEarlierOneRejectsNothing(t *testing.T) {
 	for _, others := range []string{"extra", "ignore"} {
 		b := storetest.NewFaultBucket()
 		c := &Config{Value: ValueConfig{Format: "json", Others: others, declared: []column.Field{{Name: "n", Type: typeOf("bigint")}}}}
 		decode(t, c.Values(b, "orders").Decoder(false), `{"n":0}`)
+		if err := b.Delete(t.Context(), firstDeclarations); err != nil {
+			t.Fatal(err)
+		}
 		c.Value.declared[0].Type = typeOf("decimal(9,2)")
 		d := c.Values(b, "orders").Decoder(false)
 		if got := decode(t, d, `{"n":2.5}`)[0]; got != `{"_extra":{"n":2.5}}` || len(d.Misfits()) != 1 {

@@ -90,6 +90,9 @@ type topic struct {
 	advised  []string // the columns whose misfits were explained
 	width    width    // of shape
 	rows     extended
+
+	declared *declarations // nil until they have been read
+	values   *Values       // see valuesOf
 }
 
 type columnProgram struct {
@@ -273,7 +276,10 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if added, err := d.addMessageTypes(t, ref, s); added {
 		return err
 	}
-	writer, rules, err := d.fields(t.shape, s)
+	if err := d.applyDeclarations(ctx, kept, t, true); err != nil {
+		return d.ofColumns(err)
+	}
+	writer, rules, err := d.valuesOf(t).fields(t.shape, s)
 	if err != nil {
 		return d.unusable(ref, err)
 	}
@@ -300,6 +306,9 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if shape != t.shape {
 		d.invalidate(t)
 		t.shape, t.width = shape, widthOf(shape.Fields)
+	}
+	if err := d.applyDeclarations(ctx, kept, t, false); err != nil {
+		return d.ofColumns(err)
 	}
 	t.hasJSON = t.hasJSON || schemaless
 	d.warnMisfits(t, writer, rules)

@@ -100,6 +100,9 @@ func (p *pair) hoistKeyExtra() {
 
 // unwrapped returns the fields of a value, or of the row inside it.
 func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record) ([]field, Change, error) {
+	if err := d.useTopic(ctx, topic); err != nil {
+		return nil, Change{}, err
+	}
 	u := d.config.Unwrap
 	if r.Value == nil || !u.Connect && !u.Scalars && !u.Debezium {
 		fields, err := d.fields(ctx, topic, r)

@@ -65,19 +65,52 @@ func (e malformedError) Unwrap() error { return e.error }
 // maxSchemas bounds the cache of parsed schemas.
 const maxSchemas = 1000
 
-// decoder decodes each record by its own schema. It never reads the topic's stored columns.
+// decoder decodes each record by its own schema. The topic's stored columns decide only which declarations are in effect.
 type decoder struct {
-	config   *schema.Values
-	unframer *schema.Unframer
-	declared map[string]*declaration
-	aliases  aliases
-	schemas  map[string]parsedSchema // by text
-	protos   protoSchemas
-	loose    map[string]func([]byte) bool // of the current record; see schema.Unframer.LooseFields
-	keys     *decoder                     // nil until the first decoded key
+	rules         // of the current record's topic
+	stream  rules // as configured
+	topics  map[string]rules
+	aliases aliases
+	schemas map[string]parsedSchema // by text
+	protos  protoSchemas
+	loose   map[string]func([]byte) bool // of the current record; see schema.Unframer.LooseFields
+	keys    *decoder                     // nil until the first decoded key
 
 	envelopes envelopes
 	memory    *scratch // nil if the decoded values must stay valid
+}
+
+// rules are a configuration and what follows from its declarations.
+type rules struct {
+	config   *schema.Values
+	unframer *schema.Unframer
+	declared map[string]*declaration
+}
+
+func rulesOf(v *schema.Values) rules {
+	r := rules{v, v.Unframer(), map[string]*declaration{}}
+	for _, c := range v.Columns {
+		r.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name]}
+	}
+	return r
+}
+
+// useTopic selects the declarations that are in effect for a topic.
+func (d *decoder) useTopic(ctx context.Context, topic string) error {
+	r, known := d.topics[topic]
+	if !known {
+		v, err := d.stream.config.InEffect(ctx, topic)
+		if err != nil {
+			return err
+		}
+		r = d.stream
+		if v != r.config {
+			r = rulesOf(v)
+		}
+		d.topics[topic] = r
+	}
+	d.rules = r
+	return nil
 }
 
 type parsedSchema struct {
@@ -91,10 +124,8 @@ func newDecoder(ctx context.Context, v *schema.Values) (*decoder, error) {
 	if v == nil {
 		return nil, errors.New("the sink has typed rows, but decode.value is not set")
 	}
-	d := &decoder{config: v, unframer: v.Unframer(), declared: map[string]*declaration{}, aliases: aliases{}, schemas: map[string]parsedSchema{}}
-	for _, c := range v.Columns {
-		d.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name]}
-	}
+	configured := rulesOf(v)
+	d := &decoder{rules: configured, stream: configured, topics: map[string]rules{}, aliases: aliases{}, schemas: map[string]parsedSchema{}}
 	err := v.EachStored(ctx, func(s schema.Schema) {
 		if s.Encoding == schema.Avro {
 			_, _ = d.parse(s) // an invalid schema is reported when a record uses it
