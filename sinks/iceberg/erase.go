@@ -127,7 +127,7 @@ func (e *erasure) run(ctx context.Context) error {
 		}
 		matches, err := s.rows.Select(ctx, e.affected())
 		if len(matches) == 0 && err == nil {
-			return e.eraseHistory(ctx, s.view)
+			return e.finish(ctx, s)
 		}
 		for some := range slices.Chunk(s.withEntries(matches), erasedAtOnce) {
 			if err = e.rewrite(ctx, s, some); err != nil {
@@ -139,6 +139,17 @@ func (e *erasure) run(ctx context.Context) error {
 		}
 	}
 	return errors.New("other commits keep replacing the affected files")
+}
+
+// finish removes what is left of the rows once no data file of the scanned snapshot has them.
+func (e *erasure) finish(ctx context.Context, s *scan) (err error) {
+	v := s.view
+	if len(s.deletes) > 0 {
+		if v, err = v.dropDanglingDeletes(ctx); err != nil {
+			return err
+		}
+	}
+	return e.eraseHistory(ctx, v)
 }
 
 // rewrite replaces files by copies without the matching rows.

@@ -202,7 +202,13 @@ func (l *lake) deleteRows(data string, positions ...int64) {
 	must(must(g.NextColumn()).(*file.ByteArrayColumnChunkWriter).WriteBatch(slices.Repeat([]parquet.ByteArray{[]byte(data)}, len(positions)), nil, nil))
 	must(must(g.NextColumn()).(*file.Int64ColumnChunkWriter).WriteBatch(positions, nil, nil))
 	must(0, w.Close())
-	l.commitDeletes(ice.EntryContentPosDeletes, &content, int64(len(positions)), nil)
+	var partition map[int]any
+	for _, f := range l.dataFiles() {
+		if f.FilePath() == data {
+			partition = f.Partition()
+		}
+	}
+	l.commitDeletes(ice.EntryContentPosDeletes, partition, &content, int64(len(positions)), nil)
 }
 
 // deleteOffset commits an equality delete file, as Flink does in upsert mode.
@@ -213,20 +219,20 @@ func (l *lake) deleteOffset(offset int64) {
 		schema.NewInt64Node(column.Name, parquet.Repetitions.Required, int32(column.ID))}, -1)))
 	must(must(must(w.AppendRowGroupChecked()).NextColumn()).(*file.Int64ColumnChunkWriter).WriteBatch([]int64{offset}, nil, nil))
 	must(0, w.Close())
-	l.commitDeletes(ice.EntryContentEqDeletes, &content, 1, []int{column.ID})
+	l.commitDeletes(ice.EntryContentEqDeletes, nil, &content, 1, []int{column.ID})
 }
 
-func (l *lake) commitDeletes(kind ice.ManifestEntryContent, content *bytes.Buffer, count int64, equalityIDs []int) {
+func (l *lake) commitDeletes(kind ice.ManifestEntryContent, partition map[int]any, content *bytes.Buffer, count int64, equalityIDs []int) {
 	ctx, m, files := l.t.Context(), l.meta(), l.files()
 	var manifest, list bytes.Buffer
 	s := catalog.Snapshot{ID: 42, Parent: &m.CurrentSnapshotID, SequenceNumber: m.LastSequenceNumber + 1, Timestamp: m.LastUpdated + 1,
 		ManifestList: m.MetadataPath() + "list.avro", Summary: map[string]string{"operation": "delete"}}
-	builder := must(ice.NewDataFileBuilder(m.Specs[0], kind, m.DataPath()+"deletes.parquet", ice.ParquetFile, nil, nil, nil, count, int64(content.Len())))
+	builder := must(ice.NewDataFileBuilder(m.Specs[len(m.Specs)-1], kind, m.DataPath()+"deletes.parquet", ice.ParquetFile, partition, nil, nil, count, int64(content.Len())))
 	if equalityIDs != nil {
 		builder.EqualityFieldIDs(equalityIDs)
 	}
 	entry := builder.Build()
-	to := must(ice.NewManifestWriter(2, &manifest, m.Specs[0], m.Schema(), s.ID, ice.WithManifestWriterContent(ice.ManifestContentDeletes)))
+	to := must(ice.NewManifestWriter(2, &manifest, m.Specs[len(m.Specs)-1], m.Schema(), s.ID, ice.WithManifestWriterContent(ice.ManifestContentDeletes)))
 	must(0, to.Add(ice.NewManifestEntry(ice.EntryStatusADDED, &s.ID, nil, nil, entry)))
 	must(0, to.Close())
 	added := must(to.ToManifestFile(m.MetadataPath()+"deletes.avro", int64(manifest.Len())))

@@ -37,7 +37,7 @@ func CheckWritable(m *catalog.Metadata) error {
 type Edit struct {
 	Operation string             // append, replace or overwrite
 	Add       []iceberg.DataFile // data files, position deletes and deletion vectors
-	Remove    []string           // Entry.ID of the same; a data file takes its deletion vector with it
+	Remove    []string           // Entry.ID of the same, or of equality deletes; a data file takes its deletion vector with it
 	Summary   map[string]string  // additional properties
 	Merge     bool               // also merge small manifests
 
@@ -262,7 +262,7 @@ func (w *writer) rewrite(ctx context.Context, inputs []iceberg.ManifestFile, gon
 				if !entryOf(e).in(gone) {
 					return to.write((*iceberg.ManifestWriter).Existing, e)
 				}
-				bare, err := w.removed(spec, entryOf(e))
+				bare, err := w.removed(spec, entryOf(e), e.DataFile().EqualityFieldIDs())
 				if err != nil {
 					return err
 				}
@@ -278,7 +278,7 @@ func (w *writer) rewrite(ctx context.Context, inputs []iceberg.ManifestFile, gon
 }
 
 // removed counts a file as removed, and describes it without statistics, since a bound may be an erased value.
-func (w *writer) removed(spec iceberg.PartitionSpec, e Entry) (iceberg.DataFile, error) {
+func (w *writer) removed(spec iceberg.PartitionSpec, e Entry, equalityIDs []int) (iceberg.DataFile, error) {
 	b, err := iceberg.NewDataFileBuilder(spec, e.Content, e.Location, e.Format, e.Partition, nil, nil, e.Rows, e.Size)
 	if err != nil {
 		return nil, err
@@ -293,6 +293,11 @@ func (w *writer) removed(spec iceberg.PartitionSpec, e Entry) (iceberg.DataFile,
 		w.count("removed-delete-files", "removed-position-deletes", "removed-files-size", e.Rows, e.Size)
 		w.counts["removed-position-delete-files"]++
 		return b.Build(), nil
+	}
+	if e.Content == iceberg.EntryContentEqDeletes {
+		w.count("removed-delete-files", "removed-equality-deletes", "removed-files-size", e.Rows, e.Size)
+		w.counts["removed-equality-delete-files"]++
+		return b.EqualityFieldIDs(equalityIDs).Build(), nil
 	}
 	w.count("deleted-data-files", "deleted-records", "removed-files-size", e.Rows, e.Size)
 	if e.FirstRowID != nil {
@@ -361,7 +366,7 @@ var totals = [][3]string{
 	{"total-files-size", "added-files-size", "removed-files-size"},
 	{"total-delete-files", "added-delete-files", "removed-delete-files"},
 	{"total-position-deletes", "added-position-deletes", "removed-position-deletes"},
-	{"total-equality-deletes"},
+	{"total-equality-deletes", "added-equality-deletes", "removed-equality-deletes"},
 }
 
 func (w *writer) summary(edit Edit) map[string]string {

@@ -158,11 +158,8 @@ func (s *Set) readFiles(ctx context.Context) (err error) {
 	}
 	content, byData := make([]upsert.Positions, len(s.files)), map[string][]int{}
 	for i, e := range s.files {
-		if content[i] = s.cache.get(e.ID()); content[i] == nil {
-			if content[i], err = s.readFile(ctx, e); err != nil {
-				return err
-			}
-			s.cache.put(e.ID(), content[i])
+		if content[i], err = s.cachedFile(ctx, e); err != nil {
+			return err
 		}
 		for location := range content[i] {
 			byData[location] = append(byData[location], i)
@@ -170,6 +167,17 @@ func (s *Set) readFiles(ctx context.Context) (err error) {
 	}
 	s.content, s.byData = content, byData
 	return nil
+}
+
+func (s *Set) cachedFile(ctx context.Context, e snapshots.Entry) (upsert.Positions, error) {
+	if content := s.cache.get(e.ID()); content != nil {
+		return content, nil
+	}
+	content, err := s.readFile(ctx, e)
+	if err == nil {
+		s.cache.put(e.ID(), content)
+	}
+	return content, err
 }
 
 func (s *Set) readFile(ctx context.Context, e snapshots.Entry) (upsert.Positions, error) {
