@@ -54,6 +54,7 @@
 //	RepeatedRewriter  Sink    a second pass of a rebuild                    the sink cannot ask for one
 //	FileRewriter      Sink    sink rebuild and retyping, for files          a rebuild is refused
 //	Spot              Sink    Traits.Files                                  Traits.Files must be false
+//	Tailer            Sink    finding offsets that a restored raw lacks     Coverage is read, unless it is write-only
 //	Expirer           Sink    a retention period for files                  files are kept forever
 //	Linked            Sink    rereading the coverage after a reconnect      reconnects are not noticed
 //	Inventory         Sink    detecting rows from an earlier raw store      a new raw store may load them again

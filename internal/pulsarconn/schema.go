@@ -23,9 +23,13 @@ type Schema struct {
 var schemaTypes = []string{"BYTES", "STRING", "JSON", "PROTOBUF", "AVRO", "BOOLEAN", "INT8", "INT16", "INT32", "INT64", "FLOAT", "DOUBLE",
 	"DATE", "TIME", "TIMESTAMP", "KEY_VALUE", "INSTANT", "LOCAL_DATE", "LOCAL_TIME", "LOCAL_DATE_TIME", "PROTOBUF_NATIVE"}
 
-// Schema fetches a schema. The error for a version that does not exist is TopicNotFound.
+// Schema fetches a schema, or the latest if version is nil. The error for a version that does not exist is TopicNotFound.
 func (c *Conn) Schema(ctx context.Context, topic string, version []byte) (Schema, error) {
-	f, err := c.request(ctx, cmdSchema, 1, builder{}.text(2, topic).bytes(3, version))
+	request := builder{}.text(2, topic)
+	if version != nil {
+		request = request.bytes(3, version)
+	}
+	f, err := c.request(ctx, cmdSchema, 1, request)
 	if err == nil {
 		f, err = f.message(4)
 	}

@@ -103,6 +103,12 @@ func (r *Ranges) HandOver(ctx context.Context, p record.Partition, to int64) err
 	return err
 }
 
+// Adopt records that some offsets have files, although they were reserved differently or not at all, as after raw was
+// restored from a backup. It returns false if another process owns p.
+func (r *Ranges) Adopt(ctx context.Context, p record.Partition, there record.SpanSet) (ours bool, err error) {
+	return r.change(ctx, p, 0, func(was state) state { return was.adopt(there, r.opt.Cell) })
+}
+
 // GiveUp implements sinks.FileRanges.
 func (r *Ranges) GiveUp(ctx context.Context, p record.Partition, below int64) error {
 	_, err := r.change(ctx, p, 0, func(was state) state { return was.giveUp(below) })

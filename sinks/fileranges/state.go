@@ -90,6 +90,21 @@ func (s state) gap(to, cell int64) state {
 	return s
 }
 
+// adopt takes offsets out of the missing files. Those between them and the reserved ones become cells.
+func (s state) adopt(there record.SpanSet, cell int64) state {
+	if spans := there.Spans(); len(spans) > 0 {
+		s = s.gap(spans[len(spans)-1].To, cell)
+	}
+	var left []files
+	for _, f := range s.open {
+		for _, rest := range there.Missing(f.Span) {
+			left = append(left, files{rest, f.cell})
+		}
+	}
+	s.open = left
+	return s
+}
+
 // giveUp ends what is missing below an offset.
 func (s state) giveUp(below int64) state {
 	s.reserved.To = max(s.reserved.To, below)

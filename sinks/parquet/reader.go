@@ -86,6 +86,15 @@ func (g group) Offsets() ([]int64, error) {
 	return offsets.Values, err
 }
 
+func (g group) IDs() ([]record.ID, error) {
+	c, err := parquetfile.ReadNamed[parquet.FixedLenByteArray](g.RowGroupReader, "_twg_record_id")
+	ids := make([]record.ID, len(c.Values))
+	for i, id := range c.Values {
+		copy(ids[i][:], id)
+	}
+	return ids, err
+}
+
 func (g group) Places() (topics [][]byte, numbers []int32) {
 	if c, err := parquetfile.ReadNamed[parquet.ByteArray](g.RowGroupReader, "__kafka_topic"); err == nil {
 		for _, topic := range c.Values {

@@ -26,10 +26,11 @@ const renameAdvice = "give the sink a new name, which sends all of raw again"
 // history detects that the sink's coverage, or the broker's sequence ids, describe other deliveries than those
 // that the sink is about to continue. It is safe for concurrent use.
 type history struct {
-	notes   sinks.Notes // may be nil
-	topic   string      // with its namespace, Placeholder and rename_topic
-	added   sync.Map    // the notes that are known to exist
-	checked sync.Map    // the routeKeys whose sequence ids are known to be offsets of this raw
+	notes    sinks.Notes // may be nil
+	topic    string      // with its namespace, Placeholder and rename_topic
+	added    sync.Map    // the notes that are known to exist
+	checked  sync.Map    // the routeKeys whose sequence ids are known to be offsets of this raw
+	reported sync.Map    // routeKey → int64: the sequence id that Tail has returned, and that twgd has allowed for
 }
 
 func shortHash(text string) string {
@@ -112,7 +113,7 @@ func (h *history) checkSequence(ctx context.Context, key routeKey, p record.Part
 	if _, checked := h.checked.Load(key); checked || !assigns || offset < first {
 		return nil
 	}
-	if last >= first {
+	if reported, _ := h.reported.Load(key); last >= first && reported != last {
 		names, err := h.load(ctx)
 		if err != nil {
 			return err

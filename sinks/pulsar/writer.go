@@ -114,10 +114,8 @@ func (w *writer) enqueue(ctx context.Context, rows []row) error {
 	if err != nil {
 		return err
 	}
-	if s.stream == (record.ID{}) && s.deps.StreamID != nil {
-		if s.stream, err = s.deps.StreamID(ctx); err != nil {
-			return forward.Failure(sinks.Retry, err, "cannot read the stream's id")
-		}
+	if err := s.identify(ctx); err != nil {
+		return err
 	}
 	if err := s.findSchemas(ctx, rows); err != nil {
 		return err
@@ -143,6 +141,16 @@ func (w *writer) enqueue(ctx context.Context, rows []row) error {
 			queues[l] = w.queues[key]
 		}
 		queues[l].rows = append(queues[l].rows, &rows[i])
+	}
+	return nil
+}
+
+// identify reads the stream's id, which the names of producers depend on.
+func (s *sink) identify(ctx context.Context) (err error) {
+	if s.stream == (record.ID{}) && s.deps.StreamID != nil {
+		if s.stream, err = s.deps.StreamID(ctx); err != nil {
+			return forward.Failure(sinks.Retry, err, "cannot read the stream's id")
+		}
 	}
 	return nil
 }

@@ -76,6 +76,8 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		{"RefusesHoles", testHoles},
 		{"DisplacedWriter", testDisplaced},
 		{"CoverageDoesNotFence", testCoverageDoesNotFence},
+		{"RestoredRaw", testRestoredRaw},
+		{"RewriteKeepsOtherRows", testRewriteKeepsOtherRows},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := open(t)

@@ -30,21 +30,32 @@ func noteOf(topic string) string {
 	return fmt.Sprintf("%s%x", topicNote, sum[:16])
 }
 
-// Has reports whether a topic was in the set when Use last read or changed it.
+// Has reports whether a topic was in the set when it was last read or changed.
 func (t *Topics) Has(topic string) bool { return t.known[noteOf(topic)] }
+
+// Load reads the set.
+func (t *Topics) Load(ctx context.Context) error {
+	if t.notes == nil {
+		return nil
+	}
+	names, _, err := t.notes.Load(ctx)
+	if err != nil {
+		return Failure(sinks.Retry, err, "cannot read the sink's notes beside raw")
+	}
+	for _, name := range names {
+		if strings.HasPrefix(name, topicNote) {
+			t.known[name] = true
+		}
+	}
+	return nil
+}
 
 // Use calls open, which finds or creates a topic, unless that would exceed the limit. It then adds the topic to the set.
 func (t *Topics) Use(ctx context.Context, topic string, open func() error) error {
 	note := noteOf(topic)
-	if !t.known[note] && t.notes != nil {
-		names, _, err := t.notes.Load(ctx)
-		if err != nil {
-			return Failure(sinks.Retry, err, "cannot read the sink's notes beside raw")
-		}
-		for _, name := range names {
-			if strings.HasPrefix(name, topicNote) {
-				t.known[name] = true
-			}
+	if !t.known[note] {
+		if err := t.Load(ctx); err != nil {
+			return err
 		}
 	}
 	if t.known[note] {

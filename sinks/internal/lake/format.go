@@ -83,6 +83,8 @@ type Group interface {
 	Len() int
 	// Offsets returns the values of __kafka_offset that are not null.
 	Offsets() ([]int64, error)
+	// IDs returns the value of _twg_record_id for each row.
+	IDs() ([]record.ID, error)
 	// Places returns the values of __kafka_topic and __kafka_partition that are readable and not null.
 	Places() (topics [][]byte, numbers []int32)
 	// Match reports for each row whether it passes f, and calls matched for those that do. It returns nil and

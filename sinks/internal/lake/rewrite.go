@@ -1,7 +1,9 @@
 package lake
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -31,29 +33,66 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 	if err != nil {
 		return nil, rows, err
 	}
-	var offsets []int64
+	var stored []storedID
 	erased := map[Period]int64{}
 	for at, e := range files {
 		r, err := s.openFile(ctx, e)
 		if err != nil {
 			return nil, rows, Classify("read "+e.Key, err)
 		}
-		more, err := r.offsets()
+		more, err := r.storedIDs()
 		if err != nil {
 			return nil, rows, Classify("read "+e.Key, err)
 		}
-		offsets, erased[at] = append(offsets, more...), r.footer.Erased
+		stored, erased[at] = append(stored, more...), r.footer.Erased
 	}
 	if w, err = s.Begin(); err != nil || len(files) == 0 {
 		return w, rows, err
 	}
+	slices.SortFunc(stored, func(a, b storedID) int { return cmp.Compare(a.offset, b.offset) })
+	for _, row := range stored {
+		rows.Add(record.Span{From: row.offset, To: row.offset + 1})
+	}
 	switch l := w.(type) {
 	case *periodLoad:
-		l.replaces = erased
+		l.replaces, l.replaced = erased, stored
 	case *load:
-		l.erased, w = erased[undated], &replacement{l}
+		l.erased, l.replaced, w = erased[undated], stored, &replacement{l}
 	}
-	return w, setOf(offsets), nil
+	return w, rows, nil
+}
+
+// storedID identifies the record of a row.
+type storedID struct {
+	offset int64
+	id     record.ID
+}
+
+func (r *ownFile) storedIDs() (out []storedID, err error) {
+	err = r.Groups(func(g Group) error {
+		rows, err := rowsOf(g, nil)
+		if err != nil {
+			return err
+		}
+		ids, err := g.IDs()
+		if err != nil || len(ids) != len(rows) {
+			return cmp.Or(err, errors.New("a row has no _twg_record_id"))
+		}
+		for i, row := range rows {
+			out = append(out, storedID{row.offset, ids[i]})
+		}
+		return nil
+	})
+	return out, err
+}
+
+// ReplacedID returns the id of the row that a Writer from RewriteFile overwrites at an offset.
+func (l *load) ReplacedID(offset int64) (record.ID, bool) {
+	i, found := slices.BinarySearchFunc(l.replaced, offset, func(row storedID, offset int64) int { return cmp.Compare(row.offset, offset) })
+	if !found {
+		return record.ID{}, false
+	}
+	return l.replaced[i].id, true
 }
 
 // replacement is a load that overwrites an existing file, even if it has no rows.

@@ -82,6 +82,7 @@ type Sink struct {
 type Store interface {
 	sinks.Sink
 	sinks.Spot
+	sinks.Tailer
 	sinks.Expirer
 	sinks.Eraser
 	sinks.CopyFinder
@@ -370,6 +371,21 @@ func (s *Sink) First(ctx context.Context, p record.Partition) (record.Span, erro
 		}
 	}
 	return record.Span{}, nil
+}
+
+// Tail implements sinks.Tailer.
+func (s *Sink) Tail(ctx context.Context, p record.Partition, from int64) (files []record.Span, err error) {
+	folder, extension := s.rangeNames(p)
+	listed, err := s.options.Bucket.List(ctx, folder, folder+objstore.NumberName(from), 0)
+	if err != nil {
+		return nil, Classify("list "+folder, err)
+	}
+	for _, e := range listed {
+		if span, ok := parseSpan(strings.TrimPrefix(e.Key, folder), extension); ok {
+			files = append(files, span)
+		}
+	}
+	return files, nil
 }
 
 var _ sinks.Expirer = (*Sink)(nil)

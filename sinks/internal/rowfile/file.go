@@ -147,7 +147,7 @@ func (f *file) Groups(visit func(lake.Group) error) (err error) {
 }
 
 // identityColumns are those by which rows are found.
-var identityColumns = [...]string{offsetColumn, topicColumn, partitionColumn, keyColumn, timestampColumn}
+var identityColumns = [...]string{offsetColumn, topicColumn, partitionColumn, keyColumn, timestampColumn, idColumn}
 
 // identityIndex has the position of each of the identityColumns in a row, or -1.
 type identityIndex struct {
@@ -171,6 +171,7 @@ func (x *identityIndex) update(columns []string) bool {
 // the key and the timestamp may be null.
 type identity struct {
 	record                                               record.Record // Offset, Key and Timestamp
+	recordID                                             record.ID
 	topic                                                string
 	number                                               int32
 	hasOffset, hasTopic, hasNumber, hasKey, hasTimestamp bool
@@ -184,6 +185,7 @@ func (x *identityIndex) of(values []datum.Value) (id identity) {
 		}
 	}
 	offset, topic, partition, key, timestamp := v[0], v[1], v[2], v[3], v[4]
+	copy(id.recordID[:], v[5].Text)
 	id.record.Offset, id.hasOffset = integer(offset)
 	id.topic, id.hasTopic = topic.Text, topic.Kind == datum.Text
 	number, ok := integer(partition)
@@ -218,6 +220,14 @@ func (g group) Offsets() ([]int64, error) {
 		}
 	}
 	return offsets, nil
+}
+
+func (g group) IDs() ([]record.ID, error) {
+	ids := make([]record.ID, len(g))
+	for i := range g {
+		ids[i] = g[i].recordID
+	}
+	return ids, nil
 }
 
 func (g group) Places() (topics [][]byte, numbers []int32) {
