@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -125,6 +126,11 @@ func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sink
 			set, err := rejectedOffsets(ctx, rejects.NewIndex(bucket, c.Name), p, name)
 			if err == nil {
 				err = store.Duplicates().Each(ctx, p, within, func(d raw.Duplicate) { set.Add(record.Span{From: d.Offset, To: d.Offset + 1}) })
+			}
+			if err == nil {
+				var ledger restore.Ledger
+				ledger, err = restore.Load(ctx, store, p)
+				set.Union(ledger.Unrelated(name))
 			}
 			empty, emptyErr := tap.Empty(ctx, p)
 			set.Union(record.NewSpanSet(empty...))

@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -36,7 +37,8 @@ type openStream struct {
 	chains  *recovery.Scanner // nil if recovery covers only the assigned partitions
 	intake  *Intake
 	owners  *adoption.Watcher
-	slot    int32 // see sources.Deps
+	restore *restore.Guard // nil without raw
+	slot    int32          // see sources.Deps
 	lanes   []*lane.Lane
 	agents  []*recovery.Agent
 	sinks   []sinks.Sink
@@ -132,6 +134,8 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		if err := s.openRelay(o); err != nil {
 			return nil, err
 		}
+	} else {
+		o.restore = s.newRestoreGuard(o, exclusive)
 	}
 	for i := range s.cfg.Sinks {
 		if err := s.openLane(ctx, o, &s.cfg.Sinks[i]); err != nil {
@@ -146,7 +150,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	records := s.openAdoption(o, exclusive)
 	o.intake = NewIntake(IntakeOptions{
 		Stream: s.cfg.Name, Source: o.source, Raw: records, Lanes: o.lanes, Duplicates: o.dedup.check(o.rejects), Schemas: o.schemas,
-		Flush: s.cfg.flush(), Shared: o.shared, Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Fenced: o.owners.Fenced, Started: s.switchPlans(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
+		Flush: s.cfg.flush(), Shared: o.shared, Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Fenced: o.owners.Fenced, Started: s.started(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
 		Budget: int64(s.cfg.Budget), Grace: max(s.opt.Grace-flushTime, s.opt.Grace/2), Metrics: s.opt.Metrics, Traces: s.opt.Traces, Log: s.log,
 	})
 	s.openRecovery(o, exclusive)

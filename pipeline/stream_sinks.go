@@ -107,7 +107,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	} else {
 		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
 	}
-	l := lane.New(options)
+	l := s.newLane(o, c, options)
 	if o.lanes = append(o.lanes, l); o.relay != nil {
 		o.relay.Attach(l)
 	}

@@ -150,6 +150,9 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		}
 	}
 	a.readTrail(ctx)
+	if err := a.readRestores(ctx); err != nil {
+		return a.facts, err
+	}
 	if a.Reread != nil {
 		a.useSource(ctx)
 	}

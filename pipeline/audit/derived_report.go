@@ -44,8 +44,8 @@ func (j *judge) tables() {
 func (j *judge) derivedRows(p record.Partition, sink string, r Rows) {
 	const counts = "in %v of %v: it has %d, and its queries yield %d"
 	if n := r.missing(); n > 0 {
-		j.found(p, "rows_missing", sink, &r.Span, "sink %s is missing %s "+counts+"; to restore the rows of a table, run this while the node is running:\n%s",
-			sink, plural.Count(n, "row"), r.Span, p, r.Rows, r.needed(), j.remedy(p, sink, r.Span))
+		j.found(p, "rows_missing", sink, &r.Span, "sink %s is missing %s "+counts+"; %s",
+			sink, plural.Count(n, "row"), r.Span, p, r.Rows, r.needed(), j.missingRowsAdvice(p, sink, r.Span))
 	}
 	if n := r.extra(); n > 0 {
 		j.found(p, "rows_extra", sink, &r.Span, "sink %s has %s "+counts, sink, plural.Count(n, "extra row"), r.Span, p, r.Rows, r.needed())

@@ -29,6 +29,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -57,6 +58,8 @@ type Facts struct {
 	Topics               []*sources.TopicError // configured topics that are missing or unauthorized
 	Archived             []ArchivedRange
 	ForgetLog            string // why the forget requests could not be read; empty if they could
+
+	restored int64 // when raw was last found to have gone back, in Unix milliseconds; 0 if never
 
 	stale []string // source tables whose rows may have changed without change events
 
@@ -103,6 +106,9 @@ type PartitionFacts struct {
 	WithoutOriginal record.SpanSet // dropped records without an original in raw; only known if all of raw is read
 	Sinks           []Holding      // in the order of Facts.Sinks
 
+	restore       restore.Ledger
+	beforeRestore int64 // earlier offsets existed before the latest restore of raw
+
 	dedup *DedupReport
 }
 
@@ -137,6 +143,7 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
+	unchecked   record.SpanSet // see restore.Ledger.Doubtful
 	waited      record.SpanSet // as in sinks.Waiter
 	values      *valueFacts    // nil if values were not compared
 	tables      tables.Tally

@@ -152,6 +152,7 @@ type judge struct {
 	facts Facts
 	Rules
 	report Report
+	erased []string // sinks whose missing rows may have been erased before raw was restored
 }
 
 // whole checks what belongs to no partition.
@@ -171,6 +172,7 @@ func (j *judge) whole() {
 	j.forgotten()
 	j.dedupHistory()
 	j.earlierRows()
+	j.restores()
 	j.unverifiable()
 	j.soleNotes()
 	for _, s := range j.facts.Sinks {
@@ -226,7 +228,7 @@ func (j *judge) partition(f *PartitionFacts) {
 	end := int64(0)
 	if c := f.Chain; c != nil {
 		within, end = record.Span{From: c.Genesis, To: c.Next}, c.End
-		out.Raw = j.chain(p, c)
+		out.Raw = j.chain(p, c, append(append([]Gap{}, c.Gaps...), restoreGaps(f)...))
 	}
 	out.Unread = j.log(f, within)
 	j.missingOriginals(f, within)
@@ -237,20 +239,16 @@ func (j *judge) partition(f *PartitionFacts) {
 }
 
 // chain checks raw alone.
-func (j *judge) chain(p record.Partition, c *Chain) *RawReport {
+func (j *judge) chain(p record.Partition, c *Chain, gaps []Gap) *RawReport {
 	for _, d := range c.Damage {
 		j.found(p, "damage", "", nil, "raw partition %v is corrupt: %s", p, d)
 	}
-	for _, g := range c.Gaps {
+	for _, g := range gaps {
 		if j.AcceptGaps {
 			j.note("%v: gap %v is accepted: %s", p, g.Span, g.Reason)
 		} else {
 			j.found(p, "gap", "", &g.Span, "%s %v of %v did not reach %s: %s", plural.Count(g.Len(), "offset"), g.Span, p, j.store(), g.Reason)
 		}
-	}
-	gaps := c.Gaps
-	if gaps == nil {
-		gaps = []Gap{}
 	}
 	return &RawReport{c.Genesis, c.Next, c.Commits, c.Records, len(c.Damage) == 0, gaps}
 }
@@ -288,7 +286,7 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 	ahead := h.Coverage.Clone()
 	ahead.Remove(record.Span{To: end}) // what is in front of the chain raw has deleted
 	for _, a := range ahead.Spans() {
-		j.found(p, "ahead", s.Name, &a, "sink %s has %v of %v, but raw does not: raw has lost data", s.Name, a, p)
+		j.found(p, "ahead", s.Name, &a, "sink %s has %v of %v, but raw does not: raw has lost data. If it was restored from a backup, run a node, which keeps these rows and continues after them", s.Name, a, p)
 	}
 	rest, has := h.Coverage.Within(within), h.Coverage.Within(within)
 	for reason, set := range h.Trail {
@@ -496,8 +494,8 @@ func (j *judge) rows(p record.Partition, s SinkFacts, h *Holding, out *SinkRepor
 			continue
 		}
 		if n := r.missing(); n > 0 {
-			j.found(p, "rows_missing", s.Name, &r.Span, "sink %s is missing %s in %v of %v: it has %d, and raw has %s, of which %d were rejected and %d dropped as duplicates; "+
-				"to restore the rows of a table, run this while the node is running:\n%s", s.Name, plural.Count(n, "row"), r.Span, p, r.Rows, plural.Count(r.Records, "record"), r.Rejected, r.Dropped, j.remedy(p, s.Name, r.Span))
+			j.found(p, "rows_missing", s.Name, &r.Span, "sink %s is missing %s in %v of %v: it has %d, and raw has %s, of which %d were rejected and %d dropped as duplicates; %s",
+				s.Name, plural.Count(n, "row"), r.Span, p, r.Rows, plural.Count(r.Records, "record"), r.Rejected, r.Dropped, j.missingRowsAdvice(p, s.Name, r.Span))
 		}
 		if n := r.extra(); n > 0 {
 			j.found(p, "rows_extra", s.Name, &r.Span, "sink %s has %s in %v of %v: it has %d, and raw has %s", s.Name, plural.Count(n, "extra row"), r.Span, p, r.Rows, plural.Count(r.Records, "record"))

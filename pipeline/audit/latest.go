@@ -30,8 +30,9 @@ type latestTable struct {
 	snapshot sinks.Snapshot
 	keying   sinks.Keying
 	keys     *fold.Keys
-	winners  *fold.Cursor // at the row that is being compared
-	ahead    *fold.Cursor // for suppliers
+	winners  *fold.Cursor           // at the row that is being compared
+	ahead    *fold.Cursor           // for suppliers
+	orphaned map[string]orphanedRow // by key
 }
 
 // latestPartition is one of the partitions that share a table.
@@ -110,6 +111,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 			return fmt.Errorf("read the reject log: %w", err)
 		}
 		if err := t.fold(ctx, rejected); err != nil {
+			return err
+		}
+		if err := t.findOrphanedKeys(ctx); err != nil {
 			return err
 		}
 		return t.compareRows(ctx)
@@ -207,6 +211,7 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	if err != nil {
 		return err
 	}
+	covered = covered.Difference(p.Sinks[t.sink].Trail[restored])
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
 	p.covered, p.values.expired = covered.Within(record.Span{From: first, To: Never}), covered.Within(record.Span{To: first}).Len()
 	var told time.Time
@@ -362,7 +367,7 @@ func (p *latestPartition) reportRowless(ctx context.Context) error {
 		if err != nil && !compare.IsUndecodable(err) { // otherwise it was rejected, and its key deleted later
 			return err
 		}
-		if !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...) {
+		if !p.replacedByLost(id.Row, r.Offset) && !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...) {
 			p.values.Add(compare.NoRow, "", r.Offset)
 		}
 	}

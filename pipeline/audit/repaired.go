@@ -46,7 +46,7 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 
 // isReject reports whether records that are left out for this reason were rejected.
 func isReject(reason string) bool {
-	return reason != duplicate && reason != deleted && reason != rejects.Expired && reason != rejects.Gap
+	return reason != duplicate && reason != deleted && reason != restored && reason != rejects.Expired && reason != rejects.Gap
 }
 
 // answers reports whether the sink can be asked for its coverage, and readable whether for its rows too.

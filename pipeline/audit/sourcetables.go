@@ -37,7 +37,7 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 	if a.Decode == nil || !a.Decode.Unwrap.Debezium {
 		return errors.New("the source's tables can only be compared with decode.value.unwrap: debezium")
 	}
-	o := sourcetable.Options{Source: source, Store: a.Source.Store, Raw: a.Raw, Progress: a.Progress,
+	o := sourcetable.Options{Source: source, Store: a.Source.Store, Raw: withoutCopies{a.Raw}, Progress: a.Progress,
 		Comparer: compare.New(a.Decode.ForReplica(nil), a.HideValues),
 		Erased: func(p record.Partition) (forget.Erased, error) {
 			requests, err := forget.List(ctx, a.Bucket, a.Stream)

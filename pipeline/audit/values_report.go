@@ -108,6 +108,9 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		differs("rows_stale", "the source table was truncated, but the sink has kept its earlier rows; set decode.value.truncates: apply")
 	case o == compare.Unsupplied:
 		differs("value", "the value is lost: the record leaves it unchanged, and "+t.Detail+"; have the source send the whole row again")
+	case o == compare.NoRow && j.mayBeErased(p, t.Offsets[0]):
+		j.erased = append(j.erased, sink)
+		differs("rows_missing", "records have no row; "+erasedAfterBackup)
 	case o == compare.NoRow:
 		differs("rows_missing", "the record has no row")
 	case o == compare.Superseded:
@@ -197,7 +200,7 @@ func (j *judge) valueRemedies() {
 			j.note("if an edited query has changed the type of the column in sink %s, run this instead:\n  %s sink rebuild -c %s %s/%s",
 				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
 		}
-		if !j.facts.Sole && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil && f.Kind != rowsMerged }) {
+		if !j.facts.Sole && !slices.Contains(j.erased, s.Name) && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil && f.Kind != rowsMerged }) {
 			j.note("to rewrite sink %s from raw, fix the cause and run:\n  %s sink rebuild -c %s %s/%s",
 				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
 		}

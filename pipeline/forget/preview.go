@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -82,8 +83,12 @@ func (d *dryRun) count(ctx context.Context, p record.Partition, is *Progress) (o
 	}); err != nil {
 		return offsets, err
 	}
+	ledger, err := restore.Load(ctx, d.opt.Raw, p)
+	if err != nil {
+		return offsets, err
+	}
 	head, err = d.opt.Raw.Head(ctx, p) // retention may have moved the beginning
-	if is.Records, is.Older = offsets.Len(), head.Genesis; err != nil || is.Records+is.Older == 0 {
+	if is.Records, is.Older = offsets.Len(), max(head.Genesis, ledger.OrphanedEnd()); err != nil || is.Records+is.Older == 0 {
 		return offsets, err
 	}
 	return offsets, d.countSinks(ctx, p, offsets.Clone(), is)

@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -384,7 +385,11 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 	if head.Genesis > is.Next {
 		is.Older = min(head.Genesis, is.End)
 	}
-	is.Next = next
+	ledger, err := restore.Load(ctx, w.opt.Raw, p)
+	if err != nil {
+		return err
+	}
+	is.Next, is.Older = next, max(is.Older, ledger.OrphanedEnd())
 	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 {
 		is.Step = Done
 		return nil
@@ -438,7 +443,7 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 			err = errors.Join(err, s.problem())
 			continue
 		}
-		one := s.erase(ctx, p, records, is)
+		one := w.erase(ctx, s, p, records, is)
 		if one == nil && final {
 			one = s.eraseOlder(ctx, p, r.matcher, is)
 		}
@@ -488,7 +493,7 @@ func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *
 			return false, err
 		}
 		for _, s := range w.opt.Sinks {
-			if err := s.erase(ctx, p, records, is); err != nil {
+			if err := w.erase(ctx, s, p, records, is); err != nil {
 				return false, err
 			}
 		}
@@ -511,8 +516,18 @@ func (w *Worker) quarantine(ctx context.Context, records []sinks.Erased) error {
 }
 
 // erase removes the rows of records that were found in raw.
-func (s Sink) erase(ctx context.Context, p record.Partition, records []sinks.Erased, is *Progress) error {
+func (w *Worker) erase(ctx context.Context, s Sink, p record.Partition, records []sinks.Erased, is *Progress) error {
 	if len(records) == 0 || s.Eraser == nil {
+		return nil
+	}
+	ledger, err := restore.Load(ctx, w.opt.Raw, p)
+	if err != nil {
+		return err
+	}
+	if hidden := ledger.Hidden(s.Name); hidden.Len() > 0 { // a file sink would remove the rows of other records with these offsets
+		records = slices.DeleteFunc(slices.Clone(records), func(r sinks.Erased) bool { return hidden.Overlaps(record.Span{From: r.Offset, To: r.Offset + 1}) })
+	}
+	if len(records) == 0 {
 		return nil
 	}
 	got, err := s.call(ctx, &call{partition: p, records: records})

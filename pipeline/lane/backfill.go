@@ -38,6 +38,9 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 			return c.failed(ctx, err)
 		}
 	}
+	if err := l.reconcile(ctx, p, s); err != nil {
+		return c.failed(ctx, err)
+	}
 	if l.opt.Duplicates != nil {
 		leave, err := l.opt.Duplicates(ctx, p, s)
 		if err != nil {

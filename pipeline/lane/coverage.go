@@ -156,6 +156,11 @@ func (l *Lane) askInTurn(ctx context.Context, partitions []record.Partition) (fa
 func (l *Lane) askOne(ctx context.Context, p record.Partition, admitted bool) (record.SpanSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
+	if _, fills := l.Filled(p); fills {
+		if err := l.reconcile(ctx, p, record.Span{}); err != nil {
+			return record.SpanSet{}, err
+		}
+	}
 	if l.opt.WriteOnly {
 		return l.opt.Noted(ctx, p)
 	}
@@ -173,6 +178,13 @@ func (l *Lane) askOne(ctx context.Context, p record.Partition, admitted bool) (r
 		}
 	}
 	return state.Covered, ofRanges(err)
+}
+
+func (l *Lane) reconcile(ctx context.Context, p record.Partition, s record.Span) error {
+	if l.opt.Reconcile == nil {
+		return nil
+	}
+	return ofRanges(l.opt.Reconcile(ctx, p, s))
 }
 
 func (l *Lane) admit(ctx context.Context, p record.Partition) error {
@@ -261,6 +273,9 @@ func (l *Lane) Holds(ctx context.Context, p record.Partition, s record.Span) (bo
 		err := l.Ask(ctx, p)
 		set, _ := l.Coverage(p)
 		return set.Covers(s), err
+	}
+	if err := l.reconcile(ctx, p, record.Span{}); err != nil {
+		return false, err
 	}
 	state, err := l.opt.Ranges.State(ctx, p)
 	if err != nil {
@@ -431,7 +446,7 @@ func (l *Lane) answered(asked map[record.Partition]*question, r sinks.Receipt) {
 	}
 	for p, q := range asked {
 		var all *record.SpanSet
-		if set, told := r.Holds[p]; told {
+		if set, told := r.Holds[p]; told && (l.of(p).known || l.opt.Reconcile == nil) { // the first answer must follow Reconcile
 			all = &set
 		}
 		l.takeAnswer(l.of(p), q, all)

@@ -58,6 +58,10 @@ type Options struct {
 	// AdmitTopic, if not nil, is asked before each commit. A sinks.TopicError blocks only that topic.
 	AdmitTopic func(context.Context, record.Partition) error
 
+	// Reconcile, if not nil, compares the sink with a raw store that may have been restored. It must succeed before the
+	// lane reads the coverage of a partition that it fills, and before Backfill writes a span.
+	Reconcile func(context.Context, record.Partition, record.Span) error
+
 	// Prompt commits rows as soon as no other commit is under way, whatever Roll.Age is.
 	Prompt bool
 	// Moved is nil unless the stream has no raw. It is called after the known coverage may have changed.
@@ -244,7 +248,8 @@ func (l *Lane) Offer(o *Offered) {
 	if full {
 		l.opt.Metrics.refused(l.opt.Stream, l.opt.Name)
 	}
-	if g.behind || !follows || full {
+	filed := l.opt.Ranges != nil && l.of(p).set.Overlaps(s) // raw is getting records back after a restore
+	if g.behind || !follows || full || filed {
 		l.fallBehind(p, g)
 		return
 	}
@@ -304,7 +309,7 @@ func (l *Lane) Fill(p record.Partition, raw record.Span) {
 	c := l.of(p)
 	c.live, c.known, l.mu.assigned = true, false, true
 	c.overtake()
-	l.mu.progress[p] = newProgress(p, raw, l.opt.Ranges != nil || l.InOrder() || l.opt.Admit != nil)
+	l.mu.progress[p] = newProgress(p, raw, l.opt.Ranges != nil || l.InOrder() || l.opt.Admit != nil || l.opt.Reconcile != nil)
 	poke(l.wake)
 }
 

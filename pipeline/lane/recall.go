@@ -16,7 +16,7 @@ func (l *Lane) recall(ctx context.Context) {
 		return
 	}
 	for _, p := range l.unrecalled() {
-		set, err := l.opt.Noted(ctx, p)
+		set, err := l.noted(ctx, p)
 		if err != nil {
 			return // the next attempt to open the sink asks again
 		}
@@ -27,6 +27,14 @@ func (l *Lane) recall(ctx context.Context) {
 	for p, g := range l.undated() {
 		_, _ = l.note(ctx, p, g.progress, g.offset) // without an answer the age counts from the start of the process
 	}
+}
+
+func (l *Lane) noted(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	if l.opt.Ranges == nil {
+		return l.opt.Noted(ctx, p)
+	}
+	state, err := l.opt.Ranges.State(ctx, p)
+	return state.Covered, err
 }
 
 // unrecalled lists partitions whose coverage is not known at all.

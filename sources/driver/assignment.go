@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/refill"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -25,6 +26,7 @@ type assignment struct {
 
 	next   int64
 	cursor string
+	lost   refill.Range // offsets from next on that sinks already have
 
 	end   context.CancelCauseFunc
 	acks  acks
@@ -107,7 +109,7 @@ func (a *assignment) pump(ctx context.Context, r Reader, hold *holder) error {
 		if err := s.queue.awaitRoom(ctx, s.deps.Ahead); err != nil {
 			return err
 		}
-		piece, err := r.Read(ctx)
+		piece, err := a.nextPiece(ctx, r, hold)
 		if err != nil {
 			return err
 		}
@@ -124,6 +126,13 @@ func (a *assignment) pump(ctx context.Context, r Reader, hold *holder) error {
 			return err
 		}
 	}
+}
+
+func (a *assignment) nextPiece(ctx context.Context, r Reader, hold *holder) (Piece, error) {
+	if a.next < a.lost.End {
+		return a.refill(ctx, r, hold)
+	}
+	return r.Read(ctx)
 }
 
 func (a *assignment) deliver(ctx context.Context, piece Piece) error {
@@ -161,9 +170,8 @@ func check(piece Piece) error {
 // records follow: raw stores it in a commit of its own, and a crash after it must not skip them.
 func (a *assignment) number(piece Piece, now time.Time) (batches []*record.Batch) {
 	add := func(b *record.Batch, offsets int) {
-		b.Partition, b.Epoch, b.LeaderEpoch, b.Cursor = a.partition, a.epoch, a.token, a.cursor
-		b.First, b.Next = a.next, a.next+int64(offsets)
-		a.next, batches = b.Next, append(batches, b.Weigh(nil))
+		a.advance(b, a.next+int64(offsets))
+		batches = append(batches, b)
 	}
 	cursor := cmp.Or(piece.Cursor, a.cursor)
 	if piece.Gap != "" {
@@ -176,13 +184,28 @@ func (a *assignment) number(piece Piece, now time.Time) (batches []*record.Batch
 		return batches
 	}
 	for i := range piece.Records {
-		r := &piece.Records[i]
-		r.Offset, r.LeaderEpoch, r.ProducerID, r.ProducerEpoch = a.next+int64(i), -1, -1, -1
+		piece.Records[i].Offset = a.next + int64(i)
+	}
+	stamp(piece.Records, now)
+	a.cursor = cursor
+	add(&record.Batch{Records: piece.Records}, max(len(piece.Records), 1))
+	return batches
+}
+
+// advance makes b the batch from the position up to next, and moves the position there.
+func (a *assignment) advance(b *record.Batch, next int64) {
+	b.Partition, b.Epoch, b.LeaderEpoch, b.Cursor = a.partition, a.epoch, a.token, a.cursor
+	b.First, b.Next, a.next = a.next, next, next
+	b.Weigh(nil)
+}
+
+// stamp sets the fields that an origin does not supply, except for the offset.
+func stamp(records []record.Record, now time.Time) {
+	for i := range records {
+		r := &records[i]
+		r.LeaderEpoch, r.ProducerID, r.ProducerEpoch = -1, -1, -1
 		if r.Timestamp == 0 {
 			r.Timestamp, r.TimestampType = now.UnixMilli(), record.TimestampLogAppend
 		}
 	}
-	a.cursor = cursor
-	add(&record.Batch{Records: piece.Records}, max(len(piece.Records), 1))
-	return batches
 }

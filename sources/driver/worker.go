@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/refill"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -74,12 +75,13 @@ func (w *worker) assign(life, owned context.Context) error {
 	s := w.source
 	ctx, end := context.WithCancelCause(owned)
 	defer end(nil)
-	start, err := s.gate(ctx, w.partition, func(context.Context) (int64, error) { return 0, nil })
+	var lost refill.Range
+	start, err := s.gate(refill.Accept(ctx, &lost), w.partition, func(context.Context) (int64, error) { return 0, nil })
 	if err != nil {
 		return context.Cause(ctx)
 	}
 	a := &assignment{source: s, log: w.log, partition: start.Partition, epoch: s.epochs.Add(1), token: rand.Int32(),
-		next: start.Next, cursor: start.Cursor, end: end}
+		next: start.Next, cursor: start.Cursor, lost: lost, end: end}
 	if a.partition == (record.Partition{}) {
 		a.partition = w.partition
 	}

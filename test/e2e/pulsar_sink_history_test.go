@@ -39,19 +39,19 @@ func TestPulsarSinkBlocksInsteadOfLosingRecords_Long(t *testing.T) {
 	harness.Must(t, os.Remove(filepath.Join(in, "b.ndjson")))
 	write("c.ndjson", "{\"c\":1}\n")
 	for range 2 { // the second run inherits the new record
-		run("copy", "orders", "restored from an older copy")
+		run("copy", "orders", "")
 	}
 	run("renamed", "orders", "")
 	var got string
 	for _, m := range b.messages(t, "orders") {
 		got += string(m.Payload())
 	}
-	if want := `{"a":1}{"b":1}{"a":1}{"c":1}`; got != want {
+	if want := `{"a":1}{"b":1}{"c":1}{"a":1}{"c":1}`; got != want {
 		t.Errorf("the topic has %s, want %s", got, want)
 	}
 
 	reloaded := node(b.sink("renamed", "orders", nil)).Start()
-	reloaded.WaitUntil("the copy", pulsarPatience, func(s harness.StreamStatus) bool { return s.Complete(2) })
+	reloaded.WaitUntil("the copy", pulsarPatience, func(s harness.StreamStatus) bool { return s.Complete(3) })
 	reloaded.Streams[0].Sinks[0] = b.sink("renamed", "other", nil)
 	reloaded.Config()
 	reloaded.Hangup()

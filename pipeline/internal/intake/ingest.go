@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -30,8 +31,8 @@ type ingest struct {
 	topics map[string]int // partitions of each topic, whoever reads them
 	meter  lane.Meter     // of what is stored, and of what the source gets
 
-	records int64 // stored by this process
-	gaps    int64 // likewise
+	records int64        // stored by this process
+	gaps    atomic.Int64 // likewise; safe for concurrent use
 
 	schedule  commitSchedule            // partitions with an open segment and no commit in progress
 	busy      map[record.Partition]bool // chains with a commit in progress, perhaps of an old assignment

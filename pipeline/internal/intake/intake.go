@@ -211,12 +211,12 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 	wait := retry.Backoff{Base: 200 * time.Millisecond, Max: 10 * time.Second}
 	for {
 		chain, head, err := s.begin(ctx, p, genesis)
-		var cursor string
-		if err == nil && s.ingest.traits.Numbered {
-			cursor, err = cursorOf(ctx, s.opt.Raw, chain)
-		}
 		if err == nil && s.opt.Started != nil {
 			err = s.opt.Started(ctx, chain, head.Next)
+		}
+		var cursor string
+		if err == nil && s.ingest.traits.Numbered {
+			head, cursor, err = s.position(ctx, chain)
 		}
 		if err == nil {
 			s.ingest.genesis.Store(chain, head.Genesis)

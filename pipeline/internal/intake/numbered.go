@@ -64,8 +64,16 @@ func readTail(ctx context.Context, raw sinks.Raw, p record.Partition, n int64, f
 	return nil
 }
 
-// cursorOf returns the cursor of the last stored batch of p.
-func cursorOf(ctx context.Context, raw sinks.Raw, p record.Partition) (cursor string, err error) {
+// position returns where an open chain continues. Options.Started may have extended it.
+func (s *Intake) position(ctx context.Context, p record.Partition) (head sinks.Head, cursor string, err error) {
+	if head, err = s.opt.Raw.Head(ctx, p); err == nil {
+		cursor, err = Cursor(ctx, s.opt.Raw, p)
+	}
+	return head, cursor, err
+}
+
+// Cursor returns the cursor of the last stored batch of p.
+func Cursor(ctx context.Context, raw sinks.Raw, p record.Partition) (cursor string, err error) {
 	err = readTail(ctx, raw, p, 1, func(b *record.Batch) error {
 		cursor = b.Cursor
 		return nil

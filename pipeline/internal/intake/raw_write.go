@@ -135,9 +135,16 @@ func (c *ingest) afterStored(p *partition, a admitted, stored time.Time) admitte
 	return a
 }
 
+// ReportGap logs and counts a gap that the source has not delivered.
+func (s *Intake) ReportGap(p record.Partition, lost record.Span, reason string) {
+	s.ingest.gaps.Add(1)
+	s.opt.Log.Error("records lost from raw; sinks that have their rows keep them", "partition", p.String(), "from", lost.From, "to", lost.To, "reason", reason)
+	s.opt.Metrics.gap(s.opt.Stream, &record.Batch{Partition: p, First: lost.From, Next: lost.To, Gap: reason})
+}
+
 func (c *ingest) reportGap(p *partition, b *record.Batch) {
 	if b.Gap != "" {
-		c.gaps++
+		c.gaps.Add(1)
 		log := c.opt.Log.With("partition", p.id.String(), "from", b.First, "to", b.Next)
 		if !c.traits.Numbered { // otherwise a gap takes one offset, however many records are lost
 			log = log.With("records", b.Next-b.First)

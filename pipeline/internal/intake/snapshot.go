@@ -80,7 +80,7 @@ func (s *Intake) Snapshot(ctx context.Context) (snap Snapshot, ok bool) {
 }
 
 func (c *ingest) snapshot(now time.Time) Snapshot {
-	snap := Snapshot{At: now, Topics: c.topics, StartError: c.startFailures.any(), Offsets: c.meter.Done, Records: c.records, Gaps: c.gaps, Dedup: c.dedup(),
+	snap := Snapshot{At: now, Topics: c.topics, StartError: c.startFailures.any(), Offsets: c.meter.Done, Records: c.records, Gaps: c.gaps.Load(), Dedup: c.dedup(),
 		InFlight: c.budget.InFlight(), Budget: c.budget.Cap, BudgetFull: !c.waiting.empty(), Leaving: !c.leaving.IsZero()}
 	for _, id := range slices.SortedFunc(maps.Keys(c.parts), record.Partition.Compare) {
 		snap.Partitions = append(snap.Partitions, c.partition(c.parts[id]))

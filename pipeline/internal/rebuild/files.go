@@ -59,24 +59,71 @@ func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s r
 	}
 	l := newLoad(writer)
 	defer l.Discard()
-	err = w.read(ctx, s, duplicates.Difference(had), func(part slice) error {
+	// Releases up to 0.3.0 wrote overlapping files after raw was restored. The first file with a row keeps it.
+	elsewhere := w.rewritten.Within(s)
+	if err := w.checkRepeats(ctx, writer, elsewhere.Intersection(had)); err != nil {
+		return err
+	}
+	had = had.Difference(elsewhere)
+	skip := duplicates.Difference(had)
+	skip.Union(elsewhere)
+	skip.Union(w.hidden)
+	var checked *sinks.Batch
+	err = w.read(ctx, s, skip, func(part slice) error {
 		if !l.takes(part.Rows) {
 			return errNewColumns
+		}
+		if part.of != checked {
+			if err := checkIDs(writer, part.of); err != nil {
+				return err
+			}
+			checked = part.of
 		}
 		return w.add(l, part)
 	})
 	if err == nil {
 		err = w.commitFile(ctx, l, had)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	w.rewritten.Remove(record.Span{To: s.From})
+	w.rewritten.Union(l.settled())
+	switch {
 	case l.rows.Difference(l.rejected).Len() == 0:
 		return w.Table.MarkEmpty(ctx, w.p, s)
 	case w.empty.Overlaps(s):
 		return w.Table.UnmarkEmpty(ctx, w.p, s)
 	}
 	return nil
+}
+
+// replacer is implemented by a Writer that knows the rows of the file that it replaces.
+type replacer interface {
+	ReplacedID(offset int64) (record.ID, bool)
+}
+
+// checkIDs returns an unsafeFile if the file has the row of another record at one of these offsets.
+func checkIDs(w sinks.Writer, b *sinks.Batch) error {
+	file, knows := w.(replacer)
+	for i := 0; knows && i < len(b.Records); i++ {
+		// The rest of the id is the timestamp, which differs if a source has delivered the record again.
+		if id, found := file.ReplacedID(b.Records[i].Offset); found && id.Tail() != b.IDs[i].Tail() {
+			return unsafeFile(fmt.Sprintf("the row at offset %d is of a record that is not in raw, as after raw was restored, so the file is kept", b.Records[i].Offset))
+		}
+	}
+	return nil
+}
+
+// checkRepeats is checkIDs for rows that are about to be removed because another file has their offsets.
+func (w *partitionRun) checkRepeats(ctx context.Context, writer sinks.Writer, offsets record.SpanSet) error {
+	spans, ids := offsets.Spans(), record.NewHasher(w.p)
+	if len(spans) == 0 {
+		return nil
+	}
+	return w.Raw.Read(ctx, w.p, spans[0].Hull(spans[len(spans)-1]), func(b *record.Batch) error {
+		return checkIDs(writer, sinks.FromRecords(b, ids.IDs(nil, b.Records)))
+	})
 }
 
 // commitFile replaces a file that had these rows. New rejects are logged before their rows disappear.

@@ -22,6 +22,8 @@ type partitionRun struct {
 	logged, repaired record.SpanSet // in the reject log, and written since, before this run
 	checked, written record.SpanSet // committed by this run, and those logged offsets that got a row
 	empty            record.SpanSet // files that a query has left without rows
+	hidden           record.SpanSet // records that are not for this sink
+	rewritten        record.SpanSet // rows of the files so far that later files may have too
 }
 
 // load is the rows of one partition in a file or transaction.
@@ -43,6 +45,7 @@ func only(offset int64) record.Span { return record.Span{From: offset, To: offse
 type slice struct {
 	tables.Slice
 	filtered []sinks.Erased
+	of       *sinks.Batch // the records that it is a part of
 }
 
 // filteredOf returns the records of a batch that a slice covers with neither a row nor a reject.
@@ -94,7 +97,7 @@ func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.Span
 				return err
 			}
 			w.Progress(w.done+part.Rows.Span.To-s.From, w.total)
-			return f(slice{part, filteredOf(all, part)})
+			return f(slice{part, filteredOf(all, part), all})
 		})
 	})
 	if err == nil && at != s.To {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -13,11 +14,12 @@ import (
 // plan is the work for one partition.
 type plan struct {
 	partition record.Partition
-	spans     []record.Span // one per file, or windows of a table
-	empty     []record.Span // files that a query has left without rows
+	spans     []record.Span  // one per file, or windows of a table
+	empty     []record.Span  // files that a query has left without rows
+	hidden    record.SpanSet // as in restore.Ledger
 	obstacles []string
 
-	inRaw   record.Span
+	inRaw   record.SpanSet
 	expired record.SpanSet // offsets that a table covers and raw no longer has
 }
 
@@ -76,6 +78,11 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 		return plan{}, err
 	}
 	raw, err := j.inRaw(ctx, p)
+	if err != nil {
+		return plan{}, err
+	}
+	ledger, err := restore.Load(ctx, j.Raw, p)
+	out.hidden = ledger.Hidden(j.Name)
 	for _, f := range files {
 		if f.Intersect(raw) == f {
 			out.spans = append(out.spans, f)
@@ -112,7 +119,16 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 	if _, bulk := j.Sink.(sinks.BulkRewriter); bulk {
 		window = bulkRows
 	}
-	return plan{partition: p, spans: recovery.Windows(covered.Within(raw).Spans(), window), inRaw: raw, expired: covered.Difference(record.NewSpanSet(raw))}, nil
+	ledger, err := restore.Load(ctx, j.Raw, p)
+	if err != nil {
+		return plan{}, err
+	}
+	doubtful, err := ledger.Doubtful(ctx, j.Bucket, j.Stream, j.Name, covered)
+	if err != nil {
+		return plan{}, err
+	}
+	fromRaw := covered.Within(raw).Difference(ledger.Unrelated(j.Name)).Difference(doubtful)
+	return plan{partition: p, spans: recovery.Windows(fromRaw.Spans(), window), inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw)}, nil
 }
 
 // findExpiredRows adds an obstacle for the rows of a table whose records raw no longer has.

@@ -127,7 +127,7 @@ func (r *run) rewrite(ctx context.Context) error {
 
 func (r *run) begin(ctx context.Context, plan plan, rejected rejects.ByReason) (*partitionRun, error) {
 	repaired, err := r.repairs.Offsets(ctx, r.Name, plan.partition)
-	return &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...)}, err
+	return &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden}, err
 }
 
 // end records which rejected records of a rewritten partition have rows.

@@ -1,0 +1,241 @@
+package cli
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// restoreLab is a stream of records with an id, and with that id modulo 10 as their key.
+type restoreLab struct {
+	*lab
+	file string
+}
+
+var appendSinks = []string{"lake", "days", "lines", "delta"}
+
+func newRestoreLab(t *testing.T, kafka bool) *restoreLab {
+	t.Parallel()
+	l := &restoreLab{lab: newLab(t)}
+	source := fmt.Sprintf(`files: {from: "file://%s/in", key: k}`, l.dir)
+	if l.file = filepath.Join(l.dir, "twgd.yaml"); kafka {
+		source = fmt.Sprintf("kafka: {brokers: [%q], partitions: {orders: [0]}}", l.broker.ListenAddrs()[0])
+	}
+	l.must(os.Mkdir(filepath.Join(l.dir, "in"), 0o755))
+	l.must(os.WriteFile(l.file, fmt.Appendf(nil, `
+version: 2
+node: {id: one, data_dir: %[1]s/node, http: "127.0.0.1:0"}
+streams:
+  - name: orders
+    source: {%[2]s}
+    raw: {to: "file://%[1]s/raw", flush: {age: 10ms}}
+    decode: {value: {format: json, columns: {id: bigint, k: bigint}}}
+    sinks:
+      - {name: lake, parquet: {to: "file://%[1]s/lake", rows: typed, roll: {age: 1s}}}
+      - {name: days, parquet: {to: "file://%[1]s/days", rows: typed, partition_by: day, roll: {age: 1s}}}
+      - {name: lines, files: {to: "file://%[1]s/lines", format: ndjson, roll: {age: 1s}}}
+      - {name: delta, delta: {to: "file://%[1]s/delta", roll: {age: 1s}}}
+      - {name: latest, delta: {to: "file://%[1]s/latest", keep: latest, key: [k], key_from: value, roll: {age: 1s}}}
+`, l.dir, source), 0o644))
+	return l
+}
+
+func (l *restoreLab) ok(args ...string) string {
+	l.Helper()
+	return l.wants(exit.Done, nil, append(args, "-c", l.file)...)
+}
+
+// add offers the ids from a multiple of 10 on, both in a file and in Kafka.
+func (l *restoreLab) add(name string, from, to int) {
+	var lines []string
+	for id := from; id < to; id++ {
+		lines = append(lines, fmt.Sprintf(`{"id":%d,"k":%d}`, id, id%10))
+	}
+	l.produce(lines...)
+	path, old := filepath.Join(l.dir, "in", name+".ndjson"), time.Now().Add(-time.Hour)
+	l.must(os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+	l.must(os.Chtimes(path, old, old))
+}
+
+func (l *restoreLab) load(name string, from, to int) {
+	l.Helper()
+	l.add(name, from, to)
+	l.ok("run", "--once")
+}
+
+func (l *restoreLab) replace(dir, with string) {
+	l.must(os.RemoveAll(filepath.Join(l.dir, dir)))
+	l.must(os.CopyFS(filepath.Join(l.dir, dir), os.DirFS(filepath.Join(l.dir, with))))
+}
+
+// loseThree leaves raw with the ids 0 to 2, and the sinks also with 10 to 12.
+func (l *restoreLab) loseThree() {
+	l.load("b", 0, 3)
+	l.replace("backup", "raw")
+	l.load("c", 10, 13)
+	l.replace("raw", "backup")
+}
+
+// has expects the ids in some sinks, sorted as text.
+func (l *restoreLab) has(want string, names ...string) {
+	l.Helper()
+	cfg, err := standard.loadConfig(l.file)
+	l.must(err)
+	r, err := pipeline.OpenRaw(l.Context(), &cfg.Streams[0])
+	l.must(err)
+	defer r.Close()
+	partitions, err := r.Raw.Partitions(l.Context())
+	l.must(err)
+	for _, name := range names {
+		sink, err := r.NewSink(l.Context(), slices.Index(r.Config.SinkNames(), name))
+		l.must(err)
+		defer sink.Close()
+		l.must(sink.Open(l.Context()))
+		var ids []string
+		for row, err := range sink.(sinks.RowReader).ReadRows(l.Context(), partitions[0], sinks.Prefix(math.MaxInt64)) {
+			l.must(err)
+			ids = append(ids, row.Values[slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == "id" })].Text)
+		}
+		if slices.Sort(ids); !slices.Equal(ids, slices.Sorted(strings.FieldsSeq(want))) {
+			l.Errorf("sink %s has %v, want %s", name, ids, want)
+		}
+	}
+}
+
+func (l *restoreLab) rebuildAll() {
+	l.Helper()
+	for _, name := range append(appendSinks, "latest") {
+		l.wants(exit.Audit, []string{"in raw"}, "sink", "rebuild", "--partial", "orders/"+name, "-c", l.file)
+	}
+}
+
+func TestRestoredRawIsRefilledFromItsSource(t *testing.T) {
+	for name, kafka := range map[string]bool{"kafka": true, "files": false} {
+		t.Run(name, func(t *testing.T) {
+			l := newRestoreLab(t, kafka)
+			l.loseThree()
+			l.wants(exit.Audit, []string{"ahead", "run a node"}, "audit", "-c", l.file)
+			l.load("a", 20, 22) // this file is now read first
+			l.has("0 1 2 10 11 12 20 21", appendSinks...)
+			l.has("20 21 12", "latest")
+			l.wants(exit.Done, []string{"has no forget request from after its backup"}, "audit", "--end-to-end", "-c", l.file)
+		})
+	}
+}
+
+func TestBackupFromBeforeTheFirstFileIsRestored(t *testing.T) {
+	l := newRestoreLab(t, true)
+	l.ok("run", "--once")
+	l.replace("backup", "raw")
+	l.load("a", 0, 3)
+	l.replace("raw", "backup")
+	l.load("b", 10, 12)
+	l.has("0 1 2 10 11", appendSinks...)
+}
+
+func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		t.Run(fmt.Sprint("paused=", paused), func(t *testing.T) {
+			l := newRestoreLab(t, false)
+			l.loseThree()
+			l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+			l.add("d", 20, 22)
+			if all := append(appendSinks, "latest"); paused {
+				for _, name := range all {
+					l.ok("sink", "pause", "orders/"+name)
+				}
+				stop := l.start(l.file)
+				l.until("raw has the new records", func() bool {
+					_, out, _ := l.twgd("raw", "cat", "-c", l.file)
+					return strings.Contains(out, "d.ndjson")
+				})
+				stop()
+				for _, name := range all {
+					l.ok("sink", "resume", "orders/"+name)
+				}
+			}
+			l.ok("run", "--once")
+			for _, step := range []func(){func() {}, l.rebuildAll} {
+				step()
+				l.has("0 1 2 10 11 12 20 21", appendSinks...)
+				l.has("20 21 12", "latest")
+				l.wants(exit.Audit, []string{"gap: ", "raw was restored"}, "audit", "-c", l.file)
+				l.ok("audit", "--end-to-end", "--accept-gaps")
+			}
+			stop := l.start(l.file)
+			l.ok("forget", "--key", "2", "--yes")
+			stop()
+			l.has("0 1 10 11 20 21", appendSinks...)
+			l.has("20 21", "latest")
+		})
+	}
+}
+
+func TestAuditDoesNotAdviseWritingRowsThatWereErasedAfterTheBackup(t *testing.T) {
+	l := newRestoreLab(t, true)
+	forget := func() {
+		defer l.start(l.file)()
+		l.ok("forget", "--key", "k2", "--yes")
+	}
+	l.load("a", 0, 3)
+	l.replace("backup", "raw")
+	l.load("b", 10, 13)
+	forget()
+	l.replace("raw", "backup")
+	for range 2 { // before and after raw has caught up
+		out := l.wants(exit.Audit, []string{"repeat those forget requests"}, "audit", "--rows", "--values", "-c", l.file)
+		if strings.Contains(out, " recover ") || strings.Contains(out, "sink rebuild") {
+			t.Errorf("the audit advises writing erased rows:\n%s", out)
+		}
+		l.ok("run", "--once")
+	}
+	forget()
+	l.has("0 1 10 11", appendSinks...)
+	l.ok("audit", "--values")
+}
+
+// Release 0.3.0 wrote files as if the later ones did not exist.
+func TestRebuildResolvesFilesThatOverlap(t *testing.T) {
+	for name, kafka := range map[string]bool{"same records": true, "other records": false} {
+		t.Run(name, func(t *testing.T) {
+			l := newRestoreLab(t, kafka)
+			l.load("a", 0, 3)
+			all := append(appendSinks, "latest", "raw")
+			for _, dir := range all {
+				l.replace(dir+".backup", dir)
+			}
+			l.load("b", 10, 13)
+			l.must(os.Remove(filepath.Join(l.dir, "in", "b.ndjson")))
+			for _, dir := range all {
+				l.replace(dir+".later", dir)
+				l.replace(dir, dir+".backup")
+			}
+			l.load("c", 20, 25)
+			for _, name := range []string{"lake", "lines"} {
+				later, _ := filepath.Glob(filepath.Join(l.dir, name+".later", "orders", "*", "0", "*"))
+				for _, path := range later {
+					l.must(os.Rename(path, strings.Replace(path, ".later", "", 1)))
+				}
+				if kafka {
+					l.has("0 1 2 10 11 12 10 11 12 20 21 22 23 24", name)
+					l.ok("sink", "rebuild", "orders/"+name)
+				} else {
+					l.wants(exit.Audit, []string{"so the file is kept"}, "sink", "rebuild", "orders/"+name, "-c", l.file)
+				}
+				l.has("0 1 2 10 11 12 20 21 22 23 24", name)
+			}
+			if kafka {
+				l.ok("audit", "--values")
+			}
+		})
+	}
+}

@@ -1,0 +1,204 @@
+package restore_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func numbers(from, to int) (out []int) {
+	for n := from; n < to; n++ {
+		out = append(out, n)
+	}
+	return out
+}
+
+// has expects exactly these numbers, and an ordered sink to have got them in order.
+func (s *site) has(d *destination, want ...[]int) {
+	s.Helper()
+	got := slices.Clone(d.numbers)
+	if !d.traits.Ordered {
+		slices.Sort(got)
+	}
+	if !slices.Equal(got, slices.Concat(want...)) {
+		s.Errorf("the %s has %v, want %v", d.traits.Kind, got, want)
+	}
+}
+
+func (s *site) finds(acceptGaps bool, want ...string) {
+	s.Helper()
+	if got := s.findings(acceptGaps); !slices.Equal(got, want) {
+		s.Errorf("the audit finds %q, want %q", got, want)
+	}
+}
+
+// loseFive leaves raw with 5 records, and the sinks that are not down with 10.
+func (s *site) loseFive(down ...*destination) {
+	s.load(5)
+	s.backup()
+	s.load(5, down...)
+	s.restore()
+}
+
+func TestNewRecordsFollowTheOffsetsThatSinksHave(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.loseFive()
+		s.finds(true, "ahead")
+		s.load(8)
+		s.has(s.table, numbers(0, 18))
+		s.has(s.topic, numbers(0, 18))
+		s.finds(false, "gap")
+		s.finds(true)
+	})
+}
+
+func TestSinksThatWereDownAtTheRestoreCatchUp(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.loseFive()
+		s.load(8, s.table, s.topic)
+		s.load(1, s.table, s.topic)
+		s.table.set(false, false)
+		s.finds(true, "ahead", "missing")
+		s.load(1)
+		s.has(s.table, numbers(0, 20))
+		s.has(s.topic, numbers(0, 20))
+		s.finds(false, "gap")
+		s.finds(true)
+	})
+}
+
+func TestSinkThatWasNotConfiguredAtTheRestoreCatchesUp(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.loseFive(s.table)
+		s.config.Sinks = s.config.Sinks[:1]
+		s.load(8)
+		s.config.Sinks = s.config.Sinks[:2]
+		s.load(1)
+		s.has(s.table, numbers(0, 5), numbers(10, 19))
+		s.has(s.topic, numbers(0, 19))
+	})
+}
+
+func TestOutageAtTheStartIsNoRestore(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.load(5)
+		s.load(5, s.table, s.topic)
+		s.load(5)
+		s.has(s.topic, numbers(0, 15))
+		s.finds(false)
+		if got := s.table.covered.String(); got != "[0, 15)" {
+			s.Errorf("the offsets are %s", got)
+		}
+	})
+}
+
+func TestBackupFromAnOutageDuplicatesNothing(t *testing.T) {
+	onSites(t, func(s *site) {
+		for _, down := range []*destination{s.table, s.topic} {
+			s.load(5)
+			s.load(5, down)
+			s.backup()
+			s.load(5)
+			s.restore()
+			s.load(5)
+		}
+		s.has(s.table, numbers(0, 40))
+		s.has(s.topic, numbers(0, 40))
+		s.finds(true)
+	})
+}
+
+func TestRepeatedRecordsRefillRaw(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		s.loseFive(s.topic)
+		s.load(8)
+		s.restore()
+		s.load(1, s.topic)
+		s.load(1)
+		s.has(s.table, numbers(0, 20))
+		s.has(s.topic, numbers(0, 20))
+		s.finds(false)
+	})
+}
+
+func TestRepeatedRecordsAreNotCopiedForALateTable(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		s.loseFive(s.topic)
+		s.load(8, s.table)
+		s.load(1)
+		s.has(s.table, numbers(0, 19))
+		s.has(s.topic, numbers(0, 19))
+		s.finds(true)
+	})
+}
+
+func TestInterruptedCopyIsFinishedFirst(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.config.Raw.Shared = false
+		s.loseFive(s.table)
+		s.load(8, s.topic)
+		covered, had, tableCovered := s.topic.covered.Clone(), len(s.topic.numbers), s.table.covered.Clone()
+		s.load(0)
+
+		// Undo everything from the commit of the copy on, as if the node had been killed during it.
+		files, _ := filepath.Glob(s.dir + "/raw/s/t~*/0/*.avro")
+		info, err := os.Stat(files[len(files)-1])
+		s.must(err)
+		s.must(os.Truncate(files[len(files)-1], info.Size()-100))
+		s.topic.covered, s.topic.numbers, s.table.covered = covered, s.topic.numbers[:had], tableCovered
+
+		s.load(2)
+		s.has(s.table, numbers(0, 5), numbers(10, 20))
+		s.has(s.topic, numbers(0, 20))
+	})
+}
+
+// TestModelOfRestores applies random restores, restarts and outages. A sink must end with each record that raw has kept
+// or that it once had, exactly once.
+func TestModelOfRestores(t *testing.T) {
+	seeds := uint64(200)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			onSites(t, func(s *site) {
+				dice, all := rand.New(rand.NewPCG(seed, 0)), []*destination{s.table, s.topic}
+				var kept, saved []int
+				send := func() {
+					n := dice.IntN(9)
+					kept = append(kept, numbers(s.list.sent, s.list.sent+n)...)
+					s.send(n)
+				}
+				disturb := func() {
+					for _, d := range all {
+						d.set(dice.IntN(2) == 0, dice.IntN(3) == 0)
+					}
+				}
+				for step := range 8 {
+					if step == 0 || dice.IntN(6) == 0 {
+						s.load(0)
+						s.backup()
+						saved = slices.Clone(kept)
+					} else if dice.IntN(2) == 0 {
+						s.Log("restoring raw")
+						s.restore()
+						kept = slices.Clone(saved)
+					}
+					disturb()
+					s.run(func() { send(); disturb(); send() })
+				}
+				s.load(0)
+				for _, d := range all {
+					s.has(d, slices.Compact(slices.Sorted(slices.Values(slices.Concat(kept, d.numbers)))))
+				}
+				s.finds(true)
+			})
+		})
+	}
+}
