@@ -163,6 +163,7 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		}
 	}
 	a.findOrphans()
+	a.readDedupHistory(ctx)
 	if a.EndToEnd && !a.facts.Sole { // without raw, the values are compared with the source
 		a.compareSource(ctx)
 	}
