@@ -81,6 +81,7 @@ func (*Config) CheckVolatile() string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "to", string(c.To), topicname.URL, topicname.Placeholder)
 	c.RenameTopic.Check(c.template(), report)
 	c.metadata().Check(c.Typed(), report)
 	if c.KeepsLatest() && !c.Typed() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -61,6 +62,7 @@ func (c *Config) CheckVolatile() string { return lake.Partitionings[c.PartitionB
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
+	topicname.CheckPlaceholders(report, "to", string(c.To), topicname.URL)
 	c.metadata().Check(c.Typed(), report)
 	if known := rowfile.Compressions(c.Format); known != nil && c.Compression != "" && !slices.Contains(known, c.Compression) {
 		report("compression", config.Quote(c.Compression), fmt.Sprintf("%s files take one of %s", c.Format, strings.Join(known, ", ")))

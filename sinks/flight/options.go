@@ -69,6 +69,7 @@ func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "path", c.Path, topicname.URL, topicname.Placeholder)
 	c.TLS.files().Check(report)
 	c.RenameTopic.Check(c.Path, report)
 	c.metadata().Check(c.Typed(), report)

@@ -115,7 +115,7 @@ func (p *protocol) descriptor(topic string) *pb.FlightDescriptor {
 	if p.config.Command != "" {
 		return &pb.FlightDescriptor{Type: pb.FlightDescriptor_CMD, Cmd: []byte(p.config.Command)}
 	}
-	d, expand := &pb.FlightDescriptor{Type: pb.FlightDescriptor_PATH}, strings.NewReplacer("%2F", "/", topicVariable, p.config.RenameTopic.Apply(topic))
+	d, expand := &pb.FlightDescriptor{Type: pb.FlightDescriptor_PATH}, strings.NewReplacer("%2F", "/", "%7B", "{", "%7D", "}", topicVariable, p.config.RenameTopic.Apply(topic))
 	for element := range strings.SplitSeq(p.config.Path, "/") {
 		d.Path = append(d.Path, expand.Replace(element))
 	}

@@ -101,6 +101,8 @@ func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "table", c.Table, topicname.Identifier, topicname.Placeholder)
+	topicname.CheckPlaceholders(report, "location", c.Location, topicname.Plain)
 	c.Catalog.Check("catalog", report)
 	if _, err := catalog.ParseName(c.Table); c.Table != "" && err != nil {
 		report("table", "", "invalid table name: "+err.Error())

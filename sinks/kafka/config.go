@@ -63,6 +63,7 @@ const placeholder = topicname.Placeholder
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "topic", c.Topic, topicname.Plain, placeholder, forward.ColumnPlaceholder)
 	c.connection().Check(report)
 	if c.Topic != "" && !kafkaconn.ValidTopic(strings.NewReplacer(placeholder, "t", forward.ColumnPlaceholder, "t").Replace(c.Topic)) {
 		report("topic", c.Topic, kafkaconn.InvalidTopic+", and optionally "+placeholder+" or "+forward.ColumnPlaceholder)

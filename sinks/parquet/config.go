@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
@@ -57,6 +58,7 @@ func (c *Config) CheckVolatile() string { return lake.Partitionings[c.PartitionB
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
+	topicname.CheckPlaceholders(report, "to", string(c.To), topicname.URL)
 	c.metadata().Check(c.Typed(), report)
 	if c.Types == "native" && (lake.Partitionings[c.PartitionBy] != 0 || c.Glue.Database != "") {
 		report("types", "", "partition_by and glue need portable types; remove types: native")

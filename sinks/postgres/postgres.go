@@ -284,6 +284,11 @@ type BatchConfig struct {
 
 // Check reports a table name or a DSN that cannot be parsed.
 func (c *Config) Check(report func(key, found, problem string)) {
+	syntax := topicname.Identifier
+	if c.KeepsLatest() { // checkKeep refuses quoted braces too
+		syntax = topicname.Plain
+	}
+	topicname.CheckPlaceholders(report, "table", c.Table, syntax, topicname.Placeholder)
 	if n, err := parseName(c.Table); c.Table != "" && err != nil {
 		report("table", "", "invalid table name: "+err.Error())
 	} else if strings.Contains(n.schema, topicPlaceholder) {

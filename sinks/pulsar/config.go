@@ -80,6 +80,7 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "topic", c.Topic, topicname.Plain, Placeholder, forward.ColumnPlaceholder)
 	c.connection().Check(report)
 	switch _, err := pulsarconn.ParseTopic(c.Topic, c.Namespace); {
 	case !pulsarconn.ValidNamespace(c.Namespace):

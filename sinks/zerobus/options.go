@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/oauth"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
+	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/arrowput"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -57,6 +58,7 @@ func (*Config) CheckDerived(bool) string { return "" }
 
 // Check implements sinks.Config.
 func (c *Config) Check(report config.Report) {
+	topicname.CheckPlaceholders(report, "table", c.Table, topicname.Plain)
 	c.metadata().Check(c.Typed(), report)
 	if _, err := parseServer(c.Endpoint); c.Endpoint != "" && err != nil {
 		report("endpoint", "", err.Error())
