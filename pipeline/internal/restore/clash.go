@@ -44,9 +44,7 @@ func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
 	}); err != nil {
 		return err
 	}
-	if a.end <= s.had.To { // otherwise noticeRestore has warned
-		s.warn(s.p, a.Name, endOf(a.tail))
-	}
+	s.warn(s.p, a.Name, endOf(a.tail))
 	if equal {
 		return nil
 	}

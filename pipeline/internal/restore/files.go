@@ -85,9 +85,7 @@ func (s *Sink) adopt(ctx context.Context, p record.Partition) error {
 		if ours, err := s.Ranges.Adopt(ctx, p, covered.Within(record.Span{From: from, To: math.MaxInt64})); !ours {
 			return err
 		}
-		if !s.guard.opt.Source.Traits.Numbered {
-			s.guard.warn(p, s.Name, endOf(files))
-		}
+		s.guard.warn(p, s.Name, endOf(files))
 	}
 	s.adopted.Store(p, true)
 	return nil

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -55,6 +56,7 @@ type Guard struct {
 	sinks   []*Sink
 	started time.Time
 	wake    chan struct{}
+	warned  atomic.Bool
 
 	mu         sync.Mutex
 	partitions map[record.Partition]*partition
@@ -120,7 +122,11 @@ func reached(end int64) func(*Ledger) {
 	}
 }
 
+// warn logs the first sign of a restore.
 func (g *Guard) warn(p record.Partition, sink string, end int64) {
+	if g.warned.Swap(true) {
+		return
+	}
 	g.opt.Log.Warn("raw has gone back, as after a restore from a backup; the sinks keep their rows. "+
 		"Once they have caught up, repeat every `twgd forget` that was requested after the backup",
 		"partition", p.String(), "sink", sink, "sink_end", end, "event", true)

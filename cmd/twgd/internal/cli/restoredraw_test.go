@@ -44,7 +44,7 @@ streams:
       - {name: days, parquet: {to: "file://%[1]s/days", rows: typed, partition_by: day, roll: {age: 1s}}}
       - {name: lines, files: {to: "file://%[1]s/lines", format: ndjson, roll: {age: 1s}}}
       - {name: delta, delta: {to: "file://%[1]s/delta", roll: {age: 1s}}}
-      - {name: latest, delta: {to: "file://%[1]s/latest", keep: latest, key: [k], key_from: value, roll: {age: 1s}}}
+      - {name: latest, delta: {to: "file://%[1]s/latest", keep: latest, key: [k], key_from: value, deletes: ignore, roll: {age: 1s}}}
 `, l.dir, source), 0o644))
 	return l
 }
