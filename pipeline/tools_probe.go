@@ -155,8 +155,8 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 	if err = sink.Open(ctx); err == nil {
 		err = s.probeEarlierRows(ctx, raw, c.Name, sink)
 	}
-	if errors.Is(err, sinks.ErrNotCreated) {
-		err = nil
+	if err == nil || errors.Is(err, sinks.ErrNotCreated) {
+		err = s.probeKey(ctx, c, sink, err == nil)
 	}
 	if err != nil && sinks.KindOf(err) != sinks.Blocked {
 		return nil, err

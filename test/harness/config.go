@@ -136,6 +136,8 @@ type Postgres struct {
 	ValueAs  string         `yaml:"value_as,omitempty"`
 	NUL      string         `yaml:"nul,omitempty"`
 	Batch    map[string]any `yaml:"batch,omitempty,flow"`
+
+	Other map[string]any `yaml:",inline"` // further keys
 }
 
 // Stream returns a stream that reads topic into raw, with the topic's name as group and with short
