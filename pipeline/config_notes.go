@@ -13,21 +13,16 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// warningsTimeout limits how long Warnings waits for raw and the source.
+// warningsTimeout limits how long Warnings waits for raw, and KeyWarnings for the source.
 const warningsTimeout = 10 * time.Second
 
-// Warnings describes the declared columns that have no effect, and the keys of replicas that may not be unique. It
-// reads the stored columns in raw, and the source's catalog.
+// Warnings describes the declared columns that have no effect. It reads the stored columns in raw.
 func (s *Config) Warnings(ctx context.Context) (out []string) {
-	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
-	defer cancel()
-	return append(s.columnWarnings(ctx), s.keyWarnings(ctx)...)
-}
-
-func (s *Config) columnWarnings(ctx context.Context) (out []string) {
 	if len(s.Decode.Value.Columns) == 0 || MustExist(s.Raw.To, "raw") != nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
+	defer cancel()
 	var found []string
 	raw, err := objstore.Open(ctx, string(s.Raw.To), objstore.Options{})
 	if err == nil {

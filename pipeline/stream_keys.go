@@ -60,8 +60,10 @@ func (s *Config) probeKey(ctx context.Context, c *SinkConfig, sink sinks.Sink, c
 	})
 }
 
-// keyWarnings describes the keys that the source's catalog does not show to be unique.
-func (s *Config) keyWarnings(ctx context.Context) (out []string) {
+// KeyWarnings connects to the source, and describes the keys of replicas that its catalog does not show to be unique.
+func (s *Config) KeyWarnings(ctx context.Context) (out []string) {
+	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
+	defer cancel()
 	for i := range s.Sinks {
 		c := &s.Sinks[i]
 		if !s.checksKey(c) {

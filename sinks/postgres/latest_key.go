@@ -127,12 +127,6 @@ func (p *placer) keyCell(b []byte, k int) ([]byte, mismatch) {
 	return p.fromValue(b, t, key.At(from.field), &from.document)
 }
 
-// shortened reports whether the row's value for key column k is a time that has lost digits.
-func (p *placer) shortened(k int) bool {
-	field := p.at.sources[k].field
-	return p.has(field) && p.values.At(field).Shortened()
-}
-
 // rawKey returns the bytes of the key of row i.
 func (l *load) rawKey(i int) []byte { return l.metadata(i, colKey) }
 
@@ -325,8 +319,8 @@ func (x *identifier) appendKeyCells(b []byte) ([]byte, keyFault) {
 		if b, m = p.cell(b, p.plan.index[c.name]); m != exact {
 			return b, unfitKey(x.table, p.at.shape, c, m.in(c.name))
 		}
-		if x.table.latest.options().RefusesShortened() && p.shortened(p.plan.index[c.name]) {
-			return b, shortenedKey(c)
+		if field := p.at.sources[p.plan.index[c.name]].field; x.table.latest.options().RefusesShortened() && p.has(field) && p.values.At(field).Shortened() {
+			return b, shortenedKey(c, p.at.shape.Fields[field].Name)
 		}
 		if c.typ.format == formatText && pgtext.TextFault(b[start+4:]) != "" {
 			return b, unfitKey(x.table, p.at.shape, c, fault{code: notInEncoding, column: c.name, cause: "the value is not valid text"})

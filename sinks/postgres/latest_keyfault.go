@@ -48,8 +48,8 @@ func objectKey(name string) keyFault {
 }
 
 // shortenedKey is the fault of a time that has lost digits.
-func shortenedKey(c found) keyFault {
-	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(c.name), lasting: true}
+func shortenedKey(c found, field string) keyFault {
+	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(field), lasting: true}
 }
 
 // surplusKey is the fault of a key with a field that the primary key lacks.
@@ -255,8 +255,10 @@ func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 		return err
 	}
 	if len(t.key) == 0 {
-		if fields, err := l.keyFields(t); err != nil || len(fields) > 0 {
+		if fields, err := l.keyFields(t); err != nil {
 			return err
+		} else if len(fields) > 0 {
+			return s.checkNewKey(ctx, t, b, fields)
 		}
 	}
 	x := identifier{load: l, table: t}
@@ -266,6 +268,16 @@ func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 	x.identify()
 	if r := x.runs[b.Partition]; r.advice != "" && (r.blocks() || !r.fitted) {
 		return s.blockTopic(ctx, t, b.Partition, r)
+	}
+	return nil
+}
+
+// checkNewKey is CheckKeys for a table that will get these fields as its primary key.
+func (s *Sink) checkNewKey(ctx context.Context, t *table, b *sinks.Batch, key []column.Field) error {
+	for _, f := range key {
+		if t.latest.options().RefusesShortened() && b.Values.Column(keyed.FieldFor(b.Values.Shape().Fields, f.Name)).HasShortened() {
+			return s.blockTopic(ctx, t, b.Partition, keyRun{advice: keyed.ShortenedAdvice(f.Name)})
+		}
 	}
 	return nil
 }

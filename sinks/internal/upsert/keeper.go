@@ -197,8 +197,9 @@ func (c *Changes) checkKeys(ctx context.Context) error {
 			return &sinks.Error{Kind: sinks.Retry, Reason: "look up accepted rejects", Err: err}
 		} else if !accepted {
 			d := k.encoder.Deps
-			return &sinks.TopicError{Partition: p, Err: c.table.Failure("commit to", tablesink.Blocked("%s", advice+fmt.Sprintf(
-				" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)))}
+			failure := c.table.Failure("commit to", tablesink.Blocked("%s", advice+fmt.Sprintf(
+				" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)))
+			return &sinks.TopicError{Partition: p, Err: &sinks.Error{Kind: sinks.Blocked, Reason: failure.Reason}} // with a cause, validate would cut the advice
 		}
 	}
 	return nil

@@ -35,6 +35,9 @@ func checkDecoding(ctx context.Context, cfg *nodeconfig.Config, connect bool) (n
 		for _, w := range append(warnings, s.Definitions().CheckUnused()...) {
 			notes = append(notes, fmt.Sprintf("stream %s: %s", s.Name, termtext.Line(w)))
 		}
+		if connect {
+			notes = append(notes, s.KeyWarnings(ctx)...)
+		}
 		if connect || strings.HasPrefix(string(s.Raw.To), "file:") {
 			notes = append(notes, s.Warnings(ctx)...)
 		}
