@@ -53,9 +53,9 @@ func (a *auditor) awaitsOutcome(ctx context.Context, p record.Partition, offset 
 	return err == nil && ok && a.facts.At.Sub(at) < dedupspans.Lag
 }
 
-// mayHaveRecords returns false if a span has only gaps and skipped offsets. It stops at the first record.
+// mayHaveRecords returns false if a span has only gaps, skipped offsets and copies. It stops at the first record.
 func (a *auditor) mayHaveRecords(ctx context.Context, p record.Partition, s record.Span) bool {
-	err := a.Raw.Read(ctx, p, s, func(b *record.Batch) error {
+	err := withoutCopies{a.Raw}.Read(ctx, p, s, func(b *record.Batch) error {
 		if len(b.Records) > 0 {
 			return errors.New("found a record")
 		}

@@ -51,7 +51,7 @@ func TestPartitionsShareCallsOfABulkEraser(t *testing.T) {
 		rows, s := make([]int64, 4), w.opt.Sinks[0]
 		w.gathering.each(t.Context(), []record.Partition{{Number: 0}, {Number: 1}, {Number: 2}, {Number: 3}}, func(p record.Partition) {
 			is := Progress{Older: 10 * int64(p.Number)}
-			if s.erase(t.Context(), p, make([]sinks.Erased, 3), &is) == nil && s.eraseOlder(t.Context(), p, newMatcher(&Selection{}), &is) == nil {
+			if w.erase(t.Context(), s, p, make([]sinks.Erased, 3), &is) == nil && s.eraseOlder(t.Context(), p, newMatcher(&Selection{}), &is) == nil {
 				rows[p.Number] = is.AllRows()
 			}
 		})

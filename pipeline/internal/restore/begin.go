@@ -270,9 +270,17 @@ func (s *settlement) lose(ctx context.Context, offsets record.SpanSet) error {
 		return err
 	}
 	for _, span := range offsets.Spans() {
-		s.opt.Gap(s.p, span)
+		s.report(span)
 	}
 	return nil
+}
+
+func (s *settlement) report(lost record.Span) {
+	s.opt.Gap(s.p, lost)
+	if s.opt.Source.Traits.Replayable {
+		s.opt.Log.Warn("the lost records were not recognized in the source; if it still has them, sinks without keep: latest may get them twice. See docs/guide/backup.md",
+			"partition", s.p.String(), "from", lost.From, "to", lost.To)
+	}
 }
 
 // skipTo appends a gap.

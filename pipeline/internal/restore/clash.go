@@ -48,7 +48,7 @@ func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
 	if equal {
 		return nil
 	}
-	s.opt.Gap(s.p, c.Rows)
+	s.report(c.Rows)
 	s.opt.Log.Warn("the sink has earlier rows at the offsets of new records; copying those records to later offsets for it",
 		"sink", a.Name, "partition", s.p.String(), "records", c.Records.String(), "copy", c.Copy.String(), "event", true)
 	return s.finishCopy(ctx, []answer{*a})

@@ -1,12 +1,16 @@
 package restore_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/stream-arrow/twgd/pipeline"
 )
 
 func numbers(from, to int) (out []int) {
@@ -134,6 +138,28 @@ func TestRepeatedRecordsAreNotCopiedForALateTable(t *testing.T) {
 		s.has(s.table, numbers(0, 19))
 		s.has(s.topic, numbers(0, 19))
 		s.finds(true)
+	})
+}
+
+func TestPausingATableThatCannotBeReadEndsTheRefill(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		s.loseFive(s.topic)
+		s.table.denies = errors.New("permission denied")
+		s.topic.set(false, false)
+		s.run(func() {
+			s.send(0)
+			if reason := s.stream.Status().Reason; !strings.Contains(reason, "permission denied; repair it, or run `twgd sink pause s/table`") {
+				s.Fatalf("the status says %q", reason)
+			}
+			r, err := pipeline.OpenRaw(s.Context(), s.config)
+			s.must(err)
+			defer r.Close()
+			s.must(r.SetSinkPaused(s.Context(), "table", true))
+			s.send(0)
+			s.send(2)
+		})
+		s.has(s.topic, numbers(0, 12))
 	})
 }
 

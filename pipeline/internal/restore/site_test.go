@@ -85,6 +85,7 @@ type destination struct {
 
 	mu          sync.Mutex
 	down, hangs bool
+	denies      error // of reading rows
 	covered     sinks.SpanSet
 	rows        map[int64]sinks.StoredRow
 	numbers     []int // in the order of their arrival
@@ -152,8 +153,9 @@ func (d *destination) Count(ctx context.Context, p sinks.Partition, spans []sink
 func (d *destination) ReadRows(ctx context.Context, _ sinks.Partition, offsets sinks.SpanSet) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
 		var rows map[int64]sinks.StoredRow
-		if err := d.do(ctx, func() { rows = maps.Clone(d.rows) }); err != nil {
+		if err := errors.Join(d.denies, d.do(ctx, func() { rows = maps.Clone(d.rows) })); err != nil {
 			yield(sinks.StoredRow{}, err)
+			return
 		}
 		for _, o := range slices.Sorted(maps.Keys(rows)) {
 			if offsets.Overlaps(sinks.Span{From: o, To: o + 1}) && !yield(rows[o], nil) {
@@ -168,6 +170,7 @@ type site struct {
 	*testing.T
 	dir          string
 	config       *pipeline.Config
+	stream       *pipeline.Stream // of the latest run
 	list         *list
 	table, topic *destination
 }
@@ -203,11 +206,11 @@ func (s *site) must(err error) {
 
 // run runs a node while it calls f.
 func (s *site) run(f func()) {
-	stream := pipeline.New(s.config, pipeline.Options{Node: "n", Instance: "1", Grace: 10 * time.Second, Ingest: true, Recover: true,
+	s.stream = pipeline.New(s.config, pipeline.Options{Node: "n", Instance: "1", Grace: 10 * time.Second, Ingest: true, Recover: true,
 		Metrics: pipeline.NewMetrics(prometheus.NewRegistry()), Log: slog.New(slog.NewTextHandler(s.Output(), nil))})
 	ctx, stop := context.WithCancel(s.Context())
 	ended := make(chan error)
-	go func() { ended <- stream.Run(ctx) }()
+	go func() { ended <- s.stream.Run(ctx) }()
 	defer func() { stop(); s.must(<-ended) }()
 	f()
 }
