@@ -18,12 +18,14 @@ import (
 )
 
 const (
-	currentChart  = "../chart"
-	releasedChart = "testdata/twgd-0.1.0.tgz" // "helm package" of that release's chart
+	currentChart = "../chart"
 
 	// The server lacks the custom resources of KEDA and the Prometheus operator.
 	builtInKinds = " --set podMonitor.enabled=false,recovery.keda.enabled=false"
 )
+
+// releasedCharts are the packaged charts of the first and the last release.
+var releasedCharts = map[string]string{"first": "testdata/twgd-0.1.0.tgz", "last": "testdata/twgd-0.3.0.tgz"}
 
 func TestKubernetes(t *testing.T) {
 	server := startControlPlane(t)
@@ -34,9 +36,11 @@ func TestKubernetes(t *testing.T) {
 		})
 	}
 	for _, size := range sizes {
-		run("upgrade-"+strings.TrimSuffix(size.example, ".yaml"), func(n namespace) {
-			upgradeFromRelease(n, size.example, int(size.replicas))
-		})
+		for name, chart := range releasedCharts {
+			run("upgrade-"+name+"-"+strings.TrimSuffix(size.example, ".yaml"), func(n namespace) {
+				upgradeFromRelease(n, chart, size.example, int(size.replicas))
+			})
+		}
 	}
 	run("install", installAndUninstall)
 	run("scale", scale)
@@ -96,7 +100,7 @@ func (n namespace) checkJoin() {
 
 // upgradeFromRelease keeps the released chart's own example, as its users keep their values. The
 // current examples select a newer configuration version.
-func upgradeFromRelease(n namespace, example string, replicas int) {
+func upgradeFromRelease(n namespace, releasedChart, example string, replicas int) {
 	dir := n.TempDir()
 	if out, err := exec.Command("tar", "-xzf", releasedChart, "-C", dir).CombinedOutput(); err != nil {
 		n.Fatalf("unpacking the released chart: %v\n%s", err, out)

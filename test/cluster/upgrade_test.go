@@ -41,7 +41,13 @@ func startRollout(t *testing.T, release string) (_ *rollout, old string) {
 
 func TestRollingUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	r, old := startRollout(t, "0.2.0")
+	for _, release := range []string{"0.2.0", "0.3.0"} {
+		t.Run(release, func(t *testing.T) { upgradeAndRollBack(t, release) })
+	}
+}
+
+func upgradeAndRollBack(t *testing.T, release string) {
+	r, old := startRollout(t, release)
 	for _, program := range []string{suite.Program, old, suite.Program} {
 		r.mix(program)
 		r.finish(program)

@@ -79,7 +79,9 @@ def table_locations():
 
 
 def register_tables():
-    catalog().create_namespace("sales")
+    catalog().create_namespace_if_not_exists("sales")
+    for name in catalog().list_tables("sales"):
+        catalog().drop_table(name)
     for name, location in json.load(sys.stdin).items():
         catalog().register_table(name, location)
 

@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-// The records of connectors.zip, by number. The fixtures depend on these: do not change them.
+// The records of connectors.zip and replicas.zip, by number. The fixtures depend on these: do not change them.
 const (
 	filteredTo = 20  // the table late filters all earlier records, so their file range is empty
 	editedAt   = 50  // the first record of the second plan
@@ -29,15 +29,16 @@ var (
 		"flight_upload", "flight_download", "rabbitmq", "amqp"}, fileStreams...)
 )
 
-// TestConnectors covers the sources other than Kafka, derived tables, the Iceberg sink, keep: latest
-// and streams without raw.
+// TestConnectors covers what testdata/connectors.yaml and testdata/replicas.yaml configure.
 func TestConnectors(t *testing.T) {
-	eachRelease(t, recordConnectors, continueConnectors, onlyKafka)
+	s := startServices(t)
+	t.Run("connectors", func(t *testing.T) { eachRelease(t, recordConnectors, s.withBrokers(t).continueConnectors, onlyKafka) })
+	t.Run("replicas", func(t *testing.T) { eachRelease(t, recordReplicas, s.continueReplicas, onlyKafka, "0.2.0") })
 }
 
 // recordConnectors generates connectors.zip.
 func recordConnectors(t *testing.T, release string) {
-	o := startOrigins(deploy(t, harness.Dir(t)))
+	o := startServices(t).withBrokers(t).startOrigins(deploy(t, harness.Dir(t)))
 	admin := kadm.NewClient(o.client())
 	defer admin.Close()
 	for _, topic := range []string{"orders", "changes"} {
@@ -74,8 +75,8 @@ func recordConnectors(t *testing.T, release string) {
 	o.pack(filepath.Join(release, "connectors.zip"))
 }
 
-func continueConnectors(t *testing.T, release string) {
-	o := startOrigins(unpackArchive(t, filepath.Join(release, "connectors.zip")))
+func (s *services) continueConnectors(t *testing.T, release string) {
+	o := s.startOrigins(unpackArchive(t, filepath.Join(release, "connectors.zip")))
 	o.restoreWarehouse()
 	o.env["PLAN"] = planAt(releasedTo)
 	o.publish(releasedTo)

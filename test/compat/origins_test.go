@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -54,19 +53,15 @@ func change(i int) (key string, deletes bool) {
 
 // origins is a deployment of testdata/connectors.yaml with the servers that its sources read.
 type origins struct {
-	*deployment
-	s3        *servers.S3Server
-	catalog   *servers.IcebergServer
-	rabbit    *servers.RabbitMQServer
-	artemis   *servers.ArtemisServer
+	*warehouse
 	published atomic.Int64 // the records that the API and the feed serve
 	countFile string       // the same for the Flight server
 }
 
-func startOrigins(d *deployment) *origins {
-	o := &origins{deployment: d, countFile: filepath.Join(d.TempDir(), "count")}
+func (s *services) startOrigins(d *deployment) *origins {
+	o := &origins{warehouse: s.warehouseOf(d), countFile: filepath.Join(d.TempDir(), "count")}
 	writeFile(d.T, d.config, readFile(d.T, "testdata/connectors.yaml"))
-	o.startServers()
+	d.env["RABBITMQ"], d.env["ARTEMIS"] = s.rabbit.Address, s.artemis.Address
 
 	sharing := sharinglab.New(d.path("delta"), d.Error)
 	d.Cleanup(sharing.Listen())
@@ -93,42 +88,6 @@ func startOrigins(d *deployment) *origins {
 	d.Cleanup(flights.Wait)
 	d.Cleanup(d.kill) // before the servers wait for its connections
 	return o
-}
-
-// startServers starts the slow servers at the same time.
-func (o *origins) startServers() {
-	var err error
-	closing := func(server io.Closer, err error) error {
-		if err == nil {
-			o.Cleanup(func() { harness.Must(o, server.Close()) })
-		}
-		return err
-	}
-	o.s3, err = servers.S3(o.Context())
-	harness.Must(o, closing(o.s3, err))
-	o.concurrently(func(ctx context.Context) (err error) {
-		o.catalog, err = servers.Iceberg(ctx, servers.IcebergOptions{S3: o.s3})
-		return closing(o.catalog, err)
-	}, func(ctx context.Context) (err error) {
-		o.rabbit, err = servers.RabbitMQ(ctx)
-		return closing(o.rabbit, err)
-	}, func(ctx context.Context) (err error) {
-		o.artemis, err = servers.Artemis(ctx)
-		return closing(o.artemis, err)
-	})
-	harness.Must(o, errors.Join(o.rabbit.Declare("rabbitmq"), o.artemis.Declare("amqp")))
-	o.env["CATALOG"], o.env["RABBITMQ"], o.env["ARTEMIS"] = o.catalog.URL, o.rabbit.Address, o.artemis.Address
-}
-
-func (o *origins) concurrently(steps ...func(context.Context) error) {
-	o.Helper()
-	var group sync.WaitGroup
-	errs := make([]error, len(steps))
-	for i, step := range steps {
-		group.Go(func() { errs[i] = step(o.Context()) })
-	}
-	group.Wait()
-	harness.Must(o, errors.Join(errs...))
 }
 
 // servePage serves a list in pages of 40 records. The path names the kind of paging.
@@ -177,7 +136,7 @@ func (o *origins) serveFeed(w http.ResponseWriter, r *http.Request) {
 func (o *origins) writeFiles(from, to int) {
 	o.Helper()
 	start, end := strconv.Itoa(from), strconv.Itoa(to)
-	o.concurrently(func(ctx context.Context) error {
+	concurrently(o.T, func(ctx context.Context) error {
 		return servers.PythonJSON(ctx, connectorsScript, nil, new(any), "write_files", o.path("inbox"), start, end)
 	}, func(ctx context.Context) error {
 		return o.catalog.Python(ctx, connectorsScript, nil, new(any), "append_iceberg", start, end)

@@ -23,8 +23,9 @@ type surface map[string]bool
 func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
 
 func TestSurface(t *testing.T) {
-	eachRelease(t, recordSurface, func(t *testing.T, release string) {
-		current := observe(t, release)
+	static := staticSurface(t)
+	eachRelease(t, static.record, func(t *testing.T, release string) {
+		current := static.observe(t, release)
 		for fact := range strings.Lines(readFile(t, release, "surface.txt")) {
 			if fact = strings.TrimSpace(fact); !current[fact] {
 				t.Errorf("removed or changed: %s", fact)
@@ -33,12 +34,20 @@ func TestSurface(t *testing.T) {
 	})
 }
 
-func recordSurface(t *testing.T, release string) {
-	facts := slices.Sorted(maps.Keys(observe(t, release)))
+func (s surface) record(t *testing.T, release string) {
+	facts := slices.Sorted(maps.Keys(s.observe(t, release)))
 	writeFile(t, filepath.Join(release, "surface.txt"), strings.Join(facts, "\n")+"\n")
 }
 
-func observe(t *testing.T, release string) surface {
+// observe returns s with the facts of a node that runs on the data of a release.
+func (s surface) observe(t *testing.T, release string) surface {
+	all := maps.Clone(s)
+	all.addBehaviour(unpack(t, release))
+	return all
+}
+
+// staticSurface returns the facts that do not depend on stored data.
+func staticSurface(t *testing.T) surface {
 	s := surface{}
 	var root configSchema
 	harness.Must(t, json.Unmarshal([]byte(output(t, "config", "schema")), &root))
@@ -46,7 +55,6 @@ func observe(t *testing.T, release string) surface {
 	s.addCommand(t)
 	s.addDocuments(t, "version", []byte(output(t, "version", "-o", "json")))
 	s.addSource(t)
-	s.addBehaviour(unpack(t, release))
 	return s
 }
 
