@@ -25,7 +25,7 @@ STATICCHECK_VERSION := v0.8.2
 CACHE := $(or $(TWGD_CACHE),$(XDG_CACHE_HOME),$(HOME)/.cache)/twgd-test
 STATICCHECK := $(CACHE)/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell cat cmd/twgd/app/VERSION)
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
@@ -180,8 +180,9 @@ e2e-cluster: build tools
 e2e-shutdown: build tools
 	$(E2E) -timeout $(SHUTDOWN_TIMEOUT) -run '^$(SHUTDOWN_NAME)' ./test/cluster -shutdowns $(SHUTDOWNS) $(ARGS)
 
-##   e2e-upgrade    upgrade a cluster under load from the last release, and roll it back; needs root and the git history
+##   e2e-upgrade    upgrade a cluster under load from each release, and roll it back; needs root and the git history
 .PHONY: e2e-upgrade
+e2e-upgrade: E2E_TIMEOUT = 40m
 e2e-upgrade: build tools
 	$(E2E) -run '^$(UPGRADE_NAME)' ./test/cluster $(ARGS)
 

@@ -2,18 +2,32 @@
 // Postgres and more.
 package main
 
-import "github.com/stream-arrow/twgd/cmd/twgd/app"
+import (
+	"cmp"
+	"runtime/debug"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/app"
+)
 
 //go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
 
-// Set by the linker.
-var (
-	version = "dev"
-	commit  = "unknown"
-)
+// The linker may set these.
+var version, commit string
 
 func main() {
 	p := app.Standard()
-	p.Version, p.Commit = version, commit
+	p.Version, p.Commit = cmp.Or(version, p.Version), cmp.Or(commit, revision(), p.Commit)
 	p.Main()
+}
+
+// revision returns the commit that a plain go build has recorded, or "".
+func revision() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "vcs.revision" {
+				return s.Value
+			}
+		}
+	}
+	return ""
 }

@@ -2,7 +2,7 @@ apiVersion: v2
 name: twgd
 description: Archives streams in a durable raw store and loads them into Parquet and Postgres
 type: application
-# "make dist" writes the version of the commit here.
-version: 0.0.0
-appVersion: 0.0.0
+# As in cmd/twgd/app/VERSION. Between releases, "make dist" adds the commit.
+version: 0.4.0-dev
+appVersion: 0.4.0-dev
 kubeVersion: ">=1.27.0-0"

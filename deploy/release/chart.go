@@ -1,14 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 )
 
-// chart packs deploy/chart as "helm package" would. Version and appVersion stand in Chart.yaml as
-// 0.0.0 and get those of the commit.
+var chartVersions = regexp.MustCompile(`(?m)^(version|appVersion): .*$`)
+
+// chart packs deploy/chart as "helm package" would, with the version of the commit.
 func (r *release) chart(context.Context) error {
 	dir := filepath.Join(r.root, "deploy/chart")
 	entries, err := filesBelow(dir)
@@ -25,7 +26,7 @@ func (r *release) chart(context.Context) error {
 			if err != nil {
 				return err
 			}
-			e.from, e.data = "", bytes.ReplaceAll(text, []byte("0.0.0"), []byte(r.version))
+			e.from, e.data = "", chartVersions.ReplaceAll(text, []byte("$1: "+r.version))
 		}
 		e.name = "twgd/" + e.name
 		files = append(files, e)

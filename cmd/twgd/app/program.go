@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/builtin"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/cli"
@@ -33,7 +34,7 @@ type Program struct {
 
 // Standard returns a program with all sources, sinks and schema registries of the twgd command.
 func Standard() *Program {
-	return &Program{Version: "dev", Commit: "unknown", kinds: builtin.Kinds()}
+	return &Program{Version: strings.TrimSpace(sourceVersion), Commit: "unknown", kinds: builtin.Kinds()}
 }
 
 // AddSource makes a source available under the key streams[].source.NAME. doc is one sentence for the JSON Schema and
