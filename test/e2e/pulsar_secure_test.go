@@ -127,20 +127,20 @@ func TestPulsarSecureServer_Long(t *testing.T) {
 		s.config.Subscription = "reader-twgd"
 		s.expect(s.load(), 0, 10, "")
 	})
+	// A standalone broker sends its clients back to the service URL, so only a missing address shows the listener.
 	t.Run("listener name", func(t *testing.T) {
 		s := secure(t)
 		s.config.ListenerName = "external"
-		before := server.External.Accepted()
 		s.expect(s.load(), 0, 10, "")
-		read := server.External.Accepted()
-		s.retain()
-		sink := s.newSink(t, server.TLSURL, func(c *pulsarsink.Config) {
-			c.ListenerName, c.TLS.CAFile, c.Topic, c.Create = "external", server.Certificates.CA, "copy", true
-		})
-		harness.Must(t, sink.Open(t.Context()))
-		commitTo(t, t.Context(), sink, 0, 1)
-		if keys, written := s.keys(t, "copy"), server.External.Accepted(); keys != "0 1" || before != 0 || read == 0 || written == read {
-			t.Errorf("stored %s; the listener had %d connections before, %d after reading and %d after writing", keys, before, read, written)
+		s.config.URL, s.config.TLS.CAFile = server.URL, ""
+		for listener, plain := range map[string]bool{"internal": true, "external": false} {
+			s.config.ListenerName = listener
+			sink := s.newSink(t, server.URL, func(c *pulsarsink.Config) { c.ListenerName = listener })
+			for _, err := range []error{s.config.Probe(t.Context()), sink.Open(t.Context())} {
+				if (err == nil) != plain || err != nil && !strings.Contains(err.Error(), "advertises no usable address") {
+					t.Errorf("listener %s without TLS: %v", listener, err)
+				}
+			}
 		}
 	})
 	t.Run("oauth2 tokens are renewed", func(t *testing.T) {

@@ -92,7 +92,7 @@ func (k *KafkaServer) prepare(ctx context.Context) (err error) {
 		}
 	}
 	if k.options.Plugin != "" {
-		if err := runTool(ctx, nil, "java", "-m", "jdk.compiler/com.sun.tools.javac.Main", "-proc:none", "-cp", k.classPath(), "-d", k.pluginDir(), k.options.Plugin); err != nil {
+		if err := runTool(ctx, nil, "java", "-cp", k.classPath(), "com.sun.tools.javac.Main", "-proc:none", "-d", k.pluginDir(), k.options.Plugin); err != nil {
 			return fmt.Errorf("compile the broker's plugin: %w", err)
 		}
 	}

@@ -96,6 +96,7 @@ func PulsarPythonPath(ctx context.Context) (string, error) {
 type PulsarOptions struct {
 	// Secure adds a TLS listener and authorization, by PulsarToken or a client certificate. Clients
 	// without credentials are superusers. The broker also numbers its messages. EnvPulsar is ignored.
+	// Its advertised listener named external has only a TLS address.
 	Secure bool
 }
 
@@ -104,7 +105,6 @@ type PulsarServer struct {
 	URL, AdminURL string
 	TLSURL        string       // with Secure
 	Certificates  Certificates // with Secure
-	External      *TCPFaults   // with Secure: the proxy that the TLS listener named external advertises
 
 	dir     string
 	ports   *ports
@@ -197,11 +197,8 @@ func (p *PulsarServer) configure(options PulsarOptions) (err error) {
 		if err := p.writeChain(); err != nil {
 			return err
 		}
-		if p.External, err = NewTCPFaults(loopback(secure)); err != nil {
-			return err
-		}
 		p.TLSURL = "pulsar+ssl://" + loopback(secure)
-		config += fmt.Sprintf("internalListenerName=internal\nadvertisedListeners=internal:%s,internal:%s,external:pulsar+ssl://%s\n", p.URL, p.TLSURL, p.External.Addr())
+		config += fmt.Sprintf("internalListenerName=internal\nadvertisedListeners=internal:%s,internal:%s,external:pulsar+ssl://localhost:%d\n", p.URL, p.TLSURL, secure)
 		config += fmt.Sprintf(pulsarSecureConfig, secure, p.Certificates.Server, p.Certificates.CA, base64.StdEncoding.EncodeToString([]byte(pulsarSigningKey)))
 	}
 	return errors.Join(os.WriteFile(filepath.Join(p.dir, "standalone.conf"), []byte(config), 0o644),
@@ -303,9 +300,6 @@ func (p *PulsarServer) Kill() error {
 func (p *PulsarServer) Close() (err error) {
 	if p.process != nil {
 		err = p.Kill()
-	}
-	if p.External != nil {
-		err = errors.Join(err, p.External.Close())
 	}
 	if p.ports != nil {
 		p.ports.release()
