@@ -93,11 +93,6 @@ func (s *Sink) openMark(ctx context.Context, p record.Partition) (Mark, error) {
 	if open, err := mark.open(ctx, s.guard.opt.Bucket, s.guard.opt.Stream); !open {
 		return Mark{}, err
 	}
-	if !s.Sink.Traits().Readable() { // release 0.3.0 ignores marks, and the rows could not show that it has written them
-		if noted, _ := s.noted(ctx, p); noted > max(mark.From, l.End) {
-			return Mark{}, nil
-		}
-	}
 	return mark, nil
 }
 

@@ -34,7 +34,11 @@ func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
 		if err := s.fence(ctx, end); err != nil {
 			return err
 		}
-		c.Copy = record.Span{From: s.next, To: s.next + c.Records.Len()}
+		l, err := Load(ctx, s.opt.Raw, s.p)
+		if err != nil {
+			return err
+		}
+		c.Copy = record.Span{From: s.next, To: s.next + l.copied(c).Len()}
 	}
 	notice := reached(endOf(a.tail))
 	if err := s.update(ctx, s.p, func(l *Ledger) {
@@ -121,6 +125,7 @@ func (s *settlement) finishCopy(ctx context.Context, answers []answer) error {
 		c.present = refill.NewMatcher(s.p, record.Span{From: c.Rows.From, To: min(l.End, c.Copy.From)}, idsIn(s.p, answers[i].Sink))
 	}
 	l.Clashes = l.Clashes[:last]
+	c.offsets = l.copied(c.Clash)
 	read := Reader(s.opt.Raw.Read).Without(l.Hidden(c.Sink))
 	if err := read(ctx, s.p, c.Records, func(b *record.Batch) error { return c.add(ctx, b) }); err != nil {
 		return err
@@ -135,10 +140,11 @@ const (
 	lookBack = 1 << 18
 )
 
-// copier appends the copy of one Clash. Each record moves by the same distance, so a later owner can continue.
+// copier appends the copy of one Clash. Where a record goes depends only on its offset, so a later owner can continue.
 type copier struct {
 	*settlement
 	Clash
+	offsets record.SpanSet  // that have a place in the copy
 	present *refill.Matcher // finds the records that the sink has; may be nil
 
 	held  []*record.Batch
@@ -153,19 +159,27 @@ func (c *copier) add(ctx context.Context, b *record.Batch) error {
 	return c.flush(ctx, b.Next)
 }
 
+// moved returns the place of an offset in the copy.
+func (c *copier) moved(offset int64) int64 {
+	at := c.Copy.From
+	for _, s := range c.offsets.Spans() {
+		at += s.Intersect(record.Span{To: offset}).Len()
+	}
+	return at
+}
+
 // flush copies the held records, which end at an offset.
 func (c *copier) flush(ctx context.Context, to int64) error {
 	defer c.release()
 	records, err := c.needed(ctx, to)
-	shift := c.Copy.From - c.Records.From
-	if err != nil || to+shift <= c.next {
+	if err != nil || c.moved(to) <= c.next {
 		return err
 	}
-	records = slices.DeleteFunc(records, func(r record.Record) bool { return r.Offset+shift < c.next })
+	records = slices.DeleteFunc(records, func(r record.Record) bool { return c.moved(r.Offset) < c.next })
 	for i := range records {
-		records[i].Offset += shift
+		records[i].Offset = c.moved(records[i].Offset)
 	}
-	return c.append(ctx, &record.Batch{Next: to + shift, Records: records})
+	return c.append(ctx, &record.Batch{Next: c.moved(to), Records: records})
 }
 
 // needed returns the held records, except duplicates and those that the sink has.

@@ -127,6 +127,11 @@ func (l Ledger) OrphanedEnd() int64 {
 	return end
 }
 
+// copied returns the offsets that have a place in the copy of the next Clash: all but earlier copies.
+func (l Ledger) copied(c Clash) record.SpanSet {
+	return record.NewSpanSet(c.Records).Difference(l.Hidden(c.Sink))
+}
+
 func (l *Ledger) lose(offsets ...record.Span) {
 	l.Lost = record.NewSpanSet(slices.Concat(l.Lost, offsets)...).Spans()
 }

@@ -74,6 +74,20 @@ func TestSinksThatWereDownAtTheRestoreCatchUp(t *testing.T) {
 	})
 }
 
+func TestCopiesAreNotCopiedAgain(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.loseFive()
+		s.load(8, s.table, s.topic)
+		s.load(2, s.topic)
+		s.load(0)
+		s.has(s.topic, numbers(0, 20))
+		// 15 records, a fence and 5 copies for the table, and a fence and the copies of 10 records and the first fence.
+		if got := s.topic.covered.String(); got != "[0, 33)" {
+			s.Errorf("the offsets are %s", got)
+		}
+	})
+}
+
 func TestSinkThatWasNotConfiguredAtTheRestoreCatchesUp(t *testing.T) {
 	onSites(t, func(s *site) {
 		s.loseFive(s.table)
