@@ -17,7 +17,7 @@ PARALLEL ?= 4
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 KILL_TIMEOUT ?= $(shell echo $$((600 + 20 * $(ROUNDS))))s
 CHURN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(STEPS))))s
-CHAOS_TIMEOUT ?= $(shell echo $$((1200 + 5 * $(FAULTS))))s
+CHAOS_TIMEOUT ?= $(shell echo $$((2400 + 5 * $(FAULTS))))s
 SHUTDOWN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(SHUTDOWNS))))s
 STATICCHECK_VERSION := v0.8.2
 
@@ -213,7 +213,7 @@ kill: build tools
 churn: build tools
 	$(E2E) -timeout $(CHURN_TIMEOUT) ./test/churn -steps $(STEPS) $(ARGS)
 
-##   chaos          apply FAULTS (200) faults from SEED (random) to five nodes, and compare every record; needs root
+##   chaos          apply FAULTS (200) faults from SEED (random) to five nodes, restore raw, and compare every record; needs root
 .PHONY: chaos
 chaos: build tools
 	$(E2E) -timeout $(CHAOS_TIMEOUT) -v -skip '^$(PLANTED_NAME)' ./test/chaos -faults $(FAULTS) -seed $(SEED) $(ARGS)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
 )
@@ -28,6 +30,8 @@ type bed struct {
 	catalog  *servers.TCPFaults // in front of gateway
 	gateway  *servers.CatalogGateway
 
+	objects   *s3.Client
+	endpoint  string // of the bucket, for the nodes
 	bucket    string
 	dsn       string // of the sinks' database
 	sourceDSN string // of the Postgres source's
@@ -66,6 +70,7 @@ func newBed(t *testing.T) *bed {
 	for name, value := range b.s3.Env() {
 		t.Setenv(name, value)
 	}
+	b.objects = b.s3.Client()
 	var err error
 	b.bucket, err = b.s3.NewBucket(ctx)
 	harness.Must(t, err)
@@ -82,6 +87,7 @@ func (b *bed) startProxies(t *testing.T) {
 	b.store, err = servers.NewS3Faults(b.s3)
 	harness.Must(t, err)
 	closeLater(t, b.store, nil)
+	b.endpoint = b.store.Endpoint()
 	b.database, err = servers.NewTCPFaults(b.postgres.Addr())
 	harness.Must(t, err)
 	closeLater(t, b.database, nil)
@@ -99,10 +105,12 @@ func closeLater(t *testing.T, server io.Closer, startErr error) {
 	}
 }
 
-// proxies returns the addresses that the nodes connect to.
+// proxies returns the addresses that the nodes connect to, except Pulsar's.
 func (b *bed) proxies() []string {
-	return append(b.kafka.FaultyBrokers(), address(b.store.Endpoint()), b.database.Addr(), b.catalog.Addr(), strings.TrimPrefix(b.pulsar.URL, "pulsar://"))
+	return append(b.kafka.FaultyBrokers(), address(b.endpoint), b.database.Addr(), b.catalog.Addr())
 }
+
+func (b *bed) pulsarAddress() string { return strings.TrimPrefix(b.pulsar.URL, "pulsar://") }
 
 // viaProxy returns the nodes' DSN for a database.
 func (b *bed) viaProxy(t *testing.T, dsn string) string {
@@ -112,11 +120,15 @@ func (b *bed) viaProxy(t *testing.T, dsn string) string {
 }
 
 // location returns the nodes' URL for a folder of the bucket.
-func (b *bed) location(folder string) string { return b.store.URL(b.bucket, folder) }
+func (b *bed) location(folder string) string { return b.locationAt(b.endpoint, folder) }
 
-// storage returns the settings that send an Iceberg sink's files through the proxy.
-func (b *bed) storage() string {
-	return url.Values{"endpoint": {b.store.Endpoint()}, "use_path_style": {"true"}}.Encode()
+func (b *bed) locationAt(endpoint, folder string) string {
+	return "s3://" + b.bucket + "/" + folder + "?region=us-east-1&" + storage(endpoint)
+}
+
+// storage returns the settings that send a sink's files to an endpoint.
+func storage(endpoint string) string {
+	return url.Values{"endpoint": {endpoint}, "use_path_style": {"true"}}.Encode()
 }
 
 func address(httpURL string) string { return strings.TrimPrefix(httpURL, "http://") }

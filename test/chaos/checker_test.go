@@ -17,6 +17,8 @@ import (
 var (
 	//go:embed model.py
 	modelScript string
+	//go:embed restored.py
+	restoredScript string
 	//go:embed readers.py
 	readersScript string
 	//go:embed serve.py
@@ -43,6 +45,8 @@ type check struct {
 	Final bool `json:"final"`
 	// Erasable lists keys that get no more records. The result has those whose records are all in raw.
 	Erasable []string `json:"erasable"`
+	// Restored selects the model in restored.py, in which all acknowledged records are due.
+	Restored bool `json:"restored"`
 }
 
 type result struct {
@@ -50,6 +54,7 @@ type result struct {
 	Skipped  bool
 	Findings []finding
 	Erasable []string
+	Pending  []finding // with Restored: differences that a sink may have while it catches up
 
 	Records, Erased int // in the journal
 	Repeats         int // records that were sent again
@@ -64,7 +69,7 @@ func (s *soak) startChecker() *checker {
 	setup, err := json.Marshal(object{"pulsar": s.bed.pulsar.URL, "pulsar_client": client, "journal": s.journal.records.Name(), "streams": s.streams, "dsn": s.bed.dsn,
 		"brokers": s.bed.kafka.Brokers(), "endpoint": s.bed.s3.Endpoint(), "bucket": s.bed.bucket, "source_dsn": s.bed.sourceDSN, "deltalake": deltalake})
 	harness.Must(s.t, err)
-	cmd, err := s.bed.iceberg.PythonCommand(s.t.Context(), modelScript+readersScript+serveScript, string(setup))
+	cmd, err := s.bed.iceberg.PythonCommand(s.t.Context(), modelScript+restoredScript+readersScript+serveScript, string(setup))
 	harness.Must(s.t, err)
 	log, err := os.Create(filepath.Join(s.dir, "checker.log"))
 	harness.Must(s.t, err)

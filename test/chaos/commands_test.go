@@ -7,15 +7,12 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/aws/aws-sdk-go-v2/service/s3"
-
-	"github.com/stream-arrow/twgd/test/harness"
 )
 
 // Exit codes of twgd.
 const (
 	exitFailed      = 1
+	exitPartial     = 3
 	exitRefused     = 5
 	exitUnconfirmed = 6
 )
@@ -129,13 +126,6 @@ func (f *fault) copyTable() {
 		f.journal.add(entry{Event: "copied", Stream: st.Name})
 		f.finished.add("copies")
 	}
-}
-
-// stored reports whether the bucket has an object whose key begins with prefix.
-func (s *soak) stored(prefix string) bool {
-	list, err := s.bed.s3.Client().ListObjectsV2(s.t.Context(), &s3.ListObjectsV2Input{Bucket: &s.bed.bucket, Prefix: &prefix})
-	harness.Must(s.t, err)
-	return len(list.Contents) > 0
 }
 
 // forget erases a person whose records are all in raw, and waits until the request has ended.

@@ -27,7 +27,7 @@ type entry struct {
 	Stream string  `json:"stream"`
 
 	Record *record `json:"record,omitempty"` // sent: written before any attempt to send it
-	IDs    []int64 `json:"ids,omitempty"`    // acknowledged, posted
+	IDs    []int64 `json:"ids,omitempty"`    // acknowledged, posted; gap: neither raw nor the source can deliver them
 	Place  []int64 `json:"place,omitempty"`  // acknowledged: partition and offset, if the source has them
 	Node   string  `json:"node,omitempty"`   // posted: the node that may have received the records
 	Key    string  `json:"key,omitempty"`    // forget: written before the request; forgotten: after its end

@@ -20,6 +20,7 @@ class Record:
     acknowledged: float = None  # first time
     places: list = dataclasses.field(default_factory=list)  # if the source has offsets
     posts: list = dataclasses.field(default_factory=list)  # the node of each HTTP attempt
+    batch: int = None  # first id of its file, request or transaction
 
     def __post_init__(self):
         self.columns = self.value and decode(self.value)
@@ -48,6 +49,7 @@ class Stream:
         self.setup, self.records, self.at_place = setup, {}, {}
         self.forget, self.forgotten = set(), set()  # keys whose erasure was requested, and has ended
         self.copied = 0  # when the last repeated copy of the source table ended
+        self.gap = set()  # ids that neither raw nor the source can deliver
 
     def note(self, entry):
         event = entry["event"]
@@ -61,11 +63,15 @@ class Stream:
             self.forgotten.clear()  # the source still has them
         elif event == "copied":
             self.copied = entry["at"]
+        elif event == "gap":
+            self.gap.update(entry.get("ids", []))
+            return
         for r in (self.records[i] for i in entry.get("ids", [])):
             if event == "posted":
                 r.posts.append(entry["node"])
                 continue
             r.acknowledged = r.acknowledged or entry["at"]
+            r.batch = entry["ids"][0]
             if "place" in entry:
                 r.places.append(tuple(entry["place"]))
                 self.at_place[r.places[-1]] = r

@@ -1,4 +1,4 @@
-# Sinks with known mistakes, for model_test.go. It follows model.py in one script.
+# Sinks with known mistakes, for model_test.go. It follows model.py and restored.py in one script.
 results = []
 
 
@@ -101,5 +101,49 @@ case("a delete twice", "doubled", history, log(copied, create, update, last, del
 case("swapped events", "out of order", history, log(copied, update, create, last, delete), events=True)
 case("an event with another value", "changed", history, log(copied, create, ("u", "bob", 3, {"items": []}), last, delete), events=True)
 case("an event after its erasure", "erased row", history + [forget, forgotten], log(copied, create, update, last), events=True)
+
+
+def restored(name, want, entries, before, rows, latest=False, ordered=False, source=None):
+    """The sink has the rows before at one check, and rows at the next."""
+    stream = Stream({})
+    for entry in entries:
+        stream.note(entry)
+    sink = RestoredSink(stream, {"latest": latest, "ordered": ordered, "unnested": False, "table": source is not None})
+    sink.compare(before, source)
+    results.append({"name": "after a restore, " + name, "want": want, "got": ", ".join(sorted({kind for kind, _ in sink.compare(rows, source)}))})
+
+
+posted = sent(1, "ann", nodes="a") + sent(2, "ann", nodes="a") + sent(3, "bob", nodes="a") + [{"event": "gap", "ids": [2]}]
+old, new = row(2, "ann", 1), row(3, "bob", 2)
+restored("all rows", "", posted, [ann, old], [ann, old, new])
+restored("a gap that the sink never had", "", posted, [ann], [ann, new])
+restored("a skipped record", "missing", posted, [ann, old], [ann, old])
+restored("a removed row", "lost", posted, [ann, old], [ann, new])
+restored("a record at two offsets", "doubled", posted, [], [ann, new, row(3, "bob", 9)])
+restored("another value", "changed", posted, [], [ann, row(3, "bob", 2, items=[])])
+restored("a row without a record", "invented", posted, [], [ann, new, row(9, "eve", 9)])
+restored("swapped messages", "out of order", posted, [], [new, ann], ordered=True)
+restored("the latest rows", "", posted, [old], [old, new], latest=True)
+restored("a key that went back", "lost", posted, [old], [ann, new], latest=True)
+restored("a key twice", "doubled", posted, [old], [ann, old, new], latest=True)
+restored("a skipped key", "missing", posted, [old], [old], latest=True)
+restored("a stale replica", "differs from the source", [], [], [first], latest=True, source=table)
+
+
+def history_case(name, want, *later):
+    """The sink has the first two records. Record 3 is in the gap, and later follows it."""
+    rows = [r._replace(values=dict(r.values, time=int(i >= 2))) for i, r in enumerate(log(copied, create, *later))]
+    restored(name, want, history + [{"event": "gap", "ids": [1, 2, 3]}], rows[:2], rows, source=[{"person": "bob", "id": 4}])
+
+
+snapshot = ("t", None), copied, ("r", "bob", 3)
+history_case("a history", "", *snapshot, last, delete)
+history_case("a snapshot twice", "doubled", *snapshot, *snapshot, last, delete)
+history_case("an incomplete snapshot", "missing", *snapshot[:2], last, delete)
+history_case("a skipped truncate", "missing", *snapshot[1:], last, delete)
+history_case("a change that was read again", "doubled", create, *snapshot, last, delete)
+history_case("a skipped update", "differs from the source, missing", *snapshot, delete)
+history_case("a skipped delete", "differs from the source", *snapshot, last)
+history_case("a delete twice", "doubled, missing", *snapshot, last, delete, delete)
 
 print(json.dumps(results))

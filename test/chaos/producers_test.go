@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/test/harness"
@@ -172,17 +171,25 @@ func (s *soak) kafkaSource(topic string, o kafkaOptions) source {
 		"topics": []string{topic}, "group": topic, "session_timeout": "15s"}}}
 }
 
+// sourceFile is an object for the files source.
+type sourceFile struct {
+	key string
+	ids []int64
+}
+
+func (p *producer) upload(folder string) sourceFile {
+	ids, body := p.lines(8)
+	key := fmt.Sprintf("%s/%08d.ndjson", folder, ids[0])
+	p.putObject(key, []byte(body))
+	p.note(entry{Event: "acknowledged", IDs: ids})
+	return sourceFile{key, ids}
+}
+
 func (s *soak) filesSource(folder string) source {
-	client := s.bed.s3.Client()
 	send := func(p *producer) {
-		if p.dice.IntN(4) > 0 {
-			return
+		if p.dice.IntN(4) == 0 {
+			p.upload(folder)
 		}
-		ids, body := p.lines(8)
-		_, err := client.PutObject(s.t.Context(), &s3.PutObjectInput{Bucket: &s.bed.bucket,
-			Key: new(fmt.Sprintf("%s/%08d.ndjson", folder, ids[0])), Body: strings.NewReader(body)})
-		harness.Must(s.t, err)
-		p.note(entry{Event: "acknowledged", IDs: ids})
 	}
 	return source{send: send, notice: 10 * time.Second, server: store,
 		config: object{"files": object{"from": s.bed.location(folder), "key": "person", "shards": 3, "poll": "3s", "settle": "1s"}}}

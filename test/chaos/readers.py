@@ -13,6 +13,8 @@ def typed_row(columns):
         values["items"] = json.loads(values["items"])
     if columns.get("_extra") is not None:
         values["_extra"] = columns["_extra"]
+    if "_op" in columns:  # a row of a table's history
+        values = {"op": columns["_op"], "after": values, "unchanged": columns["_unchanged"] or [], "time": columns["__kafka_timestamp"]}
     key = columns["__kafka_key"]
     return Row((columns["__kafka_partition"], columns["__kafka_offset"]), columns.get("_twg_index"), key and bytes(key), values)
 
@@ -136,7 +138,7 @@ class TopicReader:
                 raise OSError(f"cannot read offset {self.next}: {message and message.error()}")
             self.next = message.offset()
             if not message.error():
-                self.rows.append(Row(dict(message.headers())["_twg_record_id"].hex(), None, message.key(), message.value().decode()))
+                self.rows.append(Row(dict(message.headers())["_twg_record_id"].hex(), None, message.key(), message.value()))
                 self.next += 1
         return self.rows
 
@@ -145,7 +147,7 @@ topic_reader = functools.cache(TopicReader)
 
 
 def read_kafka(stream, sink):
-    return topic_reader(sink["place"]).read()
+    return decoded(stream, sink, topic_reader(sink["place"]).read())
 
 
 @functools.cache
@@ -160,8 +162,8 @@ def read_pulsar(stream, sink):
     _, reader, rows = pulsar_reader(sink["place"])
     while reader.has_message_available():
         message = reader.read_next(120_000)
-        rows.append(Row(message.properties()["_twg_record_id"], None, message.partition_key().encode(), message.data().decode()))
-    return rows
+        rows.append(Row(message.properties()["_twg_record_id"], None, message.partition_key().encode(), message.data()))
+    return decoded(stream, sink, rows)
 
 
 def read_raw(stream, sink):
@@ -173,6 +175,10 @@ def read_raw(stream, sink):
             for e in fastavro.reader(download(info.path)):
                 if e["kind"] == "record":
                     rows.add(Row((e["__kafka_partition"], e["__kafka_offset"]), None, e["__kafka_key"], e["__kafka_value"]))
+    return decoded(stream, sink, rows)
+
+
+def decoded(stream, sink, rows):
     decode_value = functools.partial(change_event, stream) if sink["table"] else bytes.decode
     return [row._replace(values=row.values and decode_value(row.values)) for row in rows]
 
@@ -190,7 +196,7 @@ def change_event(stream, value):
     event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream))
     if event["after"]:
         event["after"]["items"] = json.loads(event["after"]["items"])
-    return event
+    return dict(event, time=event["source"]["ts_us"])
 
 
 def with_text_keys(rows):

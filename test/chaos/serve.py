@@ -1,10 +1,11 @@
-# Answers the checks that checker_test.go sends. It follows model.py and readers.py in one script.
+# Answers the checks that checker_test.go sends. It follows model.py, restored.py and readers.py in one script.
 import collections, json, sys, traceback
 
 streams = {s["name"]: Stream(s) for s in setup["streams"]}
 journal, unfinished = open(setup["journal"], "rb"), b""
 verified = collections.Counter()  # number of due records at a sink's last check
 raw_copies = {}
+restored_sinks = {}
 
 
 def follow_journal():
@@ -34,11 +35,17 @@ def summarize(findings, claim):
         yield {"kind": "false claim", "text": f"{claim}, but {text}"} if kind == "lost" and claim else {"kind": kind, "text": text}
 
 
+def answer_restored(name, sink, rows):
+    model = restored_sinks.setdefault((name, sink["name"]), RestoredSink(streams[name], sink))
+    findings = list(summarize(model.compare(rows, select_all(setup["source_dsn"], name) if sink["table"] else None), None))
+    return {"rows": len(rows), "findings": [f for f in findings if f["kind"] not in PENDING], "pending": [f for f in findings if f["kind"] in PENDING]}
+
+
 def answer(check):
     follow_journal()
     name, stream = check["stream"], streams[check["stream"]]
-    sink = next((s for s in stream.setup["sinks"] if s["name"] == check["sink"]), {"kind": "raw", "forwards": False})
-    sink = dict(sink, verbatim=sink["kind"] in VERBATIM, final=check["final"], latest=stream.setup["latest"], table=stream.setup["table"])
+    sink = next((s for s in stream.setup["sinks"] if s["name"] == check["sink"]), {"kind": "raw", "forwards": False, "latest": False})
+    sink = dict(sink, verbatim=sink["kind"] in VERBATIM, final=check["final"], table=stream.setup["table"])
     due, forgotten = stream.due(check["due"]), set(stream.forgotten)
     if check["claim"] and len(due) + len(forgotten) <= verified[name, check["sink"]]:
         return {"skipped": True}
@@ -50,6 +57,8 @@ def answer(check):
         traceback.print_exc()
         return {"error": repr(error)}
     follow_journal()  # the sink may have records that were sent while it was read
+    if check["restored"]:
+        return answer_restored(name, sink, rows)
     findings, copies = stream.compare(sink, rows, check["due"], forgotten)
     if check["claim"]:
         verified[name, check["sink"]] = len(due) + len(forgotten)

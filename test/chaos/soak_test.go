@@ -102,27 +102,39 @@ func (s *soak) report(f finding) {
 }
 
 func newSoak(t *testing.T, program string, faults int) *soak {
-	s := &soak{t: t, seed: *seedFlag, faults: faults}
+	s := newRun(t)
+	s.faults, s.streams = faults, s.streamTable()
+	s.deploy(program, nodeCount, append(s.bed.proxies(), s.bed.pulsarAddress()))
+	s.fleet.Backup = object{"to": s.bed.location("backups"), "every": "1m"}
+	return s
+}
+
+// newRun starts the servers of a run that has no streams or nodes yet.
+func newRun(t *testing.T) *soak {
+	s := &soak{t: t, seed: *seedFlag}
 	for s.seed == 0 {
 		s.seed = uint64(rand.Uint32())
 	}
 	s.ctx, s.abort = context.WithCancel(t.Context())
 	s.makeDir()
 	s.journal, s.bed = newJournal(t, s.dir), newBed(t)
-	s.streams = s.streamTable()
-	o := fleet.Options{Program: program, Nodes: nodeCount, Size: voters, ReplaceAfter: 10 * time.Second, Grace: 10 * time.Second,
-		Forward: s.bed.proxies(), Backup: object{"to": s.bed.location("backups"), "every": "1m"}, Env: []string{"GOMAXPROCS=2"}}
+	return s
+}
+
+// deploy prepares nodes that run the streams and can reach the given addresses, and starts the checker.
+func (s *soak) deploy(program string, nodes int, reachable []string) {
+	o := fleet.Options{Program: program, Nodes: nodes, Size: voters, ReplaceAfter: 10 * time.Second, Grace: 10 * time.Second,
+		Forward: reachable, Env: []string{"GOMAXPROCS=2"}}
 	for _, st := range s.streams {
 		st.bed = s.bed
 		o.Streams = append(o.Streams, st)
 	}
-	s.fleet = fleet.New(t, o)
+	s.fleet = fleet.New(s.t, o)
 	for _, n := range s.fleet.Nodes {
 		n.LogFile = filepath.Join(s.dir, n.Name+".log")
 		s.nodes = append(s.nodes, &node{Node: n, soak: s})
 	}
 	s.checker = s.startChecker()
-	return s
 }
 
 // makeDir creates the directory of the run, which is kept if the run fails or TWGD_E2E_LOGS is set.
@@ -134,7 +146,7 @@ func (s *soak) makeDir() {
 	var err error
 	s.dir, err = os.MkdirTemp(parent, fmt.Sprintf("twgd-chaos-%d-", s.seed))
 	harness.Must(s.t, err)
-	s.t.Logf("seed %d, %d faults; faults.log, the journal and the nodes' logs are in %s", s.seed, s.faults, s.dir)
+	s.t.Logf("seed %d; faults.log, the journal and the nodes' logs are in %s", s.seed, s.dir)
 	s.t.Cleanup(func() {
 		if parent == "" && !s.t.Failed() {
 			harness.Must(s.t, os.RemoveAll(s.dir))
@@ -149,11 +161,28 @@ func (s *soak) run() []finding {
 	s.t.Logf("seed %d: %d faults in %v: %s", s.seed, s.tally.total(), time.Since(began).Round(time.Second), counts(s.tally.byKind()))
 	s.t.Logf("finished: %s", counts(s.finished.byKind()))
 	s.t.Logf("%d claims to have caught up were checked: %s", s.claims.total(), counts(s.claims.byKind()))
+	s.hold()
+	return s.findings
+}
+
+// hold keeps the nodes and servers of a failed run up, if -hold asks for that.
+func (s *soak) hold() {
 	if len(s.findings) > 0 && *holdFlag > 0 {
 		s.t.Logf("%v\nholding for %v; the configuration of n1 is in %s", s.findings, *holdFlag, filepath.Dir(s.nodes[0].Data))
 		time.Sleep(*holdFlag)
 	}
-	return s.findings
+}
+
+// newProducers returns a producer for each stream, and seeds the sources.
+func (s *soak) newProducers() (producers []*producer) {
+	for i, st := range s.streams {
+		p := &producer{soak: s, stream: st, dice: rand.New(rand.NewPCG(s.seed, 1<<63+uint64(i)))}
+		producers = append(producers, p)
+		if st.source.seed != nil {
+			st.source.seed(p)
+		}
+	}
+	return producers
 }
 
 func (s *soak) exercise() {
@@ -164,13 +193,7 @@ func (s *soak) exercise() {
 		s.producers.Wait()
 		sampler.Wait()
 	}()
-	var producers []*producer
-	for i, st := range s.streams {
-		p := &producer{soak: s, stream: st, dice: rand.New(rand.NewPCG(s.seed, 1<<63+uint64(i)))}
-		if producers = append(producers, p); st.source.seed != nil {
-			st.source.seed(p)
-		}
-	}
+	producers := s.newProducers()
 	for _, n := range s.nodes {
 		s.injected.Go(n.start)
 	}

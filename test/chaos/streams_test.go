@@ -68,6 +68,8 @@ type source struct {
 	seed func(*producer)
 	// send sends a few records, and journals them and their acknowledgement.
 	send func(*producer)
+	// lose runs when raw is restored, and returns the records that the source will not deliver again. It may be nil.
+	lose func(*producer) (ids []int64)
 	// notice is how long twgd may take to see an acknowledged record in the source. It is 0 if twgd
 	// itself acknowledges.
 	notice time.Duration
@@ -80,6 +82,7 @@ type sink struct {
 	Name     string `json:"name"`
 	Kind     string `json:"kind"`     // key in the configuration, and of the reader in readers.py
 	Place    string `json:"place"`    // table, topic or folder
+	Latest   bool   `json:"latest"`   // it has the last record of each key
 	Unnested bool   `json:"unnested"` // it has a row for each item of a record
 	Forwards bool   `json:"forwards"` // neither forget nor rebuild applies, and delivery is at least once unless it is ordered
 	Ordered  bool   `json:"ordered"`  // it has each record once, in the order of its source partition
@@ -95,7 +98,10 @@ func (k sink) with(key string, value any) sink {
 	return k
 }
 
-func (k sink) latest() sink { return k.with("keep", "latest").with("key", []string{"person"}) }
+func (k sink) latest() sink {
+	k.Latest = true
+	return k.with("keep", "latest").with("key", []string{"person"})
+}
 
 func (k sink) ordered() sink {
 	k.Ordered = true
@@ -123,7 +129,7 @@ func (s *soak) postgres(name, table string) sink {
 func (s *soak) iceberg(name, table string) sink {
 	table = "soak." + table
 	return sink{Name: name, Kind: "iceberg", Place: table, deadline: "15s", options: object{"table": table, "roll": object{"age": "4s"},
-		"snapshots": object{"keep": 20}, "catalog": object{"uri": "http://" + s.bed.catalog.Addr(), "storage": s.bed.storage()}}}
+		"snapshots": object{"keep": 20}, "catalog": object{"uri": "http://" + s.bed.catalog.Addr(), "storage": storage(s.bed.endpoint)}}}
 }
 
 func (s *soak) delta(name, table string) sink {
