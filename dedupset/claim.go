@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -225,17 +226,22 @@ type sifted struct {
 	rows   [][24]byte // first row of each content, in order
 	of     []int32    // for each row of the call, the index of its content in rows
 	copies int        // number of rows that repeat a content
+	table  []int32    // index in rows plus one; 0 means free
 }
 
+var siftedPool = sync.Pool{New: func() any { return new(sifted) }}
+
 // dedupeRows finds equal contents with a hash table with linear probing. Content hashes are keyed,
-// so records cannot be crafted to collide.
-func dedupeRows(rows [][24]byte) sifted {
+// so records cannot be crafted to collide. The result is from siftedPool.
+func dedupeRows(rows [][24]byte) *sifted {
 	size := 64
 	for size < 2*len(rows) {
 		size *= 2
 	}
-	at := make([]int32, size) // index in rows plus one; 0 means free
-	s := sifted{rows: make([][24]byte, 0, len(rows)), of: make([]int32, len(rows))}
+	s := siftedPool.Get().(*sifted)
+	at := slices.Grow(s.table[:0], size)[:size]
+	clear(at)
+	*s = sifted{rows: slices.Grow(s.rows[:0], len(rows)), of: slices.Grow(s.of[:0], len(rows))[:len(rows)], table: at}
 	for i := range rows {
 		h := int(binary.LittleEndian.Uint64(rows[i][:8])) & (size - 1)
 		for at[h] != 0 && [16]byte(s.rows[at[h]-1][:16]) != [16]byte(rows[i][:16]) {

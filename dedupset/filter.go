@@ -133,7 +133,7 @@ func (f *Filter) Key(ctx context.Context) ([32]byte, error) {
 	if un != nil {
 		return [32]byte{}, un
 	}
-	within, cancel := f.limit(ctx, t)
+	within, cancel := f.limit(ctx)
 	defer cancel()
 	fresh, un := f.fetch(within)
 	if un == nil {
@@ -158,9 +158,10 @@ func (f *Filter) Claim(ctx context.Context, key *[32]byte, rows [][24]byte) ([]H
 	if un != nil {
 		return nil, un
 	}
-	within, cancel := f.limit(ctx, t)
+	within, cancel := f.limit(ctx)
 	defer cancel()
 	s := dedupeRows(rows)
+	defer siftedPool.Put(s)
 	held, un := f.claim(within, key, s.parts(most))
 	if un != nil {
 		return nil, f.settle(ctx, t, un)

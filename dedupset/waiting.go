@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // Leader lets a Filter tell a slow cluster from an unavailable one.
@@ -23,7 +21,7 @@ const (
 	leaderPoll = 100 * time.Millisecond // how often an overdue call checks whether to keep waiting
 )
 
-// Answering reports whether calls currently wait for the leader beyond their timeout.
+// Answering reports whether a call is worth waiting for: a leader is present, and the circuit is closed.
 func (f *Filter) Answering() bool {
 	present := f.checkLeader()
 	f.mu.Lock()
@@ -51,16 +49,16 @@ func (f *Filter) checkLeader() (present bool) {
 }
 
 // limit returns the context of a call. It ends after the timeout, or later while the leader answers.
-// A probe is never extended, so that a silent leader stalls the stream only once.
-func (f *Filter) limit(ctx context.Context, t retry.Ticket) (context.Context, context.CancelFunc) {
-	if f.o.Leader == nil || t.Probe {
+// That applies to a probe too, or a slow leader could never close the circuit.
+func (f *Filter) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if f.o.Leader == nil {
 		return context.WithTimeout(ctx, f.o.Timeout)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	began := time.Now()
 	overdue := time.AfterFunc(f.o.Timeout, func() {
 		defer cancel()
-		for f.Answering() && f.silence(began) < maxSilence {
+		for f.checkLeader() && f.silence(began) < maxSilence {
 			select {
 			case <-ctx.Done():
 				return

@@ -45,11 +45,18 @@ func TestSilentLeaderIsAwaitedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, d *desk) {
 		f, _ := d.waitingFilter(t)
 		d.does(fate{lost: true})
-		for _, want := range []time.Duration{maxSilence, f.o.Timeout, f.o.Timeout} {
-			time.Sleep(time.Minute)
-			if got, took := reason(t, f, "b2"); got != ReasonTimeout || took < want || took > want+leaderPoll || f.Answering() {
-				t.Errorf("%q after %v, want a timeout after %v", got, took, want)
+		if got, took := reason(t, f, "b2"); got != ReasonTimeout || took < maxSilence || took > maxSilence+leaderPoll {
+			t.Errorf("%q after %v", got, took)
+		}
+		time.Sleep(time.Minute)
+		d.does(fate{takes: 3 * time.Second})
+		time.AfterFunc(time.Second, func() {
+			if f.Answering() {
+				t.Error("the stream waits for a probe")
 			}
+		})
+		if got := claim(t, f, "a2"); got != "0:1" || !f.Answering() {
+			t.Errorf("a slow answer to a probe does not end the outage: %q", got)
 		}
 	})
 }

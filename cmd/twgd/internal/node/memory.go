@@ -30,6 +30,10 @@ type heapLimit struct {
 // windows, blocks on their way to disk, read-ahead, and the collector's own room.
 const unplanned = 80 << 20
 
+// claimRoom is added with deduplication, for Raft's cache and the short-lived copies of each claim. A backlog
+// also keeps the budget full, so the collector would otherwise run almost constantly.
+const claimRoom = 64 << 20
+
 // uncounted is resident beyond the garbage collector's limit: about 60 MiB of the executable, and freed
 // memory that has not been returned yet. Under a small limit, the kernel keeps less of the executable.
 const uncounted = 80 << 20
@@ -38,6 +42,9 @@ const uncounted = 80 << 20
 // memory that is used outside of the Go heap.
 func newHeapLimit(p flow.Plan) heapLimit {
 	l := heapLimit{planned: unplanned + p.Overhead() + flow.Scaled(p.Budgets+p.Queues, p.Scale), most: math.MaxInt64}
+	if p.Dedup > 0 {
+		l.planned += claimRoom
+	}
 	if p.Limit > 0 {
 		l.most = max(p.Limit-p.Dedup-min(uncounted, p.Limit/3), p.Limit/4) / 10 * 9 // not below a quarter, so that the collector can rest
 	}
