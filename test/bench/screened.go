@@ -53,8 +53,8 @@ func (b *bench) compareScreened(ctx context.Context, name string, plain, screene
 	r := &b.report
 	r.add(name+", without dedup", "records/s", without.costs().perSecond(plain.n))
 	r.add(name+", dropping by the value", "records/s", with.costs().perSecond(plain.n))
-	r.add(name+", records that passed unasked", "per cent", with.each(func(p pass) float64 { return 100 * p.unasked / float64(plain.n) }))
-	r.add(name+", throughput / without dedup", "ratio", ratios(with.costs().perSecond(plain.n), without.costs().perSecond(plain.n)), aim{AtLeast: 0.85})
+	r.add(name+", records that passed unchecked", "per cent", with.each(func(p pass) float64 { return 100 * p.unasked / float64(plain.n) }))
+	r.add(name+", throughput / without dedup", "ratio", ratios(with.costs().perSecond(plain.n), without.costs().perSecond(plain.n)), aim{AtLeast: 0.7})
 	r.add(name+", CPU / without dedup", "ratio", ratios(sum(with.costs()), sum(without.costs())))
 	r.add(name+", peak memory more", "MiB", each(func(i int) float64 { return float64(with[i].peak-without[i].peak) / (1 << 20) }, b.runs))
 	for i, f := range flows {

@@ -25,9 +25,6 @@ type twinned struct {
 
 func layTwinned(t *testing.T, partitions int32, d harness.Dedup, shape func(*harness.Stream)) *twinned {
 	t.Helper()
-	if d.Window != "1s" { // a window is at least twice the time of an answer
-		d.Timeout = "2s" // a machine with other work is no lost quorum
-	}
 	w := &twinned{dsn: suite.Database(t), lake: "file://" + harness.Dir(t)}
 	w.bed = lay(t, partitions, func(s *harness.Stream) {
 		s.Sinks = []harness.Sink{harness.ToPostgres("db", w.dsn), harness.ToParquet("lake", w.lake)}
@@ -48,13 +45,12 @@ func (w *twinned) begin() {
 	w.node.Led(20 * time.Second)
 }
 
-// unscreened is how many records passed because nobody could answer. Without it, which is what a
-// machine with time to spare shows, the cases hold exactly.
+// unscreened is how many records passed unchecked. There are none unless the node loses its Kafka session.
 func (w *twinned) unscreened() int64 {
 	w.Helper()
 	n := w.node.Unscreened()
 	if n > 0 {
-		w.Logf("%d records passed unscreened", n)
+		w.Logf("%d records passed unchecked", n)
 	}
 	return n
 }

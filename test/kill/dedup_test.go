@@ -5,6 +5,7 @@ package kill
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,6 +111,28 @@ func TestDedupGroupDrops(t *testing.T) {
 	named := int64(len(suite.Dropped(t, h.raw, "s", false)))
 	if left := r.LeftOut("duplicate"); code != 0 || left["db"] != named || left["lake"] != named {
 		t.Errorf("%d records are named as dropped; audit exits with code %d and says %v of them: %v", named, code, left, r.Findings)
+	}
+}
+
+// Without a quorum, records reach the sinks unchecked, and a later audit lists their offsets.
+func TestAuditListsWhatPassedWithoutAQuorum(t *testing.T) {
+	h := twins(t, "drop")
+	last := h.full(h.nodes[0])
+	checked := h.producer.SendRetrying(2000, rate, repeats(0))
+	h.reach(checked)
+	for _, n := range h.others(last) {
+		n.Kill()
+	}
+	h.nodes = []*harness.Node{last}
+	h.shared()
+	want := h.producer.SendRetrying(len(checked)+2000, rate, repeats(1_000_000))
+	h.reach(want)
+	h.end()
+	h.once(checked, 0)
+	passed := len(want) - len(checked)
+	h.survivors(want, int64(passed), "they were sent without a quorum", true)
+	if code, out := last.Ask("audit"); code != 0 || !strings.Contains(out, fmt.Sprintf("; %d offsets not checked for duplicates", passed)) {
+		t.Errorf("%d records passed unchecked; audit exits with code %d:\n%s", passed, code, out)
 	}
 }
 
