@@ -63,6 +63,7 @@
 //	ColumnNamer       Sink    validate --connect shows renamed columns      columns are named like their fields
 //	Typer             Sink    inferred columns take a table's types         the values alone decide
 //	PerTopic          Sink    a separate table for each topic               all topics share the destination
+//	TableNamer        Sink    topics of a PerTopic sink can share a table   each topic is assumed to have its own
 //	TopicBlocker      Sink    operators can accept a topic's rejects        the sink is not told of that decision
 //	Folder            both    one row per key                               one row per record
 //	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
