@@ -30,9 +30,10 @@ func TestRestoreOfRawLosesAndDoublesNothing(t *testing.T) {
 		r.hold()
 	}()
 	r.backUp()
-	r.restoreWithReachableSinks()
+	killFirst := r.seed%2 == 1
+	r.restoreWithReachableSinks(killFirst)
 	r.audit()
-	r.restoreWithLateSinks()
+	r.restoreWithLateSinks(!killFirst)
 	r.audit()
 	r.rebuild()
 	r.audit()
@@ -92,11 +93,11 @@ func (r *restoreRun) backUp() {
 	r.start()
 }
 
-func (r *restoreRun) restoreWithReachableSinks() {
+func (r *restoreRun) restoreWithReachableSinks(kill bool) {
 	r.step("loading records that the backup lacks")
 	r.load()
 	r.catchUp(anySink)
-	r.restore()
+	r.restore(kill)
 	r.resumeIngestion()
 	r.catchUp(anySink)
 	r.loadThroughKill()
@@ -104,14 +105,14 @@ func (r *restoreRun) restoreWithReachableSinks() {
 }
 
 // restoreWithLateSinks hides the sinks that are furthest ahead until new records have been stored.
-func (r *restoreRun) restoreWithLateSinks() {
+func (r *restoreRun) restoreWithLateSinks(kill bool) {
 	r.step("loading records that the witnesses lack")
 	// Kafka and Pulsar cannot be read back, so a file that only late sinks have would reach them twice.
 	behind := func(k target) bool { return isWitness(k) || k.stream == keptFiles && k.Forwards }
 	r.sinkCommand("pause", behind) // the restore ends this pause, which is stored in raw
 	r.load()
 	r.catchUp(func(k target) bool { return !behind(k) })
-	r.restore()
+	r.restore(kill)
 
 	kinds := []string{"parquet", "postgres", "iceberg", "delta", "kafka", "pulsar"}
 	r.dice.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
@@ -141,7 +142,7 @@ func (r *restoreRun) restoreWithLateSinks() {
 }
 
 // restore ends the nodes while records are on their way to the sinks, and replaces raw with the backup.
-func (r *restoreRun) restore() {
+func (r *restoreRun) restore(kill bool) {
 	each(r, r.feeds, func(p *producer) {
 		if p.stream.Name != keptFiles { // Kafka or Pulsar could be the only sink with a file
 			p.burst()
@@ -149,7 +150,7 @@ func (r *restoreRun) restore() {
 	})
 	sleep(r.ctx, between(r.dice, 0, 4*time.Second))
 	how, end := "stopping", (*node).stop
-	if r.dice.IntN(2) == 0 {
+	if kill {
 		how, end = "killing", (*node).kill
 	}
 	r.step("%s all nodes, and restoring raw", how)
