@@ -169,6 +169,20 @@ func (c *ingest) recordPassed(p record.Partition, s record.Span, checked bool) {
 	}
 }
 
+// countReassigned counts a commit that ended after its assignment as unchecked. Sinks read it from raw.
+func (c *ingest) countReassigned(w written) {
+	if c.stage == nil || w.err != nil || !w.stored.Ours {
+		return
+	}
+	for _, b := range w.batches {
+		if b.Next <= w.stored.Head.Next {
+			c.stage.counts.Unavailable[uncheckedReassigned] += int64(len(b.Records))
+			c.recordPassed(b.Partition, b.Span(), len(b.Records) == 0)
+		}
+	}
+	c.opt.Metrics.deduped(c.opt.Stream, &c.counted, c.stage.counts)
+}
+
 // left ends the lanes' work on a partition that was revoked, once no batch of it is in the stage.
 func (c *ingest) left(p record.Partition) {
 	if c.parts[p] != nil || c.stage.holds(p) {

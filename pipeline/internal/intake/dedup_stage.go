@@ -99,6 +99,8 @@ const (
 	uncheckedTimeout = "timeout"       // no answer within the time limit
 	uncheckedLog     = "duplicate_log" // the duplicate log could not be written
 	uncheckedStopped = "stopped"       // the process stops
+
+	uncheckedReassigned = "reassigned" // the partition was lost during their write to raw
 )
 
 func newDedupStage(drop bool, patience time.Duration) *dedupStage {

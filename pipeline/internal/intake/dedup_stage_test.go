@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -404,5 +405,19 @@ func TestStageIsNotThere(t *testing.T) {
 	}
 	if c := newIngest(Options{}, new(taskGroup)); c.dedup() != nil {
 		t.Error("it is counted")
+	}
+}
+
+func TestCommitOfALostPartitionCountsAsUnchecked(t *testing.T) {
+	var passed string
+	c := newIngest(Options{Duplicates: &DuplicateCheck{Passed: func(_ record.Partition, s record.Span, checked bool) {
+		passed += fmt.Sprint(s, checked)
+	}}}, new(taskGroup))
+	w := written{batches: []*record.Batch{{First: 5, Next: 9, Records: make([]record.Record, 3)}}}
+	c.countReassigned(w) // not stored
+	w.stored = sinks.Stored{Ours: true, Head: sinks.Head{Next: 9}}
+	c.countReassigned(w)
+	if n := c.dedup().Unavailable[uncheckedReassigned]; n != 3 || passed != "[5, 9) false" {
+		t.Errorf("counted %d, recorded %q", n, passed)
 	}
 }

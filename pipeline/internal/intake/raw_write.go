@@ -71,6 +71,7 @@ func (c *ingest) segmentDone(w written, now time.Time) {
 	switch {
 	case c.parts[p.id] != p:
 		if !w.ended {
+			c.countReassigned(w)
 			c.endChain(p)
 		}
 	case w.ended:
