@@ -3,7 +3,6 @@ package audit
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -119,16 +118,14 @@ func (p *latestPartition) replacedByLost(key string, offset int64) bool {
 func restoreGaps(f *PartitionFacts) (gaps []Gap) {
 	within := record.Span{From: f.Chain.Genesis, To: f.Chain.Next}
 	lost := record.NewSpanSet(f.restore.Lost...).Within(within)
+	for _, c := range f.restore.Clashes {
+		lost.Add(c.Rows.Intersect(within))
+	}
 	for _, g := range f.Chain.Gaps {
 		lost.Remove(g.Span)
 	}
 	for _, s := range lost.Spans() {
 		gaps = append(gaps, Gap{s, restore.Reason})
-	}
-	for _, c := range f.restore.Clashes {
-		if c.Rows.Overlaps(within) {
-			gaps = append(gaps, Gap{c.Rows, fmt.Sprintf("%s, and has later records with the offsets of these rows of sink %s", restore.Reason, c.Sink)})
-		}
 	}
 	return gaps
 }
@@ -144,7 +141,7 @@ func (j *judge) restores() {
 		}
 	}
 	if j.facts.restored > 0 {
-		j.note("raw went back to an earlier state before %s, and has no forget request from after its backup; repeat those, unless you have. See docs/guide/backup.md",
+		j.note("raw went back to an earlier state before %s, and lost the forget requests between its backup and then; repeat those, unless you have. See docs/guide/backup.md",
 			time.UnixMilli(j.facts.restored).UTC().Format(time.RFC3339))
 	}
 }
@@ -154,7 +151,7 @@ func (j *judge) mayBeErased(p record.Partition, from int64) bool {
 	return j.facts.restored > 0 && slices.ContainsFunc(j.facts.Partitions, func(f PartitionFacts) bool { return f.Partition == p && from < f.beforeRestore })
 }
 
-const erasedAfterBackup = "they may have been erased after the backup from which raw was restored: repeat those forget requests, and do not write the rows again before that"
+const erasedAfterBackup = "they may have been erased or rejected after the backup from which raw was restored: repeat those forget requests before any row is written again, and then see docs/guide/backup.md"
 
 // missingRowsAdvice ends a finding about rows that a sink lacks. A restore that has lost no record leaves no trace.
 func (j *judge) missingRowsAdvice(p record.Partition, sink string, s record.Span) string {

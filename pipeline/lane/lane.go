@@ -248,8 +248,9 @@ func (l *Lane) Offer(o *Offered) {
 	if full {
 		l.opt.Metrics.refused(l.opt.Stream, l.opt.Name)
 	}
-	filed := l.opt.Ranges != nil && l.of(p).set.Overlaps(s) // raw is getting records back after a restore
-	if g.behind || !follows || full || filed {
+	// After a restore, raw gets records back that the sink has had. Their rows may have been erased since.
+	covered := l.opt.Reconcile != nil && l.of(p).set.Overlaps(s)
+	if g.behind || !follows || full || covered {
 		l.fallBehind(p, g)
 		return
 	}

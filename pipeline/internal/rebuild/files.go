@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,11 +132,13 @@ func (w *partitionRun) commitFile(ctx context.Context, l *load, had record.SpanS
 	logged := 0
 	admit := func(ctx context.Context, refused []sinks.Reject) error {
 		w.reject(l, refused)
-		if err := w.checkFile(l, had); err != nil {
-			return err
-		}
 		fresh := l.entries[logged:]
 		logged = len(l.entries)
+		if err := w.checkFile(l, had); err != nil && had.Len() > 0 { // the file stays, and a restored raw may have forgotten its rejects
+			return cmp.Or(w.logRejects(ctx, fresh, had), err)
+		} else if err != nil {
+			return err
+		}
 		return w.logRejects(ctx, fresh, record.SpanSet{})
 	}
 	if err := admit(ctx, nil); err != nil {

@@ -61,6 +61,10 @@ func (l *restoreLab) add(name string, from, to int) {
 		lines = append(lines, fmt.Sprintf(`{"id":%d,"k":%d}`, id, id%10))
 	}
 	l.produce(lines...)
+	l.write(name, lines...)
+}
+
+func (l *restoreLab) write(name string, lines ...string) {
 	path, old := filepath.Join(l.dir, "in", name+".ndjson"), time.Now().Add(-time.Hour)
 	l.must(os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 	l.must(os.Chtimes(path, old, old))
@@ -124,10 +128,15 @@ func TestRestoredRawIsRefilledFromItsSource(t *testing.T) {
 			l := newRestoreLab(t, kafka)
 			l.loseThree()
 			l.wants(exit.Audit, []string{"ahead", "run a node"}, "audit", "-c", l.file)
-			l.load("a", 20, 22) // this file is now read first
+			l.add("a", 20, 22) // this file is now read first
+			for _, k := range decode[[]pipeline.LoadProgress](l.lab, exit.Done, "run", "--once", "-c", l.file)[0].Sinks {
+				if k.Rows != 2 { // the others may have been erased
+					t.Errorf("sink %s got %d rows, want only the 2 new ones", k.Name, k.Rows)
+				}
+			}
 			l.has("0 1 2 10 11 12 20 21", appendSinks...)
 			l.has("20 21 12", "latest")
-			l.wants(exit.Done, []string{"has no forget request from after its backup"}, "audit", "--end-to-end", "-c", l.file)
+			l.wants(exit.Done, []string{"lost the forget requests"}, "audit", "--end-to-end", "-c", l.file)
 		})
 	}
 }
@@ -201,6 +210,22 @@ func TestAuditDoesNotAdviseWritingRowsThatWereErasedAfterTheBackup(t *testing.T)
 	forget()
 	l.has("0 1 10 11", appendSinks...)
 	l.ok("audit", "--values")
+}
+
+func TestRebuildLogsTheForgottenRejectsOfAFileThatItKeeps(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.load("a", 0, 3)
+	l.replace("backup", "raw")
+	l.write("b", `{"id":10,"k":0}`, `{"id":"text","k":1}`, `{"id":12,"k":2}`)
+	l.load("c", 20, 21)
+	l.replace("raw", "backup")
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.ok("run", "--once")
+	audit := []string{"audit", "--values", "--accept-gaps", "--skip-sink", "latest"} // which a reject leaves stale
+	l.wants(exit.Audit, []string{"erased or rejected"}, append(audit, "-c", l.file)...)
+	l.rebuildAll()
+	l.ok(audit...)
+	l.has("0 1 2 10 12 20", appendSinks...)
 }
 
 // Release 0.3.0 wrote files as if the later ones did not exist.
