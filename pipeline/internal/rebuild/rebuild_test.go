@@ -71,7 +71,7 @@ func batch(first int64, words string) *record.Batch {
 	return b.Weigh(nil)
 }
 
-// add stores records in raw, and a file with other values in the sink.
+// add stores records in raw, and a file with their ids and other values in the sink.
 func (f *fixture) add(first int64, inRaw, inFile string) {
 	ctx, b := f.t.Context(), batch(first, inFile)
 	if inRaw != "" {
@@ -84,6 +84,11 @@ func (f *fixture) add(first int64, inRaw, inFile string) {
 	must(f.t, err)
 	defer w.Discard()
 	rows := sinks.FromRecords(b, record.NewHasher(orders).IDs(nil, b.Records))
+	for _, r := range batch(first, inRaw).Records {
+		if i := slices.IndexFunc(b.Records, func(row record.Record) bool { return row.Offset == r.Offset }); i >= 0 {
+			rows.IDs[i] = record.NewHasher(orders).ID(&r)
+		}
+	}
 	if f.Values == nil {
 		must(f.t, w.Add(rows))
 	} else {
