@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,5 +67,35 @@ func TestPulsarSinkBlocksInsteadOfLosingRecords_Long(t *testing.T) {
 	if _, out := unasked.Ask("validate", "--connect"); !strings.Contains(out, "ok, but not fully checked\n  not checked: whether the namespace public/none exists") ||
 		!strings.Contains(out, "valid configuration, but 1 connection was not fully checked") {
 		t.Errorf("without admin_url, validate prints: %s", out)
+	}
+}
+
+func TestPulsarTopicThatRequiresASchemaShowsARestore_Long(t *testing.T) {
+	b := newPulsarBed(t, usePulsar(t), 0)
+	b.retain()
+	b.admin(http.MethodPost, "namespaces/"+b.namespace+"/schemaValidationEnforced", true, nil)
+	b.deduplicate()
+	in, raw, backup := harness.Dir(t), harness.Dir(t), harness.Dir(t)
+	load := func(name string) {
+		t.Helper()
+		harness.Must(t, os.WriteFile(filepath.Join(in, name+".ndjson"), []byte(`{"name":"`+name+`"}`+"\n"), 0o600))
+		s := harness.Stream{Name: "s", Raw: harness.Raw{To: "file://" + raw}, Sinks: []harness.Sink{b.sink("copy", "orders", map[string]any{"rows": "typed"})}}
+		s.Source.Other = map[string]any{"files": map[string]any{"from": "file://" + in, "shards": 1}}
+		if code, out := suite.Node(t, "a", s).Ask("run", "--once"); code != 0 {
+			t.Fatalf("run exits with code %d: %s", code, out)
+		}
+	}
+	load("first")
+	harness.Must(t, os.CopyFS(backup, os.DirFS(raw)))
+	load("second")
+	raw = backup
+	harness.Must(t, os.Remove(filepath.Join(in, "second.ndjson")))
+	load("third")
+	var got []string
+	for _, m := range b.messages(t, "orders") {
+		got = append(got, string(m.Payload()))
+	}
+	if want := []string{"first", "second", "third"}; !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("the topic has %q, want %q", got, want)
 	}
 }
