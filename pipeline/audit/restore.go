@@ -40,8 +40,12 @@ func (a *auditor) readRestores(ctx context.Context) error {
 			if h.unchecked, err = f.restore.Doubtful(ctx, a.Bucket, a.Stream, s.Name, h.Coverage); err != nil {
 				return err
 			}
+			if h.unchecked.Len() > 0 { // no node has checked this sink yet
+				a.facts.restored = a.facts.At.UnixMilli()
+			}
 			unrelated := f.restore.Unrelated(s.Name)
-			if unrelated.Union(h.unchecked); unrelated.Len() > 0 {
+			unrelated.Union(h.unchecked)
+			if unrelated.Len() > 0 {
 				h.Trail[restored], h.Coverage = unrelated, h.Coverage.Difference(unrelated)
 			}
 		}

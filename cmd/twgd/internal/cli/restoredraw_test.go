@@ -264,3 +264,39 @@ func TestRebuildResolvesFilesThatOverlap(t *testing.T) {
 		})
 	}
 }
+
+func TestAuditDoesNotAdviseWritingErasedRowsBeforeALateSinkIsChecked(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.load("a", 0, 3)
+	l.replace("backup", "raw")
+	l.load("b", 10, 12)
+	stop := l.start(l.file)
+	l.ok("forget", "--key", "2", "--yes")
+	stop()
+	l.replace("raw", "backup")
+	l.must(os.Remove(filepath.Join(l.dir, "in", "b.ndjson")))
+	all := append(appendSinks, "latest")
+	for _, name := range all {
+		l.ok("sink", "pause", "orders/"+name)
+		dir := filepath.Join(l.dir, name)
+		l.must(os.Rename(dir, dir+".away"))
+		l.must(os.Symlink(dir, dir)) // a loop, so that every request fails
+	}
+	l.add("c", 20, 22) // as many as were lost, so no sink is beyond raw's end
+	stop = l.start(l.file)
+	l.until("raw has the new records", func() bool {
+		_, out, _ := l.twgd("raw", "cat", "-c", l.file)
+		return strings.Contains(out, "c.ndjson")
+	})
+	stop()
+	for _, name := range all {
+		dir := filepath.Join(l.dir, name)
+		l.must(os.Remove(dir))
+		l.must(os.Rename(dir+".away", dir))
+		l.ok("sink", "resume", "orders/"+name)
+	}
+	out := l.wants(exit.Audit, []string{"assigned while it was unavailable", "repeat those forget requests"}, "audit", "--rows", "--values", "-c", l.file)
+	if strings.Contains(out, " recover ") || strings.Contains(out, "sink rebuild") {
+		t.Errorf("the audit advises writing erased rows:\n%s", out)
+	}
+}
