@@ -14,7 +14,8 @@ import (
 // describeSource adds the traits that only an open source has. A node without one assumes that twgd may assign the offsets.
 func (s *Stream) describeSource(o *openStream) sources.Description {
 	d := sources.Describe(s.cfg.Source.Options)
-	if d.Traits.Numbered = s.cfg.Source.Kind != "kafka"; o.source != nil {
+	d.Traits.Numbered = s.cfg.Source.Kind != "kafka"
+	if o.source != nil {
 		d.Traits = o.source.Traits()
 	}
 	return d

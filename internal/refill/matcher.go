@@ -133,8 +133,10 @@ func (m *Matcher) find(r record.Record) int64 {
 	}
 	for n := int64(0); n < int64(len(m.slots)) && m.searched < maxSearch; n++ {
 		at := m.base + (m.expected-m.base+n)%int64(len(m.slots))
-		if m.searched += 4; m.mayFit(at) {
-			if m.searched += r.Size(); m.fits(r, at) {
+		m.searched += 4
+		if m.mayFit(at) {
+			m.searched += r.Size()
+			if m.fits(r, at) {
 				return at
 			}
 		}

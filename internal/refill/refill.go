@@ -76,7 +76,8 @@ func (b *Buffer) end() int64 {
 // Take removes the records, and returns them in the order of their offsets, with the offset after them. New records
 // follow the Range. last means that the source has no more of the lost records.
 func (b *Buffer) Take(ctx context.Context, last bool) (records []record.Record, next int64, err error) {
-	if next = b.end(); last {
+	next = b.end()
+	if last {
 		next = b.of.End
 	}
 	if lost := b.matcher.unmatched(next, b.of.Covered); lost.Len() > 0 {

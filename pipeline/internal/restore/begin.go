@@ -321,7 +321,8 @@ func (s *settlement) storeMarks(ctx context.Context, answers []answer, from int6
 	}
 	return s.update(ctx, s.p, func(l *Ledger) {
 		for name, mark := range changes {
-			if l.Unchecked[name] = mark; mark == (Mark{}) {
+			l.Unchecked[name] = mark
+			if mark == (Mark{}) {
 				delete(l.Unchecked, name)
 			}
 		}

@@ -26,7 +26,8 @@ func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
 			return nil
 		}
 	}
-	if c.Records = c.Rows; !equal {
+	c.Records = c.Rows
+	if !equal {
 		// Later records must not overtake the copies, and may be among the sink's rows if the source has repeated them.
 		if !a.showsRecords() || s.opt.Source.Traits.Replayable {
 			c.Records.To = s.had.To

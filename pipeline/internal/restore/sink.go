@@ -29,7 +29,7 @@ type Sink struct {
 	found   sync.Map // Mark → int64: where a marked sink has said that it ends
 	taken   sync.Map // record.Partition → int64: raw's end at Begin, until Observe has compared it
 	adopted sync.Map // record.Partition → bool: raw knows all its files
-	listed  sync.Map // record.Partition → []record.Span: its latest files, if another process owns it
+	listed  sync.Map // record.Partition → []record.Span: its latest files
 }
 
 // Add adds a sink.
