@@ -178,7 +178,7 @@ func (p *Port) serve(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	if p.mu.closed {
 		p.mu.Unlock()
-		return
+		panic(http.ErrAbortHandler) // returning would send an empty success
 	}
 	p.jobs.Add(1)
 	p.mu.Unlock()

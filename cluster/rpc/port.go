@@ -131,11 +131,12 @@ func (p *Port) Close() error {
 		p.jobs.Wait()
 		return nil
 	}
-	p.end()
-	err := p.listener.Close()
-	for c := range conns { // first, so that a peer that does not read cannot delay the rest
+	// Connections close first, so that a canceled handler cannot answer, and a peer that does not read delays nothing.
+	for c := range conns {
 		_ = c.Close()
 	}
+	p.end()
+	err := p.listener.Close()
 	_ = p.calls.Close()
 	_ = p.server.Close()
 	if layer != nil {
