@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster/membership"
 	"github.com/stream-arrow/twgd/fsm/members"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 const backupWithin = 10 * time.Minute
@@ -173,7 +174,7 @@ func (s *backupState) run(ctx context.Context) error {
 		if !s.n.hasRole() {
 			every = storeSoon
 		}
-		wait(ctx, every)
+		_ = retry.Sleep(ctx, every)
 	}
 	return nil
 }
@@ -235,7 +236,7 @@ func (n *Node) claim(ctx context.Context, m membership.Action) {
 	n.log.Info(m.Text, "incarnation", m.Incarnation)
 	if _, won, err := n.backupState.claimIncarnation(ctx, m.Incarnation); err != nil {
 		n.log.Warn("incarnation claim outcome unknown; retrying", "incarnation", m.Incarnation, "error", err)
-		wait(ctx, time.Second)
+		_ = retry.Sleep(ctx, time.Second)
 	} else if won {
 		n.log.Info("claimed the incarnation in the backup store", "incarnation", m.Incarnation)
 	}

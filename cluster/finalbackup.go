@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/cluster/membership"
 	"github.com/stream-arrow/twgd/fsm"
 	"github.com/stream-arrow/twgd/fsm/members"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 const (
@@ -82,7 +83,7 @@ func (n *Node) storeFinal(ctx context.Context, within time.Duration) (err error)
 		if err = n.storeKept(ctx); err == nil || attempt == finalAttempts {
 			return err
 		}
-		if wait(ctx, finalPause); ctx.Err() != nil {
+		if retry.Sleep(ctx, finalPause) != nil {
 			return err
 		}
 	}

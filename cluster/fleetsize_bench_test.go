@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cluster/rpc"
 	"github.com/stream-arrow/twgd/fsm"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // BenchmarkCheckIns lets 500 simulated workers check in once a second over TLS on loopback; an
@@ -64,7 +65,7 @@ func benchCheckIns(b *testing.B, versioned bool) {
 }
 
 func checkInEverySecond(ctx context.Context, port *rpc.Port, leader string, c checkIn, versioned bool, counts *atomic.Pointer[checkInCounts]) {
-	for wait(ctx, rand.N(checkInEvery)); ctx.Err() == nil; wait(ctx, checkInEvery) {
+	for _ = retry.Sleep(ctx, rand.N(checkInEvery)); ctx.Err() == nil; _ = retry.Sleep(ctx, checkInEvery) {
 		body, _ := json.Marshal(c)
 		within, cancel := context.WithTimeout(ctx, checkInWithin)
 		began := time.Now()

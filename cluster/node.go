@@ -350,16 +350,6 @@ func wake(c chan struct{}) {
 	}
 }
 
-// wait returns after d, or when the context ends.
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
 // signal wakes all goroutines that wait for a change. The zero value is ready.
 type signal struct {
 	mu sync.Mutex

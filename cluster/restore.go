@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster/quorum"
 	"github.com/stream-arrow/twgd/fsm/members"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // Restored says what a manual restore has prepared. The node carries it out at its next start.
@@ -141,7 +142,7 @@ func survey(ctx context.Context, o Options) (*Node, []peerStatus, error) {
 	if n.gossip != nil {
 		services.Go(func() { _ = n.gossip.Run(ctx) })
 	}
-	for start := time.Now(); time.Since(start) < askedFor && ctx.Err() == nil; wait(ctx, askEvery) {
+	for start := time.Now(); time.Since(start) < askedFor && ctx.Err() == nil; _ = retry.Sleep(ctx, askEvery) {
 		n.prober.probe(ctx)
 	}
 	err = ctx.Err()

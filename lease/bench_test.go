@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -118,7 +120,7 @@ func (p *path) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 }
 
 func (p *path) Query(ctx context.Context, q []byte) ([]byte, error) {
-	if f := p.next(nil); f.lost || f.mute || !sleep(ctx, f.there+f.back) {
+	if f := p.next(nil); f.lost || f.mute || retry.Sleep(ctx, f.there+f.back) != nil {
 		return nil, errUnknown
 	}
 	p.c.mu.Lock()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 var (
@@ -248,7 +250,7 @@ func (b *backoff) sleep(ctx context.Context, most time.Duration) bool {
 		b.skip = false
 		return ctx.Err() == nil
 	}
-	return sleep(ctx, min(b.next(), most))
+	return retry.Sleep(ctx, min(b.next(), most)) == nil
 }
 
 func (b *backoff) next() time.Duration {
@@ -258,17 +260,6 @@ func (b *backoff) next() time.Duration {
 	d := min(b.base<<min(b.n, 16), b.most)
 	b.n++
 	return d/2 + rand.N(d/2+1)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }
 
 // sleepUntil returns true at the given time, or false if news arrives or ctx ends before.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -79,7 +80,7 @@ func TestPartitionsTakeTurns(t *testing.T) {
 		}
 		h.src.Poll(bills, f, 0, 1)
 		synctest.Wait()
-		h.raw.Before(func(ctx context.Context, b []*record.Batch) error { return sleep(ctx, 100*time.Millisecond) })
+		h.raw.Before(func(ctx context.Context, b []*record.Batch) error { return retry.Sleep(ctx, 100*time.Millisecond) })
 		for range 3000 {
 			time.Sleep(10 * time.Millisecond)
 			if head, err := h.store.Head(h.Context(), bills); err == nil && head.Next == 1 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
@@ -40,9 +41,9 @@ func TestSlowLeaderPausesTheSourceAndChecksEverything(t *testing.T) {
 		var calls atomic.Int64
 		j.set(func(ctx context.Context) error {
 			if calls.Add(1) == 1 { // later answers wait for this one, longer than a write to the log may take
-				return sleep(ctx, 30*time.Second)
+				return retry.Sleep(ctx, 30*time.Second)
 			}
-			return sleep(ctx, 3*time.Second)
+			return retry.Sleep(ctx, 3*time.Second)
 		}, slow(time.Second))
 		e, paused := h.assign(orders), false
 		var repeats []int64

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -98,7 +99,7 @@ func (j *judge) of(p record.Partition) []int64 {
 
 // Functions for judge.before and judge.notes.
 func slow(d time.Duration) func(context.Context) error {
-	return func(ctx context.Context) error { return sleep(ctx, d) }
+	return func(ctx context.Context) error { return retry.Sleep(ctx, d) }
 }
 
 func failing(reason string) func(context.Context) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
@@ -202,7 +203,7 @@ func TestReassignedWhileAnAppendIsUnderWay(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
 		h.raw.Loose()
-		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, 10*time.Second) })
+		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, 10*time.Second) })
 		h.src.Poll(orders, e, 0, 10)
 		time.Sleep(time.Second)
 		h.src.Revoke(true, orders)
@@ -221,7 +222,7 @@ func TestReassignedWhileAnAppendIsUnderWay(t *testing.T) {
 func TestOwnLateAppendIsNoFence(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{}, func(h *fixture) {
 		e := h.assign(orders)
-		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, 10*time.Second) })
+		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, 10*time.Second) })
 		h.src.Poll(orders, e, 0, 10)
 		time.Sleep(time.Second)
 		h.src.Revoke(true, orders)
@@ -240,7 +241,7 @@ func TestChainIsOpenAfterReassignment(t *testing.T) {
 		h.src.Poll(orders, e, 0, 10)
 		time.Sleep(time.Second)
 		for range 20 {
-			h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, time.Second) })
+			h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, time.Second) })
 			end := int64(0)
 			for _, p := range h.status().Partitions {
 				end = int64(p.Position)
@@ -272,15 +273,6 @@ func TestSourceThatLeavesOutOffsetsIsSentBack(t *testing.T) {
 	})
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // The committed position never goes back and is never beyond raw, whatever the group does.
 func TestCommittedPositionSurvivesRebalances(t *testing.T) {
 	for seed := range uint64(3) {
@@ -294,11 +286,11 @@ func TestCommittedPositionSurvivesRebalances(t *testing.T) {
 			}
 			slow := pipetest.Watch(store)
 			slow.Before(func(ctx context.Context, _ []*record.Batch) error {
-				return sleep(ctx, dice.Between(200*time.Millisecond, 2*time.Second))
+				return retry.Sleep(ctx, dice.Between(200*time.Millisecond, 2*time.Second))
 			})
 			broker.Stored = func(p record.Partition) int64 { head, _ := store.Head(context.Background(), p); return head.Next }
 			member := broker.Join(heap, dice)
-			member.Before = func(ctx context.Context) error { return sleep(ctx, dice.Between(0, 3*time.Second)) }
+			member.Before = func(ctx context.Context) error { return retry.Sleep(ctx, dice.Between(0, 3*time.Second)) }
 			s := pipeline.NewIntake(pipeline.IntakeOptions{Stream: "s", Source: member, Raw: slow, Budget: 50_000, Flush: pipeline.Flush{Records: 50, Age: 100 * time.Millisecond}})
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
@@ -162,7 +163,7 @@ func TestLaneReadsWhatItHadNoRoomFor(t *testing.T) {
 		withLane(t, files, lane.Options{Queue: 3000, Deadline: time.Hour}, pipeline.IntakeOptions{}, func(h *fixture) {
 			slow := func(ctx context.Context, op string) error {
 				if op == "commit" {
-					return sleep(ctx, time.Minute)
+					return retry.Sleep(ctx, time.Minute)
 				}
 				return nil
 			}
@@ -352,7 +353,7 @@ func TestFilesAreCut(t *testing.T) {
 			if state, err := h.ranges().State(ctx, orders); err != nil || state.Reserved.Empty() {
 				pinned = false
 			}
-			return sleep(ctx, time.Minute)
+			return retry.Sleep(ctx, time.Minute)
 		})
 		h.src.Poll(orders, e, 0, 10)
 		time.Sleep(11 * time.Second)
@@ -469,7 +470,7 @@ func TestFilesOfDifferentPartitionsCommitConcurrently(t *testing.T) {
 		time.Sleep(time.Second)
 		h.table.Fault(func(ctx context.Context, op string) error {
 			if op == "commit" {
-				return sleep(ctx, time.Minute)
+				return retry.Sleep(ctx, time.Minute)
 			}
 			return nil
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
@@ -24,7 +25,7 @@ func TestRevokedIsStoredAndTold(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{Flush: late}, func(h *fixture) {
 		e, f := h.assign(orders), h.assign(bills)
 		h.src.Poll(orders, e, 0, 10)
-		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, time.Second) })
+		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, time.Second) })
 		one := h.src.Revoke(false, orders)
 		two := h.src.Revoke(false, orders, bills) // at the same time
 		h.src.Poll(orders, e, 10, 20)             // ignored
@@ -91,12 +92,12 @@ func TestRevokeDoesNotWaitForEver(t *testing.T) {
 }
 
 // hang2 hangs for a long time, and then returns.
-func hang2(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, 25*time.Second) }
+func hang2(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, 25*time.Second) }
 
 func TestRevokeWhileParked(t *testing.T) {
 	withStream(t, pipeline.IntakeOptions{Budget: 3000, Flush: late}, func(h *fixture) {
 		e := h.assign(orders)
-		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return sleep(ctx, 2*time.Second) })
+		h.raw.Before(func(ctx context.Context, _ []*record.Batch) error { return retry.Sleep(ctx, 2*time.Second) })
 		for o := int64(0); o < 50; o += 10 {
 			h.src.Poll(orders, e, o, o+10)
 		}

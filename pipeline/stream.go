@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/lease"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
 )
@@ -220,7 +221,7 @@ func (s *Stream) AwaitStart(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return errors.New("still starting")
 		}
-		_ = sleep(ctx, startupPoll) // the state is checked once more after ctx has ended
+		_ = retry.Sleep(ctx, startupPoll) // the state is checked once more after ctx has ended
 	}
 }
 
@@ -239,7 +240,7 @@ func (s *Stream) openedSoon(ctx context.Context) (*openStream, error) {
 // unless the call before had the same one.
 func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, failed string, f func() error) {
 	fault := ""
-	for pause := min(first, longest); sleep(ctx, pause) == nil; pause = min(2*pause, longest) {
+	for pause := min(first, longest); retry.Sleep(ctx, pause) == nil; pause = min(2*pause, longest) {
 		err := f()
 		if err != nil && err.Error() != fault && ctx.Err() == nil {
 			s.log.Warn(failed, "error", err)
@@ -247,17 +248,5 @@ func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, faile
 		if fault = ""; err != nil {
 			fault = err.Error()
 		}
-	}
-}
-
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 )
 
@@ -36,7 +37,7 @@ const flowInterval = 500 * time.Millisecond
 
 // regulate samples the stream and throttles it until ctx ends.
 func (s *Stream) regulate(ctx context.Context, o *openStream) {
-	for sleep(ctx, flowInterval) == nil {
+	for retry.Sleep(ctx, flowInterval) == nil {
 		sample, ok := o.intake.loop.Sample(ctx)
 		if !ok {
 			return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
@@ -103,7 +104,7 @@ func (s *Stream) awaitRecords(ctx context.Context, report func(LoadProgress)) (L
 		if !until.IsZero() && !time.Now().Before(until) {
 			return p, watch.Expired(time.Now())
 		}
-		if err := sleep(ctx, loadEvery); err != nil {
+		if err := retry.Sleep(ctx, loadEvery); err != nil {
 			return p, err
 		}
 	}

@@ -84,7 +84,7 @@ func (s *Stream) openStores(ctx context.Context) (*openStream, error) {
 		if first {
 			s.log.Error("the stream cannot start yet; retrying", "error", err)
 		}
-		if sleep(ctx, wait.Next(rand.Float64())) != nil {
+		if retry.Sleep(ctx, wait.Next(rand.Float64())) != nil {
 			return nil, nil
 		}
 	}

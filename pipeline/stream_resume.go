@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -131,7 +132,7 @@ func (s *Stream) resumed(ctx context.Context, o *openStream, p record.Partition,
 	ctx, cancel := context.WithTimeout(ctx, resumePatience)
 	defer cancel()
 	for {
-		if state, held = resumedAt(s.ask(o), p, next); state != "unknown" || sleep(ctx, 50*time.Millisecond) != nil {
+		if state, held = resumedAt(s.ask(o), p, next); state != "unknown" || retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return state, held
 		}
 	}

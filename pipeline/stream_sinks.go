@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -195,7 +196,7 @@ func (o *openStream) handOver() func(context.Context, []record.Partition) {
 		defer stop()
 		for _, l := range o.lanes {
 			for _, p := range partitions {
-				for l.InOrder() && len(l.Holding(p)) > 0 && sleep(sending, 5*time.Millisecond) == nil {
+				for l.InOrder() && len(l.Holding(p)) > 0 && retry.Sleep(sending, 5*time.Millisecond) == nil {
 				}
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
@@ -116,7 +117,7 @@ func (s *sink) awaitDecision(ctx context.Context, key string) error {
 	err := s.readLedger(ctx)
 	first, open := s.ledger.undecided(key)
 	for e := first; err == nil && open && e.offset == first.offset && time.Since(e.read) < markerDelay; e, open = s.ledger.undecided(key) {
-		if !sleep(ctx, 20*time.Millisecond) {
+		if retry.Sleep(ctx, 20*time.Millisecond) != nil {
 			return ctx.Err()
 		}
 		err = s.readLedger(ctx)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
@@ -103,7 +104,7 @@ func (s *sink) awaitQuota(ctx context.Context, yield time.Time) error {
 		left = time.Until(yield)
 	}
 	switch {
-	case left > 0 && !sleep(ctx, left):
+	case left > 0 && retry.Sleep(ctx, left) != nil:
 		return forward.Failure(sinks.Retry, ctx.Err(), "%s", s.quotaWarning())
 	case unfinished:
 		return forward.Failure(sinks.Retry, sinks.ErrUnfinished, "%s", s.quotaWarning())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
@@ -152,15 +153,5 @@ const attempts = 5
 
 // pause waits before another attempt, and returns false if there should be none.
 func pause(ctx context.Context, try int) bool {
-	return try+1 < attempts && sleep(ctx, 50*time.Millisecond<<try)
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return try+1 < attempts && retry.Sleep(ctx, 50*time.Millisecond<<try) == nil
 }

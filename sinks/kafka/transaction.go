@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
@@ -143,7 +144,7 @@ func whileBusy(ctx context.Context, request func(context.Context) error) error {
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 250*time.Millisecond) {
 		err := request(ctx)
 		busy := err == kerr.ConcurrentTransactions || err == kerr.CoordinatorLoadInProgress || err == kerr.CoordinatorNotAvailable
-		if !busy || time.Since(began) > coordinatorPatience || !sleep(ctx, wait) {
+		if !busy || time.Since(began) > coordinatorPatience || retry.Sleep(ctx, wait) != nil {
 			return err
 		}
 	}

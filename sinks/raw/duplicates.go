@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -205,7 +206,7 @@ func (d *DuplicateLog) Run(ctx context.Context) {
 	whole, cancel := context.WithCancel(context.WithoutCancel(ctx)) // readers wait for a minute behind an abandoned claim
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastFlush, cancel) })()
-	for checked := (time.Time{}); pause(ctx, noteEvery) == nil; {
+	for checked := (time.Time{}); retry.Sleep(ctx, noteEvery) == nil; {
 		if _, number := m.owners.known(); number < 0 {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // Erased is what Erase has done.
@@ -107,7 +108,7 @@ func (s *Store) eraseLogs(ctx context.Context, m *logs, p record.Partition, offs
 		return got, err
 	}
 	// Until then the last owner may read its log without asking whose the partition is.
-	return got, pause(ctx, time.Until(h.taken.Add(trusted)))
+	return got, retry.Sleep(ctx, time.Until(h.taken.Add(trusted)))
 }
 
 // foldAll folds a partition up to its present end, whatever the period. It returns false if another

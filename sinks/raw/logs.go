@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -183,7 +184,7 @@ func (m *logs) extent(ctx context.Context, c chainID, age time.Duration) (extent
 		if e.owned.Claim == nil || m.abandoned(table, *e.owned.Claim) {
 			return e, nil
 		}
-		if err := pause(ctx, claimPoll); err != nil {
+		if err := retry.Sleep(ctx, claimPoll); err != nil {
 			return extent{}, fmt.Errorf("%s is taking over %v: %w", e.owned.Claim.Log, c.partition, err)
 		}
 		asked = time.Now()
@@ -207,17 +208,6 @@ func (m *logs) endIn(ctx context.Context, place int32, owner share, after time.T
 	}
 	e.end, e.newest = end, newest.number
 	return e, at, nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // seenClaim is a claim that a reader has met.

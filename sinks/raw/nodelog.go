@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // nodeLog is the log of this process. It stores what the process has of all its partitions in one
@@ -254,7 +255,7 @@ func (l *nodeLog) gather(ctx context.Context, g *group) {
 	defer l.mu.Unlock()
 	if left := l.wait - time.Since(g.begun); left > 0 && l.open == g {
 		l.mu.Unlock()
-		_ = pause(ctx, left)
+		_ = retry.Sleep(ctx, left)
 		l.mu.Lock()
 	}
 	for l.open == g && l.coming > 0 && g.size < groupSize && ctx.Err() == nil {

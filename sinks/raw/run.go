@@ -37,7 +37,7 @@ func (s *Store) Run(ctx context.Context) {
 			}
 			foldAt = time.Now().Add(next)
 		}
-		if pause(ctx, min(noteEvery, time.Until(foldAt))) != nil {
+		if retry.Sleep(ctx, min(noteEvery, time.Until(foldAt))) != nil {
 			break
 		}
 	}

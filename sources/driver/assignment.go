@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -62,7 +63,7 @@ func (a *assignment) read(ctx context.Context) *openReader {
 			return reader
 		}
 		a.closeReader(reader)
-		if sleep(ctx, pause) != nil {
+		if retry.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}
@@ -122,7 +123,7 @@ func (a *assignment) pump(ctx context.Context, r Reader, hold *holder) error {
 			a.final.Store(a.next)
 			<-ctx.Done()
 		}
-		if err := sleep(ctx, s.pacer.Take(len(piece.Records), time.Now())); err != nil {
+		if err := retry.Sleep(ctx, s.pacer.Take(len(piece.Records), time.Now())); err != nil {
 			return err
 		}
 	}

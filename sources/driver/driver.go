@@ -96,7 +96,7 @@ func (s *source) discover(ctx context.Context) {
 			hold.clear()
 			s.follow(ctx, logs, topicID)
 		}
-		if err == nil && s.deps.Once || sleep(ctx, pause) != nil {
+		if err == nil && s.deps.Once || retry.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -260,8 +260,6 @@ func (h *holder) clear() {
 		h.queue.send(sources.Held{Partition: h.partition})
 	}
 }
-
-func sleep(ctx context.Context, d time.Duration) error { return sleepOr(ctx, d, nil) }
 
 // sleepOr waits for d, or until wake is closed. It returns the error of ctx.
 func sleepOr(ctx context.Context, d time.Duration, wake <-chan struct{}) error {

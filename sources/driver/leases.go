@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -93,7 +94,7 @@ func keepLease(ctx context.Context, leases sources.Leases, name string, lease so
 		case err == nil && holderOf(ctx, leases, name) == sources.AnotherNode:
 			lost(errFenced)
 		default:
-			_ = sleep(ctx, leaseEvery)
+			_ = retry.Sleep(ctx, leaseEvery)
 		}
 	}
 	return lease

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
+	"github.com/stream-arrow/twgd/internal/retry"
 )
 
 // refillPatience is how long pieces are held for a Reader that delivers no more. It may be waiting for them to be stored.
@@ -70,7 +71,7 @@ func (f *refiller) step(ctx context.Context, r Reader) (rest Piece, err error) {
 		err = f.release(ctx, piece.End)
 	}
 	if err == nil {
-		err = sleep(ctx, f.source.pacer.Take(len(piece.Records), time.Now()))
+		err = retry.Sleep(ctx, f.source.pacer.Take(len(piece.Records), time.Now()))
 	}
 	return Piece{End: piece.End, Pending: piece.Pending}, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -66,7 +67,7 @@ func (w *worker) run(life context.Context) {
 			err = w.assign(life, owned)
 		}
 		release()
-		_ = sleep(ctx, yieldFor)
+		_ = retry.Sleep(ctx, yieldFor)
 	}
 }
 

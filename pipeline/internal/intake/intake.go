@@ -228,7 +228,7 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 		if ctx.Err() == nil && s.ingest.startFailures.set(p, err) {
 			s.opt.Log.Error("reading a partition's start offset from raw failed; retrying", "partition", p.String(), "error", err)
 		}
-		if err := sleep(ctx, wait.Next(rand.Float64())); err != nil {
+		if err := retry.Sleep(ctx, wait.Next(rand.Float64())); err != nil {
 			return sources.Start{}, err
 		}
 	}
@@ -264,18 +264,6 @@ func (s *Intake) begin(ctx context.Context, p record.Partition, genesis func(con
 		head, err = s.ingest.begins.head(ctx, s.opt.Raw, chain, genesis)
 	}
 	return chain, head, err
-}
-
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // taskGroup tracks the goroutines of an Intake by name. wait returns when all have ended. If its

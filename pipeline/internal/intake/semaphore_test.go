@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -27,7 +28,7 @@ func (r *slowRaw) Begin(ctx context.Context, p record.Partition, genesis func(co
 	}
 	r.add(1)
 	defer r.add(-1)
-	return sinks.Head{Genesis: at, Next: at}, sleep(ctx, time.Second)
+	return sinks.Head{Genesis: at, Next: at}, retry.Sleep(ctx, time.Second)
 }
 
 // Earlier implements sinks.Raw.

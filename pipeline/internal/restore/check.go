@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -115,7 +116,7 @@ func (s *Sink) awaitResolution(ctx context.Context, p record.Partition, mark Mar
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolvedWithin)
 	defer cancel()
-	for sleep(ctx, 20*time.Millisecond) == nil {
+	for retry.Sleep(ctx, 20*time.Millisecond) == nil {
 		l, err := Load(ctx, g.opt.Raw, p)
 		if _, marked := l.Unchecked[s.Name]; err == nil && !marked {
 			return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
@@ -87,7 +88,7 @@ func (s *Sink) ask(ctx context.Context, p record.Partition, from int64) ([]recor
 		case paused || s.Lane.Status().Reason != "":
 			return nil, errUnavailable
 		}
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -141,13 +142,4 @@ func (s *Sink) readIDs(ctx context.Context, p record.Partition, span record.Span
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
