@@ -352,6 +352,12 @@ func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, n int) (
 
 var errEnough = errors.New("enough records")
 
+// requestedEnd returns where a partition ended when the request was made.
+func (w *Worker) requestedEnd(ctx context.Context, r *job, p record.Partition) (int64, error) {
+	end, err := w.since(ctx, p, r.Created)
+	return max(end, r.ends[p.Path()]), err
+}
+
 // search stores the next batch of the records that raw had when the request was made.
 func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Progress) (err error) {
 	if !r.Select.Includes(p) {
@@ -359,10 +365,9 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 		return nil
 	}
 	if is.Batches == 0 {
-		if is.End, err = w.since(ctx, p, r.Created); err != nil {
+		if is.End, err = w.requestedEnd(ctx, r, p); err != nil {
 			return err
 		}
-		is.End = max(is.End, r.ends[p.Path()])
 	}
 	var records []found
 	ids, next := record.NewHasher(p), is.End
@@ -390,7 +395,7 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 		return err
 	}
 	is.Next, is.Older = next, max(is.Older, ledger.OrphanedEnd())
-	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 {
+	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 && !w.unchecked(ledger) {
 		is.Step = Done
 		return nil
 	}
@@ -503,8 +508,7 @@ func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *
 			return false, err
 		}
 	}
-	is.Step, is.Left = Done, nil
-	return true, w.findUnerasable(ctx, r.Select, p, is)
+	return w.finish(ctx, r, p, is)
 }
 
 func (w *Worker) quarantine(ctx context.Context, records []sinks.Erased) error {

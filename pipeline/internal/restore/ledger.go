@@ -127,6 +127,15 @@ func (l Ledger) OrphanedEnd() int64 {
 	return end
 }
 
+// CopiesBelow returns the offsets that are reserved for the copies of the records below end.
+func (l Ledger) CopiesBelow(end int64) (set record.SpanSet) {
+	for i, c := range l.Clashes {
+		n := Ledger{Clashes: l.Clashes[:i]}.copied(c).Within(record.Span{To: end}).Len()
+		set.Add(c.Copy.Intersect(record.Span{From: c.Copy.From, To: c.Copy.From + n}))
+	}
+	return set
+}
+
 // copied returns the offsets that have a place in the copy of the next Clash: all but earlier copies.
 func (l Ledger) copied(c Clash) record.SpanSet {
 	return record.NewSpanSet(c.Records).Difference(l.Hidden(c.Sink))

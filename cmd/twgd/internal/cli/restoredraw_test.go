@@ -89,6 +89,30 @@ func (l *restoreLab) loseThree() {
 	l.replace("raw", "backup")
 }
 
+// startWithoutSinks makes all sinks unreachable, starts a node, and waits until raw has a file.
+func (l *restoreLab) startWithoutSinks(file string) (stop, reconnect func()) {
+	all := append(appendSinks, "latest")
+	for _, name := range all {
+		l.ok("sink", "pause", "orders/"+name)
+		dir := filepath.Join(l.dir, name)
+		l.must(os.Rename(dir, dir+".away"))
+		l.must(os.Symlink(dir, dir)) // a loop, so that every request fails
+	}
+	stop = l.start(l.file)
+	l.until("raw has the new records", func() bool {
+		_, out, _ := l.twgd("raw", "cat", "-c", l.file)
+		return strings.Contains(out, file+".ndjson")
+	})
+	return stop, func() {
+		for _, name := range all {
+			dir := filepath.Join(l.dir, name)
+			l.must(os.Remove(dir))
+			l.must(os.Rename(dir+".away", dir))
+			l.ok("sink", "resume", "orders/"+name)
+		}
+	}
+}
+
 // has expects the ids in some sinks, sorted as text.
 func (l *restoreLab) has(want string, names ...string) {
 	l.Helper()
@@ -152,25 +176,16 @@ func TestBackupFromBeforeTheFirstFileIsRestored(t *testing.T) {
 }
 
 func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased(t *testing.T) {
-	for _, paused := range []bool{false, true} {
-		t.Run(fmt.Sprint("paused=", paused), func(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
 			l := newRestoreLab(t, false)
 			l.loseThree()
 			l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
 			l.add("d", 20, 22)
-			if all := append(appendSinks, "latest"); paused {
-				for _, name := range all {
-					l.ok("sink", "pause", "orders/"+name)
-				}
-				stop := l.start(l.file)
-				l.until("raw has the new records", func() bool {
-					_, out, _ := l.twgd("raw", "cat", "-c", l.file)
-					return strings.Contains(out, "d.ndjson")
-				})
+			if late {
+				stop, reconnect := l.startWithoutSinks("d")
 				stop()
-				for _, name := range all {
-					l.ok("sink", "resume", "orders/"+name)
-				}
+				reconnect()
 			}
 			l.ok("run", "--once")
 			for _, step := range []func(){func() {}, l.rebuildAll} {
@@ -187,6 +202,32 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased(t *testing.T) {
 			l.has("20 21", "latest")
 		})
 	}
+}
+
+func TestForgetSearchesTheRowsOfASinkThatIsCheckedLater(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.load("a", 0, 2)
+	l.replace("backup", "raw")
+	l.load("b", 10, 13) // only the sinks will have the key 2
+	l.replace("raw", "backup")
+	l.must(os.Remove(filepath.Join(l.dir, "in", "b.ndjson")))
+	l.add("c", 20, 22)
+	stop, reconnect := l.startWithoutSinks("c")
+	l.ok("forget", "--key", "2", "--yes", "--no-wait")
+	l.until("raw was searched", func() bool {
+		searched := false
+		_ = filepath.WalkDir(filepath.Join(l.dir, "raw", "orders", "_forget"), func(path string, _ os.DirEntry, _ error) error {
+			progress, _ := os.ReadFile(path)
+			searched = searched || strings.Contains(string(progress), `"step"`)
+			return nil
+		})
+		return searched
+	})
+	stop()
+	reconnect()
+	l.ok("run", "--once")
+	l.has("0 1 10 11 20 21", appendSinks...)
+	l.has("20 21", "latest")
 }
 
 func TestAuditDoesNotAdviseWritingRowsThatWereErasedAfterTheBackup(t *testing.T) {
@@ -275,26 +316,10 @@ func TestAuditDoesNotAdviseWritingErasedRowsBeforeALateSinkIsChecked(t *testing.
 	stop()
 	l.replace("raw", "backup")
 	l.must(os.Remove(filepath.Join(l.dir, "in", "b.ndjson")))
-	all := append(appendSinks, "latest")
-	for _, name := range all {
-		l.ok("sink", "pause", "orders/"+name)
-		dir := filepath.Join(l.dir, name)
-		l.must(os.Rename(dir, dir+".away"))
-		l.must(os.Symlink(dir, dir)) // a loop, so that every request fails
-	}
 	l.add("c", 20, 22) // as many as were lost, so no sink is beyond raw's end
-	stop = l.start(l.file)
-	l.until("raw has the new records", func() bool {
-		_, out, _ := l.twgd("raw", "cat", "-c", l.file)
-		return strings.Contains(out, "c.ndjson")
-	})
+	stop, reconnect := l.startWithoutSinks("c")
 	stop()
-	for _, name := range all {
-		dir := filepath.Join(l.dir, name)
-		l.must(os.Remove(dir))
-		l.must(os.Rename(dir+".away", dir))
-		l.ok("sink", "resume", "orders/"+name)
-	}
+	reconnect()
 	out := l.wants(exit.Audit, []string{"assigned while it was unavailable", "repeat those forget requests"}, "audit", "--rows", "--values", "-c", l.file)
 	if strings.Contains(out, " recover ") || strings.Contains(out, "sink rebuild") {
 		t.Errorf("the audit advises writing erased rows:\n%s", out)

@@ -1,0 +1,44 @@
+package forget
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+)
+
+// unchecked reports whether a sink may have rows that raw does not know of yet. Sink.Covers waits for its check.
+func (w *Worker) unchecked(l restore.Ledger) bool {
+	return slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool {
+		_, marked := l.Unchecked[s.Name]
+		return marked && s.Eraser != nil
+	})
+}
+
+// finish ends a partition, unless a sink that was checked after the search has shown that raw was restored. The search
+// then continues with that sink's orphaned rows, and with the copies of records that were made for it.
+func (w *Worker) finish(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	ledger, err := restore.Load(ctx, w.opt.Raw, p)
+	if err != nil {
+		return false, err
+	}
+	if len(ledger.Clashes) > 0 {
+		end, err := w.requestedEnd(ctx, r, p)
+		if err != nil {
+			return false, err
+		}
+		if copies := ledger.CopiesBelow(end).Within(record.Span{From: is.End, To: math.MaxInt64}).Spans(); len(copies) > 0 {
+			is.Step, is.Next, is.End = Searching, copies[0].From, copies[0].To
+			head, err := w.opt.Raw.Head(ctx, p)
+			return head.Next >= is.End, err
+		}
+	}
+	if ledger.OrphanedEnd() > is.Older {
+		is.Step = Searching
+		return true, nil
+	}
+	is.Step, is.Left = Done, nil
+	return true, w.findUnerasable(ctx, r.Select, p, is)
+}
