@@ -212,9 +212,11 @@ func (s *settlement) noticeRestore(ctx context.Context, l Ledger, answers []answ
 		}
 	}
 	// Marks have then come back with the backup, and their sinks have since taken the records that raw has. Where the
-	// rows cannot show that, a copy would duplicate them.
-	for i := range answers {
-		if justRestored && !answers[i].Sink.Sink.Traits().Readable() {
+	// rows cannot show that, a copy would duplicate them. But a sink that ends earlier, or was marked at an earlier
+	// restore, may have been down ever since, and must not skip them.
+	for i, a := range answers {
+		caughtUp := endOf(a.tail) >= s.had.To && (l.Noticed == 0 || l.End < a.mark.From)
+		if justRestored && caughtUp && !a.Sink.Sink.Traits().Readable() {
 			answers[i].mark = Mark{}
 		}
 	}

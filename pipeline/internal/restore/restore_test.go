@@ -129,6 +129,26 @@ func TestBackupFromAnOutageDuplicatesNothing(t *testing.T) {
 	})
 }
 
+func TestSinkThatIsDownAcrossTwoRestoresSkipsNothing(t *testing.T) {
+	for _, between := range []int{2, 8} { // the second backup ends before the topic does, or after it
+		t.Run(fmt.Sprint(between), func(t *testing.T) {
+			onSites(t, func(s *site) {
+				s.load(5)
+				s.backup()
+				s.load(1)
+				s.load(4, s.table)
+				s.restore()
+				s.load(between, s.topic)
+				s.backup()
+				s.load(5, s.topic)
+				s.restore()
+				s.load(1)
+				s.has(s.topic, numbers(0, 10+between), numbers(15+between, 16+between))
+			})
+		})
+	}
+}
+
 func TestRepeatedRecordsRefillRaw(t *testing.T) {
 	onSites(t, func(s *site) {
 		s.list.replayable = true
