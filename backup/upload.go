@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // upload is a backup that is being stored. The snapshot is verified while it is staged, and the
@@ -241,13 +242,9 @@ type spool struct {
 }
 
 func newSpool(dir string) (*spool, error) {
-	f, err := os.CreateTemp(dir, ".tmp-*")
+	f, err := scratch.File(dir)
 	if err != nil {
-		return nil, fmt.Errorf("creating a temporary file for the backup: %w", err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("creating a temporary file for the backup: %w", err)
+		return nil, err
 	}
 	return &spool{File: f}, nil
 }

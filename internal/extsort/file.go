@@ -1,17 +1,14 @@
 // Package extsort sorts and looks up more entries than fit in memory.
-//
-// Its temporary files are in TMPDIR. They may hold users' values, so each is unlinked before anything is
-// written to it: no other process can open it by name, and a process that is killed leaves nothing behind.
 package extsort
 
 import (
 	"bufio"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
+
+	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // File is a temporary file that is only appended to. The zero value is empty, and uses no file yet.
@@ -23,20 +20,12 @@ type File struct {
 
 const writeBuffer = 64 << 10
 
-func fileError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("temporary file: %w; set TMPDIR to a writable directory with more room", err)
-}
+func fileError(err error) error { return scratch.Explain("", err) }
 
 func (f *File) create() error {
-	file, err := os.CreateTemp("", "twgd-sort-*")
+	file, err := scratch.File("")
 	if err != nil {
-		return fileError(err)
-	}
-	if err := os.Remove(file.Name()); err != nil {
-		return errors.Join(fileError(err), file.Close())
+		return err
 	}
 	f.file, f.writer = file, bufio.NewWriterSize(file, writeBuffer)
 	return nil

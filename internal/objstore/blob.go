@@ -17,6 +17,8 @@ import (
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/memblob"
 	"gocloud.dev/gcerrors"
+
+	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // blobBucket is an object store accessed through gocloud.dev/blob. For S3 that package lacks
@@ -355,12 +357,8 @@ func (b *blobBucket) Stage(ctx context.Context) (Stage, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, &Error{Op: "stage", Err: context.Cause(ctx)}
 	}
-	f, err := os.CreateTemp(b.spool, tempPrefix+"*")
+	f, err := scratch.File(b.spool)
 	if err != nil {
-		return nil, refuseMissing("stage", "", err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		f.Close()
 		return nil, refuseMissing("stage", "", err)
 	}
 	return &blobStage{b: b, file: f}, nil

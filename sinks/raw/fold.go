@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // spool is a temporary file with the blocks of segments that are not published yet. Many partitions
@@ -25,27 +26,8 @@ type spool struct {
 }
 
 func newSpool(dir string) (*spool, error) {
-	f, err := unnamedFile(dir)
+	f, err := scratch.File(dir)
 	return &spool{file: f}, err
-}
-
-// unnamedFile creates a file that is gone when it is closed, or the process ends.
-func unnamedFile(dir string) (*os.File, error) {
-	if dir != "" {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("creating the spool directory: %w", err)
-		}
-	}
-	f, err := os.CreateTemp(dir, ".tmp-*")
-	if err == nil {
-		if err = os.Remove(f.Name()); err != nil {
-			f.Close()
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("creating a spool file: %w", err)
-	}
-	return f, nil
 }
 
 // append writes b to the end and returns its position.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"os"
 	"sync"
+
+	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // objectCache keeps objects of logs. An object has the commits of all partitions of a node, and a lane
@@ -133,7 +135,7 @@ func (c *objectCache) add(o *logObject) {
 // store.
 func (c *objectCache) store(o *logObject) {
 	if c.file == nil && !c.failed {
-		f, err := unnamedFile(c.dir)
+		f, err := scratch.File(c.dir)
 		c.file, c.failed = f, err != nil
 	}
 	if c.file == nil || o.body == nil {

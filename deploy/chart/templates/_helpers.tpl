@@ -154,6 +154,7 @@ spec:
         capabilities: {drop: [ALL]}
       volumeMounts:
         - {name: data, mountPath: /var/lib/twgd}
+        - {name: tmp, mountPath: /tmp}
         - {name: config, mountPath: /etc/twgd/conf.d, readOnly: true}
         {{- if .cluster.size }}
         - {name: cluster-secret, mountPath: /etc/twgd/secrets/cluster, readOnly: true}
@@ -164,6 +165,8 @@ spec:
   volumes:
     - name: config
       configMap: {name: {{ include "twgd.name" $root }}}
+    - name: tmp
+      emptyDir: {}
     {{- if .cluster.size }}
     - name: cluster-secret
       secret: {secretName: {{ required "cluster.secretName is missing: kubectl create secret generic twgd-cluster --from-literal=secret=$(head -c 32 /dev/urandom | base64), then --set cluster.secretName=twgd-cluster" .cluster.secretName }}}

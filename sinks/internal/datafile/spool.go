@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
+	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -53,13 +54,9 @@ func (s *Spool) Flush() (err error) {
 
 func (s *Spool) store(p []byte) (rest []byte, err error) {
 	if s.file == nil {
-		if s.Dir != "" {
-			_ = os.MkdirAll(s.Dir, 0o700) // CreateTemp reports a failure
-		}
-		if s.file, err = os.CreateTemp(s.Dir, ".tmp-iceberg-"); err != nil {
+		if s.file, err = scratch.File(s.Dir); err != nil {
 			return p, err
 		}
-		_ = os.Remove(s.file.Name())
 	}
 	n, err := s.file.WriteAt(p, s.stored)
 	s.stored += int64(n)

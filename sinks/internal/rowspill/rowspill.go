@@ -12,6 +12,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -109,10 +110,7 @@ func (s *Spill) write(g *group) {
 
 func (s *Spill) append(data []byte) (err error) {
 	if s.file == nil {
-		if s.file, err = os.CreateTemp(s.dir, ".tmp-rows-*"); err != nil {
-			return err
-		}
-		if err := os.Remove(s.file.Name()); err != nil { // so that a crash leaves nothing
+		if s.file, err = scratch.File(s.dir); err != nil {
 			return err
 		}
 	}

@@ -3,7 +3,6 @@ package rowspill
 import (
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -34,7 +33,7 @@ func filled(t *testing.T, dir string) (*Spill, *sinks.Batch) {
 
 func TestGroupsKeepTheirRows(t *testing.T) {
 	dir := t.TempDir()
-	for dir, writable := range map[string]bool{dir: true, filepath.Join(dir, "missing"): false} {
+	for dir, writable := range map[string]bool{dir: true, os.DevNull: false} {
 		s, want := filled(t, dir)
 		if size := s.Size(); size.Rows != 3000 || (s.Err() == nil) != writable || (size.Held < 2<<20) != writable {
 			t.Errorf("writable %v: size %+v, error %v", writable, size, s.Err())

@@ -17,6 +17,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/parquet/file"
 
+	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
@@ -31,16 +32,16 @@ type Index struct {
 	// byRecordKey indexes rows by the hash of their record's key, which their version has, instead of by their own.
 	byRecordKey bool
 
-	mu        sync.Mutex
-	dir       string // empty until a temporary one is needed
-	temporary bool
-	live      map[string]bool // the files that the last Prune has kept for the table
+	mu     sync.Mutex
+	dir    string          // empty until a temporary one is needed
+	remove func()          // removes a temporary dir
+	live   map[string]bool // the files that the last Prune has kept for the table
 }
 
 // NewIndex returns the Index of the table with a name that is unique within dir. If dir is empty, the files are temporary.
 func NewIndex(dir, table string) *Index {
 	if dir == "" {
-		return &Index{temporary: true}
+		return &Index{}
 	}
 	return &Index{dir: filepath.Join(dir, "keys", shortHash(table))}
 }
@@ -59,7 +60,7 @@ func (x *Index) path(f tablesink.File) (_ string, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.dir == "" {
-		x.dir, err = os.MkdirTemp("", "twgd-keys-")
+		x.dir, x.remove, err = scratch.Dir()
 	}
 	return filepath.Join(x.dir, cachedName(f)), err
 }
@@ -68,9 +69,9 @@ func (x *Index) path(f tablesink.File) (_ string, err error) {
 func (x *Index) Close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.temporary && x.dir != "" {
-		_ = os.RemoveAll(x.dir) // the system cleans what is left
-		x.dir = ""
+	if x.remove != nil {
+		x.remove()
+		x.dir, x.remove = "", nil
 	}
 }
 

@@ -34,7 +34,7 @@ func (k *Keeper) Snapshot(ctx context.Context, v View, failure func(error) error
 	}
 	s := &snapshot{keeper: k, ctx: ctx, view: v, truncated: v.truncations(known), failure: failure}
 	if !k.options.FromValue {
-		s.view.Deleted.Index = &Index{byRecordKey: true, temporary: true}
+		s.view.Deleted.Index = &Index{byRecordKey: true}
 		defer s.view.Deleted.Index.Close()
 	}
 	if err := f(s); err != nil || s.err == nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
@@ -28,11 +29,23 @@ import (
 type Program struct {
 	node.Build
 	Format config.Format // of the configuration; see nodeconfig.Format
+
+	ownsProcess bool // Main is running, so process-wide defaults may change
 }
 
 // loadConfig reads and checks a configuration: a file, or all files of a directory.
 func (prog *Program) loadConfig(path string) (*nodeconfig.Config, error) {
-	return nodeconfig.Load(prog.Format, path, nodeconfig.Peer{})
+	return prog.loadAs(path, nodeconfig.Peer{})
+}
+
+// loadAs is loadConfig for a node that joins a cluster. Temporary files then default to the node's
+// spool directory, because the system's may be small or read-only.
+func (prog *Program) loadAs(path string, peer nodeconfig.Peer) (*nodeconfig.Config, error) {
+	cfg, err := nodeconfig.Load(prog.Format, path, peer)
+	if err == nil && prog.ownsProcess {
+		scratch.Prefer(cfg.SpoolPath())
+	}
+	return cfg, err
 }
 
 // damagedExit returns the exit code for damaged data with the error, if it is one.
@@ -45,6 +58,7 @@ func damagedExit(err error) error {
 
 // Main runs the command that the process's arguments name, and exits.
 func (prog *Program) Main() {
+	prog.ownsProcess = true
 	ctx, stop := untilSignal()
 	cmd := prog.root()
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides

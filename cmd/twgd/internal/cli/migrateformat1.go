@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
@@ -19,9 +18,6 @@ import (
 // planFormat1 is the planner for data in storage format 1.
 func planFormat1(ctx context.Context, m *migration) ([]migrate.Step, error) {
 	opt := format1.Options{DataDir: m.cfg.Node.DataDir, Streams: m.streams, Partial: len(m.streams) < len(m.cfg.Streams), Command: "twgd migrate -c " + termtext.ShellWord(m.file), DryRun: m.dryRun}
-	if spool := filepath.Join(opt.DataDir, "spool"); isDir(spool) { // the system's directory may be small or read-only
-		opt.SpoolDir = spool
-	}
 	return format1.Plan(ctx, opt, m.progress)
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/move"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -86,7 +85,7 @@ func (m *migration) plan(ctx context.Context, old *migration) (steps []migrate.S
 var errEarlierFormat = errors.New("is stored in an earlier format")
 
 func (m *migration) planMove(ctx context.Context, old *migration, was, is *pipeline.Config) ([]migrate.Step, error) {
-	s := move.Stream{Old: was, New: is, Command: m.command(old), SpoolDir: existingSpool(m.cfg, old.cfg)}
+	s := move.Stream{Old: was, New: is, Command: m.command(old)}
 	s.Current = func(ctx context.Context, c *pipeline.Config) error {
 		before := migration{file: old.file, cfg: old.cfg, stream: c.Name, streams: []*pipeline.Config{c}, progress: new(migrate.Progress), dryRun: m.dryRun}
 		steps, err := before.conversions(ctx)
@@ -125,15 +124,4 @@ func (m *migration) command(old *migration) string {
 		line += " --stream " + m.stream
 	}
 	return line
-}
-
-// existingSpool returns the first spool directory that a node has created, or else an empty path.
-func existingSpool(configs ...*nodeconfig.Config) string {
-	for _, c := range configs {
-		dir := filepath.Join(c.Node.DataDir, "spool")
-		if _, err := os.Stat(dir); err == nil {
-			return dir
-		}
-	}
-	return ""
 }

@@ -116,9 +116,11 @@ var nodeID = regexp.MustCompile("^[A-Za-z0-9._-]{1,100}$")
 // SpoolDir creates and returns the directory for files that wait for their upload to object
 // storage.
 func (c *Config) SpoolDir() (string, error) {
-	dir := filepath.Join(c.Node.DataDir, "spool")
-	return dir, os.MkdirAll(dir, 0o755)
+	return c.SpoolPath(), os.MkdirAll(c.SpoolPath(), 0o755)
 }
+
+// SpoolPath returns the directory of SpoolDir without creating it.
+func (c *Config) SpoolPath() string { return filepath.Join(c.Node.DataDir, "spool") }
 
 // Modes of a node, as node.mode sets them. The third one, both, does what the two do.
 const (

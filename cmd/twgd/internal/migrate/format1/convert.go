@@ -77,7 +77,7 @@ func (s *stream) readChain(ctx context.Context, c *chain, f func(raw.Commit) err
 func (s *stream) convert(ctx context.Context, p *migrate.Progress) (err error) {
 	r := &s.config.Raw
 	store, err := raw.Open(ctx, raw.Options{Bucket: s.bucket, Stream: s.config.Name, Node: writerName, Codec: r.Compression,
-		Shared: !s.local, Fold: time.Duration(r.Fold), SpoolDir: s.opt.SpoolDir, Migrating: true})
+		Shared: !s.local, Fold: time.Duration(r.Fold), Migrating: true})
 	if err != nil {
 		return err
 	}

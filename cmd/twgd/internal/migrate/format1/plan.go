@@ -21,12 +21,11 @@ import (
 
 // Options describe the node whose data is converted.
 type Options struct {
-	DataDir  string
-	SpoolDir string // for segments before their upload; empty means the system's directory
-	Streams  []*pipeline.Config
-	Partial  bool   // the node has other streams too, so its own files are left for later
-	Command  string // resumes the migration
-	DryRun   bool   // the steps will not be run, so a running node is noted and not refused
+	DataDir string
+	Streams []*pipeline.Config
+	Partial bool   // the node has other streams too, so its own files are left for later
+	Command string // resumes the migration
+	DryRun  bool   // the steps will not be run, so a running node is noted and not refused
 }
 
 // Plan returns the steps that convert a node's data, or none if all of it is current. It changes nothing.

@@ -17,7 +17,6 @@ import (
 type folder struct {
 	at     config.Location
 	stream string
-	spool  string
 }
 
 // String omits the settings of a bucket.
@@ -89,7 +88,7 @@ func (f folder) singleNode() bool {
 
 // with calls use with the folder's bucket. It creates a missing directory.
 func (f folder) with(ctx context.Context, use func(objstore.Bucket) error) error {
-	b, err := objstore.Open(ctx, string(f.at), objstore.Options{SpoolDir: f.spool})
+	b, err := objstore.Open(ctx, string(f.at), objstore.Options{})
 	if err != nil {
 		return err
 	}

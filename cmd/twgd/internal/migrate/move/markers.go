@@ -13,7 +13,7 @@ import (
 
 // begin stores the markers. The one in the new raw store comes first, because it identifies the plan.
 func (m *plan) begin(ctx context.Context, _ *migrate.Progress) error {
-	source := folder{m.Old.Raw.To, m.Old.Name, m.SpoolDir}
+	source := folder{m.Old.Raw.To, m.Old.Name}
 	if source.singleNode() { // a node with another data directory may be using it
 		lock, err := objstore.Lock(filepath.Join(source.dir(), lockName))
 		if err != nil {

@@ -26,7 +26,6 @@ import (
 type Stream struct {
 	Old, New *pipeline.Config
 	Command  string // that resumes the move, for the markers
-	SpoolDir string // for uploads; empty means the system's directory
 	// Current returns an error if the data of this old configuration is in an earlier format.
 	Current func(context.Context, *pipeline.Config) error
 }
@@ -66,7 +65,7 @@ type plan struct {
 
 // Plan returns the steps that are left, or none if nothing has to move. It changes nothing.
 func Plan(ctx context.Context, s Stream, p *migrate.Progress) ([]migrate.Step, error) {
-	m := &plan{Stream: s, home: folder{s.New.Raw.To, s.New.Name, s.SpoolDir}}
+	m := &plan{Stream: s, home: folder{s.New.Raw.To, s.New.Name}}
 	if err := m.compare(p); err != nil {
 		return nil, err
 	}
@@ -101,7 +100,7 @@ func Plan(ctx context.Context, s Stream, p *migrate.Progress) ([]migrate.Step, e
 // compare lists the transfers that the two configurations imply.
 func (m *plan) compare(p *migrate.Progress) error {
 	add := func(t transfer) {
-		t.from.stream, t.from.spool, t.to.stream, t.to.spool = m.New.Name, m.SpoolDir, m.New.Name, m.SpoolDir
+		t.from.stream, t.to.stream = m.New.Name, m.New.Name
 		t.command = m.Command
 		same := t.from.same(t.to)
 		if t.inPlace = same && t.kind == rawStore && t.to.dir() != "" && m.New.Raw.Shared; t.inPlace || !same {
@@ -203,7 +202,7 @@ func (m *plan) selectPending(ctx context.Context, p *migrate.Progress) error {
 		return nil
 	}
 	old := *m.Old
-	source := folder{old.Raw.To, old.Name, m.SpoolDir}
+	source := folder{old.Raw.To, old.Name}
 	if source.same(m.home) { // either configuration may be ahead of the directory
 		old.Raw.Shared = !source.singleNode()
 	}

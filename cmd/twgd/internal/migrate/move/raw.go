@@ -138,13 +138,13 @@ func (r *rawMove) eachChain(ctx context.Context, f chainFunc) error {
 	return r.with(ctx, func(from, to objstore.Bucket) error {
 		exclusive := r.from.singleNode()
 		source, err := raw.Open(ctx, raw.Options{Bucket: from, Stream: r.old.Name, Codec: r.old.Raw.Compression,
-			Shared: !exclusive, ReadOnly: !exclusive, Migrating: true, SpoolDir: r.from.spool})
+			Shared: !exclusive, ReadOnly: !exclusive, Migrating: true})
 		if err != nil {
 			return err
 		}
 		defer source.Close()
 		options := r.new.RawOptions(to)
-		options.Node, options.SpoolDir, options.Migrating = "migrate", r.to.spool, true
+		options.Node, options.Migrating = "migrate", true
 		target, err := raw.Open(ctx, options)
 		if err != nil {
 			return err
