@@ -17,4 +17,7 @@
 //
 // In a cluster, package recovery lets all nodes share the backlog of a lane. A stream without raw has
 // one sink, and commits only the positions that this sink covers; see [Gate].
+//
+// The files config*.go, stream*.go, status*.go and tools*.go have the configuration, the lifecycle, the
+// status and the commands on a stream's data.
 package pipeline

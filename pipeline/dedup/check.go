@@ -1,6 +1,3 @@
-// Package dedup finds the records of a stream that have equal content. It hashes the content of
-// each record, claims the hashes in the cluster's dedup set, and returns the records whose hash
-// another record has claimed. It does not decide what happens to them.
 package dedup
 
 import (

@@ -2,45 +2,38 @@ package structure
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestArchitectureNamesWhatExists looks for every file and package that docs/ARCHITECTURE.md names,
-// and for the functions and types that it names together with a file.
 func TestArchitectureNamesWhatExists(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	quoted := regexp.MustCompile("`([^`]+)`")
-	for _, m := range quoted.FindAllStringSubmatch(string(doc), -1) {
-		name := strings.TrimSuffix(strings.TrimSuffix(m[1], "/**"), "/*")
-		if !strings.Contains(name, "/") || strings.ContainsAny(name, " {<") || name == "sources/mqtt" {
-			continue
-		}
-		if _, err := os.Stat(filepath.Join("../..", name)); err != nil {
-			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", name)
+	places := regexp.MustCompile("`([\\w/.]+)`").FindAllStringSubmatch(string(doc), -1)
+	if len(places) == 0 {
+		t.Fatal("docs/ARCHITECTURE.md names no place")
+	}
+	for _, m := range places {
+		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil {
+			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[1])
 		}
 	}
-	_, answers, _ := strings.Cut(string(doc), "## Where is …?")
-	for answer := range strings.SplitSeq(answers, "\n- **") {
-		var code strings.Builder
-		var names []string
-		for _, m := range quoted.FindAllStringSubmatch(answer, -1) {
-			if strings.HasSuffix(m[1], ".go") {
-				src, _ := os.ReadFile(filepath.Join("../..", m[1]))
-				code.Write(src)
-			} else if regexp.MustCompile(`^[A-Za-z]+$`).MatchString(m[1]) {
-				names = append(names, m[1])
-			}
-		}
-		for _, name := range names {
-			if !regexp.MustCompile(`(?m)^(func|type) (\([^)]*\) )?` + name + `\b`).MatchString(code.String()) {
-				t.Errorf("docs/ARCHITECTURE.md names %s, which is in none of the files beside it", name)
-			}
-		}
+}
+
+// The architecture page names only the main packages, and leaves the rest to their comments.
+func TestEveryPackageHasAComment(t *testing.T) {
+	list := exec.Command("go", "list", "-f", `{{if and .GoFiles (not .Doc)}}{{.ImportPath}}{{end}}`, "./...")
+	list.Dir = "../.."
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal("go list: ", err)
+	}
+	for name := range strings.FieldsSeq(string(out)) {
+		t.Errorf("%s has no package comment", name)
 	}
 }

@@ -2,47 +2,57 @@
 package structure
 
 import (
-	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 )
 
 const module = "github.com/stream-arrow/twgd"
 
-// rule is a row of the table "Who may import what" in docs/ARCHITECTURE.md.
-type rule struct{ packages, allowed []string }
+// libraries is everything below the command.
+const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/** sinks/** pipeline/**"
 
-func rules(t *testing.T) (out []rule) {
-	t.Helper()
-	doc, err := os.ReadFile("../../docs/ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(doc), "## Who may import what")
-	section, _, _ = strings.Cut(section, "\n## ")
-	quoted := regexp.MustCompile("`([^`]+)`")
-	names := func(cell string) (out []string) {
-		for _, m := range quoted.FindAllStringSubmatch(cell, -1) {
-			out = append(out, m[1])
-		}
-		return out
-	}
-	for _, row := range regexp.MustCompile(`(?m)^\| (.*) \| (.*) \|$`).FindAllStringSubmatch(section, -1) {
-		if packages := names(row[1]); len(packages) > 0 {
-			out = append(out, rule{packages, names(row[2])})
-		}
-	}
-	if len(out) == 0 {
-		t.Fatal("docs/ARCHITECTURE.md has no table of imports")
-	}
-	return out
+// rules says who may import what, directly or indirectly. The first matching rule applies, and tests are exempt.
+var rules = []struct{ packages, allowed string }{
+	{"internal/avrofile internal/refill", "internal/record"},
+	{"internal/events", "internal/termtext"},
+	{"internal/extsort", "internal/scratch"},
+	{"internal/objstore", "internal/httpretry internal/scratch"},
+	{"internal/awsapi", "internal/httpretry"},
+	{"internal/oauth", "internal/httpretry internal/tlsfiles"},
+	{"internal/pulsarconn", "internal/config internal/httpretry internal/oauth internal/record internal/tlsfiles"},
+	{"internal/kafkaconn", "internal/config internal/httpretry internal/oauth internal/tlsfiles"},
+	{"internal/iceberg/**",
+		"internal/iceberg/** internal/awsapi internal/httpretry internal/oauth internal/objstore internal/scratch internal/tlsfiles"},
+	{"internal/**", ""},
+	{"lease dedupset fsm/settings fsm/members", "internal/binenc internal/retry"},
+	{"fsm backup cluster/**",
+		"lease dedupset fsm/** backup cluster/** internal/objstore internal/scratch internal/httpretry internal/config internal/binenc internal/retry"},
+	{"sources/**", "internal/** sources/**"},
+	{"sinks/delta/**",
+		"internal/** sinks sinks/internal/** sinks/delta/** pipeline/codec pipeline/codec/column pipeline/codec/json pipeline/codec/internal/**"},
+	{"sinks/iceberg/** sinks/internal/convert sinks/internal/lakehouse sinks/internal/tablesink sinks/internal/upsert",
+		"internal/** sinks sinks/internal/** sinks/iceberg/** pipeline/codec pipeline/codec/column pipeline/codec/json pipeline/codec/internal/**"},
+	{"sinks/flight sinks/zerobus sinks/files sinks/pulsar sinks/internal/arrowput sinks/internal/rowfile",
+		"internal/** sinks sinks/internal/** pipeline/codec pipeline/codec/arrow pipeline/codec/column"},
+	{"sinks/**", "internal/** sinks sinks/internal/** pipeline/codec/column"},
+	{"pipeline/codec/arrow", "pipeline/codec pipeline/codec/column"},
+	{"pipeline/codec/**",
+		"pipeline/codec pipeline/codec/avro pipeline/codec/column pipeline/codec/json pipeline/codec/protobuf pipeline/codec/xml pipeline/codec/internal/**"},
+	{"pipeline/internal/intake",
+		"pipeline/lane pipeline/dedup pipeline/schema/** pipeline/tables/** pipeline/codec/** pipeline/tracing pipeline/internal/misfits internal/** dedupset sources sinks sinks/raw"},
+	{"pipeline/**", "pipeline/** internal/** lease dedupset sources sinks sinks/raw sinks/fileranges"},
+	{"cmd/twgd/internal/exit", ""},
+	{"cmd/twgd/internal/nodeconfig", "cmd/twgd/internal/exit " + libraries},
+	{"cmd/twgd/internal/node cmd/twgd/internal/starter", "cmd/twgd/internal/exit cmd/twgd/internal/nodeconfig cmd/twgd/internal/migrate/** " + libraries},
+	{"cmd/twgd/internal/cli cmd/twgd/internal/lambda", "cmd/twgd/internal/** " + libraries},
+	{"cmd/twgd/internal/**", "cmd/twgd/internal/migrate/** " + libraries},
+	{"cmd/twgd cmd/twgd/app", "cmd/twgd/** " + libraries},
 }
 
 // matches tells whether one of the patterns names the package. "a/**" is a and all packages below it.
-func matches(patterns []string, name string) bool {
-	for _, p := range patterns {
+func matches(patterns, name string) bool {
+	for p := range strings.FieldsSeq(patterns) {
 		if below, ok := strings.CutSuffix(p, "/**"); ok && (name == below || strings.HasPrefix(name, below+"/")) || p == name {
 			return true
 		}
@@ -63,7 +73,7 @@ func TestImports(t *testing.T) {
 	if err != nil {
 		t.Fatal("go list: ", err)
 	}
-	rules, seen := rules(t), map[int]bool{}
+	seen := map[int]bool{}
 	for line := range strings.Lines(string(out)) {
 		fields := strings.Fields(line)
 		name := strings.TrimPrefix(fields[0], module+"/")
@@ -79,18 +89,18 @@ func TestImports(t *testing.T) {
 			for _, dep := range fields[1:] {
 				dep, ours := strings.CutPrefix(dep, module+"/")
 				if ours && (forTests(dep) || !matches(r.allowed, dep)) {
-					t.Errorf("%s needs %s, which the table in docs/ARCHITECTURE.md does not allow", name, dep)
+					t.Errorf("%s needs %s, which its rule does not allow", name, dep)
 				}
 			}
 			break
 		}
 		if !found {
-			t.Errorf("docs/ARCHITECTURE.md does not say what %s may import", name)
+			t.Errorf("no rule says what %s may import", name)
 		}
 	}
 	for i, r := range rules {
 		if !seen[i] {
-			t.Errorf("docs/ARCHITECTURE.md names packages that do not exist: %v", r.packages)
+			t.Errorf("a rule names packages that do not exist: %v", r.packages)
 		}
 	}
 }

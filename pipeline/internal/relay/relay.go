@@ -3,6 +3,9 @@
 // The sink's coverage is the stream's position. Batches go straight into the lane, the source is told
 // only what the sink covers, and whatever the lane needs a second time is read from the source. A raw
 // store without records keeps the first offsets, the owners and the states of file sinks.
+//
+// Batches are not kept until they are durable, since that would limit a file to the memory budget. The
+// lane rereads them over a separate connection.
 package relay
 
 import (
