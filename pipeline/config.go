@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -167,7 +168,7 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 	for j := range s.Sinks {
 		k, at := &s.Sinks[j], fmt.Sprintf("%s.sinks[%d].", path, j)
 		k.relaxed = !k.Durable && d.Given(at+"durable")
-		if c, ok := k.Options.(sinks.Completer); ok {
+		if c := ability.OfOptions(k.Options).Completer; c != nil {
 			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given(), Derived: s.TableOf(k) != "", Volatile: s.traitsOf(k).Volatile, Absent: record.AllParts &^ s.Parts()}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
 		}
 		if k.Options != nil && !d.Given(at+"deadline") {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -282,13 +283,13 @@ func (s *Config) checkTables(d *config.File, path string) {
 // refuseTable returns why a sink cannot take its table, or "".
 func (s *Config) refuseTable(k *SinkConfig) string {
 	traits, err := s.Definitions().TraitsOf(k.From)
-	deriving, ok := k.Options.(sinks.Deriving)
+	deriving := ability.OfOptions(k.Options).Deriving
 	switch {
 	case errors.As(err, new(*tables.TableError)): // reported at the table
 		return ""
 	case err != nil:
 		return err.Error()
-	case !ok:
+	case deriving == nil:
 		return "a " + k.Kind + " sink writes records as they arrived, and cannot take a derived table"
 	case !k.Options.Typed():
 		return "a derived table requires rows: typed"
@@ -298,8 +299,8 @@ func (s *Config) refuseTable(k *SinkConfig) string {
 
 // refuseVolatile returns why a sink cannot take a table that calls a sidecar, or "".
 func refuseVolatile(k *SinkConfig, traits tables.Traits) string {
-	switch checker, ok := k.Options.(sinks.VolatileChecker); {
-	case traits.Volatile && ok:
+	switch checker := ability.OfOptions(k.Options).VolatileChecker; {
+	case traits.Volatile && checker != nil:
 		return checker.CheckVolatile()
 	case traits.Volatile && traits.Indexed:
 		return "a " + k.Kind + " sink cannot take a table with both unnest and a sidecar, because a record that is written again could get rows " +

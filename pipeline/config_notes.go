@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/termtext"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -86,7 +86,7 @@ func (s *Config) deliveryNotes() (out []string) {
 		note("shards are read in no particular order, so keep: latest may keep an older row of a key that is in several files; to prevent that, remove shards")
 	}
 	for _, k := range s.Sinks {
-		if r, ok := k.Options.(sinks.Relaxable); ok && k.relaxed {
+		if r := ability.OfOptions(k.Options).Relaxable; r != nil && k.relaxed {
 			note("sink %s is not durable: %s", k.Name, r.Relaxed())
 		} else if k.relaxed {
 			note("durable: false has no effect on sink %s, because a %s sink is always durable", k.Name, k.Kind)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -73,7 +74,7 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 		opt.DecodeKey = c.unmaskedKeyDecoder(bucket)
 	}
 	for i, sink := range all {
-		eraser, _ := sink.(sinks.Eraser)
+		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
 		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.tap(name))})
 	}
@@ -181,7 +182,7 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe
 			lazy := lazyEraser{*e, open}
 			*e = lazy
-			if sweeper, ok := sink.(sinks.Sweeper); ok {
+			if sweeper := ability.Of(sink).Sweeper; sweeper != nil {
 				*e = lazySweeper{lazy, sweeper}
 			}
 		}
@@ -240,6 +241,6 @@ func (c *Config) versioned(ctx context.Context, raw, quarantine objstore.Bucket,
 }
 
 func sinkVersioned(ctx context.Context, sink sinks.Sink) bool {
-	s, ok := sink.(sinks.VersionReporter)
-	return ok && s.Versioned(ctx)
+	s := ability.Of(sink).VersionReporter
+	return s != nil && s.Versioned(ctx)
 }

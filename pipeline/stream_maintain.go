@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/forget"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // maintainAfter stops reading, does the maintenance that is due, and records the outcome in p. After a
@@ -60,7 +60,7 @@ func (s *Stream) maintain(ctx context.Context, o *openStream, p *LoadProgress) (
 	}
 	step("reject log compaction", o.rejects.index.Fold(ctx))
 	for i, l := range o.lanes {
-		if k, ok := o.sinks[i].(sinks.Maintainer); ok && l.Status().Reason == "" { // a paused or failing sink is left alone
+		if k := ability.Of(o.sinks[i]).Maintainer; k != nil && l.Status().Reason == "" { // a paused or failing sink is left alone
 			step("sink "+l.Name(), k.Maintain(ctx))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -350,7 +351,7 @@ func (s *RawReader) sinkIsEmpty(ctx context.Context, i int) (bool, error) {
 		return false, err
 	}
 	defer sink.Close()
-	if _, readable := sink.(sinks.RowReader); !readable || sink.Traits().WriteOnly {
+	if ability.Of(sink).RowReader == nil || sink.Traits().WriteOnly {
 		return false, nil
 	}
 	if !sink.Traits().Files {
@@ -383,7 +384,7 @@ func ignoreNotCreated(err error) error {
 
 // hasRow looks near the end of raw first, so that a database does not have to sort a large table.
 func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64) (bool, error) {
-	if files, ok := sink.(sinks.Spot); ok {
+	if files := ability.Of(sink).Spot; files != nil {
 		first, err := files.First(ctx, p)
 		return !first.Empty(), err
 	}
@@ -392,7 +393,7 @@ func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64)
 		if span.Empty() {
 			continue
 		}
-		for _, err := range sink.(sinks.RowReader).ReadRows(ctx, p, record.NewSpanSet(span)) {
+		for _, err := range ability.Of(sink).RowReader.ReadRows(ctx, p, record.NewSpanSet(span)) {
 			return err == nil, ignoreNotCreated(err)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/retention"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -64,7 +64,7 @@ func (s *Stream) expire(ctx context.Context, o *openStream) {
 func (o *openStream) expireEvery() time.Duration {
 	var ages []time.Duration
 	for _, k := range o.sinks {
-		if e, ok := k.(sinks.Expirer); ok {
+		if e := ability.Of(k).Expirer; e != nil {
 			ages = append(ages, e.Keeps())
 		}
 	}
@@ -182,8 +182,8 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 // First: then a file that is gone is never taken for a lost one.
 func (s *Stream) expireFiles(ctx context.Context, o *openStream, p record.Partition) error {
 	for i, l := range o.lanes {
-		sink, ok := o.sinks[i].(sinks.Expirer)
-		if !ok || sink.Keeps() == 0 {
+		sink := ability.Of(o.sinks[i]).Expirer
+		if sink == nil || sink.Keeps() == 0 {
 			continue
 		}
 		below, err := sink.WrittenBefore(ctx, p, time.Now().Add(-sink.Keeps()))

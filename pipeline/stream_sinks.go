@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -143,7 +144,7 @@ func (c *Config) ranges(bucket objstore.Bucket, r *raw.Store, sink sinks.Sink, n
 // typers returns those of the stream's open sinks whose tables have a column for each of its fields.
 func (s *Config) typers(open []sinks.Sink) (out []sinks.Typer) {
 	for i, sink := range open {
-		if t, ok := sink.(sinks.Typer); ok && s.Sinks[i].Options.Typed() && s.TableOf(&s.Sinks[i]) == "" {
+		if t := ability.Of(sink).Typer; t != nil && s.Sinks[i].Options.Typed() && s.TableOf(&s.Sinks[i]) == "" {
 			out = append(out, t)
 		}
 	}
@@ -165,7 +166,7 @@ func (s *Config) acceptRejects(raw objstore.Bucket, c *SinkConfig, sink sinks.Si
 	accepts := func(ctx context.Context, topic string) (bool, error) {
 		return rejects.Accepted(ctx, raw, s.Name, c.Name, topic)
 	}
-	if blocker, ok := sink.(sinks.TopicBlocker); ok {
+	if blocker := ability.Of(sink).TopicBlocker; blocker != nil {
 		blocker.AcceptRejects(accepts)
 	}
 	return accepts

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -164,22 +165,21 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 	*p.Versioned = err == nil && sinkVersioned(ctx, sink)
 	if err == nil && c.Options.Typed() {
 		places, err = s.places(ctx, sink, s.TableOf(c), raw)
-	} else if tables, ok := sink.(sinks.PerTopic); ok && err == nil {
+	} else if tables := ability.Of(sink).PerTopic; tables != nil && err == nil {
 		err = s.probeTables(ctx, tables)
 	}
-	_, checks := sink.(sinks.RowChecker)
-	*p.Unsampled = err == nil && checks && c.Options.Typed()
+	*p.Unsampled = err == nil && ability.Of(sink).RowChecker != nil && c.Options.Typed()
 	if (err == nil && sinks.KeepsLatest(sink) || *p.Unsampled) && s.TableOf(c) == "" {
 		err = s.probeRecords(ctx, sink, c, p.Unsampled)
 	}
 	// Missing privileges come first, because they may be the cause of the other error.
-	if checker, ok := sink.(sinks.AccessChecker); ok {
+	if checker := ability.Of(sink).AccessChecker; checker != nil {
 		if denied := checker.CheckAccess(ctx); denied != nil {
 			return places, denied
 		}
 	}
-	for _, part := range []any{c.Options, sink} {
-		if partly, ok := part.(sinks.PartlyProbed); ok {
+	for _, partly := range []sinks.PartlyProbed{ability.OfOptions(c.Options).PartlyProbed, ability.Of(sink).PartlyProbed} {
+		if partly != nil {
 			*p.NotChecked = append(*p.NotChecked, partly.NotProbed()...)
 		}
 	}
@@ -233,7 +233,7 @@ func (s *Config) probedTopics(ctx context.Context, sink sinks.Sink) (topics []re
 	if err != nil || topics[0].Topic != "" {
 		return topics, err
 	}
-	if _, perTopic := sink.(sinks.PerTopic); perTopic || s.Decode.NeedsRegistry() {
+	if ability.Of(sink).PerTopic != nil || s.Decode.NeedsRegistry() {
 		return nil, nil
 	}
 	return []record.Partition{{Topic: s.Name}}, nil
@@ -257,13 +257,13 @@ func (s *Config) probeTables(ctx context.Context, tables sinks.PerTopic) error {
 
 // placesIn returns where the fields of a shape go. Files have a column for each.
 func placesIn(sink sinks.Sink, shape *column.Shape) (out []sinks.Place, err error) {
-	if s, ok := sink.(sinks.Selective); ok {
+	if s := ability.Of(sink).Selective; s != nil {
 		return s.Plan(shape)
 	}
 	for _, f := range shape.Fields {
 		out = append(out, sinks.Place{Field: f, Column: f.Name})
 	}
-	if s, ok := sink.(sinks.ColumnNamer); ok {
+	if s := ability.Of(sink).ColumnNamer; s != nil {
 		for i, name := range s.ColumnNames(shape) {
 			out[i].Column = name
 		}
@@ -303,7 +303,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 		var values *schema.Values
 		if c.Options.Typed() {
 			values = s.valuesFor(t.bucket, c)
-			if typer, ok := sink.(sinks.Typer); ok {
+			if typer := ability.Of(sink).Typer; typer != nil {
 				values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
 			}
 		}
@@ -330,10 +330,10 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 }
 
 func checkRows(ctx context.Context, table sinks.Sink, b *sinks.Batch) (err error) {
-	if checker, ok := table.(sinks.KeyChecker); ok {
+	if checker := ability.Of(table).KeyChecker; checker != nil {
 		err = checker.CheckKeys(ctx, b)
 	}
-	if checker, ok := table.(sinks.RowChecker); ok && err == nil && b.Values != nil && len(b.Records) > 0 {
+	if checker := ability.Of(table).RowChecker; checker != nil && err == nil && b.Values != nil && len(b.Records) > 0 {
 		err = checker.CheckRows(ctx, b)
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -265,8 +266,8 @@ func (r *rebuilder) alterDerived(ctx context.Context, j *rebuild.Job) error {
 		} else if err != nil {
 			return err
 		}
-		table, ok := sink.(sinks.TableRewriter)
-		for n := 0; ok && n < len(shapes[i].Fields); n++ {
+		table := ability.Of(sink).TableRewriter
+		for n := 0; table != nil && n < len(shapes[i].Fields); n++ {
 			statement, err := table.Retype(ctx, shapes[i].Fields[n])
 			if err != nil {
 				return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -141,7 +142,7 @@ func (r *retyper) openSinks(ctx context.Context) error {
 			return fmt.Errorf("sink %s: %w", j.Name, err)
 		}
 		for _, table := range tables {
-			if _, separate := j.Sink.(sinks.PerTopic); !separate {
+			if ability.Of(j.Sink).PerTopic == nil {
 				j.Topic, j.Partitions = "", r.partitions // all topics share the altered column
 			}
 			if a := table.PlanRetype(r.field); a.Manual {
@@ -182,7 +183,7 @@ func (r *retyper) tables(ctx context.Context, j *rebuild.Job) (out []sinks.Table
 		} else if err != nil {
 			return nil, err
 		}
-		if table, ok := one.(sinks.TableRewriter); ok && !slices.Contains(out, table) {
+		if table := ability.Of(one).TableRewriter; table != nil && !slices.Contains(out, table) {
 			out = append(out, table)
 		}
 	}

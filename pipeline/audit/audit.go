@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -349,7 +350,7 @@ func (a *auditor) holdings(ctx context.Context, f *PartitionFacts) error {
 		a.readNoted(ctx, i, f)
 		if s.answers() && s.Fresh == "" {
 			set, err := a.Sinks[i].Sink.Coverage(ctx, f.Partition)
-			if w, ok := a.Sinks[i].Sink.(sinks.Waiter); ok && err == nil {
+			if w := ability.Of(a.Sinks[i].Sink).Waiter; w != nil && err == nil {
 				h.waited, err = w.Waited(ctx, f.Partition)
 			}
 			h.Coverage = set

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -65,7 +66,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 {
 			continue
 		}
-		name := sinks.TableName(a.Sinks[i].Sink, f.Partition.Topic)
+		name := ability.TableName(a.Sinks[i].Sink, f.Partition.Topic)
 		if tables[name] == nil {
 			tables[name] = &latestTable{auditor: a, sink: i, team: team}
 		}
@@ -91,8 +92,8 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
-	source, ok := sink.(sinks.Snapshotter)
-	if !ok {
+	source := ability.Of(sink).Snapshotter
+	if source == nil {
 		return errors.New("this type of sink cannot read its rows back")
 	}
 	var partitions []*record.Partition
@@ -122,7 +123,7 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 
 // readRows calls f with a source of the rows that have these offsets. It reads each file once, if the snapshot can.
 func (t *latestTable) readRows(ctx context.Context, offsets map[record.Partition]record.SpanSet, f func(rowSource) error) error {
-	if scanner, ok := t.snapshot.(sinks.RowScanner); ok && len(offsets) > 0 {
+	if scanner := ability.OfSnapshot(t.snapshot).RowScanner; scanner != nil && len(offsets) > 0 {
 		rows, err := spool.Scan(ctx, scanner, offsets, min(t.cores, maxReaders))
 		if err != nil {
 			return err
@@ -130,7 +131,7 @@ func (t *latestTable) readRows(ctx context.Context, offsets map[record.Partition
 		defer rows.Close()
 		return f(scannedRows(rows))
 	}
-	if _, unordered := t.snapshot.(sinks.UnorderedSnapshot); !unordered {
+	if ability.OfSnapshot(t.snapshot).UnorderedSnapshot == nil {
 		return f(t.snapshot.ReadRows)
 	}
 	return f(func(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {

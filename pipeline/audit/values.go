@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -102,7 +103,7 @@ type rowSource func(context.Context, record.Partition, record.SpanSet) iter.Seq2
 
 func (a *auditor) compareSink(ctx context.Context, i int) {
 	s := &sinkValues{auditor: a, sink: i, comparers: a.comparers(a.Decode)}
-	s.reader, _ = a.Sinks[i].Sink.(sinks.RowReader)
+	s.reader = ability.Of(a.Sinks[i].Sink).RowReader
 	var all []*partitionValues
 	for n := range a.facts.Partitions {
 		switch f := &a.facts.Partitions[n]; {
@@ -156,16 +157,15 @@ func (s *sinkValues) compare(ctx context.Context, all []*partitionValues) {
 			wanted[p.Partition] = p.values.ranges
 		}
 	}
-	divider, divides := s.reader.(sinks.Divider)
-	scanner, scans := s.reader.(sinks.RowScanner)
-	_, parallel := s.reader.(sinks.ParallelReader)
+	can := ability.Of(s.reader)
+	parallel := can.ParallelReader != nil
 	var parts []map[record.Partition]record.SpanSet
-	if divides && scans && len(wanted) > 1 {
+	if can.Divider != nil && can.RowScanner != nil && len(wanted) > 1 {
 		s.Progress("indexing the files of sink " + s.Sinks[s.sink].Name)
-		parts, _ = divider.Divide(ctx, wanted, max(partRows, rowsPerPartition*int64(len(wanted))), maxPartRows)
+		parts, _ = can.Divider.Divide(ctx, wanted, max(partRows, rowsPerPartition*int64(len(wanted))), maxPartRows)
 	}
 	for _, part := range parts {
-		if rows, err := spool.Scan(ctx, scanner, part, min(s.cores, maxReaders)); err == nil {
+		if rows, err := spool.Scan(ctx, can.RowScanner, part, min(s.cores, maxReaders)); err == nil {
 			s.comparePart(ctx, all, part, scannedRows(rows), true)
 			rows.Close()
 		} else { // this tells which partitions the error concerns, and needs no temporary file

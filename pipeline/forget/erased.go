@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -28,8 +29,8 @@ func erasedKey(stream, request string, p record.Partition, n int) string {
 
 // ReplicaID identifies a sink's table of a topic, so that a later table is not taken to remember what that one did.
 func ReplicaID[T any](ctx context.Context, name string, sink T, topic string) (string, error) {
-	tables, ok := any(sink).(sinks.TableIdentifier)
-	if !ok {
+	tables := ability.Of(sink).TableIdentifier
+	if tables == nil {
 		return name, nil
 	}
 	id, err := tables.TableID(ctx, topic)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -116,8 +117,8 @@ func (m *matcher) sought(offsets record.SpanSet, is *Progress) sinks.Sought {
 // findCopies reports files of other programs and stores that keep old versions.
 func (w *Worker) findCopies(ctx context.Context, m *matcher, rows map[record.Partition]sinks.Sought, t *Totals) (failed error) {
 	for _, s := range w.opt.Sinks {
-		finder, ok := s.Eraser.(sinks.CopyFinder)
-		if !ok {
+		finder := ability.Of(s.Eraser).CopyFinder
+		if finder == nil {
 			continue
 		}
 		files, err := finder.Copies(ctx, m.filter, rows)

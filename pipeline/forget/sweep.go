@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -18,8 +19,8 @@ func (w *Worker) sweep(ctx context.Context, s *Selection, m *matcher, rows map[r
 	maps.DeleteFunc(q.Rows, func(p record.Partition, _ sinks.Sought) bool { return !s.Includes(p) })
 	seen = map[string]bool{}
 	for _, sink := range w.opt.Sinks {
-		sweeper, ok := sink.Eraser.(sinks.Sweeper)
-		if !ok {
+		sweeper := ability.Of(sink.Eraser).Sweeper
+		if sweeper == nil {
 			continue
 		}
 		left, err := w.leftEarlier(ctx)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -93,7 +94,7 @@ func answer(ctx context.Context, calls []*call) {
 }
 
 func callTogether(ctx context.Context, same []*call) (map[record.Partition]sinks.EraseResult, error) {
-	eraser, q := same[0].sink.Eraser.(sinks.BulkEraser), same[0].query
+	eraser, q := ability.Of(same[0].sink.Eraser).BulkEraser, same[0].query
 	records, below := map[record.Partition][]sinks.Erased{}, map[record.Partition]int64{}
 	for _, c := range same {
 		if records[c.partition] = c.records; q != nil {
@@ -120,7 +121,7 @@ func (c *call) repeatAlone(ctx context.Context, removed bool) {
 
 // call calls the sink's Eraser, together with other partitions if it can.
 func (s Sink) call(ctx context.Context, c *call) (sinks.EraseResult, error) {
-	if _, bulk := s.Eraser.(sinks.BulkEraser); bulk {
+	if ability.Of(s.Eraser).BulkEraser != nil {
 		c.sink = s
 		s.gathering.pause(c)
 		return c.result, c.err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -153,7 +154,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 		if err := report(ctx, ld.rejects); err != nil {
 			return sinks.Receipt{}, refused(err)
 		}
-		if w, ok := ld.sink.(sinks.RejectNoter); ok {
+		if w := ability.OfWriter(ld.sink).RejectNoter; w != nil {
 			w.NoteRejects(ld.rejects)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -206,7 +207,7 @@ func (l *Lane) unused(ctx context.Context, p record.Partition) error {
 }
 
 // spot is the sink of a lane that writes files.
-func (l *Lane) spot() sinks.Spot { return l.opt.Sink.(sinks.Spot) }
+func (l *Lane) spot() sinks.Spot { return ability.Of(l.opt.Sink).Spot }
 
 // Ask asks the sink anew what it holds of a partition: where others write it too, what the lane knows is never all. It is for
 // partitions that are assigned or adopted, and waits for the answer.
@@ -418,7 +419,7 @@ func (l *Lane) of(p record.Partition) *coverage {
 
 // links counts the connections that the sink has made, where it works over connections.
 func (l *Lane) links() int64 {
-	if s, ok := l.opt.Sink.(sinks.Linked); ok {
+	if s := ability.Of(l.opt.Sink).Linked; s != nil {
 		return s.Connections()
 	}
 	return 0

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -16,7 +17,7 @@ type MisfitCounter interface {
 // noteDecoded adds the counts and misfits of a slice to a load.
 func (l *Lane) noteDecoded(ld *load, s sifted, d *decoder) {
 	ld.derived = ld.derived.Add(s.tally)
-	if _, selective := l.opt.Sink.(sinks.Selective); d == nil || selective && d.table == nil { // it reports them all
+	if d == nil || ability.Of(l.opt.Sink).Selective != nil && d.table == nil { // it reports them all
 		return
 	}
 	list := misfits.Unreported(l.opt.Sink, d.misfits(s))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -16,8 +17,8 @@ const rereadGap = 2000
 
 // AllowRereads lets a sinks.Rereader read raw. The other arguments are those of NewDeriver.
 func AllowRereads(sink sinks.Sink, raw Raw, values *schema.Values, tap *tables.Tap, maxRecord int64) {
-	r, ok := sink.(sinks.Rereader)
-	if !ok {
+	r := ability.Of(sink).Rereader
+	if r == nil {
 		return
 	}
 	r.RereadWith(func(ctx context.Context, p record.Partition, offsets record.SpanSet, f func(*sinks.Batch) error) (erased record.SpanSet, _ error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -329,10 +330,10 @@ func (l *Lane) Status() Status {
 		st.Reason = st.Behind.fault
 	}
 	l.showPause(&st)
-	if s, ok := l.opt.Sink.(sinks.Selective); ok {
+	if s := ability.Of(l.opt.Sink).Selective; s != nil {
 		st.LeftOut = s.LeftOut()
 	}
-	if s, ok := l.opt.Sink.(sinks.Warner); ok {
+	if s := ability.Of(l.opt.Sink).Warner; s != nil {
 		st.Warnings = s.Warnings()
 	}
 	if l.opt.Misfits != nil {

@@ -148,7 +148,7 @@ func (m *topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, e
 	return s, s.reopen(ctx, true)
 }
 
-// TableName implements sinks.TableNamer.
+// TableName implements ability.TableNamer.
 func (m *topicTables) TableName(topic string) string { return m.root.opts.rename.Apply(topic) }
 
 // existing returns nil if the sink has never written the topic's table.

@@ -5,14 +5,14 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/pulsarconn"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
-var _ sinks.Tailer = (*sink)(nil)
+var _ ability.Tailer = (*sink)(nil)
 
-// Tail implements sinks.Tailer with the sequence ids that the brokers remember for the producers of p.
+// Tail implements ability.Tailer with the sequence ids that the brokers remember for the producers of p.
 func (s *sink) Tail(ctx context.Context, p record.Partition, from int64) (tail []record.Span, err error) {
 	err = s.exclusive(ctx, func() error {
 		if err := s.identify(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -26,8 +27,8 @@ func testRestoredRaw(t *testing.T, s *suite) {
 	s.commit(t, s.load(t, s.sink, batch(p, 3, 8, plains(3, 8)...)))
 	end := func(sink sinks.Sink, p record.Partition, from int64) int64 {
 		t.Helper()
-		tail, err := sinks.Tail(t.Context(), sink, p, from)
-		for deadline := time.Now().Add(time.Minute); err != nil; tail, err = sinks.Tail(t.Context(), sink, p, from) {
+		tail, err := ability.Tail(t.Context(), sink, p, from)
+		for deadline := time.Now().Add(time.Minute); err != nil; tail, err = ability.Tail(t.Context(), sink, p, from) {
 			if sinks.KindOf(err) != sinks.Retry || time.Now().After(deadline) {
 				t.Fatalf("tail of %v: %v", p, err)
 			}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -32,8 +33,8 @@ type Check struct {
 // For returns the check of a sink, or nil if its source or its kind needs none.
 func For(raw objstore.Bucket, stream string, source sources.Config, name string, sink sinks.Sink) *Check {
 	described, numbered := source.(sources.Described)
-	inventory, ok := sink.(sinks.Inventory)
-	if !numbered || !ok {
+	inventory := ability.Of(sink).Inventory
+	if !numbered || inventory == nil {
 		return nil
 	}
 	return &Check{raw: raw, stream: stream, name: name, sink: inventory, replayable: described.Describe().Traits.Replayable}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -48,7 +49,7 @@ func (c Counts) Add(sink string, list []sinks.Misfit) {
 // Unreported returns those misfits of decoded or derived rows that a sink does not report itself. A Selective
 // sink reports the ones that reach it, but knows nothing of what a query has read.
 func Unreported(sink sinks.Sink, list []sinks.Misfit) []sinks.Misfit {
-	if _, selective := sink.(sinks.Selective); !selective {
+	if ability.Of(sink).Selective == nil {
 		return list
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(m sinks.Misfit) bool { return m.Query == "" })

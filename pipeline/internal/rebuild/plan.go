@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
@@ -25,11 +26,8 @@ type plan struct {
 
 // Supported reports whether the kind of sink can be rebuilt.
 func (j *Job) Supported() bool {
-	switch j.Sink.(type) {
-	case sinks.FileRewriter, sinks.TableRewriter:
-		return true
-	}
-	return false
+	can := ability.Of(j.Sink)
+	return can.FileRewriter != nil || can.TableRewriter != nil
 }
 
 // Obstacles lists the stored rows that cannot be rebuilt. It reads no records and changes nothing.
@@ -45,10 +43,10 @@ func (j *Job) plan(ctx context.Context) ([]plan, error) {
 	plans := make([]plan, len(j.Partitions))
 	for i, p := range j.Partitions {
 		var err error
-		switch sink := j.Sink.(type) {
-		case sinks.FileRewriter:
-			plans[i], err = j.planFiles(ctx, sink, p)
-		case sinks.TableRewriter:
+		switch can := ability.Of(j.Sink); {
+		case can.FileRewriter != nil:
+			plans[i], err = j.planFiles(ctx, can.FileRewriter, p)
+		case can.TableRewriter != nil:
 			plans[i], err = j.planTable(ctx, p)
 		}
 		if err != nil {
@@ -116,7 +114,7 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 		return plan{}, err
 	}
 	window := j.Window
-	if _, bulk := j.Sink.(sinks.BulkRewriter); bulk {
+	if ability.Of(j.Sink).BulkRewriter != nil {
 		window = bulkRows
 	}
 	ledger, err := restore.Load(ctx, j.Raw, p)
@@ -150,7 +148,7 @@ func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
 
 func (j *Job) countAll(ctx context.Context, offsets map[record.Partition]record.SpanSet) (map[record.Partition]int64, error) {
 	rows := map[record.Partition]int64{}
-	if scanner, ok := j.Sink.(sinks.RowScanner); ok && sinks.KeepsLatest(j.Sink) {
+	if scanner := ability.Of(j.Sink).RowScanner; scanner != nil && sinks.KeepsLatest(j.Sink) {
 		for group, err := range scanner.ScanRows(ctx, offsets) {
 			if err == nil {
 				err = group(func(p record.Partition, _ sinks.StoredRow) error { rows[p]++; return nil })
@@ -175,8 +173,8 @@ func (j *Job) countAll(ctx context.Context, offsets map[record.Partition]record.
 
 // count reads the rows of a table that cannot count them, because it keeps one per key.
 func (j *Job) count(ctx context.Context, p record.Partition, offsets record.SpanSet) ([]int64, error) {
-	reader, ok := j.Sink.(sinks.RowReader)
-	if !ok || !sinks.KeepsLatest(j.Sink) {
+	reader := ability.Of(j.Sink).RowReader
+	if reader == nil || !sinks.KeepsLatest(j.Sink) {
 		return j.Sink.Count(ctx, p, offsets.Spans())
 	}
 	rows := int64(0)

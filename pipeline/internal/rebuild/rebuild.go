@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
@@ -112,15 +113,15 @@ func (r *run) rewrite(ctx context.Context) error {
 			r.problem(text)
 		}
 	}
-	switch sink := r.Sink.(type) {
-	case sinks.FileRewriter:
+	switch can := ability.Of(r.Sink); {
+	case can.FileRewriter != nil:
 		for _, p := range plans {
-			if err := r.rewriteFiles(ctx, sink, p, rejected[p.partition]); err != nil {
+			if err := r.rewriteFiles(ctx, can.FileRewriter, p, rejected[p.partition]); err != nil {
 				return fmt.Errorf("%v: %w", p.partition, err)
 			}
 		}
-	case sinks.TableRewriter:
-		return r.rewriteTable(ctx, sink, plans, rejected)
+	case can.TableRewriter != nil:
+		return r.rewriteTable(ctx, can.TableRewriter, plans, rejected)
 	}
 	return nil
 }

@@ -3,11 +3,11 @@ package rebuild
 import (
 	"context"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // rewriteWithRecordTypes rewrites the sink, and does so again if a topic gained the column _type
@@ -21,8 +21,8 @@ func (r *run) rewriteWithRecordTypes(ctx context.Context) error {
 	if err := r.rewrite(ctx); err != nil {
 		return err
 	}
-	repeated, ok := r.Sink.(sinks.RepeatedRewriter)
-	again := ok && repeated.RewriteAgain()
+	repeated := ability.Of(r.Sink).RepeatedRewriter
+	again := repeated != nil && repeated.RewriteAgain()
 	if after, err := r.topicsWithRecordType(ctx); err != nil || after == before && !again {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -34,8 +35,8 @@ type part map[record.Partition][]record.Span
 
 // divide returns the parts of a table. whole means that they follow its files.
 func (r *run) divide(ctx context.Context, plans []plan) (parts []part, whole bool, err error) {
-	divider, shares := r.Sink.(sinks.Divider)
-	if _, bulk := r.Sink.(sinks.BulkRewriter); !bulk || !shares {
+	can := ability.Of(r.Sink)
+	if can.BulkRewriter == nil || can.Divider == nil {
 		return inOrder(plans, 0), false, nil
 	}
 	if sinks.KeepsLatest(r.Sink) { // it copies no files, and its rows take values from earlier records
@@ -47,7 +48,7 @@ func (r *run) divide(ctx context.Context, plans []plan) (parts []part, whole boo
 	}
 	var divided []map[record.Partition]record.SpanSet
 	err = r.lease.during(ctx, func(ctx context.Context) (err error) { // it indexes every file
-		divided, err = divider.Divide(ctx, offsets, bulkRows, wholeRows)
+		divided, err = can.Divider.Divide(ctx, offsets, bulkRows, wholeRows)
 		return err
 	})
 	for _, sets := range divided {
@@ -207,10 +208,10 @@ func (t *transactions) last() share { return t.shares[len(t.shares)-1] }
 func (t *transactions) full() bool {
 	size := t.open.Size()
 	rows := size.Rows + t.noRows
-	switch _, bulk := t.open.(sinks.Replacement); {
+	switch {
 	case t.whole:
 		return size.Rows > wholeRows || t.noRows >= bulkRows || size.Held >= bulkBytes || size.Out >= wholeBytes
-	case bulk:
+	case ability.OfWriter(t.open).Replacement != nil:
 		return rows >= bulkRows || max(size.Held, size.Out) >= bulkBytes
 	}
 	return rows >= transactionRows || size.Held >= transactionBytes
@@ -218,8 +219,8 @@ func (t *transactions) full() bool {
 
 // remove deletes the rows of some records. A table that has a history keeps it.
 func (t *transactions) remove(ctx context.Context, records map[record.Partition][]sinks.Erased) error {
-	bulk, ok := t.sink.(sinks.BulkRewriter)
-	if !ok {
+	bulk := ability.Of(t.sink).BulkRewriter
+	if bulk == nil {
 		for p, of := range records {
 			if _, err := t.sink.Erase(ctx, p, of); err != nil {
 				return err
@@ -244,10 +245,11 @@ func (t *transactions) flush(ctx context.Context) error {
 		return nil
 	}
 	defer t.discard()
-	replacement, bulk := t.open.(sinks.Replacement)
+	replacement := ability.OfWriter(t.open).Replacement
 	filtered, shares := map[record.Partition][]sinks.Erased{}, map[record.Partition]share{}
 	for _, s := range t.shares {
-		if shares[s.p] = s; bulk {
+		shares[s.p] = s
+		if replacement != nil {
 			replacement.Remove(s.p, s.filtered)
 		} else if len(s.filtered) > 0 {
 			filtered[s.p] = s.filtered

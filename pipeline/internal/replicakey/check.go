@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
@@ -21,7 +22,7 @@ type Check struct {
 	admitted sync.Map // by topic
 }
 
-// replicas returns the sink's tables by sinks.TableName.
+// replicas returns the sink's tables by ability.TableName.
 func (c *Check) replicas(ctx context.Context) (map[string]replica, error) {
 	tables, err := c.Source.CapturedTables(ctx, c.Store)
 	if err != nil {
@@ -29,7 +30,7 @@ func (c *Check) replicas(ctx context.Context) (map[string]replica, error) {
 	}
 	out := map[string]replica{}
 	for _, t := range tables {
-		name := sinks.TableName(c.Sink, t.Topic)
+		name := ability.TableName(c.Sink, t.Topic)
 		out[name] = replica{c.Key, append(out[name].tables, t)}
 	}
 	return out, nil
@@ -110,8 +111,8 @@ func (c *Check) Admit(ctx context.Context, p record.Partition, partitions func(c
 
 // settled reports whether a topic is admitted whatever the catalog says.
 func (c *Check) settled(ctx context.Context, topic string, stored []record.Partition) (bool, error) {
-	name := sinks.TableName(c.Sink, topic)
-	shares := func(p record.Partition) bool { return p.Topic != topic && sinks.TableName(c.Sink, p.Topic) == name }
+	name := ability.TableName(c.Sink, topic)
+	shares := func(p record.Partition) bool { return p.Topic != topic && ability.TableName(c.Sink, p.Topic) == name }
 	if len(c.Key) == 0 && name != "" && !slices.ContainsFunc(stored, shares) {
 		return true, nil
 	}

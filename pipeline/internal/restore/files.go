@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -106,8 +107,8 @@ func (s *Sink) wroteFirstFile(ctx context.Context, p record.Partition) (bool, er
 	if err != nil || slices.ContainsFunc(names, func(name string) bool { return !g.configured(name) }) {
 		return false, err
 	}
-	dated, ok := s.Sink.(sinks.Expirer)
-	if numbered := g.opt.Source.Traits.Numbered; numbered || !ok { // each raw store gives a numbered partition another topic id
+	dated := ability.Of(s.Sink).Expirer
+	if numbered := g.opt.Source.Traits.Numbered; numbered || dated == nil { // each raw store gives a numbered partition another topic id
 		return numbered, nil
 	}
 	var stream struct{ Created time.Time }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -45,8 +46,7 @@ func (g *Guard) Add(s *Sink) {
 
 // skips reports whether the destination itself remembers offsets.
 func (s *Sink) skips() bool {
-	_, tails := s.Sink.(sinks.Tailer)
-	return tails || !s.Sink.Traits().WriteOnly
+	return ability.Of(s.Sink).Tailer != nil || !s.Sink.Traits().WriteOnly
 }
 
 // noted returns the end of the offsets that raw notes as written to the sink, or as reserved for its files.
@@ -59,7 +59,7 @@ func (s *Sink) noted(ctx context.Context, p record.Partition) (end int64, err er
 	return endOf(set.Spans()), err
 }
 
-// tail is sinks.Tail, with a file that begins before from.
+// tail is ability.Tail, with a file that begins before from.
 func (s *Sink) tail(ctx context.Context, p record.Partition, from int64) ([]record.Span, error) {
 	if s.Ranges != nil {
 		state, err := s.Ranges.State(ctx, p)
@@ -68,7 +68,7 @@ func (s *Sink) tail(ctx context.Context, p record.Partition, from int64) ([]reco
 		}
 		from = min(from, state.Covered.ContiguousFrom(0))
 	}
-	return sinks.Tail(ctx, s.Sink, p, from)
+	return ability.Tail(ctx, s.Sink, p, from)
 }
 
 var errUnavailable = errors.New("the sink is paused or unavailable")
@@ -96,8 +96,7 @@ func (s *Sink) ask(ctx context.Context, p record.Partition, from int64) ([]recor
 
 // showsRecords reports whether the sink's rows tell which records it has taken.
 func (s *Sink) showsRecords() bool {
-	_, reads := s.Sink.(sinks.RowReader)
-	return reads && s.Sink.Traits().Readable() && !sinks.KeepsLatest(s.Sink)
+	return ability.Of(s.Sink).RowReader != nil && s.Sink.Traits().Readable() && !sinks.KeepsLatest(s.Sink)
 }
 
 func (s *Sink) paused() bool {
@@ -132,7 +131,7 @@ const readTime = 10 * time.Minute
 func (s *Sink) readIDs(ctx context.Context, p record.Partition, span record.Span, ids []record.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
-	for row, err := range s.Sink.(sinks.RowReader).ReadRows(ctx, p, record.NewSpanSet(span)) {
+	for row, err := range ability.Of(s.Sink).RowReader.ReadRows(ctx, p, record.NewSpanSet(span)) {
 		if err != nil {
 			return err
 		}

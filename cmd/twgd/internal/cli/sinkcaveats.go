@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/termtext"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // sinkCaveats returns notes on the settings of destinations that weaken a sink's guarantee.
@@ -15,8 +15,8 @@ func sinkCaveats(ctx context.Context, cfg *nodeconfig.Config) (notes []string) {
 	for i := range cfg.Streams {
 		s := &cfg.Streams[i]
 		for _, k := range s.Sinks {
-			sink, ok := k.Options.(sinks.Inspectable)
-			if !ok {
+			sink := ability.OfOptions(k.Options).Inspectable
+			if sink == nil {
 				continue
 			}
 			caveats, err := sink.Caveats(ctx)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
@@ -55,8 +56,8 @@ func (g *target) readReplica(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	table, ok := sink.(sinks.Snapshotter)
-	if !ok {
+	table := ability.Of(sink).Snapshotter
+	if table == nil {
 		return errors.New("this type of sink cannot read its rows back")
 	}
 	t.Progress(fmt.Sprintf("reading table %s in sink %s", t.Topic, g.Sink))
@@ -68,7 +69,7 @@ func (g *target) readReplica(ctx context.Context) error {
 		if err := g.chooseKey(); err != nil {
 			return err
 		}
-		if counter, ok := s.(sinks.ForeignRowCounter); ok {
+		if counter := ability.OfSnapshot(s).ForeignRowCounter; counter != nil {
 			if g.foreign, err = counter.RowsOutside(ctx, t.chains[0].partition); err != nil {
 				return err
 			}

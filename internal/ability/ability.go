@@ -1,0 +1,142 @@
+// Package ability finds the optional interfaces of a sink, and of its options, writers and snapshots. No other
+// package of the pipeline asserts them. Each result has a field for each interface, which is nil if the value does
+// not implement it. Package sinks documents what they enable, and has the functions KeepsLatest, KeyingOf and DeletesBy
+// for the remaining ones.
+//
+// The set of public interfaces is closed. A hook that only built-in sinks need is declared here.
+package ability
+
+import "github.com/stream-arrow/twgd/sinks"
+
+// Sink holds the optional interfaces of a sinks.Sink, by level.
+type Sink struct {
+	// Write
+	Spot          sinks.Spot
+	Tailer        Tailer
+	Expirer       sinks.Expirer
+	Linked        sinks.Linked
+	Inventory     sinks.Inventory
+	PerTopic      sinks.PerTopic
+	Selective     sinks.Selective
+	Typer         sinks.Typer
+	Maintainer    sinks.Maintainer
+	Warner        sinks.Warner
+	AccessChecker sinks.AccessChecker
+	RowChecker    sinks.RowChecker
+	ColumnNamer   sinks.ColumnNamer
+	PartlyProbed  sinks.PartlyProbed
+
+	// Audit
+	RowReader      sinks.RowReader
+	ParallelReader sinks.ParallelReader
+	Divider        sinks.Divider
+	RowScanner     sinks.RowScanner
+
+	// Repair and erase
+	TableRewriter   sinks.TableRewriter
+	FileRewriter    sinks.FileRewriter
+	BulkRewriter    sinks.BulkRewriter
+	Eraser          sinks.Eraser
+	BulkEraser      sinks.BulkEraser
+	Sweeper         sinks.Sweeper
+	CopyFinder      sinks.CopyFinder
+	VersionReporter sinks.VersionReporter
+
+	// Replica
+	Snapshotter      sinks.Snapshotter
+	KeyChecker       sinks.KeyChecker
+	TopicBlocker     sinks.TopicBlocker
+	Rereader         sinks.Rereader
+	RepeatedRewriter sinks.RepeatedRewriter
+	Waiter           sinks.Waiter
+	TableIdentifier  sinks.TableIdentifier
+	TableNamer       TableNamer
+}
+
+// Of returns the abilities of a sink, which may be nil or held in any of its interfaces.
+func Of(sink any) (can Sink) {
+	can.Spot, _ = sink.(sinks.Spot)
+	can.Tailer, _ = sink.(Tailer)
+	can.Expirer, _ = sink.(sinks.Expirer)
+	can.Linked, _ = sink.(sinks.Linked)
+	can.Inventory, _ = sink.(sinks.Inventory)
+	can.PerTopic, _ = sink.(sinks.PerTopic)
+	can.Selective, _ = sink.(sinks.Selective)
+	can.Typer, _ = sink.(sinks.Typer)
+	can.Maintainer, _ = sink.(sinks.Maintainer)
+	can.Warner, _ = sink.(sinks.Warner)
+	can.AccessChecker, _ = sink.(sinks.AccessChecker)
+	can.RowChecker, _ = sink.(sinks.RowChecker)
+	can.ColumnNamer, _ = sink.(sinks.ColumnNamer)
+	can.PartlyProbed, _ = sink.(sinks.PartlyProbed)
+	can.RowReader, _ = sink.(sinks.RowReader)
+	can.ParallelReader, _ = sink.(sinks.ParallelReader)
+	can.Divider, _ = sink.(sinks.Divider)
+	can.RowScanner, _ = sink.(sinks.RowScanner)
+	can.TableRewriter, _ = sink.(sinks.TableRewriter)
+	can.FileRewriter, _ = sink.(sinks.FileRewriter)
+	can.BulkRewriter, _ = sink.(sinks.BulkRewriter)
+	can.Eraser, _ = sink.(sinks.Eraser)
+	can.BulkEraser, _ = sink.(sinks.BulkEraser)
+	can.Sweeper, _ = sink.(sinks.Sweeper)
+	can.CopyFinder, _ = sink.(sinks.CopyFinder)
+	can.VersionReporter, _ = sink.(sinks.VersionReporter)
+	can.Snapshotter, _ = sink.(sinks.Snapshotter)
+	can.KeyChecker, _ = sink.(sinks.KeyChecker)
+	can.TopicBlocker, _ = sink.(sinks.TopicBlocker)
+	can.Rereader, _ = sink.(sinks.Rereader)
+	can.RepeatedRewriter, _ = sink.(sinks.RepeatedRewriter)
+	can.Waiter, _ = sink.(sinks.Waiter)
+	can.TableIdentifier, _ = sink.(sinks.TableIdentifier)
+	can.TableNamer, _ = sink.(TableNamer)
+	return can
+}
+
+// Options holds the optional interfaces of a sinks.Config.
+type Options struct {
+	Completer       sinks.Completer
+	Relaxable       sinks.Relaxable
+	Deriving        sinks.Deriving
+	VolatileChecker sinks.VolatileChecker
+	Inspectable     sinks.Inspectable
+	PartlyProbed    sinks.PartlyProbed
+}
+
+// OfOptions returns the abilities of a sink's options, which may be nil.
+func OfOptions(options sinks.Config) (can Options) {
+	can.Completer, _ = options.(sinks.Completer)
+	can.Relaxable, _ = options.(sinks.Relaxable)
+	can.Deriving, _ = options.(sinks.Deriving)
+	can.VolatileChecker, _ = options.(sinks.VolatileChecker)
+	can.Inspectable, _ = options.(sinks.Inspectable)
+	can.PartlyProbed, _ = options.(sinks.PartlyProbed)
+	return can
+}
+
+// Writer holds the optional interfaces of a sinks.Writer.
+type Writer struct {
+	Replacement sinks.Replacement
+	RejectNoter sinks.RejectNoter
+}
+
+// OfWriter returns the abilities of a writer.
+func OfWriter(w sinks.Writer) (can Writer) {
+	can.Replacement, _ = w.(sinks.Replacement)
+	can.RejectNoter, _ = w.(sinks.RejectNoter)
+	return can
+}
+
+// Snapshot holds the optional interfaces of a sinks.Snapshot.
+type Snapshot struct {
+	RowScanner        sinks.RowScanner
+	UnorderedSnapshot sinks.UnorderedSnapshot
+	ForeignRowCounter sinks.ForeignRowCounter
+}
+
+// OfSnapshot returns the abilities of a snapshot.
+func OfSnapshot(s sinks.Snapshot) (can Snapshot) {
+	can.RowScanner, _ = s.(sinks.RowScanner)
+	can.UnorderedSnapshot, _ = s.(sinks.UnorderedSnapshot)
+	can.ForeignRowCounter, _ = s.(sinks.ForeignRowCounter)
+	return can
+}

@@ -1,0 +1,47 @@
+package ability
+
+import (
+	"context"
+	"math"
+
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Tailer is implemented by file sinks, whose Coverage lists every file, and by write-only sinks whose destination
+// drops offsets that it has seen.
+type Tailer interface {
+	// Tail returns the offsets of p from an offset on that the destination has, in ascending order. A file sink
+	// returns the span of each file that starts at or after it, and need not be open.
+	Tail(ctx context.Context, p sinks.Partition, from int64) ([]sinks.Span, error)
+}
+
+// Tail returns the offsets of p from an offset on for which a sink would not write a new record. After raw is
+// restored from a backup, twgd continues after them. The result must therefore come from the destination, and not
+// from Deps.Notes or Deps.Noted, which are restored with raw.
+func Tail(ctx context.Context, s sinks.Sink, p sinks.Partition, from int64) ([]sinks.Span, error) {
+	if t, ok := s.(Tailer); ok {
+		return t.Tail(ctx, p, from)
+	}
+	if s.Traits().WriteOnly {
+		return nil, nil
+	}
+	covered, err := s.Coverage(ctx, p)
+	return covered.Within(sinks.Span{From: from, To: math.MaxInt64}).Spans(), err
+}
+
+// TableNamer is implemented by a PerTopic sink in which several topics can get the same table.
+type TableNamer interface {
+	// TableName returns a name that is equal for the topics that share a table. It does no I/O.
+	TableName(topic string) string
+}
+
+// TableName returns a name that is equal for the topics that share a table of s.
+func TableName(s sinks.Sink, topic string) string {
+	switch s := s.(type) {
+	case TableNamer:
+		return s.TableName(topic)
+	case sinks.PerTopic:
+		return topic
+	}
+	return ""
+}
