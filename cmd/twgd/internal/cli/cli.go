@@ -38,14 +38,20 @@ func (prog *Program) loadConfig(path string) (*nodeconfig.Config, error) {
 	return prog.loadAs(path, nodeconfig.Peer{})
 }
 
-// loadAs is loadConfig for a node that joins a cluster. Temporary files then default to the node's
-// spool directory, because the system's may be small or read-only.
+// loadAs is loadConfig for a node that joins a cluster.
 func (prog *Program) loadAs(path string, peer nodeconfig.Peer) (*nodeconfig.Config, error) {
 	cfg, err := nodeconfig.Load(prog.Format, path, peer)
-	if err == nil && prog.ownsProcess {
-		scratch.Prefer(cfg.SpoolPath())
+	if err == nil {
+		prog.preferSpool(cfg)
 	}
 	return cfg, err
+}
+
+// preferSpool sends temporary files to the node's spool directory, because the system's may be small or read-only.
+func (prog *Program) preferSpool(cfg *nodeconfig.Config) {
+	if prog.ownsProcess {
+		scratch.Prefer(cfg.SpoolPath())
+	}
 }
 
 // damagedExit returns the exit code for damaged data with the error, if it is one.
