@@ -52,6 +52,7 @@ func publicPackages(t *testing.T) []*packages.Package {
 }
 
 func TestGoAPI(t *testing.T) {
+	parallelUnlessRecording(t)
 	eachRelease(t, recordAPI, func(t *testing.T, release string) {
 		var current []*types.Package
 		for _, p := range publicPackages(t) {

@@ -31,6 +31,7 @@ var (
 
 // TestConnectors covers what testdata/connectors.yaml and testdata/replicas.yaml configure.
 func TestConnectors(t *testing.T) {
+	parallelUnlessRecording(t)
 	s := startServices(t)
 	t.Run("connectors", func(t *testing.T) { eachRelease(t, recordConnectors, s.withBrokers(t).continueConnectors, onlyKafka) })
 	t.Run("replicas", func(t *testing.T) { eachRelease(t, recordReplicas, s.continueReplicas, onlyKafka, "0.2.0") })

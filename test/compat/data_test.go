@@ -14,6 +14,7 @@ import (
 )
 
 func TestStoredData(t *testing.T) {
+	parallelUnlessRecording(t)
 	eachRelease(t, recordState, func(t *testing.T, release string) {
 		t.Run("streams continue", func(t *testing.T) { continueStreams(unpack(t, release)) })
 		t.Run("backup is restored", func(t *testing.T) { restoreBackup(unpack(t, release)) })

@@ -70,6 +70,13 @@ func run(m *testing.M) error {
 	return nil
 }
 
+// parallelUnlessRecording keeps the order of the tests while they record, because some read what others write.
+func parallelUnlessRecording(t *testing.T) {
+	if *recordAs == "" {
+		t.Parallel()
+	}
+}
+
 // eachRelease runs check with the folder of each release, except some. With -record, it runs record and
 // check for that release only.
 func eachRelease(t *testing.T, record, check func(t *testing.T, release string), except ...string) {

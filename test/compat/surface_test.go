@@ -23,6 +23,7 @@ type surface map[string]bool
 func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
 
 func TestSurface(t *testing.T) {
+	parallelUnlessRecording(t)
 	static := staticSurface(t)
 	eachRelease(t, static.record, func(t *testing.T, release string) {
 		current := static.observe(t, release)

@@ -12,11 +12,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 )
 
 //go:embed python.txt
 var pythonPackages []byte
+
+var pythonVersion = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("python3", "-c", "import platform; print(platform.python_version())").Output()
+})
 
 // Python returns the path of an interpreter that has fastavro, pyarrow, duckdb (with its avro
 // extension), psycopg and confluent_kafka at the versions of python.txt.
@@ -25,7 +30,7 @@ func Python(ctx context.Context) (interpreter string, err error) {
 	if err != nil {
 		return "", err
 	}
-	version, err := exec.CommandContext(ctx, python, "-c", "import platform; print(platform.python_version())").Output()
+	version, err := pythonVersion()
 	if err != nil {
 		return "", fmt.Errorf("ask Python for its version: %w", err)
 	}
