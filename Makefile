@@ -13,6 +13,7 @@ SHUTDOWNS ?= 50
 SOAK ?= 10m
 E2E_TIMEOUT ?= 20m
 PARALLEL ?= 4
+BUDGET ?= 0
 # One more package than cores, because the tests of cmd/twgd/internal/cli mostly wait.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 KILL_TIMEOUT ?= $(shell echo $$((600 + 20 * $(ROUNDS))))s
@@ -39,6 +40,11 @@ LONG = $(call packages,testing\.Short)
 E2E_CLUSTER := ./test/cluster ./test/netlab
 E2E_SEPARATE := $(E2E_CLUSTER) ./test/servers ./test/compat ./test/memory ./test/soak ./test/kill ./test/churn ./test/chaos ./test/dist
 e2e_packages = $(filter-out $(E2E_SEPARATE),$(call packages,$(1)))
+# Outside ./test, those tests call a package instead of the binary, so Go can cache their results.
+E2E_PROGRAM = $(filter ./test/%,$(call e2e_packages,^//go:build.*e2e))
+E2E_LIBRARIES = $(filter-out ./test/%,$(call e2e_packages,^//go:build.*e2e))
+# $(call e2e_tests,PACKAGES) matches the tests in files with the tag, and so none of the unit tests beside them.
+e2e_tests = ^($(shell grep -l '^//go:build.*e2e' $(addsuffix /*_test.go,$(1)) | xargs grep -hoE '^func (Test|Fuzz|Example)\w*' | cut -c6- | paste -sd'|' -))$$
 LONG_NAME := Test\w+_Long\b
 SPARK_NAME := TestSpark
 SHUTDOWN_NAME := TestEveryShutdown
@@ -46,9 +52,16 @@ PLANTED_NAME := TestPlantedBugs
 UPGRADE_NAME := TestRollingUpgrade
 
 # The vet target covers the tests, and stripped binaries link faster.
-GOTEST = $(GO) test -vet=off -ldflags="-s -w"
-UNIT = $(if $(UNIT_TMPDIR),TMPDIR="$(UNIT_TMPDIR)") $(GOTEST) -p $(JOBS) -timeout 20m -short
+TESTFLAGS := -vet=off -ldflags="-s -w"
+# test/tools/check sets CHECK_JOB and CHECK, to time the tests and record their results.
+GOTEST = $(if $(CHECK_JOB),"$(CHECK)" gotest $(GO),$(GO) test) $(TESTFLAGS)
+CACHED = $(if $(UNIT_TMPDIR),TMPDIR="$(UNIT_TMPDIR)") $(GOTEST)
+UNIT = $(CACHED) -p $(JOBS) -timeout 20m -short
 E2E = TWGD_E2E_PROGRAM="$(or $(TWGD_E2E_PROGRAM),$(CURDIR)/bin/twgd)" $(GOTEST) -tags e2e -count=1 -p 1 -timeout $(E2E_TIMEOUT)
+
+ALL = $(shell $(GO) list -e ./... | sed 's|^github.com/stream-arrow/twgd|.|')
+# Unit tests that read the tree through another program, which no cache can see. test/structure keeps the list complete.
+UNCACHED := ./internal/admin ./pipeline/codec/arrow ./test/bench ./test/connectors ./test/structure
 
 # Packages whose results could depend on the processor: byte orders, hashes, vector instructions.
 ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/binenc ./internal/record ./internal/avrofile ./sinks/raw \
@@ -59,15 +72,21 @@ PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/i
 # Packages whose code or tests start goroutines. The others are called concurrently by the tests of these.
 GOROUTINES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*.go' --exclude-dir=deploy --exclude-dir='.?*' '^\s*go [a-z]|\.Go[^A-Za-z]' .))))
 # Test support, and packages whose tests are slow and almost entirely sequential.
-PASSIVE := /test/|/testdata/|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(delta|fileranges|iceberg|parquet)$$
+PASSIVE := /test/|/testdata/|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
 SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode)
 # The slowest packages start first.
-RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw $$(printf '%s\n' $(GOROUTINES) | grep -Ev '$(PURE)|$(PASSIVE)')
+RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw ./sinks/iceberg ./sinks/delta $(shell printf '%s\n' $(GOROUTINES) | grep -Ev '$(PURE)|$(PASSIVE)')
 
-# Stages for test/tools/timed.sh. The targets after a slash use the CPU while the tests before it wait.
-CI := "fmt-check build tools" "test compat e2e / vet lint race-build" race
-CI_FULL := $(CI) "race-extra long fuzz e2e-long e2e-servers e2e-cluster e2e-shutdown e2e-upgrade spark memory soak kill churn chaos dist-test kubernetes"
+# Stages for test/tools/check. Targets after a plus run beside those before it, and after a slash they use only spare CPU time.
+# Suites with deadlines for elections run alone.
+CI := "fmt-check build + tools" "test e2e-libs compat e2e / vet lint race-build" race
+CI_FULL := $(CI) "race-extra long + soak" \
+	"fuzz e2e-long e2e-servers e2e-cluster e2e-shutdown e2e-upgrade spark memory kill churn chaos dist-test kubernetes"
+# make -n would run a line that names MAKE, and every target would seem to pass.
+SUBMAKE := $(MAKE)
+# A recorded pass counts only with the same settings.
+SETTINGS = $(shell $(GO) version) $(GOFLAGS) $(FUZZTIME) $(ROUNDS) $(STEPS) $(FAULTS) $(SEED) $(SHUTDOWNS) $(SOAK)
 
 export CGO_ENABLED := 0
 # The version is stamped above; a checkout that git refuses to read must still build.
@@ -91,7 +110,8 @@ build: go
 ##   test           run the unit tests; needs no servers
 .PHONY: test
 test: go
-	$(UNIT) ./...
+	@$(UNIT) $(filter-out $(UNCACHED),$(ALL))
+	$(GO) test $(TESTFLAGS) -short -count=1 $(UNCACHED)
 
 ##   long           run the model and property tests at full length
 .PHONY: long
@@ -106,7 +126,7 @@ race: race-build
 ##   race-extra     the same for test support, slow tests, and packages that start no goroutines
 .PHONY: race-extra
 race-extra: race-build
-	CGO_ENABLED=1 $(UNIT) -race $$($(GO) list ./... | grep -Ev '$(PURE)' | grep -Fxv "$$($(GO) list $(RACE))")
+	CGO_ENABLED=1 $(UNIT) -race $(shell printf '%s\n' $(filter-out $(RACE),$(ALL)) | grep -Ev '$(PURE)')
 	CGO_ENABLED=1 $(UNIT) -race -run '$(SEQUENTIAL)' $(RACE)
 
 # Fills the build cache for race, without linking or running anything.
@@ -139,10 +159,10 @@ fmt-check: go
 	@bad=$$($$($(GO) env GOROOT)/bin/gofmt -l .); \
 	[ -z "$$bad" ] || { echo "fmt-check: gofmt -w would change:" >&2; echo "$$bad" >&2; exit 1; }
 
-##   fuzz           run each fuzz target for FUZZTIME (5s), and for at least 200 new inputs
+##   fuzz           fuzz the packages that changed since their last pass, each target for FUZZTIME (5s) and at least 200 new inputs
 .PHONY: fuzz
 fuzz: go
-	test/tools/fuzz.sh $(FUZZTIME) $(call packages,^func Fuzz)
+	test/tools/fuzz.sh "$(CACHE)/fuzzed" $(FUZZTIME) $(call packages,^func Fuzz)
 
 ##   tools          install staticcheck and the test servers into the cache
 .PHONY: tools
@@ -152,12 +172,18 @@ tools: go $(STATICCHECK)
 ##   compat         check stored data and public interfaces against the recorded releases
 .PHONY: compat
 compat: build
-	$(E2E) -skip '^$(LONG_NAME)' ./test/compat $(ARGS)
+	$(E2E) -parallel 3 -skip '^$(LONG_NAME)' ./test/compat $(ARGS)
 
 ##   e2e            run the end-to-end tests against real servers, PARALLEL (4) at a time
 .PHONY: e2e
 e2e: build tools
-	$(E2E) -parallel $(PARALLEL) -skip '^($(LONG_NAME)|$(SPARK_NAME))' $(call e2e_packages,^//go:build.*e2e) $(ARGS)
+	$(E2E) -parallel $(PARALLEL) -skip '^($(LONG_NAME)|$(SPARK_NAME))' $(E2E_PROGRAM) $(ARGS)
+
+##   e2e-libs       test single packages, such as sinks/postgres, against real servers
+.PHONY: e2e-libs
+e2e-libs: tools
+	@$(CACHED) -tags e2e -p 2 -timeout $(E2E_TIMEOUT) -parallel $(PARALLEL) -run '$(call e2e_tests,$(E2E_LIBRARIES))' \
+		-skip '^($(LONG_NAME)|$(SPARK_NAME))' $(E2E_LIBRARIES) $(ARGS)
 
 ##   e2e-long       run the slow end-to-end tests, such as those named Test..._Long
 .PHONY: e2e-long
@@ -252,15 +278,15 @@ dist: go
 ##   dist-test      install and test the release artifacts; needs root
 .PHONY: dist-test
 dist-test: tools
-	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/dist
+	$(GOTEST) -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/dist
 	$(GO) -C deploy vet -tags e2e ./...
-	$(GO) -C deploy test -tags e2e -count=1 ./...
+	cd deploy && $(GOTEST) -tags e2e -count=1 ./...
 
 ##   kubernetes     install and upgrade the chart against a real Kubernetes API server
 .PHONY: kubernetes
 kubernetes: E2E_TIMEOUT = 40m
 kubernetes: go
-	$(GO) -C deploy test -tags e2e,kubernetes -count=1 -timeout $(E2E_TIMEOUT) -run '^TestKubernetes' ./charttest $(ARGS)
+	cd deploy && $(GOTEST) -tags e2e,kubernetes -count=1 -timeout $(E2E_TIMEOUT) -run '^TestKubernetes' ./charttest $(ARGS)
 
 ##   arm64          run the codec, format, state and SQL tests and the demo under qemu for arm64
 .PHONY: arm64
@@ -269,15 +295,20 @@ arm64: go
 	GOARCH=arm64 $(GO) test -short -timeout 20m -exec qemu-aarch64-static $(ARM64)
 	GOARCH=arm64 $(GO) run -exec qemu-aarch64-static ./cmd/twgd demo --seconds 8
 
-##   ci             the check for every change: fmt-check, build, test, compat, e2e, vet, lint, race
+##   ci             the check for every change: fmt-check, build, test, e2e-libs, compat, e2e, vet, lint, race
 .PHONY: ci
-ci: go
-	@test/tools/timed.sh $(MAKE) $(CI)
+ci: bin/check
+	@bin/check -logs .cache/timings $(SUBMAKE) $(CI)
 
-##   ci-full        the check for a release: ci, long, fuzz, e2e-*, spark, memory, soak, kill, churn, chaos, dist-test, kubernetes
+##   ci-full        the check for a release: ci and all long suites; runs what has not passed on this tree, for at most BUDGET, such as 100m
 .PHONY: ci-full
-ci-full: go
-	@test/tools/timed.sh $(MAKE) $(CI_FULL)
+ci-full: bin/check
+	$(if $(ARGS)$(TWGD_E2E_PROGRAM),$(error ci-full checks the whole tree; unset ARGS and TWGD_E2E_PROGRAM, or run a single target))
+	@bin/check -logs .cache/timings -records "$(CACHE)/passed" -budget $(BUDGET) -settings "$(SETTINGS)" $(SUBMAKE) $(CI_FULL)
+
+bin/check: go
+	$(if $(findstring i,$(firstword -$(MAKEFLAGS))),$(error make -i would count failures as passes))
+	@$(GO) build -o $@ ./test/tools/check
 
 ##   clean          remove bin/ and dist/
 .PHONY: clean
