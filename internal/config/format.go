@@ -35,6 +35,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // Format describes the content of a file.
@@ -248,8 +249,19 @@ func (f *field) limit(tag reflect.StructTag) {
 		to.form = form
 	}
 	if p := tag.Get("pattern"); p != "" {
-		to.pattern = regexp.MustCompile(p)
+		to.pattern = compiled(p)
 	}
+}
+
+// patterns maps a pattern to its *regexp.Regexp. Many options share one, and each load builds the tree again.
+var patterns sync.Map
+
+func compiled(pattern string) *regexp.Regexp {
+	re, ok := patterns.Load(pattern)
+	if !ok {
+		re, _ = patterns.LoadOrStore(pattern, regexp.MustCompile(pattern))
+	}
+	return re.(*regexp.Regexp)
 }
 
 // typed returns the field for a Go type, without tags.
@@ -261,7 +273,7 @@ func typed(t reflect.Type, kinds map[string][]Kind) *field {
 	}
 	if reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
 		own := reflect.Zero(t).Interface().(former)
-		f.shape, f.form, f.pattern = formed, own.Form(), regexp.MustCompile(own.Pattern())
+		f.shape, f.form, f.pattern = formed, own.Form(), compiled(own.Pattern())
 		return f
 	}
 	switch t.Kind() {
