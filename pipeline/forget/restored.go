@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
@@ -17,9 +18,9 @@ func (w *Worker) unchecked(l restore.Ledger) bool {
 	})
 }
 
-// finish ends a partition, unless a sink that was checked after the search has shown that raw was restored. The search
+// endSearch follows the last batch. A sink that was checked meanwhile may have shown that raw was restored. The search
 // then continues with that sink's orphaned rows, and with the copies of records that were made for it.
-func (w *Worker) finish(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+func (w *Worker) endSearch(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
 	ledger, err := restore.Load(ctx, w.opt.Raw, p)
 	if err != nil {
 		return false, err
@@ -30,15 +31,13 @@ func (w *Worker) finish(ctx context.Context, r *job, p record.Partition, is *Pro
 			return false, err
 		}
 		if copies := ledger.CopiesBelow(end).Within(record.Span{From: is.End, To: math.MaxInt64}).Spans(); len(copies) > 0 {
-			is.Step, is.Next, is.End = Searching, copies[0].From, copies[0].To
+			is.Next, is.End = copies[0].From, copies[0].To
 			head, err := w.opt.Raw.Head(ctx, p)
 			return head.Next >= is.End, err
 		}
 	}
-	if ledger.OrphanedEnd() > is.Older {
-		is.Step = Searching
-		return true, nil
+	if ledger.OrphanedEnd() <= is.Older {
+		is.Step, is.At = Sinks, time.Now().UTC()
 	}
-	is.Step, is.Left = Done, nil
-	return true, w.findUnerasable(ctx, r.Select, p, is)
+	return true, nil
 }

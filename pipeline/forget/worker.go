@@ -471,7 +471,7 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 		w.opt.Log.Info("records erased", "partition", p.String(), "records", len(records), "request", r.ID)
 	}
 	if is.Step, is.Erased = Searching, nil; final {
-		is.Step, is.At = Sinks, time.Now().UTC()
+		return w.endSearch(ctx, r, p, is)
 	}
 	return true, nil
 }
@@ -508,7 +508,8 @@ func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *
 			return false, err
 		}
 	}
-	return w.finish(ctx, r, p, is)
+	is.Step, is.Left = Done, nil
+	return true, w.findUnerasable(ctx, r.Select, p, is)
 }
 
 func (w *Worker) quarantine(ctx context.Context, records []sinks.Erased) error {
