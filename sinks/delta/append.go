@@ -34,7 +34,7 @@ func (s *Sink) Begin() (sinks.Writer, error) {
 }
 
 func (s *Sink) newLoad() *load {
-	return &load{s.encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[tablesink.Table]*tableLoad{}}
+	return &load{s.shared.Encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[tablesink.Table]*tableLoad{}}
 }
 
 // of returns the tableLoad of a part. The first call must precede the conversion of its rows.

@@ -71,7 +71,7 @@ func (b *interrupting) Create(ctx context.Context, key string, body []byte) erro
 
 func (l *lake) suspended(meanwhile func()) *Sink {
 	s := must(newSink(l.config, l.deps, &interrupting{l.bucket, meanwhile}))
-	l.t.Cleanup(s.upkeep.Stop)
+	l.t.Cleanup(s.shared.Upkeep.Stop)
 	return s
 }
 

@@ -52,7 +52,7 @@ func (v *view) addDeletedKeys(ctx context.Context, rows []upsert.Deletion) error
 		err := l.store(deleted, "", func(u *upload) error {
 			spool := &datafile.Spool{Dir: v.sink.deps.SpoolDir}
 			defer spool.Close()
-			if err := upsert.WriteDeleted(v.sink.encoder.Rewriter, spool, deleted.Definition.Columns, rows); err != nil {
+			if err := upsert.WriteDeleted(v.sink.shared.Encoder.Rewriter, spool, deleted.Definition.Columns, rows); err != nil {
 				return err
 			}
 			return u.addNew(ctx, spool, datafile.Placement{}, ownMark)

@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -60,7 +61,7 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (s
 // EraseAll implements sinks.BulkEraser. It replaces the files that have the rows. Sweep deletes them and the table's history.
 func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sinks.Erased) (map[record.Partition]sinks.EraseResult, error) {
 	return tablesink.EraseAll(records, s.tableOf, func(t *table, e *tablesink.Erasure) error {
-		return t.failure("erase rows from", t.erasure(e).run(ctx, true))
+		return lakehouse.Failure(t, "erase rows from", t.erasure(e).run(ctx, true))
 	})
 }
 
@@ -68,9 +69,9 @@ func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sink
 func (s *Sink) SearchAll(ctx context.Context, f sinks.Filter, below map[record.Partition]int64, erase bool) (map[record.Partition]sinks.EraseResult, error) {
 	return tablesink.SearchAll(f, below, s.tableOf, func(t *table, e *tablesink.Erasure) error {
 		if erase {
-			return t.failure("search", t.erasure(e).run(ctx, true))
+			return lakehouse.Failure(t, "search", t.erasure(e).run(ctx, true))
 		}
-		return t.failure("search", t.count(ctx, e))
+		return lakehouse.Failure(t, "search", t.count(ctx, e))
 	})
 }
 
@@ -182,7 +183,7 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 	}
 	for t, one := range sweeps {
 		if err := one.search(ctx); err != nil {
-			return result, t.failure("search the files of", err)
+			return result, lakehouse.Failure(t, "search the files of", err)
 		}
 		if dir, local := s.bucket.Local(); local && q.Erase {
 			removeEmptyPartitions(filepath.Join(dir, t.store.Root))

@@ -129,7 +129,7 @@ func noRejects(_ context.Context, rejects []sinks.Reject) error {
 
 func (l *lake) try(s *Sink, batches ...*sinks.Batch) error {
 	_, err := l.begin(s, batches...).Commit(l.t.Context(), noRejects)
-	s.upkeep.Wait()
+	s.shared.Upkeep.Wait()
 	return err
 }
 

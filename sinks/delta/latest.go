@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -37,26 +38,6 @@ var (
 	_ sinks.Rereader         = (*Sink)(nil)
 )
 
-// KeepsLatest implements sinks.Folder.
-func (s *Sink) KeepsLatest() bool { return s.keeper != nil }
-
-// AcceptRejects implements sinks.TopicBlocker.
-func (s *Sink) AcceptRejects(accepts sinks.Accepts) {
-	if s.KeepsLatest() {
-		s.keeper.Accepts = accepts
-	}
-}
-
-// RereadWith implements sinks.Rereader.
-func (s *Sink) RereadWith(reread sinks.Reread) {
-	if s.KeepsLatest() {
-		s.keeper.Reread = reread
-	}
-}
-
-// RewriteAgain implements sinks.RepeatedRewriter.
-func (s *Sink) RewriteAgain() bool { return s.KeepsLatest() && s.keeper.RewriteAgain() }
-
 // CheckKeys implements sinks.KeyChecker.
 func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 	if !s.KeepsLatest() || b.Values == nil {
@@ -68,18 +49,10 @@ func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 		err = scan.keyed.CheckRows(ctx)
 	}
 	if err != nil {
-		return t.failure("commit to", err)
+		return lakehouse.Failure(t, "commit to", err)
 	}
-	_, err = s.keeper.Rows(ctx, t, b)
+	_, err = s.shared.Keeper.Rows(ctx, t, b)
 	return err
-}
-
-// knownKey returns the key of the latest version that was seen.
-func knownKey(t tablesink.Table) (key upsert.Key) {
-	if d := t.(*table).known.Load(); d != nil {
-		key, _ = d.key() // the commit reports the error
-	}
-	return key
 }
 
 func (d *description) key() (upsert.Key, error) {
@@ -101,7 +74,7 @@ func (v *view) checkKeyed() error {
 	case !v.takesVectors() && (!v.sink.config.Create || v.Metadata.Properties[vectorsProperty] != "" && !v.Enabled(vectorsProperty)):
 		return blocked("keep: latest needs the table feature %s; set the property %s to true", definition.DeletionVectors, vectorsProperty)
 	}
-	return cmp.Or(v.sink.keeper.CheckKey(key), v.checkDelete())
+	return cmp.Or(v.sink.shared.Keeper.CheckKey(key), v.checkDelete())
 }
 
 // upserts is a load of a sink with keep: latest.
@@ -113,7 +86,7 @@ type upserts struct {
 
 func (s *Sink) newUpserts(rebuilds bool) *upserts {
 	l := s.newLoad()
-	return &upserts{s.keeper.Begin(l.Load, rebuilds), l, rebuilds}
+	return &upserts{s.shared.Keeper.Begin(l.Load, rebuilds), l, rebuilds}
 }
 
 // Add implements sinks.Writer.
@@ -183,7 +156,7 @@ func (l *tableLoad) prepareKeyed(v *view, changes *upsert.Changes) (*change, err
 		return alter("SET TBLPROPERTIES", d, err)
 	}
 	if !v.Definition.Columns.Has(datafile.KeyHash) { // the state columns show how a table was written, even without rows
-		fit, err := v.tryFit(v.sink.encoder.EmptyShape(), true)
+		fit, err := v.tryFit(v.sink.shared.Encoder.EmptyShape(), true)
 		if err != nil {
 			return nil, err
 		}
@@ -308,7 +281,7 @@ func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 	t := s.tableOf(topic)
 	v, err := t.snapshot(ctx)
 	if err != nil || !v.exists() {
-		return "", t.failure("identify", err)
+		return "", lakehouse.Failure(t, "identify", err)
 	}
 	return v.state.Metadata.ID, nil
 }
@@ -327,7 +300,7 @@ func (t *table) audit(ctx context.Context, f func(sinks.Snapshot) error) error {
 	if !t.sink.KeepsLatest() {
 		return errors.ErrUnsupported
 	}
-	failure := func(err error) error { return t.failure("read the rows of", err) }
+	failure := func(err error) error { return lakehouse.Failure(t, "read the rows of", err) }
 	w, err := t.sink.writer(ctx)
 	if err != nil {
 		return failure(err)
@@ -345,5 +318,5 @@ func (t *table) audit(ctx context.Context, f func(sinks.Snapshot) error) error {
 	if err != nil {
 		return failure(err)
 	}
-	return t.sink.keeper.Snapshot(ctx, pinned, failure, f)
+	return t.sink.shared.Keeper.Snapshot(ctx, pinned, failure, f)
 }

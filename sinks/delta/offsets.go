@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -226,7 +227,7 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 			return nil
 		})
 	}
-	return set, t.failure("read the coverage of", err)
+	return set, lakehouse.Failure(t, "read the coverage of", err)
 }
 
 var _ sinks.Inventory = (*Sink)(nil)
@@ -245,5 +246,5 @@ func (s *Sink) Origins(ctx context.Context, topic string) (origins []sinks.Origi
 		}
 		return nil
 	})
-	return origins, t.failure("read the coverage of", err)
+	return origins, lakehouse.Failure(t, "read the coverage of", err)
 }

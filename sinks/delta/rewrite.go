@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -101,13 +102,14 @@ func (s *scan) addRemainders(ctx context.Context, u *upload, matches []tablesink
 
 // WithRows implements sinks.TableRewriter. It searches the tables whose coverage was read.
 func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, _ error) {
-	for _, t := range s.seenTables() {
+	for _, seen := range s.shared.Seen() {
+		t := seen.(*table)
 		scan, err := t.scanNow(ctx)
 		if err == nil {
 			err = scan.AddStored(ctx, records, &stored)
 		}
 		if err != nil {
-			return stored, t.failure("look up rows of", err)
+			return stored, lakehouse.Failure(t, "look up rows of", err)
 		}
 	}
 	return stored, nil
@@ -116,9 +118,10 @@ func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored rec
 // PlanRetype implements sinks.TableRewriter. The sink never changes a column's type, and dropping a column
 // loses values, so that is left to the table's owner.
 func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
-	for _, t := range s.seenTables() {
+	for _, seen := range s.shared.Seen() {
+		t := seen.(*table)
 		columns := t.Columns()
-		l, err := s.encoder.Layout(columns, &column.Shape{Fields: []column.Field{f}})
+		l, err := s.shared.Encoder.Layout(columns, &column.Shape{Fields: []column.Field{f}})
 		if err != nil {
 			continue
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -89,11 +90,11 @@ func (v *view) scan() *scan {
 
 // scanOf returns a scan of some files. It does not use the version's state.
 func (v *view) scanOf(adds []*txlog.Add, file func(*txlog.Add) upsert.File) *scan {
-	finder := tablesink.Finder{Store: v.table, Columns: v.sink.unborn, Indexes: &v.sink.indexes}
+	finder := tablesink.Finder{Store: v.table, Columns: v.sink.unborn, Indexes: &v.sink.shared.Indexes}
 	if v.exists() {
 		finder.Columns = v.Definition.Columns
 	}
-	s := &scan{Scan: &tablesink.Scan{Finder: finder, Encoder: v.sink.encoder, HasTwin: v.offsets.hasTwin}, view: v, adds: adds}
+	s := &scan{Scan: &tablesink.Scan{Finder: finder, Encoder: v.sink.shared.Encoder, HasTwin: v.offsets.hasTwin}, view: v, adds: adds}
 	s.keyed = upsert.Files{Finder: finder, Index: v.index, Labeled: s.labeled}
 	for _, a := range adds {
 		f := file(a)
@@ -196,7 +197,7 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 		err = scan.Count(ctx, p, spans, counts)
 	}
 	if err != nil {
-		return nil, t.failure("count the rows of", err)
+		return nil, lakehouse.Failure(t, "count the rows of", err)
 	}
 	return counts, nil
 }
@@ -216,13 +217,13 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 		if err == nil {
 			each := func(row sinks.StoredRow) bool { return yield(row, nil) }
 			if s.KeepsLatest() {
-				err = s.keeper.ReadRows(ctx, scan.keyed, nil, p, offsets, each)
+				err = s.shared.Keeper.ReadRows(ctx, scan.keyed, nil, p, offsets, each)
 			} else {
 				err = scan.ReadRows(ctx, p, offsets, nil, each)
 			}
 		}
 		if err != nil {
-			yield(sinks.StoredRow{}, t.failure("read the rows of", err))
+			yield(sinks.StoredRow{}, lakehouse.Failure(t, "read the rows of", err))
 		}
 	}
 }
@@ -253,7 +254,7 @@ func (t *table) RowGroups(ctx context.Context, offsets tablesink.Spans) iter.Seq
 	case err != nil:
 		return tablesink.NoGroups(err)
 	case t.sink.KeepsLatest():
-		return t.sink.keeper.RowGroups(ctx, s.keyed, nil, offsets)
+		return t.sink.shared.Keeper.RowGroups(ctx, s.keyed, nil, offsets)
 	}
 	return s.RowGroups(ctx, offsets, nil)
 }

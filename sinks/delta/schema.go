@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -39,7 +40,7 @@ func (t *table) open(ctx context.Context, create bool) error {
 		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
 			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())
 		}
-		_, err := t.tryFit(s.encoder.EmptyShape(), s.config.Typed())
+		_, err := t.tryFit(s.shared.Encoder.EmptyShape(), s.config.Typed())
 		if err == nil && s.KeepsLatest() {
 			err = v.checkKeyed()
 		}
@@ -56,7 +57,7 @@ func (t *table) create() (*change, error) {
 	if len(s.terms) > 0 {
 		properties[definition.Pending] = "true"
 	}
-	l, err := s.encoder.Layout(s.unborn, s.encoder.EmptyShape())
+	l, err := s.shared.Encoder.Layout(s.unborn, s.shared.Encoder.EmptyShape())
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +98,7 @@ func (t *table) fit(d *description, l *parquetfile.Layout, partial bool) (mappin
 	if err := d.CheckAppend(); err != nil {
 		return mapping.Fit{}, blocked("%v", err)
 	}
-	return t.sink.encoder.Fit(d.Columns, d.written, l, partial)
+	return t.sink.shared.Encoder.Fit(d.Columns, d.written, l, partial)
 }
 
 // evolve returns the next change that the table needs before it can take files, or nil.
@@ -141,7 +142,7 @@ func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 		}
 		d = &description{Definition: c.definition}
 	}
-	l, err := t.sink.encoder.Layout(d.Columns, shape)
+	l, err := t.sink.shared.Encoder.Layout(d.Columns, shape)
 	if err != nil {
 		return mapping.Fit{}, err
 	}
@@ -168,7 +169,7 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 		}
 		return nil
 	})
-	return types, t.failure("read the columns of", err)
+	return types, lakehouse.Failure(t, "read the columns of", err)
 }
 
 // topicTables is a Sink with a table per topic.
@@ -183,7 +184,7 @@ type topicTable struct {
 // ForTopic implements sinks.PerTopic.
 func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
 	t := s.tableOf(topic)
-	return topicTable{s.Sink, t}, t.failure("open", t.open(ctx, false))
+	return topicTable{s.Sink, t}, lakehouse.Failure(t, "open", t.open(ctx, false))
 }
 
 // Plan implements sinks.Selective.
@@ -194,10 +195,10 @@ func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.table
 
 func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
 	if t.sink.KeepsLatest() {
-		shape = t.sink.keeper.Shape(t, shape)
+		shape = t.sink.shared.Keeper.Shape(t, shape)
 	}
-	places, err := t.sink.encoder.Plan(t.Columns(), shape, t.tryFit)
-	return places, t.failure("check", err)
+	places, err := t.sink.shared.Encoder.Plan(t.Columns(), shape, t.tryFit)
+	return places, lakehouse.Failure(t, "check", err)
 }
 
 // LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
@@ -207,16 +208,16 @@ func (*Sink) LeftOut() []string { return nil }
 func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	t := s.tableOf(b.Partition.Topic)
 	if err := t.read(ctx, func(v *view) error { return v.checkNames(b.Partition) }); err != nil {
-		return t.failure("check", err)
+		return lakehouse.Failure(t, "check", err)
 	}
 	if s.KeepsLatest() {
-		if b, err = s.keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
+		if b, err = s.shared.Keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
 			return err
 		}
 	}
 	if d := t.known.Load(); d != nil {
-		return t.failure("check", s.encoder.CheckRows(d.Columns, d.written, b, t.tryFit))
+		return lakehouse.Failure(t, "check", s.shared.Encoder.CheckRows(d.Columns, d.written, b, t.tryFit))
 	}
 	_, err = t.tryFit(b.Values.Shape(), false)
-	return t.failure("check", err)
+	return lakehouse.Failure(t, "check", err)
 }

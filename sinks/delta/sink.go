@@ -13,10 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -24,13 +21,15 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
-	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
+	front
+	shared   *lakehouse.Shared
 	config   Config
 	deps     sinks.Deps
 	bucket   objstore.Bucket
@@ -38,16 +37,11 @@ type Sink struct {
 	path     string // of a table within the bucket; empty unless it depends on the topic
 	terms    []mapping.Term
 	unborn   *mapping.Table // the columns of a table that does not exist
-	encoder  *tablesink.Encoder
-	keeper   *upsert.Keeper // nil unless the sink keeps one row per key
-	indexes  tablesink.IndexCache
-	upkeep   *tablesink.Upkeep
 	streamID tablesink.StreamID
 	probed   atomic.Bool
-
-	mu     sync.Mutex
-	tables map[string]*table // by path
 }
+
+type front = lakehouse.Front
 
 var _ sinks.VersionReporter = (*Sink)(nil)
 
@@ -56,8 +50,7 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 	location, path := c.split()
 	place, _, _ := strings.Cut(location, "?")
 	s := &Sink{config: c, deps: d, bucket: bucket, place: txlog.Unescape(strings.TrimSuffix(place, "/")) + "/", path: path,
-		unborn: definition.Blank(nil).Columns, tables: map[string]*table{},
-		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
+		unborn: definition.Blank(nil).Columns}
 	for _, text := range c.PartitionBy {
 		term, err := definition.ParseTerm(text)
 		if err != nil {
@@ -65,10 +58,8 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 		}
 		s.terms = append(s.terms, term)
 	}
-	if c.KeepsLatest() {
-		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
-	}
-	s.upkeep = tablesink.NewUpkeep(&s.deps, "Delta")
+	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
+	s.shared, s.front = lakehouse.New(options, *c.latest(), tablesink.NewUpkeep(&s.deps, "Delta"), s.tableOf)
 	return s, nil
 }
 
@@ -89,26 +80,14 @@ func (s *Sink) Open(ctx context.Context) error {
 		return nil
 	}
 	t := s.tableOf("")
-	return t.failure("open", t.open(ctx, !s.deps.ReadOnly))
+	return lakehouse.Failure(t, "open", t.open(ctx, !s.deps.ReadOnly))
 }
 
 // Versioned implements sinks.VersionReporter.
 func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(ctx, s.bucket) }
 
 // Close stops the table maintenance and closes the bucket.
-func (s *Sink) Close() error {
-	s.upkeep.Stop()
-	s.indexes.Close()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.tables {
-		if t.deletedKeys != nil {
-			t.index.Close()
-			t.deletedKeys.index.Close()
-		}
-	}
-	return s.bucket.Close()
-}
+func (s *Sink) Close() error { return errors.Join(s.shared.Close(), s.bucket.Close()) }
 
 func (s *Sink) perTopic() bool { return s.path != "" }
 
@@ -117,26 +96,13 @@ func (s *Sink) tableOf(topic string) *table {
 	if s.perTopic() {
 		path = strings.ReplaceAll(path, topicname.Placeholder, topicname.Folder(s.config.RenameTopic.Apply(topic)))
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tables[path] == nil {
-		if s.tables[path] = newTable(s, path); s.KeepsLatest() {
-			s.tables[path].deletedKeys = newTable(s, path+deletedFolder)
+	return s.shared.Table(path, func() lakehouse.Table {
+		t := newTable(s, path)
+		if s.KeepsLatest() {
+			t.deletedKeys = newTable(s, path+deletedFolder)
 		}
-	}
-	return s.tables[path]
-}
-
-// seenTables returns the tables that the sink has read or written, ordered by path.
-func (s *Sink) seenTables() (tables []*table) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(s.tables)) {
-		if t := s.tables[path]; t.known.Load() != nil {
-			tables = append(tables, t)
-		}
-	}
-	return tables
+		return t
+	}).(*table)
 }
 
 var blocked = tablesink.Blocked

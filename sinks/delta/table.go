@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -66,6 +67,23 @@ func newTable(s *Sink, path string) *table {
 	return t
 }
 
+// Close implements lakehouse.Table.
+func (t *table) Close() error {
+	if t.deletedKeys != nil {
+		t.index.Close()
+		t.deletedKeys.index.Close()
+	}
+	return nil
+}
+
+// LastSeen implements lakehouse.Table.
+func (t *table) LastSeen() *lakehouse.Description {
+	if d := t.known.Load(); d != nil {
+		return &lakehouse.Description{Columns: d.Columns, Written: d.written, Key: d.Metadata.Properties[keyProperty]}
+	}
+	return nil
+}
+
 // Columns implements tablesink.Table.
 func (t *table) Columns() *mapping.Table {
 	if d := t.known.Load(); d != nil {
@@ -77,13 +95,6 @@ func (t *table) Columns() *mapping.Table {
 // Failure implements tablesink.Table.
 func (t *table) Failure(doing string, err error) *sinks.Error {
 	return classify(doing+" table "+t.name, err)
-}
-
-func (t *table) failure(doing string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return t.Failure(doing, err)
 }
 
 func (v *view) exists() bool { return v.description != nil }

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -26,23 +27,19 @@ const (
 
 // schedule starts the maintenance after a load was committed. The caller holds the turn.
 func (v *view) schedule() {
-	if since := v.state.Version - v.examined; (since < 0 || since >= upkeepEvery) && v.sink.upkeep.Start(v.table, v.maintain) {
+	if since := v.state.Version - v.examined; (since < 0 || since >= upkeepEvery) && v.sink.shared.Upkeep.Start(v.table, v.maintain) {
 		v.examined = v.state.Version
 	}
 }
 
 var _ sinks.Maintainer = (*Sink)(nil)
 
-// Maintain implements sinks.Maintainer for the tables that the sink has read or written.
-func (s *Sink) Maintain(ctx context.Context) error {
-	return s.upkeep.Now(ctx, func() (err error) {
-		for _, t := range s.seenTables() {
-			for ; t != nil; t = t.deletedKeys {
-				err = errors.Join(err, t.failure("maintain", t.maintain(ctx)))
-			}
-		}
-		return err
-	})
+// Maintain implements lakehouse.Table.
+func (t *table) Maintain(ctx context.Context) (err error) {
+	for ; t != nil; t = t.deletedKeys {
+		err = errors.Join(err, lakehouse.Failure(t, "maintain", t.maintain(ctx)))
+	}
+	return err
 }
 
 // maintain does what the last version that was read shows to be due.

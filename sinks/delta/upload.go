@@ -82,7 +82,7 @@ func (u *upload) abandon() {
 	defer cancel()
 	for i := 0; i < len(u.keys) && !u.named; i++ {
 		if err := u.table.store.Delete(ctx, u.keys[i]); err != nil {
-			u.table.sink.upkeep.Warn(u.table, "cannot delete an unused file", err)
+			u.table.sink.shared.Upkeep.Warn(u.table, "cannot delete an unused file", err)
 			return
 		}
 	}
@@ -149,7 +149,7 @@ func (u *upload) put(ctx context.Context, key string, content io.Reader) error {
 // leave out of each.
 func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64) error {
 	var inputs []datafile.Input
-	mark, rewriter := ownMark, u.table.sink.encoder.Rewriter
+	mark, rewriter := ownMark, u.table.sink.shared.Encoder.Rewriter
 	for i, a := range files {
 		spool, location := &datafile.Spool{Dir: rewriter.Dir}, u.table.locate(a.Path)
 		defer spool.Close()

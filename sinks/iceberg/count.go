@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
 // current starts a scan, or returns nil if the table does not exist.
@@ -30,7 +31,7 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 		err = scan.rows.Count(ctx, p, spans, counts)
 	}
 	if err != nil {
-		return nil, t.failure("count the rows of", err)
+		return nil, lakehouse.Failure(t, "count the rows of", err)
 	}
 	return counts, nil
 }

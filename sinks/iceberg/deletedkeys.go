@@ -124,7 +124,7 @@ func (u *upload) addDeletions(ctx context.Context, rows []upsert.Deletion) error
 	if !spec.IsUnpartitioned() {
 		return blocked("it must not be partitioned; remove its partition fields")
 	}
-	if err := upsert.WriteDeleted(v.sink.encoder.Rewriter, &spool, v.columns, rows); err != nil {
+	if err := upsert.WriteDeleted(v.sink.shared.Encoder.Rewriter, &spool, v.columns, rows); err != nil {
 		return err
 	}
 	return u.store(ctx, filePrefix, &spool, datafile.Placement{Spec: spec, Partition: map[int]any{}})

@@ -19,7 +19,7 @@ func TestDerivedTables(t *testing.T) {
 				return sinktest.DerivedFixture{Topic: "orders",
 					Sink: func(t *testing.T, indexed bool) sinks.Sink {
 						s := l.unopened("lake")
-						s.encoder.Deps.Indexed = indexed
+						s.shared.Encoder.Deps.Indexed = indexed
 						return s
 					},
 					Spoil: func(r *record.Record) { r.Timestamp = tablesink.MaxTimestamp + 1 }}

@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -59,7 +60,7 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (s
 // such files, it expires them, or reports the files if it may not. Sweep finds the files of no snapshot.
 func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sinks.Erased) (map[record.Partition]sinks.EraseResult, error) {
 	return tablesink.EraseAll(records, s.tableOf, func(t *table, e *tablesink.Erasure) error {
-		return t.failure("erase rows from", t.erasure(e).run(ctx))
+		return lakehouse.Failure(t, "erase rows from", t.erasure(e).run(ctx))
 	})
 }
 
@@ -67,9 +68,9 @@ func (s *Sink) EraseAll(ctx context.Context, records map[record.Partition][]sink
 func (s *Sink) SearchAll(ctx context.Context, f sinks.Filter, below map[record.Partition]int64, erase bool) (map[record.Partition]sinks.EraseResult, error) {
 	return tablesink.SearchAll(f, below, s.tableOf, func(t *table, e *tablesink.Erasure) error {
 		if erase {
-			return t.failure("search", t.erasure(e).run(ctx))
+			return lakehouse.Failure(t, "search", t.erasure(e).run(ctx))
 		}
-		return t.failure("search", t.count(ctx, e))
+		return lakehouse.Failure(t, "search", t.count(ctx, e))
 	})
 }
 
@@ -192,7 +193,7 @@ func (e *erasure) rewrite(ctx context.Context, s *scan, matches []match) error {
 // addCleared uploads the rows of some files that only lose copied values, and commits the keys of those that are
 // erased. It returns the number of these.
 func (e *erasure) addCleared(ctx context.Context, s *scan, files []snapshots.Entry, u *upload) (int64, error) {
-	plan, err := e.copied.Plan(ctx, s.sink.encoder.Rewriter, s.keyed(files), e.find)
+	plan, err := e.copied.Plan(ctx, s.sink.shared.Encoder.Rewriter, s.keyed(files), e.find)
 	if err == nil {
 		err = u.addPlanned(ctx, plan)
 	}

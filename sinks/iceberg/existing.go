@@ -7,6 +7,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
@@ -24,7 +25,7 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
-		return nil, t.failure("read the columns of", err)
+		return nil, lakehouse.Failure(t, "read the columns of", err)
 	}
 	return mapping.Of(response.Metadata).FieldTypes(fields), nil
 }
@@ -48,7 +49,7 @@ func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, er
 	case err == nil, errors.Is(err, catalog.ErrNotFound):
 		err = t.open(ctx) // which creates nothing in these cases
 	}
-	return topicTable{s.Sink, t}, t.failure("open", err)
+	return topicTable{s.Sink, t}, lakehouse.Failure(t, "open", err)
 }
 
 // Plan implements sinks.Selective.
@@ -62,10 +63,10 @@ func (*Sink) LeftOut() []string { return nil }
 
 func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
 	if t.sink.KeepsLatest() {
-		shape = t.sink.keeper.Shape(t, shape)
+		shape = t.sink.shared.Keeper.Shape(t, shape)
 	}
-	places, err := t.sink.encoder.Plan(t.Columns(), shape, t.tryFit)
-	return places, t.failure("check", err)
+	places, err := t.sink.shared.Encoder.Plan(t.Columns(), shape, t.tryFit)
+	return places, lakehouse.Failure(t, "check", err)
 }
 
 // tryFit implements tablesink.TryFit.
@@ -93,13 +94,13 @@ func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	t := s.tableOf(b.Partition.Topic)
 	if s.KeepsLatest() {
-		if b, err = s.keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
+		if b, err = s.shared.Keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
 			return err
 		}
 	}
 	if v := t.known(); v != nil {
-		return t.failure("check", s.encoder.CheckRows(v.columns, len(v.writers()) > 0, b, t.tryFit))
+		return lakehouse.Failure(t, "check", s.shared.Encoder.CheckRows(v.columns, len(v.writers()) > 0, b, t.tryFit))
 	}
 	_, err = t.tryFit(b.Values.Shape(), false)
-	return t.failure("check", err)
+	return lakehouse.Failure(t, "check", err)
 }

@@ -293,7 +293,7 @@ func (l *lake) write(s *Sink, batches ...*sinks.Batch) {
 	if err := l.try(l.begin(s, batches...)); err != nil {
 		l.t.Fatal(err)
 	}
-	s.upkeep.Wait()
+	s.shared.Upkeep.Wait()
 }
 
 // holds expects exactly the rows of these batches for their partition.

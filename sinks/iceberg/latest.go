@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -35,29 +36,9 @@ var (
 	_ sinks.Rereader         = (*Sink)(nil)
 )
 
-// KeepsLatest implements sinks.Folder.
-func (s *Sink) KeepsLatest() bool { return s.keeper != nil }
-
-// AcceptRejects implements sinks.TopicBlocker.
-func (s *Sink) AcceptRejects(accepts sinks.Accepts) {
-	if s.keeper != nil {
-		s.keeper.Accepts = accepts
-	}
-}
-
-// RereadWith implements sinks.Rereader.
-func (s *Sink) RereadWith(reread sinks.Reread) {
-	if s.KeepsLatest() {
-		s.keeper.Reread = reread
-	}
-}
-
-// RewriteAgain implements sinks.RepeatedRewriter.
-func (s *Sink) RewriteAgain() bool { return s.keeper != nil && s.keeper.RewriteAgain() }
-
 // CheckKeys implements sinks.KeyChecker.
 func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
-	if s.keeper == nil || b.Values == nil {
+	if s.shared.Keeper == nil || b.Values == nil {
 		return nil
 	}
 	t := s.tableOf(b.Partition.Topic)
@@ -66,18 +47,10 @@ func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 		err = scan.keyed(scan.data).CheckRows(ctx)
 	}
 	if err != nil {
-		return t.failure("commit to", err)
+		return lakehouse.Failure(t, "commit to", err)
 	}
-	_, err = s.keeper.Rows(ctx, t, b)
+	_, err = s.shared.Keeper.Rows(ctx, t, b)
 	return err
-}
-
-// knownKey returns the key of the latest version that was seen.
-func knownKey(t tablesink.Table) (key upsert.Key) {
-	if v := t.(*table).known(); v != nil {
-		key, _ = v.key() // the commit reports the error
-	}
-	return key
 }
 
 func (v *view) key() (upsert.Key, error) { return upsert.ParseKey(v.meta.Properties[keyProperty]) }
@@ -86,7 +59,7 @@ func (v *view) key() (upsert.Key, error) { return upsert.ParseKey(v.meta.Propert
 func (v *view) checkKeyed(ctx context.Context) error {
 	key, err := v.key()
 	if err == nil {
-		err = v.sink.keeper.CheckKey(key)
+		err = v.sink.shared.Keeper.CheckKey(key)
 	}
 	if err != nil {
 		return err
@@ -129,7 +102,7 @@ type upserts struct {
 }
 
 func (s *Sink) newUpserts(rebuilds bool) *upserts {
-	return &upserts{s.keeper.Begin(s.newLoad().Load, rebuilds), rebuilds, map[*tablesink.Part]*merge{}}
+	return &upserts{s.shared.Keeper.Begin(s.newLoad().Load, rebuilds), rebuilds, map[*tablesink.Part]*merge{}}
 }
 
 // Commit implements sinks.Writer.
@@ -296,7 +269,7 @@ func (m *merge) covering(have coverage.Coverage, missing spans, plan *upsert.Pla
 // proposeHiding is propose for a snapshot that also hides rows of the scanned one, or of the upload.
 func (u *upload) proposeHiding(ctx context.Context, s *scan, edit snapshots.Edit, hide upsert.Positions, stated statement) (*catalog.Change, error) {
 	var written []string
-	w := deletes.Writer{Table: s.meta, Rewriter: s.sink.encoder.Rewriter, Store: func(ctx context.Context, extension string, content io.Reader) (string, error) {
+	w := deletes.Writer{Table: s.meta, Rewriter: s.sink.shared.Encoder.Rewriter, Store: func(ctx context.Context, extension string, content io.Reader) (string, error) {
 		written = append(written, s.newLocation(filePrefix)+"-deletes"+extension)
 		return written[len(written)-1], s.files.Upload(ctx, written[len(written)-1], content)
 	}}
@@ -370,7 +343,7 @@ func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 	if errors.Is(err, catalog.ErrNotFound) {
 		return "", nil
 	} else if err != nil {
-		return "", t.failure("identify", err)
+		return "", lakehouse.Failure(t, "identify", err)
 	}
 	return v.meta.UUID, nil
 }
@@ -386,15 +359,15 @@ func (s topicTable) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) 
 }
 
 func (t *table) snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	if t.sink.keeper == nil {
+	if t.sink.shared.Keeper == nil {
 		return errors.ErrUnsupported
 	}
-	failure := func(err error) error { return t.failure("read the rows of", err) }
+	failure := func(err error) error { return lakehouse.Failure(t, "read the rows of", err) }
 	pinned, err := t.pin(ctx)
 	if err != nil {
 		return failure(err)
 	}
-	return t.sink.keeper.Snapshot(ctx, pinned, failure, f)
+	return t.sink.shared.Keeper.Snapshot(ctx, pinned, failure, f)
 }
 
 // pin returns the current version for an audit. A table that does not exist is empty.

@@ -16,7 +16,7 @@ type load struct {
 }
 
 func (s *Sink) newLoad() *load {
-	return &load{s.encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[*tablesink.Part]*tableLoad{}}
+	return &load{s.shared.Encoder.Begin(func(topic string) tablesink.Table { return s.tableOf(topic) }, s.perTopic()), map[*tablesink.Part]*tableLoad{}}
 }
 
 // Commit implements sinks.Writer.

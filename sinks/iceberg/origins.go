@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
 var _ sinks.Inventory = (*Sink)(nil)
@@ -19,7 +20,7 @@ func (s *Sink) Origins(ctx context.Context, topic string) ([]sinks.Origin, error
 	}
 	t := s.tableOf(topic)
 	origins, err := t.origins(ctx)
-	return origins, t.failure("read the coverage of", err)
+	return origins, lakehouse.Failure(t, "read the coverage of", err)
 }
 
 func (t *table) origins(ctx context.Context) (origins []sinks.Origin, err error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -27,13 +28,13 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 			var renamed [][2]string
 			each := func(row sinks.StoredRow) bool { return yield(row, nil) }
 			if renamed, err = renamedColumns(scan.meta.Schemas); err == nil && s.KeepsLatest() {
-				err = s.keeper.ReadRows(ctx, scan.keyed(scan.data), renamed, p, offsets, each)
+				err = s.shared.Keeper.ReadRows(ctx, scan.keyed(scan.data), renamed, p, offsets, each)
 			} else if err == nil {
 				err = scan.rows.ReadRows(ctx, p, offsets, renamed, each)
 			}
 		}
 		if err != nil {
-			yield(sinks.StoredRow{}, t.failure("read the rows of", err))
+			yield(sinks.StoredRow{}, lakehouse.Failure(t, "read the rows of", err))
 		}
 	}
 }
@@ -68,7 +69,7 @@ func (t *table) RowGroups(ctx context.Context, offsets tablesink.Spans) iter.Seq
 	case err != nil:
 		return tablesink.NoGroups(err)
 	case t.sink.KeepsLatest():
-		return t.sink.keeper.RowGroups(ctx, s.keyed(s.data), renamed, offsets)
+		return t.sink.shared.Keeper.RowGroups(ctx, s.keyed(s.data), renamed, offsets)
 	}
 	return s.rows.RowGroups(ctx, offsets, renamed)
 }

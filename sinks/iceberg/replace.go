@@ -48,7 +48,7 @@ func (u *upload) addRewritten(ctx context.Context, inputs []datafile.Input, like
 	if slices.ContainsFunc(inputs, func(in datafile.Input) bool { return foreignRows(in.File.Key()) }) {
 		prefix = copyPrefix
 	}
-	return u.view.sink.encoder.Rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error {
+	return u.view.sink.shared.Encoder.Rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error {
 		return u.add(ctx, prefix, s, datafile.Placement{Spec: spec, Partition: like.Partition})
 	})
 }

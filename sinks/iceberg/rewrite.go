@@ -3,7 +3,6 @@ package iceberg
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -129,28 +129,19 @@ func (o *overwrite) oldRows(ctx context.Context, v *view) ([]match, error) {
 	return s.withEntries(old), err
 }
 
-// seenTables returns the tables that the sink has used, ordered by name.
-func (s *Sink) seenTables() (tables []*table) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(s.tables)) {
-		tables = append(tables, s.tables[name])
-	}
-	return tables
-}
-
 // WithRows implements sinks.TableRewriter. It searches the tables whose coverage was read.
 func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, err error) {
 	if len(records) == 0 {
 		return stored, nil
 	}
-	for _, t := range s.seenTables() {
+	for _, seen := range s.shared.Seen() {
+		t := seen.(*table)
 		scan, err := t.current(ctx)
 		if scan != nil && err == nil {
 			err = scan.rows.AddStored(ctx, records, &stored)
 		}
 		if err != nil {
-			return stored, t.failure("look up rows of", err)
+			return stored, lakehouse.Failure(t, "look up rows of", err)
 		}
 	}
 	return stored, nil
@@ -159,7 +150,8 @@ func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored rec
 // PlanRetype implements sinks.TableRewriter. A commit widens columns. Iceberg has no other change of a
 // type, and dropping a column loses values, so that is left to the table's owner.
 func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
-	for _, t := range s.seenTables() {
+	for _, seen := range s.shared.Seen() {
+		t := seen.(*table)
 		v := t.known()
 		l, err := t.layout(&column.Shape{Fields: []column.Field{f}})
 		if v == nil || err != nil {

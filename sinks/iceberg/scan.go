@@ -24,7 +24,7 @@ func (v *view) scan(ctx context.Context) (s *scan, err error) {
 		s.deletes, err = v.tree.Deletes(ctx, v.meta.Current())
 	}
 	s.hidden = new(deletes.Cache).Set(v.files, s.deletes)
-	s.rows = &tablesink.Scan{Finder: v.finder(), Encoder: v.sink.encoder, HasTwin: v.twinFinder()}
+	s.rows = &tablesink.Scan{Finder: v.finder(), Encoder: v.sink.shared.Encoder, HasTwin: v.twinFinder()}
 	for _, e := range s.data {
 		s.rows.Files = append(s.rows.Files, s.file(e))
 	}
@@ -46,7 +46,7 @@ func (s *scan) file(e snapshots.Entry) tablesink.File {
 }
 
 func (v *view) finder() tablesink.Finder {
-	return tablesink.Finder{Store: v.files, Columns: v.columns, Indexes: &v.sink.indexes}
+	return tablesink.Finder{Store: v.files, Columns: v.columns, Indexes: &v.sink.shared.Indexes}
 }
 
 // fileOf returns the file of a manifest entry, without its deletes.

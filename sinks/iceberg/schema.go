@@ -33,7 +33,7 @@ func (t *table) open(ctx context.Context) error {
 		t.sink.deps.Log.Warn("format_version is ignored because the Iceberg table has an older version; set its property format-version to upgrade it",
 			"table", t.name.String(), "version", have)
 	}
-	l, err := t.layout(t.sink.encoder.EmptyShape())
+	l, err := t.layout(t.sink.shared.Encoder.EmptyShape())
 	if err == nil {
 		_, err = v.fit(l, t.sink.config.Typed())
 	}
@@ -64,7 +64,7 @@ func (t *table) loadOrCreate(ctx context.Context) (*view, error) {
 
 // create creates the table with the metadata columns.
 func (t *table) create(ctx context.Context) (*view, error) {
-	l, err := t.layout(t.sink.encoder.EmptyShape())
+	l, err := t.layout(t.sink.shared.Encoder.EmptyShape())
 	if err != nil {
 		return nil, err
 	}
@@ -102,12 +102,12 @@ func (t *table) createWith(ctx context.Context, columns *ice.Schema, spec ice.Pa
 
 // layout returns how rows of a shape are encoded for the latest columns that were seen.
 func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
-	return t.sink.encoder.Layout(t.Columns(), shape)
+	return t.sink.shared.Encoder.Layout(t.Columns(), shape)
 }
 
 // fit is Encoder.Fit, and also checks that the table's default values can be written.
 func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
-	fit, err := v.sink.encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
+	fit, err := v.sink.shared.Encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
 	if err == nil && v.meta.FormatVersion >= 3 && !partial {
 		if _, err := datafile.DefaultsFor(fit.File, fit.Table); err != nil {
 			return fit, blocked("%v", err)
@@ -123,7 +123,7 @@ func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 		layouts = append(layouts, f.Layout)
 	}
 	if len(files) == 0 && v.sink.KeepsLatest() { // the state columns show how a table was written
-		l, err := v.layout(v.sink.encoder.EmptyShape())
+		l, err := v.layout(v.sink.shared.Encoder.EmptyShape())
 		if layouts = append(layouts, l); err != nil {
 			return nil, err
 		}

@@ -104,7 +104,7 @@ func TestServicesAcceptWhatTheSinkDoes(t *testing.T) {
 				t.Errorf("a throttled commit gave %v", err)
 			}
 			must(0, l.try(w))
-			s.upkeep.Wait()
+			s.shared.Upkeep.Wait()
 			l.values(s, 1, `orderId=-1 u="3c000000-0000-0000-0000-000000000001" n={"At":1000001}`)
 
 			snapshots := map[bool]int{false: 2, true: 6}[service == "unity"]

@@ -12,7 +12,7 @@ import (
 func (l *lake) shortRun(offset int64) error {
 	s := l.sink()
 	defer s.Close()
-	s.upkeep.Suspend(true)
+	s.shared.Upkeep.Suspend(true)
 	l.write(s, rows(p0, offset, offset+1))
 	return s.Maintain(l.t.Context())
 }

@@ -15,19 +15,17 @@ package iceberg
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
-	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // topicVariable in a table's name stands for the topic.
@@ -35,6 +33,8 @@ const topicVariable = "{topic}"
 
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
+	front
+	shared  *lakehouse.Shared
 	config  Config
 	deps    sinks.Deps
 	name    catalog.Name // may contain topicVariable
@@ -42,24 +42,18 @@ type Sink struct {
 	catalog *catalog.Client
 	known   catalog.Service // as far as the configuration tells
 	unborn  *mapping.Table  // the columns of a table that does not exist
-	encoder *tablesink.Encoder
-	keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 
 	manifests snapshots.Cache
-	indexes   tablesink.IndexCache
-	upkeep    *tablesink.Upkeep
 	streamID  tablesink.StreamID
-
-	mu     sync.Mutex
-	tables map[string]*table // by name
 }
+
+type front = lakehouse.Front
 
 var _ sinks.Sink = (*Sink)(nil)
 
 func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
-	s = &Sink{config: c, deps: d, tables: map[string]*table{},
-		encoder: tablesink.NewEncoder(tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d})}
+	s = &Sink{config: c, deps: d}
 	if s.name, err = catalog.ParseName(c.Table); err != nil {
 		return nil, fmt.Errorf("table: %w", err)
 	}
@@ -76,10 +70,8 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	s.known = c.Catalog.Known()
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
-	if c.KeepsLatest() {
-		s.keeper = upsert.NewKeeper(s.encoder, *c.latest(), knownKey)
-	}
-	s.upkeep = tablesink.NewUpkeep(&s.deps, "Iceberg")
+	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
+	s.shared, s.front = lakehouse.New(options, *c.latest(), tablesink.NewUpkeep(&s.deps, "Iceberg"), s.tableOf)
 	return s, nil
 }
 
@@ -97,7 +89,7 @@ func (s *Sink) Open(ctx context.Context) error {
 		return nil
 	}
 	t := s.tableOf("")
-	return t.failure("open", t.open(ctx))
+	return lakehouse.Failure(t, "open", t.open(ctx))
 }
 
 // Begin implements sinks.Sink.
@@ -112,20 +104,13 @@ func (s *Sink) Begin() (sinks.Writer, error) {
 func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 	t := s.tableOf(p.Topic)
 	set, err := t.covered(ctx, p)
-	return set, t.failure("read the coverage of", err)
+	return set, lakehouse.Failure(t, "read the coverage of", err)
 }
 
 // Close stops the table maintenance and closes all connections.
-func (s *Sink) Close() (err error) {
-	s.upkeep.Stop()
-	s.indexes.Close()
-	s.catalog.Close()
-	for _, t := range s.allTables() {
-		if err = errors.Join(err, t.files.Close()); t.index != nil {
-			t.index.Close()
-		}
-	}
-	return err
+func (s *Sink) Close() error {
+	defer s.catalog.Close()
+	return s.shared.Close()
 }
 
 func (s *Sink) perTopic() bool { return strings.Contains(s.config.Table, topicVariable) }
@@ -135,25 +120,13 @@ func (s *Sink) tableOf(topic string) *table {
 	for i, part := range s.name {
 		name[i] = strings.ReplaceAll(part, topicVariable, s.known.NamePart(s.config.RenameTopic.Apply(topic)))
 	}
-	key := name.String()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tables[key] == nil {
-		if s.tables[key] = newTable(s, name); s.KeepsLatest() {
-			s.tables[key].deletedKeys = newDeletedKeys(s, name)
+	return s.shared.Table(name.String(), func() lakehouse.Table {
+		t := newTable(s, name)
+		if s.KeepsLatest() {
+			t.deletedKeys = newDeletedKeys(s, name)
 		}
-	}
-	return s.tables[key]
-}
-
-// allTables is seenTables with their tables of deleted keys.
-func (s *Sink) allTables() (tables []*table) {
-	for _, t := range s.seenTables() {
-		if tables = append(tables, t); t.deletedKeys != nil {
-			tables = append(tables, t.deletedKeys)
-		}
-	}
-	return tables
+		return t
+	}).(*table)
 }
 
 // coverageKey returns the name under which this sink's coverage is stored.

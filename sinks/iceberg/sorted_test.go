@@ -38,7 +38,7 @@ func (l *lake) newest(want string) {
 func testSortOrder(t *testing.T, l *lake) {
 	l.config.Rows = "typed"
 	s := l.sink()
-	s.encoder.Rewriter.SortMemory = 2000
+	s.shared.Encoder.Rewriter.SortMemory = 2000
 	fields := []column.Field{field("flag", column.Bool), field("meta", column.Struct, decimal("price", 9)), field("tags", column.List, field("element", column.Text))}
 	l.write(s, typed(rows(p0, 10, 12), fields...))
 	l.newest("<nil> [10 11]")

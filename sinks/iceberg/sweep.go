@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -21,9 +22,9 @@ var _ sinks.Sweeper = (*Sink)(nil)
 
 // Versioned reports whether the bucket of a table that the sink has seen keeps deleted files.
 func (s *Sink) Versioned(ctx context.Context) bool {
-	return slices.ContainsFunc(s.seenTables(), func(t *table) bool {
-		v := t.known()
-		return v != nil && t.files.Versioned(ctx, v.meta.DataPath())
+	return slices.ContainsFunc(s.shared.Seen(), func(t lakehouse.Table) bool {
+		v := t.(*table).known()
+		return v.files.Versioned(ctx, v.meta.DataPath())
 	})
 }
 
@@ -41,7 +42,7 @@ func (s *Sink) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult
 	}
 	for t, one := range sweeps {
 		if err := one.run(ctx); err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return result, t.failure("search the files of", err)
+			return result, lakehouse.Failure(t, "search the files of", err)
 		}
 	}
 	return result, nil

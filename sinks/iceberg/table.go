@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/storage"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -56,19 +57,23 @@ func newTable(s *Sink, name catalog.Name) *table {
 	return t
 }
 
+// Close implements lakehouse.Table.
+func (t *table) Close() (err error) {
+	for ; t != nil; t = t.deletedKeys {
+		if t.index != nil {
+			t.index.Close()
+		}
+		err = errors.Join(err, t.files.Close())
+	}
+	return err
+}
+
 // view is one version of a table.
 type view struct {
 	*table
 	meta    *catalog.Metadata
 	columns *mapping.Table
 	tree    snapshots.Tree
-}
-
-func (t *table) failure(doing string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return t.Failure(doing, err)
 }
 
 // Failure implements tablesink.Table.
@@ -82,6 +87,14 @@ func (t *table) Columns() *mapping.Table {
 		return v.columns
 	}
 	return t.sink.unborn
+}
+
+// LastSeen implements lakehouse.Table.
+func (t *table) LastSeen() *lakehouse.Description {
+	if v := t.known(); v != nil {
+		return &lakehouse.Description{Columns: v.columns, Written: len(v.writers()) > 0, Key: v.meta.Properties[keyProperty]}
+	}
+	return nil
 }
 
 // load returns the current version, or catalog.ErrNotFound.

@@ -99,7 +99,7 @@ func (l *lake) columns(want string) {
 func testPartitioning(t *testing.T, l *lake) {
 	l.config.PartitionBy = []string{"day(__kafka_timestamp)"}
 	s, b := l.sink(), rows(p0, 0, 24*40)
-	s.encoder.RowGroup = 40 << 10
+	s.shared.Encoder.RowGroup = 40 << 10
 	b.Records[5].Timestamp, b.Records[5].TimestampType, b.Records[6].Timestamp = -1, record.TimestampNone, -1
 	l.write(s, b, rows(p1, 0, 100))
 	l.write(s, rows(p1, 100, 102))

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
 // tableUpkeep is guarded by the table's mutex.
@@ -30,23 +31,19 @@ func (v *view) schedule() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	compact := v.mayCompact() && (v.meta.LastSequenceNumber < t.upkeep.examined || v.meta.LastSequenceNumber >= t.upkeep.examined+compactEvery)
-	if (due || compact) && t.sink.upkeep.Start(t, func(ctx context.Context) error { return v.maintain(ctx, compact) }) && compact {
+	if (due || compact) && t.sink.shared.Upkeep.Start(t, func(ctx context.Context) error { return v.maintain(ctx, compact) }) && compact {
 		t.upkeep.examined = v.meta.LastSequenceNumber
 	}
 }
 
 var _ sinks.Maintainer = (*Sink)(nil)
 
-// Maintain implements sinks.Maintainer for the tables that the sink has read or written.
-func (s *Sink) Maintain(ctx context.Context) error {
-	return s.upkeep.Now(ctx, func() (err error) {
-		for _, t := range s.allTables() {
-			if t.known() != nil {
-				err = errors.Join(err, t.failure("maintain", t.maintainNow(ctx)))
-			}
-		}
-		return err
-	})
+// Maintain implements lakehouse.Table.
+func (t *table) Maintain(ctx context.Context) (err error) {
+	for ; t != nil && t.known() != nil; t = t.deletedKeys {
+		err = errors.Join(err, lakehouse.Failure(t, "maintain", t.maintainNow(ctx)))
+	}
+	return err
 }
 
 // maintainNow loads the table again, since other writers may have deleted the files of the known version.
@@ -108,4 +105,4 @@ func (v *view) maintain(ctx context.Context, compact bool) (err error) {
 }
 
 // warn logs a problem that does not stop the sink, at a limited rate.
-func (t *table) warn(message string, err error) { t.sink.upkeep.Warn(t, message, err) }
+func (t *table) warn(message string, err error) { t.sink.shared.Upkeep.Warn(t, message, err) }

@@ -61,7 +61,7 @@ func (u *upload) add(ctx context.Context, prefix string, s *datafile.Spool, at d
 		return u.store(ctx, prefix, s, at)
 	}
 	at.SortOrder = wanted.ID
-	return u.view.sink.encoder.Rewriter.Sort(ctx, s, order, func(sorted *datafile.Spool) error { return u.store(ctx, prefix, sorted, at) })
+	return u.view.sink.shared.Encoder.Rewriter.Sort(ctx, s, order, func(sorted *datafile.Spool) error { return u.store(ctx, prefix, sorted, at) })
 }
 
 func (u *upload) store(ctx context.Context, prefix string, s *datafile.Spool, at datafile.Placement) error {

@@ -1,0 +1,47 @@
+// Package lakehouse implements the sink methods that are the same for Iceberg and Delta tables: checks, reads,
+// audits and erasures. It builds on packages tablesink and upsert.
+//
+// A sink holds a Shared, embeds its Front, and implements Table. The commit protocol, coverage, schema changes, the
+// encoding of deletes and the purging of history stay in the sink. Nothing here depends on which format it serves.
+package lakehouse
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Front is embedded in a sink under an unexported name. Its exported methods become the sink's public API, so
+// anything that only the sink needs belongs in Shared.
+type Front struct{ shared *Shared }
+
+// KeepsLatest implements sinks.Folder.
+func (f *Front) KeepsLatest() bool { return f.shared.Keeper != nil }
+
+// AcceptRejects implements sinks.TopicBlocker.
+func (f *Front) AcceptRejects(accepts sinks.Accepts) {
+	if f.KeepsLatest() {
+		f.shared.Keeper.Accepts = accepts
+	}
+}
+
+// RereadWith implements sinks.Rereader.
+func (f *Front) RereadWith(reread sinks.Reread) {
+	if f.KeepsLatest() {
+		f.shared.Keeper.Reread = reread
+	}
+}
+
+// RewriteAgain implements sinks.RepeatedRewriter.
+func (f *Front) RewriteAgain() bool { return f.KeepsLatest() && f.shared.Keeper.RewriteAgain() }
+
+// Maintain implements sinks.Maintainer for the tables that the sink has read or written.
+func (f *Front) Maintain(ctx context.Context) error {
+	return f.shared.Upkeep.Now(ctx, func() (err error) {
+		for _, t := range f.shared.Seen() {
+			err = errors.Join(err, t.Maintain(ctx))
+		}
+		return err
+	})
+}
