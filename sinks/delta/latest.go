@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -284,39 +283,4 @@ func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 		return "", lakehouse.Failure(t, "identify", err)
 	}
 	return v.state.Metadata.ID, nil
-}
-
-// Snapshot implements sinks.Snapshotter.
-func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	return s.tableOf("").audit(ctx, f)
-}
-
-// Snapshot implements sinks.Snapshotter.
-func (s topicTable) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	return s.table.audit(ctx, f)
-}
-
-func (t *table) audit(ctx context.Context, f func(sinks.Snapshot) error) error {
-	if !t.sink.KeepsLatest() {
-		return errors.ErrUnsupported
-	}
-	failure := func(err error) error { return lakehouse.Failure(t, "read the rows of", err) }
-	w, err := t.sink.writer(ctx)
-	if err != nil {
-		return failure(err)
-	}
-	s, err := t.scanNow(ctx)
-	if err != nil {
-		return failure(err)
-	}
-	pinned := upsert.View{Table: upsert.Table{Rows: s.keyed}, Coverage: s.view.offsets.coverage(w)}
-	if s.view.exists() {
-		if pinned.Key, err = s.view.key(); err == nil {
-			pinned.Deleted, err = s.view.readDeletedKeys(ctx)
-		}
-	}
-	if err != nil {
-		return failure(err)
-	}
-	return t.sink.shared.Keeper.Snapshot(ctx, pinned, failure, f)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/deltavector"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
@@ -186,75 +184,37 @@ func (t *table) scanNow(ctx context.Context) (*scan, error) {
 	return v.scan(), nil
 }
 
-// Count implements sinks.Sink. It reads the topic, partition and offset of the rows.
-func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
-	if s.KeepsLatest() {
-		return nil, errors.ErrUnsupported
-	}
-	t, counts := s.tableOf(p.Topic), make([]int64, len(spans))
-	scan, err := t.scanNow(ctx)
-	if err == nil {
-		err = scan.Count(ctx, p, spans, counts)
-	}
-	if err != nil {
-		return nil, lakehouse.Failure(t, "count the rows of", err)
-	}
-	return counts, nil
-}
-
 var (
 	_ sinks.RowReader  = (*Sink)(nil)
 	_ sinks.RowScanner = (*Sink)(nil)
 	_ sinks.Divider    = (*Sink)(nil)
 )
 
-// ReadRows implements sinks.RowReader. Like a query engine, it applies deletion vectors and column mapping, and
-// takes partition values from the log. With keep: latest, the rows are in offset order only within a file.
-func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
-	return func(yield func(sinks.StoredRow, error) bool) {
-		t := s.tableOf(p.Topic)
-		scan, err := t.scanNow(ctx)
-		if err == nil {
-			each := func(row sinks.StoredRow) bool { return yield(row, nil) }
-			if s.KeepsLatest() {
-				err = s.shared.Keeper.ReadRows(ctx, scan.keyed, nil, p, offsets, each)
-			} else {
-				err = scan.ReadRows(ctx, p, offsets, nil, each)
-			}
-		}
-		if err != nil {
-			yield(sinks.StoredRow{}, lakehouse.Failure(t, "read the rows of", err))
-		}
-	}
-}
-
-// Divide implements sinks.Divider.
-func (s *Sink) Divide(ctx context.Context, offsets tablesink.Spans, rows, maxRows int64) ([]tablesink.Spans, error) {
-	return tablesink.Divide(ctx, s.tableOf, offsets, rows, maxRows)
-}
-
-// ScanRows implements sinks.RowScanner.
-func (s *Sink) ScanRows(ctx context.Context, offsets tablesink.Spans) iter.Seq2[sinks.RowGroup, error] {
-	return tablesink.ScanRows(ctx, s.tableOf, offsets)
-}
-
-// Scan implements tablesink.Readable.
-func (t *table) Scan(ctx context.Context) (*tablesink.Scan, error) {
+// Current implements lakehouse.Table.
+func (t *table) Current(ctx context.Context) (lakehouse.Version, error) {
 	s, err := t.scanNow(ctx)
-	if err != nil {
+	if err != nil || !s.view.exists() {
 		return nil, err
 	}
-	return s.Scan, nil
+	return s, nil
 }
 
-// RowGroups implements tablesink.Readable.
-func (t *table) RowGroups(ctx context.Context, offsets tablesink.Spans) iter.Seq2[sinks.RowGroup, error] {
-	s, err := t.scanNow(ctx)
-	switch {
-	case err != nil:
-		return tablesink.NoGroups(err)
-	case t.sink.KeepsLatest():
-		return t.sink.shared.Keeper.RowGroups(ctx, s.keyed, nil, offsets)
+func (s *scan) Rows() *tablesink.Scan { return s.Scan }
+func (s *scan) Keyed() upsert.Files   { return s.keyed }
+
+// Renamed returns no names, since a version has only its own schema.
+func (*scan) Renamed() ([][2]string, error) { return nil, nil }
+
+// AuditView implements lakehouse.Version.
+func (s *scan) AuditView(ctx context.Context) (out upsert.View, _ error) {
+	w, err := s.view.sink.writer(ctx)
+	if err != nil {
+		return out, err
 	}
-	return s.RowGroups(ctx, offsets, nil)
+	out.Rows, out.Coverage = s.keyed, s.view.offsets.coverage(w)
+	if out.Key, err = s.view.key(); err != nil {
+		return out, err
+	}
+	out.Deleted, err = s.view.readDeletedKeys(ctx)
+	return out, err
 }

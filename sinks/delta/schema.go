@@ -178,13 +178,14 @@ type topicTables struct{ *Sink }
 // topicTable is the part of it that stores one topic.
 type topicTable struct {
 	*Sink
+	lakehouse.Topic
 	table *table
 }
 
 // ForTopic implements sinks.PerTopic.
 func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
 	t := s.tableOf(topic)
-	return topicTable{s.Sink, t}, lakehouse.Failure(t, "open", t.open(ctx, false))
+	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic), table: t}, lakehouse.Failure(t, "open", t.open(ctx, false))
 }
 
 // Plan implements sinks.Selective.

@@ -38,7 +38,7 @@ func (v *view) readDeletedKeys(ctx context.Context) (none upsert.Files, _ error)
 	} else if s == nil || s.meta.Properties[ownerProperty] != v.meta.UUID {
 		return none, nil
 	}
-	files := s.keyed(s.data)
+	files := s.Keyed()
 	s.index.Prune(files.Files)
 	return files, nil
 }
@@ -93,7 +93,7 @@ func (v *view) supersededKeys(ctx context.Context, files []snapshots.Entry) (ups
 	for _, e := range files {
 		locations = append(locations, e.Location)
 	}
-	return s.keyed(s.data).Superseded(ctx, locations)
+	return s.Keyed().Superseded(ctx, locations)
 }
 
 // takeOver returns the edit that removes the keys of an earlier table.

@@ -79,10 +79,11 @@ func (t *table) erasure(e *tablesink.Erasure) *erasure {
 }
 
 func (t *table) count(ctx context.Context, e *tablesink.Erasure) error {
-	s, err := t.Scan(ctx)
-	if err != nil {
+	v, err := t.Current(ctx)
+	if v == nil || err != nil {
 		return err
 	}
+	s := v.Rows()
 	matches, err := s.Select(ctx, e.Find)
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ type topicTables struct{ *Sink }
 // topicTable is the part of it that stores one topic.
 type topicTable struct {
 	*Sink
+	lakehouse.Topic
 	table *table
 }
 
@@ -49,7 +50,7 @@ func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, er
 	case err == nil, errors.Is(err, catalog.ErrNotFound):
 		err = t.open(ctx) // which creates nothing in these cases
 	}
-	return topicTable{s.Sink, t}, lakehouse.Failure(t, "open", err)
+	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic), table: t}, lakehouse.Failure(t, "open", err)
 }
 
 // Plan implements sinks.Selective.

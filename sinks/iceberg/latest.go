@@ -185,7 +185,7 @@ func (m *merge) finish(ctx context.Context, v *view, have coverage.Coverage) err
 	if err != nil {
 		return err
 	}
-	v.index.Prune(s.keyed(s.data).Files)
+	v.index.Prune(s.Keyed().Files)
 	if m.covered(ctx, v, have); !m.rebuilds { // which would compact the same files after each of its commits
 		v.schedule()
 	}
@@ -215,7 +215,7 @@ func (m *merge) decide(ctx context.Context, v *view, have coverage.Coverage) (*s
 	if err != nil {
 		return nil, nil, err
 	}
-	t := upsert.Table{Rows: s.keyed(s.data), Partitions: slices.Collect(maps.Keys(have.With(m.Spans, nil).Spans))}
+	t := upsert.Table{Rows: s.Keyed(), Partitions: slices.Collect(maps.Keys(have.With(m.Spans, nil).Spans))}
 	if t.Deleted, err = v.readDeletedKeys(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -346,50 +346,4 @@ func (s *Sink) TableID(ctx context.Context, topic string) (string, error) {
 		return "", lakehouse.Failure(t, "identify", err)
 	}
 	return v.meta.UUID, nil
-}
-
-// Snapshot implements sinks.Snapshotter.
-func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	return s.tableOf("").snapshot(ctx, f)
-}
-
-// Snapshot implements sinks.Snapshotter.
-func (s topicTable) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	return s.table.snapshot(ctx, f)
-}
-
-func (t *table) snapshot(ctx context.Context, f func(sinks.Snapshot) error) error {
-	if t.sink.shared.Keeper == nil {
-		return errors.ErrUnsupported
-	}
-	failure := func(err error) error { return lakehouse.Failure(t, "read the rows of", err) }
-	pinned, err := t.pin(ctx)
-	if err != nil {
-		return failure(err)
-	}
-	return t.sink.shared.Keeper.Snapshot(ctx, pinned, failure, f)
-}
-
-// pin returns the current version for an audit. A table that does not exist is empty.
-func (t *table) pin(ctx context.Context) (out upsert.View, err error) {
-	key, err := t.sink.coverageKey(ctx)
-	if err != nil {
-		return out, err
-	}
-	s, err := t.current(ctx)
-	if s == nil || err != nil {
-		return out, err
-	}
-	have, err := s.coverage(ctx, key, t.sink.config.LostCoverage)
-	if out.Rows, out.Coverage = s.keyed(s.data), have.Spans; err != nil {
-		return out, err
-	}
-	if out.Key, err = s.key(); err != nil {
-		return out, err
-	}
-	if out.Renamed, err = renamedColumns(s.meta.Schemas); err != nil {
-		return out, err
-	}
-	out.Deleted, err = s.readDeletedKeys(ctx)
-	return out, err
 }

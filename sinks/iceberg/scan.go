@@ -2,9 +2,11 @@ package iceberg
 
 import (
 	"context"
+	"errors"
 
 	ice "github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -29,6 +31,17 @@ func (v *view) scan(ctx context.Context) (s *scan, err error) {
 		s.rows.Files = append(s.rows.Files, s.file(e))
 	}
 	return s, err
+}
+
+// current starts a scan, or returns nil if the table does not exist.
+func (t *table) current(ctx context.Context) (*scan, error) {
+	v, err := t.load(ctx)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return v.scan(ctx)
 }
 
 // cachedScan is scan for the commits of keep: latest, which would otherwise read all delete files each time.

@@ -45,3 +45,13 @@ func (f *Front) Maintain(ctx context.Context) error {
 		return err
 	})
 }
+
+// Topic has the methods of Front that must be told the table if each topic has its own. When it is embedded beside a
+// sink, they take precedence.
+type Topic struct {
+	shared *Shared
+	table  Table
+}
+
+// Topic returns the part of the sink that stores one topic.
+func (s *Shared) Topic(topic string) Topic { return Topic{shared: s, table: s.tableOf(topic)} }

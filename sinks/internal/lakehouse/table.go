@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // Table is a sink's connection to one table, and with keep: latest to the table of its deleted keys. It is safe for
@@ -16,6 +17,19 @@ type Table interface {
 	// Maintain does the maintenance that is due. Unlike the other methods, it applies Failure to its errors.
 	Maintain(context.Context) error
 	Close() error
+	// Current reads the current version. It returns nil if the table does not exist.
+	Current(context.Context) (Version, error)
+}
+
+// Version is one version of a table, which later commits do not change. It is used by one goroutine at a time.
+type Version interface {
+	// Rows returns its data files, and Keyed the same files in the same order for a lookup of keys.
+	Rows() *tablesink.Scan
+	Keyed() upsert.Files
+	// Renamed pairs the names that a column has had.
+	Renamed() ([][2]string, error)
+	// AuditView returns the files, coverage, key and deleted keys of a table with one row per key.
+	AuditView(context.Context) (upsert.View, error)
 }
 
 // Description is the metadata that decides whether rows fit a table.
@@ -31,4 +45,13 @@ func Failure(t Table, doing string, err error) error {
 		return nil
 	}
 	return t.Failure(doing, err)
+}
+
+// withCurrent calls use with the current version if the table exists, and applies Failure to any error.
+func withCurrent(ctx context.Context, t Table, doing string, use func(Version) error) error {
+	v, err := t.Current(ctx)
+	if v != nil && err == nil {
+		err = use(v)
+	}
+	return Failure(t, doing, err)
 }

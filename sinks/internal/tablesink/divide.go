@@ -33,7 +33,8 @@ type division struct {
 	clusters []cluster // for each file
 }
 
-func (s *Scan) divide(ctx context.Context, offsets Spans, rows, maxRows int64) ([]Spans, error) {
+// Divide implements sinks.Divider for one table.
+func (s *Scan) Divide(ctx context.Context, offsets Spans, rows, maxRows int64) ([]Spans, error) {
 	d := division{offsets: offsets, extents: map[record.Partition][]extent{}}
 	for _, e := range s.Files {
 		found, err := s.locate(ctx, e, offsets)
