@@ -37,23 +37,6 @@ var (
 	_ sinks.Rereader         = (*Sink)(nil)
 )
 
-// CheckKeys implements sinks.KeyChecker.
-func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
-	if !s.KeepsLatest() || b.Values == nil {
-		return nil
-	}
-	t := s.tableOf(b.Partition.Topic)
-	scan, err := t.scanNow(ctx)
-	if err == nil {
-		err = scan.keyed.CheckRows(ctx)
-	}
-	if err != nil {
-		return lakehouse.Failure(t, "commit to", err)
-	}
-	_, err = s.shared.Keeper.Rows(ctx, t, b)
-	return err
-}
-
 func (d *description) key() (upsert.Key, error) {
 	return upsert.ParseKey(d.Metadata.Properties[keyProperty])
 }
@@ -155,7 +138,7 @@ func (l *tableLoad) prepareKeyed(v *view, changes *upsert.Changes) (*change, err
 		return alter("SET TBLPROPERTIES", d, err)
 	}
 	if !v.Definition.Columns.Has(datafile.KeyHash) { // the state columns show how a table was written, even without rows
-		fit, err := v.tryFit(v.sink.shared.Encoder.EmptyShape(), true)
+		fit, err := v.TryFit(v.sink.shared.Encoder.EmptyShape(), true)
 		if err != nil {
 			return nil, err
 		}

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -100,40 +97,8 @@ func (s *scan) addRemainders(ctx context.Context, u *upload, matches []tablesink
 	return nil
 }
 
-// WithRows implements sinks.TableRewriter. It searches the tables whose coverage was read.
-func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, _ error) {
-	for _, seen := range s.shared.Seen() {
-		t := seen.(*table)
-		scan, err := t.scanNow(ctx)
-		if err == nil {
-			err = scan.AddStored(ctx, records, &stored)
-		}
-		if err != nil {
-			return stored, lakehouse.Failure(t, "look up rows of", err)
-		}
-	}
-	return stored, nil
+// DropStatement implements lakehouse.Table.
+func (t *table) DropStatement(name string) string {
+	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
+	return fmt.Sprintf("ALTER TABLE delta.%[1]s SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name'); ALTER TABLE delta.%[1]s DROP COLUMN %s", quote(t.name), quote(name))
 }
-
-// PlanRetype implements sinks.TableRewriter. The sink never changes a column's type, and dropping a column
-// loses values, so that is left to the table's owner.
-func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
-	for _, seen := range s.shared.Seen() {
-		t := seen.(*table)
-		columns := t.Columns()
-		l, err := s.shared.Encoder.Layout(columns, &column.Shape{Fields: []column.Field{f}})
-		if err != nil {
-			continue
-		}
-		if _, err := columns.Fit(l.Schema()); err != nil {
-			c, _ := columns.Column(f.Name)
-			quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
-			return sinks.Alteration{Manual: true, Statement: fmt.Sprintf(
-				"ALTER TABLE delta.%[1]s SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name'); ALTER TABLE delta.%[1]s DROP COLUMN %s", quote(t.name), quote(c.Name))}
-		}
-	}
-	return sinks.Alteration{}
-}
-
-// Retype implements sinks.TableRewriter. Every change is Manual.
-func (*Sink) Retype(context.Context, column.Field) (string, error) { return "", nil }

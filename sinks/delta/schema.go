@@ -40,7 +40,7 @@ func (t *table) open(ctx context.Context, create bool) error {
 		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
 			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())
 		}
-		_, err := t.tryFit(s.shared.Encoder.EmptyShape(), s.config.Typed())
+		_, err := t.TryFit(s.shared.Encoder.EmptyShape(), s.config.Typed())
 		if err == nil && s.KeepsLatest() {
 			err = v.checkKeyed()
 		}
@@ -132,8 +132,8 @@ func alter(operation string, d *definition.Definition, err error) (*change, erro
 	return &change{operation: operation, definition: d}, nil
 }
 
-// tryFit implements tablesink.TryFit for the latest version that was seen.
-func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
+// TryFit implements lakehouse.Table.
+func (t *table) TryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 	d := t.known.Load()
 	if d == nil {
 		c, err := t.create()
@@ -179,46 +179,19 @@ type topicTables struct{ *Sink }
 type topicTable struct {
 	*Sink
 	lakehouse.Topic
-	table *table
 }
 
 // ForTopic implements sinks.PerTopic.
 func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
 	t := s.tableOf(topic)
-	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic), table: t}, lakehouse.Failure(t, "open", t.open(ctx, false))
+	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic)}, lakehouse.Failure(t, "open", t.open(ctx, false))
 }
 
-// Plan implements sinks.Selective.
-func (s topicTable) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.table.plan(shape) }
-
-// Plan implements sinks.Selective.
-func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.tableOf("").plan(shape) }
-
-func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
-	if t.sink.KeepsLatest() {
-		shape = t.sink.shared.Keeper.Shape(t, shape)
-	}
-	places, err := t.sink.shared.Encoder.Plan(t.Columns(), shape, t.tryFit)
-	return places, lakehouse.Failure(t, "check", err)
-}
-
-// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
-func (*Sink) LeftOut() []string { return nil }
-
-// CheckRows implements sinks.RowChecker.
-func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
+// CheckRows implements sinks.RowChecker. It also refuses a table that has the partition from another sink.
+func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) error {
 	t := s.tableOf(b.Partition.Topic)
 	if err := t.read(ctx, func(v *view) error { return v.checkNames(b.Partition) }); err != nil {
-		return lakehouse.Failure(t, "check", err)
+		return t.Failure("check", err)
 	}
-	if s.KeepsLatest() {
-		if b, err = s.shared.Keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
-			return err
-		}
-	}
-	if d := t.known.Load(); d != nil {
-		return lakehouse.Failure(t, "check", s.shared.Encoder.CheckRows(d.Columns, d.written, b, t.tryFit))
-	}
-	_, err = t.tryFit(b.Values.Shape(), false)
-	return lakehouse.Failure(t, "check", err)
+	return s.front.CheckRows(ctx, b)
 }

@@ -37,7 +37,6 @@ type topicTables struct{ *Sink }
 type topicTable struct {
 	*Sink
 	lakehouse.Topic
-	table *table
 }
 
 // ForTopic implements sinks.PerTopic.
@@ -50,28 +49,11 @@ func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, er
 	case err == nil, errors.Is(err, catalog.ErrNotFound):
 		err = t.open(ctx) // which creates nothing in these cases
 	}
-	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic), table: t}, lakehouse.Failure(t, "open", err)
+	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic)}, lakehouse.Failure(t, "open", err)
 }
 
-// Plan implements sinks.Selective.
-func (s topicTable) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.table.plan(shape) }
-
-// Plan implements sinks.Selective.
-func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.tableOf("").plan(shape) }
-
-// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
-func (*Sink) LeftOut() []string { return nil }
-
-func (t *table) plan(shape *column.Shape) ([]sinks.Place, error) {
-	if t.sink.KeepsLatest() {
-		shape = t.sink.shared.Keeper.Shape(t, shape)
-	}
-	places, err := t.sink.shared.Encoder.Plan(t.Columns(), shape, t.tryFit)
-	return places, lakehouse.Failure(t, "check", err)
-}
-
-// tryFit implements tablesink.TryFit.
-func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
+// TryFit implements lakehouse.Table.
+func (t *table) TryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 	l, err := t.layout(shape)
 	if err != nil {
 		return mapping.Fit{}, err
@@ -89,19 +71,4 @@ func (t *table) tryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 		}
 	}
 	return fit, err
-}
-
-// CheckRows implements sinks.RowChecker.
-func (s *Sink) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
-	t := s.tableOf(b.Partition.Topic)
-	if s.KeepsLatest() {
-		if b, err = s.shared.Keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
-			return err
-		}
-	}
-	if v := t.known(); v != nil {
-		return lakehouse.Failure(t, "check", s.shared.Encoder.CheckRows(v.columns, len(v.writers()) > 0, b, t.tryFit))
-	}
-	_, err = t.tryFit(b.Values.Shape(), false)
-	return lakehouse.Failure(t, "check", err)
 }

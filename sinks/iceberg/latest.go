@@ -36,23 +36,6 @@ var (
 	_ sinks.Rereader         = (*Sink)(nil)
 )
 
-// CheckKeys implements sinks.KeyChecker.
-func (s *Sink) CheckKeys(ctx context.Context, b *sinks.Batch) error {
-	if s.shared.Keeper == nil || b.Values == nil {
-		return nil
-	}
-	t := s.tableOf(b.Partition.Topic)
-	scan, err := t.current(ctx)
-	if scan != nil && err == nil {
-		err = scan.keyed(scan.data).CheckRows(ctx)
-	}
-	if err != nil {
-		return lakehouse.Failure(t, "commit to", err)
-	}
-	_, err = s.shared.Keeper.Rows(ctx, t, b)
-	return err
-}
-
 func (v *view) key() (upsert.Key, error) { return upsert.ParseKey(v.meta.Properties[keyProperty]) }
 
 // checkKeyed returns an error if the table cannot get one row per key.

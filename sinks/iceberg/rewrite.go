@@ -8,11 +8,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -129,41 +126,7 @@ func (o *overwrite) oldRows(ctx context.Context, v *view) ([]match, error) {
 	return s.withEntries(old), err
 }
 
-// WithRows implements sinks.TableRewriter. It searches the tables whose coverage was read.
-func (s *Sink) WithRows(ctx context.Context, records []sinks.Erased) (stored record.SpanSet, err error) {
-	if len(records) == 0 {
-		return stored, nil
-	}
-	for _, seen := range s.shared.Seen() {
-		t := seen.(*table)
-		scan, err := t.current(ctx)
-		if scan != nil && err == nil {
-			err = scan.rows.AddStored(ctx, records, &stored)
-		}
-		if err != nil {
-			return stored, lakehouse.Failure(t, "look up rows of", err)
-		}
-	}
-	return stored, nil
+// DropStatement implements lakehouse.Table.
+func (t *table) DropStatement(name string) string {
+	return fmt.Sprintf("ALTER TABLE %s DROP COLUMN `%s`", t.name, strings.ReplaceAll(name, "`", "``"))
 }
-
-// PlanRetype implements sinks.TableRewriter. A commit widens columns. Iceberg has no other change of a
-// type, and dropping a column loses values, so that is left to the table's owner.
-func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
-	for _, seen := range s.shared.Seen() {
-		t := seen.(*table)
-		v := t.known()
-		l, err := t.layout(&column.Shape{Fields: []column.Field{f}})
-		if v == nil || err != nil {
-			continue
-		}
-		if _, err := v.columns.Fit(l.Schema()); err != nil {
-			c, _ := v.columns.Column(f.Name)
-			return sinks.Alteration{Statement: fmt.Sprintf("ALTER TABLE %s DROP COLUMN `%s`", t.name, strings.ReplaceAll(c.Name, "`", "``")), Manual: true}
-		}
-	}
-	return sinks.Alteration{}
-}
-
-// Retype implements sinks.TableRewriter. Every change is either Manual or made by the next commit.
-func (*Sink) Retype(context.Context, column.Field) (string, error) { return "", nil }

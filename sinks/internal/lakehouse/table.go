@@ -3,6 +3,7 @@ package lakehouse
 import (
 	"context"
 
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -19,6 +20,10 @@ type Table interface {
 	Close() error
 	// Current reads the current version. It returns nil if the table does not exist.
 	Current(context.Context) (Version, error)
+	// TryFit is a tablesink.TryFit for the version last seen, or else for the table that the sink would create.
+	TryFit(shape *column.Shape, partial bool) (mapping.Fit, error)
+	// DropStatement returns the SQL with which the table's owner can drop a column.
+	DropStatement(name string) string
 }
 
 // Version is one version of a table, which later commits do not change. It is used by one goroutine at a time.

@@ -1,0 +1,53 @@
+package lakehouse
+
+import (
+	"context"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Plan implements sinks.Selective.
+func (f *Front) Plan(shape *column.Shape) ([]sinks.Place, error) {
+	return f.shared.Topic("").Plan(shape)
+}
+
+// Plan implements sinks.Selective.
+func (t Topic) Plan(shape *column.Shape) ([]sinks.Place, error) {
+	if t.shared.Keeper != nil {
+		shape = t.shared.Keeper.Shape(t.table, shape)
+	}
+	places, err := t.shared.Encoder.Plan(t.table.Columns(), shape, t.table.TryFit)
+	return places, Failure(t.table, "check", err)
+}
+
+// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
+func (*Front) LeftOut() []string { return nil }
+
+// CheckRows implements sinks.RowChecker.
+func (f *Front) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
+	t := f.shared.tableOf(b.Partition.Topic)
+	if f.KeepsLatest() {
+		if b, err = f.shared.Keeper.Rows(ctx, t, b); err != nil || len(b.Records) == 0 {
+			return err
+		}
+	}
+	if d := t.LastSeen(); d != nil {
+		return Failure(t, "check", f.shared.Encoder.CheckRows(d.Columns, d.Written, b, t.TryFit))
+	}
+	_, err = t.TryFit(b.Values.Shape(), false)
+	return Failure(t, "check", err)
+}
+
+// CheckKeys implements sinks.KeyChecker.
+func (f *Front) CheckKeys(ctx context.Context, b *sinks.Batch) error {
+	if !f.KeepsLatest() || b.Values == nil {
+		return nil
+	}
+	t := f.shared.tableOf(b.Partition.Topic)
+	if err := withCurrent(ctx, t, "commit to", func(v Version) error { return v.Keyed().CheckRows(ctx) }); err != nil {
+		return err
+	}
+	_, err := f.shared.Keeper.Rows(ctx, t, b)
+	return err
+}
