@@ -243,7 +243,7 @@ func (s *scan) keepDeletes(ctx context.Context, now *view, old []*txlog.Add, c *
 			return err
 		}
 		if was.AndCardinality(is) != was.GetCardinality() || !now.takesVectors() { // the table was restored or altered
-			return errReplaced
+			return lakehouse.ErrReplaced
 		}
 		since[f.Location] = roaring.AndNot(is, was)
 	}

@@ -92,6 +92,9 @@ func (t *table) Columns() *mapping.Table {
 	return t.sink.unborn
 }
 
+// Name implements lakehouse.Table.
+func (t *table) Name() string { return t.name }
+
 // Failure implements tablesink.Table.
 func (t *table) Failure(doing string, err error) *sinks.Error {
 	return classify(doing+" table "+t.name, err)

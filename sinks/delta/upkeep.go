@@ -104,7 +104,7 @@ func (t *table) compact(ctx context.Context) error {
 		return err
 	}
 	for groups := range slices.Chunk(v.compactable(), groupsPerCommit) {
-		if err := v.merge(ctx, groups); err != nil && !errors.Is(err, errReplaced) { // another commit was faster
+		if err := v.merge(ctx, groups); err != nil && !errors.Is(err, lakehouse.ErrReplaced) { // another commit was faster
 			return err
 		}
 	}

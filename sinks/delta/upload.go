@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -174,9 +175,6 @@ func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64
 	return rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error { return u.add(ctx, s, files[0].Partition, mark) })
 }
 
-// errReplaced means that another commit has removed a file, or changed its deleted rows, while it was being copied.
-var errReplaced = errors.New("other commits keep replacing the affected files")
-
 // replace commits an upload in place of files of the scanned version. The rows stay the same unless it erases some.
 func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases bool) error {
 	return s.view.transact(ctx, func(v *view) (*change, error) {
@@ -184,7 +182,7 @@ func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases 
 			return nil, nil
 		}
 		if !u.usable(v) {
-			return nil, errReplaced
+			return nil, lakehouse.ErrReplaced
 		}
 		c := &change{operation: "OPTIMIZE", rearranges: true, upload: u}
 		if erases {
@@ -196,7 +194,7 @@ func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases 
 		for _, a := range old {
 			live := v.state.Live(a)
 			if live == nil || !v.state.Has(a) && v.deletedKeys == nil {
-				return nil, errReplaced
+				return nil, lakehouse.ErrReplaced
 			}
 			c.remove = append(c.remove, live)
 		}

@@ -140,7 +140,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 		return err
 	}
 	for _, folder := range refused {
-		s.report(folder, -1, "orphan files in it; the folder cannot be listed")
+		s.Report(folder, -1, "orphan files in it; the folder cannot be listed")
 	}
 	v, known, err := v.referenced(ctx) // after the listing, so that it has the files committed until then
 	if err != nil {
@@ -152,10 +152,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 			continue
 		}
 		orphan := tablesink.File{Location: f.Key, Size: f.Size, Most: allOffsets.To}
-		found, doubtful, err := s.Search(ctx, v.finder(), orphan, false)
-		if err == nil && len(found) == 0 && s.copied != nil {
-			found, err = s.copied.Select(ctx, v.finder(), orphan)
-		}
+		found, doubtful, err := s.SearchUnused(ctx, v.finder(), orphan)
 		unreadable := unsearchable(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
@@ -166,13 +163,13 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 		case v.mayDeleteOrphan(f.Key):
 			own = append(own, f.Key)
 		case unreadable:
-			s.report(f.Key, -1, v.whyUnreferenced()+"; it cannot be read")
+			s.Report(f.Key, -1, v.whyUnreferenced()+"; it cannot be read")
 		case len(found) == 0:
-			s.doubtful[f.Key] = true
+			s.Doubtful[f.Key] = true
 		case s.Query.Erase && ours(f.Key) && !v.meta.HiddenHistory && time.Since(f.Time).Abs() < orphanAge:
 			return fmt.Errorf("%s has matching rows and is not committed; waiting for its writer", f.Key)
 		default:
-			s.report(f.Key, int64(len(found)), v.whyUnreferenced())
+			s.Report(f.Key, int64(len(found)), v.whyUnreferenced())
 		}
 	}
 	if !s.Query.Erase {
@@ -208,7 +205,7 @@ func (s *sweeper) deleteOrphans(ctx context.Context, v *view, locations []string
 			return fmt.Errorf("%s was committed during the search", location)
 		}
 		if err := v.files.Delete(ctx, location); errors.Is(err, objstore.ErrPermission) {
-			s.report(location, -1, v.whyUndeleted())
+			s.Report(location, -1, v.whyUndeleted())
 		} else if err != nil {
 			return err
 		}

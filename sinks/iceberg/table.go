@@ -76,6 +76,9 @@ type view struct {
 	tree    snapshots.Tree
 }
 
+// Name implements lakehouse.Table.
+func (t *table) Name() string { return t.name.String() }
+
 // Failure implements tablesink.Table.
 func (t *table) Failure(doing string, err error) *sinks.Error {
 	return classify(doing+" table "+t.name.String(), err)

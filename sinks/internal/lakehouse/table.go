@@ -13,17 +13,20 @@ import (
 // concurrent use.
 type Table interface {
 	tablesink.Table
+	Name() string
 	// LastSeen describes the latest version that was read, without a request. It returns nil if there is none.
 	LastSeen() *Description
 	// Maintain does the maintenance that is due. Unlike the other methods, it applies Failure to its errors.
 	Maintain(context.Context) error
-	Close() error
 	// Current reads the current version. It returns nil if the table does not exist.
 	Current(context.Context) (Version, error)
 	// TryFit is a tablesink.TryFit for the version last seen, or else for the table that the sink would create.
 	TryFit(shape *column.Shape, partial bool) (mapping.Fit, error)
 	// DropStatement returns the SQL with which the table's owner can drop a column.
 	DropStatement(name string) string
+	// Sweep calls SearchCurrent if the table exists, and then deletes or reports its other files with selected rows.
+	Sweep(context.Context, *Sweep) error
+	Close() error
 }
 
 // Version is one version of a table, which later commits do not change. It is used by one goroutine at a time.
@@ -35,6 +38,14 @@ type Version interface {
 	Renamed() ([][2]string, error)
 	// AuditView returns the files, coverage, key and deleted keys of a table with one row per key.
 	AuditView(context.Context) (upsert.View, error)
+
+	// CheckDelete returns an error if the table forbids removing rows.
+	CheckDelete() error
+	// Remove commits copies of files without their matching rows, or returns ErrReplaced. If plan is not nil, the
+	// commit also adds its rows, and its deleted keys must be committed first.
+	Remove(ctx context.Context, matches []tablesink.Match, plan *upsert.Plan) error
+	// FinishErasure is called once no data file of the version has a selected row, even if none was removed.
+	FinishErasure(context.Context, *Erasure) error
 }
 
 // Description is the metadata that decides whether rows fit a table.

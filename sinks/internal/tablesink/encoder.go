@@ -1,6 +1,6 @@
 // Package tablesink has what the Iceberg and Delta sinks share: encoding a load, fitting it to a table's columns,
 // finding and selecting stored rows, and the compaction policy. Columns are described with Iceberg's types and field ids.
-// Each sink adds its own metadata and commit protocol.
+// Package lakehouse drives them, and each sink adds its own metadata and commit protocol.
 package tablesink
 
 import (

@@ -17,81 +17,60 @@ import (
 // whether the file is in the table's current version.
 type Selector func(ctx context.Context, v Finder, in File, current bool) ([]int64, error)
 
-// Erasure is the part of a call of sinks.BulkEraser that concerns one table.
-type Erasure struct {
-	Find   Selector
-	Filter sinks.Filter
-	Rows   map[record.Partition]sinks.Sought
-	Result *sinks.EraseResult // that of the first partition
+// Selection is the rows of one table that a call of sinks.BulkEraser concerns.
+type Selection struct {
+	Find    Selector
+	Filter  sinks.Filter
+	Rows    map[record.Partition]sinks.Sought
+	Results map[record.Partition]*sinks.EraseResult
+	Result  *sinks.EraseResult // that of the first partition
 
 	offsets Spans // among which Find looks
-	results map[record.Partition]*sinks.EraseResult
 }
 
-func newErasure(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Erasure {
-	e := &Erasure{Filter: f, Rows: rows, offsets: Spans{}, results: map[record.Partition]*sinks.EraseResult{}}
+func newSelection(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Selection {
+	e := &Selection{Filter: f, Rows: rows, offsets: Spans{}, Results: map[record.Partition]*sinks.EraseResult{}}
 	for p, sought := range rows {
 		set := sought.Offsets.Clone()
 		set.Add(record.Span{To: sought.Below})
-		e.offsets[p], e.results[p] = set, &sinks.EraseResult{}
+		e.offsets[p], e.Results[p] = set, &sinks.EraseResult{}
 	}
-	e.Result = e.results[inOrder(rows)[0]]
+	e.Result = e.Results[inOrder(rows)[0]]
 	return e
 }
 
-// addResults adds the results of all partitions to a map.
-func (e *Erasure) addResults(to map[record.Partition]sinks.EraseResult) {
-	for p, result := range e.results {
-		to[p] = *result
+// SelectRecords selects the rows of known records, in at least one partition.
+func SelectRecords(records map[record.Partition][]sinks.Erased) *Selection {
+	rows, ids := map[record.Partition]sinks.Sought{}, map[record.ID]bool{}
+	for p, of := range records {
+		offsets, more := Identify(of)
+		rows[p] = sinks.Sought{Offsets: offsets}
+		maps.Copy(ids, more)
 	}
+	e := newSelection(sinks.Filter{}, rows)
+	e.Find = func(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
+		found, err := v.locate(ctx, in, e.offsets)
+		if len(found) == 0 {
+			return nil, err
+		}
+		return v.Filter(ctx, in, found.all(), v.HasID(ids))
+	}
+	return e
 }
 
-// EraseAll implements that method of sinks.BulkEraser. run must remove the rows from one table.
-func EraseAll[T comparable](records map[record.Partition][]sinks.Erased, tableOf func(topic string) T, run func(T, *Erasure) error) (results map[record.Partition]sinks.EraseResult, err error) {
-	results = map[record.Partition]sinks.EraseResult{}
-	for t, records := range ByTable(records, tableOf) {
-		rows, ids := map[record.Partition]sinks.Sought{}, map[record.ID]bool{}
-		for p, of := range records {
-			offsets, more := Identify(of)
-			rows[p] = sinks.Sought{Offsets: offsets}
-			maps.Copy(ids, more)
-		}
-		e := newErasure(sinks.Filter{}, rows)
-		e.Find = func(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
-			found, err := v.locate(ctx, in, e.offsets)
-			if len(found) == 0 {
-				return nil, err
-			}
-			return v.Filter(ctx, in, found.all(), v.HasID(ids))
-		}
-		err = run(t, e)
-		if e.addResults(results); err != nil {
-			break
-		}
+// SelectMatching selects the rows below an offset that pass a filter, in at least one partition.
+func SelectMatching(f sinks.Filter, below map[record.Partition]int64) *Selection {
+	rows := map[record.Partition]sinks.Sought{}
+	for p, offset := range below {
+		rows[p] = sinks.Sought{Below: offset}
 	}
-	return results, err
+	e := newSelection(f, rows)
+	e.Find, e.Result.Keys = e.search, map[string]bool{}
+	return e
 }
 
-// SearchAll implements that method of sinks.BulkEraser. run must remove the rows from one table, or call Count.
-func SearchAll[T comparable](f sinks.Filter, below map[record.Partition]int64, tableOf func(topic string) T, run func(T, *Erasure) error) (results map[record.Partition]sinks.EraseResult, err error) {
-	results = map[record.Partition]sinks.EraseResult{}
-	for t, below := range ByTable(below, tableOf) {
-		rows := map[record.Partition]sinks.Sought{}
-		for p, offset := range below {
-			rows[p] = sinks.Sought{Below: offset}
-		}
-		e := newErasure(f, rows)
-		e.Find, e.Result.Keys = e.search, map[string]bool{}
-		err = run(t, e)
-		if e.addResults(results); err != nil {
-			break
-		}
-	}
-	return results, err
-}
-
-// search is the Selector of SearchAll. It fills Keys and Unsearched of the results.
-func (e *Erasure) search(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
+// search is the Selector of SelectMatching. It fills Keys and Unsearched of the results.
+func (e *Selection) search(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
 	found, err := v.locate(ctx, in, e.offsets)
 	if len(found) == 0 {
 		return nil, err
@@ -99,7 +78,7 @@ func (e *Erasure) search(ctx context.Context, v Finder, in File, _ bool) ([]int6
 	blind := false
 	positions, err := v.Filter(ctx, in, found.all(), Passes(e.Filter, e.Result.Keys, func(parquetfile.RowAt) { blind = true }))
 	for p, runs := range found {
-		if result := e.results[p]; blind {
+		if result := e.Results[p]; blind {
 			result.Unsearched = result.Unsearched.Hull(hull(datafile.Spans(runs)))
 		}
 	}
@@ -107,14 +86,14 @@ func (e *Erasure) search(ctx context.Context, v Finder, in File, _ bool) ([]int6
 }
 
 // Count adds the rows that readers see in the matches of Find to the results of their partitions.
-func (e *Erasure) Count(ctx context.Context, s *Scan, matches []Match) error {
+func (e *Selection) Count(ctx context.Context, s *Scan, matches []Match) error {
 	for _, m := range matches {
 		found, err := s.locateVisible(ctx, s.Files[m.File], e.offsets)
 		if err != nil {
 			return err
 		}
 		for p, runs := range found {
-			e.results[p].Rows += countRows(runs) - countRows(datafile.Without(runs, m.Drop))
+			e.Results[p].Rows += countRows(runs) - countRows(datafile.Without(runs, m.Drop))
 		}
 	}
 	return nil

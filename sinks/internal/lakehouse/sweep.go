@@ -1,0 +1,155 @@
+package lakehouse
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// Sweep implements sinks.Sweeper. It searches the current version of each table, to which a rollback can return
+// erased rows, its history, and the files that no version references.
+func (f *Front) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResult, error) {
+	result := sinks.EraseResult{Keys: map[string]bool{}}
+	for t, rows := range tablesink.ByTable(q.Rows, f.shared.tableOf) {
+		certain := maps.Clone(rows)
+		if q.Partial { // the filter does not suffice for a match
+			for p, sought := range rows {
+				certain[p] = sinks.Sought{Offsets: sought.Offsets}
+			}
+		}
+		s := &Sweep{Query: q, Doubtful: map[string]bool{}, rows: rows, twins: map[record.Partition]bool{}}
+		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result}
+		if err := t.Sweep(ctx, s); err != nil {
+			return result, t.Failure("search the files of", err)
+		}
+	}
+	return result, nil
+}
+
+// Sweep is the erasure of the rows that a query selects in all source partitions of one table.
+type Sweep struct {
+	*Erasure
+	Query sinks.SweepQuery
+	// Doubtful has files outside the current version with rows that are older than raw and cannot be searched.
+	// Affected adds to it, and the table must report them.
+	Doubtful map[string]bool
+
+	rows  map[record.Partition]sinks.Sought // those of the query that belong to the table
+	twins map[record.Partition]bool         // the partitions whose rows only their ids tell from another's
+}
+
+// SearchCurrent erases or counts the selected rows of the current version. hasTwin is as in tablesink.Scan.
+func (s *Sweep) SearchCurrent(ctx context.Context, hasTwin func(context.Context, record.Partition, record.Span) (bool, error)) (err error) {
+	for p, sought := range s.rows {
+		if s.twins[p], err = hasTwin(ctx, p, record.Span{To: sought.Below}); err != nil {
+			return err
+		}
+	}
+	if s.Query.Erase {
+		return s.run(ctx)
+	}
+	_, matches, err := erasable(ctx, s.table, s.find)
+	if err == nil {
+		s.result.Rows += visibleIn(matches)
+	}
+	return err
+}
+
+// SearchUnused returns the selected rows of a file outside the current version, or else those with values that were
+// copied from selected rows. doubtful means that it has rows that are older than raw and cannot be searched.
+func (s *Sweep) SearchUnused(ctx context.Context, v tablesink.Finder, in tablesink.File) (found []int64, doubtful bool, err error) {
+	found, doubtful, err = s.search(ctx, v, in, false)
+	if err == nil && len(found) == 0 && s.copied != nil {
+		found, err = s.copied.Select(ctx, v, in)
+	}
+	return found, doubtful, err
+}
+
+func (s *Sweep) selectRows(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
+	found, doubtful, err := s.search(ctx, v, in, current)
+	if doubtful && !current { // Front.Search reports the current ones
+		s.Doubtful[in.Location] = true
+	}
+	return found, err
+}
+
+// candidates are the rows of a file that a query concerns, named after the fields of sinks.Sought.
+type candidates struct{ all, known, below, older []datafile.Run }
+
+func (s *Sweep) candidates(ctx context.Context, v tablesink.Finder, in tablesink.File, current, reported bool) (c candidates, err error) {
+	for p, sought := range s.rows {
+		if current && (s.twins[p] || s.Query.Partial && !reported) {
+			continue
+		}
+		below, older := record.NewSpanSet(record.Span{To: sought.Below}), record.NewSpanSet(record.Span{To: sought.Older})
+		if current && !s.Query.Erase { // the caller has counted the others
+			below = below.Difference(older).Difference(sought.Offsets)
+		}
+		wanted := below.Clone()
+		if wanted.Union(sought.Offsets); reported {
+			wanted.Add(tablesink.AllOffsets)
+		}
+		runs, err := v.Runs(ctx, in, datafile.OriginOf(p), wanted)
+		if err != nil {
+			return c, err
+		}
+		c.all, c.known = append(c.all, runs...), append(c.known, datafile.Within(runs, sought.Offsets)...)
+		c.below, c.older = append(c.below, datafile.Within(runs, below)...), append(c.older, datafile.Within(runs, older)...)
+	}
+	return c, nil
+}
+
+// search returns the positions of the selected rows in a file. doubtful means that it has rows that are
+// older than raw and may be selected too.
+//
+// The rows of a current file are about to be erased, so only an exact match counts there. In other files a
+// false match costs at most history.
+func (s *Sweep) search(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) (found []int64, doubtful bool, err error) {
+	reported := s.reported(in.Location)
+	c, err := s.candidates(ctx, v, in, current, reported)
+	if len(c.all) == 0 || err != nil {
+		return nil, false, err
+	}
+	// This opens the file even without such rows, and so notices if only its cached index is left.
+	found, blind, err := s.applyFilter(ctx, v, in, c.below)
+	if err != nil {
+		return nil, false, err
+	}
+	if doubtful = blind && len(c.older) > 0; s.Query.Partial {
+		doubtful, found = doubtful || len(found) > 0, nil
+	}
+	suspect := reported && (blind || s.Query.Partial)
+	switch {
+	case current && suspect:
+		s.Report(in.Location, -1, "an earlier request has left it, and it is in the current snapshot of "+s.table.Name()+" again")
+	case suspect:
+		found = datafile.Positions(c.all)
+	case !current:
+		found = slices.Compact(slices.Sorted(slices.Values(append(found, datafile.Positions(c.known)...))))
+	}
+	return found, doubtful, nil
+}
+
+// applyFilter returns the positions of the rows in runs that pass the filter. blind means that the file lacks
+// a column of the filter.
+func (s *Sweep) applyFilter(ctx context.Context, v tablesink.Finder, in tablesink.File, runs []datafile.Run) (passed []int64, blind bool, err error) {
+	keys := s.result.Keys
+	if s.Query.Partial {
+		keys = map[string]bool{}
+	}
+	passed, err = v.Filter(ctx, in, runs, tablesink.Passes(s.Query.Filter, keys, func(parquetfile.RowAt) { blind = true }))
+	return passed, blind, err
+}
+
+// reported reports whether an earlier request has left a file.
+func (s *Sweep) reported(location string) bool {
+	i, _ := slices.BinarySearch(s.Query.Reported, location+" (")
+	return i < len(s.Query.Reported) && strings.HasPrefix(s.Query.Reported[i], location+" (")
+}
