@@ -3,7 +3,6 @@ package parquet
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -43,7 +42,7 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 		return err
 	}
 	selected := cmp.Or(existing, s.types())
-	if marked == 0 && !s.options.ReadOnly {
+	if marked == 0 {
 		if err := s.markTypes(ctx, selected); err != nil {
 			return err
 		}
@@ -55,22 +54,16 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 // needsPortable reports whether the files are meant for readers in the Hive tradition.
 func (s *Sink) needsPortable() bool { return s.by != 0 || s.catalog != nil }
 
-// markTypes creates the marker and lists again: of two nodes that select different types at the
-// same time, at least one sees both markers and does not write.
 func (s *Sink) markTypes(ctx context.Context, t typeSet) error {
-	if err := s.options.Bucket.Create(ctx, s.markerKey(t), nil); err != nil && !errors.Is(err, objstore.ErrExists) {
-		return lake.Classify("create "+s.markerKey(t), err)
-	}
-	_, err := s.markedTypes(ctx)
-	return err
+	return lake.Mark(ctx, s.lake, s.markerKey(t), s.markedTypes)
 }
 
 // markedTypes returns the type set that the marker names, or 0 if there is no marker.
 func (s *Sink) markedTypes(ctx context.Context) (marked typeSet, err error) {
 	prefix := s.options.Stream + "/" + markerPrefix
-	listed, err := s.options.Bucket.List(ctx, prefix, "", lake.SampleSize)
+	listed, err := s.lake.Markers(ctx, prefix)
 	if err != nil {
-		return 0, lake.Classify("list "+prefix, err)
+		return 0, err
 	}
 	for _, e := range listed {
 		t := typeSets[strings.TrimPrefix(e.Key, prefix)]

@@ -2,7 +2,6 @@ package lake
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -24,9 +23,9 @@ func (s *Sink) formatKey() string {
 // checkFormat refuses a folder with the marker of another format, and reports whether it has the sink's.
 func (s *Sink) checkFormat(ctx context.Context) (marked bool, err error) {
 	prefix := s.options.Stream + "/" + formatMarker + "-"
-	listed, err := s.options.Bucket.List(ctx, prefix, "", SampleSize)
+	listed, err := s.Markers(ctx, prefix)
 	if err != nil {
-		return false, Classify("list "+prefix, err)
+		return false, err
 	}
 	for _, e := range listed {
 		if e.Key != s.formatKey() {
@@ -46,22 +45,17 @@ func (s *Sink) Claim(ctx context.Context) error {
 	if err == nil {
 		err = s.Adopt(ctx, used)
 	}
-	if err != nil || marked || s.options.ReadOnly {
+	if err != nil || marked {
 		return err
 	}
-	if err := s.options.Bucket.Create(ctx, s.formatKey(), nil); err != nil && !errors.Is(err, objstore.ErrExists) {
-		return Classify("create "+s.formatKey(), err)
-	}
-	_, err = s.checkFormat(ctx) // of two nodes with different formats, at least one sees both markers
-	return err
+	return Mark(ctx, s, s.formatKey(), s.checkFormat)
 }
 
 // hasFiles reports whether a folder without a format marker has files of the sink. It refuses one with those of another.
 func (s *Sink) hasFiles(ctx context.Context) (found bool, err error) {
-	prefix := s.options.Stream + "/" + TypesMarker
-	listed, err := s.options.Bucket.List(ctx, prefix, "", 1)
+	listed, err := s.Markers(ctx, s.options.Stream+"/"+TypesMarker)
 	if err != nil {
-		return false, Classify("list "+prefix, err)
+		return false, err
 	}
 	if len(listed) > 0 {
 		return false, s.otherFormat(".parquet", listed[0].Key)

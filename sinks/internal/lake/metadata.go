@@ -33,9 +33,9 @@ func (s *Sink) selectMetadata(ctx context.Context, used bool) error {
 		return nil
 	}
 	folder := s.options.Stream + "/"
-	listed, err := s.options.Bucket.List(ctx, folder+metacol.MarkerPrefix, "", SampleSize)
+	listed, err := s.Markers(ctx, folder+metacol.MarkerPrefix)
 	if err != nil {
-		return Classify("list "+folder+metacol.MarkerPrefix, err)
+		return err
 	}
 	var names []string
 	for _, e := range listed {

@@ -2,7 +2,6 @@ package lake
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -16,9 +15,9 @@ const partitionMarker = "_partition_by."
 // the sink's marker.
 func (s *Sink) checkPartitioning(ctx context.Context) (marked bool, err error) {
 	prefix := s.options.Stream + "/" + partitionMarker
-	listed, err := s.options.Bucket.List(ctx, prefix, "", SampleSize)
+	listed, err := s.Markers(ctx, prefix)
 	if err != nil {
-		return false, Classify("list "+prefix, err)
+		return false, err
 	}
 	if len(listed) > 1 {
 		return false, Blocked(fmt.Sprintf("both %s and %s exist: configure the same partition_by on all nodes, then delete the other object", listed[0].Key, listed[1].Key))
@@ -43,17 +42,6 @@ func (s *Sink) checkKey(key string) error {
 		}
 	}
 	return nil
-}
-
-// markPartitioning creates the marker and checks again: of two nodes with different settings, at least
-// one sees both markers.
-func (s *Sink) markPartitioning(ctx context.Context) error {
-	key := s.options.Stream + "/" + partitionMarker + s.by.String()
-	if err := s.options.Bucket.Create(ctx, key, nil); err != nil && !errors.Is(err, objstore.ErrExists) {
-		return Classify("create "+key, err)
-	}
-	_, err := s.checkPartitioning(ctx)
-	return err
 }
 
 func (s *Sink) otherPartitioning(existing Partitioning) error {

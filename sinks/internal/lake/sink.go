@@ -135,8 +135,8 @@ func (s *Sink) Open(ctx context.Context) error {
 		return err
 	}
 	s.forgetLayouts()
-	if s.by != 0 && !marked && !s.options.ReadOnly {
-		if err := s.markPartitioning(ctx); err != nil {
+	if s.by != 0 && !marked {
+		if err := Mark(ctx, s, s.options.Stream+"/"+partitionMarker+s.by.String(), s.checkPartitioning); err != nil {
 			return err
 		}
 	}
