@@ -12,18 +12,12 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
-)
-
-var (
-	_ sinks.BulkEraser = (*Sink)(nil)
-	_ sinks.Sweeper    = (*Sink)(nil)
 )
 
 // CheckDelete implements lakehouse.Version.

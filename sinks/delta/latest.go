@@ -28,15 +28,6 @@ const (
 	vectorsProperty = "delta.enableDeletionVectors"
 )
 
-var (
-	_ sinks.Folder           = (*Sink)(nil)
-	_ sinks.Snapshotter      = (*Sink)(nil)
-	_ sinks.KeyChecker       = (*Sink)(nil)
-	_ sinks.TopicBlocker     = (*Sink)(nil)
-	_ sinks.RepeatedRewriter = (*Sink)(nil)
-	_ sinks.Rereader         = (*Sink)(nil)
-)
-
 func (d *description) key() (upsert.Key, error) {
 	return upsert.ParseKey(d.Metadata.Properties[keyProperty])
 }

@@ -65,7 +65,7 @@ func parseFeed(app string) (f feed, ok bool) {
 
 // writer returns the identity under which this sink stores its offsets.
 func (s *Sink) writer(ctx context.Context) (writer, error) {
-	id, err := s.streamID.Get(ctx, &s.deps)
+	id, err := s.shared.StreamID(ctx)
 	return writer{s.deps.Stream, s.deps.Name, id}, err
 }
 
@@ -229,8 +229,6 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 	}
 	return set, lakehouse.Failure(t, "read the coverage of", err)
 }
-
-var _ sinks.Inventory = (*Sink)(nil)
 
 // Origins implements sinks.Inventory.
 func (s *Sink) Origins(ctx context.Context, topic string) (origins []sinks.Origin, _ error) {

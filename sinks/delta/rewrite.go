@@ -10,8 +10,6 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-var _ sinks.BulkRewriter = (*Sink)(nil)
-
 // Rewrite implements sinks.TableRewriter.
 func (s *Sink) Rewrite() (sinks.Writer, error) { return s.Replace() }
 

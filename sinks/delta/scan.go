@@ -17,7 +17,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/deltavector"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -52,7 +51,7 @@ func (t *table) ReadRange(ctx context.Context, location string, off, n int64) ([
 	return t.store.ReadRange(ctx, key, off, n)
 }
 
-// scan finds rows in one version of a table.
+// scan finds rows in one version of a table, and implements lakehouse.Version.
 type scan struct {
 	*tablesink.Scan
 	view  *view
@@ -183,12 +182,6 @@ func (t *table) scanNow(ctx context.Context) (*scan, error) {
 	}
 	return v.scan(), nil
 }
-
-var (
-	_ sinks.RowReader  = (*Sink)(nil)
-	_ sinks.RowScanner = (*Sink)(nil)
-	_ sinks.Divider    = (*Sink)(nil)
-)
 
 // Current implements lakehouse.Table.
 func (t *table) Current(ctx context.Context) (lakehouse.Version, error) {

@@ -16,13 +16,6 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-var (
-	_ sinks.Typer      = (*Sink)(nil)
-	_ sinks.Selective  = (*Sink)(nil)
-	_ sinks.RowChecker = (*Sink)(nil)
-	_ sinks.PerTopic   = topicTables{}
-)
-
 // open checks that the table can take the sink's metadata columns. It creates a missing table if it may.
 func (t *table) open(ctx context.Context, create bool) error {
 	return t.transact(ctx, func(v *view) (*change, error) {
@@ -174,6 +167,8 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 
 // topicTables is a Sink with a table per topic.
 type topicTables struct{ *Sink }
+
+var _ sinks.PerTopic = topicTables{}
 
 // topicTable is the part of it that stores one topic.
 type topicTable struct {

@@ -29,21 +29,20 @@ import (
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
 	front
-	shared   *lakehouse.Shared
-	config   Config
-	deps     sinks.Deps
-	bucket   objstore.Bucket
-	place    string // the bucket's location, without a query and with a trailing slash
-	path     string // of a table within the bucket; empty unless it depends on the topic
-	terms    []mapping.Term
-	unborn   *mapping.Table // the columns of a table that does not exist
-	streamID tablesink.StreamID
-	probed   atomic.Bool
+	shared *lakehouse.Shared
+	config Config
+	deps   sinks.Deps
+	bucket objstore.Bucket
+	place  string // the bucket's location, without a query and with a trailing slash
+	path   string // of a table within the bucket; empty unless it depends on the topic
+	terms  []mapping.Term
+	unborn *mapping.Table // the columns of a table that does not exist
+	probed atomic.Bool
 }
 
 type front = lakehouse.Front
 
-var _ sinks.VersionReporter = (*Sink)(nil)
+var _ lakehouse.Sink = (*Sink)(nil)
 
 func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
@@ -59,7 +58,7 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 		s.terms = append(s.terms, term)
 	}
 	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
-	s.shared, s.front = lakehouse.New(options, *c.latest(), tablesink.NewUpkeep(&s.deps, "Delta"), s.tableOf)
+	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, *c.latest(), s.tableOf)
 	return s, nil
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/deltavector"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -31,8 +30,6 @@ func (v *view) schedule() {
 		v.examined = v.state.Version
 	}
 }
-
-var _ sinks.Maintainer = (*Sink)(nil)
 
 // Maintain implements lakehouse.Table.
 func (t *table) Maintain(ctx context.Context) (err error) {

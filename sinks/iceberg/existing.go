@@ -11,13 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
-var (
-	_ sinks.Typer      = (*Sink)(nil)
-	_ sinks.Selective  = (*Sink)(nil)
-	_ sinks.RowChecker = (*Sink)(nil)
-	_ sinks.PerTopic   = topicTables{}
-)
-
 // ColumnTypes implements sinks.Typer.
 func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) ([]column.Type, error) {
 	t := s.tableOf(topic)
@@ -32,6 +25,8 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 
 // topicTables is a Sink with a table per topic.
 type topicTables struct{ *Sink }
+
+var _ sinks.PerTopic = topicTables{}
 
 // topicTable is the part of it that stores one topic.
 type topicTable struct {

@@ -27,15 +27,6 @@ import (
 // keyProperty has the upsert.Key of a table with one row per key.
 const keyProperty = "twgd.key"
 
-var (
-	_ sinks.Folder           = (*Sink)(nil)
-	_ sinks.Snapshotter      = (*Sink)(nil)
-	_ sinks.KeyChecker       = (*Sink)(nil)
-	_ sinks.TopicBlocker     = (*Sink)(nil)
-	_ sinks.RepeatedRewriter = (*Sink)(nil)
-	_ sinks.Rereader         = (*Sink)(nil)
-)
-
 func (v *view) key() (upsert.Key, error) { return upsert.ParseKey(v.meta.Properties[keyProperty]) }
 
 // checkKeyed returns an error if the table cannot get one row per key.

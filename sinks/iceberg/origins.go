@@ -10,8 +10,6 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
-var _ sinks.Inventory = (*Sink)(nil)
-
 // Origins implements sinks.Inventory. It takes the ids from the coverage of the current snapshot, so a
 // rollback removes them, and a DELETE does not.
 func (s *Sink) Origins(ctx context.Context, topic string) ([]sinks.Origin, error) {

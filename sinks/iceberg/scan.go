@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-// scan finds rows in the current snapshot. It is used by one goroutine at a time.
+// scan finds rows in the current snapshot, and implements lakehouse.Version. It is used by one goroutine at a time.
 type scan struct {
 	*view
 	rows          *tablesink.Scan // its files are those of data

@@ -44,12 +44,11 @@ type Sink struct {
 	unborn  *mapping.Table  // the columns of a table that does not exist
 
 	manifests snapshots.Cache
-	streamID  tablesink.StreamID
 }
 
 type front = lakehouse.Front
 
-var _ sinks.Sink = (*Sink)(nil)
+var _ lakehouse.Sink = (*Sink)(nil)
 
 func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
@@ -71,7 +70,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
 	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
-	s.shared, s.front = lakehouse.New(options, *c.latest(), tablesink.NewUpkeep(&s.deps, "Iceberg"), s.tableOf)
+	s.shared, s.front = lakehouse.New("Iceberg", &s.deps, options, *c.latest(), s.tableOf)
 	return s, nil
 }
 
@@ -131,7 +130,7 @@ func (s *Sink) tableOf(topic string) *table {
 
 // coverageKey returns the name under which this sink's coverage is stored.
 func (s *Sink) coverageKey(ctx context.Context) (string, error) {
-	id, err := s.streamID.Get(ctx, &s.deps)
+	id, err := s.shared.StreamID(ctx)
 	return coveragePrefix + s.deps.Stream + "." + s.deps.Name + "." + id.String(), err
 }
 

@@ -11,12 +11,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
-
-var _ sinks.Sweeper = (*Sink)(nil)
 
 // Versioned reports whether the bucket of a table that the sink has seen keeps deleted files.
 func (s *Sink) Versioned(ctx context.Context) bool {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
@@ -35,8 +34,6 @@ func (v *view) schedule() {
 		t.upkeep.examined = v.meta.LastSequenceNumber
 	}
 }
-
-var _ sinks.Maintainer = (*Sink)(nil)
 
 // Maintain implements lakehouse.Table.
 func (t *table) Maintain(ctx context.Context) (err error) {

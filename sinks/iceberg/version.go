@@ -5,16 +5,9 @@ import (
 
 	ice "github.com/apache/iceberg-go"
 
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
-)
-
-var (
-	_ sinks.RowReader  = (*Sink)(nil)
-	_ sinks.RowScanner = (*Sink)(nil)
-	_ sinks.Divider    = (*Sink)(nil)
 )
 
 // Current implements lakehouse.Table.

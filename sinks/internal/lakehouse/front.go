@@ -12,6 +12,30 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
+// Sink is what the sinks of both formats implement.
+type Sink interface {
+	sinks.Sink
+	sinks.BulkEraser
+	sinks.BulkRewriter
+	sinks.Divider
+	sinks.Folder
+	sinks.Inventory
+	sinks.KeyChecker
+	sinks.Maintainer
+	sinks.RepeatedRewriter
+	sinks.Rereader
+	sinks.RowChecker
+	sinks.RowReader
+	sinks.RowScanner
+	sinks.Selective
+	sinks.Snapshotter
+	sinks.Sweeper
+	sinks.TableIdentifier
+	sinks.TopicBlocker
+	sinks.Typer
+	sinks.VersionReporter
+}
+
 // Front is embedded in a sink under an unexported name. Its exported methods become the sink's public API, so
 // anything that only the sink needs belongs in Shared.
 type Front struct{ shared *Shared }

@@ -1,11 +1,16 @@
 package lakehouse
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -18,15 +23,18 @@ type Shared struct {
 	Upkeep  *tablesink.Upkeep
 	Indexes tablesink.IndexCache
 
-	tableOf func(topic string) Table
+	deps     *sinks.Deps
+	tableOf  func(topic string) Table
+	streamID atomic.Pointer[record.ID]
 
 	mu     sync.Mutex
 	tables map[string]Table
 }
 
-// New returns the Shared of a sink, which must close it, and its Front. tableOf must get its result from Shared.Table.
-func New[T Table](o tablesink.Options, latest keyed.Options, upkeep *tablesink.Upkeep, tableOf func(topic string) T) (*Shared, Front) {
-	s := &Shared{Encoder: tablesink.NewEncoder(o), Upkeep: upkeep, tables: map[string]Table{}}
+// New returns the Shared of a sink, which must close it, and its Front. format is only used in messages.
+// tableOf must get its result from Shared.Table.
+func New[T Table](format string, deps *sinks.Deps, o tablesink.Options, latest keyed.Options, tableOf func(topic string) T) (*Shared, Front) {
+	s := &Shared{Encoder: tablesink.NewEncoder(o), Upkeep: tablesink.NewUpkeep(deps, format), deps: deps, tables: map[string]Table{}}
 	s.tableOf = func(topic string) Table { return tableOf(topic) }
 	if o.Latest {
 		s.Keeper = upsert.NewKeeper(s.Encoder, latest, knownKey)
@@ -39,6 +47,23 @@ func knownKey(t tablesink.Table) (key upsert.Key) {
 		key, _ = upsert.ParseKey(d.Key) // the commit reports the error
 	}
 	return key
+}
+
+// StreamID returns the id of the sink's stream, which is zero until the stream has started for the first time.
+func (s *Shared) StreamID(ctx context.Context) (id record.ID, err error) {
+	if known := s.streamID.Load(); known != nil {
+		return *known, nil
+	}
+	if s.deps.StreamID == nil {
+		return id, nil
+	}
+	if id, err = s.deps.StreamID(ctx); err != nil {
+		return id, fmt.Errorf("look up the stream id: %w", err)
+	}
+	if id != (record.ID{}) {
+		s.streamID.Store(&id)
+	}
+	return id, nil
 }
 
 // Table returns the table with a name. It calls connect on first use.
