@@ -36,8 +36,8 @@ var bugs = []bug{
 		file: "sinks/iceberg/append.go",
 		edits: [][2]string{
 			{"type tableLoad struct {\n", "type tableLoad struct {\n	attempts int\n"},
-			{"	key, err := l.finish(ctx)\n", "	l.attempts++\n	key, err := l.finish(ctx)\n"},
-			{"	if len(missing) == 0 && len(absent) == 0 {\n", "	if l.attempts > 1 {\n		l.attempts, absent, l.upload = 0, l.rows, nil\n	}\n	if len(missing) == 0 && len(absent) == 0 {\n"},
+			{"	key, err := l.table.sink.coverageKey(ctx)\n", "	l.attempts++\n	key, err := l.table.sink.coverageKey(ctx)\n"},
+			{"	if len(missing) == 0 && len(absent) == 0 {\n", "	if l.attempts > 1 {\n		l.attempts, absent, l.upload = 0, l.Rows, nil\n	}\n	if len(missing) == 0 && len(absent) == 0 {\n"},
 		},
 	},
 	{
