@@ -43,6 +43,17 @@ version: 1
 #       - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
 streams: {}
 
+# Keeps each stream's quarantine in <raw.to>/_quarantine, unless it sets quarantine.to. Set it if there
+# are several pods: otherwise each has a part on its own volume, which "twgd forget" can miss.
+sharedQuarantine: false
+
+# The Service NAME-ingest, which leads to the ready nodes. It has the port of each source with an
+# option such as listen: "0.0.0.0:8080". The port must be a number, not a variable.
+service:
+  type: ClusterIP
+  clusterIP: ""                 # None, for clients that balance by DNS
+  annotations: {}
+
 # Schema registries, as in the "registries" section.
 registries: []
 
@@ -76,8 +87,8 @@ terminationGracePeriodSeconds: 40
 # mesh proxy, would exit before the node has handed over.
 preStop: false
 
-# Readiness probe. /live checks that the node responds. /ready also requires its streams to be
-# reading, so a Kafka outage would stall a rollout.
+# Readiness probe. /live checks that the node responds and its HTTP and Flight sources listen. /ready
+# requires all streams to be reading, so a Kafka outage would stall a rollout.
 readinessPath: /live
 # How long a pod must be ready before a rollout continues.
 minReadySeconds: 30
@@ -93,6 +104,23 @@ tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
+
+# Added to every pod, including those of Jobs: for lookup files, modules or a shared directory.
+extraVolumes: []                # - {name: lookups, configMap: {name: lookups}}
+extraVolumeMounts: []           # - {name: lookups, mountPath: /etc/twgd/lookups}
+initContainers: []              # a sidecar has restartPolicy: Always
+
+# Each replaces a default that meets the "restricted" Pod Security Standard: user and fsGroup 65532,
+# a read-only root file system and no capabilities.
+podSecurityContext: {}
+securityContext: {}
+
+# Runs "twgd restore" in a Job, after most voters have lost their volumes. Needs replicas: 0.
+# See docs/guide/install.md.
+restore:
+  node: ""                      # the pod whose volume the cluster continues on
+  from: disk                    # or backup, if that volume is empty
+  lost: []                      # the other voters
 
 # Recovery nodes only backfill sinks from raw. They require a cluster
 # and a shared raw store.

@@ -16,6 +16,7 @@ import (
 	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	autoscaling "k8s.io/api/autoscaling/v2"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	"sigs.k8s.io/yaml"
@@ -52,6 +53,8 @@ type scaledObject struct {
 type objects struct {
 	config   *core.ConfigMap
 	service  *core.Service
+	ingest   *core.Service
+	restore  *batch.Job
 	nodes    *apps.StatefulSet
 	budget   *policy.PodDisruptionBudget
 	recovery *apps.Deployment
@@ -108,7 +111,13 @@ func (o *objects) decode(t *testing.T, name, document string) {
 	case "v1 ConfigMap":
 		err = into(&o.config, document)
 	case "v1 Service":
-		err = into(&o.service, document)
+		if strings.HasSuffix(name, "ingest.yaml") {
+			err = into(&o.ingest, document)
+		} else {
+			err = into(&o.service, document)
+		}
+	case "batch/v1 Job":
+		err = into(&o.restore, document)
 	case "apps/v1 StatefulSet":
 		err = into(&o.nodes, document)
 	case "policy/v1 PodDisruptionBudget":

@@ -5,6 +5,7 @@ cluster:
   size: 5
   secretName: twgd-cluster
   config: {backup: {to: "s3://bucket/twgd?region=eu-central-1"}}
+sharedQuarantine: true
 streams:
   orders:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}

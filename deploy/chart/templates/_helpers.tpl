@@ -91,12 +91,8 @@ spec:
     {{- end }}
   {{- end }}
   securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    fsGroupChangePolicy: OnRootMismatch
-    seccompProfile: {type: RuntimeDefault}
+    {{- $pod := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+    {{- get . "podSecurityContext" | default $pod | toYaml | nindent 4 }}
   {{- with .affinity }}
   affinity: {{ toYaml . | nindent 4 }}
   {{- end }}
@@ -116,6 +112,9 @@ spec:
           {{- include "twgd.selector" $root | nindent 10 }}
           app.kubernetes.io/component: {{ $component }}
     {{- end }}
+  {{- with get . "initContainers" }}
+  initContainers: {{ toYaml . | nindent 4 }}
+  {{- end }}
   containers:
     - name: twgd
       image: "{{ .image.repository }}:{{ default $root.Chart.AppVersion .image.tag }}"
@@ -134,14 +133,21 @@ spec:
         - {name: cluster, containerPort: 7481}
         - {name: gossip, containerPort: 7482}
         - {name: gossip-udp, containerPort: 7482, protocol: UDP}
+      startupProbe:
+        httpGet: {path: /live, port: http{{ include "twgd.scheme" $root }}}
+        periodSeconds: 2
+        timeoutSeconds: 5
+        failureThreshold: 150
       # Fails only if a stream hangs, never because another system is unreachable.
       livenessProbe:
         httpGet: {path: /live, port: http{{ include "twgd.scheme" $root }}}
         periodSeconds: 10
+        timeoutSeconds: 10
         failureThreshold: 6
       readinessProbe:
-        httpGet: {path: {{ .readinessPath }}, port: http{{ include "twgd.scheme" $root }}}
+        httpGet: {path: {{ .readinessPath | replace "/live" "/live?listeners" | quote }}, port: http{{ include "twgd.scheme" $root }}}
         periodSeconds: 5
+        timeoutSeconds: 5
       {{- if .preStop }}
       lifecycle:
         preStop:
@@ -149,9 +155,8 @@ spec:
       {{- end }}
       resources: {{ toYaml $resources | nindent 8 }}
       securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities: {drop: [ALL]}
+        {{- $container := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+        {{- get . "securityContext" | default $container | toYaml | nindent 8 }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/twgd}
         - {name: tmp, mountPath: /tmp}
@@ -162,7 +167,9 @@ spec:
         {{- range uniq .secrets }}
         - {name: {{ include "twgd.secretVolume" . }}, mountPath: "/etc/twgd/secrets/{{ . }}", readOnly: true}
         {{- end }}
+        {{- with get . "extraVolumeMounts" }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
+    {{- with get . "extraVolumes" }}{{ toYaml . | nindent 4 }}{{ end }}
     - name: config
       configMap: {name: {{ include "twgd.name" $root }}}
     - name: tmp
@@ -180,4 +187,19 @@ spec:
       emptyDir: {}
     {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* A node's pod template, changed to run one command. Takes root, component and args. The caller adds the volume "data". */}}
+{{- define "twgd.jobPod" -}}
+{{- $pod := include "twgd.pod" (dict "root" .root "component" .component "resources" .root.Values.resources) | fromYaml }}
+{{- $container := omit (first $pod.spec.containers) "ports" "livenessProbe" "readinessProbe" "startupProbe" "lifecycle" }}
+{{- $_ := set $pod.spec "containers" (list (set $container "args" .args)) }}
+{{- $_ = set $pod.spec "restartPolicy" "Never" }}
+{{- /* An anti-affinity could leave no host for one more pod, and the proxy of a mesh would keep it from completing. */}}
+{{- $_ = unset $pod.spec "topologySpreadConstraints" }}
+{{- with get $pod.spec "affinity" }}{{ $_ = unset . "podAntiAffinity" }}{{ end }}
+{{- $_ = set $pod.metadata.labels "app.kubernetes.io/name" (print "twgd-" .component) }}
+{{- $_ = set $pod.metadata.labels "sidecar.istio.io/inject" "false" }}
+{{- $_ = set $pod.metadata.annotations "linkerd.io/inject" "disabled" }}
+{{- toYaml $pod }}
 {{- end }}

@@ -25,5 +25,5 @@ data:
   stream-{{ $name }}.yaml: |
     streams:
       - name: {{ $name }}
-        {{- toYaml $stream | nindent 8 }}
+        {{- include "twgd.stream" (dict "root" $ "name" $name "stream" $stream) | nindent 8 }}
   {{- end }}
