@@ -33,7 +33,7 @@ type blobBucket struct {
 	s3      *s3Uploads // nil except for S3
 	cloud   service    // nil except for GCS and Azure
 	close   func() error
-	raced   failedRace
+	verdict *verdict
 }
 
 // memBuckets holds the namespaces of mem:, which live as long as the process.
@@ -53,7 +53,7 @@ func openMem(name string, opt Options) Bucket {
 		b = memblob.OpenBucket(&memblob.Options{NoMD5: true})
 		memBuckets.byName[name] = b
 	}
-	return &blobBucket{b: b, timeout: opt.Timeout, spool: opt.SpoolDir, close: func() error { return nil }}
+	return &blobBucket{b: b, timeout: opt.Timeout, spool: opt.SpoolDir, verdict: new(verdict), close: func() error { return nil }}
 }
 
 func (b *blobBucket) Local() (string, bool) { return "", false }
@@ -233,10 +233,10 @@ func (b *blobBucket) Probe(ctx context.Context) error {
 	if err := b.unusable(); err != nil {
 		return err
 	}
-	if err := probe(ctx, b, &b.raced); err != nil || b.s3 == nil {
-		return err
+	if b.s3 == nil {
+		return probe(ctx, b, b.verdict, nil)
 	}
-	return probeParts(ctx, b)
+	return probe(ctx, b, b.verdict, b.s3.createInParts)
 }
 
 // pageSize is the maximum size of an S3 listing request.

@@ -75,8 +75,8 @@ type Bucket interface {
 
 	// Probe checks that the store keeps the guarantees of this interface, above all that Create
 	// never overwrites. If not, it returns ErrPermission with the reason. Its objects have names
-	// that begin with `_probe`, and are deleted again. Once concurrent creates have overwritten
-	// each other, every later Probe of this Bucket fails too.
+	// that begin with `_probe`, and are deleted again. Permissions are tested each time. Concurrent
+	// creates are tested once for all open locations in a bucket, and a failure applies to them all.
 	Probe(ctx context.Context) error
 
 	// Local returns the directory of a file: bucket.

@@ -40,25 +40,23 @@ type tokenSource func(context.Context) (string, error)
 
 // openCloud opens a gs: or azblob: bucket.
 func openCloud(u *url.URL, opt Options, dial func(*url.URL, *http.Client, tokenSource) (service, error)) (Bucket, error) {
-	client := &http.Client{Transport: opt.transport, CheckRedirect: noRedirect}
-	if client.Transport == nil {
-		client.Transport = &http.Transport{
-			Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
-			HTTP2:        &http.HTTP2Config{SendPingTimeout: 15 * time.Second}, // or all requests would share a dead connection
-			MaxIdleConns: 100, MaxIdleConnsPerHost: 100, IdleConnTimeout: 90 * time.Second,
-			TLSHandshakeTimeout: 10 * time.Second, ExpectContinueTimeout: time.Second,
-			DisableCompression: true, // objects are read as stored, whatever their Content-Encoding
-		}
-	}
-	s, err := dial(u, client, opt.Token)
+	shared, leave := joinRemote(u, opt, &http.Transport{
+		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
+		HTTP2:        &http.HTTP2Config{SendPingTimeout: 15 * time.Second}, // or all requests would share a dead connection
+		MaxIdleConns: 100, MaxIdleConnsPerHost: 100, IdleConnTimeout: 90 * time.Second,
+		TLSHandshakeTimeout: 10 * time.Second, ExpectContinueTimeout: time.Second,
+		DisableCompression: true, // objects are read as stored, whatever their Content-Encoding
+	})
+	s, err := dial(u, &http.Client{Transport: shared.transport, CheckRedirect: noRedirect}, opt.Token)
 	if err != nil {
+		leave()
 		return nil, &Error{Op: "open", Key: u.Scheme + "://" + u.Host, Kind: ErrPermission, Err: err}
 	}
-	b := &blobBucket{b: blob.NewBucket(cloudDriver{s}), timeout: opt.Timeout, spool: opt.SpoolDir, cloud: s}
+	b := &blobBucket{b: blob.NewBucket(cloudDriver{s}), timeout: opt.Timeout, spool: opt.SpoolDir, cloud: s, verdict: &shared.verdict}
 	if p := strings.Trim(u.Path, "/"); p != "" {
 		b.prefix = p + "/"
 	}
-	b.close = func() error { defer client.CloseIdleConnections(); return b.b.Close() }
+	b.close = func() error { defer leave(); return b.b.Close() }
 	return b, nil
 }
 

@@ -33,7 +33,7 @@ type fileBucket struct {
 	fs   FS
 	root string
 
-	raced failedRace
+	verdict verdict
 
 	mu struct {
 		sync.RWMutex
@@ -321,7 +321,7 @@ func (b *fileBucket) Probe(ctx context.Context) error {
 	if err := b.makeRoot("probe"); err != nil {
 		return err
 	}
-	return probe(ctx, b, &b.raced)
+	return probe(ctx, b, &b.verdict, nil)
 }
 
 // lister walks through a directory in the byte order of keys, which is not the order of names:

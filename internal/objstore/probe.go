@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -22,9 +22,15 @@ const probeOrphan = 24 * time.Hour
 // and then writes passes a sequential test, but fails this one.
 const racers = 8
 
-// failedRace keeps the error of a probe in which several creators of one key succeeded. Such a store
-// passes whenever the requests happen not to overlap, so a later probe cannot clear it.
-type failedRace = atomic.Pointer[Error]
+// verdict is the result of the tests that apply to a whole store, whatever the prefix.
+type verdict struct {
+	once   sync.Once
+	turn   chan struct{} // held during the tests; it guards the fields below
+	passed bool
+	// raced is set if several creators of one key succeeded. Such a store passes whenever the requests happen
+	// not to overlap, so a later probe cannot clear it.
+	raced error
+}
 
 // prober creates the objects of one probe and removes them again.
 type prober struct {
@@ -34,12 +40,12 @@ type prober struct {
 	name  string
 	parts bool // tests uploads in parts
 	made  []string
-	raced *failedRace // of b
+
+	verdict   *verdict // of b
+	undecided bool     // a race had no winner
 }
 
-func newProber(b Bucket, raced *failedRace, parts bool) *prober {
-	return &prober{b: b, name: fmt.Sprintf("%s-%016x", ProbePrefix, rand.Uint64()), parts: parts, raced: raced}
-}
+func probeName() string { return fmt.Sprintf("%s-%016x", ProbePrefix, rand.Uint64()) }
 
 func (p *prober) key(name string) string {
 	key := p.name + "-" + name
@@ -47,38 +53,66 @@ func (p *prober) key(name string) string {
 	return key
 }
 
-// probe tests everything that a Bucket guarantees, with small objects.
-func probe(ctx context.Context, b Bucket, raced *failedRace) error {
-	if err := raced.Load(); err != nil {
-		return err
-	}
-	p := newProber(b, raced, false)
+// probe tests everything that a Bucket guarantees, with small objects. inParts is nil unless large objects are
+// uploaded in parts. The permissions of the prefix come first, so that in an outage no probe waits for another.
+func probe(ctx context.Context, b Bucket, v *verdict, inParts creator) error {
+	p := &prober{b: b, name: probeName(), verdict: v}
 	defer p.clean(ctx)
 	if err := p.cleanOrphans(ctx, time.Now()); err != nil {
 		return fmt.Errorf("probe: list: %w", err)
 	}
-	if err := p.createOnly(ctx, b.Create); err != nil {
+	key := p.key("a")
+	if err := p.createOnly(ctx, key, b.Create); err != nil {
 		return err
 	}
-	return p.readList(ctx)
+	if err := p.storeOnce(ctx, inParts); err != nil {
+		return err
+	}
+	return p.deletes(ctx, key)
 }
 
-// probeParts tests uploads in parts with the code that uploads large objects. A part may be small
-// if it is the last one.
-func probeParts(ctx context.Context, b *blobBucket) error {
-	p := newProber(b, &b.raced, true)
-	defer p.clean(ctx)
-	return p.createOnly(ctx, func(ctx context.Context, key string, body []byte) error {
-		ctx, o := withOutcome(ctx)
-		return settled("create", key, o, b.s3.putParts(ctx, o, key, newByteSource(body), partSize, createOnly))
-	})
+// storeOnce tests the store, unless another probe has reached a verdict.
+func (p *prober) storeOnce(ctx context.Context, inParts creator) error {
+	v := p.verdict
+	v.once.Do(func() { v.turn = make(chan struct{}, 1) })
+	select {
+	case v.turn <- struct{}{}:
+		defer func() { <-v.turn }()
+	case <-ctx.Done():
+		return &Error{Op: "probe", Err: context.Cause(ctx)}
+	}
+	if v.passed || v.raced != nil {
+		return v.raced
+	}
+	err := p.store(ctx, inParts)
+	v.passed = err == nil && !p.undecided && ctx.Err() == nil
+	return err
+}
+
+func (p *prober) store(ctx context.Context, inParts creator) error {
+	if err := p.race(ctx, p.b.Create); err != nil {
+		return err
+	}
+	if err := p.readList(ctx); err != nil || inParts == nil {
+		return err
+	}
+	p.name, p.parts = probeName(), true
+	if err := p.createOnly(ctx, p.key("a"), inParts); err != nil {
+		return err
+	}
+	return p.race(ctx, inParts)
+}
+
+// createInParts uses the code that uploads large objects. A part may be small if it is the last one.
+func (u *s3Uploads) createInParts(ctx context.Context, key string, body []byte) error {
+	ctx, o := withOutcome(ctx)
+	return settled("create", key, o, u.putParts(ctx, o, key, newByteSource(body), partSize, createOnly))
 }
 
 type creator func(ctx context.Context, key string, body []byte) error
 
-// createOnly creates an object twice, then runs a race for another one.
-func (p *prober) createOnly(ctx context.Context, create creator) error {
-	key := p.key("a")
+// createOnly creates an object twice.
+func (p *prober) createOnly(ctx context.Context, key string, create creator) error {
 	first, second := []byte("first"), []byte("second")
 	// ErrExists may be caused by our own object, if the library has repeated a request. The content
 	// tells.
@@ -99,7 +133,7 @@ func (p *prober) createOnly(ctx context.Context, create creator) error {
 	if !bytes.Equal(got, first) {
 		return p.refuse("creating an existing object returned an error but overwrote it")
 	}
-	return p.race(ctx, create)
+	return nil
 }
 
 // race refuses the store if more than one creator has won. It is valid that none wins, because all
@@ -118,10 +152,11 @@ func (p *prober) race(ctx context.Context, create creator) error {
 			won++
 		}
 	}
+	p.undecided = p.undecided || won == 0
 	if won > 1 {
 		err := p.refuse(fmt.Sprintf("of %d concurrent creates of one object, %d reported success", racers, won))
 		err.Err = fmt.Errorf("%w; fix or replace the store, then restart twgd", err.Err)
-		p.raced.Store(err)
+		p.verdict.raced = err
 		return err
 	}
 	return nil
@@ -144,9 +179,9 @@ func (p *prober) refuse(what string) *Error {
 		what, which)}
 }
 
-// readList tests ranges, listings that start after a key, and deletion.
+// readList tests ranges, and listings that start after a key.
 func (p *prober) readList(ctx context.Context) error {
-	a, z := p.name+"-a", p.key("z")
+	z := p.key("z")
 	if err := p.b.Create(ctx, z, []byte("0123456789")); err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
@@ -164,7 +199,7 @@ func (p *prober) readList(ctx context.Context) error {
 	if len(list) != 1 || list[0].Key != z || list[0].Size != 10 {
 		return broken("a listing with start-after omits an object that was just written")
 	}
-	return p.deletes(ctx, a)
+	return nil
 }
 
 func (p *prober) deletes(ctx context.Context, key string) error {
@@ -178,6 +213,7 @@ func (p *prober) deletes(ctx context.Context, key string) error {
 	if !errors.Is(err, ErrNotFound) {
 		return fmt.Errorf("probe: read a deleted object: %w", err)
 	}
+	p.made = slices.DeleteFunc(p.made, func(made string) bool { return made == key })
 	return nil
 }
 

@@ -57,63 +57,60 @@ func openS3(ctx context.Context, u *url.URL, opt Options) (Bucket, error) {
 	if k := q.Get("kmskeyid"); k != "" {
 		up.kmsKey = &k
 	}
-	client, idle, err := dialS3(ctx, q, opt, &up.sawVersion)
+	cfg, err := s3Config(ctx, u.Query(), opt)
 	if err != nil {
 		return nil, &Error{Op: "open", Key: "s3://" + u.Host, Kind: ErrPermission, Err: err}
 	}
-	up.client = client
-	b, err := s3blob.OpenBucket(ctx, client, u.Host, nil)
+	shared, leave := joinRemote(u, opt, network(cfg))
+	cfg.HTTPClient = noting{&http.Client{Transport: shared.transport, CheckRedirect: noRedirect}, &up.sawVersion}
+	up.client = s3.NewFromConfig(cfg, func(o *s3.Options) {
+		if base := q.Get("endpoint"); base != "" {
+			o.BaseEndpoint = &base
+		}
+		o.UsePathStyle, _ = strconv.ParseBool(q.Get("use_path_style"))
+		o.DisableLogOutputChecksumValidationSkipped = true
+	})
+	b, err := s3blob.OpenBucket(ctx, up.client, u.Host, nil)
 	if err != nil {
+		leave()
 		return nil, &Error{Op: "open", Key: "s3://" + u.Host, Kind: ErrPermission, Err: err}
 	}
-	closeAll := func() error { defer idle(); return b.Close() }
-	return &blobBucket{b: b, prefix: up.prefix, timeout: opt.Timeout, spool: opt.SpoolDir, s3: up, close: closeAll}, nil
+	closeAll := func() error { defer leave(); return b.Close() }
+	return &blobBucket{b: b, prefix: up.prefix, timeout: opt.Timeout, spool: opt.SpoolDir, s3: up, verdict: &shared.verdict, close: closeAll}, nil
 }
 
-// dialS3 creates the client. idle closes its unused connections.
-func dialS3(ctx context.Context, q url.Values, opt Options, sawVersion *atomic.Bool) (_ *s3.Client, idle func(), err error) {
-	base, pathStyle := q.Get("endpoint"), q.Get("use_path_style")
+// s3Config returns the region and credentials of a location. It changes q.
+func s3Config(ctx context.Context, q url.Values, opt Options) (aws.Config, error) {
+	base := q.Get("endpoint")
 	for _, k := range []string{"endpoint", "use_path_style", "ssetype", "kmskeyid"} {
 		q.Del(k)
 	}
 	cfg, err := gcaws.V2ConfigFromURLParams(ctx, q)
 	if err != nil {
-		return nil, nil, err
+		return cfg, err
 	}
 	if cfg.Region == "" && base == "" {
-		return nil, nil, errors.New("no region configured: add ?region=… to the location or set AWS_REGION")
+		return cfg, errors.New("no region configured: add ?region=… to the location or set AWS_REGION")
 	}
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1" // the usual default of servers that ignore the region
 	}
-	rt, idle := opt.transport, func() {}
-	if rt == nil {
-		rt, idle = network(cfg)
-	}
-	cfg.HTTPClient = noting{&http.Client{Transport: rt, CheckRedirect: noRedirect}, sawVersion}
 	cfg.Credentials = newCredentialSource(cfg.Credentials, q)
 	if opt.Credentials != nil {
 		cfg.Credentials = givenCredentials{opt.Credentials}
 	}
-	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
-		if base != "" {
-			o.BaseEndpoint = &base
-		}
-		o.UsePathStyle, _ = strconv.ParseBool(pathStyle)
-		o.DisableLogOutputChecksumValidationSkipped = true
-	})
-	return client, idle, nil
+	return cfg, nil
 }
 
 // network returns the library's own transport, which supports AWS_CA_BUNDLE.
-func network(cfg aws.Config) (_ http.RoundTripper, idle func()) {
+func network(cfg aws.Config) *http.Transport {
 	built, ok := cfg.HTTPClient.(*awshttp.BuildableClient)
 	if !ok {
 		built = awshttp.NewBuildableClient()
 	}
 	t := built.GetTransport()
 	t.MaxIdleConnsPerHost = t.MaxIdleConns // readers of raw have some 30 requests under way at once
-	return t, t.CloseIdleConnections
+	return t
 }
 
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

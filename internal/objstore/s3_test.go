@@ -252,8 +252,6 @@ func TestStoreWithoutCreateOnlyIsRefused(t *testing.T) {
 		if err := b.Probe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		s.racy = true
-		f("none", "reported success")
 	})
 }
 
