@@ -78,6 +78,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		{"CoverageDoesNotFence", testCoverageDoesNotFence},
 		{"RestoredRaw", testRestoredRaw},
 		{"RewriteKeepsOtherRows", testRewriteKeepsOtherRows},
+		{"FastPaths", testFastPaths},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := open(t)
