@@ -2,7 +2,6 @@ package delta
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -82,40 +81,6 @@ func (l *lake) shows(want ...string) {
 	}))
 	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		l.t.Errorf("the rows are %q, want %q", got, want)
-	}
-}
-
-func TestLatestFollowsModel(t *testing.T) {
-	l := newReplica(t)
-	l.config.Compact, l.config.PartitionBy = true, []string{"region"}
-	random, nodes, model := rand.New(rand.NewPCG(1, 2)), []*Sink{l.sink(), l.sink()}, map[int64]string{}
-	for load := range int64(12) {
-		var events []event
-		for n := range 10 {
-			e := event{"u", random.Int64N(30), []string{"=", fmt.Sprint("text", load, n)}[random.IntN(2)]}
-			switch {
-			case load == 3 && n == 5:
-				e = event{op: "t"}
-				clear(model)
-			case load > 0 && random.IntN(6) == 0:
-				e.op, e.body = "d", ""
-				delete(model, e.id)
-			case e.body != "=":
-				model[e.id] = e.body
-			default:
-				model[e.id] += ""
-			}
-			events = append(events, e)
-		}
-		l.write(nodes[load%2], changes(load*10, events...))
-		var want []string
-		for id, body := range model {
-			want = append(want, fmt.Sprint(id, " ", body))
-		}
-		l.shows(want...)
-	}
-	if len(l.stored("deletion_vector_")) == 0 || len(l.objectsWith(`"OPTIMIZE"`)) == 0 {
-		t.Error("no row was hidden, or no file was compacted")
 	}
 }
 

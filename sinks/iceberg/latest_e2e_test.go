@@ -5,17 +5,19 @@ package iceberg
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stream-arrow/twgd/sinks/internal/latesttest"
 )
 
 func TestLatestFollowsModel_Long(t *testing.T) {
 	for seed := range uint64(8) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { followModel(t, seed, 2+int(seed/2%2), 50) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { laggingPartitions(t, seed, 2+int(seed/2%2), 50) })
 	}
 }
 
 func TestLatestValuesDoNotDependOnLoads_Long(t *testing.T) {
 	for seed := range uint64(30) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { followValues(t, seed, 40, 2+int(seed%5)*3) })
+		t.Run(fmt.Sprint(seed), follows(latesttest.RecordsWithoutRows, latesttest.Size{Seed: seed, Keys: 6, Steps: 40, Load: 2 + int(seed%5)*3}))
 	}
 }
 

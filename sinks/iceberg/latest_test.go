@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -29,7 +28,6 @@ type event struct {
 	body      string // "=" leaves it unchanged
 	from      int64  // the id before an update of the key, or 0
 	to        int64  // in its delete, the id after it
-	early     int64  // is subtracted from its time
 	offset, n int64
 }
 
@@ -61,7 +59,7 @@ var changeShape = &column.Shape{Fields: []column.Field{field("n", column.Int64),
 func changes(events ...event) (batches []*sinks.Batch) {
 	for _, e := range events {
 		b := &sinks.Batch{Partition: partition(e.partition), Span: record.Span{From: e.offset, To: e.offset + 1}, Values: column.NewBatch(changeShape),
-			Records: []record.Record{{Offset: e.offset, Timestamp: epoch + e.n - e.early}}}
+			Records: []record.Record{{Offset: e.offset, Timestamp: epoch + e.n}}}
 		updates, refusal := strings.Contains("ufr", e.op), map[string]string{"f": sinks.FilteredOut, "r": "quality: too small"}[e.op]
 		for i, has := range []bool{updates, updates && e.body != "=", e.id != 0, true, e.body == "=", refusal != ""} {
 			switch c := b.Values.Column(i); {
@@ -91,25 +89,14 @@ func changes(events ...event) (batches []*sinks.Batch) {
 	return batches
 }
 
-// applied returns the rows that events leave if they are applied one by one, as "id n body".
-func applied(events []event) (rows []string) {
-	state, bodies, moved := map[int64]event{}, map[int64]string{}, ""
-	for _, e := range events {
-		if e.from != 0 {
-			bodies[e.id] = moved
-		}
+// applied returns the rows that updates leave, as "id n body".
+func applied(updates []event) (rows []string) {
+	state := map[int64]event{}
+	for _, e := range updates {
 		if e.body == "=" {
-			e.body = bodies[e.id]
+			e.body = state[e.id].body
 		}
-		switch moved, bodies[e.id] = bodies[e.id], e.body; e.op {
-		case "t":
-			clear(state)
-			clear(bodies)
-		case "d", "f":
-			delete(state, e.id)
-		case "u":
-			state[e.id] = e
-		}
+		state[e.id] = e
 	}
 	for _, e := range state {
 		rows = append(rows, fmt.Sprintf("%d %d %s", e.id, e.n, e.body))
@@ -143,41 +130,6 @@ func (l *lake) has(want ...string) {
 
 func (l *lake) deleteFiles() []snapshots.Entry {
 	return must(l.tree().Deletes(l.t.Context(), l.meta().Current()))
-}
-
-// Keys move between partitions that lag behind each other, and two nodes take turns.
-func followModel(t *testing.T, seed uint64, version, loads int) {
-	l, f := newReplica(t)
-	l.config.FormatVersion, l.config.PartitionBy, l.config.Snapshots.Keep = version, []string{"bucket(2, n)"}[:seed%2], 5
-	random, nodes := rand.New(rand.NewPCG(seed, 0)), []*Sink{l.sink(), l.sink()}
-	var covered [2]int64
-	for load := range loads {
-		for range 12 {
-			e := update(1+random.Int64N(20), []string{"=", fmt.Sprint("text", len(f.events))}[random.IntN(2)])
-			if e.partition = random.Int32N(2); random.IntN(6) == 0 {
-				e.op, e.body = "d", ""
-			} else if random.IntN(60) == 0 {
-				e = event{partition: e.partition, op: "t"}
-			}
-			f.add(e)
-		}
-		p := random.Int32N(2)
-		l.write(nodes[load%2], changes(slices.DeleteFunc(slices.Clone(f.events), func(e event) bool { return e.partition != p || e.offset < covered[p] })...)...)
-		covered[p] = f.next[p]
-		l.has(applied(slices.DeleteFunc(slices.Clone(f.events), func(e event) bool { return e.offset >= covered[e.partition] }))...)
-	}
-	for _, d := range l.deleteFiles() {
-		if d.Content != ice.EntryContentPosDeletes || d.IsVector() != (version == 3) {
-			t.Errorf("version %d has the delete file %+v", version, d)
-		}
-	}
-	l.tidy()
-}
-
-func TestLatestFollowsModel(t *testing.T) {
-	for _, version := range []int{2, 3} {
-		t.Run(fmt.Sprint(version), func(t *testing.T) { followModel(t, uint64(version), version, 6) })
-	}
 }
 
 func TestLatestClearsValuesFromBeforeLateTruncate(t *testing.T) {

@@ -2,8 +2,6 @@ package iceberg
 
 import (
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -138,76 +136,3 @@ func TestLatestCompactionDropsSupersededNotes(t *testing.T) {
 	l.apply(s, f.add(update(1, "="))...)
 	l.has("1 8 new")
 }
-
-// source makes the events of a table with few keys. A key stays in its partition if keys change.
-type source struct {
-	*feed
-	*rand.Rand
-	changesKeys bool
-	exists      map[int64]bool
-}
-
-func (s *source) emit(e event, sameTime bool) {
-	if e.partition = s.Int32N(2); s.changesKeys {
-		e.partition = int32(e.id % 2)
-	}
-	if last := len(s.events) - 1; sameTime && s.changesKeys && last >= 0 {
-		e.early = s.events[last].early + 1
-	}
-	s.add(e)
-}
-
-func (s *source) step() {
-	id, other, op := 1+s.Int64N(6), 1+s.Int64N(6), []string{"u", "u", "f", "r"}[s.IntN(4)]
-	switch n := s.IntN(8); {
-	case n < 2 || !s.exists[id]:
-		s.exists[id] = true
-		s.emit(event{op: op, id: id, body: fmt.Sprint("text", len(s.events))}, s.IntN(2) == 0)
-	case n == 2:
-		s.exists[id] = false
-		s.emit(event{op: "d", id: id}, false)
-	case n > 4 && s.changesKeys && !s.exists[other]:
-		s.exists[id], s.exists[other] = false, true
-		s.emit(event{op: "d", id: id, to: other}, false)
-		s.emit(event{op: op, id: other, body: "=", from: id}, s.IntN(2) == 0)
-	default:
-		s.emit(event{op: op, id: id, body: "="}, s.IntN(2) == 0)
-	}
-}
-
-// followValues applies two partitions in loads of any size and order, and then rebuilds the table without the filter.
-func followValues(t *testing.T, seed uint64, steps, load int) {
-	l, f := newReplica(t)
-	s := source{f, rand.New(rand.NewPCG(seed, 1)), seed%2 == 0, map[int64]bool{}}
-	for range steps {
-		s.step()
-	}
-	l.config.Compact = false
-	sink := l.rereading(f, never, never)
-	inLoads := func(commit func([]event)) {
-		var left [2][]event
-		for _, e := range f.events {
-			left[e.partition] = append(left[e.partition], e)
-		}
-		for len(left[0])+len(left[1]) > 0 {
-			p := s.IntN(2)
-			if n := min(1+s.IntN(load), len(left[p])); n > 0 {
-				commit(left[p][:n])
-				if left[p] = left[p][n:]; s.IntN(4) == 0 {
-					l.compactDeletedKeys(sink)
-				}
-			}
-		}
-	}
-	inLoads(func(events []event) { l.apply(sink, events...) })
-	l.has(applied(f.events)...)
-	for i := range f.events {
-		if f.events[i].op == "f" {
-			f.events[i].op = "u"
-		}
-	}
-	inLoads(func(events []event) { l.commitRejecting(l.replacement(sink, changes(events...)...)) })
-	l.has(applied(f.events)...)
-}
-
-func TestLatestValuesDoNotDependOnLoads(t *testing.T) { followValues(t, 0, 30, 12) }

@@ -3,11 +3,9 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -22,89 +20,6 @@ func rekey(offset, from, to int64, pairs ...string) []event {
 	deleted, created := remove(offset, from), put(offset+1, to, pairs...)
 	deleted.other, created.other = to, from
 	return []event{deleted, created}
-}
-
-// historySteps is the number of statements in a history.
-const historySteps = 300
-
-// sourceHistory returns the events of a source table in which updates are rejected and change keys, and
-// the table's last state. Each key stays in one partition.
-func sourceHistory(random *rand.Rand) (events []event, rows []string) {
-	fields := []string{"Body", "loose"}
-	model := map[int64]map[string]string{}
-	var next [3]int64
-	emit := func(e event, time int64) {
-		e.partition, e.time = int32(e.id%3), time
-		e.offset = next[e.partition]
-		next[e.partition]++
-		events = append(events, e)
-	}
-	for n := range int64(historySteps) {
-		id, to, x := 1+random.Int64N(25), 1+random.Int64N(25), random.IntN(10)
-		e, row := put(0, id, "n", "fine"), map[string]string{}
-		if random.IntN(5) == 0 {
-			e.values["n"] = []string{"bad", "a\x00b"}[random.IntN(2)]
-		}
-		for _, f := range fields {
-			if row[f] = model[id][f]; row[f] == "" || random.IntN(4) == 0 {
-				e.values[f] = fmt.Sprint(f, n, ` "\`)
-				row[f] = e.values[f]
-			} else {
-				e.unchanged = append(e.unchanged, f)
-			}
-		}
-		switch deleted := remove(0, id); {
-		case x == 0:
-			emit(deleted, n)
-			delete(model, id)
-			continue
-		case x < 5 && model[id] != nil && model[to] == nil:
-			deleted.other, e.other, e.id = to, id, to
-			emit(deleted, n)
-			emit(deleted, n) // its tombstone
-			delete(model, id)
-		}
-		emit(e, n)
-		model[e.id] = row
-	}
-	for _, id := range slices.Sorted(maps.Keys(model)) {
-		emit(put(0, id, "n", "last", "Body", "unchanged", "loose", "unchanged"), historySteps)
-		rows = append(rows, fmt.Sprintf("%d|%s|%s|last", id, model[id]["Body"], model[id]["loose"]))
-	}
-	return events, rows
-}
-
-func TestUnchangedValuesSurviveRejectsAndChangesOfTheKey(t *testing.T) {
-	const ddl = `CREATE TABLE orders (id integer PRIMARY KEY, body text NOT NULL, n text CHECK (n <> 'bad'), _extra jsonb,
-		_twg_record_id uuid, __kafka_topic text, __kafka_partition int, __kafka_offset bigint, __kafka_tombstone boolean, _twg_version bytea, _twg_unchanged jsonb)`
-	const query = "SELECT id, body, _extra->>'loose', n FROM orders ORDER BY id"
-	for seed, most := range []int{8, 60, 2000} {
-		t.Run(fmt.Sprint("loads of up to ", most), func(t *testing.T) {
-			t.Parallel()
-			random := rand.New(rand.NewPCG(uint64(seed), 1))
-			events, want := sourceHistory(random)
-			lags := []int64{random.Int64N(historySteps), 0, 2 * historySteps} // partitions are written independently
-			slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.time+lags[a.partition], b.time+lags[b.partition]) })
-			d := newDatabase(t, server)
-			d.exec(ddl)
-			s, shape := d.opened(func(o *Options) { latestSink(o); o.Create, o.KeyOnly = false, true }), changeShape("Body", "loose", "n")
-			write := func(most int, rewrite func(*writer) string) {
-				for rest := events; len(rest) > 0; {
-					n := min(len(rest), 1+random.IntN(most))
-					l := changeLoad(t, s, shape, rest[:n]...)
-					l.rewrite, rest = rewrite, rest[n:]
-					if _, err := l.Commit(t.Context(), new(rejects).report); err != nil {
-						t.Fatal(err)
-					}
-				}
-				d.ask(query, want...)
-				d.ask("SELECT count(*) FROM _twg_carried WHERE kind = 'value'", "0")
-			}
-			write(most, nil)
-			d.exec("UPDATE orders SET body = 'wrong', _extra = NULL")
-			write(200, (*writer).updateSQL)
-		})
-	}
 }
 
 func TestChangeOfTheKeyMovesValuesOfAnyType(t *testing.T) {

@@ -5,11 +5,6 @@ package postgres
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"math/rand/v2"
-	"slices"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -131,109 +126,6 @@ func TestMistypedKeyBlocksInsteadOfRejecting(t *testing.T) {
 		commits(t, changeLoad(t, d.opened(latestSink), changeShape("body"), put(0, 1, "body", "a")))
 		d.ask("SELECT id, body FROM orders", "1|a")
 	}
-}
-
-// The model applies the events in order. The sink gets them shuffled, repeated and from several writers.
-func TestLatestMatchesModelInAnyOrder(t *testing.T) {
-	fields := []string{"Body", "doc", "loose", "n"}
-	tables := map[string]struct{ ddl, query string }{
-		"created": {"", "SELECT id, body, doc, loose, n FROM orders"},
-		// tags needs a text COPY, and loose has no column.
-		"user's": {`CREATE TABLE orders (id integer PRIMARY KEY, body text, doc varchar(20), n text CHECK (n <> 'bad'), tags text[], _extra jsonb,
-			_twg_record_id uuid, __kafka_topic text, __kafka_partition int, __kafka_offset bigint, __kafka_tombstone boolean, _twg_version bytea, _twg_unchanged jsonb)`,
-			"SELECT id, body, doc, _extra->>'loose', n FROM orders"},
-	}
-	for name, table := range tables {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			seed := uint64(len(name))
-			t.Log("seed", seed)
-			random := rand.New(rand.NewPCG(seed, 0))
-			d := newDatabase(t, server)
-			shape := changeShape(fields...)
-			if table.ddl != "" {
-				d.exec(table.ddl)
-				shape = changeShape(append(fields, "tags")...)
-			}
-			events, want := randomHistory(random, fields, table.ddl != "")
-			events = append(events, events[:len(events)/4]...)
-			random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
-			var writers [3][]*load
-			for w := range writers {
-				s := d.opened(func(o *Options) { latestSink(o); o.Create, o.KeyOnly = table.ddl == "", table.ddl != "" })
-				for share := events[w*len(events)/3 : (w+1)*len(events)/3]; len(share) > 0; {
-					n := min(len(share), 1+random.IntN(150))
-					writers[w], share = append(writers[w], changeLoad(t, s, shape, share[:n]...)), share[n:]
-				}
-			}
-			var running sync.WaitGroup
-			for _, loads := range writers {
-				running.Go(func() { commitAll(t, loads) })
-			}
-			running.Wait()
-			d.ask(table.query+" ORDER BY id", want...)
-		})
-	}
-}
-
-func commitAll(t *testing.T, loads []*load) {
-	for _, l := range loads {
-		var rejected rejects
-		_, err := l.Commit(t.Context(), rejected.report)
-		for tries := 0; err != nil && sinks.KindOf(err) == sinks.Retry && tries < 100; tries++ { // writers compete for ALTER TABLE
-			_, err = l.Commit(t.Context(), rejected.report)
-		}
-		if err != nil || slices.ContainsFunc(rejected, func(r string) bool { return !strings.Contains(r, "orders_n_check") }) {
-			t.Errorf("commit: %v, rejected %v", err, rejected)
-		}
-	}
-}
-
-// randomHistory returns events, and the rows that they leave. Even keys stay in one partition with
-// arbitrary timestamps; odd keys move between partitions.
-func randomHistory(random *rand.Rand, fields []string, bad bool) (events []event, rows []string) {
-	model := map[int64]map[string]string{}
-	var next [3]int64
-	for n := range int64(1500) {
-		e := event{id: 1 + random.Int64N(200), time: n, partition: random.Int32N(3), op: "u", values: map[string]string{}}
-		if e.id%2 == 0 {
-			e.partition, e.time = int32(e.id%3), random.Int64N(1000)
-		}
-		e.offset = next[e.partition]
-		next[e.partition]++
-		row := map[string]string{}
-		for _, f := range fields {
-			switch x := random.IntN(10); {
-			case x < 6 && f != "n":
-				e.unchanged, row[f] = append(e.unchanged, f), model[e.id][f]
-			case x < 9:
-				e.values[f] = fmt.Sprint(f, n)
-				row[f] = e.values[f]
-			}
-		}
-		switch x := random.IntN(100); {
-		case x < 15:
-			e.op, e.values, e.unchanged = "d", nil, nil
-			delete(model, e.id)
-		case x == 15 && bad: // it carries nothing else, because the model leaves the row alone
-			e.values, e.unchanged = map[string]string{"n": "bad"}, fields[:3]
-		default:
-			model[e.id] = row
-		}
-		events = append(events, e)
-	}
-	for _, id := range slices.Sorted(maps.Keys(model)) {
-		row := fmt.Sprint(id)
-		for _, f := range fields {
-			if v := model[id][f]; v != "" {
-				row += "|" + v
-			} else {
-				row += "|<nil>"
-			}
-		}
-		rows = append(rows, row)
-	}
-	return events, rows
 }
 
 func TestLatestBytes(t *testing.T) {
