@@ -41,52 +41,93 @@
 //
 // # Optional interfaces
 //
-// twgd detects these with type assertions, on the [Sink] or on its options, the [Config].
+// A sink supports more of twgd by implementing optional interfaces. They form four levels. Most sinks stop at the
+// first or second, and each level needs only these:
 //
-//	Interface         On      Enables                                       Without it
-//	RowReader         Sink    audit --values                                the audit of values is incomplete
-//	Eraser            Sink    forget                                        forget reports that the sink was not erased
-//	Sweeper           Sink    forget in old snapshots and orphan files      Erase is assumed to leave no copy
-//	CopyFinder        Sink    forget lists copies made by other programs    such files are not searched
-//	VersionReporter   Sink    a warning about old versions of objects       the store is assumed to keep none
-//	TableRewriter     Sink    sink rebuild and retyping, for a table        a rebuild is refused
-//	BulkRewriter      Sink    rebuilds with few, large commits              a rebuild uses small transactions
-//	RepeatedRewriter  Sink    a second pass of a rebuild                    the sink cannot ask for one
-//	FileRewriter      Sink    sink rebuild and retyping, for files          a rebuild is refused
-//	Spot              Sink    Traits.Files                                  Traits.Files must be false
-//	Tailer            Sink    finding offsets that a restored raw lacks     Coverage is read, unless it is write-only
-//	Expirer           Sink    a retention period for files                  files are kept forever
-//	Linked            Sink    rereading the coverage after a reconnect      reconnects are not noticed
-//	Inventory         Sink    detecting rows from an earlier raw store      a new raw store may load them again
-//	AccessChecker     Sink    validate --connect checks all privileges      only Open is tried
-//	Selective         Sink    tables that lack a column for some fields     every field is assumed to be stored
-//	ColumnNamer       Sink    validate --connect shows renamed columns      columns are named like their fields
-//	Typer             Sink    inferred columns take a table's types         the values alone decide
-//	PerTopic          Sink    a separate table for each topic               all topics share the destination
-//	TableNamer        Sink    topics of a PerTopic sink can share a table   each topic is assumed to have its own
-//	TopicBlocker      Sink    operators can accept a topic's rejects        the sink is not told of that decision
-//	Folder            both    one row per key                               one row per record
-//	Snapshotter       Sink    the audit of a Folder                         that audit is incomplete
-//	Keyed             Config  a Folder that can take a derived table        it cannot take one
-//	Rereader          Sink    a Folder takes unchanged values from raw      it has only the records of its loads
-//	RejectNoter       Writer  knowing which records could not be decoded    it does not hear of them
-//	Waiter            Sink    records that wait for other rows              the audit cannot name such records
-//	UnorderedSnapshot  Sink    a Snapshot with rows in any order             its rows must be in offset order
-//	ForeignRowCounter  Sink    a Snapshot counts rows without a record       audit --end-to-end does not see such rows
-//	TableIdentifier   Sink    audit notices a Folder's replaced table       it may name keys that forget erased
-//	Divider           Sink    audit and rebuild follow the table's files    they take one partition at a time
-//	RowScanner        Sink    a Divider's files are audited in one pass     they are read for each partition
-//	ParallelReader    Sink    audit --values reads on all cores             it reads one partition at a time
-//	BulkEraser        Sink    forget erases several partitions in one pass  it erases one at a time
-//	Maintainer        Sink    run --once finishes due maintenance           Close may interrupt it
-//	RowChecker        Sink    validate --connect checks recent records      only the known columns are checked
-//	KeyChecker        Sink    validate --connect checks a Folder's keys     bad keys are found when they are written
-//	ValueKeyed        Config  a Folder with keys from the record's value    deletes use the record's key
-//	Warner            Sink    warnings about the destination in the status  the guarantee is assumed to hold
-//	Inspectable       Config  the same in validate --connect                it shows no such warning
-//	PartlyProbed      Config  validate --connect says what it cannot check  a sink that opens counts as fully checked
-//	Completer         Config  defaults that depend on the stream            only the struct tags set defaults
-//	Relaxable         Config  durable: false                                commits stay durable, and validate says so
-//	Deriving          Config  derived tables (from)                         the option is refused
-//	VolatileChecker   Config  a custom rule for tables that call a sidecar  such a table is refused if it uses unnest
+//   - Write: [Config], [Sink] and [Writer]. Records are delivered, and `twgd audit` checks coverage and counts.
+//   - Audit: [RowReader]. `twgd audit --values` compares each row with raw.
+//   - Repair and erase: [Eraser] for `twgd forget`, and [TableRewriter] or [FileRewriter] for `twgd sink rebuild`.
+//   - Replica: [Folder] and [Snapshotter]. The destination keeps the latest row of each key.
+//
+// The other interfaces adapt a level to a kind of destination, or make it faster. In the tables below, "On" is the
+// type that has the methods, and "both" means the Sink and its Config. A method with a wrong signature silently
+// turns its feature off, so assert each interface:
+//
+//	var _ sinks.RowReader = (*store)(nil)
+//
+// # Level 1: write
+//
+// For options that depend on the stream:
+//
+//	Interface        On      Enables                                       Without it
+//	Completer        Config  defaults that depend on the stream            only the struct tags set defaults
+//	Relaxable        Config  durable: false                                commits stay durable, and validate says so
+//	Deriving         Config  derived tables (from)                         the option is refused
+//	VolatileChecker  Config  a custom rule for tables that call a sidecar  such a table is refused if it uses unnest
+//
+// For files and tables:
+//
+//	Interface   On    Enables                                    Without it
+//	Spot        Sink  Traits.Files                               Traits.Files must be false
+//	Expirer     Sink  a retention period for files               files are kept forever
+//	PerTopic    Sink  a separate table for each topic            all topics share the destination
+//	Selective   Sink  tables that lack a column for some fields  every field is assumed to be stored
+//	Typer       Sink  inferred columns take a table's types      the values alone decide
+//	Linked      Sink  rereading the coverage after a reconnect   reconnects are not noticed
+//	Inventory   Sink  detecting rows from an earlier raw store   a new raw store may load them again
+//	Maintainer  Sink  run --once finishes due maintenance        Close may interrupt it
+//
+// For diagnostics:
+//
+//	Interface      On      Enables                                       Without it
+//	Warner         Sink    warnings about the destination in the status  the guarantee is assumed to hold
+//	Inspectable    Config  validate --connect shows such warnings        it shows no such warning
+//	AccessChecker  Sink    validate --connect checks all privileges      only Open is tried
+//	RowChecker     Sink    validate --connect checks recent records      only the known columns are checked
+//	ColumnNamer    Sink    validate --connect shows renamed columns      columns are named like their fields
+//	PartlyProbed   both    validate --connect says what it cannot check  a sink that opens counts as fully checked
+//
+// # Level 2: audit
+//
+// [RowReader] is enough. The others only make it faster.
+//
+//	Interface       On    Enables                                     Without it
+//	RowReader       Sink  audit --values                              the audit of values is incomplete
+//	ParallelReader  Sink  audit --values reads on all cores           it reads one partition at a time
+//	Divider         Sink  audit and rebuild follow the table's files  they take one partition at a time
+//	RowScanner      Sink  a Divider's files are audited in one pass   they are read for each partition
+//
+// # Level 3: repair and erase
+//
+// Implement [Eraser] and one of the first two rewriters. If erased rows can survive in the destination, add the
+// interface that finds or reports them. The bulk interfaces must give the same results as the plain ones.
+//
+//	Interface        On    Enables                                       Without it
+//	Eraser           Sink  forget                                        forget reports that the sink was not erased
+//	TableRewriter    Sink  sink rebuild and retyping, for a table        a rebuild is refused
+//	FileRewriter     Sink  sink rebuild and retyping, for files          a rebuild is refused
+//	Sweeper          Sink  forget in old snapshots and orphan files      Erase is assumed to leave no copy
+//	CopyFinder       Sink  forget lists copies made by other programs    such files are not searched
+//	VersionReporter  Sink  a warning about old versions of objects       the store is assumed to keep none
+//	BulkEraser       Sink  forget erases several partitions in one pass  it erases one at a time
+//	BulkRewriter     Sink  rebuilds with few, large commits              a rebuild uses small transactions
+//
+// # Level 4: replica
+//
+// A [Folder] applies updates and deletes. Its rows change while they are audited, so the audit reads a [Snapshot].
+//
+//	Interface          On        Enables                                     Without it
+//	Folder             both      one row per key                             one row per record
+//	Snapshotter        Sink      the audit of a Folder                       that audit is incomplete
+//	ValueKeyed         Config    a Folder with keys from the record's value  deletes use the record's key
+//	Keyed              Config    a Folder that can take a derived table      it cannot take one
+//	KeyChecker         Sink      validate --connect checks a Folder's keys   bad keys are found when they are written
+//	TopicBlocker       Sink      operators can accept a topic's rejects      the sink is not told of that decision
+//	Rereader           Sink      a Folder takes unchanged values from raw    it has only the records of its loads
+//	RejectNoter        Writer    knowing which records could not be decoded  it does not hear of them
+//	RepeatedRewriter   Sink      a second pass of a rebuild                  the sink cannot ask for one
+//	Waiter             Sink      records that wait for other rows            the audit cannot name such records
+//	TableIdentifier    Sink      audit notices a Folder's replaced table     it may name keys that forget erased
+//	UnorderedSnapshot  Snapshot  rows in any order                           its rows must be in offset order
+//	ForeignRowCounter  Snapshot  counting rows that no record has written    audit --end-to-end does not see such rows
 package sinks

@@ -17,23 +17,6 @@ func ForTopic(ctx context.Context, s Sink, topic string) (Sink, error) {
 	return s, nil
 }
 
-// TableNamer is implemented by a PerTopic sink in which several topics can get the same table.
-type TableNamer interface {
-	// TableName returns a name that is equal for the topics that share a table. It does no I/O.
-	TableName(topic string) string
-}
-
-// TableName returns a name that is equal for the topics that share a table of s.
-func TableName(s Sink, topic string) string {
-	switch s := s.(type) {
-	case TableNamer:
-		return s.TableName(topic)
-	case PerTopic:
-		return topic
-	}
-	return ""
-}
-
 // TopicError is returned by Commit if only one topic is blocked. The lane leaves that topic in raw,
 // retries it at intervals, and continues with the others.
 type TopicError struct {

@@ -246,7 +246,7 @@ func (s *scan) keepDeletes(ctx context.Context, now *view, old []*txlog.Add, c *
 	return copies.hide(ctx, positions, c)
 }
 
-// TableName implements sinks.TableNamer.
+// TableName implements ability.TableNamer.
 func (s topicTables) TableName(topic string) string { return s.tableOf(topic).name }
 
 // TableID implements sinks.TableIdentifier.

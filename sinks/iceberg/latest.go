@@ -307,7 +307,7 @@ func (u *upload) proposeCopies(ctx context.Context, before *scan, v *view, old [
 	return u.proposeHiding(ctx, now, edit, hide, stated)
 }
 
-// TableName implements sinks.TableNamer.
+// TableName implements ability.TableNamer.
 func (s topicTables) TableName(topic string) string { return s.tableOf(topic).name.String() }
 
 // TableID implements sinks.TableIdentifier.

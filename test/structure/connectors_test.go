@@ -19,7 +19,7 @@ var notOptional = map[string][]string{
 }
 
 func TestPackageDocumentationListsEveryOptionalInterface(t *testing.T) {
-	row := regexp.MustCompile(`(?m)^\t(\w+) {2,}(?:Source|Sink|Writer|Config|both) {2,}\S.* {2,}\S.*$`)
+	row := regexp.MustCompile(`(?m)^\t(\w+) {2,}(?:Source|Sink|Writer|Snapshot|Config|both) {2,}\S.* {2,}\S.*$`)
 	for name, required := range notOptional {
 		doc, optional := exportedInterfaces(t, name)
 		optional = slices.DeleteFunc(optional, func(i string) bool { return slices.Contains(required, i) })

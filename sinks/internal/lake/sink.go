@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -82,7 +83,7 @@ type Sink struct {
 type Store interface {
 	sinks.Sink
 	sinks.Spot
-	sinks.Tailer
+	ability.Tailer
 	sinks.Expirer
 	sinks.Eraser
 	sinks.CopyFinder
@@ -373,7 +374,7 @@ func (s *Sink) First(ctx context.Context, p record.Partition) (record.Span, erro
 	return record.Span{}, nil
 }
 
-// Tail implements sinks.Tailer.
+// Tail implements ability.Tailer.
 func (s *Sink) Tail(ctx context.Context, p record.Partition, from int64) (files []record.Span, err error) {
 	folder, extension := s.rangeNames(p)
 	listed, err := s.options.Bucket.List(ctx, folder, folder+objstore.NumberName(from), 0)
