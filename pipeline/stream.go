@@ -39,6 +39,10 @@ type Options struct {
 	Dedup   *DedupSet      // nil without a cluster
 	Flow    *FlowControl   // nil: the stream is never throttled
 
+	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
+	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.
+	Refused func(error)
+
 	Metrics *Metrics
 	Traces  *tracing.Tracer // nil: none
 	Log     *slog.Logger
@@ -56,7 +60,7 @@ type DedupSet struct {
 // client returns the name of this process for brokers and other nodes.
 func (o *Options) client() string { return o.Node + "~" + o.Instance }
 
-// ErrRefused means that a stream cannot run with its configuration, so retries are useless.
+// ErrRefused means that a stream cannot run until an operator changes its configuration or its stores.
 var ErrRefused = errors.New("refused")
 
 // Stream opens, runs, watches and closes one stream. Create it with New; Run may be called once.

@@ -56,37 +56,59 @@ type openStream struct {
 	trimming  sync.Mutex // held during a round of retention
 }
 
-// openStores opens raw, the source and the sinks. It retries until it succeeds, is refused, or ctx
-// ends.
+// openStores opens raw, the source and the sinks. It retries until it succeeds or ctx ends. Without
+// Options.Refused, it also returns at a refusal.
 func (s *Stream) openStores(ctx context.Context) (*openStream, error) {
 	wait := retry.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second}
 	for {
 		o, err := s.tryOpen(ctx)
+		if err != nil && ctx.Err() != nil {
+			return nil, nil
+		}
+		refusal := s.refusal(err)
+		if s.opt.Refused != nil {
+			s.opt.Refused(refusal)
+		} else if refusal != nil {
+			return nil, refusal
+		}
 		switch {
 		case err == nil:
 			return o, nil
-		case ctx.Err() != nil:
-			return nil, nil
-		case errors.Is(err, avrofile.ErrDamaged):
-			return nil, fmt.Errorf("stream %s %w to start: %w; `twgd raw verify` lists the corrupt data", s.cfg.Name, ErrRefused, err)
-		case errors.Is(err, ErrRefused):
-			return nil, err
-		case errors.Is(err, objstore.ErrPermission) || errors.Is(err, objstore.ErrLocked):
-			return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
-		}
-		s.mu.Lock()
-		first := s.waiting.reason == ""
-		if first {
-			s.waiting.since = time.Now()
-		}
-		s.waiting.state, s.waiting.reason = "waiting", objstore.Describe(err)
-		s.mu.Unlock()
-		if first {
-			s.log.Error("the stream cannot start yet; retrying", "error", err)
+		case refusal != nil:
+			s.postpone("blocked", refusal.Error(), refusal)
+		default:
+			s.postpone("waiting", objstore.Describe(err), err)
 		}
 		if retry.Sleep(ctx, wait.Next(rand.Float64())) != nil {
 			return nil, nil
 		}
+	}
+}
+
+// refusal converts an error of tryOpen that needs an operator to one that matches ErrRefused. It returns nil for others.
+func (s *Stream) refusal(err error) error {
+	switch {
+	case errors.Is(err, avrofile.ErrDamaged):
+		return fmt.Errorf("stream %s %w to start: %w; `twgd raw verify` lists the corrupt data", s.cfg.Name, ErrRefused, err)
+	case errors.Is(err, ErrRefused):
+		return err
+	case errors.Is(err, objstore.ErrPermission) || errors.Is(err, objstore.ErrLocked):
+		return fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
+	}
+	return nil
+}
+
+// postpone records why the stream is not open, and logs err if the state has changed.
+func (s *Stream) postpone(state, reason string, err error) {
+	s.mu.Lock()
+	changed := s.waiting.state != state
+	if changed {
+		s.waiting.since = time.Now()
+	}
+	s.waiting.state, s.waiting.reason = state, reason
+	s.mu.Unlock()
+	if changed {
+		s.log.Error("the stream cannot start yet; retrying", "error", err)
 	}
 }
 

@@ -39,15 +39,24 @@ type lookupContent struct {
 }
 
 // ReadWith sets the reader of the file. The file is read once, when it is first needed, for c and its later copies.
+// A file that is refused is read again at the next use.
 func (c *LookupConfig) ReadWith(read TableReader) {
 	own := *c
-	c.content = sync.OnceValues(func() (*lookupContent, error) {
+	var mu sync.Mutex
+	var content *lookupContent
+	c.content = func() (*lookupContent, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if content != nil {
+			return content, nil
+		}
 		body, err := own.convert(read)
 		if err != nil {
 			return nil, fmt.Errorf("lookup %s: %s: %w", own.Name, own.File, err)
 		}
-		return &lookupContent{body, contentHash(body)}, nil
-	})
+		content = &lookupContent{body, contentHash(body)}
+		return content, nil
+	}
 }
 
 func (c *LookupConfig) convert(read TableReader) ([]byte, error) {

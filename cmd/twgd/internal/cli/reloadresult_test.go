@@ -14,7 +14,7 @@ func (l *lab) addStream(file, source string) {
 		l.broker.ListenAddrs()[0], source, l.dir))
 }
 
-func TestReloadReportsAndRestartsAStoppedStream(t *testing.T) {
+func TestReloadReportsAndRestartsARefusedStream(t *testing.T) {
 	l := newLab(t)
 	rival := l.config("rival", "", "")
 	l.edited(rival, "name: orders", "name: bills")
@@ -27,10 +27,10 @@ func TestReloadReportsAndRestartsAStoppedStream(t *testing.T) {
 	l.must(orders.AwaitStart(t.Context()))
 
 	l.addStream(file, "") // the rival holds the lock of this store
-	l.wants(exit.Failed, []string{"streams[bills]: added, pending until the stream starts", "stream bills: stopped: "}, "reload", "-c", file)
+	l.wants(exit.Failed, []string{"streams[bills]: added, pending until the stream starts", "stream bills refused to start"}, "reload", "-c", file)
 	l.wants(exit.Failed, []string{"configuration unchanged", "stream bills is not running"}, "reload", "-c", file)
 	stopRival()
-	l.wants(exit.Done, []string{"stream bills: restarted"}, "reload", "-c", file)
+	l.wants(exit.Done, nil, "reload", "-c", file)
 	l.wants(exit.Done, []string{"configuration changed: streams[bills]"}, "status", "-c", file)
 	l.produce("1")
 	l.until("bills reads", func() bool { p := l.status().Partitions; return len(p) == 1 && p[0].RawNext == 1 })

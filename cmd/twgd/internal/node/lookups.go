@@ -12,7 +12,8 @@ import (
 
 // changedLookups reads the files of lookups, and returns a change for each whose rows differ from those in effect.
 // It fails if a file that a table joins is refused, so that the streams continue with the rows that they have.
-func changedLookups(from, to *nodeconfig.Config) (changes []config.Change, err error) {
+// A stream that is already refused has no rows to keep, and must not prevent the reload of others.
+func changedLookups(from, to *nodeconfig.Config, refused map[string]bool) (changes []config.Change, err error) {
 	for _, s := range to.Streams {
 		var before []tables.LookupConfig
 		if i := slices.IndexFunc(from.Streams, func(old pipeline.Config) bool { return old.Name == s.Name }); i >= 0 {
@@ -20,7 +21,7 @@ func changedLookups(from, to *nodeconfig.Config) (changes []config.Change, err e
 		}
 		for _, l := range s.Lookups {
 			digest, err := l.Digest()
-			if err != nil && s.Definitions().Joins(l.Name) {
+			if err != nil && !refused[s.Name] && s.Definitions().Joins(l.Name) {
 				return nil, fmt.Errorf("stream %s: %w", s.Name, err)
 			}
 			i := slices.IndexFunc(before, func(old tables.LookupConfig) bool { return old.Name == l.Name && old.File == l.File })

@@ -34,11 +34,14 @@ var effects = []struct {
 	{regexp.MustCompile(`^node\.log\.level$`), takesNothing},
 	{regexp.MustCompile(`^version$`), takesNothing}, // the options that it sets are changes of their own
 	{regexp.MustCompile(`^(node|cluster)\.`), takesRestart},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.(raw|state)\.to$`), impossible},
+	{storeLocation, impossible},
 	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.\w+\.(to|table|rows)$`), impossible},
 	{regexp.MustCompile(`^streams\[[^]]+\]\.(budget|raw\.flush\.[a-z]+)$`), takesNothing},
 	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.(queue|deadline|\w+\.(roll|batch)\.[a-z]+)$`), takesNothing},
 }
+
+// storeLocation is the path of a stream's own store. Its first group is the stream's name.
+var storeLocation = regexp.MustCompile(`^streams\[([^]]+)\]\.(raw|state)\.to$`)
 
 // wholeStream is the path of a stream that was added or removed.
 var wholeStream = regexp.MustCompile(`^streams\[[^]]+\]$`)
@@ -67,12 +70,15 @@ func (a Change) concerns(s *pipeline.Config) bool {
 }
 
 // judged returns the changes with their effects, or an error if one cannot be made under a running
-// program, or at all under the old name.
-func judged(changes []config.Change) (out []Change, err error) {
+// program, or at all under the old name. A refused stream has not opened its store, so its location may be corrected.
+func judged(changes []config.Change, refused map[string]bool) (out []Change, err error) {
 	for _, c := range changes {
 		a := Change{c, effectOf(c.Path)}
 		if wholeStream.MatchString(c.Path) {
 			a.Effect = takesNothing
+		}
+		if m := storeLocation.FindStringSubmatch(c.Path); m != nil && refused[m[1]] {
+			a.Effect = takesReopening
 		}
 		if a.Effect == impossible && c.How == "changed" {
 			err = errors.Join(err, fmt.Errorf("%s: cannot be changed in place; rename the %s to start over with the new value",
@@ -100,11 +106,12 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	// Streams change from what they have now, and the rest from what the process has begun with.
 	fresh := slices.DeleteFunc(config.Compare(n.current.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
 	late := slices.DeleteFunc(config.Compare(n.cfg.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) != takesRestart })
-	files, err := changedLookups(n.current, to)
+	refused := n.streams.refused()
+	files, err := changedLookups(n.current, to, refused)
 	if err != nil {
 		return nil, err
 	}
-	changes, err := judged(slices.Concat(fresh, files, late))
+	changes, err := judged(slices.Concat(fresh, files, late), refused)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +124,7 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	}
 	stopped := map[string]bool{}
 	for _, st := range n.streamStatuses() {
-		stopped[st.Name] = st.State == "stopped"
+		stopped[st.Name] = st.State == "stopped" || refused[st.Name]
 	}
 	n.planMemory(to)
 	n.streams.replace(to.Streams, func(name string) bool { return !stopped[name] && n.keeps(name, to, changes) })

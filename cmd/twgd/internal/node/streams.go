@@ -27,12 +27,15 @@ type streams struct {
 	list  []*running // in the order of the configuration; written while changing is held too
 	share float64    // of their budgets; 0 means all
 	scale float64    // of their budgets and queues, to fit the memory limit
+
+	replaced bool // the streams are no longer those that the node started with
+	unusable bool // the node was ended because no stream can run
 }
 
 // running is a stream with its goroutine.
 type running struct {
 	*pipeline.Stream
-	first   bool // it was there when the node started
+	refusal error // why it is blocked and not open; guarded by streams.mu
 	stop    context.CancelFunc
 	stopped bool          // on purpose; guarded by streams.mu
 	done    chan struct{} // closed when Run has returned
@@ -42,13 +45,31 @@ type running struct {
 // add prepares streams that begin with the node.
 func (s *streams) add(configs []pipeline.Config) {
 	for i := range configs {
-		s.list = append(s.list, s.new(&configs[i], true))
+		s.list = append(s.list, s.new(&configs[i]))
 	}
 }
 
-func (s *streams) new(c *pipeline.Config, first bool) *running {
+func (s *streams) new(c *pipeline.Config) *running {
 	s.opt.Metrics.Begin(c.Name, c.SinkNames()...)
-	return &running{Stream: pipeline.New(c, s.opt), first: first, done: make(chan struct{})}
+	r, opt := &running{done: make(chan struct{})}, s.opt
+	if !opt.Once {
+		opt.Refused = func(refusal error) { s.attempted(r, refusal) }
+	}
+	r.Stream = pipeline.New(c, opt)
+	return r
+}
+
+// refused returns the names of the streams whose last attempt to open was refused.
+func (s *streams) refused() map[string]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := map[string]bool{}
+	for _, r := range s.list {
+		if r.refusal != nil {
+			names[r.Name()] = true
+		}
+	}
+	return names
 }
 
 // all returns the streams at present.
@@ -100,7 +121,14 @@ func (s *streams) wait() (err error) {
 	defer s.changing.Unlock()
 	for _, r := range s.list {
 		<-r.done
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.list {
 		err = errors.Join(err, refusedExit(r.err))
+		if s.unusable {
+			err = errors.Join(err, refusedExit(r.refusal))
+		}
 	}
 	return err
 }
@@ -120,30 +148,44 @@ func (s *streams) start(r *running) {
 	}()
 }
 
-// ended ends the node if a stream that it has started with is refused, so that the mistake in the
-// configuration is seen immediately, or if nothing is left to do, since a restart runs the streams
-// again.
+// attempted records the outcome of an attempt to open a stream.
+func (s *streams) attempted(r *running, refusal error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.refusal = refusal
+	s.endIfUnusable()
+}
+
+// ended is called when a stream's Run has returned. A single load fails as soon as a stream is refused.
 func (s *streams) ended(r *running) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.stopped || s.ctx.Err() != nil {
+	if r.stopped {
 		return
 	}
-	over := func(r *running) bool {
-		select {
-		case <-r.done:
-			return true
-		default:
-			return false
-		}
-	}
-	last := s.alone && !slices.ContainsFunc(s.list, func(r *running) bool { return !over(r) })
-	if last {
-		s.log.Error("all streams have stopped; shutting down")
-	}
-	if last || r.first && errors.Is(r.err, pipeline.ErrRefused) {
+	s.endIfUnusable()
+	if s.opt.Once && errors.Is(r.err, pipeline.ErrRefused) {
 		s.end()
 	}
+}
+
+// endIfUnusable ends a node on which no stream can run. A member of a cluster may have a vote, so it ends only if
+// all streams that it started with are refused. The caller holds mu.
+func (s *streams) endIfUnusable() {
+	usable := func(r *running) bool {
+		select {
+		case <-r.done:
+			return r.stopped || !s.alone // a stream that was stopped on purpose is being replaced
+		default:
+			return r.stopped || r.refusal == nil
+		}
+	}
+	if s.unusable || s.ctx.Err() != nil || !s.alone && s.replaced || slices.ContainsFunc(s.list, usable) {
+		return
+	}
+	s.unusable = true
+	s.log.Error("all streams have stopped or were refused; shutting down")
+	s.end()
 }
 
 // tune gives a stream new limits while it runs. It returns false if the stream has to be opened again.
@@ -180,13 +222,13 @@ func (s *streams) replace(configs []pipeline.Config, keep func(name string) bool
 	for i := range configs {
 		r := old[configs[i].Name]
 		if r == nil {
-			r = s.new(&configs[i], false)
+			r = s.new(&configs[i])
 			fresh = append(fresh, r)
 		}
 		list = append(list, r)
 	}
 	s.mu.Lock()
-	s.list = list
+	s.list, s.replaced = list, true
 	for _, r := range fresh {
 		r.SetScale(s.scale)
 		if s.share > 0 {
