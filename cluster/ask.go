@@ -52,6 +52,36 @@ func (n *Node) Ask(ctx context.Context, question string) []Reply {
 	return out
 }
 
+// AskPeers asks the addresses that this node knows, with a sample of the workers. Unlike Ask it needs no leader, so a
+// node can use it while it starts. The answers may repeat, and include this node's own. The answer of a node
+// that refuses the question is nil.
+func (n *Node) AskPeers(ctx context.Context, question string) (answers [][]byte) {
+	if n.port == nil {
+		return nil
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for address := range sampleWorkers(n.prober.targets(ctx), n.workerAddresses()) {
+		asking.Go(func() {
+			body, err := n.askMember(ctx, address, question)
+			if err == nil || refused(err) {
+				mu.Lock()
+				defer mu.Unlock()
+				answers = append(answers, body)
+			}
+		})
+	}
+	asking.Wait()
+	return answers
+}
+
+// Rejoining reports whether this node has started with the state of a cluster, and has not heard from a leader yet.
+func (n *Node) Rejoining() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.stateAtStart && !n.mu.firstWords
+}
+
 func (n *Node) askMember(ctx context.Context, address, question string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, askFor)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -46,6 +47,41 @@ func TestAsk(t *testing.T) {
 		f("x", "n2: n2 x1048579; n1: n1 x1048579; n3: nothing; ")
 		if took := time.Since(begin); took > askFor {
 			t.Errorf("it took %s", took)
+		}
+	})
+}
+
+func TestAskPeersNeedsNoLeader(t *testing.T) {
+	bubble(t, func(l *lab) {
+		for _, name := range []string{"n1", "n2"} { // n3 is silent, so no cluster is founded
+			l.run(name, func(o *Options) {
+				o.Answer = func(context.Context, string) ([]byte, error) { return []byte(name), nil }
+			})
+		}
+		if got := fmt.Sprintf("%s", l.procs["n2"].n.AskPeers(l.ctx, "name")); !strings.Contains(got, "n1") {
+			t.Errorf("the answers are %s", got)
+		}
+	})
+}
+
+func TestDigestsReachAllNodes(t *testing.T) {
+	bubble(t, func(l *lab) {
+		var digest, seen atomic.Value
+		digest.Store("")
+		l.run("n1", func(*Options) {})
+		l.run("n2", func(o *Options) { o.Digest = func() string { return digest.Load().(string) } })
+		l.run("n3", func(o *Options) {
+			o.Observe = func(list []ProcessStatus) {
+				text := ""
+				for _, p := range list {
+					text += p.Node + "=" + p.Digest + " "
+				}
+				seen.Store(text)
+			}
+		})
+		for _, d := range []string{"first", "second"} {
+			digest.Store(d)
+			l.until(time.Minute, "n3 has the digest of n2", func() bool { return seen.Load() == "n1= n2="+d+" n3= " })
 		}
 	})
 }

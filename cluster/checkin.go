@@ -120,6 +120,9 @@ func (n *Node) self() members.Process {
 func (n *Node) present() checkIn {
 	c, r := checkIn{Mode: n.o.Mode, Instance: n.o.Instance, Level: fsm.MaxLevel}, n.current()
 	c.Process = n.self()
+	if n.o.Digest != nil {
+		c.Digest = n.o.Digest()
+	}
 	n.mu.Lock()
 	if n.mu.answer != nil {
 		c.MembersVersion = n.mu.answer.MembersVersion
@@ -302,6 +305,7 @@ type checkIn struct {
 	Instance       string `json:"instance,omitempty"`
 	Level          int    `json:"level,omitempty"`           // highest supported feature level
 	MembersVersion uint64 `json:"members_version,omitempty"` // of the list that the node has
+	Digest         string `json:"digest,omitempty"`          // see Options.Digest
 
 	Notices *noticeReport `json:"notices,omitempty"`
 }

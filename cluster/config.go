@@ -220,6 +220,7 @@ type Options struct {
 	Answer  func(ctx context.Context, question string) ([]byte, error) // of Node.Ask; nil: nobody asks
 	Observe func([]ProcessStatus)                                      // is called with each answer of a leader, and must return soon; may be nil
 	Noticed func(Notices)                                              // likewise
+	Digest  func() string                                              // a short summary of the configuration, for ProcessStatus.Digest; must return soon; may be nil
 	Backups *backup.Place                                              // where backups are stored; nil: none are made
 
 	Network         rpc.Network                                              // nil: TCP

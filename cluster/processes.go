@@ -31,6 +31,7 @@ type ProcessStatus struct {
 	Instance string       `json:"instance,omitempty"` // empty if the process has not told this leader
 	Nonce    uint64       `json:"nonce,omitempty"`
 	State    ProcessState `json:"state"`
+	Digest   string       `json:"digest,omitempty"` // from its Options.Digest; empty if unknown
 }
 
 // presence is the body of methodPresence.
@@ -39,6 +40,8 @@ type presence struct {
 	Instance string `json:"instance"`
 	Nonce    uint64 `json:"nonce"`
 	Exited   bool   `json:"exited,omitempty"`
+
+	digest string // only check-ins have it
 }
 
 // sighting is the latest check-in or presence of a server.
@@ -59,7 +62,7 @@ func (n *Node) sendPresence(ctx context.Context, exited bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, exitWithin)
 	defer cancel()
-	_, err := call[struct{}](ctx, n, at.Address, methodPresence, presence{n.id(), n.o.Instance, n.nonce, exited})
+	_, err := call[struct{}](ctx, n, at.Address, methodPresence, presence{ID: n.id(), Instance: n.o.Instance, Nonce: n.nonce, Exited: exited})
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		n.redirect(at, err)
 	}
@@ -102,7 +105,7 @@ func (l *leader) processes(rows members.Rows) (list []ProcessStatus) {
 		contact[l.mu.view.Nodes[i].ID] = l.mu.view.Nodes[i].Contact
 	}
 	for id, s := range l.mu.sighted {
-		p := ProcessStatus{Node: members.NameOf(id), Instance: s.Instance, Nonce: s.Nonce, State: ProcessSilent}
+		p := ProcessStatus{Node: members.NameOf(id), Instance: s.Instance, Nonce: s.Nonce, Digest: s.digest, State: ProcessSilent}
 		switch {
 		case s.Exited:
 			p.State = ProcessExited

@@ -71,3 +71,16 @@ func TestMerge(t *testing.T) {
 		t.Errorf("read again: %+v", st.Unread)
 	}
 }
+
+func TestSinkIsBehindIfAReaderLacksIt(t *testing.T) {
+	with := NodeStatus{Node: "a", Status: Status{State: "running", Partitions: []PartitionStatus{{Topic: "t"}}, Sinks: []SinkStatus{{Name: "db", State: "live"}}}}
+	without := NodeStatus{Node: "b", Status: Status{State: "running"}}
+	if st := new(Merger).Merge(time.Now(), []NodeStatus{with, without}, false); st.Sinks[0].State != "live" {
+		t.Errorf("beside an idle node: %+v", st)
+	}
+	without.Partitions = []PartitionStatus{{Topic: "t", Number: 1}}
+	st := new(Merger).Merge(time.Now(), []NodeStatus{with, without}, false)
+	if k := st.Sinks[0]; k.State != "behind" || k.Behind != Unknown || st.Verdict.Level != warn {
+		t.Errorf("beside a reader: %+v", st)
+	}
+}

@@ -50,6 +50,9 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		}
 		out.Tables = tables.Merge(out.Tables, n.Tables)
 	}
+	for i := range out.Sinks {
+		out.Sinks[i].doubtIfUnfed(all)
+	}
 	read := map[partitionName]bool{}
 	for _, p := range out.Partitions {
 		read[p.name()] = read[p.name()] || !p.Adopted
@@ -169,6 +172,21 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 	}
 	union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
 	to.LeftOut, to.Warnings = union(to.LeftOut, k.LeftOut), union(to.Warnings, k.Warnings)
+}
+
+// doubtIfUnfed makes the backlog unknown if a node has partitions but not this sink, because no node counts those.
+func (k *SinkStatus) doubtIfUnfed(all []NodeStatus) {
+	for i := range all {
+		n := &all[i]
+		if n.Recovers || len(n.Partitions) == 0 || slices.ContainsFunc(n.Sinks, func(s SinkStatus) bool { return s.Name == k.Name }) {
+			continue
+		}
+		k.Behind, k.Delay, k.Done = Unknown, nil, nil
+		k.Warnings = append(slices.Clip(k.Warnings), "node "+n.Node+" reads partitions but does not have this sink")
+		if worse("behind", k.State) {
+			k.State = "behind"
+		}
+	}
 }
 
 // name says which node has the error of a sink.

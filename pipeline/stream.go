@@ -43,6 +43,9 @@ type Options struct {
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.
 	Refused func(error)
 
+	// Admit, if set, is called before each attempt to open the stream. Its error counts as that of the attempt.
+	Admit func(context.Context) error
+
 	Metrics *Metrics
 	Traces  *tracing.Tracer // nil: none
 	Log     *slog.Logger

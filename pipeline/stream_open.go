@@ -113,6 +113,11 @@ func (s *Stream) postpone(state, reason string, err error) {
 }
 
 func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
+	if s.opt.Admit != nil {
+		if err := s.opt.Admit(ctx); err != nil {
+			return nil, err
+		}
+	}
 	o := &openStream{name: s.cfg.Name}
 	defer func() {
 		if err == nil {

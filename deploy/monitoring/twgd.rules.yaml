@@ -179,3 +179,19 @@ groups:
         annotations:
           summary: Cluster state backups are failing
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdbackupfails
+
+      - alert: TwgdConfigDiffers
+        expr: max without (instance, pod) (twg_config_different_nodes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes of the cluster run different streams
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfigdiffers
+
+      - alert: TwgdConfigNotApplied
+        expr: max without (instance, pod) (twg_config_unapplied) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A node has not applied its configuration files
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfignotapplied

@@ -130,3 +130,18 @@ tests:
             exp_annotations:
               summary: PostgreSQL retains 6GiB of WAL for stream s
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceretainswal
+
+  - name: Nodes may differ while a change is delivered
+    interval: 1m
+    input_series:
+      - {series: 'twg_config_different_nodes{instance="a"}', values: "2x3 0x5 2x20"}
+      - {series: 'twg_config_different_nodes{instance="b"}', values: "1x3 0x5 1x20"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: TwgdConfigDiffers, exp_alerts: []}
+      - eval_time: 16m
+        alertname: TwgdConfigDiffers
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The nodes of the cluster run different streams
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfigdiffers

@@ -163,8 +163,7 @@ func (st *stream) MarshalYAML() (any, error) {
 	}
 	var sinks []object
 	for _, k := range st.Sinks {
-		// A change of max_record restarts the stream.
-		one := object{"name": k.Name, "deadline": k.deadline, "max_record": fmt.Sprintf("%dKiB", 1024+st.reloads.Load()), k.Kind: k.options}
+		one := object{"name": k.Name, "deadline": k.deadline, "max_record": "1MiB", k.Kind: k.options}
 		if k.Unnested {
 			one["from"] = "items"
 			out["tables"] = []object{{"name": "items", "sql": fmt.Sprintf(itemsQuery, st.Name)}}
@@ -172,6 +171,8 @@ func (st *stream) MarshalYAML() (any, error) {
 		sinks = append(sinks, one)
 	}
 	out["sinks"] = sinks
+	// A change of this option restarts the stream, and nodes need not agree on it.
+	out["quarantine"] = object{"budget": fmt.Sprintf("%dKiB", 64<<10+st.reloads.Load())}
 	var extra object
 	err := yaml.Unmarshal([]byte(st.extra), &extra)
 	maps.Copy(out, extra)

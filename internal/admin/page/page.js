@@ -26,7 +26,9 @@ function show(now) {
   document.getElementById("sentence").dataset.words = words(said.text);
   set("sentence", said.text, said.level === "good" ? "" : said.level);
   const silent = now.nodes.filter(n => n.error);
-  set("rest", said.rest + (silent.length > 0 ? `. No response from ${silent.map(n => n.id).join(", ")}; figures are incomplete` : ""));
+  const unapplied = now.nodes.find(n => n.config_unapplied);
+  const files = unapplied ? `. Configuration not applied on ${unapplied.id}: ${unapplied.config_unapplied}` : "";
+  set("rest", said.rest + files + (silent.length > 0 ? `. No response from ${silent.map(n => n.id).join(", ")}; figures are incomplete` : ""));
   const focused = document.activeElement?.getAttribute("aria-label");
   showStreams(now.streams);
   if (c) showCluster(now, c);

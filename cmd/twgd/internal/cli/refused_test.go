@@ -45,8 +45,8 @@ func TestRefusedStreamIsRetriedWhileOthersRun(t *testing.T) {
 				st := l.node.Status().Streams[1]
 				return st.State == "blocked" && st.Verdict.Level == "bad" && strings.Contains(st.Reason, refusal)
 			})
-			l.edited(file, "{name: bills, ", "{name: bills, ack: record, ")
-			l.wants(exit.Failed, []string{"streams[bills].ack: changed, in effect", "stream orders is not running"}, "reload", "-c", file)
+			l.edited(file, "{name: bills, ", "{name: bills, recovery: {window: 2000}, ")
+			l.wants(exit.Failed, []string{"streams[bills].recovery.window: changed, in effect", "stream orders is not running"}, "reload", "-c", file)
 			l.produceNumbers(1, 2)
 			l.until("bills reads", func() bool { p := l.status().Partitions; return len(p) == 1 && p[0].RawNext == 2 })
 

@@ -1,47 +1,79 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
 func (prog *Program) reloadCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "reload -c FILE", Short: "Reload the running node's configuration (same as SIGHUP)",
+		Use: "reload -c FILE [--all]", Short: "Reload the running node's configuration (same as SIGHUP)",
 		Long: "Applies configuration changes and restarts stopped streams. Other streams run without interruption.\n\n" +
-			"Exit codes: 0 applied, 1 a stream did not start, 2 invalid configuration (nothing applied),\n5 some keys require a node restart.",
+			"Exit codes: 0 applied, 1 a stream did not start, 2 invalid configuration (nothing applied),\n5 some keys require a node restart.\n\n" +
+			"With --all, each node reloads its own files. The exit code is also 1 if a node does not respond or the nodes' streams\nstill differ, and 6 if their versions differ.",
 		Example: "  twgd reload -c twgd.yaml",
 		Args:    usage(cobra.NoArgs),
 	}
 	file := configFlag(cmd)
+	all := cmd.Flags().Bool("all", false, "reload every node of the cluster, and compare their streams")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c, _, err := prog.dial(*file)
 		if err != nil {
 			return err
 		}
-		p := newProgress(cmd)
-		p.tell("waiting for streams to restart")
-		body, err := c.Call(cmd.Context(), "reload", nil, nil)
-		p.done()
-		if err != nil {
-			return err
+		if *all {
+			var out node.ClusterReload
+			return callReload(cmd, c, node.ReloadAllCommand, &out, func(to io.Writer) error { return writeClusterReload(to, &out) })
 		}
 		var out node.ReloadResult
-		if err := json.Unmarshal(body, &out); err != nil {
-			return fmt.Errorf("reading the node's response: %w", err)
-		}
-		if err := show(cmd, out, func(to io.Writer) error { return writeReload(to, &out) }); err != nil {
-			return err
-		}
-		return out.Err()
+		return callReload(cmd, c, "reload", &out, func(to io.Writer) error { return writeReload(to, &out) })
 	}
 	return cmd
+}
+
+// callReload decodes the response to a socket command into out, and shows it.
+func callReload(cmd *cobra.Command, c *admin.Client, command string, out interface{ Err() error }, text func(io.Writer) error) error {
+	p := newProgress(cmd)
+	p.tell("waiting for streams to restart")
+	body, err := c.Call(cmd.Context(), command, nil, nil)
+	p.done()
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, out); err != nil {
+		return fmt.Errorf("reading the node's response: %w", err)
+	}
+	if err := show(cmd, out, text); err != nil {
+		return err
+	}
+	return out.Err()
+}
+
+func writeClusterReload(to io.Writer, all *node.ClusterReload) error {
+	for _, r := range all.Nodes {
+		text := bytes.NewBufferString(r.Invalid + r.Error)
+		if r.Result != nil {
+			if err := writeReload(text, r.Result); err != nil {
+				return err
+			}
+		}
+		for line := range strings.SplitSeq(strings.TrimSpace(text.String()), "\n") {
+			fmt.Fprintf(to, "%s: %s\n", r.Node, termtext.Line(line))
+		}
+	}
+	for _, d := range all.Differences {
+		fmt.Fprintln(to, d)
+	}
+	return nil
 }
 
 func writeReload(to io.Writer, r *node.ReloadResult) error {

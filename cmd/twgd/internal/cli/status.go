@@ -87,6 +87,11 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event) error
 		}
 		if n.Error != "" {
 			fmt.Fprintf(to, "  %s is unreachable and not included below: %s\n", n.ID, n.Error)
+		} else if n.Config == node.ConfigUnknown {
+			fmt.Fprintf(to, "  %s: configuration not compared, because it runs twgd %s\n", n.ID, n.Version)
+		}
+		if n.Unapplied != "" {
+			fmt.Fprintf(to, "  %s: configuration not applied: %s\n", n.ID, termtext.Line(n.Unapplied))
 		}
 	}
 	if len(st.Cluster) > 0 && string(st.Cluster) != "null" {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +37,8 @@ func (prog *Program) validateCommand() *cobra.Command {
 	}
 	file := configFlag(cmd)
 	connect := cmd.Flags().Bool("connect", false, "test brokers, databases, registries and storage permissions; creates missing directories and the table _twg_coverage")
+	previous := cmd.Flags().String("previous", "", "the configuration that is running; fail if a reload would refuse the change from it")
+	allowUnchecked := cmd.Flags().Bool("allow-unchecked", false, "exit with code 0 instead of 6 if a query names columns that are not known yet")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := prog.loadConfig(*file)
 		if problems := (config.Problems)(nil); errors.As(err, &problems) {
@@ -45,6 +48,9 @@ func (prog *Program) validateCommand() *cobra.Command {
 			return err
 		}
 		out := validation{Problems: config.Problems{}, Notes: []string{}, Connections: []connection{}}
+		if err := prog.checkChange(*previous, cfg, &out); err != nil {
+			return err
+		}
 		var mistakes config.Problems
 		if out.Tables, mistakes = checkTables(cmd.Context(), cfg, *connect); len(mistakes) > 0 {
 			return invalid(cmd, mistakes, mistakes)
@@ -82,12 +88,31 @@ func (prog *Program) validateCommand() *cobra.Command {
 		if i := slices.IndexFunc(out.Tables, func(t checkedTable) bool { return t.unusable }); i >= 0 {
 			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", *file, out.Tables[i].Table))
 		}
-		if streams := out.unchecked(); len(streams) > 0 {
+		if streams := out.unchecked(); len(streams) > 0 && !*allowUnchecked {
 			return exit.With(exit.Incomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))
 		}
 		return nil
 	}
 	return cmd
+}
+
+// checkChange refuses what a reload from the configuration at previous would. If that cannot be loaded, it only adds a
+// note, so that a broken configuration can be replaced.
+func (prog *Program) checkChange(previous string, cfg *nodeconfig.Config, out *validation) error {
+	if previous == "" {
+		return nil
+	}
+	if _, err := os.Stat(previous); err != nil {
+		return exit.With(exit.Usage, fmt.Errorf("--previous: %w", err))
+	}
+	format := prog.Format
+	format.Unused = func(string) bool { return true } // its secrets may be gone
+	from, err := nodeconfig.Load(format, previous, nodeconfig.Peer{})
+	if err != nil {
+		out.Notes = append(out.Notes, "the change was not checked, because the previous configuration cannot be loaded: "+inOneLine(err))
+		return nil
+	}
+	return exit.With(exit.Usage, node.CheckChange(from, cfg))
 }
 
 // invalid reports the mistakes: as one JSON document with -o json, or else as lines.

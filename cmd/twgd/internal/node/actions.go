@@ -82,9 +82,7 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 	switch {
 	case i < 0:
 	case action == ActionPing:
-		n.mu.Lock()
-		streams := n.current.Streams
-		n.mu.Unlock()
+		streams := n.applied().Streams
 		if j := slices.IndexFunc(streams, func(s pipeline.Config) bool { return s.Name == name }); j >= 0 {
 			answer.Queries = QueriesDigest(&streams[j])
 		}

@@ -44,7 +44,11 @@ func openCluster(n *Node) (_ *clusterNode, err error) {
 	o := ClusterOptions(n.cfg, n.log)
 	o.Instance, o.Found, o.Joining, o.Registerer = n.random(), n.options.Found, n.options.Join, n.registry
 	o.Answer = n.answer
-	o.Observe = p.observe
+	o.Digest = n.agreement.ownSummary
+	o.Observe = func(list []cluster.ProcessStatus) {
+		n.agreement.processes.Store(&list)
+		p.observe(list)
+	}
 	p.notices = notice.NewBoard(func(topic string) { p.node.Notify(topic) })
 	o.Noticed = func(d cluster.Notices) { p.notices.Receive(notice.Delivery(d)) }
 	o.Stop = func(reason error) { n.log.Info("node shutting down", "reason", reason); n.end() }

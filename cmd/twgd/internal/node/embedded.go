@@ -25,6 +25,7 @@ func (n *Node) ignoredKeys(cfg *nodeconfig.Config) (warnings []string) {
 	}
 	ignored("an embedded node does not measure the memory of its process",
 		"node.flow.memory_degraded", "node.flow.memory_critical", "node.flow.buffers_empty", "node.flow.stuck_after")
+	ignored("an embedded node has no configuration file", "node.reload")
 	if n.options.Log != nil {
 		ignored("the program supplies the logger", "node.log")
 	}

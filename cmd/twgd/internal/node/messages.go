@@ -30,6 +30,9 @@ type ProcessStatus struct {
 
 	// Waiting are keys of the configuration whose changes wait for a restart.
 	Waiting []string `json:"waiting_for_restart,omitempty"`
+
+	// Unapplied says why the configuration files are not in effect.
+	Unapplied string `json:"config_unapplied,omitempty"`
 }
 
 // MemoryStatus is the memory of a node with a limit.
@@ -61,6 +64,15 @@ type Summary struct {
 	Uptime  int64    `json:"uptime_s,omitempty"`
 	Error   string   `json:"error,omitempty"` // why it did not answer
 	Waiting []string `json:"waiting_for_restart,omitempty"`
+
+	Config    string `json:"config,omitempty"` // ConfigSame, ConfigDifferent or ConfigUnknown; empty for the node that was asked
+	Unapplied string `json:"config_unapplied,omitempty"`
+}
+
+// statusAnswer answers askStatus.
+type statusAnswer struct {
+	Status
+	Digests *digests `json:"digests,omitempty"` // nil up to release 0.3.0
 }
 
 // ReloadResult is the outcome of a reload.

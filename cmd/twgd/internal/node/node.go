@@ -63,12 +63,16 @@ type Node struct {
 	plan     atomic.Pointer[flow.Plan]
 	stuck    atomic.Pointer[error] // why the node shut itself down
 	reopened sync.Map              // by token: whether that restart of a stream has finished
+	reloads  sync.Map              // by token: the reloadAnswer
 
-	mu      sync.Mutex
-	current *nodeconfig.Config // what was applied last; cfg is what the process has begun with
-	waiting []string           // keys that wait for a restart
-	ended   context.Context    // ends when the node must stop
-	end     context.CancelFunc
+	agreement agreement
+
+	mu        sync.Mutex
+	current   *nodeconfig.Config // what was applied last; cfg is what the process has begun with
+	waiting   []string           // keys that wait for a restart
+	unapplied string             // why the files are not in effect
+	ended     context.Context    // ends when the node must stop
+	end       context.CancelFunc
 
 	departure departure
 }
@@ -122,7 +126,13 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil}
+	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil, unblocked: n.updateDigests}
+	if n.mayHavePeers() {
+		n.streams.guard = &storeGuard{node: n.cfg.Node.ID, spool: opt.SpoolDir, ask: n.part.node.AskPeers,
+			hasPeers: func() bool { return n.part.node.Rejoining() || len(n.agreement.count(n.cfg.Node.ID)) > 0 }}
+	}
+	n.updateDigests()
+	n.registerConfigMetrics()
 	n.streams.add(n.cfg.Streams)
 	n.memory.limit = int64(n.cfg.Node.MemoryLimit)
 	if !n.options.Embedded {
@@ -286,6 +296,7 @@ func (n *Node) Run(ctx context.Context) error {
 		leasing.Go(func() { send(serving) })
 	}
 	n.streams.startAll(moving)
+	notifying.Go(func() { n.watchFiles(moving) })
 	if started := n.options.Started; started != nil {
 		notifying.Go(func() { started(moving, n) })
 	}

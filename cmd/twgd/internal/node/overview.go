@@ -28,6 +28,9 @@ const (
 	askStatus  = "status"
 	askHistory = "history"
 	askEvents  = "events"
+	askReload  = "reload" // followed by a token
+	askStores  = "stores"
+	askMarker  = "marker" // followed by a stream and the marker's id
 )
 
 // answer is cluster.Options.Answer.
@@ -35,9 +38,15 @@ func (n *Node) answer(ctx context.Context, question string) ([]byte, error) {
 	if words := strings.SplitN(question, " ", 4); len(words) == 4 && words[0] == StreamCommand {
 		return n.answerAction(ctx, words[1], words[2], words[3])
 	}
-	switch question {
+	switch verb, arguments, _ := strings.Cut(question, " "); verb {
 	case askStatus:
-		return json.Marshal(n.Status())
+		return json.Marshal(statusAnswer{n.Status(), n.agreement.own.Load()})
+	case askReload:
+		return n.answerReload(arguments)
+	case askStores:
+		return n.streams.guard.answerStores()
+	case askMarker:
+		return n.streams.guard.answerMarker(ctx, arguments)
 	case askHistory:
 		return json.Marshal(n.history.History())
 	case askEvents:
@@ -70,15 +79,21 @@ func (n *Node) overview(ctx context.Context) any {
 	out := Overview{Nodes: []Summary{}}
 	var names []string
 	streams := map[string][]pipeline.NodeStatus{}
-	askAll(ctx, n, askStatus, func(node string, st Status, err error) {
+	compared := map[string]*digests{}
+	askAll(ctx, n, askStatus, func(node string, st statusAnswer, err error) {
 		if err != nil {
-			out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error()})
+			out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error(), Config: ConfigUnknown})
 			return
 		}
-		if len(out.Nodes) == 0 {
-			out.Status = st
+		summary := Summary{ID: node, Version: st.Version, Mode: st.Node.Mode, Uptime: st.Node.Uptime, Waiting: st.Node.Waiting,
+			Config: compareSummaries(n.agreement.ownSummary(), st.Digests.summary()), Unapplied: st.Node.Unapplied}
+		if summary.Config != ConfigUnknown {
+			compared[node] = st.Digests
 		}
-		out.Nodes = append(out.Nodes, Summary{ID: node, Version: st.Version, Mode: st.Node.Mode, Uptime: st.Node.Uptime, Waiting: st.Node.Waiting})
+		if len(out.Nodes) == 0 {
+			out.Status, summary.Config = st.Status, ""
+		}
+		out.Nodes = append(out.Nodes, summary)
 		for _, s := range st.Streams {
 			if streams[s.Name] == nil {
 				names = append(names, s.Name)
@@ -92,6 +107,10 @@ func (n *Node) overview(ctx context.Context) any {
 	}
 	if n.part != nil {
 		n.account(ctx, &out, streams)
+	}
+	for i := range out.Streams {
+		st := &out.Streams[i]
+		st.Verdict = warnOfDifference(st.Verdict, difference(st.Name, compared))
 	}
 	return &out
 }

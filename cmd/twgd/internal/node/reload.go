@@ -89,6 +89,29 @@ func judged(changes []config.Change, refused map[string]bool) (out []Change, err
 	return out, err
 }
 
+// changesBetween returns the changes that a reload applies without a restart of the node, or why it is refused.
+func changesBetween(from, to *nodeconfig.Config, refused map[string]bool) ([]Change, error) {
+	options := slices.DeleteFunc(config.Compare(from.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
+	files, err := changedLookups(from, to, refused)
+	if err != nil {
+		return nil, err
+	}
+	return judged(slices.Concat(options, files), refused)
+}
+
+// CheckChange returns an error if a node that runs from would refuse to change an option to its value in to.
+func CheckChange(from, to *nodeconfig.Config) error {
+	_, err := judged(config.Compare(from.Loaded(), to.Loaded()), nil)
+	return err
+}
+
+// applied returns the configuration that was applied last.
+func (n *Node) applied() *nodeconfig.Config {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.current
+}
+
 // Reload applies the differences to the configuration that load returns. If it returns an error, nothing has changed.
 func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, error) {
 	n.streams.changing.Lock()
@@ -104,20 +127,18 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 		return nil, err
 	}
 	// Streams change from what they have now, and the rest from what the process has begun with.
-	fresh := slices.DeleteFunc(config.Compare(n.current.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
-	late := slices.DeleteFunc(config.Compare(n.cfg.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) != takesRestart })
 	refused := n.streams.refused()
-	files, err := changedLookups(n.current, to, refused)
-	if err != nil {
-		return nil, err
-	}
-	changes, err := judged(slices.Concat(fresh, files, late), refused)
+	changes, err := changesBetween(n.current, to, refused)
 	if err != nil {
 		return nil, err
 	}
 	waiting := []string{}
-	for _, c := range late {
-		waiting = append(waiting, c.Path)
+	for _, c := range config.Compare(n.cfg.Loaded(), to.Loaded()) {
+		// The chart edits cluster.join whenever it scales, and a running node does not need the new list.
+		scaled := c.Path == "cluster.join" && n.cfg.Node.Reload == nodeconfig.ReloadAuto
+		if effectOf(c.Path) == takesRestart && !scaled {
+			changes, waiting = append(changes, Change{c, takesRestart}), append(waiting, c.Path)
+		}
 	}
 	if err := n.level.UnmarshalText([]byte(to.Node.Log.Level)); err != nil {
 		return nil, err
@@ -129,8 +150,9 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	n.planMemory(to)
 	n.streams.replace(to.Streams, func(name string) bool { return !stopped[name] && n.keeps(name, to, changes) })
 	n.mu.Lock()
-	n.current, n.waiting = to, waiting
+	n.current, n.waiting, n.unapplied = to, waiting, ""
 	n.mu.Unlock()
+	n.updateDigests()
 	out := &ReloadResult{Changes: changes, Waiting: waiting}
 	out.verify(n.streams.ctx, n.streams.all(), to.Streams, stopped)
 	out.Warnings = append(out.Warnings, slices.Concat(queryWarnings(n.streams.ctx, to), n.ignoredKeys(to))...)

@@ -48,6 +48,7 @@ func (n *Node) commands() []admin.Command {
 			}
 			return result, nil
 		}},
+		{Name: ReloadAllCommand, Handle: n.reloadAll},
 		{Name: "stop", Handle: n.handleStop},
 	}...)
 }

@@ -24,7 +24,7 @@ func (n *Node) Status() Status {
 		n.log.Error("cannot get the cluster status", "error", err)
 	}
 	n.mu.Lock()
-	st.Node.Waiting = n.waiting
+	st.Node.Waiting, st.Node.Unapplied = n.waiting, n.unapplied
 	n.mu.Unlock()
 	return st
 }

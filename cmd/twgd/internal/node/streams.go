@@ -16,6 +16,9 @@ type streams struct {
 	log *slog.Logger
 	end func() // ends the node
 
+	guard     *storeGuard // nil if the node can have no peers
+	unblocked func()      // is called when a stream is no longer refused, as after its lookup file was corrected
+
 	// alone is set without a cluster: the node then ends with its last stream, since the process would
 	// look healthy and do nothing.
 	alone bool
@@ -44,6 +47,7 @@ type running struct {
 
 // add prepares streams that begin with the node.
 func (s *streams) add(configs []pipeline.Config) {
+	s.guard.configure(configs)
 	for i := range configs {
 		s.list = append(s.list, s.new(&configs[i]))
 	}
@@ -52,6 +56,7 @@ func (s *streams) add(configs []pipeline.Config) {
 func (s *streams) new(c *pipeline.Config) *running {
 	s.opt.Metrics.Begin(c.Name, c.SinkNames()...)
 	r, opt := &running{done: make(chan struct{})}, s.opt
+	opt.Admit = s.guard.admission(c.Name)
 	if !opt.Once {
 		opt.Refused = func(refusal error) { s.attempted(r, refusal) }
 	}
@@ -151,9 +156,15 @@ func (s *streams) start(r *running) {
 // attempted records the outcome of an attempt to open a stream.
 func (s *streams) attempted(r *running, refusal error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	before := r.refusal
 	r.refusal = refusal
 	s.endIfUnusable()
+	s.mu.Unlock()
+	if refusal != nil {
+		s.guard.setAdmitted(r.Name(), false)
+	} else if before != nil {
+		s.unblocked()
+	}
 }
 
 // ended is called when a stream's Run has returned. A single load fails as soon as a stream is refused.
@@ -177,7 +188,7 @@ func (s *streams) endIfUnusable() {
 		case <-r.done:
 			return r.stopped || !s.alone // a stream that was stopped on purpose is being replaced
 		default:
-			return r.stopped || r.refusal == nil
+			return r.stopped || r.refusal == nil || errors.Is(r.refusal, errOtherStore) // the mistake may be another node's
 		}
 	}
 	if s.unusable || s.ctx.Err() != nil || !s.alone && s.replaced || slices.ContainsFunc(s.list, usable) {
@@ -218,6 +229,7 @@ func (s *streams) replace(configs []pipeline.Config, keep func(name string) bool
 	for _, r := range stopping {
 		<-r.done
 	}
+	s.guard.configure(configs)
 	var list, fresh []*running
 	for i := range configs {
 		r := old[configs[i].Name]

@@ -3,6 +3,7 @@
 package nodeconfig
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,6 +28,8 @@ type Config struct {
 
 	loaded *config.Loaded
 	file   *config.File
+	path   string // set by Load
+	stamp  Stamp
 }
 
 // Node describes the process.
@@ -40,6 +43,7 @@ type Node struct {
 	MemoryLimit   config.Size     `yaml:"memory_limit" default:"0B" example:"#512MiB" doc:"Memory of the process; budgets and queues are scaled down to fit. The cgroup's limit or GOMEMLIMIT applies if it is lower, or if this is 0B."`
 	Flow          Flow            `yaml:"flow" doc:"Thresholds of flow control."`
 	ShutdownGrace config.Duration `yaml:"shutdown_grace" default:"25s" min:"1s" max:"1h" doc:"Graceful shutdown timeout."`
+	Reload        string          `yaml:"reload" auto:"the environment variable TWGD_RELOAD, or manual" enum:"manual|auto" example:"#auto" doc:"auto applies changed configuration, secret and lookup files once they are stable and valid. manual waits for twgd reload or SIGHUP."`
 	Webhook       config.Secret   `yaml:"webhook" default:"" secret:"true" empty:"allowed" pattern:"^(https?://.+)?$" form:"a URL" example:"#${file:/etc/twgd/webhook}" doc:"URL that receives each event as an HTTP POST."`
 	WebhookFormat string          `yaml:"webhook_format" default:"text" enum:"text|adaptive_card" doc:"Body of webhook requests. text sends {\"text\": …, \"event\": {…}} for Slack, Mattermost and custom receivers; adaptive_card is for Microsoft Teams workflows."`
 	Traces        Traces          `yaml:"traces" doc:"OpenTelemetry spans for raw, decoding, queries and sinks, for records with a sampled traceparent header."`
@@ -87,6 +91,7 @@ func (c *Config) complete(d *config.File) {
 	if !d.Given("node.id") {
 		c.completeID(d)
 	}
+	c.completeReload(d)
 	c.setVersionDefaults(d)
 	c.Cluster.Complete(d)
 	for i := range c.Streams {
@@ -98,6 +103,24 @@ func (c *Config) complete(d *config.File) {
 		}
 		completeKafkaSinks(&c.Streams[i])
 		completePulsarSource(d, path, &c.Streams[i])
+	}
+}
+
+// Values of node.reload.
+const (
+	ReloadManual = "manual"
+	ReloadAuto   = "auto"
+)
+
+// completeReload takes the default of node.reload from the environment. The chart sets it there, because during an
+// upgrade its files are also read by earlier releases, which refuse the key.
+func (c *Config) completeReload(d *config.File) {
+	if d.Given("node.reload") {
+		return
+	}
+	c.Node.Reload = cmp.Or(os.Getenv("TWGD_RELOAD"), ReloadManual)
+	if c.Node.Reload != ReloadManual && c.Node.Reload != ReloadAuto {
+		d.Problem("node.reload", config.Problem{Text: "the environment variable TWGD_RELOAD must be manual or auto"})
 	}
 }
 

@@ -56,8 +56,13 @@ func Load(f config.Format, path string, j Peer) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	texts := hashTexts(files) // before Parse reads the secrets, so that no change is missed
 	cfg, err := Parse(f, files, os.LookupEnv, j)
-	return cfg, exit.With(exit.Usage, err)
+	if err != nil {
+		return nil, exit.With(exit.Usage, err)
+	}
+	cfg.path, cfg.stamp = path, Stamp{texts, cfg.statLookups()}
+	return cfg, nil
 }
 
 // LoadNode reads the section node of a configuration, without its secrets.

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+func TestAutomaticReloadAppliesARotatedSecret(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, secret := l.listening("a"), filepath.Join(l.dir, "token")
+	l.replaceFile(secret, "the-first-token-of-all")
+	l.edited(file, "the-token-of-node-a", `"${file:`+secret+`}"`)
+	l.edited(file, "node: {", "node: {reload: auto, ")
+	l.start(file)
+	l.replaceFile(secret, "the-second-token-of-all")
+	l.until("the token is applied", func() bool {
+		code, body := l.get("/events")
+		return code == http.StatusOK && strings.Contains(body, "streams[orders].source.http.token")
+	})
+}
+
+func TestFilesThatAreNotAppliedAreReported(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ mode, was, is, want string }{
+		"typo":   {"auto", "format:", "formt:", "a.yaml:7"},
+		"query":  {"auto", "select email", "select email + 1 as email", "tables[0].sql"},
+		"raw":    {"auto", "/raw", "/elsewhere", "cannot be changed in place"},
+		"manual": {"manual", "select email", "select md5(email) as email", "run `twgd reload`"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t)
+			file := l.listening("a")
+			l.edited(file, "node: {", "node: {reload: "+c.mode+", ")
+			l.start(file)
+			before := l.node.Streams()[0]
+			l.edited(file, c.was, c.is)
+			l.until("the node notices", func() bool { return l.node.Status().Node.Unapplied != "" })
+			l.exports("twg_config_unapplied 1")
+			l.wants(exit.Done, []string{"a: configuration not applied: ", c.want}, "status", "-c", file)
+			if l.node.Streams()[0] != before {
+				t.Error("the stream was restarted")
+			}
+			if c.mode == "manual" {
+				l.wants(exit.Done, nil, "reload", "-c", file)
+			} else {
+				l.edited(file, c.is, c.was)
+			}
+			l.until("the report ends", func() bool { return l.node.Status().Node.Unapplied == "" })
+		})
+	}
+}
+
+func TestReloadModeDefaultsToTheEnvironment(t *testing.T) {
+	l := newLab(t)
+	file := l.config("one", "", "")
+	t.Setenv("TWGD_RELOAD", "auto")
+	l.wants(exit.Done, []string{"reload: auto"}, "config", "show", "-c", file)
+	t.Setenv("TWGD_RELOAD", "yes")
+	l.wants(exit.Usage, []string{"TWGD_RELOAD must be"}, "validate", "-c", file)
+	l.edited(file, "node: {", "node: {reload: manual, ")
+	l.wants(exit.Done, []string{"reload: manual"}, "config", "show", "-c", file)
+}
+
+func TestValidateChecksAChange(t *testing.T) {
+	l := newLab(t)
+	old, file := l.listening("a"), l.listening("b")
+	l.edited(file, "columns: {email: text}, others: ignore", "others: infer")
+	l.wants(exit.Incomplete, nil, "validate", "-c", file)
+	args := []string{"validate", "-c", file, "--previous", old, "--allow-unchecked"}
+	l.wants(exit.Done, []string{"not type-checked"}, args...)
+	l.edited(file, "/raw", "/elsewhere")
+	l.wants(exit.Usage, []string{"raw.to: cannot be changed in place"}, args...)
+	l.edited(old, "format:", "formt:")
+	l.wants(exit.Done, []string{"the change was not checked"}, args...)
+	l.wants(exit.Usage, []string{"--previous"}, "validate", "-c", file, "--previous", old+".missing")
+}

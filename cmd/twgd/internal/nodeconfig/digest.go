@@ -1,0 +1,83 @@
+package nodeconfig
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// perNode matches the options of a stream that may differ between the nodes of a cluster. The paths have no list indexes.
+var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
+	// Limits of memory and time.
+	`budget|raw\.flush|quarantine\.budget|sinks\.(queue|deadline|\w+\.(roll|batch))|source\.\w+\.(fetch|rate_limit)`,
+	// The node's own address and share.
+	`source\.\w+\.(listen|rack|partitions|static_member)`,
+	// Connections and logins.
+	`(source|sinks|quarantine|registries)\.[\w.]+\.(brokers|listener_name|tls|sasl|oauth2|user|username|password|token|client_id|profile|\w+_file)`,
+	// Local paths. The quarantine is in the data directory by default.
+	`quarantine\.to|functions\.(wasm|flight)|lookups\.file|decode\.\w+\.import_paths`,
+}, "|") + `)$`)
+
+// location matches the options whose URL has connection settings in its query.
+var location = regexp.MustCompile(`^((raw|state|sinks\.\w+)\.to|source\.files\.from)$`)
+
+// Digests returns a hash for each section of each stream, such as "source" or "sinks[db]". They are computed from the
+// effective configuration as `twgd config show` prints it, so they depend on no secret and not on the layout of the files.
+func (c *Config) Digests() (map[string]map[string]string, error) {
+	var shown struct{ Streams, Registries []map[string]any }
+	if err := yaml.Unmarshal(c.loaded.Show(), &shown); err != nil {
+		return nil, fmt.Errorf("reading the effective configuration: %w", err)
+	}
+	all := map[string]map[string]string{}
+	for i, options := range shown.Streams {
+		s, sections := &c.Streams[i], map[string]string{}
+		sinks, _ := options["sinks"].([]any)
+		for j, sink := range sinks {
+			sections["sinks["+s.Sinks[j].Name+"]"] = digest("sinks", sink)
+		}
+		delete(options, "sinks")
+		for key, value := range options {
+			sections[key] = digest(key, value)
+		}
+		for j, r := range c.Registries {
+			if s.Decode.UsesRegistry(r.Name) {
+				sections["registries["+r.Name+"]"] = digest("registries", shown.Registries[j])
+			}
+		}
+		all[s.Name] = sections
+	}
+	return all, nil
+}
+
+func digest(path string, value any) string {
+	return fmt.Sprintf("%.12x", sha256.Sum256(appendShared(nil, path, value)))
+}
+
+// appendShared appends the parts of an option that all nodes must agree on.
+func appendShared(b []byte, path string, value any) []byte {
+	if perNode.MatchString(path) {
+		return b
+	}
+	switch v := value.(type) {
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			b = appendShared(b, path+"."+key, v[key])
+		}
+		return b
+	case []any:
+		for _, element := range v {
+			b = appendShared(b, path, element)
+		}
+		return b
+	case string:
+		if location.MatchString(path) {
+			value, _, _ = strings.Cut(v, "?")
+		}
+	}
+	return fmt.Appendf(b, "%q=%#v\n", path, value)
+}
