@@ -149,7 +149,7 @@ func (prog *Program) root() *cobra.Command {
 		if o, _ := cmd.Flags().GetString("output"); o != "text" && o != "json" {
 			return exit.With(exit.Usage, fmt.Errorf("-o %s: the output format must be text or json", o))
 		}
-		return nil
+		return defaultConfig(cmd)
 	}
 	section := func(id, title string, commands ...*cobra.Command) {
 		cmd.AddGroup(&cobra.Group{ID: id, Title: title})

@@ -33,7 +33,7 @@ func TestUsage(t *testing.T) {
 	f(exit.Done, "\n  \"commit\": ", "version", "-o", "json")
 	f(exit.Usage, "see `twgd audit --help`", "audit", "--rwos")
 	f(exit.Usage, "the output format must be text or json", "version", "-o", "xml")
-	f(exit.Usage, "no configuration file", "audit")
+	f(exit.Usage, "no configuration file", "audit", "-c", "")
 	f(exit.Usage, "no such file or directory; `twgd config example` prints one", "audit", "-c", filepath.Join(l.dir, "none.yaml"))
 	f(exit.Usage, `no stream "other"`, "audit", "-c", file, "--stream", "other")
 	f(exit.Usage, "--skip-to are required", "raw", "resume", "-c", file, "--topic", "orders")

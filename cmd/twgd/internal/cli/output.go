@@ -47,7 +47,7 @@ func show(cmd *cobra.Command, v any, text func(io.Writer) error) error {
 }
 
 func configFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().StringP("config", "c", "", "configuration file, or a directory of *.yaml files to merge")
+	return cmd.Flags().StringP("config", "c", "", "configuration file, or a directory of *.yaml files to merge (default ./twgd.yaml, or else /etc/twgd/conf.d)")
 }
 
 func streamFlag(cmd *cobra.Command) *string {

@@ -79,6 +79,9 @@ func (prog *Program) runTests(ctx context.Context, name, conf string) ([]testedC
 			conf = filepath.Join(filepath.Dir(name), conf)
 		}
 	}
+	if conf == "" {
+		conf = findConfig()
+	}
 	cfg, err := prog.loadWith(conf, file.Env)
 	if err != nil {
 		return nil, err
