@@ -35,7 +35,7 @@ node: {}
 version: 1
 
 # Stream configurations, keyed by stream name. Each is rendered to a separate
-# file. "twgd reload" applies a change without a restart.
+# file. A change takes effect without a restart, unless you set node: {reload: manual}.
 #   orders:
 #     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
 #     raw: {to: "s3://bucket/raw?region=eu-central-1"}
@@ -53,6 +53,10 @@ service:
   type: ClusterIP
   clusterIP: ""                 # None, for clients that balance by DNS
   annotations: {}
+
+# Runs "twgd validate" in a Job before each upgrade, so that an invalid change fails it. Turn it off
+# if the configuration needs files on the nodes' volumes, or to move a raw store.
+validate: true
 
 # Schema registries, as in the "registries" section.
 registries: []

@@ -20,8 +20,8 @@ import (
 const (
 	currentChart = "../chart"
 
-	// The server lacks the custom resources of KEDA and the Prometheus operator.
-	builtInKinds = " --set podMonitor.enabled=false,recovery.keda.enabled=false"
+	// The server lacks the custom resources of KEDA and the Prometheus operator, and no kubelet runs the hook.
+	builtInKinds = " --no-hooks --set podMonitor.enabled=false,recovery.keda.enabled=false"
 )
 
 // releasedCharts are the packaged charts of the first and the last release.
@@ -108,7 +108,7 @@ func upgradeFromRelease(n namespace, releasedChart, example string, replicas int
 	values := filepath.Join(dir, "twgd", "examples", example)
 	n.run(deployValues(releasedChart, values))
 	check := n.unchanged(replicas)
-	n.run("helm upgrade twgd " + currentChart + " --reuse-values")
+	n.run("helm upgrade twgd " + currentChart + " --reuse-values --no-hooks")
 	check("an upgrade that reuses the values")
 	n.run(deployValues(currentChart, values))
 	check("the upgrade")

@@ -62,6 +62,9 @@ type objects struct {
 	monitor  *monitoring.PodMonitor
 	alerts   *monitoring.PrometheusRule
 	notes    string
+
+	hook       *batch.Job
+	hookConfig *core.ConfigMap
 }
 
 // render renders the chart with a file of the folder examples, if it is named, and further values.
@@ -92,7 +95,7 @@ func render(t *testing.T, example string, more map[string]any) (objects, error) 
 			continue
 		}
 		for document := range strings.SplitSeq(text, "\n---\n") {
-			o.decode(t, name, document)
+			o.decode(t, name, document+"\n")
 		}
 	}
 	return o, nil
@@ -109,7 +112,11 @@ func (o *objects) decode(t *testing.T, name, document string) {
 	switch kind.APIVersion + " " + kind.Kind {
 	case " ":
 	case "v1 ConfigMap":
-		err = into(&o.config, document)
+		if strings.HasSuffix(name, "validate.yaml") {
+			err = into(&o.hookConfig, document)
+		} else {
+			err = into(&o.config, document)
+		}
 	case "v1 Service":
 		if strings.HasSuffix(name, "ingest.yaml") {
 			err = into(&o.ingest, document)
@@ -117,7 +124,11 @@ func (o *objects) decode(t *testing.T, name, document string) {
 			err = into(&o.service, document)
 		}
 	case "batch/v1 Job":
-		err = into(&o.restore, document)
+		if strings.HasSuffix(name, "validate.yaml") {
+			err = into(&o.hook, document)
+		} else {
+			err = into(&o.restore, document)
+		}
 	case "apps/v1 StatefulSet":
 		err = into(&o.nodes, document)
 	case "policy/v1 PodDisruptionBudget":

@@ -38,6 +38,28 @@ cluster:
 {{- end }}
 {{- end }}
 
+{{/* The configuration files, as the data of a ConfigMap. */}}
+{{- define "twgd.files" -}}
+data:
+  node.yaml: |
+    {{- include "twgd.node" (dict "root" . "pods" (min .Values.replicas 16)) | nindent 4 }}
+  {{- if gt (int .Values.version) 1 }}
+  version.yaml: |
+    version: {{ int .Values.version }}
+  {{- end }}
+  {{- with .Values.registries }}
+  registries.yaml: |
+    registries:
+      {{- toYaml . | nindent 6 }}
+  {{- end }}
+  {{- range $name, $stream := .Values.streams }}
+  stream-{{ $name }}.yaml: |
+    streams:
+      - name: {{ $name }}
+        {{- include "twgd.stream" (dict "root" $ "name" $name "stream" $stream) | nindent 8 }}
+  {{- end }}
+{{- end }}
+
 {{/* The volume name for a Secret. Unlike a Secret's name, it has no dots and at most 63 characters. */}}
 {{- define "twgd.secretVolume" -}}
 {{- $name := printf "secret-%s" . }}
@@ -124,6 +146,8 @@ spec:
         {{- if eq $component "recovery" }}
         - {name: TWGD_MODE, value: recovery}
         {{- end }}
+        # Not the key node.reload, which pods of earlier releases would refuse during an upgrade.
+        - {name: TWGD_RELOAD, value: auto}
         {{- with .env }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- with .envFrom }}
       envFrom: {{ toYaml . | nindent 8 }}
