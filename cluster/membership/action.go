@@ -31,7 +31,8 @@ type StartView struct {
 	FoundAfter time.Duration // cluster.found_after
 	Expected   int           // nodes that a new cluster needs before it is confirmed: cluster.size, or 0 without a join list
 	NoRaft     bool          // the Raft directory is unusable
-	Joining    bool          // twgd join: never founds
+	Joining    bool          // never founds: twgd join, or a recovery node with a join list and without --found
+	Recovery   bool          // node.mode is recovery
 	Found      bool          // --found
 	Peers      []Peer        // every other address of join, and those known from gossip or from before
 	Leader     *Answer       // the newest answer of a verified leader to this node's check-in, its own while it leads; nil: none for three seconds
@@ -44,6 +45,7 @@ type Peer struct {
 	members.Process      // what answered; Addr alone if nothing has
 	Listed          bool // stands in join
 	Says            Says
+	Joining         bool // it never founds
 	HasLeader       bool
 	Leads           bool   // it is a verified leader itself
 	Solo            bool   // it leads a cluster that has never had a second member

@@ -81,6 +81,8 @@ func (b *beginning) line(fields []string) error {
 		v.NoRaft = true
 	case "joining":
 		v.Joining = true
+	case "recovery":
+		v.Recovery = true
 	case "--found":
 		v.Found = true
 	case "peer":
@@ -101,7 +103,7 @@ func (b *beginning) line(fields []string) error {
 }
 
 func (b *beginning) peer(addr, says, id string, w words) {
-	p := Peer{Process: members.Process{Addr: addr, ID: id, Name: members.NameOf(id), Ordinal: w.num("ordinal", -1), Facts: w.facts()}, Listed: !w.is("met"), HasLeader: w.is("led"), Leads: w.is("leads"), Solo: w.is("solo"), Error: w["error"]}
+	p := Peer{Process: members.Process{Addr: addr, ID: id, Name: members.NameOf(id), Ordinal: w.num("ordinal", -1), Facts: w.facts()}, Listed: !w.is("met"), Joining: w.is("joining"), HasLeader: w.is("led"), Leads: w.is("leads"), Solo: w.is("solo"), Error: w["error"]}
 	p.Says = Says(slices.Index([]string{"silent", "empty", "claiming", "state", "foreign"}, says))
 	b.v.Peers = slices.DeleteFunc(b.v.Peers, func(o Peer) bool { return o.Addr == addr })
 	b.v.Peers = append(b.v.Peers, p)

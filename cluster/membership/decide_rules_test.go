@@ -17,6 +17,7 @@ func someView(rng *rand.Rand) View {
 		n.Going, n.Leaving, n.Granted, n.JustGranted = seldom(), seldom(), seldom(), seldom()
 		n.Returned, n.Steady, n.Seasoned, n.Stuck = n.Contact && seldom(), often(), often(), seldom()
 		n.Lost, n.Doubtful = !n.Contact && !often(), n.Contact && seldom()
+		n.Recovery = seldom()
 		v.Nodes = append(v.Nodes, n)
 	}
 	me := &v.Nodes[0]
@@ -54,6 +55,8 @@ func breaks(v View, s Step) string {
 		return "removes what is no nonvoter"
 	case s.Kind == MarkRemoved && (n.Role != None || !n.Leaving):
 		return "buries who did not leave or is still in the configuration"
+	case (s.Kind == Promote || s.Kind == AddNonvoter) && n.Recovery:
+		return "gives a role to a recovery node"
 	case s.Kind == Promote && !candidate(n):
 		return "promotes no candidate"
 	case s.Kind == HandOver && !(isVoter(n) && n.Caught && stays(n)):

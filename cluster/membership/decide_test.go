@@ -74,6 +74,8 @@ func (s *stage) word(n *Node, w string) error {
 		n.Contact, n.Steady, n.Stalled = false, false, true
 	case "lost":
 		n.Contact, n.Steady, n.Lost = false, false, true
+	case "recovery":
+		n.Recovery = true
 	case "doubtful":
 		n.Doubtful = true
 	case "new":

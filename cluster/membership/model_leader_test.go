@@ -34,6 +34,7 @@ func (w *world) view(l int) View {
 	for i := range w.n {
 		n := Node{ID: modelIDs[i], Name: modelIDs[w.proc[i].machine][:2], Ordinal: int(w.proc[i].machine)}
 		n.Role = Role(2*one(has(conf.V, i)) + one(has(conf.N, i)))
+		n.Recovery = has(w.recovery, i) && !has(w.released, l) && !w.mutant.noModes
 		w.sees(l, i, table, &n)
 		nobody := n.Role == None && !n.Leaving && (!w.node[i].up || !w.conn(i, l))
 		if w.proc[i].unused || n.Role == None && has(table.Removed, i) || nobody {
@@ -142,7 +143,7 @@ func (w *world) configure(l, i int, s Step) bool {
 // not change.
 func (w *world) noShuffle(l int, s Step) {
 	V := w.last(l).V
-	if w.history&(intended|longSince) == 0 && size(V) == w.size && (s.Kind == Demote || s.Kind == Promote && s.Rule != "8") {
+	if w.history&(intended|longSince) == 0 && w.recovery == 0 && size(V) == w.size && (s.Kind == Demote || s.Kind == Promote && s.Rule != "8") {
 		panic(broken{fmt.Sprintf("R6: full voters changed without intent or settle: %v", s)})
 	}
 }

@@ -92,7 +92,7 @@ func (w *world) conf() (c [2]uint8) {
 func (w *world) check(rng *rand.Rand) string {
 	w = w.clone()
 	w.left = budgets{}
-	for _, phase := range []func(*world, *rand.Rand) string{(*world).alone, (*world).whole8, (*world).longAfter} {
+	for _, phase := range []func(*world, *rand.Rand) string{(*world).oneCluster, (*world).alone, (*world).resumesAlone, (*world).whole8, (*world).longAfter} {
 		if what := phase(w, rng); what != "" {
 			return what
 		}
@@ -119,7 +119,7 @@ func (w *world) alone(rng *rand.Rand) string {
 
 func (w *world) somebodyUp() bool {
 	for i := range w.n {
-		if w.node[i].up && !has(w.known().Removed, i) {
+		if w.node[i].up && !has(w.known().Removed|w.recovery, i) {
 			return true
 		}
 	}
@@ -184,6 +184,7 @@ func (w *world) whole8(rng *rand.Rand) string {
 func (w *world) longAfter(rng *rand.Rand) string {
 	changes := 0
 	w.history |= longSince
+	w.released = 0 // the upgrade is complete
 	for range 6 {
 		for i := range w.n {
 			w.proc[i].lost = !w.proc[i].unused && !w.node[i].up
@@ -210,6 +211,12 @@ func (w *world) seatsAtRest(l int) string {
 	for i := range w.n {
 		if w.node[i].up && !has(w.known().Removed, i) {
 			here |= bit(i)
+		}
+	}
+	if here&^w.recovery != 0 {
+		here &^= w.recovery
+		if (V|w.last(l).N)&w.recovery != 0 {
+			return "a recovery node keeps a role"
 		}
 	}
 	want := min(size(here), w.size)

@@ -17,6 +17,10 @@ type world struct {
 	left    budgets
 	history uint8
 	mutant  mutant
+
+	recovery uint8 // nodes in recovery mode
+	released uint8 // nodes of release 0.3.0, which ignore modes while they lead
+	stopLast bool  // n1 announces its stop only when no other voter or successor runs
 }
 
 // process is what runs on a disk. All of it but machine and unused ends with the process.
@@ -41,7 +45,7 @@ const (
 )
 
 // mutant takes one rule away; the model must notice.
-type mutant struct{ amnesia, selfDemotion, parallel, oldGrants, noForce bool }
+type mutant struct{ amnesia, selfDemotion, parallel, oldGrants, noForce, noModes, noWait, usurps bool }
 
 var modelIDs = [maxModel]string{"n1~a", "n2~a", "n3~a", "n4~a", "n5~a", "n6~a"}
 
@@ -168,7 +172,7 @@ func (w *world) live(i int, add func(bool, op, int, int)) {
 		add(p.intent != members.Stays && w.node[l].lead && w.node[l].up && w.conn(i, l), opTell, i, l)
 	}
 	add(w.mayExit(i), opExit, i, 0)
-	add(p.intent == members.Stays && w.left.term > 0, opTerm, i, 0)
+	add(p.intent == members.Stays && w.left.term > 0 && !w.outlasts(i), opTerm, i, 0)
 	add(p.intent == members.Stays && w.left.leave > 0 && has(w.last(i).V|w.last(i).N, i), opLeave, i, 0)
 	add(w.left.kill > 0, opKill, i, 0)
 }
@@ -251,7 +255,7 @@ func (w *world) intend(a int, i members.Intent) {
 	w.proc[a].intent = i
 	w.history |= intended
 	for o := range w.n {
-		if w.node[o].up && w.proc[o].intent == members.Stays && w.proc[o].seen {
+		if w.node[o].up && w.proc[o].intent == members.Stays && w.proc[o].seen && !has(w.recovery, o) {
 			return
 		}
 	}

@@ -121,6 +121,7 @@ type CheckIn struct {
 	LastTerm  uint64 `json:"last_term,omitempty"`  // of its log, or of its snapshot if the log is empty; 0: Raft does not run
 	LastIndex uint64 `json:"last_index,omitempty"` // likewise
 	Received  uint64 `json:"received,omitempty"`   // any number that grows while a snapshot comes in
+	Recovery  bool   `json:"-"`                    // set by the leader, from the mode that is sent beside these fields
 }
 
 // LeaderView is what the leader knows of itself at the moment it looks.
@@ -131,6 +132,7 @@ type LeaderView struct {
 	Ready                        bool     // has applied all it held when it was elected, and the latest configuration is committed
 	Proposing                    bool     // a proposal of its own is not applied
 	NoPromotion                  bool     // see View
+	Recovery                     bool     // the leader is a recovery node
 	Size                         int
 	ReplaceAfter                 time.Duration
 	Rows                         members.Rows // of the table
@@ -219,7 +221,7 @@ func (o LeaderView) roles() map[string]Role {
 // self describes the leader itself, by what its own process says and not by the table.
 func (o LeaderView) self(role Role) Node {
 	n := o.named(o.Self.ID, role)
-	n.Ordinal, n.Addr = o.Self.Ordinal, o.Self.Addr
+	n.Ordinal, n.Addr, n.Recovery = o.Self.Ordinal, o.Self.Addr, o.Recovery
 	n.Contact, n.HasConfig, n.Caught, n.Steady, n.Seasoned = true, true, true, true, true
 	n.Going, n.Leaving = o.Self.Intent == members.Terminating, o.Self.Intent == members.Leaving
 	n.Returned = o.Self.Intent == members.Stays && o.Rows.Marks[o.Self.ID].Foreign(o.Self.Nonce)
@@ -237,7 +239,7 @@ func (o LeaderView) named(id string, role Role) Node {
 func (w *PeerHealth) node(now time.Duration, o LeaderView, id string, role Role) Node {
 	n, h := o.named(id, role), w.nodes[id]
 	if h.last.ID != "" {
-		n.Ordinal, n.Addr = h.last.Ordinal, h.last.Addr
+		n.Ordinal, n.Addr, n.Recovery = h.last.Ordinal, h.last.Addr, h.last.Recovery
 	}
 	w.marks(now, o, h, &n)
 	n.Contact = h.contact(now)

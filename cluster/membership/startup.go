@@ -53,6 +53,7 @@ var stateRows = []row{
 	(*StartView).outlived,
 	(*StartView).rival,
 	(*StartView).confirm,
+	(*StartView).recoverOnly,
 	(*StartView).place,
 	(*StartView).force,
 	(*StartView).announced,
@@ -62,6 +63,7 @@ var emptyRows = []row{
 	(*StartView).announced,
 	(*StartView).twin,
 	(*StartView).resumeClaim,
+	(*StartView).recoverOnly,
 	(*StartView).join,
 	(*StartView).neverFound,
 	(*StartView).needStore,
@@ -189,6 +191,15 @@ func (v *StartView) heard(ok func(Peer) bool) int {
 	return len(names)
 }
 
+// recoverOnly settles a recovery node that has a leader. Unlike other nodes, it waits for no role.
+func (v *StartView) recoverOnly() (Action, bool) {
+	l := v.Leader
+	if !v.Recovery || v.Leading || l == nil || l.Role != None || l.NameAlive != "" || v.Departure.Intent != members.Stays {
+		return no()
+	}
+	return Action{Kind: Park, Text: "a recovery node does not vote: " + l.ID + " is the leader"}, true
+}
+
 // place follows the role that the leader gives this node.
 func (v *StartView) place() (Action, bool) {
 	l := v.Leader
@@ -294,6 +305,9 @@ func (v *StartView) neverFound() (Action, bool) {
 	if !v.Joining {
 		return no()
 	}
+	if v.Recovery {
+		return hold("waiting for a node with state (a recovery node bootstraps a cluster only with run --found): " + v.answers(nil)), true
+	}
 	return Action{Kind: Hold, Text: "waiting for a node with state (join never bootstraps a cluster): " + v.answers(nil)}, true
 }
 
@@ -382,11 +396,11 @@ func (v *StartView) mayFound() (provisional, may bool, text string) {
 	return false, false, "waiting for a node with state, or for the first-ranked node to bootstrap: " + v.answers(nil) + "; run --found forces a bootstrap"
 }
 
-// lowest reports whether this node is the first of the empty ones: by ordinal, else by name.
+// lowest reports whether this node is the first of the empty ones that may found: by ordinal, else by name.
 func (v *StartView) lowest() bool {
 	return !slices.ContainsFunc(v.Peers, func(p Peer) bool {
 		a, b := uint(p.Ordinal), uint(v.Ordinal)
-		return p.Says == Empty && p.ID != v.Me && (a < b || a == b && p.Name <= v.Name)
+		return p.Says == Empty && !p.Joining && p.ID != v.Me && (a < b || a == b && p.Name <= v.Name)
 	})
 }
 

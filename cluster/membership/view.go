@@ -14,7 +14,7 @@ import (
 // View is what a leader knows of all nodes at one moment. NextVoterChange answers it with one Step.
 //
 // A node stays if it is in contact and carries no mark. It is away if it was granted or is out of
-// contact. A candidate is a nonvoter that stays and is caught up.
+// contact. A candidate is a nonvoter that stays, is caught up, and is no recovery node.
 type View struct {
 	Me           string        // server id of the leader that looks
 	Size         int           // how many voters the cluster wants: odd
@@ -32,6 +32,9 @@ type Node struct {
 	Joined  uint64 // the order of joining, from 1; 0: not written down yet, after all others
 	Addr    string // host:port where the node says it can be reached
 	Role    Role   // in the leader's latest configuration, committed or not: an appended configuration is in force
+
+	// Recovery: its mode is recovery, so it gets no role. False until it has checked in with this leader.
+	Recovery bool
 
 	// Contact: heard within 3 s, and not a voter that has lacked the configuration for 10 s. Of the
 	// leader itself always true.

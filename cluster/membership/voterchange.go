@@ -10,9 +10,10 @@ import (
 //
 // It reads a table of rules from top to bottom and takes the first that has an answer. Changes that
 // are under way end before others begin (0); the leader hands over before it is treated like any
-// other node (1); the members table is brought up to date (2); an even number of voters is made odd
-// (3); nodes that want to stop are served (4); only then the voters are improved (5 to 8) and the
-// standbys are looked after (9). From any view that does not change, at most 20 steps lead to rest.
+// other node (1); the members table is brought up to date, and recovery nodes give up their votes (2);
+// an even number of voters is made odd (3); nodes that want to stop are served (4); only then the
+// voters are improved (5 to 8) and the standbys are looked after (9).
+// From any view that does not change, at most 20 steps lead to rest.
 func NextVoterChange(v View) Step {
 	s := viewVoters(v)
 	for _, r := range rules {
@@ -42,6 +43,7 @@ var rules = [...]rule{
 	{"2a", always, (*voters).clearReturned},
 	{"2b", always, (*voters).grantNonvoter},
 	{"2c", always, (*voters).removeLeaving},
+	{"2d", always, (*voters).reclaimVote},
 
 	{"3a", even, (*voters).demoteGone},
 	{"3b", even, (*voters).promoteToOdd},
@@ -63,6 +65,7 @@ var rules = [...]rule{
 	{"6", always, (*voters).shrink},
 	{"7", always, (*voters).grow},
 	{"8", always, (*voters).putInOrder},
+	{"9.0", always, (*voters).removeRecovery},
 	{"9a", always, (*voters).removeLost},
 	{"9b", always, (*voters).keepStandbys},
 }
@@ -85,13 +88,21 @@ func (s *voters) finishFirst() (Step, bool) {
 	return pass()
 }
 
-// handOver transfers leadership before the leader stops, since a leader never demotes itself.
+// handOver transfers leadership if the leader stops or is a recovery node, since a leader never
+// demotes itself. A recovery node takes over only if rule 2d cannot take its vote.
 func (s *voters) handOver() (Step, bool) {
-	to := s.best(func(n *Node) bool { return isVoter(n) && stays(n) && n.Caught && n != s.me })
-	if !departs(s.me) || to == nil {
+	ready := func(n *Node) bool { return isVoter(n) && stays(n) && n.Caught && n != s.me }
+	to := s.best(func(n *Node) bool { return ready(n) && !n.Recovery })
+	if s.me.Recovery && to != nil {
+		return step(HandOver, to, s.me.Name+" is a recovery node and %s is up to date")
+	}
+	if !departs(s.me) {
 		return pass()
 	}
-	return step(HandOver, to, s.me.Name+" is stopping and "+to.Name+" is up to date")
+	if _, due := s.reclaimVote(); !due && to == nil {
+		to = s.best(ready)
+	}
+	return step(HandOver, to, s.me.Name+" is stopping and %s is up to date")
 }
 
 func (s *voters) clearReturned() (Step, bool) {
@@ -308,7 +319,7 @@ func (s *voters) putInOrder() (Step, bool) {
 	case n == nil:
 		return pass()
 	case top == s.me:
-		to := s.best(func(n *Node) bool { return isVoter(n) && n.Caught && n != s.me })
+		to := s.best(func(n *Node) bool { return isVoter(n) && eligible(n) && n.Caught && n != s.me })
 		return step(HandOver, to, "%s takes over leadership, so that "+s.me.Name+" can be replaced as a voter by "+n.Name)
 	}
 	return step(Promote, n, "%s ranks above "+top.Name+", which will be demoted")
@@ -333,7 +344,7 @@ func (s *voters) keepStandbys() (Step, bool) {
 	if n := s.highest(func(n *Node) bool { return n.Role == Nonvoter && n.Stuck }); n != nil {
 		return step(Remove, n, "%s is not catching up: cannot reach "+n.Addr)
 	}
-	n := s.best(func(n *Node) bool { return n.Role == None && stays(n) && !n.Stuck && !s.twin(n) })
+	n := s.best(func(n *Node) bool { return n.Role == None && eligible(n) && !n.Stuck && !s.twin(n) })
 	switch {
 	case n == nil:
 		return pass()
@@ -355,6 +366,7 @@ type voters struct {
 }
 
 func viewVoters(v View) *voters {
+	v.Nodes = withoutModeIfAlone(v.Nodes)
 	s := &voters{View: v, order: make([]*Node, len(v.Nodes))}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
@@ -392,7 +404,8 @@ func departs(n *Node) bool { return n.Going || n.Leaving }
 func stays(n *Node) bool   { return n.Contact && !departs(n) && !n.Granted }
 func away(n *Node) bool    { return n.Granted || !n.Contact }
 
-func candidate(n *Node) bool       { return n.Role == Nonvoter && stays(n) && n.Caught }
+func eligible(n *Node) bool        { return stays(n) && !n.Recovery }
+func candidate(n *Node) bool       { return n.Role == Nonvoter && eligible(n) && n.Caught }
 func steadyCandidate(n *Node) bool { return candidate(n) && n.Steady }
 
 // waitsForLeave reports whether a voter leaves the cluster, or is in contact and waits for a grant
@@ -401,8 +414,8 @@ func waitsForLeave(n *Node) bool {
 	return isVoter(n) && (n.Going && !n.Granted && n.Contact || n.Leaving)
 }
 
-// couldServe reports whether another node stays and can receive the log.
-func (s *voters) couldServe(n *Node) bool { return n != s.me && stays(n) && !n.Stuck }
+// couldServe reports whether another node stays, may vote and can receive the log.
+func (s *voters) couldServe(n *Node) bool { return n != s.me && eligible(n) && !n.Stuck }
 
 type is = func(*Node) bool
 
@@ -446,10 +459,14 @@ func (s *voters) demote(n *Node, why string) (Step, bool) {
 	if n == nil {
 		return pass()
 	}
-	if s.voters < 2 || s.present-one(!away(n)) < majority(s.voters-1) {
+	if !s.mayDemote(n) {
 		return wait(n, n.Name+" cannot be demoted: the other reachable voters do not form a quorum")
 	}
 	return step(Demote, n, why)
+}
+
+func (s *voters) mayDemote(n *Node) bool {
+	return s.voters >= 2 && s.present-one(!away(n)) >= majority(s.voters-1)
 }
 
 func pass() (Step, bool) { return Step{}, false }
