@@ -34,6 +34,7 @@ type Config struct {
 	PreviousSecret config.Secret   `yaml:"previous_secret" secret:"true" empty:"allowed" default:"" doc:"Previous secret, still accepted during rotation."`
 	VoterBudget    float64         `yaml:"voter_budget" default:"0.5" min:"0.05" max:"1" doc:"Fraction of its byte budgets and batch sizes that a node uses while it is a voter."`
 	ReplaceAfter   config.Duration `yaml:"replace_after" formerly:"settle" default:"15m" min:"10s" max:"7d" doc:"How long a voter may be unreachable before it is replaced."`
+	ResumeWith     string          `yaml:"resume_with" default:"majority" enum:"majority|lowest" doc:"Which nodes regain the quorum after all were stopped together: any majority of the voters, or the node with the lowest ordinal, which then suffices and is required."`
 	Backup         BackupConfig    `yaml:"backup" doc:"Backups of the replicated state: leases, settings and membership. Records are not included."`
 }
 
@@ -210,7 +211,7 @@ type Options struct {
 	Node     string // the node's name, unique in the cluster
 	Instance string // distinguishes processes of one name (holder of leases: node~instance)
 	Ordinal  int    // the lowest is preferred for a vote; -1: none, the order of joining counts
-	Mode     string // ingest, both or recovery: shown as roles, decides nothing here
+	Mode     string // ingest, both or recovery; a recovery node does not vote
 	Dir      string // the node's data directory: Raft lies in Dir/raft
 
 	Found   bool          // found, though a peer is silent (run --found)
@@ -235,6 +236,10 @@ var errNoName = errors.New("cluster: the node and the cluster need a name")
 
 // lonely reports whether this node can have no peers. Then it opens no port.
 func (o *Options) lonely() bool { return o.Size <= 1 && len(o.Join) == 0 && o.Secret == "" }
+
+const modeRecovery = "recovery"
+
+func (o *Options) recoveryOnly() bool { return o.Mode == modeRecovery }
 
 func (o *Options) fill() error {
 	if o.Node == "" || o.Name == "" {
@@ -262,6 +267,10 @@ func (o *Options) fill() error {
 	}
 	if o.Stop == nil {
 		o.Stop = func(error) {}
+	}
+	// While the other nodes are stopped, the join list may resolve to recovery nodes only.
+	if o.recoveryOnly() && len(o.Join) > 0 && !o.Found {
+		o.Joining = true
 	}
 	o.fillNumbers()
 	return nil

@@ -280,7 +280,24 @@ func (l *leader) configSpreads(in membership.LeaderView) bool {
 func (l *leader) leaderView(st quorum.State) membership.LeaderView {
 	return membership.LeaderView{Self: l.self(), Servers: st.Servers, Term: st.Term, LastIndex: st.LastIndex,
 		ConfigIndex: st.ConfigIndex, Ready: st.Ready && st.ConfigCommitted, Size: l.size(), ReplaceAfter: l.replaceAfter(), Rows: l.tables.rows(),
-		NoPromotion: time.Since(l.promoteFailedAt) < notePause}
+		NoPromotion: time.Since(l.promoteFailedAt) < notePause, Recovery: l.options.recoveryOnly()}
+}
+
+// solo reports whether the cluster has never had a second member. Running recovery nodes do not count:
+// they have no state, so they check in with any cluster of their name.
+func (l *leader) solo() bool {
+	var joined uint64
+	var rows members.Rows
+	l.tables.Read(func(t *fsm.Tables, _ time.Duration, _ uint64) { joined, rows = t.Members.Joined(), t.Members.Rows() })
+	servers := l.q.State().Servers
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id := range rows.Members {
+		if l.mu.heard[id].mode == modeRecovery && membership.RoleIn(servers, id) == membership.None {
+			joined--
+		}
+	}
+	return joined < 2
 }
 
 func (l *leader) size() int {

@@ -222,6 +222,7 @@ func (l *leader) noteCheckIn(c checkIn) (changed bool) {
 	l.mu.heard[c.ID] = now
 	l.sight(presence{ID: c.ID, Instance: c.Instance, Nonce: c.Nonce, digest: c.Digest})
 	delete(l.mu.outdated, c.Name)
+	c.Recovery = c.Mode == modeRecovery
 	l.mu.watch.CheckIn(l.now(), c.CheckIn, l.q.State().LastIndex)
 	before.at = now.at
 	return !known || before != now

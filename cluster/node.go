@@ -224,7 +224,7 @@ func (n *Node) Run(ctx context.Context, drained <-chan struct{}) error {
 	services.Go(func() {
 		select {
 		case <-ctx.Done():
-			n.announce(members.Terminating)
+			n.terminate(life)
 		case <-life.Done():
 		}
 	})

@@ -175,7 +175,7 @@ func (n *Node) Settings() map[string]string {
 // departure is how far this process is with stopping.
 type departure struct {
 	intent  members.Intent
-	since   time.Time  // when it was announced
+	since   time.Time  // when the grace period began
 	last    time.Time  // when the leader found that no other node is left; zero: it did not
 	stopped bool       // Raft has stopped and does not start again
 	signal  bool       // the process was told to end: the grace period counts, also if the node leaves the cluster
@@ -198,13 +198,13 @@ func (d *departure) view(grace time.Duration, nonce uint64) membership.Departure
 
 // announce makes check-ins and gossip say that this process stops. A node that leaves the cluster
 // keeps that intent when a signal arrives; the signal only limits the time.
-func (n *Node) announce(intent members.Intent) {
+func (n *Node) announce(intent members.Intent, since time.Time) {
 	n.mu.Lock()
 	d := &n.mu.departure
 	if d.intent == members.Stays {
 		d.intent = intent
 	}
-	d.since, d.signal = time.Now(), d.signal || intent == members.Terminating
+	d.since, d.signal = since, d.signal || intent == members.Terminating
 	n.mu.Unlock()
 	n.log.Info("this node is "+intent.String(), "grace", n.o.Grace)
 	n.wakeCheckIn()
@@ -294,7 +294,7 @@ func (n *Node) Leave(ctx context.Context, l LeaveOptions) error {
 	n.mu.Lock()
 	n.mu.departure.outcome = outcome
 	n.mu.Unlock()
-	n.announce(members.Leaving)
+	n.announce(members.Leaving, time.Now())
 	var announced <-chan time.Time
 	if !l.Wait {
 		announced = time.After(refusedWithin)

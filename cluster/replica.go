@@ -166,12 +166,6 @@ func (t tables) facts() (facts members.Facts) {
 	return facts
 }
 
-// solo reports whether the cluster has never had a second member.
-func (t tables) solo() (solo bool) {
-	t.Read(func(t *fsm.Tables, _ time.Duration, _ uint64) { solo = t.Members.Joined() < 2 })
-	return solo
-}
-
 func (t tables) rows() (rows members.Rows) {
 	t.Read(func(t *fsm.Tables, _ time.Duration, _ uint64) { rows = t.Members.Rows() })
 	return rows
@@ -203,8 +197,9 @@ func (r *replica) hello(h *hello) {
 			h.Voters = append(h.Voters, s.ID)
 		}
 	}
-	h.Leading = r.leadership.Load() != nil
-	h.Solo = h.Leading && r.tables.solo()
+	if l := r.leadership.Load(); l != nil {
+		h.Leading, h.Solo = true, l.solo()
+	}
 	if st.LeaderID == "" {
 		return
 	}

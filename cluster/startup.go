@@ -22,7 +22,7 @@ const answerFor = 3 * time.Second
 // view is what this node knows of itself and its peers, for membership.NextStartupAction.
 func (n *Node) view() membership.StartView {
 	v := membership.StartView{Name: n.o.Node, Ordinal: n.o.Ordinal, Facts: n.facts(),
-		Asking: time.Since(n.started), FoundAfter: time.Duration(n.o.FoundAfter), Joining: n.o.Joining, Found: n.o.Found}
+		Asking: time.Since(n.started), FoundAfter: time.Duration(n.o.FoundAfter), Joining: n.o.Joining, Found: n.o.Found, Recovery: n.o.recoveryOnly()}
 	if len(n.o.Join) > 0 {
 		v.Expected = n.size()
 	}
@@ -76,7 +76,9 @@ func (n *Node) viewReplica(v *membership.StartView) {
 	slices.Sort(v.Voters) // they are named to people
 	v.Unconfirmed = st.Role != membership.Voter && !st.ConfigCommitted && len(st.Servers) > 0
 	v.Leading = st.Leader && st.Ready
-	v.Solo = v.Leading && r.tables.solo()
+	if l := r.leadership.Load(); l != nil {
+		v.Solo = v.Leading && l.solo()
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if st.LastIndex > 0 {
@@ -121,7 +123,7 @@ func (h *peerStatus) peer() membership.Peer {
 		}
 		return p
 	}
-	p.Process, p.Addr = h.hello.Process, h.address
+	p.Process, p.Addr, p.Joining = h.hello.Process, h.address, h.hello.Joining
 	p.HasLeader, p.Leads, p.Solo = h.hello.Leader.ID != "", h.hello.Leading, h.hello.Solo
 	switch h.hello.Disk {
 	case diskState:
@@ -188,6 +190,10 @@ func (n *Node) hasRole() bool {
 // repairHint says how to repair a cluster that has lost a majority of its voters, with the command.
 // It is empty if a majority is up, or if no voters are known.
 func repairHint(v membership.StartView, peers []peerStatus) string {
+	latest := furthest(v, peers)
+	if len(latest.Voters) > 0 { // this node may have stopped before the last change, or lost its disk
+		v.Voters = slices.Sorted(slices.Values(latest.Voters))
+	}
 	up, silent, fresh := votersSeen(v, peers)
 	if len(v.Voters) == 0 || len(up) > len(v.Voters)/2 {
 		return ""
@@ -208,7 +214,7 @@ func repairHint(v membership.StartView, peers []peerStatus) string {
 	if len(silent) == 0 {
 		start = "their disks are new, so they do not count"
 	}
-	where, cost := furthest(v, peers), "commits held only by the lost voters will be lost"
+	where, cost := latest.Name, "commits held only by the lost voters will be lost"
 	if len(v.Voters) == 2 && len(up) == 1 {
 		cost = "no commits will be lost: each of two voters holds all of them"
 	}
@@ -235,17 +241,17 @@ func votersSeen(v membership.StartView, peers []peerStatus) (up, silent, fresh [
 	return up, silent, fresh
 }
 
-// furthest names the node with the longest log among those that answer. What that log lacks is
+// furthest is the node with the longest log among those that answer. What that log lacks is
 // lost.
-func furthest(v membership.StartView, peers []peerStatus) string {
-	best, term, index := v.Name, uint64(0), uint64(0)
+func furthest(v membership.StartView, peers []peerStatus) hello {
+	best := hello{Process: members.Process{Name: v.Name}}
 	for i := range peers {
 		h := &peers[i]
-		if !h.answered() || h.hello.Disk != diskState || h.hello.ID != v.Me && h.hello.ClusterID != v.Facts.ClusterID {
+		if !h.answered() || h.hello.Disk != diskState || v.State && h.hello.ID != v.Me && h.hello.ClusterID != v.Facts.ClusterID {
 			continue
 		}
-		if h.hello.LastTerm > term || h.hello.LastTerm == term && h.hello.LastIndex > index {
-			best, term, index = h.hello.Name, h.hello.LastTerm, h.hello.LastIndex
+		if h.hello.LastTerm > best.LastTerm || h.hello.LastTerm == best.LastTerm && h.hello.LastIndex > best.LastIndex {
+			best = h.hello
 		}
 	}
 	return best

@@ -112,7 +112,7 @@ func (n *Node) Ready() (reasons []string) {
 	switch {
 	case n.mu.departure.intent == members.Leaving:
 		reasons = append(reasons, "this node is leaving the cluster")
-	case n.mu.renewed && !n.mu.rejoined:
+	case n.mu.renewed && !n.mu.rejoined && !n.o.recoveryOnly():
 		reasons = append(reasons, "this node was removed and has not rejoined")
 	case !n.mu.firstWords && n.mu.stateAtStart && time.Since(n.started) < readyWithin:
 		reasons = append(reasons, "waiting for the first check-in with a leader")
@@ -200,11 +200,11 @@ func (n *Node) Status() Status {
 		s.Members = n.unheard(s.Members)
 	}
 	s.State = stateOf(v, m, &s, fresh)
-	if m.Kind != membership.Serve {
+	if m.Kind != membership.Serve && (m.Kind != membership.Park || !v.Recovery) {
 		s.Waiting = m.Text
 	}
 	if s.State == "no_quorum" {
-		s.Mend = repairHint(v, n.prober.all())
+		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
 	s.Founding, s.Seats = s.ClusterID, s.Voters
 	return s
@@ -269,7 +269,7 @@ func stateOf(v membership.StartView, m membership.Action, s *Status, fresh bool)
 		return "ok"
 	case s.Leader != "": // Raft follows it, but it has not yet reported how many voters it reaches
 		return "degraded"
-	case !v.State && v.Me != "" && m.Kind != membership.Join:
+	case !v.State && v.Me != "" && m.Kind != membership.Join && !v.Recovery:
 		return "founding"
 	}
 	return "no_quorum"

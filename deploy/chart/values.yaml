@@ -25,6 +25,7 @@ cluster:
   # A Secret with the key "secret", shared by all nodes. Required if size is above 0.
   secretName: ""
   # Additional "cluster" options, such as backup: {to: "s3://bucket/twgd"}
+  # resume_with defaults to lowest here, so that pod 0 resumes alone after scaling to zero.
   config: {}
 
 # Additional "node" options, such as log: {format: json}

@@ -27,6 +27,9 @@ func (n *Node) config() string {
 		"streams": append([]any{}, n.fleet.Streams...),
 	}
 	set(file["node"].(map[string]any), "shutdown_grace", n.fleet.Grace)
+	if n.Mode != "" {
+		file["node"].(map[string]any)["mode"] = n.Mode
+	}
 	b, err := yaml.Marshal(file)
 	harness.Must(n.fleet, err)
 	path := filepath.Join(n.dir, "twgd.yaml")
@@ -41,6 +44,9 @@ func (n *Node) cluster() map[string]any {
 	f := n.fleet
 	out := map[string]any{"name": f.Cluster, "size": f.Size}
 	set(out, "replace_after", f.ReplaceAfter)
+	if f.ResumeWith != "" {
+		out["resume_with"] = f.ResumeWith
+	}
 	if f.Backup != nil {
 		out["backup"] = f.Backup
 	}

@@ -30,6 +30,7 @@ type Options struct {
 	ReplaceAfter time.Duration
 	FoundAfter   time.Duration // empty: 2 s, so that a test need not wait
 	Grace        time.Duration
+	ResumeWith   string
 	Alone        bool           // no join addresses and no secret: a cluster of one
 	Unlisted     bool           // leaves cluster.join out
 	Cluster      string         // its name; empty: test

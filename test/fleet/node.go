@@ -34,6 +34,7 @@ type Node struct {
 	Data   string // the data directory; another may be set before a start
 
 	Program string // path of the binary; it may be changed before a start
+	Mode    string // node.mode; likewise
 	LogFile string // if set before the first start, the log is written there and outlives the test
 
 	fleet  *Fleet

@@ -31,7 +31,7 @@ node:
 {{- $name := include "twgd.name" . }}
 {{- $join := list }}
 {{- range until (int $pods) }}{{ $join = append $join (printf "%s-%d.%s:7481" $name . $name) }}{{ end }}
-{{- $cluster := dict "name" (default .Release.Name .Values.cluster.name) "size" (int .Values.cluster.size) "join" (append $join (printf "%s:7481" $name)) "secret" "${file:/etc/twgd/secrets/cluster/secret}" }}
+{{- $cluster := dict "name" (default .Release.Name .Values.cluster.name) "size" (int .Values.cluster.size) "resume_with" "lowest" "join" (append $join (printf "%s:7481" $name)) "secret" "${file:/etc/twgd/secrets/cluster/secret}" }}
 cluster:
   {{- merge (deepCopy .Values.cluster.config) $cluster | toYaml | nindent 2 }}
 {{- end }}

@@ -11,6 +11,7 @@ cluster:
   previous_secret: ""
   voter_budget: 0.5
   replace_after: 15m
+  resume_with: majority
   backup: {to: "s3://bucket/twgd", every: 5m, keep: 24, encrypt_to: [], identity_file: "", restore: auto}
 streams:
   - name: orders
