@@ -78,7 +78,7 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	}
 	l.refit(t.layout)
 	var w *writer
-	err := s.session(ctx, "commit to "+t.name.String(), func(ss *session) error {
+	err := s.sessionFor(ctx, committing, "commit to "+t.name.String(), func(ss *session) error {
 		w = l.newWriter(ss, t, p)
 		err := w.commit(ctx, report)
 		if err != nil {

@@ -230,7 +230,7 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 	if within.Empty() {
 		return make([]int64, len(spans)), nil
 	}
-	err = s.session(ctx, "count the rows of "+p.String(), func(ss *session) error {
+	err = s.sessionFor(ctx, maintenance, "count the rows of "+p.String(), func(ss *session) error {
 		twin, err := s.hasTwin(ctx, ss, t, p, within)
 		if err != nil {
 			return err

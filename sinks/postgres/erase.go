@@ -46,7 +46,7 @@ func (s *Sink) eraseIDs(ctx context.Context, ids []string) (rows int64, err erro
 	}
 	for some := range slices.Chunk(ids, erasedAtOnce) {
 		var n int64
-		if err := s.session(ctx, "delete rows of "+t.name.String(), func(ss *session) (err error) {
+		if err := s.sessionFor(ctx, maintenance, "delete rows of "+t.name.String(), func(ss *session) (err error) {
 			n, err = ss.erase(ctx, t, array(some))
 			return err
 		}); err != nil {

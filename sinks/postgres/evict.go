@@ -56,7 +56,7 @@ const evictWithin = 10 * time.Second
 func (s *Sink) evict(ctx context.Context, client string) error {
 	ctx, cancel := context.WithTimeout(ctx, evictWithin)
 	defer cancel()
-	return s.session(ctx, "end the transactions of "+client, func(ss *session) error {
+	return s.sessionFor(ctx, eviction, "end the transactions of "+client, func(ss *session) error {
 		rows, err := ss.query(ctx, evictSQL, markClass, s.markOf(client))
 		if len(rows) > 0 {
 			s.opts.Log.Info("ended the open transactions of a failed node", "member", client, "transactions", len(rows), "event", true)

@@ -229,6 +229,8 @@ func (s *Sink) cause(err error) string {
 	var op *net.OpError
 	at := address(s.pool.dialer.Config)
 	switch {
+	case errors.Is(err, errPoolBusy):
+		return "timed out waiting for a free connection to " + at + "; check the server for locks and slow statements, or raise max_connections of its sinks"
 	case errors.Is(err, context.Canceled):
 		return "canceled"
 	case errors.Is(err, context.DeadlineExceeded) || pgconn.Timeout(err):

@@ -53,8 +53,7 @@ func (s *Sink) refuseFormat1(ctx context.Context, ss *session, schema string) er
 	return s.blocks("table %s is in storage format 1: run `twgd migrate -c FILE`", f.table)
 }
 
-// Format1 is the migration of a sink's coverage from storage format 1, where it had no stream_id. Each
-// call uses a connection of its own.
+// Format1 is the migration of a sink's coverage from storage format 1, where it had no stream_id.
 type Format1 struct {
 	Config       *Config
 	Stream, Sink string

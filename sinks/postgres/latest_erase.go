@@ -59,7 +59,7 @@ func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, 
 	erased := func(lineage string) string {
 		return "substr(right(" + lineage + ", 80), 17, 48) IN (SELECT unnest($1::text[]))"
 	}
-	return s.session(ctx, "clear values in "+t.name.String(), func(ss *session) error {
+	return s.sessionFor(ctx, maintenance, "clear values in "+t.name.String(), func(ss *session) error {
 		results, err := ss.batch(ctx, append(beginErase(ss.timeout), lockLatest(t, nil))...)
 		if err != nil {
 			return err
@@ -98,7 +98,7 @@ func (s *Sink) eraseHeld(ctx context.Context, t *table, p record.Partition, q si
 		}
 	}
 	digits := hex.EncodeToString
-	return s.session(ctx, "clear values in "+t.name.String(), func(ss *session) error {
+	return s.sessionFor(ctx, maintenance, "clear values in "+t.name.String(), func(ss *session) error {
 		_, err := ss.scan(ctx, sql("DELETE FROM "+t.side(carriedTable)+` WHERE table_name = $1 AND EXISTS (SELECT FROM right(encode(version, 'hex') COLLATE "C", 80) v`+
 			" WHERE left(v, 16) BETWEEN $2 AND $3 AND substr(v, 17, 48) >= $4 AND substr(v, 17, 48) < $5 AND (right(v, 16) = ANY ($6::text[]) OR $6 = '{}'))", t.name.table,
 			digits(first[:keyed.VersionLog]), digits(last[:keyed.VersionLog]), digits(first[keyed.VersionLog:keyed.VersionKey]), digits(last[keyed.VersionLog:keyed.VersionKey]), array(keys)))
@@ -121,7 +121,7 @@ func clearSQL(t *table, name string) string {
 
 // hasForeignRows reports whether a table has rows from before it was taken over, which have no metadata.
 func (s *Sink) hasForeignRows(ctx context.Context, t *table) (found bool, err error) {
-	err = s.session(ctx, "search the rows of "+t.name.String(), func(ss *session) error {
+	err = s.sessionFor(ctx, maintenance, "search the rows of "+t.name.String(), func(ss *session) error {
 		rows, err := ss.scan(ctx, sql("SELECT FROM "+t.name.sql()+" WHERE "+versionColumn+" IS NULL LIMIT 1"))
 		found = len(rows) > 0
 		return err

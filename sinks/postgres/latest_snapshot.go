@@ -28,7 +28,7 @@ func (s *Sink) Snapshot(ctx context.Context, f func(sinks.Snapshot) error) (resu
 	if err != nil {
 		return err
 	}
-	err = s.session(ctx, "read "+t.name.String(), func(ss *session) error {
+	err = s.sessionFor(ctx, maintenance, "read "+t.name.String(), func(ss *session) error {
 		v := &snapshot{sink: s, table: t, session: ss, ctx: ctx}
 		defer v.deleted.Close()
 		if _, err := ss.batch(ctx, beginRead()...); err != nil {

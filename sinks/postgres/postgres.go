@@ -69,7 +69,8 @@ type Options struct {
 	metadata metacol.Policy
 	rename   *topicname.Rules
 
-	exactCreates bool // as in sinks.Deps
+	exactCreates   bool // as in sinks.Deps
+	maxConnections int  // as in Config
 }
 
 // ValueAs is the type of the column __kafka_value.
@@ -97,6 +98,9 @@ func (o Options) withDefaults() Options {
 			*d.field = d.value
 		}
 	}
+	if o.maxConnections == 0 {
+		o.maxConnections = 10
+	}
 	if o.Log == nil {
 		o.Log = slog.Default()
 	}
@@ -104,12 +108,12 @@ func (o Options) withDefaults() Options {
 }
 
 // Sink writes to one table. It is safe for concurrent use. Each running Commit holds one
-// connection.
+// connection, from a pool that all sinks with the same DSN share.
 type Sink struct {
 	opts   Options
 	target string // for status, without secrets
 	name   name
-	pool   *pool
+	pool   *poolClient
 
 	unwatch func() // ends watchPeers; nil if that does not run
 
@@ -161,7 +165,7 @@ func New(opts Options) (*Sink, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: dsn: %w", errBadDSN) // the driver's error quotes the DSN
 	}
-	s := &Sink{opts: opts, name: n, pool: newPool(config, opts)}
+	s := &Sink{opts: opts, name: n, pool: newPoolClient(config, opts)}
 	s.mu.collisions = map[collision]bool{}
 	s.target = fmt.Sprintf("postgres://%s/%s/%s", address(config), config.Database, n)
 	return s, nil
@@ -172,8 +176,8 @@ func (s *Sink) Traits() sinks.Traits {
 	return sinks.Traits{Kind: "postgres", Target: s.target}
 }
 
-// Connections implements sinks.Linked.
-func (s *Sink) Connections() int64 { return s.pool.dialed.Load() }
+// Connections implements sinks.Linked. It counts those of the whole pool, since the sink may use any of them.
+func (s *Sink) Connections() int64 { return s.pool.shared.dialed.Load() }
 
 // LeftOut implements sinks.Selective.
 func (s *Sink) LeftOut() []string {
@@ -191,7 +195,7 @@ func (s *Sink) Begin() (sinks.Writer, error) {
 	return newLoad(s, t.layout), nil
 }
 
-// Close closes all connections at once. A running Commit fails with Retry.
+// Close ends the sink's sessions at once. A running Commit fails with Retry.
 func (s *Sink) Close() error {
 	if s.unwatch != nil {
 		s.unwatch()
@@ -224,33 +228,16 @@ func (s *Sink) setStale() {
 	s.mu.stale = true
 }
 
-// session runs f with a connection. If a connection from the pool turns out to be dead at its first
-// statement, f runs once more on a new one, because the server may have restarted.
+// session runs f with a connection. f must not start another session.
 func (s *Sink) session(ctx context.Context, doing string, f func(*session) error) error {
-	c, err := s.pool.get(ctx)
-	if err != nil {
-		return s.failure(doing, err)
-	}
-	answered, err := s.lend(c, f)
-	if err != nil && c.reused && !answered && !pgconn.Timeout(err) && ctx.Err() == nil {
-		s.pool.flush()
-		if c, err = s.pool.dial(ctx); err != nil {
-			return s.failure(doing, err)
-		}
-		_, err = s.lend(c, f)
-	}
-	if err != nil {
+	return s.sessionFor(ctx, ordinary, doing, f)
+}
+
+func (s *Sink) sessionFor(ctx context.Context, p purpose, doing string, f func(*session) error) error {
+	if err := s.pool.run(ctx, p, s.opts.StatementTimeout, f); err != nil {
 		return s.failure(doing, err)
 	}
 	return nil
-}
-
-// lend runs f and returns c to the pool. answered is true if the server has answered anything.
-func (s *Sink) lend(c *conn, f func(*session) error) (answered bool, err error) {
-	defer s.pool.put(c)
-	ss := &session{conn: c.PgConn, timeout: s.opts.StatementTimeout}
-	err = f(ss)
-	return ss.answered, err
 }
 
 // Config is the section postgres of a stream's configuration. Package config explains the tags.
@@ -270,6 +257,7 @@ type Config struct {
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	NUL              string           `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
+	MaxConnections   int              `yaml:"max_connections" default:"10" min:"3" max:"1000" doc:"Size of the connection pool on each node. All sinks with the same dsn, password_file and max_connections share one pool."`
 	Batch            BatchConfig      `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
 
 	derived bool // the sink takes a derived table
@@ -366,7 +354,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	}
 	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
-		exactCreates: d.ExactCreates})
+		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections})
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 			return
 		}
 		stopped := false
-		err := s.session(ctx, "read the rows of "+p.String(), func(ss *session) error {
+		err := s.sessionFor(ctx, maintenance, "read the rows of "+p.String(), func(ss *session) error {
 			err := scan.run(ctx, ss, func(r sinks.StoredRow) bool { return yield(r, nil) })
 			stopped = errors.Is(err, errReadStopped)
 			return err
@@ -181,7 +181,7 @@ func (r *rowScan) normalize(ctx context.Context, t storedType, v datum.Value) (o
 		return out, nil
 	}
 	st := sql("SELECT pg_catalog.to_json(v) FROM pg_catalog.json_to_record($1) AS r (v "+t.sqlType+")", `{"v":`+v.String()+"}")
-	err = r.sink.session(ctx, "parse a value as "+t.sqlType, func(ss *session) error {
+	err = r.sink.sessionFor(ctx, maintenance, "parse a value as "+t.sqlType, func(ss *session) error {
 		results, err := ss.batch(ctx, sql(outputSettingsSQL), st)
 		var refused *pgconn.PgError
 		// Input functions report data errors, domain violations, syntax errors and, in extensions, internal errors.

@@ -29,7 +29,7 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 		return "", nil
 	}
 	change, _ := s.table().retyping(f)
-	err = s.session(ctx, "alter "+change.table.name.String(), func(ss *session) (err error) {
+	err = s.sessionFor(ctx, maintenance, "alter "+change.table.name.String(), func(ss *session) (err error) {
 		if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL statement_timeout = 0"), sql("SET LOCAL row_security = off"),
 			sql("SET LOCAL lock_timeout = '5s'"), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
 			return err

@@ -122,7 +122,7 @@ func (s *Sink) search(ctx context.Context, p record.Partition, q sinks.Query, se
 	st := sql(fmt.Sprintf(searchSQL, t.name.sql(), t.coverage.sql(), bare, matches, key)+selectSQL,
 		p.Topic, number(p), offset(q.Below), topicID(p), generation(p),
 		keyArray(q.Keys), fmt.Sprint(q.First), fmt.Sprint(q.Last), t.name.table, keyArray(q.Framed))
-	err = s.session(ctx, "search the rows of "+p.String(), func(ss *session) (err error) {
+	err = s.sessionFor(ctx, maintenance, "search the rows of "+p.String(), func(ss *session) (err error) {
 		// With row_security on, rows that a policy hides would seem to be gone.
 		if _, err := ss.batch(ctx, sql("BEGIN READ ONLY"), sql("SET LOCAL statement_timeout = 0"),
 			sql("SET LOCAL row_security = off")); err != nil {

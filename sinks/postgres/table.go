@@ -59,7 +59,7 @@ func (s *Sink) reopen(ctx context.Context, readOnly bool) error {
 		return s.blocks("%v", s.badName)
 	}
 	var t *table
-	err := s.session(ctx, "open "+s.shownName(), func(ss *session) error {
+	err := s.openSession(ctx, func(ss *session) error {
 		found, err := s.open(ctx, ss, readOnly)
 		if err != nil {
 			return err
@@ -82,6 +82,15 @@ func (s *Sink) reopen(ctx context.Context, readOnly bool) error {
 		s.opts.Log.Warn("no unique index on exactly _twg_record_id: merges are slow, because they read the whole table; create one if you can", "table", t.name.String())
 	}
 	return nil
+}
+
+// openSession runs f, which takes openLock. It first caches the stream's id, so that other sinks do not wait
+// for this stream's raw store.
+func (s *Sink) openSession(ctx context.Context, f func(*session) error) error {
+	if _, err := s.streamID(ctx); err != nil {
+		return err
+	}
+	return s.sessionFor(ctx, opening, "open "+s.shownName(), f)
 }
 
 func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, error) {
