@@ -36,6 +36,10 @@ type source struct {
 	epochs atomic.Uint64
 	halted atomic.Pointer[halt] // of the listing
 
+	leaseQueue leaseQueue                      // nil if deps.Leases has none
+	leased     atomic.Int32                    // leases of logs that this node has
+	request    atomic.Pointer[context.Context] // see RequestOwnership
+
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	closing sync.Once
@@ -60,7 +64,8 @@ func New(origin Origin, opt Options, deps sources.Deps) sources.Source {
 	if !opt.Leased {
 		deps.Leases = nil
 	}
-	return &source{origin: origin, opt: opt, deps: deps, pacer: flow.Pacer{Rate: opt.Rate},
+	queue, _ := deps.Leases.(leaseQueue)
+	return &source{origin: origin, opt: opt, deps: deps, leaseQueue: queue, pacer: flow.Pacer{Rate: opt.Rate},
 		stop: func() {}, closed: make(chan struct{}), workers: map[Log]*worker{}}
 }
 

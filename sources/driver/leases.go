@@ -47,12 +47,15 @@ func (w *worker) claimLease(ctx context.Context, name string) (owned context.Con
 		var err error
 		if s.share.reserve(w, end) {
 			var lease sources.Lease
-			if lease, err = tryLease(ctx, s.deps.Leases, name); lease != nil || err == nil && holderOf(ctx, s.deps.Leases, name) == sources.ThisNode {
+			if lease, err = s.obtainLease(ctx, name); lease != nil || err == nil && holderOf(ctx, s.deps.Leases, name) == sources.ThisNode {
 				var keeping sync.WaitGroup
 				guard.Go(ctx, &keeping, func() { lease = keepLease(owned, s.deps.Leases, name, lease, end) })
+				guard.Go(ctx, &keeping, func() { s.yieldOnRequest(owned, name, end) })
+				s.leased.Add(1)
 				return owned, func() {
 					end(nil)
 					keeping.Wait()
+					s.leased.Add(-1)
 					releaseLease(lease)
 					s.share.free(w)
 				}, nil

@@ -190,3 +190,6 @@ func (r *reader) Close() error {
 	r.stop()
 	return r.client.close()
 }
+
+// Pinned implements driver.Pinner: an interrupted endpoint is read again from its start.
+func (*download) Pinned() bool { return true }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,6 +29,8 @@ type member struct {
 	name   string // group.instance.id; empty if it has none
 	cancel context.CancelFunc
 	ended  chan struct{}
+
+	requests atomic.Int32 // calls of RequestOwnership that still apply
 }
 
 // join joins the group in the background. The caller holds mu.
@@ -68,7 +71,7 @@ func (s *Source) memberOptions(ctx context.Context, m *member) []kgo.Opt {
 	}
 	return append(opts,
 		kgo.WithContext(ctx), kgo.ConsumerGroup(s.o.Group), kgo.ConsumeTopics(names...),
-		kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.DisableAutoCommit(),
+		kgo.Balancers(assignor{kgo.CooperativeStickyBalancer(), &m.requests}), kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(session), kgo.HeartbeatInterval(min(heartbeatEvery, session/3)),
 		kgo.MetadataMaxAge(refreshEvery), kgo.MetadataMinAge(time.Second), // finds new topics
 		kgo.MaxConcurrentFetches(0),

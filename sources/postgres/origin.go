@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
@@ -25,6 +26,7 @@ type origin struct {
 	deps    sources.Deps
 	server  server
 	running sync.WaitGroup
+	copying atomic.Bool
 
 	// Only the current session uses these.
 	schemas  map[string]sources.Header
@@ -46,6 +48,9 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 	server, err := c.server()
 	return &origin{config: c, deps: deps, server: server, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
+
+// Pinned implements driver.Pinner: an interrupted copy starts again.
+func (o *origin) Pinned() bool { return o.copying.Load() }
 
 func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
 	names, err := o.list(ctx)

@@ -70,6 +70,8 @@ func (s *session) round(ctx context.Context) (err error) {
 		return s.follow(ctx, s.conn, 0)
 	}
 	hangUp(s.conn)
+	s.copying.Store(true)
+	defer s.copying.Store(false)
 	for _, t := range due {
 		if err := s.copy(ctx, t.Name); err != nil {
 			return fmt.Errorf("copying %s: %w", t.Name, err)

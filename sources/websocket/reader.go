@@ -282,3 +282,6 @@ func (r *reader) Close() error {
 	}
 	return r.client.Close()
 }
+
+// Pinned implements driver.Pinner: messages between two connections may be lost.
+func (*origin) Pinned() bool { return true }

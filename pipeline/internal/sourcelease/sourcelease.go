@@ -48,12 +48,36 @@ func (l Leases) Try(ctx context.Context, name string) (sources.Lease, error) {
 	return held, nil
 }
 
+// Acquire waits in a lease's queue until it is granted or ctx ends.
+func (l Leases) Acquire(ctx context.Context, name string) (sources.Lease, error) {
+	held, err := l.Client.Acquire(ctx, l.key(name), ttl)
+	if err != nil {
+		return nil, err
+	}
+	return held, nil
+}
+
+// Awaited reports whether a node is known to wait for a lease.
+func (l Leases) Awaited(ctx context.Context, name string) bool {
+	info, err := l.Client.Observe(ctx, l.key(name))
+	return err == nil && info.Waiting > 0
+}
+
+// HolderName returns the client that holds a lease, or "".
+func (l Leases) HolderName(ctx context.Context, name string) (string, error) {
+	info, err := l.Client.Observe(ctx, l.key(name))
+	if err != nil || !info.Held || l.abandoned(info) {
+		return "", err
+	}
+	return info.Holder, nil
+}
+
 // Holder implements sources.Leases.
 func (l Leases) Holder(ctx context.Context, name string) (sources.LeaseHolder, error) {
-	switch info, err := l.Client.Observe(ctx, l.key(name)); {
-	case err != nil || !info.Held || l.abandoned(info):
+	switch holder, err := l.HolderName(ctx, name); holder {
+	case "":
 		return sources.NoNode, err
-	case info.Holder == l.Self:
+	case l.Self:
 		return sources.ThisNode, nil
 	}
 	return sources.AnotherNode, nil
