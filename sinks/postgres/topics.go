@@ -90,7 +90,7 @@ func (m *topicTables) CheckAccess(ctx context.Context) error {
 func (m *topicTables) Open(ctx context.Context) error {
 	s := m.root
 	t := &table{}
-	err := s.session(ctx, "open "+s.shownName(), func(ss *session) (err error) {
+	err := s.openSession(ctx, func(ss *session) (err error) {
 		if t.name, err = s.lockSchema(ctx, ss); err != nil {
 			return err
 		}

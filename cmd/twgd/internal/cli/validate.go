@@ -72,6 +72,7 @@ func (prog *Program) validateCommand() *cobra.Command {
 			out.Connections = append(out.Connections, tryAll(cmd.Context(), cfg)...)
 			out.Notes = append(out.Notes, sourceCaveats(cmd.Context(), cfg, out.Connections)...)
 			out.Notes = append(out.Notes, sinkCaveats(cmd.Context(), cfg)...)
+			out.Notes = append(out.Notes, poolNotes(cmd.Context(), cfg, out.Connections)...)
 		}
 		refused := checkStoredFormat(cmd.Context(), cfg, *connect)
 		out.Connections = append(out.Connections, refused...)
