@@ -34,10 +34,11 @@ type Options struct {
 	Shared        bool           // other nodes use the same leases, so any of them may recover any partition
 	RecoveryShare func() float64 // the part of its time that recovery may use
 
-	Peers   *liveness.View // which other nodes have failed or left; nil without a cluster
-	Notices *notice.Board  // of changes in object stores; nil without a cluster
-	Dedup   *DedupSet      // nil without a cluster
-	Flow    *FlowControl   // nil: the stream is never throttled
+	Peers    *liveness.View // which other nodes have failed or left; nil without a cluster
+	Notices  *notice.Board  // of changes in object stores; nil without a cluster
+	Dedup    *DedupSet      // nil without a cluster
+	Balancer *Balancer      // nil without a cluster
+	Flow     *FlowControl   // nil: the stream is never throttled
 
 	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.
@@ -164,6 +165,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 		guard.Go(ctx, &running, func() { s.retain(recovering, o) })
 		guard.Go(ctx, &running, func() { s.expire(recovering, o) })
 		guard.Go(ctx, &running, func() { o.forgetter.Run(recovering) })
+		guard.Go(ctx, &running, func() { s.balance(recovering, o) })
 	}
 	if s.opt.Ingest && s.opt.Flow != nil {
 		guard.Go(ctx, &running, func() { s.regulate(recovering, o) })

@@ -26,7 +26,8 @@ type clusterNode struct {
 	store objstore.Bucket // backups; nil if none are configured
 	peers liveness.View
 
-	notices *notice.Board
+	notices  *notice.Board
+	balancer pipeline.Balancer
 }
 
 // openCluster creates the cluster node. It listens, but takes no part before run. At cluster.size 0
@@ -138,7 +139,7 @@ func (p *clusterNode) status() (json.RawMessage, error) {
 // set.
 func (p *clusterNode) coordinate(o *pipeline.Options) {
 	o.Leases, o.Shared, o.RecoveryShare = p.node.Leases(), true, p.recoveryShare
-	o.Peers, o.Notices = &p.peers, p.notices
+	o.Peers, o.Notices, o.Balancer = &p.peers, p.notices, &p.balancer
 	o.Dedup = &pipeline.DedupSet{Proposer: p.node.Dedup(), Key: p.node.DedupKey, Stats: p.node.DedupStats, Starting: p.node.Starting, Leader: p.node.DedupLeader()}
 }
 
