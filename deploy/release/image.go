@@ -69,6 +69,27 @@ func (r *release) image(context.Context) error {
 	return r.create("twgd_"+r.version+"_image.tar", func(w io.Writer) error { return writeTar(w, r.time, entries) })
 }
 
+// imageOnly makes the image of a program that is already built, and the chart that refers to it.
+func (r *release) imageOnly(ctx context.Context, program string) error {
+	p, err := r.preparePrebuilt(ctx, "-image")
+	if err != nil {
+		return err
+	}
+	if err := checkMachine(p, program); err != nil {
+		return err
+	}
+	if program, err = filepath.Abs(program); err != nil {
+		return err
+	}
+	if err := os.Symlink(program, r.binaryPath(p)); err != nil {
+		return err
+	}
+	if err := r.image(ctx); err != nil {
+		return err
+	}
+	return r.chart(ctx)
+}
+
 // load is an element of manifest.json.
 type load struct {
 	Config   string

@@ -4,7 +4,6 @@ import (
 	"archive/zip"
 	"context"
 	"debug/elf"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -35,20 +34,14 @@ func (r *release) lambda(p platform, program string) error {
 
 // lambdaOnly packages a program that is already built, and leaves the other files of the output alone.
 func (r *release) lambdaOnly(ctx context.Context, program string) error {
-	if len(r.platforms) != 1 {
-		return errors.New("-lambda needs the program's platform, such as -platforms linux/amd64")
-	}
-	p := r.platforms[0]
-	if err := errors.Join(os.MkdirAll(r.out, 0o755), os.MkdirAll(filepath.Dir(r.thirdPartyPath(p)), 0o755)); err != nil {
-		return err
-	}
-	if err := r.licences(ctx, p); err != nil {
+	p, err := r.preparePrebuilt(ctx, "-lambda")
+	if err != nil {
 		return err
 	}
 	return r.lambda(p, program)
 }
 
-// checkMachine fails unless Lambda can run the program on a platform.
+// checkMachine fails unless the program is built for that Linux platform.
 func checkMachine(p platform, program string) error {
 	f, err := elf.Open(program)
 	if err != nil {
@@ -56,7 +49,7 @@ func checkMachine(p platform, program string) error {
 	}
 	defer f.Close()
 	if want, ok := map[string]elf.Machine{"linux/amd64": elf.EM_X86_64, "linux/arm64": elf.EM_AARCH64}[p.String()]; !ok || f.Machine != want {
-		return fmt.Errorf("%s is built for %v, and cannot be a Lambda package for %v", program, f.Machine, p)
+		return fmt.Errorf("%s is built for %v, and cannot be packaged for %v", program, f.Machine, p)
 	}
 	return nil
 }

@@ -38,14 +38,15 @@ func main() {
 	out := flag.String("out", "dist", "output directory; existing contents are removed")
 	platforms := flag.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64", "target platforms")
 	lambda := flag.String("lambda", "", "only make the Lambda package of this `program`, which is already built")
+	image := flag.String("image", "", "only make the chart and the image of this `program`, which is already built")
 	flag.Parse()
-	if err := run(ctx, *root, *out, *platforms, *lambda); err != nil {
+	if err := run(ctx, *root, *out, *platforms, *lambda, *image); err != nil {
 		fmt.Fprintln(os.Stderr, "dist:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, root, out, platforms, lambda string) (err error) {
+func run(ctx context.Context, root, out, platforms, lambda, image string) (err error) {
 	r := &release{}
 	if r.root, err = filepath.Abs(root); err != nil {
 		return err
@@ -70,7 +71,22 @@ func run(ctx context.Context, root, out, platforms, lambda string) (err error) {
 	if lambda != "" {
 		return r.lambdaOnly(ctx, lambda)
 	}
+	if image != "" {
+		return r.imageOnly(ctx, image)
+	}
 	return r.make(ctx)
+}
+
+// preparePrebuilt prepares packaging a program that is already built, and returns its platform.
+func (r *release) preparePrebuilt(ctx context.Context, option string) (platform, error) {
+	if len(r.platforms) != 1 {
+		return platform{}, fmt.Errorf("%s needs the program's platform, such as -platforms linux/amd64", option)
+	}
+	p := r.platforms[0]
+	if err := errors.Join(os.MkdirAll(r.out, 0o755), os.MkdirAll(filepath.Dir(r.thirdPartyPath(p)), 0o755)); err != nil {
+		return p, err
+	}
+	return p, r.licences(ctx, p)
 }
 
 // step makes a part of the output.
