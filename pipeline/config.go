@@ -101,6 +101,8 @@ type QuarantineConfig struct {
 	Budget config.Size     `yaml:"budget" default:"64MiB" min:"64KiB" doc:"Write queue size; overflow is dropped and counted."`
 
 	config.Choice[sinks.Config] `choice:"quarantine" optional:"true"` // a write-only sink that also gets the rejects
+
+	former config.Location // the default location, if To is another: it may still have rows
 }
 
 // RecoveryConfig configures the replay from raw.
@@ -162,9 +164,7 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 	if !d.Given(path + ".raw.compression") {
 		s.Raw.Compression = s.Raw.defaultCompression()
 	}
-	if !d.Given(path + ".quarantine.to") {
-		s.completeQuarantine(d, path, dataDir)
-	}
+	s.completeQuarantine(d, path, dataDir)
 	for j := range s.Sinks {
 		k, at := &s.Sinks[j], fmt.Sprintf("%s.sinks[%d].", path, j)
 		k.relaxed = !k.Durable && d.Given(at+"durable")
@@ -184,11 +184,18 @@ func (s *Config) Parts() sources.Parts {
 
 func (s *Config) completeQuarantine(d *config.File, path, dataDir string) {
 	dir, err := filepath.Abs(dataDir)
+	local := config.Directory(filepath.Join(dir, "quarantine"))
+	if d.Given(path + ".quarantine.to") {
+		if err == nil && local.Place() != s.Quarantine.To.Place() {
+			s.Quarantine.former = local
+		}
+		return
+	}
 	if err != nil {
 		d.Problem(path+".quarantine.to", config.Problem{Text: "missing required key: no default can be derived from node.data_dir"})
 		return
 	}
-	s.Quarantine.To = config.Directory(filepath.Join(dir, "quarantine"))
+	s.Quarantine.To = local
 	if d.Hidden("node.data_dir") {
 		d.Hide(path + ".quarantine.to")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"sync"
@@ -35,7 +36,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 	}
 	opt.Quarantine = func(ctx context.Context, gone func(*quarantine.Row) bool) error {
 		_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
-		return err
+		return errors.Join(err, s.cfg.eraseFormerQuarantine(ctx, gone))
 	}
 	opt.Oldest = func(created time.Time) { s.opt.Metrics.oldestRequest(s.cfg.Name, created) }
 	if _, local := o.bucket.Local(); local { // looking costs no request
@@ -53,6 +54,20 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 		}
 	}
 	return forget.NewWorker(opt)
+}
+
+// eraseFormerQuarantine removes rows that this node quarantined before quarantine.to was set.
+func (c *Config) eraseFormerQuarantine(ctx context.Context, gone func(*quarantine.Row) bool) error {
+	former := c.Quarantine.former
+	if former == "" || errors.Is(MustExist(former, "quarantine"), fs.ErrNotExist) {
+		return nil
+	}
+	bucket, err := objstore.Open(ctx, string(former), objstore.Options{})
+	if err != nil {
+		return fmt.Errorf("opening the quarantine in node.data_dir: %w", err)
+	}
+	_, err = quarantine.Erase(ctx, bucket, c.Name, gone)
+	return errors.Join(err, bucket.Close())
 }
 
 // FindErasures makes the stream look for new erasure requests now.

@@ -51,6 +51,10 @@ func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b o
 		if within > 0 {
 			begin = time.Now().Add(-time.Duration(within))
 		}
+		i := slices.IndexFunc(cfg.Streams, func(c pipeline.Config) bool { return c.Name == s.Name })
+		if cfg.Cluster.Size > 1 && !cfg.Given(fmt.Sprintf("streams[%d].quarantine.to", i)) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "note: this is only this node's quarantine; set quarantine.to to a location that all nodes share")
+		}
 		b, files, err := openQuarantine(cmd.Context(), s, *sink, begin)
 		if err != nil {
 			return err
