@@ -40,6 +40,8 @@ type Options struct {
 	// after they were cancelled.
 	Grace time.Duration
 	Log   *slog.Logger
+
+	Listening func() []string // reasons why senders should use another node, for /live?listeners
 }
 
 // Server listens from the moment it is created.
@@ -257,10 +259,12 @@ func headers(h http.Handler) http.Handler {
 	})
 }
 
-func (s *Server) live(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	var reasons []string
 	if err := s.options.Live(); err != nil {
 		reasons = []string{err.Error()}
+	} else if r.URL.Query().Has("listeners") { // not a route, so that the chart can also probe earlier releases
+		reasons = s.options.Listening()
 	}
 	answer(w, reasons)
 }

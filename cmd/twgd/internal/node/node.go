@@ -159,7 +159,7 @@ func (n *Node) open() (err error) {
 func (n *Node) listen() (_ *admin.Server, err error) {
 	c := &n.cfg.Node
 	o := admin.Options{
-		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Views: map[string]func(context.Context) any{
+		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]func(context.Context) any{
 			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
 		Metrics: promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
 	}

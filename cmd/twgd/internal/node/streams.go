@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // streams runs the node's streams. They can be added, replaced and removed while the others run.
@@ -38,6 +39,7 @@ type streams struct {
 // running is a stream with its goroutine.
 type running struct {
 	*pipeline.Stream
+	listens bool  // senders connect to its source on any node
 	refusal error // why it is blocked and not open; guarded by streams.mu
 	stop    context.CancelFunc
 	stopped bool          // on purpose; guarded by streams.mu
@@ -61,6 +63,8 @@ func (s *streams) new(c *pipeline.Config) *running {
 		opt.Refused = func(refusal error) { s.attempted(r, refusal) }
 	}
 	r.Stream = pipeline.New(c, opt)
+	source := sources.Describe(c.Source.Options)
+	r.listens = source.PerNode && source.Position == sources.PositionInSender
 	return r
 }
 
