@@ -38,7 +38,7 @@ LONG = $(call packages,testing\.Short)
 
 # Every test with the tag e2e belongs to one target: by its package if that is listed here, otherwise by its name.
 E2E_CLUSTER := ./test/cluster ./test/netlab
-E2E_SEPARATE := $(E2E_CLUSTER) ./test/servers ./test/compat ./test/memory ./test/soak ./test/kill ./test/churn ./test/chaos ./test/dist
+E2E_SEPARATE := $(E2E_CLUSTER) ./test/servers ./test/compat ./test/memory ./test/soak ./test/kill ./test/churn ./test/chaos ./test/dist ./test/kubernetes
 e2e_packages = $(filter-out $(E2E_SEPARATE),$(call packages,$(1)))
 # Outside ./test, those tests call a package instead of the binary, so Go can cache their results.
 E2E_PROGRAM = $(filter ./test/%,$(call e2e_packages,^//go:build.*e2e))
@@ -282,11 +282,11 @@ dist-test: tools
 	$(GO) -C deploy vet -tags e2e ./...
 	cd deploy && $(GOTEST) -tags e2e -count=1 ./...
 
-##   kubernetes     install and upgrade the chart against a real Kubernetes API server
+##   kubernetes     upgrade, scale and repair the chart in real pods under load; needs root
 .PHONY: kubernetes
 kubernetes: E2E_TIMEOUT = 40m
-kubernetes: go
-	cd deploy && $(GOTEST) -tags e2e,kubernetes -count=1 -timeout $(E2E_TIMEOUT) -run '^TestKubernetes' ./charttest $(ARGS)
+kubernetes: build tools
+	$(E2E) -v ./test/kubernetes $(ARGS)
 
 ##   arm64          run the codec, format, state and SQL tests and the demo under qemu for arm64
 .PHONY: arm64
