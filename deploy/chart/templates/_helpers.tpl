@@ -31,7 +31,8 @@ node:
 {{- $name := include "twgd.name" . }}
 {{- $join := list }}
 {{- range until (int $pods) }}{{ $join = append $join (printf "%s-%d.%s:7481" $name . $name) }}{{ end }}
-{{- $cluster := dict "name" (default .Release.Name .Values.cluster.name) "size" (int .Values.cluster.size) "resume_with" "lowest" "join" (append $join (printf "%s:7481" $name)) "secret" "${file:/etc/twgd/secrets/cluster/secret}" }}
+{{- $cluster := dict "name" (default .Release.Name .Values.cluster.name) "size" (int .Values.cluster.size) "join" (append $join (printf "%s:7481" $name)) "secret" "${file:/etc/twgd/secrets/cluster/secret}" }}
+{{- if not (include "twgd.oldImage" .) }}{{ $_ := set $cluster "resume_with" "lowest" }}{{ end }}
 cluster:
   {{- merge (deepCopy .Values.cluster.config) $cluster | toYaml | nindent 2 }}
 {{- end }}
@@ -75,6 +76,11 @@ data:
 {{- $start := toDate "2006-01-02" "2000-01-01" }}
 {{- $end := dateModify (get .Values.node "shutdown_grace" | default "25s" | toString) $start }}
 {{- max .Values.terminationGracePeriodSeconds (add (sub (unixEpoch $end) (unixEpoch $start)) 10) }}
+{{- end }}
+
+{{/* Not empty if image.tag pins a release up to 0.3, which refuses newer keys and flags. */}}
+{{- define "twgd.oldImage" -}}
+{{- regexFind `^v?0\.[123]\.` .Values.image.tag }}
 {{- end }}
 
 {{- define "twgd.scheme" -}}

@@ -1,5 +1,5 @@
-{{- /* With --reuse-values from an earlier chart, the value is absent. Releases up to 0.3 lack the flags. */}}
-{{- if and (ne (get .Values "validate" | toString) "false") (not (regexMatch `^v?0\.[123]\.` .Values.image.tag)) }}
+{{- /* With --reuse-values from an earlier chart, the value is absent. */}}
+{{- if and (ne (get .Values "validate" | toString) "false") (not (include "twgd.oldImage" .)) }}
 {{- $name := printf "%s-validate" (include "twgd.name" .) }}
 {{- /* The pod of a node, with its variables and Secrets, but with the new files and without its data. */}}
 {{- $args := list "validate" "-c" "/etc/twgd/conf.d" "--previous" "/etc/twgd/previous" "--allow-unchecked" }}
