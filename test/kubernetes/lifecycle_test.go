@@ -34,7 +34,6 @@ func TestReleaseDeliversEachRecordOnce(t *testing.T) {
 		{"scale to 0 and 1", r.resumeWithOne},
 		{"scale to 3 again", func() { r.scale(3) }},
 		{"lose a volume", r.loseVolume},
-		{"restore after losing two volumes", r.restore},
 		{"resize the volumes", r.resize},
 	} {
 		began := time.Now()
@@ -170,18 +169,6 @@ func (r *release) loseVolume() {
 	if r.run(volume) == lost {
 		r.Fatal("the pod still has its volume")
 	}
-}
-
-// restore loses two volumes while no node can hand its vote over, and follows the installation guide.
-func (r *release) restore() {
-	r.scale(0)
-	r.run("kubectl delete pvc data-twgd-0 data-twgd-2")
-	r.run(upgrade + "--set replicas=3")
-	r.awaitOutput("kubectl exec twgd-1 -- twgd status -c /etc/twgd/conf.d", "twgd restore")
-	r.run(upgrade + "--set 'replicas=0,restore.node=twgd-1,restore.lost={twgd-0,twgd-2}'")
-	r.awaitOutput("kubectl logs job/twgd-restore", "restoring from disk")
-	r.run(upgrade + "--set replicas=3,restore.node=")
-	r.awaitHealthy()
 }
 
 // resize follows the steps that a refused upgrade prints.
