@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -39,6 +40,16 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}
 	}
 	return deps
+}
+
+// ListenAddress returns the address on which the source accepts records now, or the zero value.
+func (s *Stream) ListenAddress() netip.AddrPort {
+	if o, _ := s.state(); o != nil {
+		if source, ok := o.source.(interface{ ListenAddress() netip.AddrPort }); ok {
+			return source.ListenAddress()
+		}
+	}
+	return netip.AddrPort{}
 }
 
 // firstStart asks raw for the stream's first offsets. The source retries slowly, and reports the error.

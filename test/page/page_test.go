@@ -173,6 +173,27 @@ func (s *scene) happened() any {
 	return list
 }
 
+// serve returns the URL of a page with this overview, and the scene's history and events.
+func (s *scene) serve(t *testing.T, overview func() any) string {
+	dir, err := os.MkdirTemp("", "page")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	view := func(v func() any) func(context.Context) any { return func(context.Context) any { return v() } }
+	server, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", DataDir: dir, Metrics: http.NotFoundHandler(), Log: slog.New(slog.DiscardHandler), Grace: time.Second,
+		Live: func() error { return nil }, Ready: func() []string { return nil },
+		Views: map[string]func(context.Context) any{"overview": view(overview), "history": view(s.past), "events": view(s.happened)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- server.Run(ctx) }()
+	t.Cleanup(func() { cancel(); <-done })
+	return server.URL()
+}
+
 func TestPage(t *testing.T) {
 	browser, err := servers.Chromium(t.Context())
 	if err != nil {
@@ -181,23 +202,8 @@ func TestPage(t *testing.T) {
 	for _, s := range scenes {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			dir, err := os.MkdirTemp("", "page")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer os.RemoveAll(dir)
-			view := func(v func() any) func(context.Context) any { return func(context.Context) any { return v() } }
-			server, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", DataDir: dir, Metrics: http.NotFoundHandler(), Log: slog.New(slog.DiscardHandler), Grace: time.Second,
-				Live: func() error { return nil }, Ready: func() []string { return nil },
-				Views: map[string]func(context.Context) any{"overview": view(s.overview), "history": view(s.past), "events": view(s.happened)}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			ctx, cancel := context.WithCancel(t.Context())
-			done := make(chan error, 1)
-			go func() { done <- server.Run(ctx) }()
-			defer func() { cancel(); <-done }()
-			text, err := browser.Open(t.Context(), server.URL())
+			url := s.serve(t, s.overview)
+			text, err := browser.Open(t.Context(), url)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -218,10 +224,37 @@ func TestPage(t *testing.T) {
 				folder = "../../docs/images"
 			}
 			if folder != "" {
-				if err := browser.Picture(t.Context(), server.URL(), folder+"/page-"+s.name+".png"); err != nil {
+				if err := browser.Picture(t.Context(), url, folder+"/page-"+s.name+".png"); err != nil {
 					t.Error(err)
 				}
 			}
 		})
+	}
+}
+
+func TestPageOpensWithOneLinePerStreamAndProblemsFirst(t *testing.T) {
+	browser, err := servers.Chromium(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := scene{parts: 1}
+	streams := make([]pipeline.Status, 50)
+	for i := range streams {
+		streams[i] = s.status(0, 1)
+		streams[i].Name, streams[i].Verdict.Level = fmt.Sprint("s", i), "good"
+	}
+	streams[10].Verdict.Level, streams[20].Verdict.Level, streams[49].Verdict.Level = "work", "warn", "bad"
+	overview := s.overview().(map[string]any)
+	overview["streams"] = streams
+	text, err := browser.Open(t.Context(), s.serve(t, func() any { return overview }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var closed []string
+	for _, match := range regexp.MustCompile(`<details class="stream" data-stream="(\w+)">`).FindAllStringSubmatch(text, -1) {
+		closed = append(closed, match[1])
+	}
+	if len(closed) != len(streams) || strings.Join(closed[:5], " ") != "s49 s20 s10 s0 s1" {
+		t.Errorf("the closed streams are %v, want all, starting with s49 s20 s10 s0 s1", closed)
 	}
 }

@@ -5,6 +5,7 @@ const historyEvery = 15000;
 let answered = null;
 let past = {end: 0, step_s: 15, plots: []}; // the last hour
 let asked = 0; // when the last hour and the events were asked for
+let shown = []; // the streams of the last response
 const opened = new Map(); // streams that somebody has opened or closed
 const drawn = new Map(); // stream → its plots
 
@@ -37,23 +38,33 @@ function show(now) {
 
 const words = (text) => text.replace(/[0-9][0-9,.]*/g, "#");
 
+const verdictLine = (v) => [element("span", health[v.level], "health " + v.level), element("span", v.text, v.level === "good" ? "" : v.level)];
+
 function showStreams(streams) {
+  shown = streams;
   const main = document.getElementById("streams");
   const gone = new Map([...main.children].map(e => [e.dataset.stream, e]));
-  streams.forEach((s, i) => {
+  const several = streams.length > 1;
+  main.classList.toggle("several", several);
+  main.style.setProperty("--name", `${Math.max(0, ...streams.map(s => s.name.length)) + 1}ch`);
+  problemsFirst(streams).forEach((s, i) => {
     let d = gone.get(s.name);
     gone.delete(s.name);
     if (!d) {
       d = element("details", undefined, "stream", element("summary"), element("div", undefined, "now"), element("div", undefined, "two plots"), element("div", undefined, "two detail"));
       d.dataset.stream = s.name;
-      d.querySelector("summary").addEventListener("click", () => opened.set(s.name, !d.open));
+      d.querySelector("summary").addEventListener("click", (e) => {
+        e.preventDefault();
+        opened.set(s.name, !d.open);
+        showStreams(shown);
+      });
       d.addEventListener("toggle", () => { if (d.open) plot(d, s.name); });
     }
     d.classList.toggle("sole", Boolean(s.sole_sink));
     if (main.children[i] !== d) main.insertBefore(d, main.children[i] || null);
-    const open = opened.get(s.name) ?? (streams.length === 1 || s.verdict.level === "bad" || s.verdict.level === "warn");
+    const open = opened.get(s.name) ?? !several;
     if (d.open !== open) d.open = open;
-    d.querySelector("summary").replaceChildren(element("b", s.name), ...(streams.length > 1 ? [element("span", s.verdict.text, s.verdict.level)] : [])); // a single one is told above
+    d.querySelector("summary").replaceChildren(element("b", s.name), ...(several ? verdictLine(s.verdict) : [])); // a single one is told above
     if (!open) return;
     const scrolled = d.querySelector(".tables .scroll")?.scrollLeft;
     d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s.flow), ...tableGraph(s), ...misfits(s));

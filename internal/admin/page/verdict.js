@@ -13,12 +13,16 @@ function quorum(c) {
 }
 
 const levels = ["good", "work", "warn", "bad"];
+const health = {good: "ok", work: "busy", warn: "warning", bad: "error"};
+
+// problemsFirst sorts a copy of streams by their verdicts, and otherwise keeps the order of the configuration.
+const problemsFirst = (streams) => [...streams].sort((a, b) => levels.indexOf(b.verdict.level) - levels.indexOf(a.verdict.level));
 
 // whole is the sentence at the top: the stream that needs attention most, or that all is well. rest says how
 // it is with the others.
 function whole(streams) {
   if (streams.length === 0) return {level: "good", text: "This node has no streams.", rest: ""};
-  const order = [...streams].sort((a, b) => levels.indexOf(b.verdict.level) - levels.indexOf(a.verdict.level));
+  const order = problemsFirst(streams);
   const worst = order[0], rate = streams.reduce((n, s) => n + s.rate, 0);
   const troubled = order.filter(s => s.verdict.level !== "good").length;
   const flow = `${count(Math.round(rate))} records/s`;

@@ -6,11 +6,11 @@ package push
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
-	"syscall"
+	"sync/atomic"
 
 	"golang.org/x/net/netutil"
 
@@ -77,9 +77,7 @@ func Probe(ctx context.Context, address string, files tlsfiles.Files) error {
 		return err
 	}
 	listener, err := listen(ctx, address)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("%w (expected if this stream is already running here)", err)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	return listener.Close()
@@ -102,7 +100,11 @@ type origin struct {
 	server  Server     // nil until the address is bound
 	ended   chan error // receives the result of Serve
 	serving sync.WaitGroup
+	bound   atomic.Pointer[net.TCPAddr] // nil unless Serve is running
 }
+
+// ListenAddress returns the bound address, or the zero value. It is safe for concurrent use.
+func (o *origin) ListenAddress() netip.AddrPort { return o.bound.Load().AddrPort() }
 
 // Logs binds the address, so that a failure blocks the whole stream and is retried.
 func (o *origin) Logs(ctx context.Context) ([]driver.Log, error) {
@@ -141,7 +143,12 @@ func (o *origin) serve(ctx context.Context) (err error) {
 	}
 	server, ended := o.opt.NewServer(o.inbox, config), make(chan error, 1)
 	o.server, o.ended = server, ended
-	guard.Go(ctx, &o.serving, func() { ended <- server.Serve(netutil.LimitListener(listener, MaxConnections)) })
+	o.bound.Store(listener.Addr().(*net.TCPAddr))
+	guard.Go(ctx, &o.serving, func() {
+		err := server.Serve(netutil.LimitListener(listener, MaxConnections))
+		o.bound.Store(nil)
+		ended <- err
+	})
 	return nil
 }
 

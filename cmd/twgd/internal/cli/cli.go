@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/fileowner"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
@@ -30,7 +32,8 @@ type Program struct {
 	node.Build
 	Format config.Format // of the configuration; see nodeconfig.Format
 
-	ownsProcess bool // Main is running, so process-wide defaults may change
+	ownsProcess bool      // Main is running, so process-wide defaults may change
+	adoptOwner  sync.Once // a reload must not change the owner of new files
 }
 
 // loadConfig reads and checks a configuration: a file, or all files of a directory.
@@ -42,16 +45,23 @@ func (prog *Program) loadConfig(path string) (*nodeconfig.Config, error) {
 func (prog *Program) loadAs(path string, peer nodeconfig.Peer) (*nodeconfig.Config, error) {
 	cfg, err := nodeconfig.Load(prog.Format, path, peer)
 	if err == nil {
-		prog.preferSpool(cfg)
+		prog.useDataDir(cfg)
 	}
 	return cfg, err
 }
 
-// preferSpool sends temporary files to the node's spool directory, because the system's may be small or read-only.
-func (prog *Program) preferSpool(cfg *nodeconfig.Config) {
-	if prog.ownsProcess {
-		scratch.Prefer(cfg.SpoolPath())
+// useDataDir gives new files to the node's user. It also sends temporary files to the node's spool directory, because
+// the system's may be small or read-only.
+func (prog *Program) useDataDir(cfg *nodeconfig.Config) {
+	if !prog.ownsProcess {
+		return
 	}
+	scratch.Prefer(cfg.SpoolPath())
+	prog.adoptOwner.Do(func() {
+		if err := fileowner.Adopt(cfg.Node.DataDir); err != nil {
+			fmt.Fprintln(os.Stderr, "twgd: warning:", termtext.Line(err.Error()))
+		}
+	})
 }
 
 // damagedExit returns the exit code for damaged data with the error, if it is one.

@@ -70,7 +70,7 @@ func (prog *Program) loadFor(cmd *cobra.Command, path string) (*nodeconfig.Confi
 	}
 	cfg, err := nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{}) // the first pass finds the streams and their registries
 	if err == nil {
-		prog.preferSpool(cfg)
+		prog.useDataDir(cfg)
 		stream, _ := cmd.Flags().GetString("stream") // empty if the command has no such flag
 		required = credentialsOf(cmd).sections(cfg, stream)
 		cfg, err = nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{})

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
@@ -69,14 +71,14 @@ func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error 
 	}
 	return show(cmd, body, func(to io.Writer) error {
 		happened, _, err := get[[]events.Event](ctx, c, "events")
-		return errors.Join(err, writeStatus(to, &st, happened))
+		return errors.Join(err, writeStatus(to, &st, happened, term.IsTerminal(int(os.Stdout.Fd()))))
 	})
 }
 
 // shownEvents is how many events `twgd status` ends with.
 const shownEvents = 5
 
-func writeStatus(to io.Writer, st *node.Overview, happened []events.Event) error {
+func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, terminal bool) error {
 	fmt.Fprintf(to, "node %s, twgd %s, up %s\n", st.Node.ID, st.Version, time.Duration(st.Node.Uptime)*time.Second)
 	if st.Node.Memory != nil {
 		fmt.Fprintln(to, " ", st.Node.Memory)
@@ -94,6 +96,14 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event) error
 			fmt.Fprintf(to, "  %s: configuration not applied: %s\n", n.ID, termtext.Line(n.Unapplied))
 		}
 	}
+	streams := problemsFirst(st.Streams)
+	if err := writeStreamSummary(to, streams); err != nil {
+		return err
+	}
+	if terminal && len(streams) > mostDetailed {
+		fmt.Fprintln(to, "\nfor partitions and sinks, add `| less`")
+		streams = nil
+	}
 	if len(st.Cluster) > 0 && string(st.Cluster) != "null" {
 		var c cluster.Status
 		if err := json.Unmarshal(st.Cluster, &c); err != nil {
@@ -102,8 +112,8 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event) error
 		fmt.Fprintln(to)
 		writeCluster(to, &c)
 	}
-	for i := range st.Streams {
-		s := &st.Streams[i]
+	for i := range streams {
+		s := &streams[i]
 		fmt.Fprintf(to, "\nstream %s: %s\n  %s\n", s.Name, s.State, termtext.Line(s.Verdict.Text))
 		if err := writePartitions(to, s, len(st.Nodes) > 1); err != nil {
 			return err

@@ -136,8 +136,9 @@ func (v *topView) lines() (out []string) {
 		out = append(out, v.line(colour, fmt.Sprintf(format, args...)))
 	}
 	add("quiet", "twgd %s on %s, %d/%d nodes, up %s   (q to quit, arrows to scroll)", v.st.Version, v.st.Node.ID, v.answering(), len(v.st.Nodes), time.Duration(v.st.Node.Uptime)*time.Second)
-	for i := range v.st.Streams {
-		s := &v.st.Streams[i]
+	streams := problemsFirst(v.st.Streams)
+	for i := range streams {
+		s := &streams[i]
 		add("", "")
 		add("bold", "%s", s.Name)
 		for _, part := range wrapped(termtext.Line(s.Verdict.Text), v.width-2) {

@@ -276,6 +276,7 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 			if err == nil && notChecked[i] != nil {
 				out[i].NotChecked = *notChecked[i]
 			}
+			err = out[i].acceptOwnListener(ctx, cfg.Node.DataDir, err)
 			if setup, ok := errors.AsType[*sources.SetupError](err); ok {
 				out[i].Error, out[i].Steps = "the server is not set up for this source", setup.Steps
 			} else if err != nil {

@@ -40,6 +40,7 @@ func (n *Node) commands() []admin.Command {
 			out, err := s.Resume(ctx, r)
 			return out, requestExit(err)
 		}},
+		{Name: ListenersCommand, Reads: true, Handle: n.listeners},
 		{Name: StreamCommand, Handle: n.relayAction},
 		{Name: "reload", Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
 			result, err := n.Reload(n.options.Load)
