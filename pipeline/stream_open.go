@@ -74,6 +74,9 @@ func (s *Stream) openStores(ctx context.Context) (*openStream, error) {
 		switch {
 		case err == nil:
 			return o, nil
+		case unsafeStore(refusal):
+			s.postpone("blocked", refusal.Error(), refusal)
+			<-ctx.Done()
 		case refusal != nil:
 			s.postpone("blocked", refusal.Error(), refusal)
 		default:
@@ -83,6 +86,13 @@ func (s *Stream) openStores(ctx context.Context) (*openStream, error) {
 			return nil, nil
 		}
 	}
+}
+
+// unsafeStore reports whether a probe has shown that a store breaks its guarantees. It must not be retried,
+// because such a store passes whenever the probe's requests happen not to overlap.
+func unsafeStore(err error) bool {
+	e, ok := errors.AsType[*objstore.Error](err)
+	return ok && e.Op == "probe" && errors.Is(e, objstore.ErrPermission)
 }
 
 // refusal converts an error of tryOpen that needs an operator to one that matches ErrRefused. It returns nil for others.
