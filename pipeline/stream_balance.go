@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/stream-arrow/twgd/pipeline/internal/balance"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
@@ -19,5 +20,14 @@ func (s *Stream) balance(ctx context.Context, o *openStream) {
 	}
 	// No stream has an empty name, so these leases are apart from those of the sources.
 	leases := sourcelease.Leases{Client: s.opt.Leases, Self: s.opt.client(), Peers: s.opt.Peers}
-	s.opt.Balancer.streams.Run(ctx, leases, balance.Stream{Name: s.cfg.Name, Source: source, Probe: s.cfg.Source.Options.Probe, Log: s.log})
+	probe := func(ctx context.Context) error {
+		for _, l := range o.lanes { // the present owner may still reach a sink that this node cannot
+			paused, _ := l.Paused()
+			if reason := l.Status().Reason; reason != "" && !paused {
+				return fmt.Errorf("sink %s: %s", l.Name(), reason)
+			}
+		}
+		return s.cfg.Source.Options.Probe(ctx)
+	}
+	s.opt.Balancer.streams.Run(ctx, leases, balance.Stream{Name: s.cfg.Name, Source: source, Probe: probe, Log: s.log})
 }
