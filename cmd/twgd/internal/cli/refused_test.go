@@ -47,6 +47,11 @@ func TestRefusedStreamIsRetriedWhileOthersRun(t *testing.T) {
 			})
 			l.edited(file, "{name: bills, ", "{name: bills, recovery: {window: 2000}, ")
 			l.wants(exit.Failed, []string{"streams[bills].recovery.window: changed, in effect", "stream orders is not running"}, "reload", "-c", file)
+			valid, err := os.ReadFile(file)
+			l.must(err)
+			l.replaceFile(file, strings.ReplaceAll(string(valid), "/raw", "/empty"))
+			l.wants(exit.Usage, []string{"streams[orders].raw.to: cannot be changed"}, "reload", "-c", file)
+			l.replaceFile(file, string(valid))
 			l.produceNumbers(1, 2)
 			l.until("bills reads", func() bool { p := l.status().Partitions; return len(p) == 1 && p[0].RawNext == 2 })
 

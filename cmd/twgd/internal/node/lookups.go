@@ -13,7 +13,7 @@ import (
 // changedLookups reads the files of lookups, and returns a change for each whose rows differ from those in effect.
 // It fails if a file that a table joins is refused, so that the streams continue with the rows that they have.
 // A stream that is already refused has no rows to keep, and must not prevent the reload of others.
-func changedLookups(from, to *nodeconfig.Config, refused map[string]bool) (changes []config.Change, err error) {
+func changedLookups(from, to *nodeconfig.Config, refused map[string]error) (changes []config.Change, err error) {
 	for _, s := range to.Streams {
 		var before []tables.LookupConfig
 		if i := slices.IndexFunc(from.Streams, func(old pipeline.Config) bool { return old.Name == s.Name }); i >= 0 {
@@ -21,7 +21,7 @@ func changedLookups(from, to *nodeconfig.Config, refused map[string]bool) (chang
 		}
 		for _, l := range s.Lookups {
 			digest, err := l.Digest()
-			if err != nil && !refused[s.Name] && s.Definitions().Joins(l.Name) {
+			if err != nil && refused[s.Name] == nil && s.Definitions().Joins(l.Name) {
 				return nil, fmt.Errorf("stream %s: %w", s.Name, err)
 			}
 			i := slices.IndexFunc(before, func(old tables.LookupConfig) bool { return old.Name == l.Name && old.File == l.File })

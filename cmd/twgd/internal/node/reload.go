@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -70,14 +71,14 @@ func (a Change) concerns(s *pipeline.Config) bool {
 }
 
 // judged returns the changes with their effects, or an error if one cannot be made under a running
-// program, or at all under the old name. A refused stream has not opened its store, so its location may be corrected.
-func judged(changes []config.Change, refused map[string]bool) (out []Change, err error) {
+// program, or at all under the old name. The location of a store that was refused may be corrected.
+func judged(changes []config.Change, refused map[string]error) (out []Change, err error) {
 	for _, c := range changes {
 		a := Change{c, effectOf(c.Path)}
 		if wholeStream.MatchString(c.Path) {
 			a.Effect = takesNothing
 		}
-		if m := storeLocation.FindStringSubmatch(c.Path); m != nil && refused[m[1]] {
+		if m := storeLocation.FindStringSubmatch(c.Path); m != nil && storeRefused(refused[m[1]]) {
 			a.Effect = takesReopening
 		}
 		if a.Effect == impossible && c.How == "changed" {
@@ -89,8 +90,14 @@ func judged(changes []config.Change, refused map[string]bool) (out []Change, err
 	return out, err
 }
 
+// storeRefused reports whether a stream was refused because it cannot use a store. After other refusals, such as
+// for a lookup file, raw has its history, which a new location would abandon.
+func storeRefused(refusal error) bool {
+	return errors.Is(refusal, errOtherStore) || errors.Is(refusal, objstore.ErrPermission) || errors.Is(refusal, objstore.ErrLocked)
+}
+
 // changesBetween returns the changes that a reload applies without a restart of the node, or why it is refused.
-func changesBetween(from, to *nodeconfig.Config, refused map[string]bool) ([]Change, error) {
+func changesBetween(from, to *nodeconfig.Config, refused map[string]error) ([]Change, error) {
 	options := slices.DeleteFunc(config.Compare(from.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
 	files, err := changedLookups(from, to, refused)
 	if err != nil {
@@ -102,7 +109,10 @@ func changesBetween(from, to *nodeconfig.Config, refused map[string]bool) ([]Cha
 // CheckChange returns an error if a node that runs from would refuse to change an option to its value in to.
 func CheckChange(from, to *nodeconfig.Config) error {
 	_, err := judged(config.Compare(from.Loaded(), to.Loaded()), nil)
-	return err
+	if err != nil {
+		return fmt.Errorf("%w\nif the new value only corrects how the same data is reached, skip this check (in the chart, with --set validate=false) and restart the nodes", err)
+	}
+	return nil
 }
 
 // applied returns the configuration that was applied last.
@@ -145,7 +155,7 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	}
 	stopped := map[string]bool{}
 	for _, st := range n.streamStatuses() {
-		stopped[st.Name] = st.State == "stopped" || refused[st.Name]
+		stopped[st.Name] = st.State == "stopped" || refused[st.Name] != nil
 	}
 	n.planMemory(to)
 	n.streams.replace(to.Streams, func(name string) bool { return !stopped[name] && n.keeps(name, to, changes) })

@@ -68,17 +68,17 @@ func (s *streams) new(c *pipeline.Config) *running {
 	return r
 }
 
-// refused returns the names of the streams whose last attempt to open was refused.
-func (s *streams) refused() map[string]bool {
+// refused returns the cause for each stream whose last attempt to open was refused.
+func (s *streams) refused() map[string]error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	names := map[string]bool{}
+	causes := map[string]error{}
 	for _, r := range s.list {
 		if r.refusal != nil {
-			names[r.Name()] = true
+			causes[r.Name()] = r.refusal
 		}
 	}
-	return names
+	return causes
 }
 
 // all returns the streams at present.
