@@ -68,7 +68,7 @@
 // For files and tables:
 //
 //	Interface   On    Enables                                    Without it
-//	Spot        Sink  Traits.Files                               Traits.Files must be false
+//	Spot        Sink  one file for each range of offsets         Traits.Files must be false
 //	Expirer     Sink  a retention period for files               files are kept forever
 //	PerTopic    Sink  a separate table for each topic            all topics share the destination
 //	Selective   Sink  tables that lack a column for some fields  every field is assumed to be stored
@@ -99,7 +99,7 @@
 //
 // # Level 3: repair and erase
 //
-// Implement [Eraser] and one of the first two rewriters. If erased rows can survive in the destination, add the
+// Implement [Eraser] and [TableRewriter] or [FileRewriter]. If erased rows can survive in the destination, add the
 // interface that finds or reports them. The bulk interfaces must give the same results as the plain ones.
 //
 //	Interface        On    Enables                                       Without it
