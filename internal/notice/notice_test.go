@@ -138,10 +138,11 @@ func TestAnotherNodeContinuesAStoppedPoll(t *testing.T) {
 		all := pollers(t, true, "a", "a")
 		time.Sleep(60500 * time.Millisecond)
 		pollsDuring(all, 10*time.Second)
+		polling := all[0]
 		if all[1].polls.Load() > 0 {
-			all[0], all[1] = all[1], all[0]
+			polling = all[1]
 		}
-		all[0].stop()
+		polling.stop()
 		if got := pollsDuring(all, 10*time.Second+slack+time.Second); got != 1 {
 			t.Errorf("%d polls after the polling node stopped, want 1", got)
 		}
