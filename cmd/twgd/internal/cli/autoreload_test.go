@@ -77,6 +77,7 @@ func TestValidateChecksAChange(t *testing.T) {
 	l.edited(file, "/raw", "/elsewhere")
 	l.wants(exit.Usage, []string{"raw.to: cannot be changed in place"}, args...)
 	l.edited(old, "format:", "formt:")
+	l.wants(exit.Incomplete, []string{"the change was not checked", "add --allow-unchecked"}, "validate", "-c", file, "--previous", old)
 	l.wants(exit.Done, []string{"the change was not checked"}, args...)
 	l.wants(exit.Usage, []string{"--previous"}, "validate", "-c", file, "--previous", old+".missing")
 }

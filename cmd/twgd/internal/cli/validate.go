@@ -38,7 +38,7 @@ func (prog *Program) validateCommand() *cobra.Command {
 	file := configFlag(cmd)
 	connect := cmd.Flags().Bool("connect", false, "test brokers, databases, registries and storage permissions; creates missing directories and the table _twg_coverage")
 	previous := cmd.Flags().String("previous", "", "the configuration that is running; fail if a reload would refuse the change from it")
-	allowUnchecked := cmd.Flags().Bool("allow-unchecked", false, "exit with code 0 instead of 6 if a query names columns that are not known yet")
+	allowUnchecked := cmd.Flags().Bool("allow-unchecked", false, "exit with code 0 instead of 6 if a query names columns that are not known yet, or the previous configuration cannot be loaded")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := prog.loadConfig(*file)
 		if problems := (config.Problems)(nil); errors.As(err, &problems) {
@@ -48,7 +48,7 @@ func (prog *Program) validateCommand() *cobra.Command {
 			return err
 		}
 		out := validation{Problems: config.Problems{}, Notes: []string{}, Connections: []connection{}}
-		if err := prog.checkChange(*previous, cfg, &out); err != nil {
+		if err := prog.checkChange(*previous, cfg, *allowUnchecked, &out); err != nil {
 			return err
 		}
 		var mistakes config.Problems
@@ -97,9 +97,9 @@ func (prog *Program) validateCommand() *cobra.Command {
 	return cmd
 }
 
-// checkChange refuses what a reload from the configuration at previous would. If that cannot be loaded, it only adds a
-// note, so that a broken configuration can be replaced.
-func (prog *Program) checkChange(previous string, cfg *nodeconfig.Config, out *validation) error {
+// checkChange refuses what a reload from the configuration at previous would. If that cannot be loaded, allowUnchecked
+// turns the failure into a note, so that a broken configuration can be replaced.
+func (prog *Program) checkChange(previous string, cfg *nodeconfig.Config, allowUnchecked bool, out *validation) error {
 	if previous == "" {
 		return nil
 	}
@@ -110,7 +110,11 @@ func (prog *Program) checkChange(previous string, cfg *nodeconfig.Config, out *v
 	format.Unused = func(string) bool { return true } // its secrets may be gone
 	from, err := nodeconfig.Load(format, previous, nodeconfig.Peer{})
 	if err != nil {
-		out.Notes = append(out.Notes, "the change was not checked, because the previous configuration cannot be loaded: "+inOneLine(err))
+		note := "the change was not checked, because the previous configuration cannot be loaded: " + inOneLine(err)
+		if !allowUnchecked {
+			return exit.With(exit.Incomplete, fmt.Errorf("%s; add --allow-unchecked to check only the new one", note))
+		}
+		out.Notes = append(out.Notes, note)
 		return nil
 	}
 	return exit.With(exit.Usage, node.CheckChange(from, cfg))
