@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/keylist"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -126,10 +127,10 @@ func (f *forgetFlags) selection(cmd *cobra.Command, keys []keylist.Entry) (s *fo
 		}
 		s.Where = append(s.Where, c)
 	}
-	if s.From, err = parseTime("--from", f.from); err != nil {
+	if s.From, err = period.ParseTime("--from", f.from); err != nil {
 		return nil, false, err
 	}
-	if s.To, err = parseTime("--to", f.to); err != nil {
+	if s.To, err = period.ParseTime("--to", f.to); err != nil {
 		return nil, false, err
 	}
 	if !s.From.IsZero() && !s.To.IsZero() && !s.From.Before(s.To) {
@@ -140,18 +141,6 @@ func (f *forgetFlags) selection(cmd *cobra.Command, keys []keylist.Entry) (s *fo
 		return nil, false, errors.New("--yes requires a selection: --key, --keys, --where, --file, --from or --to")
 	}
 	return s, asked, nil
-}
-
-func parseTime(flag, text string) (t time.Time, err error) {
-	if text == "" {
-		return t, nil
-	}
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if t, err = time.Parse(layout, text); err == nil {
-			return t, nil
-		}
-	}
-	return t, fmt.Errorf("%s %q: expected a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z", flag, text)
 }
 
 // forgotten is a request with how far it is.
