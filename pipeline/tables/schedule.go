@@ -78,7 +78,7 @@ func (t *Tap) readSchedule(ctx context.Context, p record.Partition) (*schedule, 
 	s := new(schedule)
 	s.number, err = objstore.ParseNumber(strings.TrimSuffix(strings.TrimPrefix(key, t.folder(p)), ".json"))
 	if err != nil || json.Unmarshal(body, s) != nil || s.Version != scheduleVersion || !s.valid() {
-		return nil, blocked("%s is corrupt or needs a newer version of twgd; restore it, or give the sink a new name and a new destination", key)
+		return nil, blocked("%s is corrupt or needs a newer version of twgd; upgrade twgd, or restore it from a backup of raw", key)
 	}
 	return s, nil
 }
@@ -111,13 +111,13 @@ var everything = record.Span{To: math.MaxInt64}
 
 // loadSchedule returns the schedule of a partition. The first one gives the tap's plan to all offsets.
 func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, error) {
-	const rename = "; give the sink a new name and a new destination"
+	const remedy = "; run `twgd apply` to rewrite them"
 	s, err := t.readSchedule(ctx, p)
 	switch {
 	case err != nil:
 		return nil, err
 	case s.number > 0 && s.Indexed != t.plan.indexed:
-		return nil, blocked("adding or removing unnest changes the key of the rows that sink %s has"+rename, t.sink)
+		return nil, blocked("adding or removing unnest changes the key of the rows that sink %s has"+remedy, t.sink)
 	case s.number > 0:
 		return s, nil
 	}
@@ -127,7 +127,7 @@ func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, 
 		if s, err = t.readSchedule(ctx, p); err != nil || s.number > 0 { // another node has just begun
 			return s, err
 		}
-		return nil, blocked("sink %s has rows that were written without from"+rename, t.sink)
+		return nil, blocked("sink %s has rows that were written without from"+remedy, t.sink)
 	}
 	if t.graph.readOnly {
 		return &schedule{Indexed: t.plan.indexed, Switches: []Switch{{0, t.plan.hash}}}, nil
@@ -142,4 +142,49 @@ func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, 
 func HasPlans(ctx context.Context, bucket objstore.Bucket, stream, sink string) (bool, error) {
 	list, err := bucket.List(ctx, sinkFolder(stream, sink), "", 1)
 	return len(list) > 0, err
+}
+
+// DropPlans deletes the schedules of a sink that no longer takes a derived table. The caller rewrites the sink.
+func DropPlans(ctx context.Context, bucket objstore.Bucket, stream, sink string) error {
+	for _, folder := range []string{stream + "/_plans/empty/" + sink + "/", sinkFolder(stream, sink)} {
+		list, err := bucket.List(ctx, folder, "", 0)
+		for i := 0; err == nil && i < len(list); i++ { // in ascending order, so that no older schedule comes back into effect
+			err = bucket.Delete(ctx, list[i].Key)
+		}
+		if err != nil {
+			return fmt.Errorf("deleting the plans of sink %s: %w", sink, err)
+		}
+	}
+	return nil
+}
+
+// Outdated returns the offsets of a partition to which another plan than the configured one applies. If reshaped is
+// true, the sink was written without from or with another key, so that it is blocked until Replan.
+func (t *Tap) Outdated(ctx context.Context, p record.Partition) (offsets record.SpanSet, reshaped bool, err error) {
+	s, err := t.readSchedule(ctx, p)
+	if err == nil && s.number == 0 {
+		if reshaped, err = t.written(ctx, p); err == nil && reshaped { // a node may have just begun
+			s, err = t.readSchedule(ctx, p)
+		}
+	}
+	switch {
+	case err != nil:
+		return offsets, false, err
+	case s.number == 0 && reshaped, s.number > 0 && s.Indexed != t.plan.indexed:
+		return record.NewSpanSet(everything), true, nil
+	}
+	for _, w := range s.Switches {
+		if plan, until := s.at(w.From); plan != t.plan.hash {
+			offsets.Add(record.Span{From: w.From, To: until})
+		}
+	}
+	return offsets, false, nil
+}
+
+// Plan returns the hash of the configured plan, or "" if the sink takes no derived table. t may be nil.
+func (t *Tap) Plan() string {
+	if !t.Derives() {
+		return ""
+	}
+	return t.plan.hash
 }

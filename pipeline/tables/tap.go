@@ -87,7 +87,7 @@ func (t *Tap) Begin(ctx context.Context, p record.Partition, next int64, endFile
 func (t *Tap) Replan(ctx context.Context, p record.Partition) error {
 	defer t.Forget(p)
 	for t.plan != nil {
-		s, err := t.loadSchedule(ctx, p)
+		s, err := t.readSchedule(ctx, p)
 		if err != nil || len(s.Switches) == 1 && s.Switches[0].Plan == t.plan.hash {
 			return err
 		}
