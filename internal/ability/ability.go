@@ -41,6 +41,9 @@ type Sink struct {
 	Sweeper         sinks.Sweeper
 	CopyFinder      sinks.CopyFinder
 	VersionReporter sinks.VersionReporter
+	Repairer        Repairer
+	Replacer        Replacer
+	Converter       Converter
 
 	// Replica
 	Snapshotter      sinks.Snapshotter
@@ -81,6 +84,9 @@ func Of(sink any) (can Sink) {
 	can.Sweeper, _ = sink.(sinks.Sweeper)
 	can.CopyFinder, _ = sink.(sinks.CopyFinder)
 	can.VersionReporter, _ = sink.(sinks.VersionReporter)
+	can.Repairer, _ = sink.(Repairer)
+	can.Replacer, _ = sink.(Replacer)
+	can.Converter, _ = sink.(Converter)
 	can.Snapshotter, _ = sink.(sinks.Snapshotter)
 	can.KeyChecker, _ = sink.(sinks.KeyChecker)
 	can.TopicBlocker, _ = sink.(sinks.TopicBlocker)

@@ -1,0 +1,71 @@
+package ability
+
+import (
+	"context"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Repairer is implemented by a sink that can be rebuilt even if its destination is damaged, or was written with
+// other options. Its methods do not need Open.
+type Repairer interface {
+	// Inspect compares the destination with the sink's options and the goal. It changes nothing. The result is zero
+	// for a destination that is sound or was never written. An error means that it could not be examined.
+	Inspect(context.Context, Goal) (Condition, error)
+
+	// Mend prepares a rewrite in place, so that Open succeeds. It is called if Inspect has found damage or changes,
+	// and has not asked for a replacement. It can be repeated.
+	Mend(context.Context, Goal) error
+}
+
+// Goal describes the rows that a rebuild will write.
+type Goal struct {
+	Partitions []sinks.Partition
+	// Columns has the columns of each topic by name, after queries and new types. It is empty for rows of bytes.
+	Columns map[string]*column.Shape
+	// Retyped names the columns that must get exactly their type in Columns. For a derived table, all must.
+	Retyped []string
+	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.
+	InRaw func(context.Context, sinks.Partition) (sinks.SpanSet, error)
+	// AllowLoss permits discarding what Condition.Losses lists.
+	AllowLoss bool
+}
+
+// Condition is the result of an inspection. Its texts are clauses for users, such as "2 files are missing".
+type Condition struct {
+	Damage  []string // accidents
+	Changes []string // differences from the configuration; they concern all rows
+	Losses  []string // rows that the rebuild would or might discard, and that raw cannot reproduce
+	Refusal string   // why the destination cannot follow, and what to do
+
+	// Replace means that the rows cannot be rewritten in place. The sink must be a Replacer.
+	Replace bool
+	// Covered is the destination's coverage, as far as it is readable. It is needed only with Replace.
+	Covered map[sinks.Partition]sinks.SpanSet
+}
+
+// Replacer is implemented by a Repairer that can write its tables anew, out of the sight of readers.
+type Replacer interface {
+	// Stage returns the replacement with this id, which is 32 hex digits. It keeps the commits of an earlier call
+	// with the same id, and deletes the replacements with other ids. An erasure must delete all of them.
+	Stage(ctx context.Context, g Goal, id string) (Staged, error)
+}
+
+// Staged is an unfinished replacement. It is loaded like a new sink: each partition in offset order, from the start
+// of raw. It is valid until its Replacer is closed.
+type Staged interface {
+	Begin() (sinks.Writer, error)
+	Coverage(context.Context, sinks.Partition) (sinks.SpanSet, error)
+
+	// Swap gives each table the staged rows and coverage in one commit. It fails if that would now lose rows,
+	// unless the goal allows it.
+	Swap(context.Context) error
+}
+
+// Converter is implemented by a Repairer whose Mend, after Condition.Changes, closes the destination to other
+// processes while it has rows of two forms.
+type Converter interface {
+	// EndConversion opens it again. It is called when all rows have been rewritten.
+	EndConversion(context.Context) error
+}
