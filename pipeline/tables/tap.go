@@ -85,13 +85,22 @@ func (t *Tap) Begin(ctx context.Context, p record.Partition, next int64, endFile
 
 // Replan makes the configured plan apply to all offsets of a partition. The caller rewrites the sink.
 func (t *Tap) Replan(ctx context.Context, p record.Partition) error {
+	return t.ReplanSpan(ctx, p, everything)
+}
+
+// ReplanSpan is Replan for some offsets, which must not divide a file. It cannot add from, or change the key of the rows.
+func (t *Tap) ReplanSpan(ctx context.Context, p record.Partition, span record.Span) error {
 	defer t.Forget(p)
-	for t.plan != nil {
-		s, err := t.readSchedule(ctx, p)
-		if err != nil || len(s.Switches) == 1 && s.Switches[0].Plan == t.plan.hash {
+	read := t.loadSchedule
+	if span == everything {
+		read = t.readSchedule
+	}
+	for t.plan != nil && !span.Empty() {
+		s, err := read(ctx, p)
+		if err != nil || slices.Equal(s.Switches, s.with(span, t.plan.hash)) {
 			return err
 		}
-		if _, err := t.assign(ctx, p, s, everything); !errors.Is(err, errRaced) {
+		if _, err := t.assign(ctx, p, s, span); !errors.Is(err, errRaced) {
 			return err
 		}
 	}
