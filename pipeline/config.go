@@ -19,8 +19,11 @@ import (
 )
 
 // Config is the configuration of one stream. Package config explains the tags.
+//
+// Name is the stream's id, here and in every package that stores something. Label is only shown, and may be empty.
 type Config struct {
-	Name         string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in paths and metrics. Renaming creates a new stream."`
+	Label        string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in commands, queries, the status and metrics. To rename a stream, set id to its first name."`
+	Name         string                  `yaml:"id" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#orders" doc:"Identity under which the stream's data is stored. Another id is another stream."`
 	Source       SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
 	Raw          RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
 	State        StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
@@ -82,7 +85,8 @@ type DedupConfig struct {
 
 // SinkConfig is one sink of a stream, with the options of its kind.
 type SinkConfig struct {
-	Name      string          `yaml:"name" required:"set the sink name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" doc:"Sink name, unique in the stream. Renaming creates a new sink, filled from the start of raw."`
+	Label     string          `yaml:"name" required:"set the sink name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" doc:"Sink name, unique in the stream. To rename a sink, set id to its first name."`
+	Name      string          `yaml:"id" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#db" doc:"Identity under which the sink's progress is stored. Another id is another sink, filled from the start of raw."`
 	From      string          `yaml:"from" default:"" example:"#clean" doc:"The table whose rows the sink gets. If empty, it gets the stream's records."`
 	Deadline  config.Duration `yaml:"deadline" auto:"60s, or five times roll.age for files" min:"1s" max:"7d" example:"#5m" doc:"How long rows stay in memory for an unavailable sink; afterwards they are read from raw. In a cluster, older rows are recovered by all nodes."`
 	Queue     config.Size     `yaml:"queue" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
@@ -111,7 +115,7 @@ type RecoveryConfig struct {
 	Window     int    `yaml:"window" default:"100000" min:"1000" max:"100000000" doc:"Offsets per recovery window and per backfilled file."`
 }
 
-// SinkNames lists the sinks in the order of the file.
+// SinkNames lists the ids of the sinks in the order of the file.
 func (s *Config) SinkNames() (names []string) {
 	for i := range s.Sinks {
 		names = append(names, s.Sinks[i].Name)
@@ -134,6 +138,7 @@ func (x DedupConfig) Active() bool { return x.Mode == "measure" || x.Mode == "dr
 
 // Complete fills in the defaults that depend on other keys.
 func (s *Config) Complete(d *config.File, path, dataDir string) {
+	s.completeIDs()
 	if s.Sole() && s.Raw.To == "" {
 		s.Raw.To, s.Raw.Shared = s.State.To, s.State.Shared
 		if d.Hidden(path + ".state.to") {
@@ -295,14 +300,14 @@ func (s *Config) perRecord() bool { return s.Ack == "record" }
 
 // Definitions returns the stream's derived tables, with their functions and lookups.
 func (s *Config) Definitions() tables.Definitions {
-	return tables.Definitions{Stream: s.Name, Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups, Secrets: s.Secrets,
+	return tables.Definitions{Stream: s.Name, Alias: s.DisplayName(), Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups, Secrets: s.Secrets,
 		Misfits: s.TableMisfits, Infers: s.Decode.Value.Others == "infer",
 		Doubles: s.Decode.Value.InferNumbers == "double"}
 }
 
 // TableOf returns the derived table that a sink takes, or "" if it takes the stream's records.
 func (s *Config) TableOf(k *SinkConfig) string {
-	if k.From == s.Name {
+	if s.Named(k.From) {
 		return ""
 	}
 	return k.From

@@ -55,19 +55,6 @@ func CheckApart(d *config.File, streams []Config) {
 	}
 }
 
-// checkNames finds streams with the same name, and sinks with the same name in one stream.
-func checkNames(d *config.File, streams []Config) {
-	names := map[string]string{}
-	for i, s := range streams {
-		path := fmt.Sprintf("streams[%d]", i)
-		once(d, names, s.Name, path+".name", "duplicate stream name")
-		sinks := map[string]string{}
-		for j, k := range s.Sinks {
-			once(d, sinks, k.Name, fmt.Sprintf("%s.sinks[%d].name", path, j), "duplicate sink name")
-		}
-	}
-}
-
 // once reports a problem if key was already used at another path.
 func once(d *config.File, seen map[string]string, key, path, problem string) {
 	if first, twice := seen[key]; twice && key != "" {
@@ -82,7 +69,7 @@ func once(d *config.File, seen map[string]string, key, path, problem string) {
 func checkPlaces(d *config.File, streams []Config, seen map[string]string) {
 	for i, s := range streams {
 		path := fmt.Sprintf("streams[%d]", i)
-		if s.Name == "" || d.Noted(path+".name") {
+		if s.Name == "" || d.Noted(path+".name") || d.Noted(path+".id") {
 			continue
 		}
 		if s.Raw.To != "" {

@@ -22,6 +22,7 @@ import (
 // Status is the state of a stream, as /status and `twgd status` show it.
 type Status struct {
 	Name       string            `json:"name"`
+	ID         string            `json:"id,omitempty"`     // if it differs from the name
 	Verdict    Verdict           `json:"verdict"`          // how the stream is, in one sentence
 	State      string            `json:"state"`            // one of States
 	Reason     string            `json:"reason,omitempty"` // why it is not running
@@ -84,7 +85,8 @@ type PartitionStatus struct {
 // node that reads no source counts what recovery has left to do.
 type SinkStatus struct {
 	Name      string   `json:"name"`
-	State     string   `json:"state"` // live, behind, waiting, blocked, paused
+	ID        string   `json:"id,omitempty"` // if it differs from the name
+	State     string   `json:"state"`        // live, behind, waiting, blocked, paused
 	Covered   Count    `json:"covered"`
 	Behind    Count    `json:"behind_records"` // offsets that raw has and the sink does not cover yet
 	Delay     *float64 `json:"behind_s"`       // age of the oldest of them, in seconds; nil if unknown
@@ -226,6 +228,7 @@ func (s *Stream) Status() Status {
 		}
 	}
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()
+	s.cfg.showNames(&st)
 	st.Verdict = st.verdict()
 	return st
 }
@@ -295,6 +298,8 @@ func (o *openStream) scanned() []PartitionStatus {
 	}
 	return out
 }
+
+func (k *SinkStatus) id() string { return cmp.Or(k.ID, k.Name) }
 
 func newSinkStatus(st lane.Status) SinkStatus {
 	out := SinkStatus{Name: st.Name, State: st.State, Covered: Unknown, Behind: Unknown, LastError: st.Reason, Backoff: st.Backoff.Seconds(), LeftOut: st.LeftOut, Warnings: st.Warnings,

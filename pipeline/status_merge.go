@@ -41,7 +41,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b NodeStatus) int { return cmp.Compare(btoi(a.Recovers), btoi(b.Recovers)) })
 	for i := range all {
 		n := &all[i]
-		out.Name, out.Sole = n.Name, n.Sole
+		out.Name, out.ID, out.Sole = n.Name, n.ID, n.Sole
 		if i == 0 || !n.Recovers {
 			out.join(n, i == 0, len(all) > 1, alone)
 		}
@@ -149,7 +149,7 @@ func (st *Status) joinDedup(d *DedupStatus) {
 // joinSink adds what a node does for a sink. One that reads no source counts what is left for all, and
 // only its rate is new.
 func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
-	i := slices.IndexFunc(st.Sinks, func(s SinkStatus) bool { return s.Name == k.Name })
+	i := slices.IndexFunc(st.Sinks, func(s SinkStatus) bool { return s.id() == k.id() })
 	if i < 0 {
 		st.Sinks = append(st.Sinks, *k)
 		i = len(st.Sinks) - 1
@@ -178,7 +178,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 func (k *SinkStatus) doubtIfUnfed(all []NodeStatus) {
 	for i := range all {
 		n := &all[i]
-		if n.Recovers || len(n.Partitions) == 0 || slices.ContainsFunc(n.Sinks, func(s SinkStatus) bool { return s.Name == k.Name }) {
+		if n.Recovers || len(n.Partitions) == 0 || slices.ContainsFunc(n.Sinks, func(s SinkStatus) bool { return s.id() == k.id() }) {
 			continue
 		}
 		k.Behind, k.Delay, k.Done = Unknown, nil, nil

@@ -92,12 +92,12 @@ type Stream struct {
 
 // New does no I/O.
 func New(cfg *Config, opt Options) *Stream {
-	s := &Stream{cfg: cfg, opt: opt, log: opt.Log.With("stream", cfg.Name), budget: int64(cfg.Budget), sinks: cfg.Sinks, scale: 1}
+	s := &Stream{cfg: cfg, opt: opt, log: cfg.logger(opt.Log), budget: int64(cfg.Budget), sinks: cfg.Sinks, scale: 1}
 	s.applyShare()
 	return s
 }
 
-// Name returns the stream's name in the configuration.
+// Name returns the stream's id, which is its name unless it was renamed.
 func (s *Stream) Name() string { return s.cfg.Name }
 
 // Run opens the stream, with retries until it succeeds, and moves records until ctx ends. A panic

@@ -88,7 +88,7 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 	for i := range st.Sinks {
 		if k := &st.Sinks[i]; err != nil {
 			k.Behind, k.Delay, k.Done = Unknown, nil, nil
-		} else if n := behind[k.Name]; n > 0 {
+		} else if n := behind[k.id()]; n > 0 {
 			k.Behind, k.Delay, k.Done = add(k.Behind, Count(n)), nil, nil
 		}
 	}

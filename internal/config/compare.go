@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 )
@@ -54,9 +55,9 @@ func (c *comparer) mapping(f *field, from, to reflect.Value, path string) {
 	c.field(k.spec, was.FieldByName("Options").Elem().Elem(), is.FieldByName("Options").Elem().Elem(), join(path, k.name))
 }
 
-// named compares elements by their names, in whatever order they stand.
+// named compares elements by their ids or else their names, in whatever order they stand.
 func (c *comparer) named(f *field, from, to reflect.Value, path string) {
-	index := f.child("name").index
+	index := cmp.Or(f.child("id"), f.child("name")).index
 	find := func(list reflect.Value, name string) (reflect.Value, bool) {
 		for i := range list.Len() {
 			if e := list.Index(i); e.FieldByIndex(index).String() == name {

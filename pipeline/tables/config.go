@@ -28,6 +28,7 @@ type Config struct {
 // Definitions are the tables, functions and lookups of a stream.
 type Definitions struct {
 	Stream    string
+	Alias     string // another name by which queries may read the stream
 	Tables    []Config
 	Functions []FunctionConfig
 	Lookups   []LookupConfig
@@ -86,7 +87,7 @@ func (d Definitions) Check(report config.Report) {
 	d.checkSecrets(report)
 	for i, t := range d.Tables {
 		key := fmt.Sprintf("tables[%d].", i)
-		if t.Name != "" && (t.Name == d.Stream || slices.Index(d.Names(), t.Name) < i) {
+		if t.Name != "" && (d.isStream(t.Name) || slices.Index(d.Names(), t.Name) < i) {
 			report(key+"name", "", "the stream or another table already has this name")
 		}
 		for name := range allRules(t.Expect, t.Warn) {
@@ -117,6 +118,10 @@ func (e *TableError) Error() string { return "table " + e.Table + ", " + e.cause
 // UnknownColumn reports whether the mistake would go away if the input gained a column.
 func (e *TableError) UnknownColumn() bool { return strings.Contains(e.cause.Text, sql.UnknownColumn) }
 
+func (d Definitions) isStream(name string) bool {
+	return name == d.Stream || name != "" && name == d.Alias
+}
+
 // step is a parsed table.
 type step struct {
 	Config
@@ -136,7 +141,7 @@ func (d Definitions) chain(last Config) (steps []step, err error) {
 		steps = slices.Insert(steps, 0, step{t, q})
 		i := slices.Index(d.Names(), q.From())
 		switch {
-		case q.From() == d.Stream:
+		case d.isStream(q.From()):
 			return steps, nil
 		case i < 0:
 			return nil, &TableError{t.Name, q.FromError(d.unknown(q.From()))}

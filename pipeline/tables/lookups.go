@@ -109,7 +109,7 @@ func (d Definitions) checkLookups(report config.Report) {
 	}
 	for i, l := range d.Lookups {
 		key := fmt.Sprintf("lookups[%d].", i)
-		if l.Name != "" && (l.Name == d.Stream || slices.Contains(d.Names(), l.Name) || slices.Index(d.lookupNames(), l.Name) < i) {
+		if l.Name != "" && (d.isStream(l.Name) || slices.Contains(d.Names(), l.Name) || slices.Index(d.lookupNames(), l.Name) < i) {
 			report(key+"name", "", "the stream, a table or another lookup already has this name")
 		}
 		if l.Key != nil && (len(l.Key) == 0 || len(slices.Compact(slices.Sorted(slices.Values(l.Key)))) < len(l.Key)) {
@@ -128,7 +128,7 @@ func (d Definitions) checkJoins(q *sql.Query) *sql.Error {
 	for _, name := range q.Lookups() {
 		switch near := config.Near(name, d.lookupNames()); {
 		case near == name:
-		case name == d.Stream || slices.Contains(d.Names(), name):
+		case d.isStream(name) || slices.Contains(d.Names(), name):
 			return q.LookupError(name, "streams and tables cannot be joined, because a row must depend on its own record only; "+
 				"join them in the sink's database, or declare a small file in lookups")
 		case near != "":

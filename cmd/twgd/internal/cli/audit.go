@@ -56,7 +56,7 @@ func (prog *Program) auditCommand() *cobra.Command {
 			return err
 		}
 		for _, name := range o.SkipSinks {
-			if !slices.ContainsFunc(streams, func(s *pipeline.Config) bool { return slices.Contains(s.SinkNames(), name) }) {
+			if !slices.ContainsFunc(streams, func(s *pipeline.Config) bool { return slices.Contains(s.SinkNames(), s.SinkID(name)) }) {
 				return exit.With(exit.Usage, fmt.Errorf("--skip-sink: no audited stream has a sink %q", name))
 			}
 		}
@@ -112,6 +112,10 @@ func conclude(cmd *cobra.Command, reports []audit.Report) error {
 
 // auditStream audits one stream. It opens all stores read-only.
 func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ audit.Report, err error) {
+	o.SkipSinks = slices.Clone(o.SkipSinks)
+	for i, name := range o.SkipSinks {
+		o.SkipSinks[i] = s.SinkID(name)
+	}
 	if s.Sole() && (o.SkipSource || slices.Contains(o.SkipSinks, s.Sinks[0].Name)) {
 		return audit.Report{}, exit.With(exit.Usage, errors.New("without raw, the source and the sink are all there is to compare; neither can be skipped"))
 	}

@@ -59,8 +59,8 @@ func chosen(cfg *nodeconfig.Config, name string) ([]*pipeline.Config, error) {
 	var out []*pipeline.Config
 	var names []string
 	for i := range cfg.Streams {
-		names = append(names, cfg.Streams[i].Name)
-		if name == "" || name == cfg.Streams[i].Name {
+		names = append(names, cfg.Streams[i].DisplayName())
+		if name == "" || cfg.Streams[i].Named(name) {
 			out = append(out, &cfg.Streams[i])
 		}
 	}

@@ -55,7 +55,7 @@ func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b o
 		if cfg.Cluster.Size > 1 && !cfg.Given(fmt.Sprintf("streams[%d].quarantine.to", i)) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "note: this is only this node's quarantine; set quarantine.to to a location that all nodes share")
 		}
-		b, files, err := openQuarantine(cmd.Context(), s, *sink, begin)
+		b, files, err := openQuarantine(cmd.Context(), s, s.SinkID(*sink), begin)
 		if err != nil {
 			return err
 		}

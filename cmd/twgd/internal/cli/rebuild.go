@@ -39,6 +39,7 @@ func (prog *Program) sinkRebuild() *cobra.Command {
 		}
 		return c.run(stream, func(nodes *streamNodes) (none pipeline.RebuildResult, err error) {
 			cfg := nodes.raw.Config
+			sink := cfg.SinkID(sink)
 			if i := slices.Index(cfg.SinkNames(), sink); i >= 0 && cfg.TableOf(&cfg.Sinks[i]) != "" {
 				if c.options.Reopen, err = c.reopener(nodes); err != nil {
 					return none, err

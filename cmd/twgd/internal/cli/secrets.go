@@ -43,7 +43,7 @@ func (c credentials) sections(cfg *nodeconfig.Config, stream string) (prefixes [
 			prefixes = append(prefixes, prefix)
 		}
 	}
-	selected := func(s pipeline.Config) bool { return stream == "" || stream == s.Name }
+	selected := func(s pipeline.Config) bool { return stream == "" || s.Named(stream) }
 	add(c.cluster, "cluster.")
 	for i, s := range cfg.Streams {
 		add(c.source && selected(s), fmt.Sprintf("streams[%d].source.", i))

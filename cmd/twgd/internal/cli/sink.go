@@ -55,7 +55,7 @@ func (prog *Program) acceptRejects() *cobra.Command {
 		if *undo {
 			decide, text = rejects.Withdraw, "sink %s may no longer reject all records of topic %s\n"
 		}
-		if err := decide(cmd.Context(), s.Bucket, stream, sink, *topic); err != nil {
+		if err := decide(cmd.Context(), s.Bucket, s.Config.Name, s.Config.SinkID(sink), *topic); err != nil {
 			return err
 		}
 		return show(cmd, acceptedRejects{stream, sink, *topic, !*undo}, func(to io.Writer) error {
@@ -76,7 +76,7 @@ func (prog *Program) openRawOfSink(cmd *cobra.Command, file, stream, sink string
 	if err != nil {
 		return nil, nil, err
 	}
-	if names := c.SinkNames(); !slices.Contains(names, sink) {
+	if names := c.SinkNames(); !slices.Contains(names, c.SinkID(sink)) {
 		return nil, nil, exit.With(exit.Usage, fmt.Errorf("stream %s has no sink %q; it has %s", stream, sink, strings.Join(names, ", ")))
 	}
 	raw, err := pipeline.OpenRaw(cmd.Context(), c)

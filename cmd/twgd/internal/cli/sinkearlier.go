@@ -43,7 +43,7 @@ func (prog *Program) sinkKeepEarlierRows() *cobra.Command {
 		if _, numbered := s.Config.Source.Options.(sources.Described); !numbered {
 			return exit.With(exit.Usage, fmt.Errorf("stream %s reads Kafka, whose records keep their ids in a new raw store, so this command does not apply; see `twgd status` for why a sink is blocked", stream))
 		}
-		if err := s.KeepEarlierRows(cmd.Context(), sink, !*undo); err != nil {
+		if err := s.KeepEarlierRows(cmd.Context(), s.Config.SinkID(sink), !*undo); err != nil {
 			return err
 		}
 		text := "sink %s may add to the rows of earlier raw stores; this takes effect within a minute\n"

@@ -55,7 +55,7 @@ func (prog *Program) pauseCommand(pause bool, cmd *cobra.Command) *cobra.Command
 			return err
 		}
 		defer func() { err = errors.Join(err, raw.Close()) }()
-		if err := raw.SetSinkPaused(cmd.Context(), sink, pause); err != nil {
+		if err := raw.SetSinkPaused(cmd.Context(), raw.Config.SinkID(sink), pause); err != nil {
 			return fmt.Errorf("%s sink %s: %w", cmd.Name(), sink, err)
 		}
 		nodes := &streamNodes{dataDir: cfg.Node.DataDir, raw: raw}

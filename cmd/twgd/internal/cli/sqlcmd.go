@@ -78,7 +78,7 @@ func (o *sqlOptions) query(d tables.Definitions, args []string) (t tables.Config
 		return d.Table(o.table)
 	}
 	t = tables.Config{Name: "query", SQL: strings.Join(args, ""), Expect: map[string]string{}}
-	for t.Name == d.Stream || slices.Contains(d.Names(), t.Name) {
+	for t.Name == d.Stream || t.Name == d.Alias || slices.Contains(d.Names(), t.Name) {
 		t.Name += "_"
 	}
 	if o.file != "" {

@@ -40,7 +40,7 @@ func (n *Node) shareMetrics() error {
 	if n.options.Registerer == nil {
 		return nil
 	}
-	if err := n.options.Registerer.Register(n.registry); err != nil {
+	if err := n.options.Registerer.Register(namedMetrics{n}); err != nil {
 		return fmt.Errorf("registering the node's metrics: %w; nodes that share a registry each need a label, from prometheus.WrapRegistererWith", err)
 	}
 	n.shared = n.options.Registerer
@@ -49,6 +49,6 @@ func (n *Node) shareMetrics() error {
 
 func (n *Node) unshareMetrics() {
 	if n.shared != nil {
-		n.shared.Unregister(n.registry)
+		n.shared.Unregister(namedMetrics{n})
 	}
 }

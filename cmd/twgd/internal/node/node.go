@@ -158,10 +158,12 @@ func (n *Node) open() (err error) {
 // listen opens the HTTP port and the socket.
 func (n *Node) listen() (_ *admin.Server, err error) {
 	c := &n.cfg.Node
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(namedMetrics{n})
 	o := admin.Options{
 		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]func(context.Context) any{
 			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
-		Metrics: promhttp.HandlerFor(n.registry, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
+		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
 	}
 	if !n.servesHTTP() {
 		return admin.Listen(o)

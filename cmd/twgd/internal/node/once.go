@@ -52,9 +52,10 @@ func Once(ctx context.Context, cfg *nodeconfig.Config, o Options) (loads Loads, 
 	if loadErr != nil {
 		return loads, exit.With(exit.Failed, fmt.Errorf("%w\nthe load is incomplete; the next run continues where this one stopped", loadErr))
 	}
-	for _, p := range loads.Progress {
+	for i, p := range loads.Progress {
 		stream := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == p.Stream })
 		loads.Failures = append(loads.Failures, pipeline.CheckLoad(ctx, &cfg.Streams[stream], p))
+		nameLoad(&cfg.Streams[stream], &loads.Progress[i])
 	}
 	return loads, nil
 }

@@ -95,10 +95,11 @@ func (n *Node) overview(ctx context.Context) any {
 		}
 		out.Nodes = append(out.Nodes, summary)
 		for _, s := range st.Streams {
-			if streams[s.Name] == nil {
-				names = append(names, s.Name)
+			id := cmp.Or(s.ID, s.Name)
+			if streams[id] == nil {
+				names = append(names, id)
 			}
-			streams[s.Name] = append(streams[s.Name], pipeline.NodeStatus{Node: node, Recovers: st.Node.Mode == nodeconfig.ModeRecovery, Status: s})
+			streams[id] = append(streams[id], pipeline.NodeStatus{Node: node, Recovers: st.Node.Mode == nodeconfig.ModeRecovery, Status: s})
 		}
 	})
 	out.Streams = []pipeline.Status{}
@@ -110,7 +111,7 @@ func (n *Node) overview(ctx context.Context) any {
 	}
 	for i := range out.Streams {
 		st := &out.Streams[i]
-		st.Verdict = warnOfDifference(st.Verdict, difference(st.Name, compared))
+		st.Verdict = warnOfDifference(st.Verdict, difference(names[i], compared))
 	}
 	return &out
 }
@@ -139,7 +140,8 @@ func (n *Node) account(ctx context.Context, out *Overview, answers map[string][]
 	var checking sync.WaitGroup
 	for i := range out.Streams {
 		st := &out.Streams[i]
-		checking.Go(func() { st.Account(ctx, local[st.Name], answers[st.Name], silent) })
+		id := cmp.Or(st.ID, st.Name)
+		checking.Go(func() { st.Account(ctx, local[id], answers[id], silent) })
 	}
 	checking.Wait()
 }

@@ -155,7 +155,8 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	}
 	stopped := map[string]bool{}
 	for _, st := range n.streamStatuses() {
-		stopped[st.Name] = st.State == "stopped" || refused[st.Name] != nil
+		id := cmp.Or(st.ID, st.Name)
+		stopped[id] = st.State == "stopped" || refused[id] != nil
 	}
 	n.planMemory(to)
 	n.streams.replace(to.Streams, func(name string) bool { return !stopped[name] && n.keeps(name, to, changes) })

@@ -20,6 +20,11 @@ func (n *Node) commands() []admin.Command {
 			for _, s := range n.streams.all() {
 				out = append(out, s.Backlog()...)
 			}
+			for i, b := range out {
+				if c := streamNamed(n.applied().Streams, b.Stream); c != nil {
+					out[i].Stream, out[i].Sink = c.DisplayName(), c.SinkDisplayName(b.Sink)
+				}
+			}
 			return out, nil
 		}},
 		{Name: "recover", Handle: func(ctx context.Context, args json.RawMessage, progress func(any)) (any, error) {
@@ -27,6 +32,9 @@ func (n *Node) commands() []admin.Command {
 			s, err := n.request(args, &r, &r.Stream)
 			if err != nil {
 				return nil, err
+			}
+			if c := streamNamed(n.applied().Streams, s.Name()); c != nil {
+				r.Sink = c.SinkID(r.Sink)
 			}
 			out, err := s.Replay(ctx, r, func(step pipeline.ReplayProgress) { progress(step) })
 			return out, requestExit(err)
@@ -59,6 +67,9 @@ func (n *Node) commands() []admin.Command {
 func (n *Node) request(args json.RawMessage, into any, name *string) (*pipeline.Stream, error) {
 	if err := json.Unmarshal(args, into); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
+	}
+	if c := streamNamed(n.applied().Streams, *name); c != nil {
+		*name = c.Name
 	}
 	all := n.streams.all()
 	names := make([]string, len(all))
