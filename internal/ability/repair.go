@@ -3,6 +3,7 @@ package ability
 import (
 	"context"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -22,14 +23,27 @@ type Repairer interface {
 // Goal describes the rows that a rebuild will write.
 type Goal struct {
 	Partitions []sinks.Partition
-	// Columns has the columns of each topic by name, after queries and new types. It is empty for rows of bytes.
+	// Columns has the columns of each topic by name, after queries and new types. It is empty for rows of bytes,
+	// and lacks the columns that decoding adds, such as column.Key.
 	Columns map[string]*column.Shape
 	// Retyped names the columns that must get exactly their type in Columns. For a derived table, all must.
 	Retyped []string
+	// Obsolete names the fields that the sink has stored before it took a query, and that the query lacks.
+	Obsolete []string
+	// Rekeyed means that keep: latest takes its keys from elsewhere, even if their columns are the same.
+	Rekeyed bool
 	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.
 	InRaw func(context.Context, sinks.Partition) (sinks.SpanSet, error)
 	// AllowLoss permits discarding what Condition.Losses lists.
 	AllowLoss bool
+	// Whole means that all rows will be rewritten for an edit, so a replacement costs no more.
+	Whole bool
+	// Verify means that a rebuild follows, so Inspect may read rows.
+	Verify bool
+
+	// Scratch is raw's bucket, in which a Replacer may store objects below ScratchPrefix.
+	Scratch       objstore.Bucket
+	ScratchPrefix string
 }
 
 // Condition is the result of an inspection. Its texts are clauses for users, such as "2 files are missing".
