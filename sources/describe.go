@@ -48,6 +48,9 @@ type Description struct {
 	// Changes means that the values are Debezium's change events, and that both they and the keys name a schema
 	// from Deps.Schema. The stream then unwraps the values, decodes the keys and applies truncates.
 	Changes bool
+	// Snapshots means that the source reads versions of a whole table, and marks where each begins. Sinks keep the
+	// rows of the latest one. Only the files source can write such a mark.
+	Snapshots bool
 }
 
 // PositionKeeper identifies the party that tracks which records have been stored.

@@ -44,6 +44,15 @@ func (d *File) Noted(path string) bool { return d.bad[path] }
 // Line returns the line of the path, or of its nearest parent in the file.
 func (d *File) Line(path string) int { return d.place(path).line }
 
+// Order compares the positions of two paths in the file.
+func (d *File) Order(a, b string) int {
+	p, q := d.place(a), d.place(b)
+	if p.line != q.line {
+		return p.line - q.line
+	}
+	return p.column - q.column
+}
+
 // Hidden reports whether the path, or one below it, has a value that must not be printed because it
 // came from another file.
 func (d *File) Hidden(path string) bool {

@@ -23,6 +23,12 @@ func (d *BatchDecoder) advise(name string) {
 	}
 	t.advised = append(t.advised, name)
 	switch f := shape.Fields[at]; {
+	case d.Lenient && isNested(f.Type):
+		d.Log.Info("a member of a declared struct or list has misfits; correct its type in decode.value.columns, and run `twgd apply`",
+			"topic", d.lacks.topic.Topic, "column", name)
+	case d.Lenient:
+		d.Log.Info("another type would hold the misfits of a column; declare it in decode.value.columns, and run `twgd apply`",
+			"topic", d.lacks.topic.Topic, "column", name, "type", TypeName(holding(f.Type, extraValues(d.batch, name))))
 	case !d.mayMisfit(f):
 		d.Log.Info("a declared struct lacks members of its values; add them to decode.value.columns, reload, and run `twgd sink rebuild`",
 			"topic", d.lacks.topic.Topic, "column", name)

@@ -43,7 +43,7 @@ func eachPath(name string, t column.Type, f func(path string)) {
 func (v *Values) fitting(shape *column.Shape) map[string]declaration {
 	out := map[string]declaration{}
 	for _, c := range v.Columns {
-		if i := shape.Index(c.Name); i >= 0 && holds(shape.Fields[i].Type, c.Type) {
+		if i := shape.Index(c.Name); i >= 0 && v.holds(shape.Fields[i].Type, c.Type) {
 			out[c.Name] = declarationOf(c, v.Conversions)
 		}
 	}
@@ -58,7 +58,7 @@ func (v *Values) inEffect(shape, grown *column.Shape, earlier map[string]declara
 	for n, c := range v.Columns {
 		old, declared := earlier[c.Name]
 		i := shape.Index(c.Name)
-		if !declared || i < 0 || holds(grown.Fields[i].Type, c.Type) || !holds(shape.Fields[i].Type, old.Type) {
+		if !declared || i < 0 || v.holds(grown.Fields[i].Type, c.Type) || !v.holds(shape.Fields[i].Type, old.Type) {
 			continue
 		}
 		if out == v {

@@ -28,11 +28,12 @@ type keptDeclarations struct {
 }
 
 type keptConversion struct {
-	Epoch          int64           `json:"epoch_ns,omitempty"`
-	Zone           string          `json:"zone,omitempty"`
-	Round          column.Rounding `json:"round,omitempty"`
-	EmptyAsNull    bool            `json:"empty_as_null,omitempty"`
-	CodesAsNumbers bool            `json:"codes_as_numbers,omitempty"`
+	Epoch          int64            `json:"epoch_ns,omitempty"`
+	Zone           string           `json:"zone,omitempty"`
+	Round          column.Rounding  `json:"round,omitempty"`
+	EmptyAsNull    bool             `json:"empty_as_null,omitempty"`
+	CodesAsNumbers bool             `json:"codes_as_numbers,omitempty"`
+	DateOrder      column.DateOrder `json:"date_order,omitempty"`
 }
 
 func (d *declarations) encode() keptDeclarations {
@@ -41,7 +42,7 @@ func (d *declarations) encode() keptDeclarations {
 	for _, name := range slices.Sorted(maps.Keys(d.columns)) {
 		declared = append(declared, column.Field{Name: name, Type: d.columns[name].Type})
 		for path, how := range d.columns[name].conversions {
-			k := keptConversion{Epoch: int64(how.Epoch), Round: how.Round, EmptyAsNull: how.EmptyIsNull, CodesAsNumbers: how.CodesAreNumbers}
+			k := keptConversion{Epoch: int64(how.Epoch), Round: how.Round, EmptyAsNull: how.EmptyIsNull, CodesAsNumbers: how.CodesAreNumbers, DateOrder: how.DateOrder}
 			if how.Zone != nil {
 				k.Zone = how.Zone.String()
 			}
@@ -63,7 +64,7 @@ func decodeDeclarations(body []byte) *declarations {
 	}
 	conversions := map[string]column.Conversion{}
 	for path, o := range k.Options {
-		how := column.Conversion{Epoch: time.Duration(o.Epoch), Round: o.Round, EmptyIsNull: o.EmptyAsNull, CodesAreNumbers: o.CodesAsNumbers}
+		how := column.Conversion{Epoch: time.Duration(o.Epoch), Round: o.Round, EmptyIsNull: o.EmptyAsNull, CodesAreNumbers: o.CodesAsNumbers, DateOrder: o.DateOrder}
 		if o.Zone != "" {
 			zone, err := time.LoadLocation(o.Zone)
 			if err != nil {

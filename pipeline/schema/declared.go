@@ -19,6 +19,7 @@ import (
 type ColumnOptions struct {
 	Epoch       string `yaml:"epoch" default:"" enum:"|s|ms|us|ns|days" doc:"Unit of numbers that count from 1970-01-01 UTC, or from midnight in a time column."`
 	Zone        string `yaml:"zone" default:"" doc:"Time zone of timestamps without an offset, such as UTC or Europe/Paris."`
+	DateOrder   string `yaml:"date_order" default:"" enum:"|dmy|mdy" doc:"Order of the day and the month in dates that end with a year of four digits, such as 28/03/2026 or Mar 28, 2026 1:05 PM."`
 	Round       string `yaml:"round" default:"never" enum:"never|nearest|down" doc:"Handling of digits beyond the column's scale or beyond microseconds: reject the record, round, or truncate."`
 	EmptyAsNull bool   `yaml:"empty_as_null" default:"false" doc:"Read the empty string as null."`
 
@@ -27,18 +28,22 @@ type ColumnOptions struct {
 
 var (
 	epochUnits = map[string]time.Duration{"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond, "days": 24 * time.Hour}
+	dateOrders = map[string]column.DateOrder{"dmy": column.DayFirst, "mdy": column.MonthFirst}
 	roundings  = map[string]column.Rounding{"nearest": column.RoundNearest, "down": column.RoundDown}
 )
 
 // conversion checks the options against the kind of their column.
 func (o ColumnOptions) conversion(kind column.Kind, report config.Report) column.Conversion {
-	c := column.Conversion{Epoch: epochUnits[o.Epoch], Round: roundings[o.Round], EmptyIsNull: o.EmptyAsNull, CodesAreNumbers: o.CodesAsNumbers}
+	c := column.Conversion{Epoch: epochUnits[o.Epoch], Round: roundings[o.Round], EmptyIsNull: o.EmptyAsNull, CodesAreNumbers: o.CodesAsNumbers, DateOrder: dateOrders[o.DateOrder]}
 	temporal := kind == column.Timestamp || kind == column.LocalTimestamp || kind == column.Date || kind == column.Time
 	if c.Epoch != 0 && !temporal {
 		report("epoch", "", "applies only to timestamp, date and time columns")
 	}
 	if c.Round != column.RoundNever && !temporal && !isNumber(kind) {
 		report("round", "", "applies only to columns of numbers and times")
+	}
+	if c.DateOrder != 0 && (!temporal || kind == column.Time) {
+		report("date_order", "", "applies only to timestamp and date columns")
 	}
 	if c.CodesAreNumbers && !isNumber(kind) {
 		report("codes_as_numbers", "", "applies only to columns of numbers")
@@ -77,11 +82,11 @@ func widened(have *column.Shape, declared []column.Field) *column.Shape {
 }
 
 // ineffective describes the declared columns that already exist with another type and cannot widen.
-func ineffective(declared []column.Field, have *column.Shape) (out []string) {
-	grown := widened(have, declared)
-	for _, c := range declared {
-		if i := have.Index(c.Name); i >= 0 && !SameType(grown.Fields[i].Type, c.Type) {
-			out = append(out, fmt.Sprintf("%s is %s, declared %s", c.Name, DescribeType(have.Fields[i].Type), DescribeType(c.Type)))
+func (v *Values) ineffective(have *column.Shape) (out []string) {
+	grown := widened(have, v.Columns)
+	for _, c := range v.Columns {
+		if i := have.Index(c.Name); i >= 0 && !SameType(grown.Fields[i].Type, v.WithGained(c.Type, have.Fields[i].Type)) {
+			out = append(out, fmt.Sprintf("%s is %s, declared %s", c.Name, TypeName(have.Fields[i].Type), TypeName(c.Type)))
 		}
 	}
 	return out
@@ -104,7 +109,7 @@ func (c *Config) Ineffective(ctx context.Context, raw objstore.Bucket, stream st
 			return out, err
 		}
 		topic, _, _ := strings.Cut(path.Base(dir), "~")
-		for _, text := range ineffective(c.Value.declared, have) {
+		for _, text := range c.Values(raw, stream).ineffective(have) {
 			out = append(out, fmt.Sprintf("topic %s: column %s", topic, text))
 		}
 	}

@@ -45,7 +45,7 @@ func (d *BatchDecoder) infer(t *topic, b *sinks.Batch) {
 	var schema Ref
 	last := -1
 	for row, name := range extraFields(d.batch) {
-		if row == last || taken(string(name)) {
+		if row == last || taken(string(name)) && !d.mayGainMembers(t, string(name)) {
 			continue
 		}
 		last = row
@@ -53,11 +53,23 @@ func (d *BatchDecoder) infer(t *topic, b *sinks.Batch) {
 			values, schema = append(values, value), ref
 		}
 	}
-	d.lacks.fields = slices.DeleteFunc(json.Format{ByValue: true, Doubles: d.InferDoubles, Times: d.InferTimes, AllIDs: d.keys}.Infer(values), func(f column.Field) bool { return taken(f.Name) })
+	isTaken := func(f column.Field) bool { return taken(f.Name) }
+	switch {
+	case len(values) == 0:
+	case d.Lenient:
+		d.lacks.fields = append(grownFields(t.shape.Fields, values), slices.DeleteFunc(guessFields(values), isTaken)...)
+	default:
+		d.lacks.fields = slices.DeleteFunc(json.Format{ByValue: true, Doubles: d.InferDoubles, Times: d.InferTimes, AllIDs: d.keys}.Infer(values), isTaken)
+	}
 	d.lacks.fields = d.lacks.fields[:min(len(d.lacks.fields), d.MaxColumns+surplusFields)]
 	if len(d.lacks.fields) > 0 {
 		d.lacks.refs[schema] = len(values)
 	}
+}
+
+func (d *BatchDecoder) mayGainMembers(t *topic, name string) bool {
+	i := t.shape.Index(name)
+	return d.Lenient && i >= 0 && isNested(t.shape.Fields[i].Type)
 }
 
 // ExtraExpected reports whether the configuration sends fields without a column to _extra, in the
@@ -69,7 +81,7 @@ func (d *BatchDecoder) ExtraExpected() bool {
 // Misfits counts the values that the last successful Decode put in _extra instead of a column, by field.
 func (d *BatchDecoder) Misfits() (out []sinks.Misfit) {
 	shape, expected := d.batch.Shape(), d.ExtraExpected()
-	if expected && !slices.ContainsFunc(shape.Fields, d.valuesOf(d.topicOf(d.lacks.topic)).mayMisfit) {
+	if expected && !d.Lenient && !slices.ContainsFunc(shape.Fields, d.valuesOf(d.topicOf(d.lacks.topic)).mayMisfit) {
 		return nil
 	}
 	places := map[string]int{} // in out; -1 for a field that belongs in _extra
@@ -108,16 +120,16 @@ func (d *BatchDecoder) Intact(misfits []sinks.Misfit) (fields []string) {
 // if it has members that are not declared. That is a misfit only if new fields are expected to get columns.
 func (d *BatchDecoder) keepsRest(f column.Field) bool {
 	t := d.topicOf(d.lacks.topic)
-	return isNested(f.Type) && !d.valuesOf(t).mayMisfit(f) && t.hasJSON
+	return isNested(f.Type) && !d.Lenient && !d.valuesOf(t).mayMisfit(f) && t.hasJSON
 }
 
 // mayMisfit is false for a column with its declared type, which rejects what it cannot hold.
 func (v *Values) mayMisfit(f column.Field) bool {
-	return f.Name != column.Extra && !slices.ContainsFunc(v.Columns, func(c column.Field) bool { return c.Name == f.Name && holds(f.Type, c.Type) })
+	return f.Name != column.Extra && !slices.ContainsFunc(v.Columns, func(c column.Field) bool { return c.Name == f.Name && v.holds(f.Type, c.Type) })
 }
 
-func holds(stored, declared column.Type) bool {
-	return stored.Kind == column.JSON || alike(stored, declared, column.Type.Takes)
+func (v *Values) holds(stored, declared column.Type) bool {
+	return stored.Kind == column.JSON || alike(stored, v.WithGained(declared, stored), column.Type.Takes)
 }
 
 // maxWarnings limits the warnings about one topic, whose producers choose the field names.
@@ -140,7 +152,7 @@ func (d *BatchDecoder) warnMisfits(t *topic, writer []column.Field, rules column
 	}
 	for _, m := range misfits {
 		if m.Reason == column.Excluded && !d.declares(m.Path) {
-			d.warn(t, "field changed type; values that its column cannot hold are misfits, which the status lists for each sink", "field", fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer, m.Column))
+			d.warn(t, "field changed type; values that its column cannot hold are misfits, which the status lists for each sink", "field", fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer.Declared(), m.Column.Declared()))
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, erro
 	if err != nil {
 		return nil, err
 	}
-	if other := ineffective(d.Columns, t.shape); len(other) > 0 {
+	if other := d.ineffective(t.shape); len(other) > 0 {
 		d.warn(t, "declared type has no effect on an existing column; run twgd columns retype", "columns", strings.Join(other, "; "))
 	}
 	if t.programs[ref] == nil {

@@ -112,7 +112,7 @@ func TestDeclarationWithoutAnEarlierOneRejectsNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		same(t, found, "topic visits: column n is int64, declared decimal(9,2)")
+		same(t, found, "topic visits: column n is bigint, declared decimal(9,2)")
 	}
 }
 

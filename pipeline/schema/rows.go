@@ -62,7 +62,7 @@ func (v *Values) extend(value, key *column.Shape) *column.Shape {
 		s.Version += key.Version
 		s.Fields = append(s.Fields, column.Field{ID: keyID, Name: column.Key, Type: column.Type{Kind: column.Struct, Fields: below(keyID, key.Fields)}})
 	}
-	if v.Unwrap.Debezium {
+	if v.Unwrap.hasOperation() {
 		s.Fields = append(s.Fields, changeFields...)
 	} else if v.Unwrap.FindsUnchanged() {
 		s.Fields = append(s.Fields, changeFields[1])
@@ -137,7 +137,7 @@ func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *colum
 		}
 	}
 	if d.Unwrap.FindsUnchanged() {
-		if d.fillChanges(values.Rows()); d.Unwrap.Debezium {
+		if d.fillChanges(values.Rows()); d.Unwrap.hasOperation() {
 			added = append(added, d.operation)
 		}
 		added = append(added, d.unchanged)

@@ -61,6 +61,10 @@ type slicer struct {
 // add appends the row of record i, or notes the schema that it needs.
 func (s *slicer) add(i int, r *record.Record) {
 	d := s.d
+	if d.sampled && record.IsTruncate(r) {
+		s.truncate(i, r)
+		return
+	}
 	ref, value, named := d.open(r)
 	if named && s.t.messages[ref] != nil {
 		ref, value = d.Frame.openMessage(ref, r, value)

@@ -147,17 +147,13 @@ func fieldIndex(fields []column.Field, name string) int {
 	return slices.IndexFunc(fields, func(f column.Field) bool { return f.Name == name })
 }
 
-var declaredNames = map[column.Kind]string{column.Bool: "boolean", column.Int64: "bigint", column.Float64: "double", column.LocalTimestamp: "timestamp_ntz"}
-
 // TypeName returns the name of a type in decode.value.columns. ParseType reads it, if the type can be declared.
 func TypeName(t column.Type) string {
-	switch name, renamed := declaredNames[t.Kind]; {
-	case renamed:
-		return name
+	switch {
 	case t.Kind == column.List:
 		return "list<" + TypeName(t.Fields[0].Type) + ">"
 	case t.Kind != column.Struct:
-		return t.String()
+		return t.Declared()
 	}
 	parts := make([]string, len(t.Fields))
 	for i, f := range t.Fields {

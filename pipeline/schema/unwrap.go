@@ -34,6 +34,8 @@ type Unwrapping struct {
 	Replica bool
 	// Truncates means that a replica applies truncate events. Otherwise their rows have a column.Refusal.
 	Truncates bool
+	// Snapshots means that a replica applies the truncate records of a source with snapshots. Otherwise they are refused.
+	Snapshots bool
 	// Placeholder is what change events have instead of an unchanged value.
 	Placeholder string
 	// Scalars means that JSON other than an object is the one field "value".
@@ -71,7 +73,7 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
 		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
-		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply"}
+		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.snapshots, Snapshots: v.snapshots}
 }
 
 // FindsUnchanged reports whether the placeholder in a field marks an unchanged value.
@@ -79,13 +81,16 @@ func (u Unwrapping) FindsUnchanged() bool { return u.Debezium || u.Flattened || 
 
 // reserves reports whether a name is that of a column which describes changes in all sinks.
 func (u Unwrapping) reserves(name string) bool {
-	return u.Debezium && strings.EqualFold(name, column.Operation) || (u.Debezium || u.Flattened) && strings.EqualFold(name, column.Unchanged)
+	return (u.Debezium || u.Snapshots) && strings.EqualFold(name, column.Operation) || (u.Debezium || u.Flattened) && strings.EqualFold(name, column.Unchanged)
 }
 
 // setting names the setting that reserves columns.
 func (u Unwrapping) setting() string {
 	if u.Debezium {
 		return "unwrap: debezium"
+	}
+	if u.Snapshots {
+		return "snapshot: true"
 	}
 	return "unavailable_value"
 }
@@ -267,7 +272,7 @@ func (d *BatchDecoder) inferable(t *topic, r *record.Record, row int) (Ref, []by
 	switch {
 	case t.programs[ref] == nil || !t.programs[ref].schemaless:
 		return ref, nil
-	case d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
+	case d.Lenient || d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
 		return ref, d.batch.Column(t.shape.Index(column.Extra)).Value(row).Bytes()
 	}
 	return ref, value

@@ -257,7 +257,7 @@ func TestKeys(t *testing.T) {
 	f(`{format: json}`, []string{"", "{}"}, "")
 	f(`{format: json}`, []string{"42", "{}", `"a"`, "", "null", "{}"}, `_key={"value":42}`, `tombstone _key={"_extra":{"value":"a"}}`, "")
 	f(`{format: text}`, []string{"null", "{}", "\xff", "{}"}, `_key={"value":"null"}`, "decode: key: the text is not UTF-8")
-	f(`{format: text, columns: {value: bigint}}`, []string{"7", "{}", "x", "{}"}, `_key={"value":7}`, "contract: key: field value: cannot convert to int64: not a number such as -1234.5")
+	f(`{format: text, columns: {value: bigint}}`, []string{"7", "{}", "x", "{}"}, `_key={"value":7}`, "contract: key: field value: cannot convert to bigint: not a number such as -1234.5")
 }
 
 func TestKeySchemasAreCopied(t *testing.T) {

@@ -39,6 +39,8 @@ type Values struct {
 
 	InferDoubles, InferTimes bool // as Doubles and Times in json.Format
 
+	Lenient bool // as in json.Format; structs also gain members
+
 	// InferFromTables gives inferred columns the types that they have in Tables, which may be nil.
 	InferFromTables bool
 	Tables          func() []sinks.Typer
@@ -284,7 +286,8 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 		return d.unusable(ref, err)
 	}
 	schemaless := d.Unwrap.schemaless(s)
-	if writer = append(slices.Clip(writer), d.lacks.fields...); schemaless && !rules.Closed {
+	writer = replaceFields(writer, d.lacks.fields)
+	if schemaless && !rules.Closed {
 		writer = d.preferTables(ctx, t, writer)
 	}
 	if needed, err := d.needsRecordType(ctx, t, s); err != nil {

@@ -10,7 +10,7 @@ func TestXMLInference(t *testing.T) {
 	same(t, cells(t, d, keyed(`<k><id>1</id></k>`, `<o id="1" kind="a"><code>007</code><tag>x</tag></o>`, "", `<o id="2"><tag>x</tag><tag>y</tag></o>`, "", `<o id="x"/>`, "", `{}`)),
 		`id=1 @kind="a" code="007" tag="x" _key={"id":"1"}`,
 		`id=2 _extra={"tag":["x","y"]}`,
-		"contract: field id: cannot convert to int64: not a number such as -1234.5",
+		"contract: field id: cannot convert to bigint: not a number such as -1234.5",
 		"decode: expected an XML document, found JSON; set decode.value.format: json")
 }
 

@@ -73,7 +73,7 @@ func (d *decoder) coerce(o *op, c *column.Column, i int) int {
 			c.MarkShortened()
 		}
 	case o.coercion.declared != nil:
-		return d.refuse(o, codec.Unfit, "cannot convert to "+c.Type().String()+": "+cause)
+		return d.refuse(o, codec.Unfit, "cannot convert to "+c.Type().Declared()+": "+cause)
 	default:
 		d.misfit = true
 		c.AppendNull()

@@ -19,7 +19,17 @@ type Conversion struct {
 	EmptyIsNull bool
 	// CodesAreNumbers reads 007 and +49 as numbers, even if a sample of the column had none of them.
 	CodesAreNumbers bool
+	// DateOrder applies to dates that end with their year. If it is 0, they are rejected.
+	DateOrder DateOrder
 }
+
+// DateOrder says what 01/02/2026 means.
+type DateOrder uint8
+
+const (
+	DayFirst   DateOrder = iota + 1 // 1 February
+	MonthFirst                      // 2 January
+)
 
 // Rounding selects what happens to digits that a column cannot store.
 type Rounding uint8
@@ -28,4 +38,5 @@ const (
 	RoundNever   Rounding = iota // the value does not fit
 	RoundNearest                 // halves round away from zero; for times, to the later microsecond
 	RoundDown                    // the digits are truncated
+	RoundNoise                   // for integers and decimals: RoundNearest if the digits are an error of floating-point arithmetic, and otherwise RoundNever
 )

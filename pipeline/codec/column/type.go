@@ -90,6 +90,21 @@ func (t Type) String() string {
 	return t.Kind.String()
 }
 
+// Declared is like String, with the names that a configuration uses, such as bigint.
+func (t Type) Declared() string {
+	switch t.Kind {
+	case Bool:
+		return "boolean"
+	case Int64:
+		return "bigint"
+	case Float64:
+		return "double"
+	case LocalTimestamp:
+		return "timestamp_ntz"
+	}
+	return t.String()
+}
+
 // Width returns how many columns the type has, itself included.
 func (t Type) Width() int {
 	n := 1

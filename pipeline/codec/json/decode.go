@@ -20,6 +20,7 @@ type decoder struct {
 	rest
 
 	byValue   bool     // as in Format
+	lenient   bool     // likewise
 	markers   []string // Format.NullMarkers
 	converter Converter
 }
@@ -193,8 +194,8 @@ func (d *decoder) convert(m *member, c *column.Column, i int) int {
 		if cause == "" {
 			return end
 		}
-		if m.strict {
-			d.fault = codec.Error{Reason: codec.Unfit, Path: m.path, Detail: "cannot convert to " + m.typ.String() + ": " + cause}
+		if m.strict && !d.lenient {
+			d.fault = codec.Error{Reason: codec.Unfit, Path: m.path, Detail: "cannot convert to " + m.typ.Declared() + ": " + cause}
 			return -1
 		}
 	}

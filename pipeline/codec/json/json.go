@@ -38,6 +38,10 @@ type Format struct {
 	// Times makes Infer give RFC 3339 times a Timestamp column. Undeclared columns of timestamps then
 	// drop digits beyond microseconds.
 	Times bool
+	// Lenient makes a value that a declared column cannot hold a misfit, which needs the column column.Extra. In all
+	// columns but those of text, bytes and JSON, an empty string is null. Integers and decimals default to
+	// column.RoundNoise, and timestamps drop digits beyond microseconds.
+	Lenient bool
 	// Loose names the top-level columns whose strings are read as in a CSV file, unless they hold text:
 	// NullMarkers are null, surrounding white space is ignored, and +1.5 and .5 are numbers. That includes what is
 	// nested in them.
@@ -158,7 +162,7 @@ func (f Format) Compile(_ codec.Schema, shape *column.Shape) (codec.Program, err
 		f.adapt(name, m)
 	}
 	return &program{
-		decoder: decoder{ignore: f.Others == Ignore, byValue: f.ByValue, markers: f.NullMarkers, rest: rest{kept: map[uint64]int{}, seed: maphash.MakeSeed()}},
+		decoder: decoder{ignore: f.Others == Ignore, byValue: f.ByValue, lenient: f.Lenient, markers: f.NullMarkers, rest: rest{kept: map[uint64]int{}, seed: maphash.MakeSeed()}},
 		shape:   shape,
 		object:  root,
 	}, nil

@@ -2,6 +2,7 @@ package json
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -25,6 +26,9 @@ func (f Format) adapt(name string, m *member) {
 func (f Format) adaptAll(m *member, loose bool) {
 	kind := m.typ.Kind
 	m.how, m.loose = f.Conversions[m.path], loose && kind != column.Text && kind != column.Bytes && kind != column.JSON
+	if f.Lenient {
+		m.relax()
+	}
 	if m.item != nil {
 		f.adaptAll(m.item, loose)
 	}
@@ -33,6 +37,19 @@ func (f Format) adaptAll(m *member, loose bool) {
 			f.adaptAll(below, loose)
 		}
 	}
+}
+
+// relax applies the conversions of Format.Lenient.
+func (m *member) relax() {
+	switch m.typ.Kind {
+	case column.Text, column.Bytes, column.JSON:
+		return
+	case column.Int32, column.Int64, column.Decimal:
+		m.how.Round = cmp.Or(m.how.Round, column.RoundNoise)
+	case column.Timestamp, column.LocalTimestamp:
+		m.cuts = m.how.Round == column.RoundNever
+	}
+	m.how.EmptyIsNull = true
 }
 
 // appendShortened is Converter.Append for a time that is too fine for its column.

@@ -75,13 +75,13 @@ func (n numeral) scaled(scale int, round column.Rounding) (v column.Int128, caus
 		return v, ""
 	case point-first > column.MaxPrecision:
 		return v, outOfRange
-	case end > point && round == column.RoundNever:
+	case end > point && (round == column.RoundNever || round == column.RoundNoise && !n.isNoise(end-first, point)):
 		return v, tooPrecise
 	}
 	for i := first; i < point; i++ {
 		v = v.Shift(n.digit(i))
 	}
-	if round == column.RoundNearest && n.digit(point) >= 5 {
+	if round != column.RoundDown && n.digit(point) >= 5 {
 		if v.Low++; v.Low == 0 {
 			v.High++
 		}
@@ -91,3 +91,13 @@ func (n numeral) scaled(scale int, round column.Rounding) (v column.Int128, caus
 	}
 	return v, ""
 }
+
+// isNoise reports whether the digits from a place on look like an error of floating-point arithmetic: the number
+// has about as many significant digits as a double, and they continue with 0000 or 9999.
+func (n numeral) isNoise(significant, from int) bool {
+	next := [4]byte{n.digit(from), n.digit(from + 1), n.digit(from + 2), n.digit(from + 3)}
+	return 12 <= significant && significant <= 17 && n.exponent >= minExponent && (next == [4]byte{} || next == [4]byte{9, 9, 9, 9})
+}
+
+// minExponent is that of the smallest double.
+const minExponent = -324

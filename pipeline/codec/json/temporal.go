@@ -17,6 +17,9 @@ const (
 // appendTemporal appends text or an epoch number to a column of dates, times or timestamps.
 func appendTemporal(to *column.Column, s []byte, how column.Conversion) (cause string) {
 	kind := to.Type().Kind
+	if how.DateOrder != 0 {
+		s = yearFirst(s, how.DateOrder)
+	}
 	var micros int64
 	n, numeric := readNumeral(s)
 	if numeric && how.Epoch != 0 {
@@ -25,6 +28,10 @@ func appendTemporal(to *column.Column, s []byte, how column.Conversion) (cause s
 		micros, cause = m.as(kind, how)
 	} else if numeric {
 		cause = "found a number; set its unit with the column option epoch"
+	} else if how.DateOrder != 0 {
+		cause = "not a " + kind.String() + " in the order of the column option date_order, with a year of four digits"
+	} else if kind != column.Time && yearLast.Match(s) {
+		cause = "not an ISO 8601 " + kind.String() + "; set the column option date_order"
 	} else {
 		cause = "not an ISO 8601 " + kind.String()
 	}

@@ -116,5 +116,5 @@ func (d *decoder) reject(o *op, c *column.Column, cause string) bool {
 	if o.declared == nil {
 		return d.misfit(o, c)
 	}
-	return d.unfit(o.path, "cannot convert to "+c.Type().String()+": "+cause)
+	return d.unfit(o.path, "cannot convert to "+c.Type().Declared()+": "+cause)
 }

@@ -185,7 +185,7 @@ func TestDeclaredColumns(t *testing.T) {
 		{"bytes", `"AAAAAAAAAAAAAAAAAAAAAQ=="`, column.UUID, column.Conversion{}, `{"v":"00000000-0000-0000-0000-000000000001"}`},
 		{"repeated P", `[{"a":1}]`, column.JSON, column.Conversion{}, `{"v":[{"a":1,"b":""}]}`},
 		{"uint64", `"5"`, column.Int64, column.Conversion{}, `{"v":5}`},
-		{"uint64", `"9223372036854775808"`, column.Int64, column.Conversion{}, "unfit: field v: cannot convert to int64"},
+		{"uint64", `"9223372036854775808"`, column.Int64, column.Conversion{}, "unfit: field v: cannot convert to bigint"},
 	} {
 		s := proto3(c.field + " v = 1;")
 		f := protobuf.Format{Columns: []column.Field{{Name: "v", Type: column.Type{Kind: c.kind}}}, Conversions: map[string]column.Conversion{"v": c.how}}

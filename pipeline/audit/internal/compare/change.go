@@ -104,6 +104,9 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		return nil, Change{}, err
 	}
 	u := d.config.Unwrap
+	if u.Snapshots && record.IsTruncate(r) {
+		return nil, Change{Op: "t"}, nil
+	}
 	if r.Value == nil || !u.Connect && !u.Scalars && !u.Debezium {
 		fields, err := d.fields(ctx, topic, r)
 		c := Change{Deleted: r.Value == nil}

@@ -37,14 +37,15 @@ type field struct {
 // declaration is a column of decode.value.columns.
 type declaration struct {
 	column.Type
-	how column.Conversion
+	how     column.Conversion
+	lenient bool
 }
 
 // convert adds the form that the field's declaration gives it, and reports whether that was still to be done.
 func (f *field) convert() bool {
 	d := f.pending
 	if f.pending = nil; d != nil {
-		f.allow(d.Type, d.how)
+		f.allowDeclared(d)
 	}
 	return d != nil
 }
@@ -90,7 +91,7 @@ type rules struct {
 func rulesOf(v *schema.Values) rules {
 	r := rules{v, v.Unframer(), map[string]*declaration{}}
 	for _, c := range v.Columns {
-		r.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name]}
+		r.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name], v.Lenient}
 	}
 	return r
 }
@@ -245,6 +246,9 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 		case d.config.InferTimes || loose:
 			out[i].allowMicroseconds()
 		}
+		if d.config.Lenient {
+			out[i].allowLenient(column.Type{})
+		}
 	}
 	return out, nil
 }
@@ -288,6 +292,18 @@ func (d *decoder) declare(f *field, as *declaration) bool {
 		return false
 	}
 	return true
+}
+
+// allowDeclared adds the forms that a declaration gives a scalar.
+func (f *field) allowDeclared(d *declaration) {
+	how := d.how
+	if d.lenient && how.Round == column.RoundNever && (d.Kind == column.Timestamp || d.Kind == column.LocalTimestamp) {
+		how.Round = column.RoundDown
+	}
+	f.allow(d.Type, how)
+	if d.lenient {
+		f.allowLenient(d.Type)
+	}
 }
 
 // allow adds the result of a conversion to the forms in which the field may be stored.

@@ -21,7 +21,7 @@ func (d *decoder) declareNested(f *field, t column.Type) {
 func (d *decoder) conform(v datum.Value, t column.Type, path string, loose, partly bool) datum.Value {
 	if !v.Nested() {
 		f := field{Value: v}
-		f.allow(t, d.config.Conversions[path])
+		f.allowDeclared(&declaration{t, d.config.Conversions[path], d.config.Lenient})
 		if loose && t.Kind != column.Text && t.Kind != column.Bytes && t.Kind != column.JSON {
 			f.allowLoose()
 		}
@@ -35,6 +35,8 @@ func (d *decoder) conform(v datum.Value, t column.Type, path string, loose, part
 		at := slices.IndexFunc(t.Fields, func(f column.Field) bool { return t.Kind == column.List || f.Name == item.Name })
 		if at >= 0 {
 			v.Items[i] = d.conform(item, t.Fields[at].Type, path+"."+t.Fields[at].Name, loose, partly)
+		} else if d.config.Lenient {
+			v.Items[i] = gained(item, loose)
 		} else if partly {
 			v.Items[i].Or = &datum.Value{Or: item.Or}
 		}
