@@ -38,7 +38,7 @@ type admission struct {
 // usage identifies a sink to an admission, whose lock guards it.
 type usage struct {
 	sessions int  // that are running
-	slow     bool // its last commit, or a later session, took longer than slowSession
+	slow     bool // its last commit, or a later session, took longer than slowSession or met a lock
 }
 
 // ticket is a session that runs or waits.
@@ -78,6 +78,18 @@ func (a *admission) leave(t *ticket) {
 	same := func(other *ticket) bool { return other == t }
 	a.running, a.waiting = slices.DeleteFunc(a.running, same), slices.DeleteFunc(a.waiting, same)
 	a.admitWaiting()
+}
+
+func (a *admission) isSlow(sink *usage) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return sink.slow
+}
+
+func (a *admission) markSlow(sink *usage) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	sink.slow = true
 }
 
 func (a *admission) admitWaiting() {

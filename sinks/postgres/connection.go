@@ -26,6 +26,16 @@ type session struct {
 	conn     *pgconn.PgConn
 	timeout  time.Duration
 	answered bool // at least one batch was answered
+
+	lockPatience time.Duration // 0 means as long as timeout
+}
+
+// limitLockWaits appends the statement that applies lockPatience to the rest of a transaction.
+func (s *session) limitLockWaits(batch []statement) []statement {
+	if s.lockPatience == 0 {
+		return batch
+	}
+	return append(batch, sql("SET LOCAL lock_timeout = "+strconv.FormatInt(s.lockPatience.Milliseconds(), 10)))
 }
 
 // statement is SQL with its parameters in text form; nil is null.

@@ -81,7 +81,7 @@ func (w *writer) lockCoverage(ctx context.Context) (cover func() ([]statement, e
 	table := w.table.coverage.sql()
 	params := []string{o.Stream, o.Sink, keys.topics(), keys.ids(), keys.numbers(), keys.generations(), id}
 	const wanted = "unnest($3::text[], $4::uuid[], $5::integer[], $6::integer[])"
-	batch := begin(w.copyTimeout(w.load.sent))
+	batch := w.limitLockWaits(begin(w.copyTimeout(w.load.sent)))
 	if o.Client != "" {
 		batch = append(batch, w.load.sink.mark())
 	}

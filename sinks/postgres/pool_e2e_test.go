@@ -50,6 +50,7 @@ func TestLockedTableLeavesConnectionsToOtherSinks(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, server)
 	locked, second, free := d.opened(pooled("locked", 3)), d.opened(pooled("second", 3)), d.opened(pooled("free", 3))
+	locked.pool.lockPatience, second.pool.lockPatience = 0, 0
 	d.exec("BEGIN; LOCK locked, second")
 	results := make(chan error, 6)
 	start := func(s *Sink, partition int32) {
@@ -84,6 +85,40 @@ func TestLockedTableLeavesConnectionsToOtherSinks(t *testing.T) {
 		t.Errorf("closing one sink has ended the commit of another: %v", err)
 	}
 	d.ask("SELECT (SELECT count(*) FROM locked), (SELECT count(*) FROM second), (SELECT count(*) FROM free)", "0|1|1")
+}
+
+func TestMoreLockedTablesThanConnectionsStarveNoSink(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, server)
+	free := d.opened(pooled("free", 10))
+	var loads []*load
+	for i := range 12 {
+		loads = append(loads, loaded(t, d.opened(pooled(fmt.Sprint("t", i), 10)), orders0, values("a")))
+	}
+	d.exec("BEGIN")
+	var running sync.WaitGroup
+	for i, l := range loads {
+		d.exec(fmt.Sprint("LOCK t", i))
+		running.Go(func() {
+			if _, err := l.Commit(t.Context(), noReport(t)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	d.awaitLockWaits(5)
+	restarted := d.sink(pooled("t0", 10))
+	running.Go(func() {
+		if err := restarted.Open(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	commits(t, loaded(t, free, orders0, values("a")))
+	commits(t, loaded(t, d.opened(pooled("added", 10)), orders0, values("a")))
+	d.exec("ROLLBACK")
+	running.Wait()
+	for i := range loads {
+		d.ask(fmt.Sprint("SELECT count(*) FROM t", i), "1")
+	}
 }
 
 func TestReadersMayStartOtherSessions(t *testing.T) {

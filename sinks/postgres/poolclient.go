@@ -17,11 +17,12 @@ import (
 // poolClient is one sink's access to a pool. It dials with its own settings, so that a reloaded sink uses the
 // current certificate files even though the pool outlives the reload.
 type poolClient struct {
-	shared *pool
-	dialer pgconnect.Dialer
-	usage  usage
-	life   context.Context
-	close  func() // ends life, and with it the sink's sessions
+	shared       *pool
+	dialer       pgconnect.Dialer
+	usage        usage
+	lockPatience time.Duration // how long a session waits for a lock before it makes room for others
+	life         context.Context
+	close        func() // ends life, and with it the sink's sessions
 }
 
 var errPoolBusy = errors.New("no connection became free")
@@ -40,7 +41,7 @@ func newPoolClient(config *pgconn.Config, opts Options) *poolClient {
 	config.RuntimeParams["application_name"] = applicationName(opts.Stream, opts.Sink)
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	life, end := context.WithCancel(context.Background())
-	return &poolClient{shared: shared, dialer: pgconnect.Dialer{Config: config, PasswordFile: opts.PasswordFile},
+	return &poolClient{shared: shared, lockPatience: time.Second, dialer: pgconnect.Dialer{Config: config, PasswordFile: opts.PasswordFile},
 		life: life, close: sync.OnceFunc(func() { end(); shared.leave() })}
 }
 
@@ -48,9 +49,33 @@ func applicationName(stream, sink string) string { return "twgd/" + stream + "/"
 
 func (p *poolClient) name() string { return p.dialer.Config.RuntimeParams["application_name"] }
 
-// run calls f with a connection. timeout limits the wait for it, and each statement. If an idle connection is dead
-// at its first statement, f runs once more on a new one, because the server may have restarted.
+// run is runOnce, but a commit or an opening that has waited for a lock queues again as a slow session. So any number of
+// locked tables leaves connections to other sinks. An opening keeps yielding until timeout, because only one runs at a time.
 func (p *poolClient) run(ctx context.Context, why purpose, timeout time.Duration, f func(*session) error) error {
+	for began := time.Now(); ; {
+		var yielded bool
+		err := p.runOnce(ctx, why, timeout, func(ss *session) error {
+			if why == opening || why == committing && !p.shared.admission.isSlow(&p.usage) {
+				ss.lockPatience = p.lockPatience
+			}
+			started := time.Now()
+			err := f(ss)
+			server, ok := errors.AsType[*pgconn.PgError](err)
+			yielded = ok && server.Code == lockNotAvailable && ss.lockPatience > 0 && time.Since(started) >= ss.lockPatience
+			return err
+		})
+		if !yielded || time.Since(began) >= timeout {
+			return err
+		}
+		p.shared.admission.markSlow(&p.usage)
+	}
+}
+
+const lockNotAvailable = "55P03"
+
+// runOnce calls f with a connection. timeout limits the wait for it, and each statement. If an idle connection is dead
+// at its first statement, f runs once more on a new one, because the server may have restarted.
+func (p *poolClient) runOnce(ctx context.Context, why purpose, timeout time.Duration, f func(*session) error) error {
 	if p.life.Err() != nil {
 		return errClosed
 	}

@@ -127,7 +127,7 @@ func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, er
 
 // lockSchema begins a transaction in which tables may be created or altered, and locates the table.
 func (s *Sink) lockSchema(ctx context.Context, ss *session) (name, error) {
-	if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SELECT pg_advisory_xact_lock($1)", openLock))...); err != nil {
+	if _, err := ss.batch(ctx, ss.limitLockWaits(append(begin(ss.timeout), sql("SELECT pg_advisory_xact_lock($1)", openLock)))...); err != nil {
 		return name{}, err
 	}
 	return s.locate(ctx, ss)
