@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 )
 
@@ -97,4 +101,46 @@ func TestPausedLaneDoesNotDelayShutdown(t *testing.T) {
 		}
 		rows(h.T, h.table, orders, 0, 0)
 	})
+}
+
+type listingCounter struct {
+	objstore.Bucket
+	n atomic.Int32
+}
+
+func (b *listingCounter) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Entry, error) {
+	b.n.Add(1)
+	return b.Bucket.List(ctx, prefix, after, limit)
+}
+
+func TestIdleStreamPollsLessAndStillObeysAPause(t *testing.T) {
+	for _, files := range []bool{false, true} {
+		f := &pause.Follower{Stream: "s", Log: slog.New(slog.DiscardHandler)}
+		nothing := func(context.Context, record.Partition) (record.SpanSet, error) { return record.SpanSet{}, nil }
+		withLane(t, files, lane.Options{Noted: nothing, BeforeCommit: f.BeforeCommit}, pipeline.IntakeOptions{}, func(h *fixture) {
+			bucket := &listingCounter{Bucket: storetest.NewFaultBucket()}
+			f.Bucket, f.Lanes = bucket, []*lane.Lane{h.lane}
+			go f.Run(h.Context())
+			e := h.assign(orders)
+			time.Sleep(5*time.Minute + time.Second)
+			bucket.n.Store(0)
+			time.Sleep(10 * time.Minute)
+			if n := bucket.n.Load(); n != 5 {
+				h.Errorf("%d listings in ten minutes, want 5", n)
+			}
+			set := func(paused bool) {
+				if err := pause.Set(h.Context(), bucket, "s", "t", paused); err != nil {
+					h.Fatal(err)
+				}
+			}
+			set(true)
+			h.src.Poll(orders, e, 0, 10)
+			time.Sleep(10 * time.Second)
+			h.state("paused")
+			rows(h.T, h.table, orders, 0, 0)
+			set(false)
+			time.Sleep(pause.Poll + 10*time.Second)
+			rows(h.T, h.table, orders, 0, 10)
+		})
+	}
 }

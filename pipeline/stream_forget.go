@@ -53,6 +53,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 			return ours && known && !slices.ContainsFunc(l.Holding(p), offsets.Overlaps)
 		}
 	}
+	opt.Idle = o.pauses.Idle
 	return forget.NewWorker(opt)
 }
 

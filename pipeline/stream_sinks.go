@@ -94,14 +94,15 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	options := lane.Options{
 		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
 		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: traits.WriteOnly, Ordered: traits.Ordered, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
-		Report:     func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
-		Accepts:    s.cfg.acceptRejects(o.bucket, c, sink),
-		Admit:      s.cfg.admits(o.bucket, c.Name, sink),
-		AdmitTopic: s.cfg.admitsTopics(o, c, sink),
-		Covered:    func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
-		Noted:      use.noted,
-		Duplicates: recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
-		Values:     values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
+		Report:       func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
+		Accepts:      s.cfg.acceptRejects(o.bucket, c, sink),
+		Admit:        s.cfg.admits(o.bucket, c.Name, sink),
+		AdmitTopic:   s.cfg.admitsTopics(o, c, sink),
+		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
+		Noted:        use.noted,
+		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
+		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
+		Values:       values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if o.relay != nil {

@@ -83,6 +83,8 @@ type Options struct {
 	// Notices wakes the worker when a request is stored. If it is reliable, nodes take turns to look for
 	// requests, at twice Every. It may be nil.
 	Notices *notice.Board
+	// Idle, if set, reports that the stream writes nothing. Polls are then less frequent still.
+	Idle func() bool
 
 	Batch int           // how many records it holds and removes together; 0 means 100,000
 	Every time.Duration // how often it looks for requests; 0 means 15 s
@@ -146,6 +148,9 @@ func (w *Worker) Run(ctx context.Context) {
 		every, view := w.opt.Every, ""
 		if open, _ := w.pending(); fault == "" && !open && w.opt.Notices.Reliable() {
 			every, view = 2*every, "none"
+			if w.opt.Idle != nil && w.opt.Idle() {
+				every *= 4
+			}
 		}
 		turn.Done(view)
 		turn.Wait(ctx, every, view, nil)

@@ -146,6 +146,9 @@ func (l *Lane) reserve(ctx context.Context, ld *load, within time.Duration) erro
 
 // finishLoad reports rejects and commits the rows. The offsets of a file are reserved already.
 func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) {
+	if err := l.checkLatePause(ctx); err != nil {
+		return sinks.Receipt{}, err
+	}
 	if err := l.admitTopics(ctx, ld); err != nil {
 		return sinks.Receipt{}, refused(err)
 	}

@@ -77,6 +77,9 @@ type Options struct {
 	Metrics *Metrics
 	Traces  *tracing.Tracer // nil: none
 	Log     *slog.Logger
+
+	// BeforeCommit may be nil. If it returns true, the commit does not start unless the sink is still unpaused.
+	BeforeCommit func(context.Context) bool
 }
 
 // Limits are the options that may change while a lane runs. Options describes them.

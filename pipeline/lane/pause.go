@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // ErrPaused is returned by Backfill while the sink is paused.
@@ -37,6 +39,17 @@ func (l *Lane) Paused() (paused, quiet bool) {
 }
 
 func (s *suspension) settled() bool { return s.quiet && s.backfills == 0 }
+
+// checkLatePause refuses a commit if the sink was paused while its stream was idle.
+func (l *Lane) checkLatePause(ctx context.Context) error {
+	if l.opt.BeforeCommit == nil || !l.opt.BeforeCommit(ctx) {
+		return nil
+	}
+	if paused, _ := l.Paused(); paused {
+		return &sinks.Error{Kind: sinks.Retry, Reason: ErrPaused.Error(), Err: ErrPaused}
+	}
+	return nil
+}
 
 // whilePaused replaces the work of a paused lane. It returns false if the sink is not paused.
 func (l *Lane) whilePaused(ctx context.Context, now time.Time) bool {

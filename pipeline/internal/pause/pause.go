@@ -85,6 +85,53 @@ type Follower struct {
 
 	mu   sync.Mutex // held while markers are applied, so that an older listing cannot overwrite a newer one
 	view string     // the names of the last listing
+
+	activity    sync.Mutex // held while an idle stream wakes
+	wrote, woke time.Time
+	wake        chan struct{}
+}
+
+const (
+	// idleAfter is the time without a commit after which a stream is idle.
+	idleAfter = 5 * time.Minute
+	idlePoll  = 2 * time.Minute
+)
+
+// Idle reports whether the lanes have committed nothing for a while.
+func (f *Follower) Idle() bool {
+	f.activity.Lock()
+	defer f.activity.Unlock()
+	return f.idle()
+}
+
+func (f *Follower) idle() bool { return f.wake != nil && time.Since(f.wrote) >= idleAfter }
+
+// BeforeCommit applies the markers if the stream was idle, so that its slower polls let no write through. It reports
+// whether the stream has just woken: the commit may then have begun after a pause that it should have seen.
+func (f *Follower) BeforeCommit(ctx context.Context) (woken bool) {
+	f.activity.Lock()
+	defer f.activity.Unlock()
+	if f.idle() {
+		_ = f.Apply(ctx) // as in Run
+		f.woke = time.Now()
+		select {
+		case f.wake <- struct{}{}:
+		default:
+		}
+	}
+	f.wrote = time.Now()
+	return time.Since(f.woke) < Poll
+}
+
+// interval returns the time until the next poll. view is the result of the last one.
+func (f *Follower) interval(view string) time.Duration {
+	if _, local := f.Bucket.Local(); local {
+		return time.Second
+	}
+	if view == "[]" && f.Idle() { // a paused sink waits for its resumption
+		return idlePoll
+	}
+	return Poll
 }
 
 // Apply passes the markers on to the lanes.
@@ -120,12 +167,11 @@ func (f *Follower) apply(ctx context.Context) (view string, err error) {
 
 // Run applies the markers until ctx ends. While they cannot be read, each sink keeps its state.
 func (f *Follower) Run(ctx context.Context) {
-	every := Poll
-	if _, local := f.Bucket.Local(); local {
-		every = time.Second
-	}
+	f.activity.Lock()
+	f.wrote, f.wake = time.Now(), make(chan struct{}, 1)
+	f.activity.Unlock()
 	for turn, view := f.Notices.Turn(folder(f.Stream)), ""; ; turn.Done(view) {
-		if turn.Wait(ctx, every, view, nil); ctx.Err() != nil {
+		if turn.Wait(ctx, f.interval(view), view, f.wake); ctx.Err() != nil {
 			return
 		}
 		var err error
