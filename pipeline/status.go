@@ -223,8 +223,12 @@ func (s *Stream) Status() Status {
 		s.addSinks(&st, o)
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 	} else {
+		state := "live"
+		if why.reason != "" {
+			state = "waiting" // for its stream
+		}
 		for _, c := range s.cfg.Sinks {
-			st.Sinks = append(st.Sinks, newSinkStatus(lane.Status{Name: c.Name, State: "live"}))
+			st.Sinks = append(st.Sinks, newSinkStatus(lane.Status{Name: c.Name, State: state}))
 		}
 	}
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()

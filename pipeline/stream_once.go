@@ -93,6 +93,9 @@ func (s *Stream) awaitRecords(ctx context.Context, report func(LoadProgress)) (L
 	}
 	for {
 		p := s.loadProgress(limited, &ends)
+		if o, why := s.state(); o == nil && why.state == "stopped" {
+			return p, errors.New(why.reason)
+		}
 		if p.Done {
 			p.Done = p.halted == nil
 			return p, p.halted

@@ -116,6 +116,8 @@ streams:
 	for edit, same := range map[[2]string]bool{
 		{"/a", "/b"}: true, {"k:1", "k:2"}: true, {"r1", "r2"}: true, {"u1", "u2"}: true, {"p1", "q"}: true, {"p2", "q"}: true,
 		{".1:1", ".1:2"}: true, {"8MiB", "9MiB"}: true, {"name: s", "ack: batch\n    name: s"}: true,
+		{"u:p2", "v:q"}: true, {"postgres://u:p2@db/x", "host=DB port=5432 dbname=x sslmode=require"}: true,
+		{"@db", "@other"}: false, {"db/x", "db:5433/x"}: false, {"db/x", "db/y"}: false,
 		{"[t]", "[t, u]"}: false, {"b/raw", "b/new"}: false, {"user: text", "user: bigint"}: false, {"rows", "other"}: false, {"name: db", "name: pg"}: false,
 	} {
 		if reflect.DeepEqual(digests(text), digests(strings.Replace(text, edit[0], edit[1], 1))) != same {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,13 +48,13 @@ func (prog *Program) auditCommand() *cobra.Command {
 			return exit.With(exit.Usage, errors.New("--end-to-end reads the source, so it cannot be combined with --skip-source"))
 		}
 		o.Values = o.Values || o.EndToEnd
-		cfg, err := prog.loadFor(cmd, *file)
+		cfg, err := prog.loadUsable(cmd, *file)
 		if err != nil {
 			return err
 		}
 		streams, err := chosen(cfg, *stream)
 		if err != nil {
-			return err
+			return cmp.Or(cfg.Skipped(), err)
 		}
 		for _, name := range o.SkipSinks {
 			if !slices.ContainsFunc(streams, func(s *pipeline.Config) bool { return slices.Contains(s.SinkNames(), s.SinkID(name)) }) {
@@ -62,20 +63,39 @@ func (prog *Program) auditCommand() *cobra.Command {
 		}
 		p := newProgress(cmd)
 		reports := []audit.Report{}
+		var failures []error
 		for _, s := range streams {
 			o.File, o.Program = *file, os.Args[0]
 			o.Progress = func(what string) { p.tell(s.Name + ": " + what) }
 			r, err := auditStream(cmd.Context(), s, o)
 			if err != nil {
-				p.done()
-				return damagedExit(fmt.Errorf("auditing stream %s: %w", s.Name, err))
+				failures = append(failures, damagedExit(fmt.Errorf("auditing stream %s: %w", s.Name, err)))
+				if cmd.Context().Err() != nil {
+					break
+				}
+				continue
 			}
 			reports = append(reports, r)
 		}
 		p.done()
-		return conclude(cmd, reports)
+		err = concludeAll(cmd, reports, failures)
+		if *stream != "" {
+			return err
+		}
+		return withSkipped(cmd, cfg, err)
 	}
 	return cmd
+}
+
+// concludeAll is conclude, but the first stream that could not be audited decides the exit code.
+func concludeAll(cmd *cobra.Command, reports []audit.Report, failures []error) error {
+	if len(reports) > 0 {
+		failures = append(failures, conclude(cmd, reports))
+	}
+	for _, err := range failures[1:] {
+		report(cmd.ErrOrStderr(), err)
+	}
+	return failures[0]
 }
 
 // conclude prints the reports. The worst verdict decides the exit code.

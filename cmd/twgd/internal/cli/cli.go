@@ -38,12 +38,16 @@ type Program struct {
 
 // loadConfig reads and checks a configuration: a file, or all files of a directory.
 func (prog *Program) loadConfig(path string) (*nodeconfig.Config, error) {
-	return prog.loadAs(path, nodeconfig.Peer{})
+	cfg, err := nodeconfig.Load(prog.Format, path, nodeconfig.Peer{})
+	if err == nil {
+		prog.useDataDir(cfg)
+	}
+	return cfg, err
 }
 
-// loadAs is loadConfig for a node that joins a cluster.
-func (prog *Program) loadAs(path string, peer nodeconfig.Peer) (*nodeconfig.Config, error) {
-	cfg, err := nodeconfig.Load(prog.Format, path, peer)
+// loadToStart is loadConfig for a node that starts. In a directory, an invalid file costs only its streams.
+func (prog *Program) loadToStart(path string, peer nodeconfig.Peer) (*nodeconfig.Config, error) {
+	cfg, err := nodeconfig.LoadUsable(prog.Format, path, peer)
 	if err == nil {
 		prog.useDataDir(cfg)
 	}

@@ -42,7 +42,7 @@ func (prog *Program) joinCommand() *cobra.Command {
 			}
 			j.Secret = strings.TrimRight(string(b), "\r\n")
 		}
-		cfg, err := prog.loadAs(*file, j)
+		cfg, err := prog.loadToStart(*file, j)
 		if err != nil {
 			return err
 		}

@@ -132,7 +132,7 @@ func (l *lab) broken(n int32) {
 // start runs a node until the returned function is called, or the test ends.
 func (l *lab) start(file string) (stop func()) {
 	l.Helper()
-	cfg, err := standard.loadConfig(file)
+	cfg, err := standard.loadToStart(file, nodeconfig.Peer{})
 	l.must(err)
 	n, err := node.New(cfg, node.Options{Build: standard.Build, Log: l.log, Load: func() (*nodeconfig.Config, error) { return standard.loadConfig(file) }})
 	l.must(err)

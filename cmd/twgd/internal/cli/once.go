@@ -23,6 +23,11 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 	defer reloadOnHangup(&o)()
 	loads, err := node.Once(cmd.Context(), cfg, o)
 	if err != nil {
+		for _, p := range loads.Progress {
+			if p.Done {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s: read %s\n", p.Stream, plural.Count(p.Records, "new record"))
+			}
+		}
 		return err
 	}
 	if err := show(cmd, loads.Progress, func(to io.Writer) error { return writeLoads(to, loads.Progress, loads.Failures) }); err != nil {

@@ -35,7 +35,7 @@ func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b o
 	sink := cmd.Flags().String("sink", "", "this sink only")
 	since := cmd.Flags().String("since", "0", "only files closed within this period, such as 24h or 7d")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		cfg, err := prog.loadFor(cmd, *file)
+		cfg, err := prog.loadForStream(cmd, *file, *stream)
 		if err != nil {
 			return err
 		}

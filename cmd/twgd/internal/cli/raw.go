@@ -49,7 +49,7 @@ func (prog *Program) readingWith(cmd *cobra.Command, f func(*cobra.Command, *nod
 	cmd.Flags().StringVar(&topic, "topic", "", "this topic only")
 	cmd.Flags().Int32Var(&partition, "partition", -1, "this partition only")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		cfg, err := prog.loadFor(cmd, *file)
+		cfg, err := prog.loadForStream(cmd, *file, *stream)
 		if err != nil {
 			return err
 		}

@@ -43,7 +43,7 @@ func TestRefusedStreamIsRetriedWhileOthersRun(t *testing.T) {
 			l.start(file)
 			l.until("orders is blocked", func() bool {
 				st := l.node.Status().Streams[1]
-				return st.State == "blocked" && st.Verdict.Level == "bad" && strings.Contains(st.Reason, refusal)
+				return st.State == "blocked" && st.Sinks[0].State == "waiting" && st.Verdict.Level == "bad" && strings.Contains(st.Reason, refusal)
 			})
 			l.edited(file, "{name: bills, ", "{name: bills, recovery: {window: 2000}, ")
 			l.wants(exit.Failed, []string{"streams[bills].recovery.window: changed, in effect", "stream orders is not running"}, "reload", "-c", file)

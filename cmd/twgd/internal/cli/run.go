@@ -37,7 +37,7 @@ func (prog *Program) runCommand() *cobra.Command {
 		if *strict && !*once {
 			return exit.With(exit.Usage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))
 		}
-		cfg, err := prog.loadConfig(*file)
+		cfg, err := prog.loadToStart(*file, nodeconfig.Peer{})
 		if err != nil {
 			return err
 		}
@@ -46,11 +46,21 @@ func (prog *Program) runCommand() *cobra.Command {
 		}
 		o := node.Options{Build: prog.Build, Found: *found, Load: func() (*nodeconfig.Config, error) { return prog.loadConfig(*file) }}
 		if *once {
-			return runOnce(cmd, cfg, o, *strict)
+			return withSkipped(cmd, cfg, runOnce(cmd, cfg, o, *strict))
 		}
 		return runNode(cmd.Context(), cfg, o)
 	}
 	return cmd
+}
+
+// withSkipped returns the mistakes of the files that were left out, which decide the exit code, and prints err.
+// Without such files it returns err.
+func withSkipped(cmd *cobra.Command, cfg *nodeconfig.Config, err error) error {
+	if cfg.Skipped() == nil {
+		return err
+	}
+	report(cmd.ErrOrStderr(), err)
+	return cfg.Skipped()
 }
 
 // runNode runs a node until ctx is canceled, and reloads its configuration on SIGHUP.

@@ -59,6 +59,28 @@ func (c credentials) sections(cfg *nodeconfig.Config, stream string) (prefixes [
 // loadFor loads a configuration for a command that does not run a node. Credentials that the
 // command does not use may be unavailable.
 func (prog *Program) loadFor(cmd *cobra.Command, path string) (*nodeconfig.Config, error) {
+	cfg, err := prog.loadUsable(cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	return cfg, cfg.Skipped()
+}
+
+// loadForStream is loadFor for a command that concerns only one stream. If that is named, the files of other
+// streams may be invalid.
+func (prog *Program) loadForStream(cmd *cobra.Command, path, stream string) (*nodeconfig.Config, error) {
+	cfg, err := prog.loadUsable(cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := chosen(cfg, stream); err != nil || stream == "" {
+		return cfg, cfg.Skipped()
+	}
+	return cfg, nil
+}
+
+// loadUsable is loadFor, but leaves out invalid files. The caller must report Config.Skipped.
+func (prog *Program) loadUsable(cmd *cobra.Command, path string) (*nodeconfig.Config, error) {
 	files, err := nodeconfig.ReadFiles(path)
 	if err != nil {
 		return nil, err
@@ -68,12 +90,12 @@ func (prog *Program) loadFor(cmd *cobra.Command, path string) (*nodeconfig.Confi
 	format.Unused = func(key string) bool {
 		return !slices.ContainsFunc(required, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	}
-	cfg, err := nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{}) // the first pass finds the streams and their registries
+	cfg, err := nodeconfig.ParseUsable(format, files, os.LookupEnv, nodeconfig.Peer{}) // the first pass finds the streams and their registries
 	if err == nil {
 		prog.useDataDir(cfg)
 		stream, _ := cmd.Flags().GetString("stream") // empty if the command has no such flag
 		required = credentialsOf(cmd).sections(cfg, stream)
-		cfg, err = nodeconfig.Parse(format, files, os.LookupEnv, nodeconfig.Peer{})
+		cfg, err = nodeconfig.ParseUsable(format, files, os.LookupEnv, nodeconfig.Peer{})
 	}
 	return cfg, exit.With(exit.Usage, err)
 }

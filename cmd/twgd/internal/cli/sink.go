@@ -68,7 +68,7 @@ func (prog *Program) acceptRejects() *cobra.Command {
 
 // openRawOfSink loads the configuration, and opens the raw store of a stream that has the sink.
 func (prog *Program) openRawOfSink(cmd *cobra.Command, file, stream, sink string) (*nodeconfig.Config, *pipeline.RawReader, error) {
-	cfg, err := prog.loadFor(cmd, file)
+	cfg, err := prog.loadForStream(cmd, file, stream)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -49,6 +49,10 @@ func (prog *Program) validateCommand() *cobra.Command {
 		}
 		out := validation{Problems: config.Problems{}, Notes: []string{}, Connections: []connection{}}
 		if err := prog.checkChange(*previous, cfg, *allowUnchecked, &out); err != nil {
+			if asJSON(cmd) {
+				out.Problems = changeProblems(*file, err)
+				return errors.Join(err, show(cmd, out, nil))
+			}
 			return err
 		}
 		var mistakes config.Problems
@@ -118,6 +122,21 @@ func (prog *Program) checkChange(previous string, cfg *nodeconfig.Config, allowU
 		return nil
 	}
 	return exit.With(exit.Usage, node.CheckChange(from, cfg))
+}
+
+// changeProblems converts an error of checkChange, whose lines may begin with the path of an option.
+func changeProblems(file string, err error) (problems config.Problems) {
+	for line := range strings.SplitSeq(err.Error(), "\n") {
+		p := config.Problem{File: file, Line: 1, Column: 1, Text: line}
+		if strings.HasPrefix(line, "streams[") {
+			p.Path, p.Text, _ = strings.Cut(line, ": ")
+		} else if len(problems) > 0 {
+			problems[len(problems)-1].Text += "; " + line
+			continue
+		}
+		problems = append(problems, p)
+	}
+	return problems
 }
 
 // invalid reports the mistakes: as one JSON document with -o json, or else as lines.

@@ -128,9 +128,9 @@ func (n *Node) open() (err error) {
 	}
 	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil, unblocked: n.updateDigests}
 	if n.mayHavePeers() {
-		n.streams.guard = &storeGuard{node: n.cfg.Node.ID, spool: opt.SpoolDir, ask: n.part.node.AskPeers,
-			hasPeers: func() bool { return n.part.node.Rejoining() || len(n.agreement.count(n.cfg.Node.ID)) > 0 }}
+		n.streams.guard = &storeGuard{node: n.cfg.Node.ID, spool: opt.SpoolDir, ask: n.part.node.AskPeers, roster: n.roster}
 	}
+	n.setUnapplied(n.cfg, n.cfg.Skipped())
 	n.updateDigests()
 	n.registerConfigMetrics()
 	n.streams.add(n.cfg.Streams)

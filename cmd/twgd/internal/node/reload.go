@@ -103,7 +103,11 @@ func changesBetween(from, to *nodeconfig.Config, refused map[string]error) ([]Ch
 	if err != nil {
 		return nil, err
 	}
-	return judged(slices.Concat(options, files), refused)
+	attached, err := changedAttachments(from, to, options)
+	if err != nil {
+		return nil, err
+	}
+	return judged(slices.Concat(options, files, attached), refused)
 }
 
 // CheckChange returns an error if a node that runs from would refuse to change an option to its value in to.

@@ -67,6 +67,9 @@ func (n *Node) Ready() (reasons []string) {
 	if n.part != nil {
 		reasons = n.part.node.Ready()
 	}
+	if n.applied().Skipped() != nil {
+		reasons = append(reasons, skippedStreams)
+	}
 	for i, r := range why {
 		if r != "" {
 			reasons = append(reasons, all[i].Name()+": "+r)

@@ -12,8 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -26,7 +28,7 @@ import (
 type storeGuard struct {
 	node, spool string
 	ask         func(ctx context.Context, question string) [][]byte // see cluster.Node.AskPeers
-	hasPeers    func() bool                                         // whether another node should answer
+	roster      func() roster
 
 	mu     sync.Mutex
 	stores map[string]storeClaim // by stream
@@ -34,6 +36,43 @@ type storeGuard struct {
 	surveying sync.Mutex
 	surveyed  time.Time
 	answers   []storesAnswer
+}
+
+// roster is what a node knows of the others that should answer it.
+type roster struct {
+	running   []string // as a leader last reported
+	joining   bool     // it is new, has addresses of others, and has not heard from a leader
+	rejoining bool     // it was a member before it started, and has not heard from a leader
+}
+
+func (n *Node) roster() roster {
+	r := roster{rejoining: n.part.node.Rejoining()}
+	list := n.agreement.processes.Load()
+	if list == nil {
+		r.joining = !r.rejoining && len(n.cfg.Cluster.Join) > 0
+		return r
+	}
+	for _, p := range *list {
+		if p.Node != n.cfg.Node.ID && p.State == cluster.ProcessRunning {
+			r.running = append(r.running, p.Node)
+		}
+	}
+	return r
+}
+
+func (r roster) alone() bool { return !r.joining && !r.rejoining && len(r.running) == 0 }
+
+// conclusive reports whether the answers show which store a stream uses, or that no running node uses one.
+// founded says that this node's store has the stream.
+func (r roster) conclusive(stream string, founded bool, answers []storesAnswer) bool {
+	silent := slices.Clone(r.running)
+	for _, a := range answers {
+		if a.Stores[stream].Admitted || a.Node == "" { // an earlier release will not say more
+			return true
+		}
+		silent = slices.DeleteFunc(silent, func(node string) bool { return node == a.Node })
+	}
+	return len(silent) == 0 && !r.joining && (founded || !r.rejoining)
 }
 
 // storeClaim is the store that a node has configured for a stream.
@@ -104,13 +143,14 @@ func (g *storeGuard) admission(stream string) func(context.Context) error {
 		return nil
 	}
 	peers := map[string]peerStore{}
+	patience := surveyPatience
 	return func(ctx context.Context) error {
 		if g.claim(stream).Admitted {
 			return nil
 		}
 		// A peer that writes to another store still counts while it is down.
 		maps.DeleteFunc(peers, func(_ string, p peerStore) bool { return !p.admitted || !p.other })
-		founded, err := g.inspect(ctx, stream, peers)
+		founded, err := g.inspect(ctx, stream, peers, &patience)
 		if err == nil {
 			err = judgeStores(stream, founded, peers)
 		}
@@ -138,14 +178,23 @@ func judgeStores(stream string, founded bool, peers map[string]peerStore) error 
 }
 
 // inspect updates peers with the answers of the reachable nodes, and reports whether this node's store has the stream.
-func (g *storeGuard) inspect(ctx context.Context, stream string, peers map[string]peerStore) (founded bool, err error) {
+// It subtracts the time that it waits for silent nodes from patience.
+func (g *storeGuard) inspect(ctx context.Context, stream string, peers map[string]peerStore, patience *time.Duration) (founded bool, err error) {
 	bucket, founded, err := g.open(ctx, stream)
 	if err != nil {
 		return false, err
 	}
 	defer bucket.Close()
 	answers := g.survey(ctx)
-	if len(answers) == 0 && len(peers) == 0 && !founded && g.hasPeers() {
+	for *patience > 0 && !g.roster().conclusive(stream, founded, answers) {
+		began := time.Now()
+		if err := retry.Sleep(ctx, surveyFor); err != nil {
+			return false, err
+		}
+		answers = g.survey(ctx)
+		*patience -= time.Since(began)
+	}
+	if len(answers) == 0 && len(peers) == 0 && !founded && !g.roster().alone() {
 		return false, errors.New("the raw store does not have this stream yet; waiting for another node to confirm its location")
 	}
 	own, differ := g.claim(stream), false
@@ -166,8 +215,12 @@ func (g *storeGuard) inspect(ctx context.Context, stream string, peers map[strin
 	return founded, errors.Join(err, ctx.Err())
 }
 
-// surveyFor is how long the streams share one survey.
-const surveyFor = 400 * time.Millisecond
+const (
+	// surveyFor is how long the streams share one survey.
+	surveyFor = 400 * time.Millisecond
+	// surveyPatience is how long a stream waits for silent nodes. It is limited, because streams run without a quorum.
+	surveyPatience = 10 * time.Second
+)
 
 // survey returns the locations of the other nodes. The answer of an earlier release is empty.
 func (g *storeGuard) survey(ctx context.Context) []storesAnswer {

@@ -30,7 +30,7 @@ func (all guards) ask(ctx context.Context, question string) (answers [][]byte) {
 
 // start adds a node, and returns a check of its next attempt to open the stream. An empty want means success.
 func (all guards) start(t *testing.T, node, dir string) func(want string) {
-	g := &storeGuard{node: node, ask: all.ask, hasPeers: func() bool { return true }}
+	g := &storeGuard{node: node, ask: all.ask, roster: func() roster { return roster{joining: true} }}
 	g.configure([]pipeline.Config{{Name: "s", Raw: pipeline.RawConfig{To: config.Directory(dir)}}})
 	all[node] = g
 	admit := g.admission("s")
@@ -90,5 +90,26 @@ func TestEarlierReleaseDoesNotHoldUpANewStream(t *testing.T) {
 func TestUncheckedStoreInUseDelaysAStream(t *testing.T) {
 	if err := judgeStores("s", true, map[string]peerStore{"a": {admitted: true}}); err == nil || errors.Is(err, pipeline.ErrRefused) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestFailedSurveyAdmitsNoOtherStore(t *testing.T) {
+	for _, r := range []roster{{joining: true}, {running: []string{"a", "c"}}} {
+		for _, wrong := range []string{t.TempDir(), foundedStore(t)} {
+			synctest.Test(t, func(t *testing.T) {
+				all := guards{}
+				all.start(t, "a", foundedStore(t))("")
+				all.start(t, "c", wrong)
+				opens, reachable := all.start(t, "b", wrong), time.Now().Add(surveyPatience/2)
+				all["b"].roster = func() roster { return r }
+				all["b"].ask = func(ctx context.Context, question string) [][]byte {
+					if time.Now().Before(reachable) {
+						return guards{"c": all["c"]}.ask(ctx, question)
+					}
+					return all.ask(ctx, question)
+				}
+				opens("is not that of a;")
+			})
+		}
 	}
 }

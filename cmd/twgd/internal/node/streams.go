@@ -171,16 +171,12 @@ func (s *streams) attempted(r *running, refusal error) {
 	}
 }
 
-// ended is called when a stream's Run has returned. A single load fails as soon as a stream is refused.
+// ended is called when a stream's Run has returned.
 func (s *streams) ended(r *running) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.stopped {
-		return
-	}
-	s.endIfUnusable()
-	if s.opt.Once && errors.Is(r.err, pipeline.ErrRefused) {
-		s.end()
+	if !r.stopped {
+		s.endIfUnusable()
 	}
 }
 

@@ -29,7 +29,7 @@ func (n *Node) watchFiles(ctx context.Context) {
 		applied := n.applied()
 		now := applied.CurrentStamp()
 		switch {
-		case now == applied.Stamp():
+		case now == applied.Stamp() && applied.Skipped() == nil:
 			tried = now
 			n.setUnapplied(applied, nil)
 		case now == previous && (now != tried || time.Since(triedAt) >= watchAgain):
@@ -66,13 +66,13 @@ func (n *Node) takeFiles(ctx context.Context, applied *nodeconfig.Config, stamp 
 		_, err := n.Reload(load)
 		return err
 	}
-	if _, err := load(); err != nil || len(changes) == 0 {
+	if _, err := load(); err != nil || len(changes) == 0 && applied.Skipped() == nil {
 		return err
 	}
 	return errors.New("the files have changed; run `twgd reload`")
 }
 
-// checkEditedQueries returns the mistakes in the tables of the streams that are new or have edited tables.
+// checkEditedQueries returns the mistakes in the tables of the streams that are new or have edited tables or schemas.
 // A manual reload only warns of them, but nobody reads the output of an automatic one.
 func checkEditedQueries(ctx context.Context, to *nodeconfig.Config, changes []Change) error {
 	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
@@ -80,7 +80,11 @@ func checkEditedQueries(ctx context.Context, to *nodeconfig.Config, changes []Ch
 	for i := range to.Streams {
 		s := &to.Streams[i]
 		path := "streams[" + s.Name + "]"
-		if !slices.ContainsFunc(changes, func(c Change) bool { return c.Path == path || strings.HasPrefix(c.Path, path+".tables") }) {
+		edits := func(c Change) bool {
+			option, ok := strings.CutPrefix(c.Path, path)
+			return ok && (option == "" || strings.HasPrefix(option, ".tables") || strings.HasSuffix(option, ".schema"))
+		}
+		if !slices.ContainsFunc(changes, edits) {
 			continue
 		}
 		if problems := to.TableProblems(s, s.CheckTables(ctx, false)); len(problems) > 0 {
@@ -90,11 +94,16 @@ func checkEditedQueries(ctx context.Context, to *nodeconfig.Config, changes []Ch
 	return nil
 }
 
+const skippedStreams = "the streams of a file that was invalid at the start are not running"
+
 // setUnapplied records why the files differ from applied, unless a reload has replaced that configuration meanwhile.
 func (n *Node) setUnapplied(applied *nodeconfig.Config, why error) {
 	text := ""
 	if why != nil {
 		text, _, _ = strings.Cut(why.Error(), "\n") // `twgd validate` lists all mistakes
+		if applied.Skipped() != nil {
+			text = skippedStreams + ": " + text
+		}
 	}
 	n.mu.Lock()
 	changed := n.current == applied && n.unapplied != text

@@ -30,6 +30,9 @@ type Config struct {
 	file   *config.File
 	path   string // set by Load
 	stamp  Stamp
+
+	attachments map[string][]Attachment // by stream
+	skipped     config.Problems         // of the files that ParseUsable has left out
 }
 
 // Node describes the process.

@@ -1,6 +1,7 @@
 package nodeconfig
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -8,7 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/stream-arrow/twgd/sinks/postgres"
+	pgsource "github.com/stream-arrow/twgd/sources/postgres"
 )
 
 // perNode matches the options of a stream that may differ between the nodes of a cluster. The paths have no list indexes.
@@ -27,7 +32,8 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 var location = regexp.MustCompile(`^((raw|state|sinks\.\w+)\.to|source\.files\.from)$`)
 
 // Digests returns a hash for each section of each stream, such as "source" or "sinks[db]". They are computed from the
-// effective configuration as `twgd config show` prints it, so they depend on no secret and not on the layout of the files.
+// effective configuration as `twgd config show` prints it, the contents of attached files and the addresses of databases.
+// So they depend on no credential, and not on the layout of the files.
 func (c *Config) Digests() (map[string]map[string]string, error) {
 	var shown struct{ Streams, Registries []map[string]any }
 	if err := yaml.Unmarshal(c.loaded.Show(), &shown); err != nil {
@@ -38,11 +44,15 @@ func (c *Config) Digests() (map[string]map[string]string, error) {
 		s, sections := &c.Streams[i], map[string]string{}
 		sinks, _ := options["sinks"].([]any)
 		for j, sink := range sinks {
-			sections["sinks["+s.Sinks[j].Name+"]"] = digest("sinks", sink)
+			sections["sinks["+s.Sinks[j].Name+"]"] = digest("sinks", sink) + databaseDigest(s.Sinks[j].Options)
 		}
 		delete(options, "sinks")
 		for key, value := range options {
 			sections[key] = digest(key, value)
+		}
+		sections["source"] += databaseDigest(s.Source.Options)
+		for _, f := range c.Attachments(s.Name) {
+			sections[f.Option] = f.Digest
 		}
 		for j, r := range c.Registries {
 			if s.Decode.UsesRegistry(r.Name) {
@@ -52,6 +62,29 @@ func (c *Config) Digests() (map[string]map[string]string, error) {
 		all[s.Name] = sections
 	}
 	return all, nil
+}
+
+// databaseDigest returns a hash of the servers and the database in a connector's DSN, or "" if it has none.
+func databaseDigest(options any) string {
+	switch o := options.(type) {
+	case *postgres.Config:
+		return digest("dsn", database(o.DSN))
+	case *pgsource.Config:
+		return digest("dsn", database(o.DSN))
+	}
+	return ""
+}
+
+func database(dsn string) string {
+	c, err := pgconn.ParseConfig(dsn)
+	if err != nil {
+		return "" // the connector reports it
+	}
+	servers := map[string]bool{fmt.Sprint(strings.ToLower(c.Host), " ", c.Port): true}
+	for _, f := range c.Fallbacks {
+		servers[fmt.Sprint(strings.ToLower(f.Host), " ", f.Port)] = true
+	}
+	return fmt.Sprint(servers, cmp.Or(c.Database, c.User)) // fmt sorts the keys
 }
 
 func digest(path string, value any) string {

@@ -52,28 +52,49 @@ func Parse(f config.Format, files []config.Text, env func(string) (string, bool)
 
 // Load reads and checks a configuration: a file, or all files of a directory.
 func Load(f config.Format, path string, j Peer) (*Config, error) {
+	return load(path, func(files []config.Text) (*Config, error) { return Parse(f, files, os.LookupEnv, j) })
+}
+
+// LoadUsable is Load, but leaves out invalid files as ParseUsable does.
+func LoadUsable(f config.Format, path string, j Peer) (*Config, error) {
+	return load(path, func(files []config.Text) (*Config, error) { return ParseUsable(f, files, os.LookupEnv, j) })
+}
+
+func load(path string, parse func([]config.Text) (*Config, error)) (*Config, error) {
 	files, err := ReadFiles(path)
 	if err != nil {
 		return nil, err
 	}
 	texts := hashTexts(files) // before Parse reads the secrets, so that no change is missed
-	cfg, err := Parse(f, files, os.LookupEnv, j)
+	cfg, err := parse(files)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
 	}
-	cfg.path, cfg.stamp = path, Stamp{texts, cfg.statLookups()}
+	cfg.recordFiles(path, texts)
 	return cfg, nil
 }
 
-// LoadNode reads the section node of a configuration, without its secrets.
+// LoadNode reads the section node of a configuration, without its secrets. The rest need not be valid YAML.
 func LoadNode(f config.Format, path string) (*Node, error) {
 	files, err := ReadFiles(path)
 	if err != nil {
 		return nil, err
 	}
+	node, err := parseNode(f, files)
+	if err != nil {
+		if sections, ok := nodeSections(files); ok {
+			if alone, err := parseNode(f, sections); err == nil {
+				return alone, nil
+			}
+		}
+	}
+	return node, err
+}
+
+func parseNode(f config.Format, files []config.Text) (*Node, error) {
 	c := new(Config)
 	f.Only = "node"
-	_, err = f.Load(files, os.LookupEnv, c, func(d *config.File) {
+	_, err := f.Load(files, os.LookupEnv, c, func(d *config.File) {
 		if !d.Given("node.id") {
 			c.completeID(d)
 		}

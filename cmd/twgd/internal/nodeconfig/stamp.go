@@ -11,8 +11,9 @@ import (
 
 // Stamp changes when a file that a configuration depends on does. It is cheaper than loading the configuration.
 type Stamp struct {
-	texts   [sha256.Size]byte // the YAML files, and those that they insert
-	lookups string            // sizes and times
+	texts       [sha256.Size]byte // the YAML files, and those that they insert
+	lookups     string            // sizes and times
+	attachments string            // likewise
 }
 
 // Stamp returns the state of the files from which c was loaded. It is zero unless c comes from Load.
@@ -21,7 +22,25 @@ func (c *Config) Stamp() Stamp { return c.stamp }
 // CurrentStamp returns the state of those files now.
 func (c *Config) CurrentStamp() Stamp {
 	files, _ := ReadFiles(c.path) // a failure changes the stamp, and Load then reports it
-	return Stamp{hashTexts(files), c.statLookups()}
+	now := Stamp{texts: hashTexts(files), lookups: c.statLookups()}
+	for i := range c.Streams {
+		for _, a := range c.attachments[c.Streams[i].Name] {
+			now.attachments += statFiles(a.paths...)
+		}
+	}
+	return now
+}
+
+// recordFiles sets the stamp and the attachments.
+func (c *Config) recordFiles(path string, texts [sha256.Size]byte) {
+	c.path, c.stamp, c.attachments = path, Stamp{texts: texts, lookups: c.statLookups()}, map[string][]Attachment{}
+	for i := range c.Streams {
+		s := &c.Streams[i]
+		c.attachments[s.Name] = readAttachments(s)
+		for _, a := range c.attachments[s.Name] {
+			c.stamp.attachments += a.state
+		}
+	}
 }
 
 var fileReference = regexp.MustCompile(`\$\{file:(/[^}]*)\}`)
@@ -38,14 +57,20 @@ func hashTexts(files []config.Text) [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-func (c *Config) statLookups() string {
-	var b []byte
+func (c *Config) statLookups() (state string) {
 	for i := range c.Streams {
 		for _, l := range c.Streams[i].Lookups {
-			if info, err := os.Stat(l.File); err == nil {
-				b = fmt.Appendln(b, l.File, info.Size(), info.ModTime().UnixNano())
-			}
+			state += statFiles(l.File)
 		}
 	}
-	return string(b)
+	return state
+}
+
+func statFiles(paths ...string) (state string) {
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			state += fmt.Sprintln(path, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	return state
 }
