@@ -87,6 +87,7 @@ func (b *addressBook) know(id string, f members.Facts) {
 	now := factsFile{ServerID: id, Facts: members.Facts{ClusterID: f.ClusterID, Incarnation: f.Incarnation, Confirmed: f.Confirmed}}
 	if b.mu.facts.ServerID == id && b.mu.facts.ClusterID == f.ClusterID {
 		now.Incarnation = max(now.Incarnation, b.mu.facts.Incarnation)
+		now.Confirmed = now.Confirmed || b.mu.facts.Confirmed
 	}
 	if b.mu.facts != now {
 		b.mu.facts, b.mu.dirty = now, true

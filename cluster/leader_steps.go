@@ -187,6 +187,11 @@ func ordinalOf(m *MemberStatus) uint {
 // checkIn notes a node's check-in, and answers it if the leader is open and a majority confirms
 // that it still leads.
 func (l *leader) checkIn(ctx context.Context, c checkIn) (answer, error) {
+	// The port admits nodes of any cluster until a founder has stored its cluster id. If such a node
+	// became a member, this cluster would no longer yield to the one that it belongs to.
+	if c.ClusterID != (members.ClusterID{}) && c.ClusterID != l.self().ClusterID {
+		return answer{}, nil
+	}
 	outdated := c.Level < l.tables.level()
 	// A departure waits for answers to Raft, which do not wake the leader.
 	if !outdated && (l.noteCheckIn(c) || c.Intent != members.Stays && c.Name != l.options.Node) {

@@ -323,9 +323,10 @@ func (n *Node) facts() members.Facts {
 	if r != nil {
 		if f := r.tables.facts(); f.ClusterID != (members.ClusterID{}) {
 			// Until a leader commits the log, the tables are those of the last snapshot. One that
-			// was taken right after a restore still has the previous incarnation.
+			// was taken right after a restore still has the previous incarnation, and an early one is provisional.
 			if known := n.addresses.known(id); known.ClusterID == f.ClusterID {
 				f.Incarnation = max(f.Incarnation, known.Incarnation)
+				f.Confirmed = f.Confirmed || known.Confirmed
 			}
 			return f
 		}

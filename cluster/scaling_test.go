@@ -235,3 +235,28 @@ func TestRecoveryNodeDoesNotKeepASecondClusterAlive(t *testing.T) {
 		kept()
 	})
 }
+
+func TestLastLogSurvivesAClusterThatEmptyNodesFound(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.scaleUp("n1 n2 n3", names3...)
+		kept := l.markState()
+		l.signal(0, names3...)
+		l.wipe("n1", "n3")
+		l.run("n1")
+		l.run("n3")
+		l.until(3*time.Minute, "a provisional cluster", func() bool { return l.leader() != nil })
+		survivor := l.run("n2")
+		time.Sleep(20 * time.Second)
+		if mend := survivor.n.Status().Mend; !strings.Contains(mend, "stop n2 and run there: twgd restore") {
+			t.Errorf("n2 advises %q", mend)
+		}
+		l.signal(0, names3...)
+		o := l.options("n2")
+		o.Gossip = ""
+		if _, err := RestoreFromDisk(l.ctx, o, []string{"n1", "n3"}); err != nil {
+			t.Fatal(err)
+		}
+		l.scaleUp("n1 n2 n3", names3...)
+		kept()
+	})
+}

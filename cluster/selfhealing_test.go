@@ -100,3 +100,33 @@ func TestFirstNodeRejoinsWithoutAJoinListAfterLosingItsDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestFounderIgnoresACheckInFromAnotherCluster(t *testing.T) {
+	bubble(t, func(l *lab) {
+		founder := l.run("n1", func(o *Options) { o.Join = nil })
+		other := l.run("n2", func(o *Options) { o.Join = nil })
+		l.net.Isolate("n2")
+		l.writes()
+		if _, err := founder.n.leads().checkIn(l.ctx, other.n.present()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		if !founder.n.view().Solo {
+			t.Errorf("the founder has the members %v", founder.n.Members())
+		}
+	})
+}
+
+func TestProvisionalTablesDoNotUndoAConfirmation(t *testing.T) {
+	bubble(t, func(l *lab) {
+		n := l.run("n1").n
+		l.until(time.Minute, "a provisional cluster", func() bool { return l.leader() != nil })
+		provisional, confirmed := n.facts(), n.facts()
+		confirmed.Confirmed = true
+		n.addresses.know(n.id(), confirmed)
+		n.addresses.know(n.id(), provisional) // as after a restart from an early snapshot
+		if provisional.Confirmed || !n.facts().Confirmed {
+			t.Errorf("confirmed before: %v, and after: %v", provisional.Confirmed, n.facts().Confirmed)
+		}
+	})
+}
