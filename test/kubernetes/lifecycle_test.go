@@ -34,6 +34,8 @@ func TestReleaseDeliversEachRecordOnce(t *testing.T) {
 		{"scale to 0 and 1", r.resumeWithOne},
 		{"scale to 3 again", func() { r.scale(3) }},
 		{"lose a volume", r.loseVolume},
+		{"lose two volumes", func() { r.loseTwoVolumes(); r.scale(3) }},
+		{"restore from a disk", r.restore},
 		{"resize the volumes", r.resize},
 	} {
 		began := time.Now()
@@ -169,6 +171,23 @@ func (r *release) loseVolume() {
 	if r.run(volume) == lost {
 		r.Fatal("the pod still has its volume")
 	}
+}
+
+// loseTwoVolumes stops all pods first, so that no node can hand its vote over.
+func (r *release) loseTwoVolumes() {
+	r.scale(0)
+	r.run("kubectl delete pvc data-twgd-0 data-twgd-2")
+}
+
+// restore follows the installation guide. Pod 0 would otherwise restore the final backup by itself.
+func (r *release) restore() {
+	r.loseTwoVolumes()
+	r.run(upgrade + "--set replicas=3,cluster.config.backup.restore=never")
+	r.awaitOutput("kubectl exec twgd-1 -- twgd status -c /etc/twgd/conf.d", "twgd restore")
+	r.run(upgrade + "--set 'replicas=0,restore.node=twgd-1,restore.lost={twgd-0,twgd-2}'")
+	r.awaitOutput("kubectl logs job/twgd-restore", "restoring from disk")
+	r.run(upgrade + "--set replicas=3,restore.node=")
+	r.awaitHealthy()
 }
 
 // resize follows the steps that a refused upgrade prints.
