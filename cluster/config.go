@@ -34,7 +34,7 @@ type Config struct {
 	PreviousSecret config.Secret   `yaml:"previous_secret" secret:"true" empty:"allowed" default:"" doc:"Previous secret, still accepted during rotation."`
 	VoterBudget    float64         `yaml:"voter_budget" default:"0.5" min:"0.05" max:"1" doc:"Fraction of its byte budgets and batch sizes that a node uses while it is a voter."`
 	ReplaceAfter   config.Duration `yaml:"replace_after" formerly:"settle" default:"15m" min:"10s" max:"7d" doc:"How long a voter may be unreachable before it is replaced."`
-	ResumeWith     string          `yaml:"resume_with" default:"majority" enum:"majority|lowest" doc:"Which nodes regain the quorum after all were stopped together: any majority of the voters, or the node with the lowest ordinal, which then suffices and is required."`
+	ResumeWith     string          `yaml:"resume_with" auto:"the environment variable TWGD_RESUME_WITH, or majority" enum:"majority|lowest" example:"#lowest" doc:"Which nodes regain the quorum after all were stopped together: any majority of the voters, or the node with the lowest ordinal, which then suffices and is required."`
 	Backup         BackupConfig    `yaml:"backup" doc:"Backups of the replicated state: leases, settings and membership. Records are not included."`
 }
 

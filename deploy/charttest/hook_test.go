@@ -92,10 +92,12 @@ func TestHookRunsLikeANodeButIsNone(t *testing.T) {
 	}
 }
 
-func TestNodesReloadWithoutAKeyThatEarlierReleasesRefuse(t *testing.T) {
+func TestNodesGetDefaultsWithoutKeysThatEarlierReleasesRefuse(t *testing.T) {
 	o := threeNodes(t, nil)
 	env := o.nodes.Spec.Template.Spec.Containers[0].Env
-	if !slices.Contains(env, core.EnvVar{Name: "TWGD_RELOAD", Value: "auto"}) || strings.Contains(o.config.Data["node.yaml"], "reload") {
-		t.Errorf("%v\n%s", env, o.config.Data["node.yaml"])
+	for key, value := range map[string]string{"reload": "auto", "resume_with": "lowest"} {
+		if !slices.Contains(env, core.EnvVar{Name: "TWGD_" + strings.ToUpper(key), Value: value}) || strings.Contains(o.config.Data["node.yaml"], key) {
+			t.Errorf("%s: %v\n%s", key, env, o.config.Data["node.yaml"])
+		}
 	}
 }

@@ -90,9 +90,3 @@ func TestUnusableRestoreAndQuarantineAreRefused(t *testing.T) {
 		}
 	}
 }
-
-func TestPinnedReleaseGetsNoNewerKey(t *testing.T) {
-	if file := threeNodes(t, parseValues(t, `image: {tag: 0.3.0}`)).config.Data["node.yaml"]; strings.Contains(file, "resume_with") {
-		t.Errorf("release 0.3.0 would refuse:\n%s", file)
-	}
-}

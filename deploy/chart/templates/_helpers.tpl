@@ -32,7 +32,6 @@ node:
 {{- $join := list }}
 {{- range until (int $pods) }}{{ $join = append $join (printf "%s-%d.%s:7481" $name . $name) }}{{ end }}
 {{- $cluster := dict "name" (default .Release.Name .Values.cluster.name) "size" (int .Values.cluster.size) "join" (append $join (printf "%s:7481" $name)) "secret" "${file:/etc/twgd/secrets/cluster/secret}" }}
-{{- if not (include "twgd.oldImage" .) }}{{ $_ := set $cluster "resume_with" "lowest" }}{{ end }}
 cluster:
   {{- merge (deepCopy .Values.cluster.config) $cluster | toYaml | nindent 2 }}
 {{- end }}
@@ -152,8 +151,9 @@ spec:
         {{- if eq $component "recovery" }}
         - {name: TWGD_MODE, value: recovery}
         {{- end }}
-        # Not the key node.reload, which pods of earlier releases would refuse during an upgrade.
+        # Not the keys node.reload and cluster.resume_with, which pods of earlier releases would refuse during an upgrade.
         - {name: TWGD_RELOAD, value: auto}
+        - {name: TWGD_RESUME_WITH, value: lowest}
         {{- with .env }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- with .envFrom }}
       envFrom: {{ toYaml . | nindent 8 }}

@@ -56,11 +56,12 @@ func TestFilesThatAreNotAppliedAreReported(t *testing.T) {
 	}
 }
 
-func TestReloadModeDefaultsToTheEnvironment(t *testing.T) {
+func TestModesDefaultToTheEnvironment(t *testing.T) {
 	l := newLab(t)
 	file := l.config("one", "", "")
 	t.Setenv("TWGD_RELOAD", "auto")
-	l.wants(exit.Done, []string{"reload: auto"}, "config", "show", "-c", file)
+	t.Setenv("TWGD_RESUME_WITH", "lowest")
+	l.wants(exit.Done, []string{"reload: auto", "resume_with: lowest"}, "config", "show", "-c", file)
 	t.Setenv("TWGD_RELOAD", "yes")
 	l.wants(exit.Usage, []string{"TWGD_RELOAD must be"}, "validate", "-c", file)
 	l.edited(file, "node: {", "node: {reload: manual, ")

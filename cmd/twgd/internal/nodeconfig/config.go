@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/internal/config"
@@ -94,7 +96,8 @@ func (c *Config) complete(d *config.File) {
 	if !d.Given("node.id") {
 		c.completeID(d)
 	}
-	c.completeReload(d)
+	defaultFromEnv(d, "node.reload", "TWGD_RELOAD", &c.Node.Reload, ReloadManual, ReloadAuto)
+	defaultFromEnv(d, "cluster.resume_with", "TWGD_RESUME_WITH", &c.Cluster.ResumeWith, "majority", "lowest")
 	c.setVersionDefaults(d)
 	c.Cluster.Complete(d)
 	for i := range c.Streams {
@@ -115,15 +118,15 @@ const (
 	ReloadAuto   = "auto"
 )
 
-// completeReload takes the default of node.reload from the environment. The chart sets it there, because during an
-// upgrade its files are also read by earlier releases, which refuse the key.
-func (c *Config) completeReload(d *config.File) {
-	if d.Given("node.reload") {
+// defaultFromEnv takes the default of a key from an environment variable, or else the first allowed value. The chart
+// uses such variables, because during an upgrade its files are also read by earlier releases, which refuse new keys.
+func defaultFromEnv(d *config.File, key, variable string, value *string, allowed ...string) {
+	if d.Given(key) {
 		return
 	}
-	c.Node.Reload = cmp.Or(os.Getenv("TWGD_RELOAD"), ReloadManual)
-	if c.Node.Reload != ReloadManual && c.Node.Reload != ReloadAuto {
-		d.Problem("node.reload", config.Problem{Text: "the environment variable TWGD_RELOAD must be manual or auto"})
+	*value = cmp.Or(os.Getenv(variable), allowed[0])
+	if !slices.Contains(allowed, *value) {
+		d.Problem(key, config.Problem{Text: "the environment variable " + variable + " must be " + strings.Join(allowed, " or ")})
 	}
 }
 
