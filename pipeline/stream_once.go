@@ -403,6 +403,9 @@ func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64)
 	return false, nil
 }
 
+var errEmptied = errors.New("has none of the rows that were written to it: they were deleted or moved, or its location has changed; " +
+	"restore them, or run `twgd apply` to write them again")
+
 // auditEmptySink decides whether a sink should have rows. Filters, deletes, erasure and retention can
 // leave it empty for good reasons.
 func (s *RawReader) auditEmptySink(ctx context.Context, i int) error {
@@ -422,8 +425,7 @@ func (s *RawReader) auditEmptySink(ctx context.Context, i int) error {
 		return rejectedAll(c.Name, rejected)
 	}
 	if slices.ContainsFunc(r.Findings, func(f audit.Finding) bool { return f.Kind == "lost" || f.Kind == "rows_missing" }) {
-		return fmt.Errorf("sink %s has none of the rows that were written to it: they were deleted or moved, or its location has changed. "+
-			"Restore them, or rename the sink to load it again; `twgd audit --rows` shows what is missing", c.Name)
+		return fmt.Errorf("sink %s %w", c.Name, errEmptied)
 	}
 	return nil
 }

@@ -1,18 +1,17 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/schema"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -41,14 +40,12 @@ func (s *RawReader) Retype(ctx context.Context, q RetypeRequest, o RebuildOption
 	if err != nil {
 		return RebuildResult{}, err
 	}
-	b, err := s.newRebuilder(ctx, o)
-	if err != nil {
-		return RebuildResult{}, err
+	r := &retyper{RawReader: s, field: column.Field{Name: q.Column, Type: to}, anyway: q.AllowMisfits || o.AllowRejects,
+		request: rebuildRequest{RebuildOptions: o, Retyped: []string{q.Column}, KeepPlans: true}}
+	if r.request.Reopen = q.Reopen; o.ConfigHash != "" {
+		r.request.Token = fmt.Sprintln(o.ConfigHash, q.Column, schema.DescribeType(to))
 	}
-	defer b.close()
-	r := &retyper{rebuilder: b, field: column.Field{Name: q.Column, Type: to}, anyway: q.AllowMisfits || o.AllowRejects}
-	// Tables are altered first, because that is the step most likely to fail.
-	for _, step := range []func(context.Context) error{r.findColumn, r.tryType, r.openSinks, r.check, r.alterTables, r.storeType, q.Reopen, r.relist, r.alterAllDerived, r.run, r.confirm} {
+	for _, step := range []func(context.Context) error{r.findColumn, r.tryType, r.check, r.storeType, q.Reopen, r.rebuildSinks, r.confirm} {
 		if err := step(ctx); err != nil {
 			r.result.Complete = false
 			return r.result, err
@@ -80,7 +77,11 @@ func (s *RawReader) targetType(q RetypeRequest) (column.Type, error) {
 
 // retyper holds the state of one Retype.
 type retyper struct {
-	*rebuilder
+	*RawReader
+	request    rebuildRequest
+	partitions []record.Partition
+	result     RebuildResult
+
 	field  column.Field // with the new type
 	anyway bool         // tryType accepts any type
 	stored []storedColumn
@@ -93,9 +94,13 @@ type storedColumn struct {
 
 // findColumn reads the current type of the column in each selected topic that has it.
 func (r *retyper) findColumn(ctx context.Context) error {
-	r.stored = nil
+	all, selected, err := r.partitionsOfTopic(ctx, r.request.Topic)
+	if err != nil {
+		return err
+	}
+	r.partitions, r.stored = all, nil
 	seen := map[record.Partition]bool{}
-	for _, p := range r.selected() {
+	for _, p := range selected {
 		if p.Number, p.Generation = 0, 0; seen[p] {
 			continue
 		}
@@ -106,7 +111,6 @@ func (r *retyper) findColumn(ctx context.Context) error {
 		}
 		if i := shape.Index(r.field.Name); i >= 0 {
 			r.stored = append(r.stored, storedColumn{p, shape.Fields[i]})
-			r.field.Aliases = shape.Fields[i].Aliases
 		}
 	}
 	if len(r.stored) == 0 {
@@ -128,77 +132,31 @@ func (r *retyper) tryType(ctx context.Context) error {
 	return nil
 }
 
-func (r *retyper) openSinks(ctx context.Context) error {
-	for i := range r.Config.Sinks {
-		if c := &r.Config.Sinks[i]; c.Options.Typed() {
-			if err := r.open(ctx, c); err != nil {
-				return err
-			}
-		}
+// check inspects the typed sinks as if the type were stored.
+func (r *retyper) check(ctx context.Context) (refusal error) {
+	if _, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
+		return yielded(err)
 	}
-	for _, j := range r.jobs {
-		tables, err := r.tables(ctx, j)
+	trial := retyper{RawReader: &RawReader{Config: r.Config, Raw: r.Raw, Bucket: objstore.Overlay(r.Bucket)}, field: r.field, stored: r.stored}
+	if err := trial.storeType(ctx); err != nil {
+		return err
+	}
+	for _, c := range r.typedSinks() {
+		found, err := trial.inspectSink(ctx, c.Name, r.request)
 		if err != nil {
-			return fmt.Errorf("sink %s: %w", j.Name, err)
+			return fmt.Errorf("sink %s: %w", c.Name, err)
 		}
-		for _, table := range tables {
-			if ability.Of(j.Sink).PerTopic == nil {
-				j.Topic, j.Partitions = "", r.partitions // all topics share the altered column
-			}
-			if a := table.PlanRetype(r.field); a.Manual {
-				r.result.Problems = append(r.result.Problems, fmt.Sprintf("sink %s: twgd cannot make this change to its table; replace the sink with one that has a new name and table, or repeat this command after: %s;", j.Name, a.Statement))
-			}
+		problems, err := r.request.admit(&c, found)
+		if !found.Supported {
+			return fmt.Errorf("sink %s: %w", c.Name, err)
 		}
+		r.result.Problems, refusal = append(r.result.Problems, problems...), cmp.Or(refusal, err)
 	}
-	return nil
+	return refusal
 }
 
-func (r *retyper) alterTables(ctx context.Context) error {
-	for _, j := range r.jobs {
-		tables, err := r.tables(ctx, j)
-		for i := 0; i < len(tables) && err == nil; i++ {
-			r.opt.Progress("altering the table of sink " + j.Name)
-			var statement string
-			if statement, err = tables[i].Retype(ctx, r.field); statement != "" {
-				r.result.Statements = append(r.result.Statements, statement)
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("sink %s: %w", j.Name, err)
-		}
-	}
-	return nil
-}
-
-// tables returns the tables of a sink that hold the topics with the column. The columns of a derived
-// table follow from its query instead.
-func (r *retyper) tables(ctx context.Context, j *rebuild.Job) (out []sinks.TableRewriter, err error) {
-	if j.Table.Derives() {
-		return nil, nil
-	}
-	for _, c := range r.stored {
-		one, err := sinks.ForTopic(ctx, j.Sink, c.topic.Topic)
-		if errors.Is(err, sinks.ErrNotCreated) {
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		if table := ability.Of(one).TableRewriter; table != nil && !slices.Contains(out, table) {
-			out = append(out, table)
-		}
-	}
-	return out, nil
-}
-
-func (r *retyper) alterAllDerived(ctx context.Context) error {
-	for _, j := range r.jobs {
-		if j.Table.Derives() {
-			if err := r.alterDerived(ctx, j); err != nil {
-				return fmt.Errorf("sink %s: %w", j.Name, err)
-			}
-		}
-	}
-	return nil
+func (r *retyper) typedSinks() []SinkConfig {
+	return slices.DeleteFunc(slices.Clone(r.Config.Sinks), func(c SinkConfig) bool { return !c.Options.Typed() })
 }
 
 func (r *retyper) storeType(ctx context.Context) error {
@@ -211,16 +169,18 @@ func (r *retyper) storeType(ctx context.Context) error {
 	return nil
 }
 
-// relist adds partitions that got their first rows before the nodes switched to the new type.
-func (r *retyper) relist(ctx context.Context) (err error) {
-	r.partitions, err = r.Raw.Partitions(ctx)
-	slices.SortFunc(r.partitions, record.Partition.Compare)
-	for _, j := range r.jobs {
-		if j.Partitions = r.partitions; j.Topic != "" {
-			j.Partitions = r.selected()
+func (r *retyper) rebuildSinks(ctx context.Context) error {
+	all := &r.result
+	all.Complete = true
+	for _, c := range r.typedSinks() {
+		one, err := r.rebuildSink(ctx, c.Name, r.request)
+		all.Statements, all.Sinks = append(all.Statements, one.Statements...), append(all.Sinks, one.Sinks...)
+		all.Problems, all.Complete = append(all.Problems, one.Problems...), all.Complete && one.Complete
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // confirm reports a column that a schema has widened again during the rebuild.

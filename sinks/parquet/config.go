@@ -120,6 +120,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 	s.lake.UsePolicy(c.metadata())
 	if c.Glue.Database != "" {
 		s.useGlue(c.Glue, to)
+		s.lake.Cataloged = true
 	}
 	return s, nil
 }

@@ -25,18 +25,17 @@ func (s *Sink) markerKey(t typeSet) string { return s.options.Stream + "/" + mar
 func (s *Sink) selectTypes(ctx context.Context) error {
 	marked, err := s.markedTypes(ctx)
 	existing := marked
-	if err == nil && marked == 0 {
+	if err == nil && marked == 0 && !s.lake.Converting() {
 		existing, err = s.typesOfFiles(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	if existing == native && s.needsPortable() {
-		return lake.Blocked(fmt.Sprintf("partition_by and glue need portable types, but the folder %s/ uses native types: add a sink with a new name and location", s.options.Stream))
+		return lake.Differs("partition_by and glue need portable types, but the folder %s/ uses native types", s.options.Stream)
 	}
 	if want := typeSets[s.options.Types]; want != 0 && existing != 0 && want != existing {
-		return lake.Blocked(fmt.Sprintf("types is %s, but the folder %s/ already uses %s types and readers cannot combine the two: "+
-			"set types: auto, or add a sink with a new name and location", want, s.options.Stream, existing))
+		return lake.Differs("types is %s, but the folder %s/ already uses %s types and readers cannot combine the two", want, s.options.Stream, existing)
 	}
 	if err := s.lake.Adopt(ctx, existing != 0); err != nil {
 		return err

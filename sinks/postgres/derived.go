@@ -33,12 +33,12 @@ func (c *Config) Keying() sinks.Keying {
 // addedComment is the comment of a column that the sink has added for a field.
 const addedComment = "added by twgd"
 
-// obsoleteColumns returns the columns that a rewrite of derived rows sets to null: those that the sink has
-// added for a field that the query no longer has. Other columns may hold the user's own data, so they
+// obsoleteColumns returns the columns that a rewrite sets to null: those that the sink has
+// added for a field of an earlier query. Other columns may hold the user's own data, so they
 // only cause a warning.
 func (w *writer) obsoleteColumns() (obsolete []string) {
 	s := w.load.sink
-	if !s.opts.Derived {
+	if s.opts.ValueAs != Typed {
 		return nil
 	}
 	var kept []string
@@ -51,7 +51,7 @@ func (w *writer) obsoleteColumns() (obsolete []string) {
 			kept = append(kept, name)
 		}
 	}
-	if len(kept) > 0 {
+	if len(kept) > 0 && s.opts.Derived {
 		s.toldKept.Do(func() {
 			s.opts.Log.Warn("the query does not have these columns, and twgd does not manage them, so they keep their values; drop any that an earlier query filled",
 				"table", w.table.name.String(), "columns", strings.Join(kept, ", "))

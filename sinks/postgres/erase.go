@@ -70,6 +70,9 @@ func (s *session) erase(ctx context.Context, t *table, ids string) (int64, error
 	if _, err := s.batch(ctx, beginErase(s.timeout)...); err != nil {
 		return 0, err
 	}
+	if _, err := s.dropStages(ctx, t.name, ""); err != nil { // of an interrupted rebuild
+		return 0, err
+	}
 	n, err := s.deleteRows(ctx, t, ids)
 	if err != nil {
 		return 0, refusal(t, err)

@@ -26,14 +26,13 @@ GROUP BY i.indexrelid HAVING count(*) = 2`
 // on the record id alone.
 func (s *Sink) checkRowKey(ctx context.Context, ss *session, t *table, oid string) error {
 	index, has := t.others[column.RowIndex]
-	const remedy = "a table cannot change its key, so restore the query, or use another table and another sink name"
 	switch {
 	case !t.indexed && has:
-		return s.blocks("table %s has the column %s of unnested rows, but the sink has one row per record; %s", t.name, column.RowIndex, remedy)
+		return s.blocks("table %s has the column %s of unnested rows, but the sink has one row per record; %s", t.name, column.RowIndex, convertAdvice)
 	case !t.indexed:
 		return nil
 	case t.keyed:
-		return s.blocks("table %s is unique on _twg_record_id, but unnested rows have the key %s; %s", t.name, sinks.RowKey(true), remedy)
+		return s.blocks("table %s is unique on _twg_record_id, but unnested rows have the key %s; %s", t.name, sinks.RowKey(true), convertAdvice)
 	case !has:
 		return s.blocks("table %s: column missing: %s integer NOT NULL; unnested rows need it, and a unique index on %s", t.name, column.RowIndex, sinks.RowKey(true))
 	}

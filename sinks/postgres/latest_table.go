@@ -191,16 +191,17 @@ func (s *Sink) findKey(ctx context.Context, ss *session, t *table) error {
 	}
 	switch {
 	case slices.Contains(primary, names[colID]):
-		return s.blocks("table %s has a row for each record: keep: latest needs another table and another sink name", t.name)
+		return s.blocks("table %s has a row for each record, unlike keep: latest; %s", t.name, convertAdvice)
 	case slices.ContainsFunc(all, func(index []string) bool { return slices.Equal(index, key) }):
 		return s.useKey(t, key)
 	case primary != nil:
-		return s.blocks("table %s has the primary key (%s), but key is (%s); correct key, or create a unique index on these columns",
-			t.name, strings.Join(primary, ", "), strings.Join(key, ", "))
+		return s.blocks("table %s has the primary key (%s), but key is (%s); correct key, or create a unique index on these columns; %s",
+			t.name, strings.Join(primary, ", "), strings.Join(key, ", "), convertAdvice)
 	}
 	rows, err := ss.query(ctx, "SELECT FROM "+t.name.sql()+" LIMIT 1")
 	if err == nil && (len(rows) > 0 || !s.opts.Create || !t.owned) {
-		return s.blocks("table %s has no primary key, which keep: latest needs; add one that is not deferrable, or set key to the columns of a unique index", t.name)
+		return s.blocks("table %s has no primary key, which keep: latest needs; add one that is not deferrable, or set key to the columns of a unique index; "+
+			"if a key column was dropped, run `twgd apply`", t.name)
 	}
 	return err
 }

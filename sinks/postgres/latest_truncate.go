@@ -49,6 +49,11 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 			if err := u.truncate(ctx, i, carried); err != nil {
 				return err
 			}
+		} else if v := u.load.changes[i].Version; u.load.rewrite != nil { // a backup of the table may have brought rows back
+			if _, err := u.scan(ctx, sql("DELETE FROM "+u.table.name.sql()+" WHERE __kafka_topic = $1 AND "+afterSQL("decode($2, 'hex')", ">", versionColumn),
+				u.load.topic(i), hex.EncodeToString(v[:]))); err != nil {
+				return err
+			}
 		}
 	}
 	if len(u.truncated) == 0 {

@@ -39,7 +39,7 @@ func (s *Sink) Origins(ctx context.Context, topic string) (origins []sinks.Origi
 	if err != nil {
 		return nil, err
 	}
-	removal := fmt.Sprintf("empty the table %s and delete its rows from %s", target, coverageTable)
+	removal := fmt.Sprintf("empty the table %s", target)
 	err = s.session(ctx, "list the writers of "+target.String(), func(ss *session) error {
 		origins = nil
 		rows, err := ss.query(ctx, "SELECT stream_id, sink, topic, topic_id, partition, generation, spans FROM "+t.coverage.sql()+

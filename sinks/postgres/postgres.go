@@ -110,6 +110,7 @@ func (o Options) withDefaults() Options {
 // Sink writes to one table. It is safe for concurrent use. Each running Commit holds one
 // connection, from a pool that all sinks with the same DSN share.
 type Sink struct {
+	repairer
 	opts   Options
 	target string // for status, without secrets
 	name   name
@@ -166,6 +167,7 @@ func New(opts Options) (*Sink, error) {
 		return nil, fmt.Errorf("postgres: dsn: %w", errBadDSN) // the driver's error quotes the DSN
 	}
 	s := &Sink{opts: opts, name: n, pool: newPoolClient(config, opts)}
+	s.repairer = func(string) *Sink { return s }
 	s.mu.collisions = map[collision]bool{}
 	s.target = fmt.Sprintf("postgres://%s/%s/%s", address(config), config.Database, n)
 	return s, nil

@@ -37,7 +37,7 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 		if statement, err = s.losslessSQL(ctx, ss, change); err != nil {
 			return err
 		}
-		if _, err := ss.scan(ctx, sql(statement)); err != nil {
+		if err := ss.alterTypes(ctx, change.table.name, statement, change.column.name); err != nil {
 			return err
 		}
 		return ss.exec(ctx, "COMMIT")

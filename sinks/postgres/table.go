@@ -201,7 +201,7 @@ func (s *Sink) ensureTable(ctx context.Context, ss *session, t *table) error {
 		return err
 	}
 	if len(held) > 0 {
-		return s.blocks("table missing: %s (it previously held rows; recreate it, or delete this sink's rows from %s to refill a new table from raw)", t.name, coverageTable)
+		return s.blocks("table missing: %s (it previously held rows; restore it, or run `twgd apply` to write it again from raw)", t.name)
 	}
 	if s.opts.Create && !t.readOnly {
 		return ss.exec(ctx, s.opts.tableDDL(t.name))
@@ -215,9 +215,13 @@ func (s *Sink) ensureTable(ctx context.Context, ss *session, t *table) error {
 
 // tableDDL makes the target.
 func (o Options) tableDDL(n name) string {
-	var lines []string
-	for i, c := range o.columns(o.policy().New()) {
-		line := "  " + c.name + " " + c.sqlType
+	return "CREATE TABLE " + n.sql() + " (\n  " + strings.Join(o.definitions(o.policy().New()), ",\n  ") + "\n);"
+}
+
+// definitions returns the columns and the key that a table has before its first row.
+func (o Options) definitions(m metacol.Layout) (lines []string) {
+	for i, c := range o.columns(m) {
+		line := c.name + " " + c.sqlType
 		switch {
 		case i == colID && o.Latest == nil && !o.Indexed:
 			line += " PRIMARY KEY"
@@ -227,12 +231,12 @@ func (o Options) tableDDL(n name) string {
 		lines = append(lines, line)
 	}
 	if o.ValueAs == Typed {
-		lines = append(lines, "  "+column.Extra+" jsonb")
+		lines = append(lines, column.Extra+" jsonb")
 	}
 	if o.Indexed {
-		lines = append(lines, "  "+column.RowIndex+" integer NOT NULL", "  PRIMARY KEY "+sinks.RowKey(true))
+		lines = append(lines, column.RowIndex+" integer NOT NULL", "PRIMARY KEY "+sinks.RowKey(true))
 	}
-	return "CREATE TABLE " + n.sql() + " (\n" + strings.Join(lines, ",\n") + "\n);"
+	return lines
 }
 
 func coverageDDL(n name) string {
@@ -312,13 +316,22 @@ func (s *Sink) knowRows(ctx context.Context, ss *session, t *table) error {
 		"add that index, empty the table, or restore the sink's former name", t.name, coverageTable, s.opts.Stream, s.opts.Sink)
 }
 
-func (s *Sink) fit(t *table, rows [][][]byte) error {
+// columnsIn parses the result of columnsSQL.
+func columnsIn(rows [][][]byte) map[string]found {
 	columns := map[string]found{}
 	for _, r := range rows {
 		yes := func(i int) bool { return string(r[i]) == "t" }
 		columns[string(r[0])] = found{name: string(r[0]), sqlType: string(r[1]), receive: receiver(string(r[2])),
 			notNull: yes(3), filled: yes(4), generated: yes(5), insert: yes(6), selects: yes(7), added: yes(11), always: yes(12)}
 	}
+	return columns
+}
+
+// convertAdvice ends the error for a table of another form. Only one that the sink has written can be converted.
+const convertAdvice = "if this sink wrote the table, undo the edit, or run `twgd apply` to convert it"
+
+func (s *Sink) fit(t *table, rows [][][]byte) error {
+	columns := columnsIn(rows)
 	var problems []string
 	if s.opts.ValueAs == Typed {
 		t.metadata = s.opts.policy().ForTable(func(name string) bool { return columns[name].name != "" })
@@ -327,7 +340,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	if t.latest != nil {
 		problems = s.opts.assumeColumns(t, columns)
 	} else if _, ok := columns[versionColumn]; ok {
-		return s.blocks("table %s has one row per key: set keep: latest, or use another table and another sink name", t.name)
+		return s.blocks("table %s has one row per key, which needs keep: latest; %s", t.name, convertAdvice)
 	}
 	for _, c := range s.opts.columns(t.metadata) {
 		t.columns = append(t.columns, target{c.name, columns[c.name].sqlType})
@@ -335,6 +348,11 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	l, more := s.opts.fit(t.metadata, columns)
 	if problems = append(problems, more...); len(problems) > 0 {
 		slices.Sort(problems)
+		if slices.ContainsFunc(problems, func(p string) bool {
+			return strings.HasPrefix(p, "column missing") || strings.HasPrefix(p, "column "+names[colValue])
+		}) {
+			problems = append(problems, "if this sink wrote the table, run `twgd apply`")
+		}
 		return s.blocks("table %s: %s", t.name, strings.Join(problems, "; "))
 	}
 	t.layout, t.others = l, columns

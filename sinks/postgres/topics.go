@@ -52,6 +52,7 @@ func (s *Sink) refuseOtherTopics(ctx context.Context, ss *session, t *table) err
 // topicTables is a sink with a table for each topic. Each table has a Sink of its own, and all share
 // the connections and the coverage table.
 type topicTables struct {
+	repairer
 	root *Sink // has the name with the placeholder, and never opens a table of rows
 
 	mu      sync.Mutex
@@ -68,7 +69,9 @@ var (
 )
 
 func newTopicTables(root *Sink) *topicTables {
-	return &topicTables{root: root, byTopic: map[string]*Sink{}}
+	m := &topicTables{root: root, byTopic: map[string]*Sink{}}
+	m.repairer = m.sink
+	return m
 }
 
 func (m *topicTables) Traits() sinks.Traits { return m.root.Traits() }
@@ -119,7 +122,7 @@ func (m *topicTables) sink(topic string) *Sink {
 	defer m.mu.Unlock()
 	s := m.byTopic[topic]
 	if s == nil {
-		s = &Sink{opts: m.root.opts, target: m.root.target, pool: m.root.pool, accepts: m.root.accepts, topic: topic}
+		s = &Sink{repairer: m.repairer, opts: m.root.opts, target: m.root.target, pool: m.root.pool, accepts: m.root.accepts, topic: topic}
 		s.name, s.badName = m.root.name.forTopic(s.opts.rename.Apply(topic))
 		s.mu.collisions, s.mu.stale = map[collision]bool{}, true
 		m.byTopic[topic] = s

@@ -5,34 +5,58 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // errNewColumns restarts a file, because all of its rows must have the same columns.
 var errNewColumns = errors.New("the topic has new columns")
 
-// unsafeFile is the reason why a file is left unchanged.
-type unsafeFile string
-
-func (e unsafeFile) Error() string { return string(e) }
-
-// rewriteFiles replaces the files of one partition.
-func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plan plan, rejected rejects.ByReason) error {
-	w, err := r.begin(ctx, plan, rejected)
-	if err != nil {
-		return err
-	}
-	for _, s := range plan.spans {
-		if err := w.rewriteFile(ctx, sink, s); err != nil {
-			return fmt.Errorf("offsets %v: %w", s, err)
+// rewriteFiles replaces the planned files, and writes the missing ones.
+func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plans []plan) error {
+	r.hasCopies = sync.OnceValues(func() (bool, error) {
+		all := Offsets{}
+		for _, p := range plans {
+			all[p.partition] = record.NewSpanSet(Everything)
 		}
-		r.done += s.Len()
+		copies, err := r.copies(ctx, all)
+		return len(copies) > 0, err
+	})
+	for _, plan := range plans {
+		w, files := r.partitions[plan.partition], plan.spans
+		for _, together := range overlapping(files) {
+			n := slices.IndexFunc(files, func(f record.Span) bool { return !together.Overlaps(f) })
+			if n < 0 {
+				n = len(files)
+			}
+			if err := w.rewriteTogether(ctx, sink, together, files[:n]); err != nil {
+				return fmt.Errorf("%v: offsets %v: %w", w.p, together, err)
+			}
+			files = files[n:]
+		}
 	}
-	return w.end(ctx, rejected)
+	return nil
+}
+
+// rewriteTogether replaces the files of a span, unless that is done. There is one, except if they overlap.
+func (w *partitionRun) rewriteTogether(ctx context.Context, sink sinks.FileRewriter, s record.Span, files []record.Span) error {
+	if w.state.done(w.p).Covers(s) {
+		w.done += s.Len()
+		return nil
+	}
+	problems := w.problems
+	for _, f := range files {
+		if err := w.rewriteFile(ctx, sink, f); err != nil {
+			return err
+		}
+	}
+	w.done += s.Len()
+	return w.advance(ctx, part{w.p: {s}}, w.problems == problems)
 }
 
 // rewriteFile replaces the file with the span s, or records why it cannot.
@@ -41,7 +65,7 @@ func (w *partitionRun) rewriteFile(ctx context.Context, sink sinks.FileRewriter,
 	for errors.Is(err, errNewColumns) {
 		err = w.tryFile(ctx, sink, s)
 	}
-	var why unsafeFile
+	var why kept
 	if errors.As(err, &why) {
 		w.problem(fmt.Sprintf("%v: file for offsets %v: %s", w.p, s, why))
 		return nil
@@ -50,7 +74,7 @@ func (w *partitionRun) rewriteFile(ctx context.Context, sink sinks.FileRewriter,
 }
 
 func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s record.Span) error {
-	duplicates, _, err := w.duplicates(ctx, s)
+	duplicates, _, err := w.duplicates(ctx, w.p, s)
 	if err != nil {
 		return err
 	}
@@ -60,22 +84,25 @@ func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s r
 	}
 	l := newLoad(writer)
 	defer l.Discard()
-	// Releases up to 0.3.0 wrote overlapping files after raw was restored. The first file with a row keeps it.
-	elsewhere := w.rewritten.Within(s)
-	if err := w.checkRepeats(ctx, writer, elsewhere.Intersection(had)); err != nil {
+	f := &fileLoad{partitionRun: w, span: s}
+	if err := f.checkOld(writer); err != nil {
 		return err
 	}
-	had = had.Difference(elsewhere)
+	// Releases up to 0.3.0 wrote overlapping files after raw was restored. The first file with a row keeps it.
+	elsewhere := w.rewritten.Within(s)
+	if err := f.checkRepeats(ctx, writer, elsewhere.Intersection(had)); err != nil {
+		return err
+	}
+	had = had.Difference(elsewhere).Difference(w.erased.Difference(w.orphaned))
 	skip := duplicates.Difference(had)
 	skip.Union(elsewhere)
-	skip.Union(w.hidden)
 	var checked *sinks.Batch
 	err = w.read(ctx, s, skip, func(part slice) error {
 		if !l.takes(part.Rows) {
 			return errNewColumns
 		}
 		if part.of != checked {
-			if err := checkIDs(writer, part.of); err != nil {
+			if err := f.checkIDs(writer, part.of); err != nil {
 				return err
 			}
 			checked = part.of
@@ -83,7 +110,7 @@ func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s r
 		return w.add(l, part)
 	})
 	if err == nil {
-		err = w.commitFile(ctx, l, had)
+		err = f.commitFile(ctx, l, had)
 	}
 	if err != nil {
 		return err
@@ -99,71 +126,144 @@ func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s r
 	return nil
 }
 
+// fileLoad decides whether one file may be replaced.
+type fileLoad struct {
+	*partitionRun
+	span record.Span
+	loss string // the first one that was allowed
+}
+
 // replacer is implemented by a Writer that knows the rows of the file that it replaces.
 type replacer interface {
 	ReplacedID(offset int64) (record.ID, bool)
+	// Replaced reports whether some rows could not be read, and whether some have neither an id nor an offset.
+	Replaced() (unreadable, foreign bool)
 }
 
-// checkIDs returns an unsafeFile if the file has the row of another record at one of these offsets.
-func checkIDs(w sinks.Writer, b *sinks.Batch) error {
+// lose keeps the file, unless losses are allowed.
+func (f *fileLoad) lose(what string) error {
+	if !f.Goal.AllowLoss {
+		return kept(what + ", so the file is kept; --allow-loss replaces it")
+	}
+	f.loss = cmp.Or(f.loss, what)
+	return nil
+}
+
+// loseRow is lose for a readable row. One that is known to have survived a restore of raw is no damage, and always stays.
+func (f *fileLoad) loseRow(what string) error {
+	if f.orphaned.Overlaps(f.span) {
+		return kept(what + ", so the file is kept")
+	}
+	return f.lose(what)
+}
+
+func (f *fileLoad) checkOld(w sinks.Writer) error {
+	file, knows := w.(replacer)
+	if !knows {
+		return nil
+	}
+	switch unreadable, foreign := file.Replaced(); {
+	case foreign:
+		return f.lose("it has rows that twgd did not write")
+	case unreadable && f.orphaned.Overlaps(f.span):
+		return f.lose("it is unreadable, and may have rows that raw lost when it was restored")
+	}
+	return nil
+}
+
+// checkIDs looks for the row of another record at one of these offsets.
+func (f *fileLoad) checkIDs(w sinks.Writer, b *sinks.Batch) error {
 	file, knows := w.(replacer)
 	for i := 0; knows && i < len(b.Records); i++ {
-		// The rest of the id is the timestamp, which differs if a source has delivered the record again.
-		if id, found := file.ReplacedID(b.Records[i].Offset); found && id.Tail() != b.IDs[i].Tail() {
-			return unsafeFile(fmt.Sprintf("the row at offset %d is of a record that is not in raw, as after raw was restored, so the file is kept", b.Records[i].Offset))
+		if id, found := file.ReplacedID(b.Records[i].Offset); found && !sameRecord(id, b.IDs[i]) {
+			return f.loseRow(fmt.Sprintf("the row at offset %d is of a record that is not in raw, as after raw was restored", b.Records[i].Offset))
 		}
 	}
 	return nil
 }
 
+// sameRecord compares the hashes in two ids, and takes one differing byte for corruption. The rest of an id is the
+// timestamp, which differs if a source has delivered the record again.
+func sameRecord(a, b record.ID) bool {
+	differing := 0
+	for i, c := range a.Tail() {
+		if c != b.Tail()[i] {
+			differing++
+		}
+	}
+	return differing <= 1
+}
+
 // checkRepeats is checkIDs for rows that are about to be removed because another file has their offsets.
-func (w *partitionRun) checkRepeats(ctx context.Context, writer sinks.Writer, offsets record.SpanSet) error {
-	spans, ids := offsets.Spans(), record.NewHasher(w.p)
+func (f *fileLoad) checkRepeats(ctx context.Context, writer sinks.Writer, offsets record.SpanSet) error {
+	spans, ids := offsets.Spans(), record.NewHasher(f.p)
 	if len(spans) == 0 {
 		return nil
 	}
-	return w.Raw.Read(ctx, w.p, spans[0].Hull(spans[len(spans)-1]), func(b *record.Batch) error {
-		return checkIDs(writer, sinks.FromRecords(b, ids.IDs(nil, b.Records)))
+	return f.Raw.Read(ctx, f.p, spans[0].Hull(spans[len(spans)-1]), func(b *record.Batch) error {
+		return f.checkIDs(writer, sinks.FromRecords(b, ids.IDs(nil, b.Records)))
 	})
 }
 
 // commitFile replaces a file that had these rows. New rejects are logged before their rows disappear.
-func (w *partitionRun) commitFile(ctx context.Context, l *load, had record.SpanSet) error {
+func (f *fileLoad) commitFile(ctx context.Context, l *load, had record.SpanSet) error {
+	if err := f.checkCopies(ctx, l.rows.Difference(had).Difference(f.logged.Difference(f.repaired)).Difference(f.empty)); err != nil {
+		return err
+	}
 	logged := 0
 	admit := func(ctx context.Context, refused []sinks.Reject) error {
-		w.reject(l, refused)
+		f.reject(l, refused)
 		fresh := l.entries[logged:]
 		logged = len(l.entries)
-		if err := w.checkFile(l, had); err != nil && had.Len() > 0 { // the file stays, and a restored raw may have forgotten its rejects
-			return cmp.Or(w.logRejects(ctx, fresh, had), err)
-		} else if err != nil {
-			return err
+		if err := f.checkRows(l, had); err != nil { // the file stays, and a restored raw may have forgotten its rejects
+			return cmp.Or(f.logRejects(ctx, fresh, had), err)
 		}
-		return w.logRejects(ctx, fresh, record.SpanSet{})
+		return f.logRejects(ctx, fresh, record.SpanSet{})
 	}
 	if err := admit(ctx, nil); err != nil {
 		return err
 	}
-	if err := w.commit(ctx, l.Writer, admit, share{w, l}); err != nil {
+	if err := f.commit(ctx, l.Writer, admit, share{f.partitionRun, l}); err != nil {
 		return err
 	}
-	w.result.Rejected += l.rejected.Len()
-	w.result.Removed += l.rejected.Intersection(had).Len()
+	f.result.Rejected += l.rejected.Len()
+	f.result.Removed += l.rejected.Intersection(had).Len()
+	if f.loss != "" && len(f.result.Discarded) < maxProblems {
+		f.result.Discarded = append(f.result.Discarded, fmt.Sprintf("%v: file for offsets %v: %s", f.p, f.span, f.loss))
+	}
 	return nil
 }
 
-// checkFile returns an unsafeFile if committing the load would lose or duplicate rows.
-func (w *partitionRun) checkFile(l *load, had record.SpanSet) error {
-	records := l.settled()
-	records.Union(l.rejected)
-	if stored := records.Difference(w.empty); had.Len() == 0 && (stored.Difference(w.logged).Len() > 0 || stored.Intersection(w.repaired).Len() > 0) {
-		return unsafeFile("it was merged, moved or deleted; if its rows exist nowhere else, `twgd recover` writes it again")
+// checkCopies refuses to add rows that another program has merged into a file of its own.
+func (f *fileLoad) checkCopies(ctx context.Context, added record.SpanSet) error {
+	if added.Len() == 0 {
+		return nil
 	}
-	if lost := had.Difference(records); lost.Len() > 0 {
-		return unsafeFile(fmt.Sprintf("%s not in raw, starting at offset %d", plural.Phrase(lost.Len(), "row is", "rows are"), lost.Spans()[0].From))
+	if ability.Of(f.Sink).CopyFinder == nil {
+		if found, err := ability.Of(f.Sink).Spot.Holds(ctx, f.p, f.span); found || err != nil {
+			return err
+		}
+		return kept("it was merged, moved or deleted; if its rows exist nowhere else, `twgd recover` writes it again")
 	}
-	if removed := l.rejected.Intersection(had); removed.Len() > 0 && !w.AllowRejects {
-		return unsafeFile(l.nowRejected(removed))
+	if found, err := f.hasCopies(); !found {
+		return err
+	}
+	copies, err := f.copies(ctx, Offsets{f.p: added})
+	if len(copies) > 0 {
+		return kept(fmt.Sprintf("it may have been merged into %q; to write its rows again, move that file out of the folder", copies[0].Key))
+	}
+	return err
+}
+
+// checkRows looks for rows that committing the load would remove.
+func (f *fileLoad) checkRows(l *load, had record.SpanSet) error {
+	if lost := had.Difference(l.settled()).Difference(l.rejected); lost.Len() > 0 {
+		if err := f.loseRow(fmt.Sprintf("%s not in raw, starting at offset %d", plural.Phrase(lost.Len(), "row is", "rows are"), lost.Spans()[0].From)); err != nil {
+			return err
+		}
+	}
+	if removed := l.rejected.Intersection(had); removed.Len() > 0 && !f.AllowRejects {
+		return kept(l.nowRejected(removed))
 	}
 	return nil
 }

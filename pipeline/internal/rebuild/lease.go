@@ -22,7 +22,7 @@ const (
 
 // Reasons for which a rebuild stops early. It can be run again.
 var (
-	ErrForgetting = errors.New("a `twgd forget` request is in progress; wait until it has finished")
+	ErrForgetting = errors.New("a `twgd forget` request is in progress; wait until a running node has found its records")
 	ErrLeaseLost  = errors.New("another rebuild of this stream has started, or this one stalled for too long")
 )
 
@@ -33,7 +33,8 @@ type Lease struct {
 	bucket  objstore.Bucket
 	stream  string
 	holder  string
-	renewed time.Time // wall clock, which also advances while the machine is suspended
+	known   []forget.Request // see Erasures
+	renewed time.Time        // wall clock, which also advances while the machine is suspended
 }
 
 type storedLease struct {
@@ -63,9 +64,9 @@ func Running(ctx context.Context, bucket objstore.Bucket, stream string) (bool, 
 }
 
 // Acquire takes the lease. An earlier holder may have been killed, so Acquire does not wait for it: if
-// it is still running, it stops before its next commit.
-func Acquire(ctx context.Context, bucket objstore.Bucket, stream string) (*Lease, error) {
-	l := &Lease{bucket: bucket, stream: stream, holder: rand.Text()}
+// it is still running, it stops before its next commit. Open requests other than the known ones stop the rebuild.
+func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, known ...forget.Request) (*Lease, error) {
+	l := &Lease{bucket: bucket, stream: stream, holder: rand.Text(), known: known}
 	if err := l.store(ctx); err != nil {
 		return nil, errors.Join(err, l.Release(ctx))
 	}
@@ -82,7 +83,11 @@ func (l *Lease) store(ctx context.Context) error {
 		return fmt.Errorf("store the rebuild lease: %w", err)
 	}
 	pending, err := forget.Pending(ctx, l.bucket, l.stream)
-	if pending {
+	if !pending {
+		return err
+	}
+	all, err := forget.List(ctx, l.bucket, l.stream)
+	if len(all) > len(l.known) {
 		return ErrForgetting
 	}
 	return err
@@ -108,8 +113,8 @@ func (l *Lease) keep(ctx context.Context) error {
 	return l.renew(ctx)
 }
 
-// during keeps the lease while f runs, and cancels f's context if that fails. f must not use the lease.
-func (l *Lease) during(ctx context.Context, f func(context.Context) error) error {
+// During keeps the lease while f runs, and cancels f's context if that fails. f must not use the lease.
+func (l *Lease) During(ctx context.Context, f func(context.Context) error) error {
 	group, running := errgroup.WithContext(ctx)
 	done := make(chan struct{})
 	group.Go(func() error {

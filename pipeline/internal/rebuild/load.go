@@ -19,10 +19,14 @@ import (
 type partitionRun struct {
 	*run
 	p                record.Partition
+	first            int64 // where raw begins
+	reasons          rejects.ByReason
 	logged, repaired record.SpanSet // in the reject log, and written since, before this run
 	checked, written record.SpanSet // committed by this run, and those logged offsets that got a row
 	empty            record.SpanSet // files that a query has left without rows
 	hidden           record.SpanSet // records that are not for this sink
+	orphaned         record.SpanSet // rows that a restored raw lacks
+	erased           record.SpanSet
 	rewritten        record.SpanSet // rows of the files so far that later files may have too
 }
 
@@ -83,8 +87,11 @@ func (l *load) takes(rows *sinks.Batch) bool { return l.shape == nil || l.shape 
 
 var errNotInRaw = errors.New("raw no longer has these offsets; retention may have deleted them during the rebuild")
 
-// read calls f with the decoded batches of all of s, without the skipped offsets.
+// read calls f with the decoded batches of all of s, without the skipped, hidden and erased offsets.
 func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.SpanSet, f func(slice) error) error {
+	skip = skip.Clone()
+	skip.Union(w.hidden.Within(s))
+	skip.Union(w.erased.Within(s))
 	ids, at := record.NewHasher(w.p), s.From
 	err := w.Raw.Read(ctx, w.p, s, func(b *record.Batch) error {
 		if b.First != at {
@@ -108,8 +115,8 @@ func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.Span
 
 // duplicates returns the records of s that are in the duplicate log. A rebuild leaves them out unless
 // the sink already has their rows.
-func (w *partitionRun) duplicates(ctx context.Context, s record.Span) (offsets record.SpanSet, records []sinks.Erased, err error) {
-	logged, err := w.Raw.Duplicates().Within(ctx, w.p, s)
+func (j *Job) duplicates(ctx context.Context, p record.Partition, s record.Span) (offsets record.SpanSet, records []sinks.Erased, err error) {
+	logged, err := j.Raw.Duplicates().Within(ctx, p, s)
 	for _, d := range logged {
 		offsets.Add(only(d.Offset))
 		records = append(records, sinks.Erased{Offset: d.Offset, ID: d.ID})
@@ -177,6 +184,11 @@ func (r *run) commit(ctx context.Context, w sinks.Writer, report sinks.Report, s
 	}
 	return nil
 }
+
+// kept is the reason why a file or table is left unchanged.
+type kept string
+
+func (e kept) Error() string { return string(e) }
 
 // nowRejected describes existing rows whose records are rejected now.
 func (l *load) nowRejected(rows record.SpanSet) string {

@@ -3,6 +3,7 @@ package rebuild
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -15,28 +16,31 @@ import (
 // plan is the work for one partition.
 type plan struct {
 	partition record.Partition
-	spans     []record.Span  // one per file, or windows of a table
-	empty     []record.Span  // files that a query has left without rows
+	first     int64          // where raw begins
+	spans     []record.Span  // one per file, or those that a table covers
 	hidden    record.SpanSet // as in restore.Ledger
 	obstacles []string
 
+	// Files
+	empty    []record.Span  // that a query has left without rows
+	orphaned record.SpanSet // as in restore.Ledger
+	foreign  bool           // other programs have added some
+
+	// Tables
 	inRaw   record.SpanSet
-	expired record.SpanSet // offsets that a table covers and raw no longer has
+	expired record.SpanSet // covered, and no longer in raw
+	lost    record.SpanSet // in raw, and no longer covered
+	fill    record.SpanSet // to be written, and not covered
 }
 
-// Supported reports whether the kind of sink can be rebuilt.
-func (j *Job) Supported() bool {
-	can := ability.Of(j.Sink)
-	return can.FileRewriter != nil || can.TableRewriter != nil
-}
-
-// Obstacles lists the stored rows that cannot be rebuilt. It reads no records and changes nothing.
-func (j *Job) Obstacles(ctx context.Context) (list []string, err error) {
+// Extent returns Spans, widened to whole files.
+func (j *Job) Extent(ctx context.Context) (Offsets, error) {
 	plans, err := j.plan(ctx)
+	all := Offsets{}
 	for _, p := range plans {
-		list = append(list, p.obstacles...)
+		all[p.partition] = record.NewSpanSet(slices.Concat(p.spans, p.fill.Spans())...)
 	}
-	return list[:min(len(list), maxProblems)], err
+	return all, err
 }
 
 func (j *Job) plan(ctx context.Context) ([]plan, error) {
@@ -71,7 +75,7 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	if err != nil {
 		return plan{}, err
 	}
-	out := plan{partition: p}
+	out := plan{partition: p, foreign: len(foreign) > 0}
 	if out.empty, err = j.Table.Empty(ctx, p); err != nil {
 		return plan{}, err
 	}
@@ -80,31 +84,91 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 		return plan{}, err
 	}
 	ledger, err := restore.Load(ctx, j.Raw, p)
-	out.hidden = ledger.Hidden(j.Name)
+	if err != nil {
+		return plan{}, err
+	}
+	out.hidden, out.orphaned = ledger.Hidden(j.Name), ledger.Orphaned(j.Name)
+	wanted, expired := withOverlaps(j.wanted(p), files), 0
 	for _, f := range files {
 		if f.Intersect(raw) == f {
 			out.spans = append(out.spans, f)
+		} else if wanted.Overlaps(f) {
+			expired++
 		}
 	}
-	if n := len(files) - len(out.spans); n > 0 {
-		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p, plural.Phrase(n, "file has", "files have"), raw))
+	if expired > 0 {
+		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p, plural.Phrase(expired, "file has", "files have"), raw))
 	}
-	if len(foreign) > 0 {
+	if out.foreign && wanted.Len() > 0 {
 		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s written by another program, such as %q", p, plural.Phrase(len(foreign), "file was", "files were"), foreign[0]))
 	}
-	// A span whose records were all rejected is covered and has no file.
-	empty := state.Covered.Within(state.Reserved).Within(raw).Difference(record.NewSpanSet(files...))
-	for _, s := range out.empty { // each keeps its span, which names its marker
-		if empty.Covers(s) {
-			out.spans = append(out.spans, s)
-			empty.Remove(s)
-		}
-	}
-	out.spans = append(out.spans, recovery.Windows(empty.Spans(), j.Window)...)
+	more, err := j.newFiles(ctx, p, state.Covered.Within(state.Reserved).Within(raw).Difference(record.NewSpanSet(files...)), out.empty)
+	out.spans = slices.DeleteFunc(append(out.spans, more...), func(s record.Span) bool { return !wanted.Overlaps(s) })
 	return out, err
 }
 
+// overlapping returns the span of each run of files that overlap. The files ascend.
+func overlapping(files []record.Span) (runs []record.Span) {
+	for _, f := range files {
+		if last := len(runs) - 1; last >= 0 && runs[last].Overlaps(f) {
+			runs[last] = runs[last].Hull(f)
+		} else {
+			runs = append(runs, f)
+		}
+	}
+	return runs
+}
+
+// withOverlaps widens offsets to whole runs of overlapping files, between which rows can move.
+func withOverlaps(offsets record.SpanSet, files []record.Span) record.SpanSet {
+	wide := offsets.Clone()
+	for _, s := range overlapping(files) {
+		if offsets.Overlaps(s) {
+			wide.Add(s)
+		}
+	}
+	return wide
+}
+
+// newFiles divides the covered offsets that have no file, because they had no rows or it was deleted. A range keeps
+// its span if a marker or a manifest is named after it, and no file has the rows of two plans.
+func (j *Job) newFiles(ctx context.Context, p record.Partition, offsets record.SpanSet, marked []record.Span) (files []record.Span, _ error) {
+	if offsets.Len() == 0 {
+		return nil, nil
+	}
+	if tailer := ability.Of(j.Sink).Tailer; tailer != nil {
+		listed, err := tailer.Tail(ctx, p, 0)
+		if err != nil {
+			return nil, err
+		}
+		marked = append(listed, marked...)
+	}
+	for _, s := range marked {
+		if offsets.Covers(s) {
+			files = append(files, s)
+			offsets.Remove(s)
+		}
+	}
+	offsets = offsets.Intersection(j.wanted(p))
+	if j.Table.Derives() && j.state != nil { // before Start, the sink may have no valid schedule
+		switches, _, err := j.Table.Switches(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range switches {
+			before := record.Span{To: s.From}
+			files = append(files, recovery.Windows(offsets.Within(before).Spans(), j.Window)...)
+			offsets.Remove(before)
+		}
+	}
+	return append(files, recovery.Windows(offsets.Spans(), j.Window)...), nil
+}
+
 func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
+	noted, err := j.noted(ctx, p)
+	if err != nil {
+		return plan{}, err
+	}
 	covered, err := j.Sink.Coverage(ctx, p)
 	if err != nil {
 		return plan{}, err
@@ -112,10 +176,6 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 	raw, err := j.inRaw(ctx, p)
 	if err != nil {
 		return plan{}, err
-	}
-	window := j.Window
-	if ability.Of(j.Sink).BulkRewriter != nil {
-		window = bulkRows
 	}
 	ledger, err := restore.Load(ctx, j.Raw, p)
 	if err != nil {
@@ -126,7 +186,14 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 		return plan{}, err
 	}
 	fromRaw := covered.Within(raw).Difference(ledger.Unrelated(j.Name)).Difference(doubtful)
-	return plan{partition: p, spans: recovery.Windows(fromRaw.Spans(), window), inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw)}, nil
+	wanted := j.wanted(p)
+	out := plan{partition: p, first: raw.From, hidden: ledger.Hidden(j.Name), spans: fromRaw.Intersection(wanted).Spans(),
+		inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw).Intersection(wanted),
+		lost: noted.Within(raw).Difference(covered)}
+	if out.fill = out.lost.Intersection(wanted); j.Sink.Traits().Ordered {
+		out.fill = record.NewSpanSet(covered.Missing(raw.Intersect(upTo(out.fill)))...)
+	}
+	return out, nil
 }
 
 // findExpiredRows adds an obstacle for the rows of a table whose records raw no longer has.
@@ -146,21 +213,13 @@ func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
 	return err
 }
 
-func (j *Job) countAll(ctx context.Context, offsets map[record.Partition]record.SpanSet) (map[record.Partition]int64, error) {
+func (j *Job) countAll(ctx context.Context, offsets Offsets) (map[record.Partition]int64, error) {
 	rows := map[record.Partition]int64{}
-	if scanner := ability.Of(j.Sink).RowScanner; scanner != nil && sinks.KeepsLatest(j.Sink) {
-		for group, err := range scanner.ScanRows(ctx, offsets) {
-			if err == nil {
-				err = group(func(p record.Partition, _ sinks.StoredRow) error { rows[p]++; return nil })
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		return rows, nil
+	if sinks.KeepsLatest(j.Sink) && ability.Of(j.Sink).RowReader != nil { // it cannot count by offset
+		return rows, j.eachRow(ctx, offsets, func(p record.Partition, _ sinks.StoredRow) { rows[p]++ })
 	}
 	for p, set := range offsets {
-		counts, err := j.count(ctx, p, set)
+		counts, err := j.Sink.Count(ctx, p, set.Spans())
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
@@ -171,18 +230,27 @@ func (j *Job) countAll(ctx context.Context, offsets map[record.Partition]record.
 	return rows, nil
 }
 
-// count reads the rows of a table that cannot count them, because it keeps one per key.
-func (j *Job) count(ctx context.Context, p record.Partition, offsets record.SpanSet) ([]int64, error) {
-	reader := ability.Of(j.Sink).RowReader
-	if reader == nil || !sinks.KeepsLatest(j.Sink) {
-		return j.Sink.Count(ctx, p, offsets.Spans())
-	}
-	rows := int64(0)
-	for _, err := range reader.ReadRows(ctx, p, offsets) {
-		if err != nil {
-			return nil, err
+// eachRow visits the rows of a sinks.RowReader at some offsets, in any order.
+func (j *Job) eachRow(ctx context.Context, offsets Offsets, visit func(record.Partition, sinks.StoredRow)) error {
+	can := ability.Of(j.Sink)
+	if can.RowScanner != nil {
+		for group, err := range can.RowScanner.ScanRows(ctx, offsets) {
+			if err == nil {
+				err = group(func(p record.Partition, row sinks.StoredRow) error { visit(p, row); return nil })
+			}
+			if err != nil {
+				return err
+			}
 		}
-		rows++
+		return nil
 	}
-	return []int64{rows}, nil
+	for p, set := range offsets {
+		for row, err := range can.RowReader.ReadRows(ctx, p, set) {
+			if err != nil {
+				return fmt.Errorf("%v: %w", p, err)
+			}
+			visit(p, row)
+		}
+	}
+	return nil
 }

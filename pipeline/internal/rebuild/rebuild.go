@@ -1,18 +1,21 @@
-// Package rebuild rewrites the rows of a sink from raw, in place: each file is replaced atomically, and
-// the rows of a table are updated in small transactions.
+// Package rebuild makes a sink equal to a fresh load of raw. Each file is replaced atomically. The rows of a table
+// are updated in small transactions, or, if the sink asks for that, loaded into a replacement that is then swapped in.
 //
-// It touches only offsets that the sink has already written and never changes coverage, so it runs
-// beside the lanes of any number of nodes. It keeps no state: after an interruption it is run again.
+// It touches only offsets that the sink has written before, so it runs beside the lanes of any number of nodes.
+// A caller runs Job.Inspect, Job.Start and Job.Run; after an interruption, the same calls continue the work.
 package rebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -27,7 +30,7 @@ type Job struct {
 	Stream, Name string
 	Bucket       objstore.Bucket // raw's
 	Raw          *raw.Store
-	Sink         sinks.Sink       // open; a FileRewriter or a TableRewriter
+	Sink         sinks.Sink       // Run needs it open, unless it is replaced
 	Ranges       sinks.FileRanges // nil for a table
 	Values       *schema.Values   // nil if the sink stores values as bytes
 	Table        *tables.Tap      // nil unless the stream has derived tables
@@ -36,12 +39,18 @@ type Job struct {
 
 	Topic      string             // empty for all topics
 	Partitions []record.Partition // all partitions of Topic
+	Spans      Offsets            // nil for all offsets
+	Goal       ability.Goal
+	Token      string // identifies all that determines the rows; without one, a job always starts over
 
 	// Partial accepts that some rows are not rebuilt, and drops their misfit counts.
 	Partial bool
 	// AllowRejects permits removing rows whose records are now rejected.
 	AllowRejects bool
 	Progress     func(done, total int64) // in offsets
+
+	found Inspection
+	state *progress
 }
 
 // Result describes what a Job did.
@@ -54,6 +63,9 @@ type Result struct {
 	Filtered int64    `json:"filtered,omitempty"` // records for which a query yields no row
 	Misfits  int64    `json:"misfits"`            // values that did not reach their column
 	Problems []string `json:"problems"`           // what was not rebuilt; the first maxProblems
+
+	// Discarded describes rows that raw cannot reproduce, and whose loss was allowed.
+	Discarded []string `json:"discarded,omitempty"`
 }
 
 const maxProblems = 20
@@ -61,26 +73,40 @@ const maxProblems = 20
 // run is the state of one Job.Run.
 type run struct {
 	*Job
-	lease       *Lease
-	deriver     *lane.Deriver
-	log         *rejects.Writer
-	repairs     rejects.Repairs
-	misfits     misfits.Counts
-	result      Result
-	done, total int64
+	lease      *Lease
+	deriver    *lane.Deriver
+	log        *rejects.Writer
+	repairs    rejects.Repairs
+	misfits    misfits.Counts
+	result     Result
+	partitions map[record.Partition]*partitionRun
+	staged     ability.Staged       // nil unless the tables are replaced
+	problems   int                  // including those that are not listed
+	hasCopies  func() (bool, error) // other programs have files in the sink's folder
+
+	done, total, saved int64 // offsets
+	savedAt            time.Time
 }
 
 // Run rebuilds the sink. After an error, the result describes the work that was committed.
 func (j *Job) Run(ctx context.Context, lease *Lease) (Result, error) {
-	r := &run{Job: j, lease: lease, misfits: misfits.Counts{}, result: Result{Sink: j.Name, Problems: []string{}},
+	r := &run{Job: j, lease: lease, misfits: misfits.Counts{}, result: j.state.Result, savedAt: time.Now(),
 		repairs: rejects.Repairs{Bucket: j.Bucket, Stream: j.Stream},
 		log:     rejects.NewWriter(rejects.Options{Bucket: j.Bucket, Stream: j.Stream, Node: "rebuild", Instance: lease.holder})}
+	r.result.Sink, r.result.Problems = j.Name, []string{}
+	r.misfits.Add(j.Name, j.state.Misfits)
 	r.deriver = lane.NewDeriver(j.Values, j.Table, j.MaxRecord)
 	lane.AllowRereads(j.Sink, j.Raw, j.Values, j.Table, j.MaxRecord)
 	store := misfits.Store{Bucket: j.Bucket, Stream: j.Stream}
 	old, err := store.Total(ctx)
 	if err == nil {
-		err = r.rewriteWithRecordTypes(ctx)
+		err = r.confirmDone(ctx)
+	}
+	if err == nil {
+		err = r.publish(ctx, r.rewriteWithRecordTypes(ctx))
+	}
+	if errors.Is(err, errUnpublished) {
+		return r.result, nil
 	}
 	for _, n := range r.misfits {
 		r.result.Misfits += n
@@ -88,57 +114,84 @@ func (j *Job) Run(ctx context.Context, lease *Lease) (Result, error) {
 	if err != nil {
 		return r.result, err
 	}
+	r.result.Discarded = append(r.result.Discarded, j.found.Losses...)
+	if j.Spans != nil { // the counts of misfits have no offsets
+		return r.result, j.finish(ctx)
+	}
 	maps.DeleteFunc(old, func(k misfits.Key, _ int64) bool { return k.Sink != j.Name || j.Topic != "" && k.Topic != j.Topic })
 	if len(r.result.Problems) > 0 && !j.Partial { // the rows that were left may have the old misfits
 		for k, n := range old {
 			r.misfits[k] = max(r.misfits[k], n)
 		}
 	}
-	return r.result, store.Correct(ctx, old, r.misfits)
+	if err := store.Correct(ctx, old, r.misfits); err != nil {
+		return r.result, err
+	}
+	return r.result, j.finish(ctx)
 }
 
 func (r *run) rewrite(ctx context.Context) error {
+	if r.found.Replace {
+		return r.stage(ctx)
+	}
 	plans, err := r.plan(ctx)
+	if err == nil {
+		err = r.begin(ctx, plans)
+	}
 	if err != nil {
 		return err
 	}
-	// The log is read after the coverage, so that it has all rejects of the planned spans.
+	if can := ability.Of(r.Sink); can.FileRewriter != nil {
+		err = r.rewriteFiles(ctx, can.FileRewriter, plans)
+	} else {
+		err = r.rewriteTable(ctx, can.TableRewriter, plans)
+	}
+	if err != nil {
+		return err
+	}
+	return r.checkpoint(ctx)
+}
+
+// begin prepares the planned partitions. The log is read after the coverage, so that it has all rejects of their spans.
+func (r *run) begin(ctx context.Context, plans []plan) error {
 	rejected, err := rejects.NewIndex(r.Bucket, r.Stream).OfSink(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	for _, p := range plans {
-		r.total += record.NewSpanSet(p.spans...).Len()
-		for _, text := range p.obstacles {
+	r.partitions = map[record.Partition]*partitionRun{}
+	for _, plan := range plans {
+		p := plan.partition
+		r.total += record.NewSpanSet(plan.spans...).Len() + plan.fill.Len()
+		for _, text := range plan.obstacles {
 			r.problem(text)
 		}
-	}
-	switch can := ability.Of(r.Sink); {
-	case can.FileRewriter != nil:
-		for _, p := range plans {
-			if err := r.rewriteFiles(ctx, can.FileRewriter, p, rejected[p.partition]); err != nil {
-				return fmt.Errorf("%v: %w", p.partition, err)
-			}
+		repaired, err := r.repairs.Offsets(ctx, r.Name, p)
+		if err != nil {
+			return fmt.Errorf("%v: %w", p, err)
 		}
-	case can.TableRewriter != nil:
-		return r.rewriteTable(ctx, can.TableRewriter, plans, rejected)
+		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.lease.known, p)
+		if err != nil {
+			return fmt.Errorf("%v: %w", p, err)
+		}
+		r.partitions[p] = &partitionRun{run: r, p: p, first: plan.first, reasons: rejected[p], logged: rejected[p].All(), repaired: repaired,
+			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased.Offsets}
 	}
 	return nil
 }
 
-func (r *run) begin(ctx context.Context, plan plan, rejected rejects.ByReason) (*partitionRun, error) {
-	repaired, err := r.repairs.Offsets(ctx, r.Name, plan.partition)
-	return &partitionRun{run: r, p: plan.partition, logged: rejected.All(), repaired: repaired, empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden}, err
-}
-
-// end records which rejected records of a rewritten partition have rows.
-func (w *partitionRun) end(ctx context.Context, rejected rejects.ByReason) error {
-	n, err := w.repairs.Update(ctx, w.Name, w.p, rejected, w.checked, w.written)
+// recordRepairs records which rejected records have got rows since its last call.
+func (w *partitionRun) recordRepairs(ctx context.Context) error {
+	if w.checked.Len() == 0 {
+		return nil
+	}
+	n, err := w.repairs.Update(ctx, w.Name, w.p, w.reasons, w.checked, w.written)
 	w.result.Repaired += n
+	w.checked = record.SpanSet{}
 	return err
 }
 
 func (r *run) problem(text string) {
+	r.problems++
 	switch n := len(r.result.Problems); {
 	case n < maxProblems:
 		r.result.Problems = append(r.result.Problems, text)

@@ -102,6 +102,7 @@ func (f *fixture) try(ctx context.Context) (Result, error) {
 	lease, err := Acquire(ctx, f.Bucket, "s")
 	must(f.t, err)
 	defer lease.Release(ctx)
+	must(f.t, f.Start(ctx, Inspection{}))
 	return f.Run(ctx, lease)
 }
 
@@ -139,8 +140,8 @@ func TestKeepsRowsThatRawLacks(t *testing.T) {
 	f.add(8, "", "old old")
 	f.add(10, "a -", "x y")
 	f.add(12, "c d", "x y")
-	if list, err := f.Obstacles(t.Context()); err != nil || len(list) != 1 {
-		t.Errorf("obstacles %q, %v", list, err)
+	if found, err := f.Inspect(t.Context()); err != nil || len(found.Obstacles) != 1 {
+		t.Errorf("obstacles %q, %v", found.Obstacles, err)
 	}
 	f.rebuild("old old x y c d", "1 file has offsets that are no longer in raw", "1 row is not in raw, starting at offset 11")
 }
@@ -149,8 +150,8 @@ func TestDoesNotDuplicateMergedFiles(t *testing.T) {
 	f := newFixture(t)
 	f.add(10, "a b", "- -")
 	f.add(12, "c", "x")
-	must(t, f.files.Create(t.Context(), "s/"+orders.Path()+"/part-0.parquet", nil))
-	f.rebuild("c", "written by another program", "merged, moved or deleted")
+	must(t, f.files.Create(t.Context(), "s/"+orders.Path()+"/part-0.parquet", []byte("unreadable")))
+	f.rebuild("c", "written by another program", "may have been merged")
 }
 
 func TestErasedRecordsStayErased(t *testing.T) {

@@ -14,23 +14,22 @@ import (
 // meanwhile. Unlike other new columns, it also has a value in the rows that were rewritten before.
 // A sinks.RepeatedRewriter can ask for that second pass too.
 func (r *run) rewriteWithRecordTypes(ctx context.Context) error {
-	before, err := r.topicsWithRecordType(ctx)
-	if err != nil {
+	if err := r.rewrite(ctx); err != nil || r.state.SecondPass {
 		return err
 	}
-	if err := r.rewrite(ctx); err != nil {
+	if after, err := r.topicsWithRecordType(ctx); err != nil || after == r.state.RecordTypes && !r.state.Again {
 		return err
 	}
-	repeated := ability.Of(r.Sink).RepeatedRewriter
-	again := repeated != nil && repeated.RewriteAgain()
-	if after, err := r.topicsWithRecordType(ctx); err != nil || after == before && !again {
-		return err
-	}
-	clear(r.misfits)
-	r.done, r.total = 0, 0
-	r.result.Rows, r.result.Rejected, r.result.Problems = 0, 0, []string{}
-	r.result.Filtered, r.deriver = 0, lane.NewDeriver(r.Values, r.Table, r.MaxRecord)
+	r.startOver()
+	r.state.SecondPass, r.state.ID, r.deriver = true, newID(), lane.NewDeriver(r.Values, r.Table, r.MaxRecord)
 	return r.rewrite(ctx)
+}
+
+// noteRepeat remembers that the sink has asked for a second pass.
+func (r *run) noteRepeat() {
+	if repeated := ability.Of(r.Sink).RepeatedRewriter; repeated != nil && r.staged == nil && repeated.RewriteAgain() {
+		r.state.Again = true
+	}
 }
 
 func (j *Job) topicsWithRecordType(ctx context.Context) (n int, err error) {

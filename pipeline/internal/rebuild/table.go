@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -33,22 +34,44 @@ const (
 // part is offsets that are rewritten in one transaction, unless they exceed its limits.
 type part map[record.Partition][]record.Span
 
+// A table is written in about this many parts, so that an interruption repeats little, unless they would be tiny.
+const (
+	partCount     = 20
+	leastRows     = 1000
+	leastBulkRows = 10_000
+)
+
+// partSize returns the number of offsets in a part.
+func (r *run) partSize() int64 {
+	if ability.Of(r.Sink).BulkRewriter != nil {
+		return min(max(r.total/partCount, leastBulkRows), bulkRows)
+	}
+	return min(max(r.total/partCount, leastRows), r.Window)
+}
+
 // divide returns the parts of a table. whole means that they follow its files.
 func (r *run) divide(ctx context.Context, plans []plan) (parts []part, whole bool, err error) {
+	plans, size := slices.Clone(plans), r.partSize()
+	for i, p := range plans {
+		all := record.NewSpanSet(p.spans...)
+		left := all.Difference(r.state.done(p.partition))
+		plans[i].spans = recovery.Windows(left.Spans(), size)
+		r.done += all.Len() - left.Len()
+	}
 	can := ability.Of(r.Sink)
 	if can.BulkRewriter == nil || can.Divider == nil {
 		return inOrder(plans, 0), false, nil
 	}
 	if sinks.KeepsLatest(r.Sink) { // it copies no files, and its rows take values from earlier records
-		return inOrder(plans, bulkRows), false, nil
+		return inOrder(plans, size), false, nil
 	}
 	offsets := map[record.Partition]record.SpanSet{}
 	for _, p := range plans {
 		offsets[p.partition] = record.NewSpanSet(p.spans...)
 	}
 	var divided []map[record.Partition]record.SpanSet
-	err = r.lease.during(ctx, func(ctx context.Context) (err error) { // it indexes every file
-		divided, err = can.Divider.Divide(ctx, offsets, bulkRows, wholeRows)
+	err = r.lease.During(ctx, func(ctx context.Context) (err error) { // it indexes every file
+		divided, err = can.Divider.Divide(ctx, offsets, size, wholeRows)
 		return err
 	})
 	for _, sets := range divided {
@@ -76,61 +99,61 @@ func inOrder(plans []plan, offsets int64) (parts []part) {
 	return parts
 }
 
-// rewriteTable updates the rows of all partitions.
-func (r *run) rewriteTable(ctx context.Context, sink sinks.TableRewriter, plans []plan, rejected map[record.Partition]rejects.ByReason) error {
+// rewriteTable updates the rows of all partitions, and writes those that the table has lost with its coverage.
+func (r *run) rewriteTable(ctx context.Context, sink sinks.TableRewriter, plans []plan) error {
 	parts, whole, err := r.divide(ctx, plans)
 	if err != nil {
 		return err
 	}
-	t := &transactions{run: r, sink: sink, whole: whole}
-	defer t.discard()
-	runs, left := map[record.Partition]*partitionRun{}, map[record.Partition]int{}
-	for _, p := range plans {
-		if runs[p.partition], err = r.begin(ctx, p, rejected[p.partition]); err != nil {
-			return fmt.Errorf("%v: %w", p.partition, err)
-		}
+	t := &transactions{run: r, sink: sink, begin: sink.Rewrite, whole: whole}
+	if err := r.lease.During(ctx, func(ctx context.Context) error { return t.removeErased(ctx, plans) }); err != nil {
+		return err
 	}
-	for _, spans := range parts {
-		for p := range spans {
-			left[p]++
-		}
+	if err := t.writeParts(ctx, parts); err != nil {
+		return err
 	}
-	for _, spans := range parts {
-		var concerned []*partitionRun
-		for _, p := range slices.SortedFunc(maps.Keys(spans), record.Partition.Compare) {
-			concerned = append(concerned, runs[p])
-		}
-		if err := t.rewritePart(ctx, concerned, spans); err != nil {
-			return err
-		}
-		for _, w := range concerned {
-			if left[w.p]--; left[w.p] > 0 {
-				continue
-			}
-			if err := w.end(ctx, rejected[w.p]); err != nil {
-				return fmt.Errorf("%v: %w", w.p, err)
-			}
-		}
+	if ability.Of(sink).BulkRewriter != nil { // it rewrites only what it covers
+		t = &transactions{run: r, begin: r.Sink.Begin, appends: true}
 	}
-	return nil
+	return r.fill(ctx, t, plans)
 }
 
 // transactions groups batches into transactions.
 type transactions struct {
 	*run
-	sink  sinks.TableRewriter
-	whole bool // see divide
+	begin   func() (sinks.Writer, error)
+	appends bool                // the records have no rows yet
+	sink    sinks.TableRewriter // nil if it appends
+	whole   bool                // see divide
 
 	open   sinks.Writer // nil between transactions
 	shares []share
 	noRows int64 // records in it that were rejected or filtered out
 }
 
+func (t *transactions) writeParts(ctx context.Context, parts []part) error {
+	defer t.discard()
+	for _, spans := range parts {
+		var concerned []*partitionRun
+		for _, p := range slices.SortedFunc(maps.Keys(spans), record.Partition.Compare) {
+			concerned = append(concerned, t.partitions[p])
+		}
+		problems := t.problems
+		if err := t.rewritePart(ctx, concerned, spans); err != nil {
+			return err
+		}
+		if err := t.advance(ctx, spans, t.problems == problems); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, spans part) error {
 	duplicates := make([][]sinks.Erased, len(runs))
 	for i, w := range runs {
 		for _, s := range spans[w.p] {
-			_, more, err := w.duplicates(ctx, s)
+			_, more, err := w.duplicates(ctx, w.p, s)
 			if duplicates[i] = append(duplicates[i], more...); err != nil {
 				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
 			}
@@ -167,6 +190,9 @@ func offsetsOf(records []sinks.Erased) (offsets record.SpanSet) {
 // withRows is WithRows for the records of several partitions. Few have rows, so one search for all of them
 // usually suffices.
 func (t *transactions) withRows(ctx context.Context, records [][]sinks.Erased) ([]record.SpanSet, error) {
+	if t.appends {
+		return make([]record.SpanSet, len(records)), nil
+	}
 	some, err := t.sink.WithRows(ctx, slices.Concat(records...))
 	if len(records) == 1 || err != nil {
 		return []record.SpanSet{some}, err
@@ -183,13 +209,16 @@ func (t *transactions) withRows(ctx context.Context, records [][]sinks.Erased) (
 // write adds a slice. The slices of one partition must follow each other.
 func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err error) {
 	continues := func() bool { return len(t.shares) > 0 && t.last().partitionRun == w }
-	if t.open != nil && (continues() && !t.last().takes(s.Rows) || t.full()) {
+	differs := func(o share) bool {
+		return (o.partitionRun == w || t.appends && o.p.Topic == w.p.Topic) && !o.takes(s.Rows)
+	}
+	if t.open != nil && (slices.ContainsFunc(t.shares, differs) || t.full()) {
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
 	}
 	if t.open == nil {
-		writer, err := t.sink.Rewrite()
+		writer, err := t.begin()
 		if err != nil {
 			return err
 		}
@@ -199,6 +228,15 @@ func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err
 		t.shares = append(t.shares, share{w, newLoad(t.open)})
 	}
 	t.noRows += int64(len(s.Rejects) + len(s.filtered))
+	if t.appends {
+		if noter := ability.OfWriter(t.open).RejectNoter; noter != nil { // now, while their records are valid
+			noter.NoteRejects(s.Rejects)
+		}
+		if s.Rows.Span.From == w.first && t.Sink.Traits().Ordered { // its coverage starts at 0
+			rows := *s.Rows
+			rows.Span.From, s.Rows = 0, &rows
+		}
+	}
 	return w.add(t.last().load, s)
 }
 
@@ -211,7 +249,7 @@ func (t *transactions) full() bool {
 	switch {
 	case t.whole:
 		return size.Rows > wholeRows || t.noRows >= bulkRows || size.Held >= bulkBytes || size.Out >= wholeBytes
-	case ability.OfWriter(t.open).Replacement != nil:
+	case ability.Of(t.Sink).BulkRewriter != nil:
 		return rows >= bulkRows || max(size.Held, size.Out) >= bulkBytes
 	}
 	return rows >= transactionRows || size.Held >= transactionBytes
@@ -239,32 +277,25 @@ func (t *transactions) remove(ctx context.Context, records map[record.Partition]
 	return t.commit(ctx, w, nil)
 }
 
-// flush commits the open transaction. Its offsets are already covered, so rejects can be logged afterwards.
+// flush commits the open transaction. A rewrite logs its rejects afterwards, when it knows which of them have rows.
 func (t *transactions) flush(ctx context.Context) error {
 	if t.open == nil {
 		return nil
 	}
 	defer t.discard()
+	if t.appends {
+		return t.commitNew(ctx)
+	}
 	replacement := ability.OfWriter(t.open).Replacement
-	filtered, shares := map[record.Partition][]sinks.Erased{}, map[record.Partition]share{}
+	filtered := map[record.Partition][]sinks.Erased{}
 	for _, s := range t.shares {
-		shares[s.p] = s
 		if replacement != nil {
 			replacement.Remove(s.p, s.filtered)
 		} else if len(s.filtered) > 0 {
 			filtered[s.p] = s.filtered
 		}
 	}
-	err := t.commit(ctx, t.open, func(_ context.Context, refused []sinks.Reject) error {
-		for i, r := range refused {
-			s := t.last()
-			if len(shares) > 1 {
-				s = shares[r.Partition]
-			}
-			s.reject(s.load, refused[i:i+1])
-		}
-		return nil
-	}, t.shares...)
+	err := t.commit(ctx, t.open, func(_ context.Context, refused []sinks.Reject) error { t.reject(refused); return nil }, t.shares...)
 	if err == nil && len(filtered) > 0 {
 		err = t.remove(ctx, filtered)
 	}
@@ -272,6 +303,46 @@ func (t *transactions) flush(ctx context.Context) error {
 		return err
 	}
 	return t.settleRejects(ctx)
+}
+
+// reject adds the sink's rejects to the loads of their partitions.
+func (t *transactions) reject(refused []sinks.Reject) {
+	for i, r := range refused {
+		s := t.shares[max(0, slices.IndexFunc(t.shares, func(s share) bool { return s.p == r.Partition }))]
+		s.reject(s.load, refused[i:i+1])
+	}
+}
+
+// commitNew commits offsets that are not covered yet, so it logs the rejects first. A replacement stops at a record
+// that used to have a row, unless that is allowed.
+func (t *transactions) commitNew(ctx context.Context) error {
+	hadRows := func(s share) record.SpanSet { return s.rejected.Difference(s.logged.Difference(s.repaired)) }
+	var stop error // a sink need not wrap it
+	report := func(ctx context.Context, refused []sinks.Reject) error {
+		t.reject(refused)
+		for _, s := range t.shares {
+			if rows := hadRows(s); rows.Len() > 0 && t.staged != nil && !t.AllowRejects {
+				stop = kept(fmt.Sprintf("%v: %s", s.p, s.nowRejected(rows)))
+				return stop
+			}
+			if err := s.logRejects(ctx, s.entries, record.SpanSet{}); err != nil {
+				return err
+			}
+			s.entries = nil
+		}
+		return nil
+	}
+	if err := report(ctx, nil); err != nil {
+		return err
+	}
+	if err := t.commit(ctx, t.open, report, t.shares...); err != nil {
+		return cmp.Or(stop, err)
+	}
+	for _, s := range t.shares {
+		t.result.Rejected += s.rejected.Len()
+		t.result.Removed += hadRows(s).Len()
+	}
+	return nil
 }
 
 // settleRejects logs the rejects of a committed transaction. Rows that these records already have are removed

@@ -40,6 +40,9 @@ func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Parti
 				partition, _, ok := s.parseKey(s.by, e.Key)
 				own, inPartition = ok && byFolder[s.options.Stream+"/"+partition+"/"] != nil, false
 			}
+			if s.Converting() {
+				_, _, own = s.parseAnyKey(e.Key)
+			}
 			if own || !s.format.MayHave(name) || e.Size == 0 || s.isManifest(e.Key) {
 				continue
 			}

@@ -15,6 +15,9 @@ var _ sinks.Eraser = (*Sink)(nil)
 // them. A file that has no rows left stays: its name keeps a late writer from creating it again.
 // What is wrong with one file does not keep the others from being replaced.
 func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (out sinks.EraseResult, err error) {
+	if _, err := s.checkFormat(ctx); err != nil { // during a conversion, it would miss the files of the other form
+		return out, err
+	}
 	gone := make([]int64, len(records))
 	for i, r := range records {
 		gone[i] = r.Offset

@@ -2,8 +2,8 @@ package lake
 
 import (
 	"context"
-	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -26,6 +26,11 @@ func (s *Sink) checkFormat(ctx context.Context) (marked bool, err error) {
 	listed, err := s.Markers(ctx, prefix)
 	if err != nil {
 		return false, err
+	}
+	if i := slices.IndexFunc(listed, func(e objstore.Entry) bool { return e.Key == s.conversionKey() }); i >= 0 && s.Converting() {
+		listed = slices.Delete(listed, i, i+1)
+	} else if i >= 0 {
+		return false, repairable(difference("the conversion of the folder "+s.options.Stream+"/ is unfinished"), "if it was interrupted, run `twgd apply`")
 	}
 	for _, e := range listed {
 		if e.Key != s.formatKey() {
@@ -75,6 +80,5 @@ func (s *Sink) hasFiles(ctx context.Context) (found bool, err error) {
 }
 
 func (s *Sink) otherFormat(existing, evidence string) error {
-	return Blocked(fmt.Sprintf("the folder %s/ is for %s files, not %s (it has %s), and the format cannot be changed: restore the setting, or add a sink with a new name and location",
-		s.options.Stream, existing, s.options.Suffix, evidence))
+	return Differs("the folder %s/ is for %s files, not %s (it has %s)", s.options.Stream, existing, s.options.Suffix, evidence)
 }

@@ -3,7 +3,6 @@ package lake
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -63,8 +62,8 @@ func (s *Sink) checkNewLocation(ctx context.Context) error {
 	} else if !resumes {
 		return nil
 	}
-	return Blocked(fmt.Sprintf("the sink has run before, but its location has nothing in the folder %s/, and earlier files are not written again: "+
-		"restore the option to, copy that folder from the previous location, or rename the sink to load it again", s.options.Stream))
+	return repairable(emptyFolder("the sink has run before, but its location has nothing in the folder "+s.options.Stream+"/"),
+		"restore the option to, or run `twgd apply` to write the files again")
 }
 
 // ManyShapes bounds the layouts that a sink keeps. Each growth of a topic's columns brings one more.

@@ -150,7 +150,7 @@ func (s *Sink) readManifest(ctx context.Context, p record.Partition, span record
 	}
 	periods, err := s.by.parseManifest(body)
 	if err != nil {
-		return nil, Blocked(fmt.Sprintf("the manifest %s is corrupt (%v): restore it, or delete it and the files of its offsets and run `twgd recover`", key, err))
+		return nil, Blocked(fmt.Sprintf("the manifest %s is corrupt (%v): run `twgd audit --values` and then `twgd apply`", key, err))
 	}
 	return periods, nil
 }

@@ -151,7 +151,7 @@ func (l *periodLoad) claim(ctx context.Context, periods []Period) ([]Period, err
 	return listed, nil
 }
 
-// extend adds periods to the manifest of a range that is being rebuilt, and returns all of its periods.
+// extend replaces the manifest of a range that is being rebuilt, and returns all of its periods.
 // A new period first gets an empty file, so that a crash leaves the range whole and no row unlisted.
 func (l *periodLoad) extend(ctx context.Context, periods []Period) ([]Period, error) {
 	all := slices.Collect(maps.Keys(l.replaces))
@@ -163,10 +163,10 @@ func (l *periodLoad) extend(ctx context.Context, periods []Period) ([]Period, er
 			all = append(all, at)
 		}
 	}
-	if slices.Sort(all); len(all) == len(l.replaces) {
-		return all, nil
-	}
 	key := l.sink.manifestKey(l.partition, l.span)
+	if slices.Sort(all); len(all) == 0 {
+		return nil, deleteAll(ctx, l.sink.options.Bucket, []string{key})
+	}
 	if err := l.sink.options.Bucket.Replace(ctx, key, l.sink.by.encodeManifest(all)); err != nil {
 		return nil, Classify("replace "+key, err)
 	}

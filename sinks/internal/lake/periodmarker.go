@@ -45,12 +45,14 @@ func (s *Sink) checkKey(key string) error {
 }
 
 func (s *Sink) otherPartitioning(existing Partitioning) error {
-	return Blocked(fmt.Sprintf("the folder %s/ uses partition_by: %s, not %s, and the layout cannot be changed: restore the setting, or add a sink with a new name and location",
-		s.options.Stream, existing, s.by))
+	return Differs("the folder %s/ uses partition_by: %s, not %s", s.options.Stream, existing, s.by)
 }
 
 // sampleTopics calls f with the first objects in the folder of each topic, until it returns false.
 func (s *Sink) sampleTopics(ctx context.Context, f func(objstore.Entry) (bool, error)) error {
+	if s.Converting() { // the files say nothing about those to come
+		return nil
+	}
 	root := s.options.Stream + "/"
 	dirs, err := s.options.Bucket.Dirs(ctx, root)
 	if err != nil {

@@ -3,9 +3,12 @@ package lake
 import (
 	"cmp"
 	"context"
-	"errors"
+	"maps"
+	"path"
 	"slices"
+	"strings"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -14,6 +17,10 @@ var _ sinks.FileRewriter = (*Sink)(nil)
 
 // StoredFiles implements sinks.FileRewriter.
 func (s *Sink) StoredFiles(ctx context.Context, p record.Partition) (own []record.Span, foreign []string, err error) {
+	if s.conversion != nil {
+		own, err = s.listForConversion(ctx, p)
+		return own, nil, err
+	}
 	files, others, err := s.Files(ctx, p)
 	for _, f := range files {
 		own = append(own, f.Span)
@@ -26,40 +33,65 @@ func (s *Sink) StoredFiles(ctx context.Context, p record.Partition) (own []recor
 }
 
 // RewriteFile implements sinks.FileRewriter. With partition_by it replaces the files of the range one at a
-// time; a row never moves between them. A range that lacks a file counts as missing, because the rows of
-// that file may exist elsewhere.
+// time; a row never moves between them. The files may be corrupt, and some may be missing.
 func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.Span) (w sinks.Writer, rows record.SpanSet, err error) {
-	files, err := s.rangeFiles(ctx, p, span)
+	files, listed, err := s.remains(ctx, p, span)
 	if err != nil {
 		return nil, rows, err
 	}
-	var stored []storedID
+	var old oldRows
 	erased := map[Period]int64{}
-	for at, e := range files {
-		r, err := s.openFile(ctx, e)
+	for _, e := range files {
+		n, err := old.read(ctx, s, e)
 		if err != nil {
 			return nil, rows, Classify("read "+e.Key, err)
 		}
-		more, err := r.storedIDs()
-		if err != nil {
-			return nil, rows, Classify("read "+e.Key, err)
+		if at, current := s.periodOf(p, e); current {
+			erased[at] = n
+		} else {
+			old.formerKeys = append(old.formerKeys, e.Key)
 		}
-		stored, erased[at] = append(stored, more...), r.footer.Erased
 	}
-	if w, err = s.Begin(); err != nil || len(files) == 0 {
+	if w, err = s.Begin(); err != nil || len(files) == 0 && !listed {
 		return w, rows, err
 	}
-	slices.SortFunc(stored, func(a, b storedID) int { return cmp.Compare(a.offset, b.offset) })
-	for _, row := range stored {
+	slices.SortFunc(old.ids, func(a, b storedID) int { return cmp.Compare(a.offset, b.offset) })
+	for _, row := range old.ids {
 		rows.Add(record.Span{From: row.offset, To: row.offset + 1})
 	}
 	switch l := w.(type) {
 	case *periodLoad:
-		l.replaces, l.replaced = erased, stored
+		l.replaces = erased
 	case *load:
-		l.erased, l.replaced, w = erased[undated], stored, &replacement{l}
+		l.erased, w = erased[undated], &replacement{l}
 	}
-	return w, rows, nil
+	return &rewrite{w, old, s.options.Bucket}, rows, nil
+}
+
+// remains returns the files that a range still has, and whether it has a manifest.
+func (s *Sink) remains(ctx context.Context, p record.Partition, span record.Span) (files []Entry, listed bool, err error) {
+	if s.conversion != nil {
+		return s.conversion[p][span], false, nil
+	}
+	whole, err := s.rangeFiles(ctx, p, span)
+	if s.by == 0 || len(whole) > 0 {
+		return slices.Collect(maps.Values(whole)), false, err
+	}
+	// The manifest may be corrupt, or a file missing.
+	if _, listed, err = s.lookUp(ctx, s.manifestKey(p, span), span); err != nil {
+		return nil, false, err
+	}
+	files, _, err = s.Files(ctx, p)
+	return slices.DeleteFunc(files, func(e Entry) bool { return e.Span != span }), listed, err
+}
+
+// periodOf returns the period of a file, and false if the sink would give it another key.
+func (s *Sink) periodOf(p record.Partition, e Entry) (Period, bool) {
+	if s.by == 0 {
+		return undated, e.Key == s.key(p, e.Span)
+	}
+	at, _ := s.by.ParseFolder(strings.TrimPrefix(path.Dir(e.Key)+"/", s.TopicFolder(p)))
+	return at, e.Key == s.periodKey(p, e.Span, at)
 }
 
 // storedID identifies the record of a row.
@@ -68,31 +100,81 @@ type storedID struct {
 	id     record.ID
 }
 
-func (r *ownFile) storedIDs() (out []storedID, err error) {
-	err = r.Groups(func(g Group) error {
-		rows, err := rowsOf(g, nil)
-		if err != nil {
-			return err
-		}
-		ids, err := g.IDs()
-		if err != nil || len(ids) != len(rows) {
-			return cmp.Or(err, errors.New("a row has no _twg_record_id"))
-		}
-		for i, row := range rows {
-			out = append(out, storedID{row.offset, ids[i]})
-		}
-		return nil
-	})
-	return out, err
+// oldRows is what can be read of the files that a rewrite replaces.
+type oldRows struct {
+	ids                 []storedID // by offset
+	unreadable, foreign bool
+	formerKeys          []string // of files with another format or partitioning
 }
 
-// ReplacedID returns the id of the row that a Writer from RewriteFile overwrites at an offset.
-func (l *load) ReplacedID(offset int64) (record.ID, bool) {
-	i, found := slices.BinarySearchFunc(l.replaced, offset, func(row storedID, offset int64) int { return cmp.Compare(row.offset, offset) })
+// read adds the rows of a file, and returns the number of its erased rows. Only the store can make it fail.
+func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ error) {
+	if !strings.HasSuffix(e.Key, s.options.Suffix) {
+		o.unreadable = true
+		return 0, nil
+	}
+	before := len(o.ids)
+	f, err := s.format.Open(ctx, e)
+	if err == nil {
+		if footer, _ := f.Footer(); footer != nil { // a program that rewrites the file drops it
+			erased = footer.Erased
+		}
+		err = f.Groups(func(g Group) error { o.add(g); return nil })
+	}
+	if Unreadable(err) { // a checksum at the end may have disproved the rows
+		o.ids, o.unreadable, o.foreign, err = o.ids[:before], true, false, nil
+	}
+	return erased, err
+}
+
+func (o *oldRows) add(g Group) {
+	rows, noOffsets := rowsOf(g, nil)
+	ids, noIDs := g.IDs()
+	lacksID := len(ids) < g.Len() || slices.Contains(ids, record.ID{})
+	if noOffsets != nil || noIDs != nil || lacksID {
+		o.unreadable, o.foreign = true, o.foreign || noOffsets != nil && noIDs == nil && lacksID
+		return
+	}
+	for i, row := range rows {
+		o.ids = append(o.ids, storedID{row.offset, ids[i]})
+	}
+}
+
+// rewrite is the Writer of a range that has been written before.
+type rewrite struct {
+	sinks.Writer
+	old    oldRows
+	bucket objstore.Bucket
+}
+
+// ReplacedID returns the id of the row that it overwrites at an offset.
+func (r *rewrite) ReplacedID(offset int64) (record.ID, bool) {
+	i, found := slices.BinarySearchFunc(r.old.ids, offset, func(row storedID, offset int64) int { return cmp.Compare(row.offset, offset) })
 	if !found {
 		return record.ID{}, false
 	}
-	return l.replaced[i].id, true
+	return r.old.ids[i].id, true
+}
+
+// Replaced reports whether it overwrites unreadable rows, and rows with neither an id nor an offset.
+func (r *rewrite) Replaced() (unreadable, foreign bool) { return r.old.unreadable, r.old.foreign }
+
+// Commit implements sinks.Writer.
+func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
+	receipt, err := r.Writer.Commit(ctx, report)
+	if err != nil {
+		return receipt, err
+	}
+	return receipt, deleteAll(ctx, r.bucket, r.old.formerKeys)
+}
+
+func deleteAll(ctx context.Context, bucket objstore.Bucket, keys []string) error {
+	for _, key := range keys {
+		if err := bucket.Delete(ctx, key); err != nil {
+			return Classify("delete "+key, err)
+		}
+	}
+	return nil
 }
 
 // replacement is a load that overwrites an existing file, even if it has no rows.

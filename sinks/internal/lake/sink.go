@@ -63,11 +63,16 @@ type RollConfig struct {
 type Sink struct {
 	// Resumes is as in sinks.Deps, and may be nil. Set it before Open.
 	Resumes func(context.Context) (bool, error)
+	// Cataloged means that a catalog has the partitioning too, so that it cannot be converted.
+	Cataloged bool
 
 	options Options
 	format  Format
 	by      Partitioning
 	policy  metacol.Policy
+
+	// conversion is nil unless this process converts the folder. It has the files of each range, in any form.
+	conversion map[record.Partition]map[record.Span][]Entry
 
 	mu     sync.Mutex
 	probed bool
@@ -88,6 +93,8 @@ type Store interface {
 	sinks.Eraser
 	sinks.CopyFinder
 	sinks.FileRewriter
+	ability.Repairer
+	ability.Converter
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory
@@ -122,6 +129,15 @@ func (s *Sink) Open(ctx context.Context) error {
 	if err := objstore.CheckMigration(ctx, s.options.Bucket, s.options.Stream); err != nil {
 		return Classify("look for a migration", err)
 	}
+	if err := s.adoptFolder(ctx); err != nil {
+		return err
+	}
+	s.probed = true
+	return nil
+}
+
+// adoptFolder compares the folder with the options, and creates its markers.
+func (s *Sink) adoptFolder(ctx context.Context) error {
 	if _, err := s.checkFormat(ctx); err != nil {
 		return err
 	}
@@ -137,17 +153,17 @@ func (s *Sink) Open(ctx context.Context) error {
 	}
 	s.forgetLayouts()
 	if s.by != 0 && !marked {
-		if err := Mark(ctx, s, s.options.Stream+"/"+partitionMarker+s.by.String(), s.checkPartitioning); err != nil {
-			return err
-		}
+		return Mark(ctx, s, s.options.Stream+"/"+partitionMarker+s.by.String(), s.checkPartitioning)
 	}
-	s.probed = true
 	return nil
 }
 
 // compareForm looks at one file of the stream: readers could not read the columns of both forms
 // together. What a damaged file means is not decided here.
 func (s *Sink) compareForm(ctx context.Context) error {
+	if s.Converting() {
+		return nil
+	}
 	compare := func(e objstore.Entry) (more bool, _ error) {
 		span, ok := s.SpanOf(e.Key)
 		if !ok {
@@ -158,8 +174,7 @@ func (s *Sink) compareForm(ctx context.Context) error {
 			return false, Classify("read "+e.Key, err)
 		}
 		if forms := map[bool]string{false: "bytes", true: "typed"}; err == nil && !form.Unknown && form.Typed != s.options.Typed {
-			return false, Blocked(fmt.Sprintf("the existing files use rows: %s, not %s, and the row format cannot be changed: restore the setting, or add a sink with a new name and location",
-				forms[form.Typed], forms[s.options.Typed]))
+			return false, Differs("the existing files use rows: %s, not %s", forms[form.Typed], forms[s.options.Typed])
 		}
 		if err != nil || !form.Unknown && form.Indexed == s.options.Indexed {
 			return false, nil
@@ -167,8 +182,8 @@ func (s *Sink) compareForm(ctx context.Context) error {
 		if form.Empty { // it may have been written before the columns were known
 			return true, nil
 		}
-		return false, Blocked(fmt.Sprintf("the rows of the existing files are identified by %s, not %s, and adding or removing unnest would change that: restore the query, or add a sink with a new name and location",
-			sinks.RowKey(form.Indexed), sinks.RowKey(s.options.Indexed)))
+		return false, Differs("the rows of the existing files are identified by %s, not %s, because unnest was added or removed",
+			sinks.RowKey(form.Indexed), sinks.RowKey(s.options.Indexed))
 	}
 	if s.by != 0 { // manifests would fill the sample
 		return s.sampleTopics(ctx, compare)

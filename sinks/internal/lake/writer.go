@@ -29,7 +29,6 @@ type load struct {
 	fed       bool           // a batch had rows, so the columns are final
 	finished  bool           // the footer is in the spool
 	erased    int64          // for the footer
-	replaced  []storedID     // the rows that it overwrites, by offset
 	receipt   *sinks.Receipt // result of the successful commit
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -20,18 +21,21 @@ import (
 )
 
 const rebuildHelp = "Files are replaced and rows are updated in place, while nodes keep running. It is safe to interrupt the command;\n" +
-	"run it again to finish. Run it as the same user as the node.\n\n" +
+	"run it again to continue. Run it as the same user as the node.\n\n" +
 	"Exit codes: 0 complete, 3 some rows were not rebuilt, 4 raw is corrupt, 5 refused."
 
 func (prog *Program) sinkRebuild() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebuild -c FILE STREAM/SINK", Short: "Rewrite the rows of a sink from raw",
 		Long: "Decodes raw again with the current configuration, corrects the stored values, and retries rejected records.\n" +
+			"It also restores a dropped, emptied or corrupt destination, and converts one to another key, format or partitioning.\n" +
 			"If the sink takes a derived table, the current queries apply to all records, and running nodes restart the stream.\n" + rebuildHelp,
 		Example: "  twgd sink rebuild -c twgd.yaml orders/db",
 		Args:    usage(cobra.ExactArgs(1)),
 	}
 	c := prog.newRebuildCommand(cmd)
+	cmd.Flags().StringVar(&c.options.From, "from", "", period.FromHelp)
+	cmd.Flags().StringVar(&c.options.To, "to", "", period.ToHelp)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, sink, ok := strings.Cut(args[0], "/")
 		if !ok {
@@ -40,8 +44,9 @@ func (prog *Program) sinkRebuild() *cobra.Command {
 		return c.run(stream, func(nodes *streamNodes) (none pipeline.RebuildResult, err error) {
 			cfg := nodes.raw.Config
 			sink := cfg.SinkID(sink)
+			c.options.Reopen = c.reopen(nodes)
 			if i := slices.Index(cfg.SinkNames(), sink); i >= 0 && cfg.TableOf(&cfg.Sinks[i]) != "" {
-				if c.options.Reopen, err = c.reopener(nodes); err != nil {
+				if err := nodes.reachAll(cmd.Context(), node.ActionPing, c.stopped); err != nil {
 					return none, err
 				}
 				if err := nodes.checkQueries(cmd.Context()); err != nil {
@@ -76,7 +81,8 @@ func (prog *Program) columnsRetype() *cobra.Command {
 			}
 		}
 		return c.run(*stream, func(nodes *streamNodes) (pipeline.RebuildResult, error) {
-			if q.Reopen, err = c.reopener(nodes); err != nil {
+			q.Reopen = c.reopen(nodes)
+			if err := nodes.reachAll(cmd.Context(), node.ActionPing, c.stopped); err != nil {
 				return pipeline.RebuildResult{}, err
 			}
 			return nodes.raw.Retype(cmd.Context(), q, c.options)
@@ -100,16 +106,17 @@ func (prog *Program) newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
 	f.StringVar(&c.options.Topic, "topic", "", "this topic only")
 	f.BoolVar(&c.options.Partial, "partial", false, "start even if some rows cannot be rebuilt, and keep those rows")
 	f.BoolVar(&c.options.AllowRejects, "allow-rejects", false, "remove existing rows whose records are now rejected; the records stay in raw")
+	f.BoolVar(&c.options.AllowLoss, "allow-loss", false, "discard rows that raw cannot reproduce, if they cannot be kept")
 	f.BoolVar(&c.stopped, "others-stopped", false, "confirm that all nodes this command cannot reach are stopped")
 	return c
 }
 
-// reopener checks that all nodes can be reached, and returns a function that restarts the stream on them.
-func (c *rebuildCommand) reopener(nodes *streamNodes) (func(context.Context) error, error) {
+// reopen returns a function that restarts the stream on all nodes.
+func (c *rebuildCommand) reopen(nodes *streamNodes) func(context.Context) error {
 	return func(ctx context.Context) error {
 		c.options.Progress("restarting the stream on running nodes")
 		return nodes.reachAll(ctx, node.ActionReopen, c.stopped)
-	}, nodes.reachAll(c.cmd.Context(), node.ActionPing, c.stopped)
+	}
 }
 
 func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.RebuildResult, error)) (err error) {
@@ -124,6 +131,11 @@ func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.Re
 	if err := chosen.NeedsRaw(); err != nil {
 		return exit.With(exit.Usage, err)
 	}
+	digests, err := cfg.Digests()
+	if err != nil {
+		return err
+	}
+	c.options.ConfigHash = fmt.Sprint(digests[chosen.Name])
 	raw, err := pipeline.OpenRaw(c.cmd.Context(), chosen)
 	if err != nil {
 		return err
@@ -138,7 +150,7 @@ func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.Re
 }
 
 func rebuildExit(r pipeline.RebuildResult, err error) error {
-	if err != nil && len(r.Statements)+len(r.Columns)+len(r.Sinks) > 0 {
+	if err != nil && len(r.Found)+len(r.Statements)+len(r.Columns)+len(r.Sinks) > 0 {
 		err = fmt.Errorf("rebuild not finished; run the same command again to complete it: %w", err)
 	}
 	var refused *pipeline.RequestError
@@ -158,6 +170,9 @@ func rebuildExit(r pipeline.RebuildResult, err error) error {
 func writeRebuild(to io.Writer, r pipeline.RebuildResult) error {
 	var text strings.Builder
 	line := func(format string, args ...any) { text.WriteString(termtext.Line(fmt.Sprintf(format, args...)) + "\n") }
+	for _, s := range r.Found {
+		line("found: %s", s)
+	}
 	for _, s := range r.Statements {
 		line("ran: %s;", s)
 	}
@@ -173,6 +188,9 @@ func writeRebuild(to io.Writer, r pipeline.RebuildResult) error {
 			s.Sink, plural.Count(s.Rows, "row"), s.Repaired, s.Rejected, s.Removed, plural.Count(s.Misfits, "value"))
 		if s.Filtered > 0 {
 			line("  the query yields no row for %s", plural.Count(s.Filtered, "record"))
+		}
+		for _, d := range s.Discarded {
+			line("  discarded: %s", d)
 		}
 		for _, p := range s.Problems {
 			line("  not rebuilt: %s", p)

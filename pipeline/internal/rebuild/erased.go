@@ -1,0 +1,74 @@
+package rebuild
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Erasures returns the requests to forget records, or ErrForgetting if one has yet to find its records. An open
+// request that has found them all may be waiting for a damaged sink, so a rebuild runs, and leaves those records out.
+func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
+	all, err := forget.List(ctx, bucket, stream)
+	if err != nil {
+		return nil, err
+	}
+	for _, q := range all {
+		for i := 0; q.Ended.IsZero() && i < len(partitions); i++ {
+			is, err := forget.ProgressOf(ctx, bucket, stream, q.ID, partitions[i])
+			if err != nil {
+				return nil, err
+			}
+			if is.Step == forget.Searching || is.Step != forget.Done && is.Next < is.End {
+				return nil, ErrForgetting
+			}
+		}
+	}
+	return all, nil
+}
+
+// removeErased deletes the rows of erased records, which a restored backup of a table brings back.
+func (t *transactions) removeErased(ctx context.Context, plans []plan) error {
+	wanted := Offsets{}
+	for _, p := range plans {
+		if set := t.partitions[p.partition].erased.Intersection(record.NewSpanSet(p.spans...)); set.Len() > 0 {
+			wanted[p.partition] = set
+		}
+	}
+	for len(wanted) > 0 && ability.Of(t.Sink).Repairer != nil {
+		rows, n := map[record.Partition][]sinks.Erased{}, 0
+		err := t.eachRow(ctx, wanted, func(p record.Partition, row sinks.StoredRow) {
+			if id, ok := idOf(row); ok && n < bulkRows {
+				rows[p], n = append(rows[p], sinks.Erased{Offset: row.Offset, ID: id}), n+1
+			}
+		})
+		for p, of := range rows {
+			if err == nil {
+				_, err = t.sink.Erase(ctx, p, of)
+			}
+		}
+		if err != nil || n < bulkRows {
+			return err
+		}
+	}
+	return nil
+}
+
+// idOf returns false for a row that may be of another topic with the same name.
+func idOf(row sinks.StoredRow) (id record.ID, ok bool) {
+	i := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == "_twg_record_id" })
+	if i < 0 || row.Layout.Shared {
+		return id, false
+	}
+	text := row.Values[i].Text
+	if len(text) == len(id) {
+		return record.ID([]byte(text)), true
+	}
+	id, err := record.ParseID(text)
+	return id, err == nil
+}

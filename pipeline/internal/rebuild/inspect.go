@@ -1,0 +1,221 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Inspection says what a rebuild would find. It does not notice altered rows, which takes an audit.
+type Inspection struct {
+	ability.Condition
+	Supported  bool     // the kind of sink can be rebuilt
+	Unfinished bool     // a rebuild was interrupted
+	Obstacles  []string // rows that would stay as they are
+	Offsets    int64    // to write; an estimate
+
+	Written int64   // offsets in raw that the sink has written
+	Missing Offsets // that the sink has written, and no longer covers
+	Unsound bool    // there is other damage, which may affect any row
+	Opened  bool    // the sink is an open table
+}
+
+// Reshapes reports whether the destination changes in a way that running nodes must learn of.
+func (i Inspection) Reshapes() bool { return i.Replace || len(i.Changes) > 0 }
+
+// Supported reports whether the kind of sink can be rebuilt.
+func (j *Job) Supported() bool {
+	can := ability.Of(j.Sink)
+	return can.FileRewriter != nil || can.TableRewriter != nil
+}
+
+// Inspect examines a supported sink, which need not be open. With a read-only sink, it changes nothing.
+func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
+	can := ability.Of(j.Sink)
+	earlier, err := j.readProgress(ctx)
+	if err != nil {
+		return found, err
+	}
+	found.Supported, found.Unfinished = true, earlier != nil
+	written, err := j.written(ctx) // before the destination, which is then never behind it
+	if err == nil && can.Repairer != nil {
+		found.Condition, err = can.Repairer.Inspect(ctx, j.Goal)
+	}
+	found.Written = sum(written)
+	if err != nil || found.Refusal != "" {
+		return found, err
+	}
+	if found.Unsound = len(found.Damage) > 0; found.Unsound || len(found.Changes) > 0 {
+		found.Offsets = found.Written
+		return found, nil
+	}
+	if j.Ranges == nil {
+		err = j.Sink.Open(ctx)
+		found.Opened = err == nil
+	}
+	if errors.Is(err, sinks.ErrNotCreated) {
+		found.Missing, found.Offsets, err = written, found.Written, nil
+	} else if err == nil {
+		err = j.inspectRows(ctx, written, &found)
+	}
+	if n := sum(found.Missing); n > 0 && j.Ranges != nil {
+		found.Damage = append(found.Damage, fmt.Sprintf("the files of %s are missing", plural.Count(n, "offset")))
+	} else if n > 0 {
+		found.Damage = append(found.Damage, fmt.Sprintf("the table was dropped or rolled back, and lacks %s", plural.Count(n, "offset")))
+	}
+	return found, err
+}
+
+func sum(offsets Offsets) (n int64) {
+	for _, set := range offsets {
+		n += set.Len()
+	}
+	return n
+}
+
+// written returns the offsets in raw that the stream remembers having written to the sink.
+func (j *Job) written(ctx context.Context) (Offsets, error) {
+	all := Offsets{}
+	for _, p := range j.Partitions {
+		noted, err := j.noted(ctx, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		inRaw, err := j.Reproducible(ctx, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		all[p] = noted.Intersection(inRaw)
+	}
+	return all, nil
+}
+
+// noted is empty for a table that cannot be repaired.
+func (j *Job) noted(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	if j.Ranges != nil {
+		state, err := j.Ranges.State(ctx, p)
+		return state.Covered.Within(state.Reserved), err
+	}
+	if ability.Of(j.Sink).Repairer == nil {
+		return record.SpanSet{}, nil
+	}
+	return j.Raw.NotedCoverage(ctx, p, j.Name)
+}
+
+// Reproducible is the value of ability.Goal.InRaw.
+func (j *Job) Reproducible(ctx context.Context, p record.Partition) (set record.SpanSet, err error) {
+	raw, err := j.inRaw(ctx, p)
+	if err != nil {
+		return set, err
+	}
+	ledger, err := restore.Load(ctx, j.Raw, p)
+	if err != nil {
+		return set, err
+	}
+	set = record.NewSpanSet(raw)
+	doubtful, err := ledger.Doubtful(ctx, j.Bucket, j.Stream, j.Name, set)
+	return set.Difference(ledger.Orphaned(j.Name)).Difference(doubtful), err
+}
+
+func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspection) error {
+	plans, err := j.plan(ctx)
+	if err != nil {
+		return err
+	}
+	found.Missing = Offsets{}
+	for _, p := range plans {
+		missing := p.lost
+		if j.Ranges != nil && !p.foreign { // merged files hide which offsets should have rows
+			if missing, err = j.missingFiles(ctx, p, written[p.partition]); err != nil {
+				return fmt.Errorf("%v: %w", p.partition, err)
+			}
+		}
+		found.Missing[p.partition] = missing
+		found.Offsets += missing.Len() + record.NewSpanSet(p.spans...).Difference(missing).Len()
+		if !found.Replace {
+			found.Obstacles = append(found.Obstacles, p.obstacles...)
+		}
+	}
+	found.Obstacles = found.Obstacles[:min(len(found.Obstacles), maxProblems)]
+	if j.Ranges == nil || sum(found.Missing) == 0 {
+		return nil
+	}
+	copies, err := j.copies(ctx, found.Missing)
+	if len(copies) > 0 {
+		found.Missing = nil
+	}
+	return err
+}
+
+// missingFiles returns the spans without a file that have a record which should have a row.
+func (j *Job) missingFiles(ctx context.Context, plan plan, written record.SpanSet) (missing record.SpanSet, err error) {
+	p := plan.partition
+	stored, err := j.Sink.Coverage(ctx, p)
+	gaps := written.Difference(stored).Difference(record.NewSpanSet(plan.empty...)).Difference(plan.hidden)
+	if err != nil || gaps.Len() == 0 {
+		return missing, err
+	}
+	rejected, err := rejects.NewIndex(j.Bucket, j.Stream).OfSink(ctx, j.Name)
+	if err != nil {
+		return missing, err
+	}
+	repaired, err := rejects.Repairs{Bucket: j.Bucket, Stream: j.Stream}.Offsets(ctx, j.Name, p)
+	if err != nil {
+		return missing, err
+	}
+	rowless := rejected[p].All().Difference(repaired)
+	for _, gap := range gaps.Spans() {
+		if found, err := j.hasRecord(ctx, p, gap, rowless); err != nil {
+			return missing, err
+		} else if found {
+			missing.Add(gap)
+		}
+	}
+	return missing, nil
+}
+
+var errFound = errors.New("found")
+
+// hasRecord reports whether raw has a record in s that is neither excepted nor a duplicate.
+func (j *Job) hasRecord(ctx context.Context, p record.Partition, s record.Span, except record.SpanSet) (bool, error) {
+	if except.Covers(s) {
+		return false, nil
+	}
+	err := j.Raw.Read(ctx, p, s, func(b *record.Batch) error {
+		duplicates, _, err := j.duplicates(ctx, p, b.Span())
+		for i := 0; err == nil && i < len(b.Records); i++ {
+			if at := only(b.Records[i].Offset); !except.Overlaps(at) && !duplicates.Overlaps(at) {
+				return errFound
+			}
+		}
+		return err
+	})
+	if errors.Is(err, errFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// copies returns the files of other programs that have, or may have, rows at these offsets.
+func (j *Job) copies(ctx context.Context, offsets Offsets) ([]sinks.OthersFile, error) {
+	finder := ability.Of(j.Sink).CopyFinder
+	if finder == nil {
+		return nil, nil
+	}
+	all, err := j.Raw.Partitions(ctx) // so that their files count as the sink's own
+	if err != nil {
+		return nil, err
+	}
+	sought := map[record.Partition]sinks.Sought{}
+	for _, p := range all {
+		sought[p] = sinks.Sought{Offsets: offsets[p]}
+	}
+	return finder.Copies(ctx, sinks.Filter{}, sought)
+}

@@ -1,0 +1,109 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/recovery"
+)
+
+// stage loads a replacement of the sink's tables. A second round adds what the nodes have written during the first.
+func (r *run) stage(ctx context.Context) error {
+	err := r.lease.During(ctx, func(ctx context.Context) (err error) {
+		r.staged, err = ability.Of(r.Sink).Replacer.Stage(ctx, r.Goal, r.state.ID)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for round := range 2 {
+		var plans []plan
+		var loaded int64
+		for _, p := range r.Partitions {
+			one, n, err := r.planStage(ctx, p)
+			if err != nil {
+				return fmt.Errorf("%v: %w", p, err)
+			}
+			plans, loaded = append(plans, one), loaded+n
+		}
+		if round == 0 && loaded == 0 {
+			r.startOver()
+		}
+		r.done, r.total = loaded, loaded
+		if err := r.begin(ctx, plans); err != nil {
+			return err
+		}
+		if err := r.fill(ctx, &transactions{run: r, begin: r.staged.Begin, appends: true}, plans); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planStage returns what the replacement lacks of a partition, and the number of offsets that it has.
+func (r *run) planStage(ctx context.Context, p record.Partition) (_ plan, loaded int64, _ error) {
+	written, err := r.noted(ctx, p)
+	if err != nil {
+		return plan{}, 0, err
+	}
+	written.Union(r.found.Covered[p])
+	staged, err := r.staged.Coverage(ctx, p)
+	if err != nil {
+		return plan{}, 0, err
+	}
+	raw, err := r.inRaw(ctx, p)
+	if err != nil {
+		return plan{}, 0, err
+	}
+	ledger, err := restore.Load(ctx, r.Raw, p)
+	lacks := record.NewSpanSet(staged.Missing(raw.Intersect(upTo(written)))...)
+	return plan{partition: p, first: raw.From, hidden: ledger.Hidden(r.Name), fill: lacks}, staged.Within(raw).Len(), err
+}
+
+// upTo returns all offsets before the end of a set.
+func upTo(set record.SpanSet) record.Span {
+	if spans := set.Spans(); len(spans) > 0 {
+		return record.Span{To: spans[len(spans)-1].To}
+	}
+	return record.Span{}
+}
+
+// fill writes the offsets that a table does not cover, in their order.
+func (r *run) fill(ctx context.Context, t *transactions, plans []plan) error {
+	lacking := make([]plan, len(plans))
+	for i, p := range plans {
+		lacking[i] = plan{partition: p.partition, spans: recovery.Windows(p.fill.Spans(), r.partSize())}
+	}
+	return t.writeParts(ctx, inOrder(lacking, r.partSize()))
+}
+
+// publish ends a replacement or a conversion, given the outcome of its writes.
+func (r *run) publish(ctx context.Context, err error) error {
+	if why, ok := errors.AsType[kept](err); ok {
+		r.result = Result{Sink: r.Name, Problems: []string{"the table was not replaced: " + string(why)}}
+		return errUnpublished
+	}
+	if err == nil {
+		err = r.lease.renew(ctx)
+	}
+	converter := ability.Of(r.Sink).Converter
+	switch {
+	case err != nil:
+		return err
+	case r.staged != nil:
+		return r.lease.During(ctx, r.staged.Swap)
+	case converter == nil || len(r.found.Changes) == 0:
+		return nil
+	case len(r.result.Problems) > 0:
+		r.problem("the sink stays blocked until all of its files are converted")
+		return errUnpublished
+	}
+	return converter.EndConversion(ctx)
+}
+
+// errUnpublished means that the problems in the result leave a rebuild unfinished.
+var errUnpublished = errors.New("the rebuild is unfinished")

@@ -1,0 +1,336 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// inspectSink says what rebuildSink would find. It changes nothing.
+func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildRequest) (found rebuild.Inspection, err error) {
+	r, err := s.newRebuilder(ctx, sink, q, true)
+	if err != nil {
+		return found, err
+	}
+	defer r.close()
+	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 {
+		return rebuild.Inspection{Supported: r.job.Supported()}, err
+	}
+	found, err = r.inspect(ctx)
+	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError)) {
+		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
+	}
+	return found, err
+}
+
+// rebuilder inspects and rebuilds one sink.
+type rebuilder struct {
+	*RawReader
+	opt        rebuildRequest
+	sink       *SinkConfig
+	period     period.Range
+	partitions []record.Partition // of all topics
+	erasures   []forget.Request   // before raw was first read
+	derived    *derivation
+	job        *rebuild.Job
+
+	formerTable bool     // the sink has rows of a derived table, and no longer takes one
+	allRows     bool     // a range does not apply
+	manual      []string // changes of types that are left to a table's owner
+	replanned   rebuild.Offsets
+	result      RebuildResult
+}
+
+func (o RebuildOptions) withDefaults() RebuildOptions {
+	if o.Progress == nil {
+		o.Progress = func(string) {}
+	}
+	if o.SyncCounts == nil {
+		o.SyncCounts = func(context.Context) {}
+	}
+	if o.Reopen == nil {
+		o.Reopen = func(context.Context) error { return nil }
+	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	return o
+}
+
+func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequest, readOnly bool) (r *rebuilder, err error) {
+	i := slices.Index(s.Config.SinkNames(), sink)
+	if i < 0 {
+		return nil, &RequestError{Text: fmt.Sprintf("stream %s has no sink %q; it has %s", s.Config.Name, sink, strings.Join(s.Config.SinkNames(), ", "))}
+	}
+	q.RebuildOptions = q.withDefaults()
+	r = &rebuilder{RawReader: s, opt: q, sink: &s.Config.Sinks[i]}
+	if r.period, err = period.Parse(q.From, q.To); err != nil {
+		return nil, &RequestError{Text: err.Error()}
+	}
+	all, selected, err := s.partitionsOfTopic(ctx, q.Topic)
+	if r.partitions = all; err == nil && !readOnly {
+		r.erasures, err = rebuild.Erasures(ctx, s.Bucket, s.Config.Name, all)
+	}
+	if err == nil {
+		r.derived, err = s.Config.openTables(s.Bucket, s.Raw, readOnly)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := r.newJob(ctx, selected, readOnly); err != nil {
+		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.close())
+	}
+	return r, nil
+}
+
+// partitionsOfTopic returns all partitions, and those of a topic. The empty name selects all.
+func (s *RawReader) partitionsOfTopic(ctx context.Context, topic string) (all, selected []record.Partition, err error) {
+	all, err = s.Raw.Partitions(ctx)
+	slices.SortFunc(all, record.Partition.Compare)
+	selected = slices.DeleteFunc(slices.Clone(all), func(p record.Partition) bool { return topic != "" && p.Topic != topic })
+	if err == nil && topic != "" && len(selected) == 0 {
+		err = &RequestError{Text: fmt.Sprintf("stream %s has no topic %q; `twgd raw ls` lists its topics", s.Config.Name, topic)}
+	}
+	return all, selected, err
+}
+
+func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, readOnly bool) error {
+	c, q := r.sink, r.opt
+	sink, err := r.Config.newSink(ctx, r.Bucket, c, sinkUse{readOnly: readOnly, spoolDir: q.SpoolDir, queue: int64(c.Queue), log: q.Log,
+		resumes: r.hasWritten, first: sinknotes.First(r.Raw)})
+	if err != nil {
+		return err
+	}
+	j := &rebuild.Job{Stream: r.Config.Name, Name: c.Name, Bucket: r.Bucket, Raw: r.Raw, Sink: sink, Ranges: r.Config.ranges(r.Bucket, r.Raw, sink, c.Name),
+		MaxRecord: int64(c.MaxRecord), Window: int64(r.Config.Recovery.Window), Topic: q.Topic, Partitions: partitions, Partial: q.Partial, AllowRejects: q.AllowRejects,
+		Progress: func(done, total int64) {
+			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets", c.Name, done, total))
+		}}
+	j.Goal = ability.Goal{Partitions: r.partitions, Retyped: slices.Clone(q.Retyped), Rekeyed: q.Rekeyed, InRaw: j.Reproducible, AllowLoss: q.AllowLoss, Verify: !readOnly,
+		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
+		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
+	if c.Options.Typed() {
+		j.Values, j.Table = r.Config.valuesFor(r.Bucket, c), r.derived.tap(c.Name)
+	}
+	if q.Token != "" {
+		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
+	}
+	r.job = j
+	return nil
+}
+
+func (r *rebuilder) close() {
+	_ = r.job.Sink.Close() // everything is committed or discarded
+	_ = r.derived.close()  // it only frees memory and connections
+}
+
+// hasWritten reports whether the stream remembers any write to the sink.
+func (r *rebuilder) hasWritten(ctx context.Context) (bool, error) {
+	for _, p := range r.partitions {
+		if state, err := r.Raw.SinkState(ctx, p, r.sink.Name); err != nil || state != "" {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// inspect examines the sink, and sets the job's offsets.
+func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err error) {
+	j := r.job
+	if !j.Supported() {
+		return found, nil
+	}
+	r.opt.Progress("comparing sink " + j.Name + " with raw")
+	if err := r.describeRows(ctx); err != nil {
+		return found, err
+	}
+	if len(r.opt.Retyped) > 0 && j.Ranges == nil && ability.Of(j.Sink).PerTopic == nil {
+		j.Topic, j.Partitions = "", r.partitions // all topics share the altered column
+	}
+	within, err := r.periodOffsets(ctx)
+	if err != nil {
+		return found, err
+	}
+	j.Spans = r.spans(within, nil)
+	if found, err = j.Inspect(ctx); err == nil && found.Opened && !found.Replace {
+		err = errors.Join(r.inspectTypes(ctx, &found), r.inspectEmptiness(ctx, &found))
+	}
+	if j.Spans = r.spans(within, found.Missing); found.Unsound || found.Reshapes() {
+		j.Spans, j.Topic, j.Partitions = nil, "", r.partitions
+	}
+	return found, err
+}
+
+// periodOffsets returns the offsets between From and To, or nil if neither is set.
+func (r *rebuilder) periodOffsets(ctx context.Context) (rebuild.Offsets, error) {
+	if r.period == (period.Range{}) {
+		return nil, nil
+	}
+	all := rebuild.Offsets{}
+	for _, p := range r.job.Partitions {
+		span, err := r.period.Offsets(ctx, r.Raw, p)
+		if err != nil {
+			return nil, err
+		}
+		all[p] = record.NewSpanSet(span)
+	}
+	return all, nil
+}
+
+// spans returns the requested and the missing offsets within a period. nil stands for all.
+func (r *rebuilder) spans(within, missing rebuild.Offsets) rebuild.Offsets {
+	if r.allRows {
+		return nil
+	}
+	if r.opt.Spans == nil {
+		return within
+	}
+	all := rebuild.Offsets{}
+	for _, p := range r.job.Partitions {
+		set := r.opt.Spans[p].Clone()
+		set.Union(missing[p])
+		if within != nil {
+			set = set.Intersection(within[p])
+		}
+		all[p] = set
+	}
+	return all
+}
+
+// describeRows type-checks the configured plan, and completes the job's goal.
+func (r *rebuilder) describeRows(ctx context.Context) error {
+	j, g := r.job, &r.job.Goal
+	reshaped, err := r.comparePlans(ctx)
+	if err != nil {
+		return err
+	}
+	if r.allRows = reshaped || len(g.Retyped) > 0; reshaped {
+		r.opt.KeepPlans, j.Topic, j.Partitions = false, "", r.partitions
+	}
+	g.Columns = map[string]*column.Shape{}
+	for _, p := range topicsOf(r.partitions) {
+		stored, _, err := schema.TopicColumns(ctx, r.Bucket, r.Config.Name, p)
+		shape := stored
+		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
+			shape, err = j.Table.Shape(ctx, stored)
+		}
+		switch invalid := errors.As(err, new(*tables.TableError)); {
+		case invalid && j.Topic != "" && j.Topic != p.Topic:
+			continue
+		case invalid:
+			return &RequestError{Text: fmt.Sprintf("topic %s: %v", p.Topic, err)}
+		case err != nil:
+			return err
+		}
+		for _, f := range stored.Fields {
+			if j.Values == nil || reshaped && shape.Index(f.Name) < 0 {
+				g.Obsolete = append(g.Obsolete, f.Name)
+			}
+		}
+		if j.Values == nil {
+			continue
+		}
+		g.Columns[p.Topic] = shape
+		for _, f := range shape.Fields {
+			if r.replans() || r.formerTable || j.Table.Derives() && r.allRows {
+				g.Retyped = append(g.Retyped, f.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// comparePlans reports whether from or unnest was added or removed.
+func (r *rebuilder) comparePlans(ctx context.Context) (reshaped bool, err error) {
+	if !r.job.Table.Derives() {
+		r.formerTable, err = tables.HasPlans(ctx, r.Bucket, r.Config.Name, r.sink.Name)
+		return r.formerTable, err
+	}
+	for i := 0; i < len(r.partitions) && err == nil && !reshaped; i++ {
+		_, reshaped, err = r.job.Table.Outdated(ctx, r.partitions[i])
+	}
+	return reshaped, err
+}
+
+// retypedColumn is a column of a table that lacks the type of its field.
+type retypedColumn struct {
+	column.Field
+	sinks.Alteration
+	table sinks.TableRewriter
+}
+
+// eachRetyped visits the columns of the open sink that must be altered.
+func (r *rebuilder) eachRetyped(ctx context.Context, visit func(retypedColumn) error) error {
+	g := r.job.Goal
+	for _, topic := range slices.Sorted(maps.Keys(g.Columns)) {
+		if len(g.Retyped) == 0 || r.opt.Topic != "" && topic != r.opt.Topic {
+			continue
+		}
+		sink, err := sinks.ForTopic(ctx, r.job.Sink, topic)
+		if errors.Is(err, sinks.ErrNotCreated) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		table := ability.Of(sink).TableRewriter
+		for _, f := range g.Columns[topic].Fields {
+			if table == nil || !slices.Contains(g.Retyped, f.Name) {
+				continue
+			}
+			if a := table.PlanRetype(f); a.Statement != "" {
+				if err := visit(retypedColumn{f, a, table}); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// inspectTypes finds the columns that twgd may not alter. Those of a derived table may differ on purpose.
+func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection) error {
+	err := r.eachRetyped(ctx, func(c retypedColumn) error {
+		text := fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)
+		if !c.Manual {
+			r.allRows = true
+		} else if !r.job.Table.Derives() && slices.Contains(r.opt.Retyped, c.Name) && !slices.Contains(r.manual, text) {
+			r.manual = append(r.manual, text)
+		}
+		return nil
+	})
+	if found.Obstacles = append(found.Obstacles, r.manual...); !r.opt.Partial {
+		found.Refusal = strings.Join(r.manual, " ")
+	}
+	return err
+}
+
+// inspectEmptiness notices a table that has its coverage, but none of its rows.
+func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
+	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
+		return nil
+	}
+	i := slices.Index(r.Config.SinkNames(), r.sink.Name)
+	if empty, err := r.sinkIsEmpty(ctx, i); err != nil || !empty {
+		return err
+	}
+	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
+	if errors.Is(r.auditEmptySink(ctx, i), errEmptied) {
+		found.Damage, found.Unsound, found.Offsets = []string{"the table was emptied"}, true, found.Written
+	}
+	return ctx.Err()
+}

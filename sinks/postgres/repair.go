@@ -1,0 +1,315 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+var (
+	_ ability.Repairer = (*Sink)(nil)
+	_ ability.Replacer = (*Sink)(nil)
+	_ ability.Repairer = (*topicTables)(nil)
+	_ ability.Replacer = (*topicTables)(nil)
+)
+
+// repairer repairs the tables of a sink. It returns the Sink of a topic's table.
+type repairer func(topic string) *Sink
+
+// diagnosis compares one table with the sink's options.
+type diagnosis struct {
+	ability.Condition
+	sink       *Sink
+	goal       ability.Goal
+	partitions []record.Partition
+
+	table    *table // its others has all columns; nil if the sink has never written it
+	missing  bool
+	hasRows  bool
+	primary  []string
+	unique   [][]string
+	lacks    []target // dropped columns that can be added again
+	obsolete []string // columns that the sink has yet to mark for obsoleteColumns
+}
+
+// diagnose examines the table of each topic once.
+func (r repairer) diagnose(ctx context.Context, g ability.Goal) (all []*diagnosis, _ error) {
+	byName := map[name]*diagnosis{}
+	for _, p := range g.Partitions {
+		s := r(p.Topic)
+		if byName[s.name] == nil {
+			byName[s.name] = &diagnosis{sink: s, goal: g}
+			all = append(all, byName[s.name])
+		}
+		byName[s.name].partitions = append(byName[s.name].partitions, p)
+	}
+	for _, d := range all {
+		if d.sink.badName != nil {
+			continue
+		}
+		if err := d.with(ctx, "inspect", d.examine); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (d *diagnosis) with(ctx context.Context, verb string, f func(context.Context, *session) error) error {
+	return d.sink.sessionFor(ctx, maintenance, verb+" "+d.sink.shownName(), func(ss *session) error { return f(ctx, ss) })
+}
+
+// Inspect implements ability.Repairer.
+func (r repairer) Inspect(ctx context.Context, g ability.Goal) (c ability.Condition, _ error) {
+	all, err := r.diagnose(ctx, g)
+	c.Replace, c.Covered = slices.ContainsFunc(all, func(d *diagnosis) bool { return d.Replace }), map[record.Partition]record.SpanSet{}
+	for _, d := range all {
+		if c.Replace && d.table != nil && !d.missing {
+			if err := d.with(ctx, "inspect", d.checkReplaceable); err != nil {
+				return c, err
+			}
+		}
+		c.Damage, c.Changes, c.Losses = append(c.Damage, d.Damage...), append(c.Changes, d.Changes...), append(c.Losses, d.Losses...)
+		c.Refusal = cmp.Or(c.Refusal, d.Refusal)
+		maps.Copy(c.Covered, d.Covered)
+	}
+	return c, err
+}
+
+func (d *diagnosis) examine(ctx context.Context, ss *session) error {
+	*d = diagnosis{sink: d.sink, goal: d.goal, partitions: d.partitions}
+	if err := d.readCoverage(ctx, ss); err != nil || d.table == nil {
+		return err
+	}
+	t, o := d.table, d.sink.opts
+	rows, err := ss.query(ctx, existsSQL, t.name.schema, t.name.table)
+	if err != nil {
+		return err
+	}
+	if d.missing = len(rows) == 0; d.missing {
+		if d.Damage = []string{fmt.Sprintf("table %s is missing", t.name)}; !o.Create {
+			d.Refusal = d.Damage[0] + "; create it again, or set create: true"
+		}
+		return nil
+	}
+	oid := string(rows[0][0])
+	results, err := ss.batch(ctx, sql(columnsSQL, oid), sql(ownerSQL, oid), sql("SELECT 1 FROM "+t.name.sql()+" LIMIT 1"))
+	if err != nil {
+		return err
+	}
+	t.others, t.owned, d.hasRows = columnsIn(results[0].Rows), len(results[1].Rows) > 0, len(results[2].Rows) > 0
+	if d.primary, d.unique, err = uniqueIndexes(ctx, ss, t); err != nil {
+		return err
+	}
+	d.compare()
+	return d.checkViews(ctx, ss)
+}
+
+// readCoverage sets d.table if the sink has written it.
+func (d *diagnosis) readCoverage(ctx context.Context, ss *session) error {
+	s := d.sink
+	n, err := s.locate(ctx, ss)
+	if err != nil {
+		return err
+	}
+	if rows, err := ss.query(ctx, existsSQL, n.schema, coverageTable); err != nil || len(rows) == 0 {
+		return err
+	}
+	t := &table{name: n, coverage: name{n.schema, coverageTable}}
+	if t.stream, err = s.streamID(ctx); err != nil {
+		return err
+	}
+	if err := s.refuseFormat1(ctx, ss, n.schema); err != nil {
+		return err
+	}
+	covered, err := s.coverageOfTable(ctx, ss, t, "")
+	d.Covered = map[record.Partition]record.SpanSet{}
+	for _, p := range d.partitions {
+		if d.Covered[p] = covered[keyOf(p)]; d.Covered[p].Len() > 0 {
+			d.table = t
+		}
+	}
+	return err
+}
+
+// coverageOfTable reads the sink's rows in the order in which commits lock them.
+func (s *Sink) coverageOfTable(ctx context.Context, ss *session, t *table, locking string) (map[coverageKey]record.SpanSet, error) {
+	results, err := ss.batch(ctx, sql("SELECT topic, topic_id, partition, generation, spans FROM "+t.coverage.sql()+
+		" WHERE stream_id = $1 AND stream = $2 AND sink = $3 AND table_name = $4 ORDER BY 1, 2, 3, 4 "+locking, t.stream, s.opts.Stream, s.opts.Sink, t.name.table))
+	if err != nil {
+		return nil, err
+	}
+	return readCoverage(results[0])
+}
+
+func (d *diagnosis) has(column string) bool { return d.table.others[column].name != "" }
+
+func (d *diagnosis) isUnique(columns ...string) bool {
+	return slices.ContainsFunc(d.unique, func(index []string) bool { return slices.Equal(index, slices.Sorted(slices.Values(columns))) })
+}
+
+// shapes returns the fields of the table's topics.
+func (d *diagnosis) shapes() (all []*column.Shape) {
+	for _, p := range d.partitions {
+		if s := d.goal.Columns[p.Topic]; s != nil && !slices.Contains(all, s) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// retypings returns the changes of types that the sink may make. A key column counts, although it is not null.
+func (d *diagnosis) retypings() (all []retyping) {
+	for _, s := range d.shapes() {
+		for _, f := range s.Fields {
+			c, needed := d.table.retyping(f)
+			if c.column.inKey = d.has(versionColumn) && slices.Contains(d.primary, c.column.name); c.column.inKey {
+				c.column.notNull = false
+			}
+			if needed && d.sink.opts.Create && c.managed() && slices.Contains(d.goal.Retyped, f.Name) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// otherRows reports whether the table has typed rows and the sink writes bytes, or the reverse.
+func (d *diagnosis) otherRows() bool {
+	typed := d.has(column.Extra) || d.has(columnsFor(Typed)[colValue].name)
+	if d.sink.opts.ValueAs == Typed {
+		return d.has(names[colValue]) && !typed
+	}
+	return !d.has(names[colValue]) && typed
+}
+
+// otherForm returns the option with which the table's rows cannot be rewritten in place, or "".
+func (d *diagnosis) otherForm() string {
+	o, value := d.sink.opts, d.table.others[names[colValue]]
+	switch {
+	case d.otherRows():
+		return "rows"
+	case o.ValueAs != Typed && value.name != "" && !slices.Contains(columnsFor(o.ValueAs)[colValue].takes, receivers[value.receive]):
+		return "value_as"
+	case o.Latest == nil && d.has(versionColumn), o.Latest != nil && slices.Contains(d.primary, names[colID]):
+		return "keep"
+	case o.Indexed != d.has(column.RowIndex):
+		return "unnest"
+	case o.Latest == nil || d.primary == nil && !d.hasRows: // the first row brings the key
+		return ""
+	case d.goal.Rekeyed, len(o.Latest.Key) == 0 && d.primary == nil, len(o.Latest.Key) > 0 && !d.isUnique(d.table.columnNames(o.Latest.Key)...),
+		slices.ContainsFunc(d.retypings(), func(c retyping) bool { return c.column.inKey }):
+		return "key"
+	}
+	return ""
+}
+
+// compare finds the damage and the changes of an existing table.
+func (d *diagnosis) compare() {
+	t, o := d.table, d.sink.opts
+	if o.ValueAs == Typed {
+		t.metadata = o.policy().ForTable(func(name string) bool { return d.has(name) && !d.otherRows() })
+	}
+	if option := d.otherForm(); option != "" {
+		d.Replace, d.Changes = true, []string{fmt.Sprintf("table %s does not match the configured %s", t.name, option)}
+		return
+	}
+	if d.findDropped(); len(d.lacks) > 0 {
+		d.Replace, d.Damage = !d.has(names[colID]), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(d.lacks))}
+		if !o.Create || !t.owned {
+			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
+		}
+	}
+	for _, field := range d.goal.Obsolete {
+		if c, ok := t.find(field); ok && o.Derived && t.owned && !c.added && !reservedColumn(c.name) {
+			d.obsolete = append(d.obsolete, c.name)
+		}
+	}
+	if len(d.obsolete) > 0 {
+		d.Changes = []string{fmt.Sprintf("table %s has columns that the query lacks, which become null: %s", t.name, strings.Join(d.obsolete, ", "))}
+	}
+}
+
+func (d *diagnosis) findDropped() {
+	t, o := d.table, d.sink.opts
+	var own []ownColumn
+	for _, c := range o.columns(t.metadata) {
+		own = append(own, c)
+	}
+	if o.Latest != nil {
+		own = append(own, stateColumns...)
+	}
+	for _, c := range own {
+		if !d.has(c.name) {
+			d.lacks = append(d.lacks, target{c.name, c.sqlType})
+		}
+	}
+	if d.hasRows && o.Create && t.owned { // otherwise a field may well have no column
+		d.lacks = append(d.lacks, t.planFor(d.shapes(), true).missing...)
+	}
+}
+
+// checkViews refuses to retype a column under a view that the sink cannot create again.
+func (d *diagnosis) checkViews(ctx context.Context, ss *session) error {
+	for _, c := range d.retypings() {
+		views, err := ss.viewsOn(ctx, d.table.name, c.column.name)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(views, func(v view) bool { return v.recreation == "" }); i >= 0 {
+			d.Refusal = fmt.Sprintf("column %s of table %s cannot become %s under the view %s, which is materialized or has another owner; drop the view, and create it again afterwards",
+				c.column.name, d.table.name, c.to, views[i].name)
+		}
+	}
+	return nil
+}
+
+// Mend implements ability.Repairer.
+func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
+	all, err := r.diagnose(ctx, g)
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = all[i].mend(ctx)
+	}
+	return err
+}
+
+// mend creates what was dropped. The coverage stays, and tells the rebuild which rows to write.
+func (d *diagnosis) mend(ctx context.Context) error {
+	if !d.missing && len(d.lacks)+len(d.obsolete) == 0 {
+		return nil
+	}
+	s, t := d.sink, d.table
+	script := "SET LOCAL lock_timeout = '5s'; "
+	if d.missing {
+		script += s.opts.tableDDL(t.name)
+	}
+	for _, c := range d.lacks {
+		script += addColumnsSQL(t, []target{c}) + "; "
+		if s.opts.Derived && !reservedColumn(c.name) {
+			script += markAddedSQL(t, c.name)
+		}
+	}
+	for _, name := range d.obsolete {
+		script += markAddedSQL(t, name)
+	}
+	err := s.openSession(ctx, func(ss *session) error {
+		if _, err := s.lockSchema(ctx, ss); err != nil {
+			return err
+		}
+		return ss.exec(ctx, script+"COMMIT")
+	})
+	if err != nil {
+		return err
+	}
+	return s.Open(ctx)
+}
+
+func markAddedSQL(t *table, column string) string {
+	return "COMMENT ON COLUMN " + t.name.sql() + "." + quote(column) + " IS " + literal(addedComment) + "; "
+}

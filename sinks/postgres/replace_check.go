@@ -1,0 +1,111 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+)
+
+// checkReplaceable sets the refusal or the losses of a replacement.
+func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err error) {
+	t, o := d.table, d.sink.opts
+	results, err := ss.batch(ctx,
+		sql("SELECT stream, sink FROM "+t.coverage.sql()+" WHERE table_name = $1 AND spans <> '{}' AND (stream, sink) <> ($2, $3) LIMIT 1", t.name.table, o.Stream, o.Sink),
+		sql("SELECT conname, conrelid::regclass FROM pg_catalog.pg_constraint WHERE confrelid = $1::regclass LIMIT 1", t.name.sql()))
+	if err != nil {
+		return err
+	}
+	var why string
+	switch writers, references := results[0].Rows, results[1].Rows; {
+	case !o.Create || !t.owned:
+		why = "set create: true and let the user own it"
+	case len(writers) > 0:
+		why = fmt.Sprintf("sink %s/%s has written to it too; undo the edit", writers[0][0], writers[0][1])
+	case len(references) > 0:
+		why = fmt.Sprintf("drop the foreign key %s of table %s first", references[0][0], references[0][1])
+	case o.Indexed && d.isUnique(names[colID]) && !slices.Equal(d.primary, []string{names[colID]}):
+		why = "drop its unique index on _twg_record_id first"
+	default:
+		d.Losses, err = d.losses(ctx, ss)
+		return err
+	}
+	d.Refusal = fmt.Sprintf("table %s cannot get another key or row format: %s", t.name, why)
+	return nil
+}
+
+// losses describes the rows that raw cannot reproduce.
+func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err error) {
+	t := d.table
+	countable := d.has(names[colTopic]) && d.has(names[colPartition]) && d.has(names[colOffset])
+	var ends [][][]byte // read before raw, so that rows which arrive meanwhile do not count
+	if countable {
+		if ends, err = ss.scan(ctx, sql("SELECT __kafka_topic, __kafka_partition, max(__kafka_offset) FROM "+t.name.sql()+" GROUP BY 1, 2")); err != nil {
+			return nil, err
+		}
+	}
+	sound, expired := map[[2]string]record.SpanSet{}, false
+	for _, p := range d.partitions {
+		inRaw, err := d.goal.InRaw(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		expired = expired || d.Covered[p].Difference(inRaw).Len() > 0
+		inRaw.Union(sound[[2]string{p.Topic, number(p)}])
+		sound[[2]string{p.Topic, number(p)}] = inRaw
+	}
+	var topics, numbers, lasts, spans []string
+	for _, r := range ends {
+		if r[1] != nil && r[2] != nil {
+			topics, numbers, lasts = append(topics, string(r[0])), append(numbers, string(r[1])), append(lasts, string(r[2]))
+			spans = append(spans, formatSpans(sound[[2]string{string(r[0]), string(r[1])}]))
+		}
+	}
+	var n int64
+	if countable {
+		n, err = ss.number(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" t LEFT JOIN unnest($1::text[], $2::bigint[], $3::bigint[], $4::text[]) r (topic, number, last, spans)"+
+			" ON (r.topic, r.number) = (t.__kafka_topic, t.__kafka_partition) WHERE (t.__kafka_offset > r.last OR t.__kafka_offset <@ ANY (r.spans::int8range[])) IS NOT TRUE",
+			array(topics), array(numbers), array(lasts), array(spans)))
+	}
+	switch twins := len(sound) < len(d.partitions); {
+	case n > 0:
+		return []string{fmt.Sprintf("table %s has %s that raw no longer has, or that twgd did not write", t.name, plural.Count(n, "row"))}, nil
+	case d.hasRows && (!countable || expired && twins):
+		return []string{fmt.Sprintf("table %s may have rows that are not in raw; their metadata does not tell", t.name)}, err
+	}
+	return nil, err
+}
+
+// checkLosses is the last check, under the table's lock. Only now is it known which rows go.
+func (w *swap) checkLosses(ctx context.Context, ss *session) error {
+	if err := w.checkReplaceable(ctx, ss); err != nil {
+		return err
+	}
+	if w.Refusal != "" {
+		return w.sink.blocks("%s", w.Refusal)
+	}
+	if w.goal.AllowLoss {
+		return nil
+	}
+	const next = "; it is unchanged, and --allow-loss discards them"
+	if len(w.Losses) > 0 {
+		return w.sink.blocks("%s"+next, w.Losses[0])
+	}
+	valuable := "false"
+	for name, c := range w.table.others {
+		if w.isUsers(c) && !c.filled {
+			valuable += " OR t." + quote(name) + " IS NOT NULL"
+		}
+	}
+	if w.has(names[colID]) && w.hasRows && w.sink.opts.Latest == nil { // a copy of a row under another id
+		valuable += " OR t._twg_record_id IN (SELECT o._twg_record_id FROM " + w.table.name.sql() + " o JOIN " + w.stage.name.sql() +
+			" s USING (__kafka_topic, __kafka_partition, __kafka_offset) GROUP BY 1 HAVING bool_and(o._twg_record_id <> s._twg_record_id))"
+	}
+	n, err := ss.number(ctx, sql("SELECT count(*) FROM "+w.leaving()+" AND ("+valuable+")"))
+	if n > 0 {
+		return w.sink.blocks("table %s would lose %s with values that twgd did not write"+next, w.table.name, plural.Count(n, "row"))
+	}
+	return err
+}
