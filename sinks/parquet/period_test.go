@@ -220,8 +220,8 @@ func TestLostFileUncoversOnlyItsRows(t *testing.T) {
 
 	w, had, err := l.RewriteFile(t.Context(), partition, spanOf(0, 6))
 	noError(t, err)
-	if w.Discard(); had.Len() > 0 {
-		t.Errorf("a rebuild would duplicate the recovered rows: it is offered %v", had)
+	if w.Discard(); had.String() != "[0, 2) [4, 6)" {
+		t.Errorf("a rebuild is offered %v, not the remaining rows", had)
 	}
 	below, err := l.WrittenBefore(t.Context(), partition, time.Now().Add(time.Hour))
 	noError(t, errors.Join(err, l.Drop(t.Context(), partition, below)))

@@ -195,7 +195,7 @@ func TestFormStays(t *testing.T) {
 		}
 		for _, next := range []bool{false, true} {
 			err := newSink(t, openFaulty(t, url), Options{Typed: next}).Open(t.Context())
-			if (err == nil) != (next == typed) || err != nil && (sinks.KindOf(err) != sinks.Blocked || !strings.Contains(err.Error(), "row format cannot be changed")) {
+			if (err == nil) != (next == typed) || err != nil && (sinks.KindOf(err) != sinks.Blocked || !strings.Contains(err.Error(), "the existing files use rows:")) {
 				t.Errorf("typed %v after %v: %v", next, typed, err)
 			}
 		}

@@ -142,7 +142,7 @@ func TestPartitionByDayIsRepaired_Long(t *testing.T) {
 	b.run(0, "replayed 13 rows", "recover --sink lake --from 0 --to 100")
 	b.run(0, "70 rows compared with raw, 0 differences", "audit --rows --values --strict")
 	b.readable()
-	b.run(3, "merged, moved or deleted", "sink rebuild s/lake")
+	b.run(0, "70 rows rebuilt", "sink rebuild s/lake")
 	b.readable()
 
 	harness.Must(t, servers.PythonJSON(t.Context(), mergeDay, nil, new(int), b.glob("s/*/dt=2025-03-01")[0]))

@@ -206,7 +206,7 @@ func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
 	l.wants(exit.Done, []string{"warning: ", `has no column "ee"`, "will block"}, "reload", "-c", file)
 }
 
-func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
+func TestRebuildFollowsARemovedOrAddedFrom(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file := l.derivedLake(`sql: "select n from orders where n > 5"`)
@@ -214,8 +214,10 @@ func TestRebuildRefusesASinkThatLostItsFrom(t *testing.T) {
 	l.produceNumbers(1, 6)
 	l.wants(exit.Done, nil, "run", "-c", file, "--once")
 	l.edited(file, "{name: lake, from: t,", "{name: lake,")
-	l.wants(exit.Refused, []string{"has rows of a derived table"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, []string{"2 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
+	l.wants(exit.Done, []string{"2 rows compared"}, "audit", "-c", file, "--values")
 	l.edited(file, "{name: lake,", "{name: lake, from: t,")
+	l.wants(exit.Done, []string{"1 row rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.auditsAs(file, tables.Counts{Written: 1, Filtered: 1})
 }
 

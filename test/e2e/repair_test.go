@@ -1,0 +1,181 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/servers"
+)
+
+const (
+	repairDecode = "decode: {value: {format: json, columns: {id: bigint, k: bigint, email: text}}}"
+	latestByK    = "keep: latest, key: [k], key_from: value, deletes: ignore"
+)
+
+// repairLoad is three records in the sink "out".
+type repairLoad struct {
+	*fileLoad
+	dsn string
+}
+
+func newRepairLoad(t *testing.T) *repairLoad {
+	t.Parallel()
+	l := &repairLoad{newFileLoad(t, 2), suite.Database(t)}
+	l.stream = repairDecode
+	return l
+}
+
+// table configures a Postgres sink, which takes a query unless that is empty.
+func (l *repairLoad) table(query, options string) {
+	from := ""
+	if l.stream = repairDecode; query != "" {
+		from, l.stream = "from: q,", fmt.Sprintf("%s\n    tables: [{name: q, sql: %q}]", repairDecode, query)
+	}
+	if !strings.Contains(options, "rows:") {
+		options = "rows: typed, " + options
+	}
+	if !strings.Contains(options, "table:") {
+		options = "table: orders, " + options
+	}
+	l.sinks = []string{fmt.Sprintf("{name: out, %s postgres: {dsn: %q, %s}}", from, l.dsn, options)}
+}
+
+func (l *repairLoad) loadThree() {
+	l.load("a.ndjson", `{"id":1,"k":7,"email":"a,b"}`+"\n"+`{"id":2,"k":8,"email":"c"}`+"\n"+`{"id":3,"k":7,"email":"d"}`+"\n")
+}
+
+func (l *repairLoad) exec(script string) { l.Helper(); harness.Exec(l, l.dsn, script) }
+
+func (l *repairLoad) selects(columns, from, want string) {
+	l.Helper()
+	if got := strings.Join(harness.Query[string](l, l.dsn, "select concat_ws(':', "+columns+") from "+from+" order by 1"), " "); got != want {
+		l.Fatalf("select %s from %s: got %q, want %q", columns, from, got, want)
+	}
+}
+
+func (l *repairLoad) rebuild(code int, want string, flags ...string) {
+	l.Helper()
+	if out := l.twgd(code, append([]string{"sink", "rebuild", "orders/out"}, flags...)...); !strings.Contains(out, want) {
+		l.Fatalf("the output lacks %q:\n%s", want, out)
+	}
+}
+
+func (l *repairLoad) rebuilt() {
+	l.Helper()
+	l.rebuild(0, "")
+	l.twgd(0, "audit", "--values")
+}
+
+func TestPostgresAccidentsAreRepaired(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ query, options, want string }{
+		"append":  {"", "", "1:7:a,b 2:8:c 3:7:d 4:8:e"},
+		"derived": {"select id, k, upper(email) as email from orders where id > 1", "table: '{topic}'", "2:8:C 3:7:D 4:8:E"},
+		"latest":  {"", latestByK, "3:7:d 4:8:e"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newRepairLoad(t)
+			l.table(c.query, c.options)
+			l.loadThree()
+			l.exec("create table backup as table orders; create table covered as table _twg_coverage")
+			l.load("b.ndjson", `{"id":4,"k":8,"email":"e"}`+"\n")
+			const restore = "truncate orders; insert into orders table backup; "
+			for _, accident := range []string{restore, restore + "truncate _twg_coverage; insert into _twg_coverage table covered",
+				"truncate orders", "update orders set email = 'x'", "alter table orders drop email", "alter table orders drop k", "alter table orders drop __kafka_offset",
+				"alter table orders drop _twg_record_id", "drop table orders", "drop schema public cascade; create schema public"} {
+				t.Log(accident)
+				l.exec(accident)
+				l.rebuilt()
+				l.selects("id, k, email", "orders", c.want)
+			}
+		})
+	}
+}
+
+func TestPostgresTableFollowsItsKeyAndKeepsItsViews(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	l.exec(`alter table orders add remark text; update orders set remark = 'mine' where id = 3; create publication p for table orders;
+		create view v with (security_barrier) as select * from orders; create view w as select id, k, email, remark from v;
+		grant select on orders, v to public; grant select (id) on w to public; comment on view w is 'report'`)
+	for _, c := range []struct{ query, options, want string }{
+		{"", latestByK, "2:8:c 3:7:d:mine"},
+		{"", strings.Replace(latestByK, "[k]", "[id]", 1), "1:7:a,b 2:8:c 3:7:d:mine"},
+		{"", "", "1:7:a,b 2:8:c 3:7:d:mine"},
+		{"select id, 'k' || k::text as k from orders", "", "1:k7 2:k8 3:k7:mine"},
+		{"select id, k, e as email from orders, unnest(string_to_array(email, ',')) as e", "", "1:7:a 1:7:b 2:8:c 3:7:d:mine"},
+		{"", "rows: bytes", "  mine"},
+		{"", "", "1:7:a,b 2:8:c 3:7:d:mine"},
+	} {
+		t.Log(c)
+		l.table(c.query, c.options)
+		l.rebuilt()
+		l.selects("id, k, email, remark", "w", c.want)
+	}
+	l.selects("has_table_privilege('public', 'orders', 'select'), has_table_privilege('public', 'v', 'select'), has_column_privilege('public', 'w', 'id', 'select'), "+
+		"has_column_privilege('public', 'w', 'k', 'select'), obj_description('w'::regclass), reloptions", "pg_class where relname = 'v'", "t:t:t:f:report:{security_barrier=true}")
+	l.selects("count(*)", "pg_class where relname like '_twg_stage%'", "0")
+	l.load("b.ndjson", `{"id":4,"k":8,"email":"e"}`+"\n")
+	l.selects("id", "w", "1 2 3 4")
+}
+
+func TestPostgresReplacementLosesNothingUnasked(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	l.table("", latestByK)
+	l.exec("create table child (id uuid references orders on delete cascade)")
+	l.rebuild(5, "drop the foreign key child_id_fkey")
+	l.exec(`drop table child; insert into orders select (jsonb_populate_record(o, jsonb_build_object('id', 9, '__kafka_offset', 99, '_twg_record_id', gen_random_uuid()))).* from orders o limit 1`)
+	l.rebuild(5, "1 row that raw no longer has")
+	l.exec("delete from orders where id = 9; alter table orders add remark text; update orders set remark = 'mine' where id = 1")
+	l.rebuild(1, "would lose 1 row with values that twgd did not write")
+	l.selects("id, remark", "orders", "1:mine 2 3")
+	l.rebuild(0, "3 rows rebuilt", "--allow-loss")
+	l.selects("id, remark", "orders", "2 3")
+}
+
+func TestRebuildOfARange(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("select id, email from orders", "")
+	l.loadThree()
+	l.table("select id, upper(email) as email from orders", "")
+	l.rebuild(0, "1 row rebuilt", "--from", "1", "--to", "2")
+	l.selects("id, email", "orders", "1:a,b 2:C 3:d")
+	l.twgd(0, "audit", "--values")
+}
+
+// withoutFirstRow rewrites a Parquet file as another program would.
+const withoutFirstRow = `
+import sys, pyarrow.parquet as pq
+pq.write_table(pq.ParquetFile(sys.argv[1]).read().slice(1).replace_schema_metadata(None), sys.argv[1])
+print(0)
+`
+
+func TestParquetFolderIsRepairedAndConverted(t *testing.T) {
+	l := newRepairLoad(t)
+	folder := filepath.Join(l.dir, "out")
+	configure := func(options string) {
+		l.sinks = []string{fmt.Sprintf("{name: out, parquet: {to: 'file://%s', %s}}", folder, options)}
+	}
+	configure("rows: bytes")
+	l.loadThree()
+	configure("rows: typed, partition_by: day")
+	l.rebuilt()
+	files, err := filepath.Glob(folder + "/orders/*/dt=*/*.parquet")
+	harness.Must(t, err)
+	harness.Must(t, servers.PythonJSON(t.Context(), withoutFirstRow, nil, new(int), files[0]))
+	l.rebuilt()
+	harness.Must(t, os.RemoveAll(folder))
+	l.rebuilt()
+	if got := l.python("duckdb_files", folder)().values("id", "email"); got != `1,"a,b" 2,"c" 3,"d"` {
+		t.Errorf("DuckDB reads %s", got)
+	}
+}
