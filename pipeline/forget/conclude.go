@@ -33,6 +33,9 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err != nil {
 		return err
 	}
+	if err := deleteStaged(ctx, w.opt.Bucket, w.opt.Stream); err != nil {
+		return err
+	}
 	swept, err := w.sweep(ctx, r.Select, r.matcher, rows, true, &sum)
 	if maps.Copy(seen, swept); err == nil {
 		err = w.repeatUnerasable(ctx, r.Select, ends, &sum)

@@ -269,7 +269,7 @@ func TestLostDataFileNamesTheRepair(t *testing.T) {
 	l.write(l.sink(), rows(p0, 0, 2))
 	must(0, l.bucket.Delete(t.Context(), l.stored(".parquet")[0]))
 	_, err := l.sink().Count(t.Context(), p0, []record.Span{{To: 2}})
-	l.fails(err, sinks.Retry, "FSCK REPAIR TABLE")
+	l.fails(err, sinks.Retry, "twgd apply")
 }
 
 func TestReplicasOfTwoTopicsDoNotShareAFolderByAccident(t *testing.T) {

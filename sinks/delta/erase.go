@@ -157,6 +157,8 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 		own := strings.HasPrefix(f.Key, ownPrefix(v.Definition))
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
+		case parquetfile.Unreadable(err) && own && removed[location]: // a repair has replaced it
+			doomed = append(doomed, f.Key)
 		case parquetfile.Unreadable(err) || errors.Is(err, objstore.ErrPermission):
 			s.Report(location, -1, "it is not in the current version of "+s.name+", and cannot be read")
 		case err != nil:

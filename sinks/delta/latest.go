@@ -25,7 +25,7 @@ import (
 
 const (
 	keyProperty     = "twgd.key" // has the upsert.Key of a table with one row per key
-	vectorsProperty = "delta.enableDeletionVectors"
+	vectorsProperty = definition.EnableVectors
 )
 
 func (d *description) key() (upsert.Key, error) {
@@ -43,7 +43,7 @@ func (v *view) checkKeyed() error {
 	case err != nil:
 		return err
 	case !v.Definition.Columns.Has(datafile.KeyHash) && len(v.state.Files) > 0:
-		return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; empty it, or use another table")
+		return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; run `twgd apply` to replace them")
 	case !v.takesVectors() && (!v.sink.config.Create || v.Metadata.Properties[vectorsProperty] != "" && !v.Enabled(vectorsProperty)):
 		return blocked("keep: latest needs the table feature %s; set the property %s to true", definition.DeletionVectors, vectorsProperty)
 	}
@@ -183,7 +183,7 @@ func (s *scan) labeled(ctx context.Context, i int, needed func(string) bool) (*p
 // file of the table that has no row left is only removed.
 func (s *scan) hide(ctx context.Context, positions upsert.Positions, c *change) (err error) {
 	var content []byte
-	folder, id := ownPrefix(s.view.Definition), uuid.New()
+	folder, id := ownPrefix(s.view.Definition)+s.view.tag, uuid.New()
 	c.vectors = s.view.newUpload()
 	for i, f := range s.keyed.Files {
 		if positions[f.Location] == nil || positions[f.Location].IsEmpty() {

@@ -17,12 +17,13 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-// The ids of twgd's txn actions start with appPrefix. These three belong to the table, and hold a version of its log.
+// The ids of twgd's txn actions start with appPrefix. These belong to the table, and hold a version of its log.
 const (
-	appPrefix = "twgd/"
-	headApp   = appPrefix + "head"   // the latest commit of twgd; a later RESTORE has not been accounted for
-	fenceApp  = appPrefix + "fence"  // files that were uploaded before it must not be committed
-	erasedApp = appPrefix + "erased" // entries up to it can have values of erased rows
+	appPrefix   = "twgd/"
+	headApp     = appPrefix + "head"     // the latest commit of twgd; a later RESTORE has not been accounted for
+	fenceApp    = appPrefix + "fence"    // files that were uploaded before it must not be committed
+	erasedApp   = appPrefix + "erased"   // entries up to it can have values of erased rows
+	repairedApp = appPrefix + "repaired" // the latest repair or replacement
 )
 
 // feed is one source partition in one sink of a stream.
@@ -93,7 +94,7 @@ func (t *table) offsetsOf(ctx context.Context, s *txlog.State) (offsets, error) 
 	}
 	switch earlier, err := t.log.RestoredState(ctx, s); {
 	case errors.Is(err, txlog.ErrNoHistory):
-		t.sink.deps.Log.Warn("the Delta table was restored to a version that its log no longer has; find the missing rows with twgd audit, and write them with twgd recover",
+		t.sink.deps.Log.Warn("the Delta table was restored to a version that its log no longer has; find the missing rows with twgd audit, and write them with twgd apply",
 			"table", t.name, "version", s.Restored)
 	case err != nil:
 		return nil, err
@@ -168,7 +169,7 @@ func (o offsets) advance(w writer, spans tablesink.Spans) (map[string]int64, err
 // taken is the error for another writer that would write the feed's rows again.
 func (f feed) taken() error {
 	return blocked("it already has these offsets of %v from the sink %s of the stream %s with the id %v, and they would be duplicated; "+
-		"restore that stream and sink name and its raw store, or use another table", f.Partition, f.writer.sink, f.writer.stream, f.writer.id)
+		"if the stream or sink was renamed, set its id to the former name, and otherwise restore its raw store", f.Partition, f.writer.sink, f.writer.stream, f.writer.id)
 }
 
 // checkNames returns the error of advance if the table has a partition from a stream or sink with another name.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/deltavector"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -46,7 +47,8 @@ func (t *table) ReadRange(ctx context.Context, location string, off, n int64) ([
 	key, inside := strings.CutPrefix(location, t.name+"/")
 	if !inside {
 		location, _, _ = strings.Cut(location, "?")
-		return nil, blocked("the file %.300q is outside its folder, as in a shallow clone; rewrite it with OPTIMIZE", location)
+		reason := fmt.Sprintf("the file %.300q is outside its folder, as in a shallow clone; rewrite it with OPTIMIZE", location)
+		return nil, &sinks.Error{Kind: sinks.Blocked, Reason: reason, Err: tablesink.Cause{Text: reason, Err: lakehouse.ErrOutside}}
 	}
 	return t.store.ReadRange(ctx, key, off, n)
 }

@@ -28,7 +28,7 @@ func (t *table) open(ctx context.Context, create bool) error {
 			return c, err
 		}
 		if len(s.terms) > 0 && !v.awaitsPartitioning() && !v.PartitionedBy(s.terms) {
-			s.deps.Log.Warn("partition_by is ignored because the Delta table exists with other partition columns", "table", t.name, "columns", strings.Join(v.Metadata.PartitionColumns, ", "))
+			s.deps.Log.Warn("partition_by is ignored because the Delta table exists with other partition columns; if you have edited it, run `twgd apply`", "table", t.name, "columns", strings.Join(v.Metadata.PartitionColumns, ", "))
 		}
 		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
 			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())

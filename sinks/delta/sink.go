@@ -57,9 +57,16 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 		}
 		s.terms = append(s.terms, term)
 	}
-	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
-	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, *c.latest(), s.tableOf)
+	s.share()
 	return s, nil
+}
+
+// share sets up what the sink has in common with those of other table formats.
+func (s *Sink) share() {
+	c := &s.config
+	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: s.deps}
+	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, *c.latest(), s.tableOf)
+	s.shared.Twin = s.twin
 }
 
 // Traits implements sinks.Sink.
@@ -110,7 +117,7 @@ var blocked = tablesink.Blocked
 func classify(doing string, err error) *sinks.Error {
 	out := tablesink.Classify("delta: "+doing, err, txlog.ErrCorrupt)
 	if e, ok := errors.AsType[*objstore.Error](err); ok && errors.Is(e, objstore.ErrNotFound) && !strings.Contains(e.Key, txlog.Dir) && !errors.As(err, new(*sinks.Error)) {
-		out.Reason += "; if the file is lost, take it out of the table with FSCK REPAIR TABLE or deltalake's repair(), and write its rows again with twgd recover"
+		out.Reason += "; if the file is lost, run `twgd apply` to write its rows again"
 		out.Err = tablesink.Cause{Text: out.Reason, Err: err}
 	}
 	return out

@@ -28,6 +28,7 @@ type table struct {
 	sink  *Sink
 	name  string // its location, without a query
 	store txlog.Store
+	tag   string                      // in the names of the data files of a replacement
 	known atomic.Pointer[description] // nil until the table has been seen
 
 	turn     chan struct{} // held to use the fields below
@@ -221,9 +222,12 @@ func (v *view) commit(ctx context.Context, c *change) error {
 // other engines drop the txn actions with an older time or without one, and the sink would write its rows again.
 const neverExpires int64 = 253_402_300_799_999
 
+// engine identifies the commits of twgd.
+const engine = "twgd"
+
 // actions returns the entry of the next version.
 func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
-	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: map[string]json.RawMessage{}, Engine: "twgd", ID: uuid.NewString(),
+	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: map[string]json.RawMessage{}, Engine: engine, ID: uuid.NewString(),
 		BlindAppend: len(c.remove) == 0}
 	actions, d := []txlog.Action{{Info: info}}, c.definition
 	if d == nil {

@@ -195,9 +195,10 @@ func (t *table) vacuum(ctx context.Context) error {
 		return err
 	}
 	var keys []string
-	needed := v.referenced(time.Now().Add(-kept))
+	needed, committed := v.referenced(time.Now().Add(-kept)), v.referenced(time.Time{})
 	for _, f := range listed {
-		if !needed(f.Key) && time.Since(f.Time) > kept {
+		staged := strings.Contains(f.Key, lakehouse.StagedMark) && !committed(f.Key) && time.Since(f.Time) < definition.DefaultFileRetention
+		if !needed(f.Key) && !staged && time.Since(f.Time) > kept {
 			keys = append(keys, f.Key)
 		}
 	}

@@ -116,7 +116,7 @@ func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[strin
 		return err
 	}
 	a := &txlog.Add{Partition: partition, Size: s.Tell(), Modified: time.Now().UnixMilli(),
-		Path: ownPrefix(u.definition) + mark + digest(file.MetaData().Schema.String()) + "." + uuid.NewString() + ".parquet"}
+		Path: ownPrefix(u.definition) + mark + digest(file.MetaData().Schema.String()) + "." + u.table.tag + uuid.NewString() + ".parquet"}
 	if a.Stats, err = u.definition.Stats(file); err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (v *view) storeCoverage(ctx context.Context, text string) (summary, propert
 	if len(text) > maxInProperty {
 		property = summary
 	}
-	return summary, property, []string{summary}, v.files.Write(ctx, summary, []byte(text))
+	return summary, property, []string{summary}, v.tree.Store.Write(ctx, summary, []byte(text))
 }
 
 // setCoverage adds the properties of a snapshot that states a coverage to its commit.
@@ -106,12 +106,12 @@ func (v *view) parseCoverage(ctx context.Context, key, stored string) (coverage.
 	if copied := v.meta.Properties[key]; !inline(stored) && namedAfter(stored, copied) {
 		text = copied
 	} else if !inline(stored) {
-		data, err := v.files.Read(ctx, stored)
+		data, err := v.tree.Store.Read(ctx, stored)
 		if err != nil {
 			return coverage.Coverage{}, err
 		}
 		if text = string(data); !namedAfter(stored, text) {
-			return coverage.Coverage{}, blocked("the coverage file %s is corrupt; restore it, or use another table", stored)
+			return coverage.Coverage{}, blocked("the coverage file %s is corrupt; restore it, or run `twgd apply` to repair the table from raw", stored)
 		}
 	}
 	c, err := coverage.Parse(text)
@@ -147,7 +147,7 @@ func (v *view) coverage(ctx context.Context, key, ifLost string) (none coverage.
 		return claim, nil
 	}
 	return none, blocked("the sink's coverage is unknown: its snapshots have expired, and its latest rows were deleted or rolled back; " +
-		"set lost_coverage: trust to continue without them, or lost_coverage: rebuild to write all missing rows again")
+		"set lost_coverage: trust to continue without them, or write all missing rows again with `twgd apply` or lost_coverage: rebuild")
 }
 
 // checkOtherWriters refuses offsets that the table has from another sink, or from this one under a
@@ -166,7 +166,7 @@ func (v *view) checkOtherWriters(ctx context.Context, own string, writing spans)
 			return err
 		}
 		if p, ok := overlap(other, writing); ok {
-			return blocked("it already has these offsets of %v from %s, and they would be duplicated; restore that stream and sink name and its raw store, or use another table",
+			return blocked("it already has these offsets of %v from %s, and they would be duplicated; if the stream or sink was renamed, set its id to the former name, and otherwise restore its raw store",
 				p, strings.TrimPrefix(key, coveragePrefix))
 		}
 	}

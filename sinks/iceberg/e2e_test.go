@@ -24,6 +24,7 @@ func TestRealCatalog_Long(t *testing.T) {
 	server := startCatalog(t, servers.IcebergOptions{})
 	t.Run("Suite", func(t *testing.T) { runSuite(t, server.URL) })
 	t.Run("Scenarios", func(t *testing.T) { runScenarios(t, server.URL) })
+	t.Run("Repairs", func(t *testing.T) { runRepairs(t, server.URL) })
 	t.Run("Readers", func(t *testing.T) { testReaders(t, server) })
 }
 

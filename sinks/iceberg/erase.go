@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -177,10 +178,11 @@ func (v *view) matchesIn(ctx context.Context, e *lakehouse.Erasure, files []snap
 			continue
 		}
 		found, err := e.Affected()(ctx, v.finder(), fileOf(entry), false)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		corrupt := parquetfile.Unreadable(err) && ours(entry.Location) // and replaced by a repair; it may have the rows
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) && !corrupt {
 			return nil, err
 		}
-		if len(found) > 0 {
+		if len(found) > 0 || corrupt {
 			out = append(out, match{Entry: entry, drop: found})
 		}
 	}

@@ -61,6 +61,8 @@ type fakeUpdate struct {
 	Spec         ice.PartitionSpec
 	Updates      map[string]string
 	Removals     []string
+	SchemaID     int               `json:"schema-id"`
+	SpecID       int               `json:"spec-id"`
 	Version      int               `json:"format-version"`
 	Order        catalog.SortOrder `json:"sort-order"`
 }
@@ -136,8 +138,16 @@ func (u fakeUpdate) apply(m *catalog.Metadata) {
 		m.Snapshots = slices.DeleteFunc(m.Snapshots, func(s catalog.Snapshot) bool { return slices.Contains(u.IDs, s.ID) })
 	case "add-schema":
 		m.Schemas, m.CurrentSchemaID, m.LastColumnID = append(m.Schemas, u.Schema), u.Schema.ID, max(m.LastColumnID, u.Schema.HighestFieldID())
+	case "set-current-schema":
+		if u.SchemaID >= 0 {
+			m.CurrentSchemaID = u.SchemaID
+		}
+	case "set-default-spec":
+		if u.SpecID >= 0 {
+			m.DefaultSpecID = u.SpecID
+		}
 	case "add-spec":
-		m.Specs, m.DefaultSpecID, m.LastPartitionID = append(m.Specs, u.Spec), u.Spec.ID(), u.Spec.LastAssignedFieldID()
+		m.Specs, m.DefaultSpecID, m.LastPartitionID = append(m.Specs, u.Spec), u.Spec.ID(), max(m.LastPartitionID, u.Spec.LastAssignedFieldID())
 	}
 	maps.Copy(m.Properties, u.Updates)
 	for _, key := range u.Removals {

@@ -39,13 +39,13 @@ func (v *view) checkKeyed(ctx context.Context) error {
 		return err
 	}
 	if v.meta.Properties[ownerProperty] != "" {
-		return blocked("it has the deleted keys of another table; use another table")
+		return blocked("it has the deleted keys of another table; change the sink's table, which is then filled from raw")
 	}
 	if !v.columns.Has(datafile.KeyHash) {
 		if data, err := v.tree.Data(ctx, v.meta.Current()); err != nil {
 			return err
 		} else if len(data) > 0 {
-			return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; empty it, or use another table")
+			return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; run `twgd apply` to replace them")
 		}
 	}
 	if _, err := v.deletedKeys.load(ctx); v.sink.config.Create || !errors.Is(err, catalog.ErrNotFound) {

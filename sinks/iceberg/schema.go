@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -73,6 +74,9 @@ func (t *table) create(ctx context.Context) (*view, error) {
 		return nil, blocked("%v", err)
 	}
 	properties := t.sink.newProperties()
+	if len(t.sink.terms) > 0 {
+		properties[termsProperty] = t.sink.termsText()
+	}
 	spec, err := mapping.Spec(t.sink.terms, fit.Table, 0, 0)
 	if errors.Is(err, mapping.ErrNoSource) {
 		spec, properties[partitionPending] = ice.NewPartitionSpec(), "true"
@@ -92,6 +96,9 @@ func (s *Sink) newProperties() map[string]string {
 }
 
 func (t *table) createWith(ctx context.Context, columns *ice.Schema, spec ice.PartitionSpec, properties map[string]string) (*view, error) {
+	if t.stage != nil {
+		return nil, lakehouse.ErrStale
+	}
 	v, err := t.loaded(t.sink.catalog.Create(ctx, t.name, ice.NewSchema(0, columns.Fields()...), spec, properties))
 	if err != nil {
 		return nil, fmt.Errorf("create it: %w", err)
@@ -153,7 +160,7 @@ func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 	} else if err != nil {
 		return nil, blocked("%v", err)
 	}
-	return v.meta.Change().SetSpec(spec).RemoveProperty(partitionPending), nil
+	return v.meta.Change().SetSpec(spec).RemoveProperty(partitionPending).Assign(termsProperty, v.sink.termsText()), nil
 }
 
 // awaitsPartitioning reports whether partition_by has yet to be applied to the table.
@@ -163,7 +170,7 @@ func (v *view) awaitsPartitioning() bool {
 
 func (v *view) warnIfSpecDiffers() {
 	if spec, _ := v.meta.Spec(v.meta.DefaultSpecID); !mapping.Describes(v.sink.terms, v.meta.Schema(), spec) {
-		v.sink.deps.Log.Warn("partition_by is ignored because the Iceberg table exists with a different partitioning; alter the table to change it",
+		v.sink.deps.Log.Warn("partition_by is ignored because the Iceberg table exists with a different partitioning; if you have edited it, run `twgd apply`",
 			"table", v.name.String(), "partition_by", strings.Join(v.sink.config.PartitionBy, ", "))
 	}
 }

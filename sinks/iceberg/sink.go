@@ -69,9 +69,16 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	s.known = c.Catalog.Known()
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
-	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: d}
-	s.shared, s.front = lakehouse.New("Iceberg", &s.deps, options, *c.latest(), s.tableOf)
+	s.share()
 	return s, nil
+}
+
+// share sets up what the sink has in common with those of other table formats.
+func (s *Sink) share() {
+	c := &s.config
+	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: s.deps}
+	s.shared, s.front = lakehouse.New("Iceberg", &s.deps, options, *c.latest(), s.tableOf)
+	s.shared.Twin = s.twin
 }
 
 // Traits implements sinks.Sink.

@@ -28,6 +28,8 @@ type table struct {
 	files  *storage.Files
 	turn   chan struct{} // held during a transaction, so that the sink does not conflict with itself
 
+	stage *stage // nil unless this is a replacement
+
 	deleteFiles deletes.Cache
 
 	// With keep: latest:
@@ -95,14 +97,25 @@ func (t *table) Columns() *mapping.Table {
 // LastSeen implements lakehouse.Table.
 func (t *table) LastSeen() *lakehouse.Description {
 	if v := t.known(); v != nil {
-		return &lakehouse.Description{Columns: v.columns, Written: len(v.writers()) > 0, Key: v.meta.Properties[keyProperty]}
+		return v.description()
 	}
 	return nil
 }
 
+func (v *view) description() *lakehouse.Description {
+	return &lakehouse.Description{Columns: v.columns, Written: len(v.writers()) > 0, Key: v.meta.Properties[keyProperty]}
+}
+
 // load returns the current version, or catalog.ErrNotFound.
 func (t *table) load(ctx context.Context) (*view, error) {
-	return t.loaded(t.sink.catalog.Load(ctx, t.name))
+	if t.stage == nil {
+		return t.loaded(t.sink.catalog.Load(ctx, t.name))
+	}
+	m, err := t.stage.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return t.see(m), nil
 }
 
 // unusualInName matches the characters that some catalogs refuse in a name.
@@ -140,6 +153,9 @@ func (t *table) see(m *catalog.Metadata) *view {
 		v.columns = t.sink.columnsOf(m)
 		offset, _ := v.columns.Column("__kafka_offset")
 		v.tree = snapshots.Tree{Store: t.files, Cache: &t.sink.manifests, Bounded: offset.ID}
+		if t.stage != nil {
+			v.tree.Store, v.tree.Unnumbered = t.stage, true
+		}
 	}
 	t.latest = v
 	return v
@@ -191,8 +207,14 @@ func (v *view) upgraded(ctx context.Context) bool {
 	return err == nil && now.meta.FormatVersion > v.meta.FormatVersion
 }
 
-func (t *table) commit(ctx context.Context, change *catalog.Change) (*view, error) {
-	m, err := t.sink.catalog.Commit(ctx, t.name, change)
+func (t *table) commit(ctx context.Context, change *catalog.Change) (_ *view, err error) {
+	var m *catalog.Metadata
+	if t.stage != nil {
+		m = change.Result()
+		err = t.stage.store(ctx, m)
+	} else {
+		m, err = t.sink.catalog.Commit(ctx, t.name, change)
+	}
 	t.mu.Lock()
 	t.commits++
 	t.mu.Unlock()

@@ -2,19 +2,17 @@ package iceberg
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
-	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
 // traces returns the manifests of all snapshots in which erasures have left the partition values of removed files.
 func (v *view) traces(ctx context.Context) (all []string, err error) {
 	for _, s := range v.meta.Snapshots {
 		found, err := v.tree.Traces(ctx, &s)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) { // another client is expiring it
+		if err != nil && !snapshots.Damaged(err) { // another client is expiring it, or a repair has replaced it
 			return nil, err
 		}
 		all = append(all, found...)

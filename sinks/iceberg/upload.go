@@ -3,6 +3,7 @@ package iceberg
 import (
 	"context"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -26,7 +27,11 @@ func (v *view) fileTag() string { return digest(v.meta.UUID)[:16] }
 
 // newLocation returns the location of a new file with rows or deletes, without its extension.
 func (v *view) newLocation(prefix string) string {
-	return v.meta.DataPath() + prefix + v.fileTag() + "-" + snapshots.UniqueName()
+	name := snapshots.UniqueName()
+	if v.stage != nil {
+		name = v.stage.Tag + "-" + name
+	}
+	return v.meta.DataPath() + prefix + v.fileTag() + "-" + name
 }
 
 // foreignRows reports whether another engine may have written the rows of a data file.
@@ -84,8 +89,15 @@ func (u *upload) store(ctx context.Context, prefix string, s *datafile.Spool, at
 }
 
 // propose stores the manifests of a snapshot that adds the files, and returns the change that commits it.
-func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stated statement) (_ *catalog.Change, err error) {
-	edit.Add, edit.Merge, edit.Summary = slices.Concat(u.files, edit.Add), v.sink.config.MergeManifests, v.inheritedCoverage()
+func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stated statement) (*catalog.Change, error) {
+	return u.proposeIn(ctx, v.meta.Change(), v, edit, stated)
+}
+
+// proposeIn is propose for a change that has other updates. v must have its schema and partition specs.
+func (u *upload) proposeIn(ctx context.Context, change *catalog.Change, v *view, edit snapshots.Edit, stated statement) (_ *catalog.Change, err error) {
+	summary := v.inheritedCoverage()
+	maps.Copy(summary, edit.Summary)
+	edit.Add, edit.Merge, edit.Summary = slices.Concat(u.files, edit.Add), v.sink.config.MergeManifests, summary
 	var property string
 	var written []string
 	if len(stated.Spans) > 0 {
@@ -99,7 +111,6 @@ func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stat
 		return nil, err
 	}
 	u.drafts = append(u.drafts, draft)
-	change := v.meta.Change()
 	if property != "" {
 		v.setCoverage(change, draft.Snapshot, stated.key, property)
 	}

@@ -269,8 +269,8 @@ func testTypesOfVersion3(t *testing.T, l *lake) {
 
 func TestUnwritableTablesNameTheRemedy(t *testing.T) {
 	for want, m := range map[string]*catalog.Metadata{
-		"version 1, and twgd writes versions 2 and 3; upgrade it":  {FormatVersion: 1},
-		"version 4, and twgd writes versions 2 and 3; use another": {FormatVersion: 4},
+		"version 1, and twgd writes versions 2 and 3; upgrade it": {FormatVersion: 1},
+		"version 4, and twgd writes versions 2 and 3; set table":  {FormatVersion: 4},
 		"cannot encrypt": {FormatVersion: 3, Properties: map[string]string{"encryption.key-id": "k"}},
 	} {
 		_, err := new(table).loaded(&catalog.Table{Metadata: m}, nil)

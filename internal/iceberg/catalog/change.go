@@ -1,12 +1,17 @@
 package catalog
 
-import "github.com/apache/iceberg-go"
+import (
+	"slices"
+
+	"github.com/apache/iceberg-go"
+)
 
 // Change is one atomic commit. Each of its updates brings the requirements under which it is valid.
 type Change struct {
 	base         *Metadata
 	requirements []object
 	updates      []object
+	effects      []func(*Metadata) // for Result
 }
 
 // object is a JSON object of the protocol.
@@ -41,6 +46,9 @@ func (c *Change) AddSnapshot(s Snapshot) *Change {
 	c.requireHead()
 	ref := c.base.Refs[Main] // keeps the branch's retention settings
 	ref.SnapshotID, ref.Type = s.ID, "branch"
+	c.effects = append(c.effects, func(m *Metadata) {
+		m.Snapshots, m.Refs, m.CurrentSnapshotID, m.LastSequenceNumber = []Snapshot{s}, map[string]Ref{Main: ref}, s.ID, s.SequenceNumber
+	})
 	c.updates = append(c.updates, object{"action": "add-snapshot", "snapshot": s}, object{"action": "set-snapshot-ref", "ref-name": Main,
 		"type": ref.Type, "snapshot-id": ref.SnapshotID})
 	if ref.MinSnapshots != nil {
@@ -66,19 +74,33 @@ func (c *Change) RemoveSnapshots(ids []int64) *Change {
 	return c
 }
 
-// SetSchema makes a new schema the current one, unless another commit has changed the schema.
+// SetSchema makes a new schema, or one from Numbered, the current one, unless another commit has changed the schema.
 func (c *Change) SetSchema(s *iceberg.Schema) *Change {
 	c.require("assert-current-schema-id", "current-schema-id", c.base.CurrentSchemaID)
 	c.require("assert-last-assigned-field-id", "last-assigned-field-id", c.base.LastColumnID)
+	c.effects = append(c.effects, func(m *Metadata) { m.CurrentSchemaID, m.LastColumnID = s.ID, max(m.LastColumnID, s.HighestFieldID()) })
+	if slices.Contains(c.base.Schemas, s) {
+		c.updates = append(c.updates, object{"action": "set-current-schema", "schema-id": s.ID})
+		return c
+	}
+	c.effects = append(c.effects, func(m *Metadata) { m.Schemas = append(slices.Clip(m.Schemas), s) })
 	c.updates = append(c.updates, object{"action": "add-schema", "schema": s, "last-column-id": max(c.base.LastColumnID, s.HighestFieldID())},
 		object{"action": "set-current-schema", "schema-id": lastAdded})
 	return c
 }
 
-// SetSpec makes a new partition spec the default, unless another commit has changed the partitioning.
+// SetSpec makes a new or earlier partition spec the default, unless another commit has changed the partitioning.
 func (c *Change) SetSpec(s iceberg.PartitionSpec) *Change {
 	c.require("assert-default-spec-id", "default-spec-id", c.base.DefaultSpecID)
 	c.require("assert-last-assigned-partition-id", "last-assigned-partition-id", c.base.LastPartitionID)
+	c.effects = append(c.effects, func(m *Metadata) {
+		m.DefaultSpecID, m.LastPartitionID = s.ID(), max(m.LastPartitionID, s.LastAssignedFieldID())
+	})
+	if _, known := c.base.Spec(s.ID()); known {
+		c.updates = append(c.updates, object{"action": "set-default-spec", "spec-id": s.ID()})
+		return c
+	}
+	c.effects = append(c.effects, func(m *Metadata) { m.Specs = append(slices.Clip(m.Specs), s) })
 	c.updates = append(c.updates, object{"action": "add-spec", "spec": s}, object{"action": "set-default-spec", "spec-id": lastAdded})
 	return c
 }
@@ -86,11 +108,24 @@ func (c *Change) SetSpec(s iceberg.PartitionSpec) *Change {
 // SetProperty sets a table property.
 func (c *Change) SetProperty(key, value string) *Change {
 	c.updates = append(c.updates, object{"action": "set-properties", "updates": map[string]string{key: value}})
+	c.effects = append(c.effects, func(m *Metadata) { m.Properties[key] = value })
 	return c
 }
 
 // RemoveProperty removes a table property.
 func (c *Change) RemoveProperty(key string) *Change {
 	c.updates = append(c.updates, object{"action": "remove-properties", "removals": []string{key}})
+	c.effects = append(c.effects, func(m *Metadata) { delete(m.Properties, key) })
 	return c
+}
+
+// Assign sets a property unless the table has that value. An empty value removes it.
+func (c *Change) Assign(key, value string) *Change {
+	switch value {
+	case c.base.Properties[key]:
+		return c
+	case "":
+		return c.RemoveProperty(key)
+	}
+	return c.SetProperty(key, value)
 }

@@ -183,6 +183,15 @@ func (c *Client) ensureNamespace(ctx context.Context, levels []string) error {
 	return nil
 }
 
+// Unregister removes a table from the catalog, and leaves its files.
+func (c *Client) Unregister(ctx context.Context, name Name) error {
+	path, err := c.namespacePath(ctx, name.Namespace())
+	if err != nil {
+		return err
+	}
+	return c.call(ctx, http.MethodDelete, path+"/tables/"+escape(name.Table()), nil, nil)
+}
+
 // Commit applies a change if the table still meets its requirements, and returns the new state.
 func (c *Client) Commit(ctx context.Context, name Name, change *Change) (*Metadata, error) {
 	t, err := c.table(ctx, http.MethodPost, name.Namespace(), "/tables/"+escape(name.Table()), change.request(name))

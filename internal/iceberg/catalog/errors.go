@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -25,6 +26,17 @@ var (
 	// ErrRefused means that retrying does not help until an operator acts.
 	ErrRefused = errors.New("refused")
 )
+
+// Dangling is an ErrNotFound for a table whose name the catalog still has, but whose metadata file is gone.
+type Dangling struct {
+	Location string // of the table; a local one may lack its scheme
+}
+
+func (*Dangling) Error() string { return "the metadata file is missing" }
+func (*Dangling) Unwrap() error { return ErrNotFound }
+
+// metadataFile finds the table's location in the messages of Iceberg's Java library.
+var metadataFile = regexp.MustCompile(`: (\S.*)/metadata/[^/ ]+\.metadata\.json`)
 
 // failure is an error of a kind, with a text that contains no secret.
 type failure struct {
@@ -63,6 +75,9 @@ func responseError(status int, header http.Header, body []byte, secrets ...strin
 	switch {
 	case awsapi.Throttled(header, reply.Error.Type): // Glue sends HTTP 400
 		f.text += "; the request was throttled"
+	case status == http.StatusNotFound && reply.Error.Type == "NotFoundException" && metadataFile.MatchString(message):
+		f.kind = &Dangling{Location: metadataFile.FindStringSubmatch(message)[1]}
+		f.text += "; restore that file, or run `twgd apply` to create the table again from raw"
 	case status == http.StatusNotFound:
 		f.kind = ErrNotFound
 	case status == http.StatusConflict:

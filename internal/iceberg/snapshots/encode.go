@@ -81,10 +81,7 @@ func (e *encoder) finish(location string) (m iceberg.ManifestFile, data []byte, 
 	if err == nil {
 		data, err = editHeader(data, "partition-spec", func([]byte) []byte { return spec })
 	}
-	return iceberg.NewManifestFile(m.Version(), location, int64(len(data)), m.PartitionSpecID(), m.SnapshotID()).
-		Content(m.ManifestContent()).SequenceNum(m.SequenceNum(), m.MinSequenceNum()).Partitions(summaries).
-		AddedFiles(m.AddedDataFiles()).ExistingFiles(m.ExistingDataFiles()).DeletedFiles(m.DeletedDataFiles()).
-		AddedRows(m.AddedRows()).ExistingRows(m.ExistingRows()).DeletedRows(m.DeletedRows()).Build(), data, err
+	return describe(m, int64(len(data)), summaries), data, err
 }
 
 // object is an Avro record, or an object in the JSON of a schema.

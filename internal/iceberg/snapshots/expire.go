@@ -11,6 +11,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
+// Damaged reports whether an error means that a file is missing or corrupt.
+func Damaged(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrCorrupt)
+}
+
 // Exclusive is the files that only some snapshots reference.
 type Exclusive struct {
 	Metadata []string // manifest lists and manifests
@@ -31,7 +36,7 @@ func (t Tree) OnlyIn(ctx context.Context, m *catalog.Metadata, ids []int64) (out
 				continue
 			}
 			manifests, err := t.Manifests(ctx, &s)
-			if err != nil && !(dropping && errors.Is(err, objstore.ErrNotFound)) {
+			if err != nil && !(dropping && Damaged(err)) {
 				return out, err
 			}
 			to := &kept
@@ -57,7 +62,7 @@ func (t Tree) subtract(ctx context.Context, dropped, kept []iceberg.ManifestFile
 	left := map[string]Entry{}
 	for _, m := range dropped {
 		entries, err := t.Entries(ctx, m)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) { // another client is expiring it
+		if err != nil && !Damaged(err) { // another client is expiring it, or a repair has replaced it
 			return nil, err
 		}
 		for _, e := range entries {

@@ -106,6 +106,8 @@ type Tree struct {
 	Cache *Cache
 	// Bounded is the field id of the long column whose bounds entries keep.
 	Bounded int
+	// Unnumbered keeps data files from getting row ids, so that the table that adopts them can assign its own.
+	Unnumbered bool
 }
 
 // Manifests returns the manifests of a snapshot, which may be nil.
@@ -125,6 +127,9 @@ func (t Tree) Manifests(ctx context.Context, s *catalog.Snapshot) ([]iceberg.Man
 	}
 	if list, err = iceberg.ReadManifestList(bytes.NewReader(data)); err != nil {
 		return nil, fmt.Errorf("manifest list %s is %w: %v", s.ManifestList, ErrCorrupt, err)
+	}
+	for i := 0; t.Unnumbered && i < len(list); i++ {
+		list[i] = withoutRowIDs(list[i])
 	}
 	t.Cache.put(len(list), func() { t.Cache.lists[s.ManifestList] = list })
 	return list, nil

@@ -26,9 +26,9 @@ func CheckWritable(m *catalog.Metadata) error {
 	case m.FormatVersion < 2:
 		return fmt.Errorf("it has format version %d, and twgd writes versions 2 and 3; upgrade it by setting its property format-version to 2 or 3", m.FormatVersion)
 	case m.FormatVersion > 3:
-		return fmt.Errorf("it has format version %d, and twgd writes versions 2 and 3; use another table", m.FormatVersion)
+		return fmt.Errorf("it has format version %d, and twgd writes versions 2 and 3; set table to one that twgd may create, and run `twgd apply`", m.FormatVersion)
 	case m.Properties["encryption.key-id"] != "":
-		return errors.New("it has the property encryption.key-id, and twgd cannot encrypt files; use another table")
+		return errors.New("it has the property encryption.key-id, and twgd cannot encrypt files; set table to one that twgd may create, and run `twgd apply`")
 	}
 	return nil
 }
@@ -40,6 +40,9 @@ type Edit struct {
 	Remove    []string           // Entry.ID of the same, or of equality deletes; a data file takes its deletion vector with it
 	Summary   map[string]string  // additional properties
 	Merge     bool               // also merge small manifests
+
+	Drop  []string // manifests, or the manifest list, whose files are removed without being read
+	Adopt *Staged  // whose files are added; Remove and Drop must leave no others
 
 	Erasure     bool // the files in Remove have erased rows; see Traces
 	DropDeleted bool // only drop the entries of files that earlier snapshots have removed
@@ -114,11 +117,17 @@ func (w *writer) store(ctx context.Context, location string, data []byte) error 
 }
 
 func (w *writer) manifests(ctx context.Context, edit Edit) ([]iceberg.ManifestFile, error) {
-	inherited, err := w.Manifests(ctx, w.table.Current())
+	parent := w.table.Current()
+	if parent != nil && slices.Contains(edit.Drop, parent.ManifestList) {
+		parent = nil
+	}
+	inherited, err := w.Manifests(ctx, parent)
 	if err != nil {
 		return nil, err
 	}
-	manifests := slices.DeleteFunc(slices.Clone(inherited), func(m iceberg.ManifestFile) bool { return !m.HasAddedFiles() && !m.HasExistingFiles() })
+	manifests := slices.DeleteFunc(slices.Clone(inherited), func(m iceberg.ManifestFile) bool {
+		return !m.HasAddedFiles() && !m.HasExistingFiles() || slices.Contains(edit.Drop, m.FilePath())
+	})
 	if len(edit.Remove) > 0 {
 		manifests, err = w.remove(ctx, manifests, edit.Remove)
 	} else if edit.DropDeleted {
@@ -129,6 +138,10 @@ func (w *writer) manifests(ctx context.Context, edit Edit) ([]iceberg.ManifestFi
 	}
 	if err != nil {
 		return nil, err
+	}
+	if edit.Adopt != nil {
+		adopted, err := w.adopt(ctx, edit.Adopt)
+		return append(adopted, manifests...), err
 	}
 	added, err := w.add(ctx, edit.Add)
 	return append(added, manifests...), err
@@ -369,6 +382,9 @@ var totals = [][3]string{
 	{"total-equality-deletes", "added-equality-deletes", "removed-equality-deletes"},
 }
 
+// ByTwgd reports whether this package has written a snapshot.
+func ByTwgd(s *catalog.Snapshot) bool { return s.Summary["engine-name"] == "twgd" }
+
 func (w *writer) summary(edit Edit) map[string]string {
 	out := map[string]string{"operation": edit.Operation, "engine-name": "twgd"}
 	maps.Copy(out, edit.Summary)
@@ -380,7 +396,9 @@ func (w *writer) summary(edit Edit) map[string]string {
 		if parent := w.table.Current(); parent != nil {
 			before = parent.Summary[t[0]]
 		}
-		if n, err := strconv.ParseInt(before, 10, 64); err == nil {
+		if edit.Adopt != nil {
+			out[t[0]] = strconv.FormatInt(w.counts[t[1]], 10)
+		} else if n, err := strconv.ParseInt(before, 10, 64); err == nil && len(edit.Drop) == 0 {
 			out[t[0]] = strconv.FormatInt(n+w.counts[t[1]]-w.counts[t[2]], 10)
 		}
 	}

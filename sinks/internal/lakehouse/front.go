@@ -1,5 +1,5 @@
 // Package lakehouse implements the sink methods that are the same for Iceberg and Delta tables: checks, reads,
-// audits and erasures. It builds on packages tablesink and upsert.
+// audits, erasures and repairs. It builds on packages tablesink and upsert.
 //
 // A sink holds a Shared, embeds its Front, and implements Table. The commit protocol, coverage, schema changes, the
 // encoding of deletes and the purging of history stay in the sink. Nothing here depends on which format it serves.
@@ -9,11 +9,14 @@ import (
 	"context"
 	"errors"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Sink is what the sinks of both formats implement.
 type Sink interface {
+	ability.Repairer
+	ability.Replacer
 	sinks.Sink
 	sinks.BulkEraser
 	sinks.BulkRewriter

@@ -22,7 +22,7 @@ func (f *Front) WithRows(ctx context.Context, records []sinks.Erased) (stored re
 }
 
 // PlanRetype implements sinks.TableRewriter. A commit widens a column if the format permits it. Any other change
-// means dropping the column, which loses values, so that is left to the table's owner.
+// is left to the table's owner, unless Inspect asks for a replacement.
 func (f *Front) PlanRetype(field column.Field) sinks.Alteration {
 	for _, t := range f.shared.Seen() {
 		columns := t.Columns()

@@ -22,6 +22,8 @@ type Shared struct {
 	Keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 	Upkeep  *tablesink.Upkeep
 	Indexes tablesink.IndexCache
+	// Twin returns another sink with the same options and connections. Only its Shared is closed. The sink sets it.
+	Twin func() (sinks.Sink, *Shared)
 
 	deps     *sinks.Deps
 	tableOf  func(topic string) Table
@@ -29,6 +31,7 @@ type Shared struct {
 
 	mu     sync.Mutex
 	tables map[string]Table
+	twins  []*Shared
 }
 
 // New returns the Shared of a sink, which must close it, and its Front. format is only used in messages.
@@ -96,6 +99,9 @@ func (s *Shared) Close() (err error) {
 	defer s.mu.Unlock()
 	for _, t := range s.tables {
 		err = errors.Join(err, t.Close())
+	}
+	for _, twin := range s.twins {
+		err = errors.Join(err, twin.Close())
 	}
 	return err
 }

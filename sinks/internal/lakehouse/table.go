@@ -26,6 +26,19 @@ type Table interface {
 	DropStatement(name string) string
 	// Sweep calls SearchCurrent if the table exists, and then deletes or reports its other files with selected rows.
 	Sweep(context.Context, *Sweep) error
+
+	// Survey reads the current version without any cache, even if it is damaged. It returns nil if the table does not exist.
+	Survey(context.Context) (*Survey, error)
+	// Create creates the table if it does not exist.
+	Create(context.Context) error
+	// StageAt turns an unused table of Shared.Twin into the replacement at a place.
+	StageAt(Place)
+	// Swap gives the table the definition, rows and coverage of a replacement in one commit, after its deleted keys.
+	// That commit applies only to a version that admit has accepted.
+	Swap(ctx context.Context, stage Table, admit func(*Survey) error) error
+	// DeleteStaged deletes the data files for whose location staged returns true.
+	DeleteStaged(ctx context.Context, staged func(location string) bool) error
+
 	Close() error
 }
 

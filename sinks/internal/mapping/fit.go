@@ -153,8 +153,8 @@ func describe(t iceberg.Type) string {
 }
 
 func (f *fitter) mismatch(path string, have iceberg.Type, want string) {
-	f.fail("column %s has type %s, which cannot store the field's type %s; declare the field's type in decode.value.columns "+
-		"(after the first run, apply it with `twgd columns retype`), cast it in the query of a derived table, use a table with a matching column, or drop the column and rebuild the sink", path, describe(have), want)
+	f.fail("column %s has type %s, which cannot store the field's type %s; run `twgd apply`, which changes the type of a column that twgd has added; "+
+		"for another column, first declare its type in decode.value.columns, or cast the field in the query of a derived table", path, describe(have), want)
 }
 
 // nested maps a struct, list or map. have is nil if the column is new.

@@ -58,7 +58,7 @@ func (v Finder) Open(ctx context.Context, e File) (*parquetfile.File, error) {
 
 // Runs returns the rows of a data file with these offsets, including those that delete files hide.
 func (v Finder) Runs(ctx context.Context, e File, o datafile.Origin, offsets record.SpanSet) ([]datafile.Run, error) {
-	if !e.mayHave(offsets) {
+	if !e.MayHave(offsets) {
 		return nil, nil
 	}
 	runs, known := v.Indexes.runs(e.Location, o, offsets)
@@ -73,7 +73,7 @@ func (v Finder) Runs(ctx context.Context, e File, o datafile.Origin, offsets rec
 
 // Index returns the index of a data file, or nil if its bounds exclude the offsets.
 func (v Finder) Index(ctx context.Context, e File, offsets record.SpanSet) (datafile.Index, error) {
-	if !e.mayHave(offsets) {
+	if !e.MayHave(offsets) {
 		return nil, nil
 	}
 	if index := v.Indexes.get(e.Location); index != nil {
@@ -82,7 +82,8 @@ func (v Finder) Index(ctx context.Context, e File, offsets record.SpanSet) (data
 	return v.readIndex(ctx, e)
 }
 
-func (f File) mayHave(offsets record.SpanSet) bool {
+// MayHave reports whether the file's bounds include one of the offsets.
+func (f File) MayHave(offsets record.SpanSet) bool {
 	return offsets.Overlaps(record.Span{From: max(f.Least, 0), To: min(f.Most, AllOffsets.To-1) + 1})
 }
 

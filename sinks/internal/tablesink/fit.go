@@ -17,19 +17,8 @@ import (
 // Fit maps a layout to a table, or says why the sink is blocked. written means that twgd has committed to the
 // table, and partial that the layout lacks the columns of values.
 func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
-	bytes := columns.Has("__kafka_value")
-	typed := columns.Has(parquetfile.Tombstone) || !bytes && columns.Has(mapping.RecordID) && written
-	if typed != bytes && typed != e.Typed {
-		return mapping.Fit{}, Blocked("it was written with rows: %s, and the row format cannot be changed; restore the setting, or use another table",
-			map[bool]string{false: "bytes", true: "typed"}[typed])
-	}
-	if _, indexed := columns.Column(column.RowIndex); indexed != e.Deps.Indexed && (indexed || written) {
-		return mapping.Fit{}, Blocked("its rows are identified by %s, not %s, and adding or removing unnest would change that; restore the query, or use another table",
-			sinks.RowKey(indexed), sinks.RowKey(!indexed))
-	}
-	if keyed := columns.Has(datafile.KeyHash); keyed != e.Latest && (keyed || written) {
-		return mapping.Fit{}, Blocked("it was written with keep: %s, which cannot be changed; restore the setting, or use another table",
-			map[bool]string{false: "all", true: "latest"}[keyed])
+	if conflicts := e.Conflicts(columns, written); len(conflicts) > 0 {
+		return mapping.Fit{}, Blocked("%s; run `twgd apply` to rewrite it, or undo the edit", conflicts[0])
 	}
 	fit, err := columns.Fit(l.Schema())
 	switch {
@@ -43,6 +32,27 @@ func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layou
 		fit.Table = columns.OwnLast(fit.Table)
 	}
 	return fit, nil
+}
+
+// Conflicts describes how the form of a table's rows differs from the sink's options. written is as in Fit.
+func (e *Encoder) Conflicts(columns *mapping.Table, written bool) (conflicts []string) {
+	bytes := columns.Has("__kafka_value")
+	typed := columns.Has(parquetfile.Tombstone) || !bytes && columns.Has(mapping.RecordID) && written
+	if typed != bytes && typed != e.Typed {
+		conflicts = append(conflicts, "it was written with rows: "+map[bool]string{false: "bytes", true: "typed"}[typed])
+	}
+	if indexed := columns.Has(column.RowIndex); indexed != e.Deps.Indexed && (indexed || written) {
+		conflicts = append(conflicts, fmt.Sprintf("its rows are identified by %s, not %s, and adding or removing unnest changes that", sinks.RowKey(indexed), sinks.RowKey(!indexed)))
+	}
+	if keyed := columns.Has(datafile.KeyHash); keyed != e.Latest && (keyed || written) {
+		conflicts = append(conflicts, "it was written with keep: "+map[bool]string{false: "all", true: "latest"}[keyed])
+	}
+	return conflicts
+}
+
+// ShowsForm reports whether only some forms of rows have the column with this name.
+func ShowsForm(name string) bool {
+	return slices.Contains([]string{"__kafka_value", parquetfile.Tombstone, column.RowIndex, datafile.KeyHash, datafile.Version, datafile.Unchanged}, name)
 }
 
 // Brief joins the first changes of a Fit.

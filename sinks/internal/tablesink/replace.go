@@ -137,7 +137,7 @@ func (v Finder) checkOwnColumns(ctx context.Context, files []*Encoded, e File, p
 		if filled, err := datafile.HasValue(f, leaf, positions); err != nil {
 			return err
 		} else if filled {
-			return Blocked("another engine has written rows with values in column %s, which the sink does not fill, and a rebuild would discard them; drop the column, or use another table", c.Name)
+			return Blocked("another engine has written rows with values in column %s, which the sink does not fill, and a rebuild would discard them; move the values elsewhere, and drop the column", c.Name)
 		}
 	}
 	return nil

@@ -99,7 +99,7 @@ func (s Files) find(ctx context.Context, keys []key) (rows []stored, err error) 
 }
 
 func errForeignRows(location string) error {
-	return tablesink.Blocked("%s has rows that twgd did not write with keep: latest; delete them, or use another table", location)
+	return tablesink.Blocked("%s has rows that twgd did not write with keep: latest; delete them", location)
 }
 
 // CheckRows returns the error with which the rows of other engines would block a commit. It reads all footers, and

@@ -59,7 +59,7 @@ func (k *Keeper) CheckKey(stored Key) error {
 	if !stored.known() || wanted.equal(stored) || !wanted.known() && !stored.FromValue {
 		return nil
 	}
-	return tablesink.Blocked("its rows have the key (%s) from the record's %s, which cannot be changed; restore key and key_from, or use another table",
+	return tablesink.Blocked("its rows have the key (%s) from the record's %s; run `twgd apply` to rewrite them with the new key, or restore key and key_from",
 		stored.list(), map[bool]string{false: "key", true: "value"}[stored.FromValue])
 }
 

@@ -201,11 +201,11 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int) keyFault {
 	field := key.Type().Fields[surplus].Name
 	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && keyed.FieldFor(valueFields(s), field) != keyed.NoField,
-		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row, or use another table", field, r.list())}
+		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row; otherwise name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.list())}
 	if n := slices.IndexFunc(r.fields, func(i int) bool { return i == keyed.NoField || key.At(i).Null() }); n >= 0 {
-		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s, and a table's key cannot be renamed or replaced; "+
+		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s, and a table has one key for all its records; "+
 			"restore the source table's key and copy its rows again (with a Postgres source, `twgd source copy`), "+
-			"or load it into another table with a new stream", field, r.Columns[n])
+			"or name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.Columns[n])
 	}
 	if field == column.Extra {
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream"

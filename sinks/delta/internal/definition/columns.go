@@ -83,7 +83,7 @@ func Of(p *txlog.Protocol, m *txlog.Metadata) (d *Definition, err error) {
 	switch mode := strings.ToLower(m.Properties[mappingMode]); {
 	case mode == "" || mode == "none":
 	case mode != "name" && mode != "id":
-		return nil, fmt.Errorf("it has the column mapping mode %.100q, which twgd does not support; use another table", mode)
+		return nil, fmt.Errorf("it has the column mapping mode %.100q, which twgd does not support; "+unsupported, mode)
 	case p.Reader != 2 && !slices.Contains(p.ReaderFeatures, columnMapping): // readers disagree about such a table
 		return nil, fmt.Errorf("it has the property %s without the table feature %s; upgrade its protocol, or unset the property", mappingMode, columnMapping)
 	default:

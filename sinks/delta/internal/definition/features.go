@@ -59,21 +59,24 @@ func WithFeature(p *txlog.Protocol, feature string) *txlog.Protocol {
 	return next
 }
 
+// unsupported is the advice for a table that the sink has never been able to write.
+const unsupported = "point `to` at a folder without a table, and run `twgd apply`"
+
 // checkProtocol returns why the sink can neither read nor change the table.
 func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
 	if p.Reader > 3 || p.Writer > 7 {
-		return fmt.Errorf("it needs reader version %d and writer version %d, and twgd supports 3 and 7; use another table", p.Reader, p.Writer)
+		return fmt.Errorf("it needs reader version %d and writer version %d, and twgd supports 3 and 7; "+unsupported, p.Reader, p.Writer)
 	}
 	for _, name := range slices.Concat(p.ReaderFeatures, p.WriterFeatures) {
 		switch {
 		case name == "catalogManaged" || strings.HasPrefix(name, "catalogOwned"):
 			return fmt.Errorf("it has the table feature %.100s, so only its catalog may commit to it; use an external table", name)
 		case !slices.Contains(otherFeatures, name) && !slices.Contains(slices.Concat(legacyFeatures...), name):
-			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE, or use another table", name)
+			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE", name)
 		}
 	}
 	if provider := m.Format.Provider; provider != "" && !strings.EqualFold(provider, "parquet") {
-		return fmt.Errorf("its files have the format %.100q instead of parquet; use another table", provider)
+		return fmt.Errorf("its files have the format %.100q instead of parquet; "+unsupported, provider)
 	}
 	return nil
 }
@@ -92,7 +95,7 @@ func (d *Definition) CheckAppend() error {
 	for _, id := range slices.Sorted(maps.Keys(d.fields)) {
 		for _, e := range expressions {
 			if f := d.fields[id]; f.Metadata[e[0]] != nil {
-				return fmt.Errorf("column %.100q has %s (table feature %s), which twgd cannot evaluate; remove it from the column, or use another table", f.Name, e[0], e[1])
+				return fmt.Errorf("column %.100q has %s (table feature %s), which twgd cannot evaluate; remove it from the column", f.Name, e[0], e[1])
 			}
 		}
 	}

@@ -138,7 +138,7 @@ func (d *Definition) readPartitioning(columns []iceberg.NestedField) error {
 			}
 			transform = t.Transform
 		} else if !mayPartition(c.Name) {
-			return fmt.Errorf("it is partitioned by %s, which the sink must find in the data files; use another table", c.Name)
+			return fmt.Errorf("it is partitioned by %s, which the sink must find in the data files; "+unsupported, c.Name)
 		} else {
 			d.limitPartition(c)
 		}

@@ -22,7 +22,7 @@ const (
 var ErrCorrupt = errors.New("the log is corrupt or too large")
 
 func corrupt(key, format string, args ...any) error {
-	return fmt.Errorf("%w: %s: %s; nothing was written; restore the file, or use another table", ErrCorrupt, key, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s: %s; nothing was written; restore the file, or run `twgd apply` to repair the table from raw", ErrCorrupt, key, fmt.Sprintf(format, args...))
 }
 
 // Action is a line of a log entry or a row of a checkpoint. The tag checkpoint:"-" omits a field from checkpoints.
@@ -116,7 +116,7 @@ type Remove struct {
 
 // Removal returns the action that removes the file.
 func (a *Add) Removal(now time.Time, dataChange bool) *Remove {
-	return &Remove{Path: a.Path, Deleted: new(now.UnixMilli()), DataChange: dataChange, Extended: true, Partition: a.Partition,
+	return &Remove{Path: a.Path, Deleted: new(now.UnixMilli()), DataChange: dataChange, Extended: a.Partition != nil, Partition: a.Partition,
 		Size: &a.Size, Vector: a.Vector, BaseRowID: a.BaseRowID, RowVersion: a.RowVersion}
 }
 
@@ -151,6 +151,9 @@ type Domain struct {
 type Sidecar struct {
 	Path string `json:"path"`
 }
+
+// Escape returns the URI of a relative path.
+func Escape(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
 // Unescape returns the path that a URI in the log stands for.
 func Unescape(uri string) string {

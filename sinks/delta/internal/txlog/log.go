@@ -76,11 +76,13 @@ func (s Store) entry(ctx context.Context, version int64) (e entry, err error) {
 	return e, err
 }
 
+// The entries that are read at once, and their bytes.
+const readParallel, readBudget = 16, 32 << 20
+
 // entries reads those of the listed entries that have a version from first to last.
 func (s Store) entries(ctx context.Context, listed []logFile, first, last int64, use func(entry) error) error {
-	const parallel, budget = 16, 32 << 20
 	wanted := slices.DeleteFunc(slices.Clone(listed), func(f logFile) bool { return f.Key != entryKey(f.version) || f.version < first || f.version > last })
-	return objstore.Ahead(ctx, parallel, budget, wanted, func(f logFile) int64 { return f.Size },
+	return objstore.Ahead(ctx, readParallel, readBudget, wanted, func(f logFile) int64 { return f.Size },
 		func(ctx context.Context, f logFile) (entry, error) { return s.entry(ctx, f.version) }, use)
 }
 
@@ -112,6 +114,10 @@ type Log struct {
 	Since string
 	// Checkpoint is the version of the latest checkpoint that is known, or 0.
 	Checkpoint int64
+	// Salvage, if set, makes Update skip missing and corrupt files, and note them in Damage. It must then give the
+	// state a protocol and metadata if it has none.
+	Salvage func(*State) error
+	Damage  Damage
 
 	sum [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
 }
@@ -166,6 +172,10 @@ func (l *Log) reload(ctx context.Context) (err error) {
 			break
 		}
 	}
+	l.Damage = Damage{}
+	if l.Salvage != nil && errors.Is(err, ErrCorrupt) {
+		err = l.salvage(ctx)
+	}
 	if err != nil {
 		l.State = nil
 	}
@@ -207,7 +217,7 @@ func (l *Log) load(ctx context.Context, last int64) error {
 		}
 	}
 	gap := func() error {
-		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or use another table", ErrCorrupt, entryKey(l.State.Version+1), errGap)
+		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or run `twgd apply` to repair the table from raw", ErrCorrupt, entryKey(l.State.Version+1), errGap)
 	}
 	err = l.entries(ctx, listed, start, last, func(e entry) error {
 		switch {

@@ -28,7 +28,7 @@ func (l *Log) RestoredState(ctx context.Context, s *State) (*State, error) {
 func (l *Log) StateAt(ctx context.Context, version int64) (*State, error) {
 	earlier := &Log{Store: l.Store, Since: l.Since}
 	err := earlier.load(ctx, version)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errGap) || err == nil && earlier.State.Version != version {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrCorrupt) || err == nil && earlier.State.Version != version {
 		return nil, ErrNoHistory
 	}
 	return earlier.State, err

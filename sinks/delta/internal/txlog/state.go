@@ -123,9 +123,11 @@ func (s *State) check(key string) error {
 	return s.checkSize(key)
 }
 
+var errTooLarge = fmt.Errorf("the table has more than %d data files and tombstones; run OPTIMIZE and VACUUM", MaxFiles)
+
 func (s *State) checkSize(key string) error {
 	if len(s.Files)+len(s.Tombstones) > MaxFiles {
-		return fmt.Errorf("%w: %s: the table has more than %d data files and tombstones; run OPTIMIZE and VACUUM", ErrCorrupt, key, MaxFiles)
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, key, errTooLarge)
 	}
 	return nil
 }

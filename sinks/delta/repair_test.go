@@ -1,0 +1,117 @@
+package delta
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+	"github.com/stream-arrow/twgd/sinks/internal/repairtest"
+)
+
+// repairFixture moves the lake to a folder.
+func (l *lake) repairFixture() repairtest.Fixture {
+	dir := l.t.TempDir()
+	l.config.MetadataPosition = "first"
+	l.bucket = must(objstore.Open(l.t.Context(), "file://"+dir, objstore.Options{}))
+	return repairtest.Fixture{Folder: func() string { return dir }, Sink: func(o repairtest.Options) sinks.Sink {
+		c := &l.config
+		l.deps.Name, c.PartitionBy, c.Rows, c.Keep, c.Key = o.Name, o.PartitionBy, "typed", "all", o.Key
+		if o.Bytes {
+			c.Rows = "bytes"
+		}
+		if o.Key != nil {
+			c.Keep, c.KeyFrom = "latest", "value"
+		}
+		if o.PerTopic {
+			c.To = "mem://lake/{topic}"
+		}
+		return l.unopened()
+	}}
+}
+
+func TestRepair(t *testing.T) {
+	repairtest.Run(t, func(t *testing.T) repairtest.Fixture { return newLake(t).repairFixture() })
+}
+
+func repairable(t *testing.T, key ...string) (*lake, *repairtest.Table) {
+	l := newLake(t)
+	x := repairtest.New(t, l.repairFixture())
+	x.Key = key
+	return l, x
+}
+
+func TestRepairOfTheLog(t *testing.T) {
+	garble := func(path string) error { return os.WriteFile(path, []byte("{"), 0o600) }
+	for name, c := range map[string]struct {
+		accident func(string) error
+		keys     []string
+	}{
+		"first":      {os.Remove, []string{entryKey(0)}},
+		"metadata":   {os.Remove, []string{entryKey(0), entryKey(1), entryKey(2)}},
+		"middle":     {os.Remove, []string{entryKey(3)}},
+		"corrupt":    {garble, []string{entryKey(4)}},
+		"checkpoint": {garble, []string{"_delta_log/00000000000000000003.checkpoint.parquet"}},
+	} {
+		for _, key := range [][]string{nil, {"id"}} {
+			t.Run(name+strings.Join(key, ""), func(t *testing.T) {
+				l, x := repairable(t, key...)
+				x.Load(9)
+				node := l.sink()
+				for _, key := range c.keys {
+					must(0, c.accident(filepath.Join(x.Folder(), key)))
+				}
+				x.Rebuild(0, "log file")
+				if got, want := len(must(node.tableOf("").snapshot(t.Context())).state.Files), len(l.view().state.Files); got != want {
+					t.Errorf("a running node sees %d files, want %d", got, want)
+				}
+				x.Load(10)
+				x.Has(0)
+				x.Forget()
+			})
+		}
+	}
+}
+
+func TestLostLogEntriesAndRowsOlderThanRaw(t *testing.T) {
+	l, x := repairable(t)
+	x.Load(9)
+	x.Raw.From = 4
+	data := must(l.bucket.Read(t.Context(), entryKey(2)))
+	must(0, l.bucket.Delete(t.Context(), entryKey(2)))
+	x.Inspect("log file", "4 rows are older than raw")
+	must(0, l.bucket.Create(t.Context(), entryKey(2), data))
+	must(0, l.bucket.Delete(t.Context(), entryKey(0)))
+	x.Rebuild(0, "log file")
+}
+
+func TestRepairOfDeletedRowsAndVectors(t *testing.T) {
+	l, x := repairable(t, "id")
+	x.Load(6)
+	must(0, os.Remove(x.Files("deletion_vector_*")[0]))
+	x.Rebuild(0, "missing or corrupt")
+	a := l.view().scan().adds[0]
+	l.commit(txlog.Action{Remove: &txlog.Remove{Path: a.Path, Vector: a.Vector, DataChange: true}})
+	x.Rebuild(0, "has deleted rows in version")
+}
+
+func TestReplacementKeepsTheUsersDefinition(t *testing.T) {
+	l, x := repairable(t)
+	l.define(txlog.Protocol{Reader: 2, Writer: 5}, map[string]string{"delta.columnMapping.mode": "name", "owner": "sales"}, nil,
+		`mine:string "delta.columnMapping.id":1,"delta.columnMapping.physicalName":"c1"`)
+	x.Load(3)
+	x.Goal.Whole = true
+	x.Retype(column.Text)
+	l.setProperty("delta.appendOnly", "true")
+	x.Inspect("long to string", "delta.appendOnly")
+	l.setProperty("delta.appendOnly", "false")
+	before := l.view()
+	x.Rebuild(0, "long to string")
+	if v := l.view(); v.state.Version != before.state.Version+1 || v.Identity() != before.Identity() || v.Metadata.Properties["owner"] != "sales" {
+		t.Errorf("version %d has %+v", v.state.Version, v.Metadata)
+	}
+}

@@ -1,0 +1,236 @@
+package lakehouse
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/iceberg-go"
+
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/convert"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
+)
+
+// Layout is the definition that a replacement starts with.
+type Layout struct {
+	// Schema keeps the ids of the columns that stay. New ones have ids above Reserved.
+	Schema *iceberg.Schema
+	// Reserved is the highest id that other writers can give to a column while the replacement is staged.
+	Reserved    int
+	Key         string // the upsert.Key; empty if the first rows choose it
+	Repartition bool
+	Partial     bool // the fields of the records are not known yet
+
+	keyColumns []string     // of the table as it is
+	required   []string     // changes that need a replacement
+	optional   []string     // changes that rows can do without
+	managed    map[int]bool // the table's columns whose values come from raw, or are removed on purpose
+	unfit      error        // why rows do not fit the table even so; Schema is then nil
+}
+
+// reservedIDs is the number of columns that can be added to a table during its replacement.
+const reservedIDs = 1000
+
+// planLayout compares the table with the one that a fresh load would create. Columns that the user has created stay.
+func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
+	have, encoder := r.survey.Columns, r.shared.Encoder
+	l = Layout{Reserved: have.LastID() + reservedIDs, Key: r.survey.Key, managed: map[int]bool{}}
+	l.required = encoder.Conflicts(have, r.survey.Written || len(r.survey.Rows.Files) > 0 && encoder.Latest)
+	key, err := upsert.ParseKey(l.Key)
+	if err != nil {
+		return l, err
+	}
+	rekeyed := encoder.Latest && l.Key != "" && (r.goal.Rekeyed || r.shared.Keeper.CheckKey(key) != nil)
+	if rekeyed {
+		l.required = append(l.required, "its rows have another key")
+	}
+	if rekeyed || !encoder.Latest {
+		l.Key = ""
+	}
+	l.keyColumns = key.Columns
+	shapes := r.shapes(&l)
+	fresh, unfit := r.extend(have.WithColumns(nil, l.Reserved), shapes)
+	if unfit != nil {
+		fresh = have
+	}
+	removes := len(l.required) > 0 || (r.goal.Whole || len(r.goal.Obsolete) > 0) && len(r.survey.Others) == 0
+	var kept []iceberg.NestedField
+	for _, c := range have.Schema().Fields() {
+		stays, err := r.planColumn(ctx, &l, c, shapes, fresh, removes)
+		if err != nil {
+			return l, err
+		}
+		if stays {
+			kept = append(kept, c)
+		}
+	}
+	users := slices.ContainsFunc(kept, func(c iceberg.NestedField) bool { return have.Predates(c) && !metacol.Own(c.Name) })
+	l.Repartition = r.survey.Repartitions && encoder.Alters && (r.goal.Whole || !users)
+	if l.Repartition && r.goal.Whole && !r.survey.MixesPartitions {
+		l.required = append(l.required, repartitioned)
+	} else if l.Repartition {
+		l.optional = append(l.optional, repartitioned)
+	}
+	target, unfit := r.extend(have.WithColumns(kept, l.Reserved), shapes)
+	switch {
+	case unfit != nil:
+		l.unfit = unfit
+	case len(kept) == have.Schema().NumFields() && (users || !r.goal.Whole):
+		l.Schema = target.Schema()
+	case users:
+		l.Schema = orderedLike(target.Schema(), have.Schema())
+	default:
+		l.Schema = orderedLike(target.Schema(), fresh.Schema())
+	}
+	return l, nil
+}
+
+const repartitioned = "its partitioning differs from partition_by"
+
+// shapes returns those of the table's rows, by topic. It sets l.Partial.
+func (r *repair) shapes(l *Layout) (shapes []*column.Shape) {
+	seen := map[string]bool{}
+	for _, p := range r.partitions {
+		if seen[p.Topic] || !r.shared.Encoder.Typed {
+			continue
+		}
+		seen[p.Topic] = true
+		shape := r.goal.Columns[p.Topic]
+		if shape == nil || !slices.ContainsFunc(shape.Fields, func(f column.Field) bool { return !metacol.Own(f.Name) }) {
+			l.Partial = true
+			continue
+		}
+		if r.shared.Keeper != nil {
+			fields := slices.DeleteFunc(slices.Clone(shape.Fields), func(f column.Field) bool { return f.ID >= column.FirstAddedID })
+			shape = &column.Shape{Version: shape.Version, Fields: append(fields, tablesink.StateFields()...)}
+		}
+		shapes = append(shapes, shape)
+	}
+	return shapes
+}
+
+// envelope has the columns that decoding adds, and that the shapes of a goal lack.
+var envelope = []string{column.Key, column.Operation, column.Unchanged, column.Before, column.RecordType}
+
+// planColumn reports whether a column stays as it is, and otherwise adds the change to l.
+func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedField, shapes []*column.Shape, fresh *mapping.Table, removes bool) (stays bool, _ error) {
+	have, alters := r.survey.Columns, r.shared.Encoder.Alters
+	fields := fieldsFor(have, c, shapes)
+	name := mapping.FieldOf(c)
+	ofKey := slices.ContainsFunc(l.keyColumns, func(key string) bool { return strings.EqualFold(key, name) })
+	implied := ofKey || metacol.Own(name) || slices.Contains(envelope, name) // the first rows add it again if they have it
+	l.managed[c.ID] = len(fields) > 0 || implied
+	switch {
+	case !alters || have.Predates(c) && !metacol.Own(c.Name):
+		return true, nil
+	case len(fields) > 0:
+		return r.planType(l, c, fields), nil
+	case !removes || fresh.Has(name) || ofKey && l.Key != "" || l.Partial && !tablesink.ShowsForm(c.Name):
+		return true, nil
+	}
+	removable, err := r.survey.Removable(ctx, c)
+	if removable && !implied {
+		l.managed[c.ID], l.optional = true, append(l.optional, "column "+c.Name+" is removed")
+	}
+	return !removable, err
+}
+
+// field is a top-level field with its shape.
+type field struct {
+	column.Field
+	of *column.Shape
+}
+
+// fieldsFor returns the fields that a column stores.
+func fieldsFor(have *mapping.Table, c iceberg.NestedField, shapes []*column.Shape) (fields []field) {
+	for _, shape := range shapes {
+		for _, f := range shape.Fields {
+			if have.Match([]iceberg.NestedField{c}, []string{f.Name})[0] < 0 {
+				continue
+			}
+			if best, _ := have.Column(f.Name); best.ID == c.ID {
+				fields = append(fields, field{f, shape})
+			}
+		}
+	}
+	return fields
+}
+
+// planType reports whether a column keeps its type. Of several topics, the first one decides, unless another has it.
+func (r *repair) planType(l *Layout, c iceberg.NestedField, fields []field) bool {
+	have := r.survey.Columns
+	var want iceberg.Type
+	for _, f := range slices.Backward(fields) {
+		fresh, err := r.shared.columnFor(have.WithColumns(nil, l.Reserved), f.Field)
+		if err != nil || mapping.Extends(fresh.Type, c.Type) {
+			return true
+		}
+		want = fresh.Type
+	}
+	f := fields[0]
+	converted := convert.New(f.of, have, true).Shape()
+	_, unfit := r.shared.columnFor(have, converted.Fields[converted.Index(f.Name)])
+	if unfit == nil && !slices.Contains(r.goal.Retyped, f.Name) && (!r.goal.Whole || len(r.survey.Others) > 0) {
+		return true
+	}
+	text := fmt.Sprintf("column %s changes from %s to %s", c.Name, mapping.Describe(c.Type), mapping.Describe(want))
+	widened, err := r.shared.columnFor(have, f.Field)
+	if err != nil {
+		l.required = append(l.required, text)
+		return false
+	}
+	l.optional = append(l.optional, text)
+	return mapping.Extends(want, widened.Type)
+}
+
+// columnFor returns the column that a table would have after it was given a field, without a conversion.
+func (s *Shared) columnFor(columns *mapping.Table, f column.Field) (c iceberg.NestedField, _ error) {
+	l, err := s.Encoder.Layout(columns, &column.Shape{Fields: []column.Field{f}})
+	if err != nil {
+		return c, err
+	}
+	fit, err := columns.Fit(l.Schema())
+	c, _ = columns.ColumnIn(fit.Table, f.Name)
+	return c, err
+}
+
+// extend returns the columns that a table has after loads of these shapes.
+func (r *repair) extend(columns *mapping.Table, shapes []*column.Shape) (*mapping.Table, error) {
+	encoder := r.shared.Encoder
+	for i, shape := range slices.Concat([]*column.Shape{encoder.EmptyShape()}, shapes) {
+		if i > 0 {
+			shape = convert.New(shape, columns, encoder.Alters).Shape()
+		}
+		l, err := encoder.Layout(columns, shape)
+		if err != nil {
+			return nil, err
+		}
+		fit, err := encoder.Fit(columns, false, l, i == 0 || encoder.Latest) // whose shapes lack the fields of the key
+		if err != nil {
+			return nil, err
+		}
+		columns = columns.WithColumns(fit.Table.Fields(), max(columns.LastID(), fit.Table.HighestFieldID()))
+	}
+	return columns, nil
+}
+
+// orderedLike sorts the columns of s like those with the same names in model. Any other stays after its predecessor.
+func orderedLike(s, model *iceberg.Schema) *iceberg.Schema {
+	rank := map[string]int{}
+	for i, c := range model.Fields() {
+		rank[c.Name] = i + 1
+	}
+	last := 0
+	for _, c := range s.Fields() {
+		last = cmp.Or(rank[c.Name], last)
+		rank[c.Name] = last
+	}
+	columns := slices.SortedStableFunc(slices.Values(s.Fields()), func(a, b iceberg.NestedField) int { return cmp.Compare(rank[a.Name], rank[b.Name]) })
+	return iceberg.NewSchemaWithIdentifiers(s.ID, s.IdentifierFieldIDs, columns...)
+}

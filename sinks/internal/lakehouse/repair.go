@@ -1,0 +1,327 @@
+package lakehouse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// repair is the comparison of one table with a goal.
+type repair struct {
+	shared     *Shared
+	goal       ability.Goal
+	table      Table
+	partitions []record.Partition // those of the goal that the table stores
+
+	survey         *Survey // nil if the table does not exist
+	unloadable     *Unloadable
+	layout         Layout
+	lost, lostKeys []string // data files, in ascending order
+	foreignDelete  string
+}
+
+// repairs returns one for each table of a goal. They have read nothing yet.
+func (s *Shared) repairs(g ability.Goal) (all []*repair) {
+	byTable := map[Table]*repair{}
+	for _, p := range g.Partitions {
+		t := s.tableOf(p.Topic)
+		if byTable[t] == nil {
+			byTable[t] = &repair{shared: s, goal: g, table: t}
+			all = append(all, byTable[t])
+		}
+		byTable[t].partitions = append(byTable[t].partitions, p)
+	}
+	return all
+}
+
+// read surveys the table, and plans its layout.
+func (r *repair) read(ctx context.Context) (err error) {
+	r.survey, err = r.table.Survey(ctx)
+	if r.unloadable, _ = errors.AsType[*Unloadable](err); r.unloadable != nil {
+		return nil
+	}
+	if r.survey != nil && err == nil {
+		r.layout, err = r.planLayout(ctx)
+	}
+	return err
+}
+
+// examine is read, and also looks for damage.
+func (r *repair) examine(ctx context.Context) (err error) {
+	if err := r.read(ctx); r.survey == nil || err != nil {
+		return err
+	}
+	if err := r.findLost(ctx, false); err != nil {
+		return err
+	}
+	commit, err := r.survey.ForeignDelete(ctx)
+	if commit == "" || err != nil {
+		return err
+	}
+	lacks, err := r.mayLackRows(ctx)
+	if lacks {
+		r.foreignDelete = commit
+	}
+	return err
+}
+
+// mayLackRows is false if each covered offset that raw has also has a row.
+func (r *repair) mayLackRows(ctx context.Context) (bool, error) {
+	for _, p := range r.partitions {
+		inRaw, err := r.goal.InRaw(ctx, p)
+		if err != nil {
+			return false, err
+		}
+		wanted := r.survey.Covered[p].Intersection(inRaw)
+		found, err := r.survey.Rows.Offsets(ctx, datafile.OriginOf(p), wanted)
+		if err != nil && !isLost(err) {
+			return false, err
+		}
+		if found.Len() < wanted.Len() || wanted.Len() > 0 && r.shared.deps.Indexed {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func (r *repair) findLost(ctx context.Context, verify bool) (err error) {
+	if r.survey == nil {
+		return nil
+	}
+	var rewritten *reach
+	if verify {
+		rewritten = new(reach)
+		if *rewritten, err = r.reach(ctx); err != nil {
+			return err
+		}
+	}
+	if r.lost, err = r.survey.findLost(ctx, rewritten); r.survey.Keys != nil && err == nil {
+		r.lostKeys, err = r.survey.Keys.findLost(ctx, rewritten)
+	}
+	return err
+}
+
+// damage leaves out a dropped or rolled-back table, which the caller knows by its coverage.
+func (r *repair) damage() []string {
+	if r.unloadable != nil {
+		return []string{r.unloadable.Error()}
+	}
+	if r.survey == nil {
+		return nil
+	}
+	all := slices.Concat(r.survey.Damage, DescribeLost("data file", r.lost), DescribeLost("deleted-keys file", r.lostKeys))
+	for _, text := range cmp.Or(r.survey.Keys, &Survey{}).Damage {
+		all = append(all, "in the table of deleted keys, "+text)
+	}
+	if r.foreignDelete != "" {
+		all = append(all, "another program has deleted rows in "+r.foreignDelete)
+	}
+	return all
+}
+
+// needsReplacement reports whether the table cannot be rewritten in place.
+func (r *repair) needsReplacement() bool {
+	return r.survey != nil && (len(r.layout.required) > 0 || r.survey.Ruined || r.survey.Keys != nil && r.survey.Keys.Ruined)
+}
+
+// prefersReplacement reports whether the table should be replaced if that loses nothing.
+func (r *repair) prefersReplacement() bool {
+	return r.goal.Whole && r.survey != nil && r.survey.Written || len(r.damage())+len(r.layout.optional) > 0
+}
+
+// stake returns what a replacement would discard. Its count of rows is only a lower bound.
+func (r *repair) stake(ctx context.Context) (s stake, _ error) {
+	if r.survey == nil {
+		return s, nil
+	}
+	in, err := r.reach(ctx)
+	if err != nil {
+		return s, err
+	}
+	return r.readableLosses(ctx, in, false)
+}
+
+// losses describes what a replacement would discard, or else what Mend would.
+func (r *repair) losses(ctx context.Context, replace bool) ([]string, error) {
+	if r.unloadable != nil && r.unloadable.MayHaveFiles {
+		return []string{"the files in its folder may have rows that raw cannot reproduce"}, nil
+	}
+	if r.survey == nil || !replace && len(r.lost) == 0 && !r.survey.Unlisted {
+		return nil, nil
+	}
+	in, err := r.reach(ctx)
+	var readable stake
+	if replace && err == nil {
+		readable, err = r.readableLosses(ctx, in, true)
+	}
+	return append(readable.texts(), r.unreadableLosses(in)...), err
+}
+
+// checkLosses fails if there are losses that the goal does not allow.
+func (r *repair) checkLosses(ctx context.Context, replace bool) error {
+	if r.goal.AllowLoss {
+		return nil
+	}
+	losses, err := r.losses(ctx, replace)
+	if len(losses) == 0 || err != nil {
+		return err
+	}
+	return tablesink.Blocked("it was left as it is, because %s; to discard those, run `twgd apply --allow-loss`", strings.Join(losses, ", and "))
+}
+
+// check returns why the table cannot follow the goal.
+func (r *repair) check(ctx context.Context, replace bool) error {
+	switch {
+	case !replace && !r.prefersReplacement():
+		return nil
+	case r.survey == nil && !r.shared.Encoder.Alters:
+		return tablesink.Blocked("it does not exist; create it, or set create: true")
+	case r.survey == nil:
+		return nil
+	case r.layout.unfit != nil && len(r.layout.required) > 0 && !r.shared.Encoder.Alters:
+		return tablesink.Blocked("%s, and the sink may not alter it; set create: true", r.layout.required[0])
+	case r.layout.unfit != nil:
+		return r.layout.unfit
+	}
+	return r.survey.Check(ctx, r.layout)
+}
+
+// mendsPartitioning reports whether a rewrite in place changes the partitioning.
+func (r *repair) mendsPartitioning() bool {
+	return r.layout.Repartition && r.survey.MixesPartitions && r.goal.Whole
+}
+
+// describe adds the table's findings to a condition whose Replace is decided.
+func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix string) error {
+	losses, err := r.losses(ctx, c.Replace)
+	if err != nil {
+		return err
+	}
+	add := func(to *[]string, texts ...string) {
+		for _, text := range texts {
+			*to = append(*to, prefix+text)
+		}
+	}
+	add(&c.Losses, losses...)
+	add(&c.Damage, r.damage()...)
+	if c.Replace {
+		add(&c.Changes, slices.Concat(r.layout.required, r.layout.optional)...)
+		for _, p := range r.partitions {
+			c.Covered[p] = cmp.Or(r.survey, &Survey{}).Covered[p]
+		}
+	} else if r.mendsPartitioning() {
+		add(&c.Changes, repartitioned)
+	}
+	return r.check(ctx, c.Replace)
+}
+
+// forEach calls f for each repair, until it fails.
+func forEach(repairs []*repair, doing string, f func(*repair) error) error {
+	for _, r := range repairs {
+		if err := f(r); err != nil {
+			return r.table.Failure(doing, err)
+		}
+	}
+	return nil
+}
+
+const rebuilding = "rebuild"
+
+// replaces decides between a replacement and a rewrite in place, which keeps the rows that raw cannot reproduce.
+func replaces(ctx context.Context, repairs []*repair) (bool, error) {
+	if slices.ContainsFunc(repairs, (*repair).needsReplacement) {
+		return true, nil
+	}
+	if !slices.ContainsFunc(repairs, (*repair).prefersReplacement) {
+		return false, nil
+	}
+	keeps := false
+	for _, r := range repairs {
+		s, err := r.stake(ctx)
+		if err != nil || len(s.columns) > 0 { // a rewrite in place would stop at those
+			return true, Failure(r.table, rebuilding, err)
+		}
+		keeps = keeps || s.rows > 0 || r.survey != nil && len(r.survey.Others) > 0 // which may commit rows at any time
+	}
+	return !keeps, nil
+}
+
+// Inspect implements ability.Repairer. For a sound table, it reads only metadata and footers.
+func (f *Front) Inspect(ctx context.Context, g ability.Goal) (ability.Condition, error) {
+	c, err := inspect(ctx, f.shared.repairs(g), g.Verify)
+	if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
+		c.Refusal, err = err.Error(), nil
+	}
+	return c, err
+}
+
+func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Condition, err error) {
+	if err := forEach(repairs, rebuilding, func(r *repair) error { return r.examine(ctx) }); err != nil {
+		return c, err
+	}
+	if c.Replace, err = replaces(ctx, repairs); verify && !c.Replace && err == nil {
+		if err = forEach(repairs, rebuilding, func(r *repair) error { return r.findLost(ctx, true) }); err == nil {
+			c.Replace, err = replaces(ctx, repairs)
+		}
+	}
+	if err != nil {
+		return c, err
+	}
+	if c.Replace {
+		c.Covered = tablesink.Spans{}
+	}
+	err = forEach(repairs, rebuilding, func(r *repair) error {
+		if len(repairs) == 1 {
+			return r.describe(ctx, &c, "")
+		}
+		return r.describe(ctx, &c, fmt.Sprintf("table %s: ", r.table.Name()))
+	})
+	return c, err
+}
+
+// Mend implements ability.Repairer. It takes the unreadable files out of each table, and keeps all others.
+func (f *Front) Mend(ctx context.Context, g ability.Goal) error {
+	return forEach(f.shared.repairs(g), "repair", func(r *repair) error { return r.mend(ctx) })
+}
+
+func (r *repair) mend(ctx context.Context) error {
+	if err := r.examine(ctx); err != nil {
+		return err
+	}
+	if r.unloadable != nil {
+		return r.create(ctx)
+	}
+	if err := r.findLost(ctx, true); err != nil || len(r.damage()) == 0 && !r.mendsPartitioning() {
+		return err
+	}
+	if r.needsReplacement() {
+		return ErrStale
+	}
+	if err := r.checkLosses(ctx, false); err != nil {
+		return err
+	}
+	if keys := r.survey.Keys; keys != nil && len(r.lostKeys)+len(keys.Damage) > 0 {
+		if err := keys.Mend(ctx, r.lostKeys, false); err != nil {
+			return err
+		}
+	}
+	return r.survey.Mend(ctx, r.lost, r.mendsPartitioning())
+}
+
+// create creates a table that is missing or unloadable.
+func (r *repair) create(ctx context.Context) error {
+	if err := r.checkLosses(ctx, true); err != nil {
+		return err
+	}
+	return r.table.Create(ctx)
+}

@@ -1,0 +1,250 @@
+package lakehouse
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// Place is where the replacement of a table is staged. Its metadata is below Dir in Bucket, out of the sight of readers.
+// Its data files are in the table's own folder, where an erasure finds them, and have Tag in their names.
+type Place struct {
+	Bucket objstore.Bucket
+	Dir    string // with a trailing slash
+	Tag    string
+}
+
+// StagedMark starts each Tag.
+const StagedMark = "staged-"
+
+// OfKeys returns the place for the table's deleted keys.
+func (p Place) OfKeys() Place { return Place{p.Bucket, p.Dir + "keys/", p.Tag} }
+
+// Empty objects in a Place, which outlast an erasure.
+const (
+	seededKey   = "seeded"   // the replacement can be continued
+	swappingKey = "swapping" // a commit may have added its files to the table; it sorts last
+)
+
+// ErrStale means that the table was changed in a way that voids the work so far.
+var ErrStale = errors.New("it was altered or replaced during the rebuild; run the command again")
+
+// staged implements ability.Staged.
+type staged struct {
+	sinks.Sink
+	tables []*replacement
+}
+
+// replacement is the staged version of one table.
+type replacement struct {
+	*repair
+	twin  sinks.Sink
+	stage Table
+	place Place
+}
+
+// Stage implements ability.Replacer. A table that does not exist is created first.
+func (f *Front) Stage(ctx context.Context, g ability.Goal, id string) (ability.Staged, error) {
+	sink, twin := f.shared.Twin()
+	twin.Upkeep.Suspend(true)
+	if f.KeepsLatest() {
+		twin.Keeper.Accepts, twin.Keeper.Reread = f.shared.Keeper.Accepts, f.shared.Keeper.Reread
+	}
+	f.shared.mu.Lock()
+	f.shared.twins = append(f.shared.twins, twin)
+	f.shared.mu.Unlock()
+	s := &staged{Sink: sink}
+	return s, forEach(f.shared.repairs(g), "stage the replacement of", func(r *repair) error {
+		t := &replacement{repair: r, twin: sink, stage: twin.tableOf(r.partitions[0].Topic)}
+		s.tables = append(s.tables, t)
+		return t.start(ctx, id)
+	})
+}
+
+func digest(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// start continues the replacement with an id if it is intact, and otherwise begins it.
+func (r *replacement) start(ctx context.Context, id string) error {
+	err := r.read(ctx)
+	if r.survey == nil && err == nil {
+		if err = r.create(ctx); err == nil {
+			err = r.read(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	} else if r.survey == nil {
+		return ErrStale
+	}
+	if err := r.check(ctx, true); err != nil {
+		return err
+	}
+	r.place = r.placeOf(StagedMark + digest(r.dir(), id, r.survey.Identity))
+	r.stage.StageAt(r.place)
+	resumes, err := r.intact(ctx)
+	if err != nil {
+		return err
+	}
+	tags, err := r.goal.Scratch.Dirs(ctx, r.dir())
+	for _, tag := range tags {
+		if err == nil && strings.HasPrefix(tag, StagedMark) && (tag != r.place.Tag || !resumes) {
+			err = r.discard(ctx, r.placeOf(tag))
+		}
+	}
+	if !resumes && err == nil {
+		if err = r.survey.Seed(ctx, r.stage, r.layout); err == nil {
+			err = r.place.Bucket.Replace(ctx, r.place.Dir+seededKey, nil)
+		}
+	}
+	if err == nil {
+		_, err = r.stage.Current(ctx) // rows are encoded for the columns that were seen last
+	}
+	return err
+}
+
+func (r *replacement) dir() string { return r.goal.ScratchPrefix + digest(r.table.Name()) + "/" }
+
+func (r *replacement) placeOf(tag string) Place {
+	return Place{r.goal.Scratch, r.dir() + tag + "/", tag}
+}
+
+func (p Place) has(ctx context.Context, key string) (bool, error) {
+	found, err := p.Bucket.List(ctx, p.Dir+key, "", 1)
+	return len(found) > 0, err
+}
+
+// intact reports whether the replacement was begun, and has all its files. Other programs take those for orphans.
+func (r *replacement) intact(ctx context.Context) (bool, error) {
+	if seeded, err := r.place.has(ctx, seededKey); !seeded || err != nil {
+		return false, err
+	}
+	v, err := r.stage.Survey(ctx)
+	if v == nil || err != nil || v.Keys == nil && r.shared.Keeper != nil {
+		return false, err
+	}
+	for ; v != nil; v = v.Keys {
+		if lost, err := v.findLost(ctx, nil); len(lost)+len(v.Damage) > 0 || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// discard deletes a replacement, and its data files unless the table may have them.
+func (r *replacement) discard(ctx context.Context, p Place) error {
+	swapping, err := p.has(ctx, swappingKey)
+	if !swapping && err == nil {
+		err = r.table.DeleteStaged(ctx, func(location string) bool { return strings.Contains(location, p.Tag) })
+	}
+	if err == nil {
+		err = p.Bucket.Delete(ctx, p.Dir+seededKey)
+	}
+	if err != nil {
+		return err
+	}
+	stored, err := p.Bucket.List(ctx, p.Dir, "", 0)
+	for i := 0; i < len(stored) && err == nil; i++ {
+		err = p.Bucket.Delete(ctx, stored[i].Key)
+	}
+	return err
+}
+
+// Swap implements ability.Staged.
+func (s *staged) Swap(ctx context.Context) error {
+	for _, step := range []func(*replacement, context.Context) error{(*replacement).prepare, (*replacement).swap} {
+		for _, r := range s.tables {
+			err := step(r, ctx)
+			if errors.Is(err, ErrStale) {
+				err = errors.Join(err, r.discard(ctx, r.place))
+			}
+			if err != nil {
+				return r.table.Failure("replace", err)
+			}
+		}
+	}
+	return nil
+}
+
+// prepare makes the checks that would take too long between reading a version and committing the next one.
+func (r *replacement) prepare(ctx context.Context) error {
+	if intact, err := r.intact(ctx); err != nil {
+		return err
+	} else if !intact {
+		return fmt.Errorf("staged files were deleted, or %w", ErrStale)
+	}
+	identity := r.survey.Identity
+	if err := r.read(ctx); err != nil {
+		return err
+	} else if r.survey == nil || r.survey.Identity != identity {
+		return ErrStale
+	}
+	if err := r.checkLosses(ctx, true); err != nil {
+		return err
+	}
+	return r.coverExpired(ctx)
+}
+
+// coverExpired gives the replacement the table's coverage of the offsets before raw, which nothing can write again.
+func (r *replacement) coverExpired(ctx context.Context) error {
+	w, err := r.twin.Begin()
+	if err != nil {
+		return err
+	}
+	defer w.Discard()
+	for _, p := range r.partitions {
+		inRaw, err := r.goal.InRaw(ctx, p)
+		if err != nil {
+			return err
+		}
+		before := tablesink.AllOffsets
+		if inRaw.Len() > 0 {
+			before.To = inRaw.Spans()[0].From
+		}
+		for _, span := range r.survey.Covered[p].Within(before).Spans() {
+			if err := w.Add(&sinks.Batch{Partition: p, Span: span}); err != nil {
+				return err
+			}
+		}
+	}
+	_, err = w.Commit(ctx, nil)
+	return err
+}
+
+func (r *replacement) swap(ctx context.Context) error {
+	if err := r.place.Bucket.Replace(ctx, r.place.Dir+swappingKey, nil); err != nil {
+		return err
+	}
+	if err := r.table.Swap(ctx, r.stage, func(now *Survey) error { return r.admit(ctx, now) }); err != nil {
+		return err
+	}
+	return r.discard(ctx, r.place)
+}
+
+// admit returns an error unless a version may be replaced. The sink's own commits since the last check only have
+// rows from raw.
+func (r *replacement) admit(ctx context.Context, now *Survey) error {
+	if now.Identity != r.survey.Identity {
+		return ErrStale
+	}
+	checked := map[string]bool{}
+	for _, f := range r.survey.Rows.Files {
+		checked[f.Location] = true
+	}
+	if reflect.DeepEqual(now.Others, r.survey.Others) && !slices.ContainsFunc(now.Rows.Files, func(f tablesink.File) bool { return f.Foreign && !checked[f.Location] }) {
+		return nil
+	}
+	r.survey = now
+	return r.checkLosses(ctx, true)
+}
