@@ -45,6 +45,9 @@ type Status struct {
 	// Unchecked is true if raw could not be checked for partitions that no reachable node accounts for.
 	Unchecked bool `json:"unchecked,omitempty"`
 
+	// Settling is true in the first seconds of a stream, while its partitions are spread and its rate is unknown.
+	Settling bool `json:"settling,omitempty"`
+
 	// Sole is true for a stream without raw. What is said of raw then applies to the sink's queue.
 	Sole bool `json:"sole_sink,omitempty"`
 
@@ -111,7 +114,7 @@ type SinkStatus struct {
 
 // QuarantineStatus counts records since the stream's first start.
 type QuarantineStatus struct {
-	Records Count         `json:"records"`
+	Records Count         `json:"records"` // that a sink has rejected and still lacks, each once
 	Shed    Count         `json:"shed"`
 	Rejects []RejectCount `json:"rejects,omitempty"` // the records by sink and reason
 }
@@ -233,6 +236,7 @@ func (s *Stream) Status() Status {
 	}
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()
 	s.cfg.showNames(&st)
+	st.Settling = time.Since(s.created).Seconds() < settling
 	st.Verdict = st.verdict()
 	return st
 }

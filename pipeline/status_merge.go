@@ -42,6 +42,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 	for i := range all {
 		n := &all[i]
 		out.Name, out.ID, out.Sole = n.Name, n.ID, n.Sole
+		out.Settling = n.Settling && (i == 0 || out.Settling)
 		if i == 0 || !n.Recovers {
 			out.join(n, i == 0, len(all) > 1, alone)
 		}

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,7 +52,8 @@ func (st *Status) ofFlow() Verdict {
 	if v, ok := st.ofSinks("blocked", bad, "blocked"); ok {
 		return v
 	}
-	if len(st.Unread) > 0 && (st.State != "starting" || st.Unread[0].For != nil && *st.Unread[0].For > settling) {
+	spreading := st.Settling && !slices.ContainsFunc(st.Unread, func(u UnreadPartition) bool { return u.Owner != "" })
+	if len(st.Unread) > 0 && !spreading && (st.State != "starting" || st.Unread[0].For != nil && *st.Unread[0].For > settling) {
 		return st.ofUnread()
 	}
 	if v, ok := st.ofSinks("paused", warn, "is not being written"); ok {
@@ -80,6 +82,18 @@ func (st *Status) ofFlow() Verdict {
 	if st.State == "starting" {
 		return Verdict{work, "starting: no partition is assigned yet"}
 	}
+	if len(st.Unread) > 0 {
+		return Verdict{work, "starting: partitions are being assigned"}
+	}
+	v := st.ofBacklog()
+	if st.Settling && v.Level == warn {
+		v.Level = work
+	}
+	return v
+}
+
+// ofBacklog is the verdict on a stream in which nothing has failed.
+func (st *Status) ofBacklog() Verdict {
 	for i := range st.Sinks {
 		if k := &st.Sinks[i]; k.State == "behind" {
 			return k.late(st.pending())

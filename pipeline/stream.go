@@ -69,9 +69,10 @@ var ErrRefused = errors.New("refused")
 
 // Stream opens, runs, watches and closes one stream. Create it with New; Run may be called once.
 type Stream struct {
-	cfg *Config
-	opt Options
-	log *slog.Logger
+	cfg     *Config
+	opt     Options
+	log     *slog.Logger
+	created time.Time
 
 	mu      sync.Mutex
 	open    *openStream  // nil until all stores are open
@@ -92,7 +93,7 @@ type Stream struct {
 
 // New does no I/O.
 func New(cfg *Config, opt Options) *Stream {
-	s := &Stream{cfg: cfg, opt: opt, log: cfg.logger(opt.Log), budget: int64(cfg.Budget), sinks: cfg.Sinks, scale: 1}
+	s := &Stream{cfg: cfg, opt: opt, created: time.Now(), log: cfg.logger(opt.Log), budget: int64(cfg.Budget), sinks: cfg.Sinks, scale: 1}
 	s.applyShare()
 	return s
 }

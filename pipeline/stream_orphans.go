@@ -70,6 +70,7 @@ func (st *Status) addOrphans(orphans []adoption.Orphan) {
 // stream on this node, and may be nil. Account reads raw only if nodes or partitions are missing.
 func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, silent bool) {
 	defer func() { st.Verdict = st.verdict() }()
+	st.Settling = st.Settling && !silent
 	var o *openStream
 	if s != nil {
 		o, _ = s.state()
