@@ -77,8 +77,45 @@ func TestValidateChecksAChange(t *testing.T) {
 	l.wants(exit.Done, []string{"not type-checked"}, args...)
 	l.edited(file, "/raw", "/elsewhere")
 	l.wants(exit.Usage, []string{"raw.to: cannot be changed in place"}, args...)
+	if p := decode[validation](l, exit.Usage, args...).Problems; len(p) != 1 || p[0].Path != "streams[orders].raw.to" {
+		t.Errorf("problems: %+v", p)
+	}
 	l.edited(old, "format:", "formt:")
+	if p := decode[validation](l, exit.Incomplete, "validate", "-c", file, "--previous", old).Problems; len(p) != 1 {
+		t.Errorf("problems: %+v", p)
+	}
 	l.wants(exit.Incomplete, []string{"the change was not checked", "add --allow-unchecked"}, "validate", "-c", file, "--previous", old)
 	l.wants(exit.Done, []string{"the change was not checked"}, args...)
 	l.wants(exit.Usage, []string{"--previous"}, "validate", "-c", file, "--previous", old+".missing")
+}
+
+func TestAutomaticReloadFollowsImportedSchemas(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, imported := l.listening("a"), filepath.Join(l.dir, "place.proto")
+	l.replaceFile(l.dir+"/order.proto", `syntax = "proto3"; import "place.proto"; message Order { string email = 1; Place place = 2; }`)
+	l.replaceFile(imported, `syntax = "proto3"; message Place { string city = 1; }`)
+	l.edited(file, "format: json, columns: {email: text}, others: ignore", `format: protobuf, schema: "file://`+l.dir+`/order.proto"`)
+	l.edited(file, "node: {", "node: {reload: auto, ")
+	l.start(file)
+	before := l.node.Streams()[0]
+	l.replaceFile(imported, `syntax = "proto3"; message Place {`)
+	l.wants(exit.Usage, []string{"place.proto"}, "reload", "-c", file)
+	l.replaceFile(imported, `syntax = "proto3"; message Place { string city = 1; string zip = 2; }`)
+	l.until("the stream restarts", func() bool { return l.node.Streams()[0] != before })
+}
+
+func TestReloadFollowsModules(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, module := l.listening("a"), filepath.Join(l.dir, "f.wasm")
+	l.replaceFile(module, "\x00asm\x01\x00\x00\x00")
+	l.edited(file, "    tables:", "    functions: [{name: f, wasm: "+module+", takes: [text], returns: text}]\n    tables:")
+	l.start(file)
+	l.replaceFile(module, "\x00asm\x01\x00\x00\x00\x00\x02\x01a")
+	l.until("the node notices", func() bool { return l.node.Status().Node.Unapplied != "" })
+	l.wants(exit.Done, []string{"functions[f].wasm: changed"}, "reload", "-c", file)
+	l.replaceFile(module, "\x00asm\x01\x00\x00\x00")
+	l.edited(file, "select email", "select f(email) as email")
+	l.wants(exit.Usage, []string{`exports no function "f"`}, "reload", "-c", file)
 }
