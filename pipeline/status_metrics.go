@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -110,7 +111,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 func (r *rejectLog) collect(send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
 	for c, n := range r.counts() {
 		d := descDrops
-		if isReject(c.Reason) {
+		if unresolved.IsReject(c.Reason) {
 			d = descRejected
 		}
 		send(d, prometheus.CounterValue, float64(n), c.Sink, c.Reason)

@@ -9,8 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sinks"
@@ -177,6 +180,8 @@ type ReplayRequest struct {
 	From      int64  `json:"from"`
 	To        int64  `json:"to"`
 	Skip      bool   `json:"skip_quarantine"`
+
+	Period period.Range `json:"period,omitzero"` // if set, it replaces From and To
 }
 
 // ReplayProgress is the progress of a replay.
@@ -194,6 +199,12 @@ type ReplayResult struct {
 	Rejected   int64 `json:"rejected"` // in this replay
 	Repaired   int64 `json:"repaired"` // rejected earlier and written now
 
+	Added *int64 `json:"added"`        // rows that the sink lacked; nil if it cannot count them
+	Open  *int64 `json:"open_rejects"` // records of the range that remain rejected; nil if unknown
+
+	// RejectsOnly is true for a sink that takes each record once, so that only its open rejects were sent.
+	RejectsOnly bool `json:"rejects_only,omitempty"`
+
 	// Resent is true for a write-only sink, whose destination may now have the rows twice.
 	Resent bool `json:"resent,omitempty"`
 }
@@ -208,27 +219,77 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 	if i < 0 {
 		return out, &RequestError{Text: fmt.Sprintf("stream %s has no sink %q; it has %q", s.cfg.Name, r.Sink, s.cfg.SinkNames())}
 	}
-	if err := o.lanes[i].CheckReplay(); err != nil {
+	rejectsOnly := o.sinks[i].Traits().Ordered && ability.Of(o.sinks[i]).Resender != nil
+	if paused, _ := o.lanes[i].Paused(); paused {
+		return out, &RequestError{Text: lane.ErrPaused.Error()}
+	}
+	if err := o.lanes[i].CheckReplay(); err != nil && !rejectsOnly {
 		return out, &RequestError{Text: err.Error()}
 	}
-	ctx = withReplay(ctx, replay{hide: r.Skip, again: true})
-	replayed := map[record.Partition]record.SpanSet{}
-	ctx = lane.WithReplay(ctx, func(r sinks.Receipt) {
-		out.Rows, out.Rejected = out.Rows+r.Rows, out.Rejected+r.Rejected
-		for p, spans := range r.Spans {
-			set := replayed[p]
-			set.Union(spans)
-			replayed[p] = set
+	spans, err := s.replaySpans(ctx, o, r)
+	if err != nil {
+		return out, err
+	}
+	if rejectsOnly {
+		defer o.notices.Post(o.rejects.topic)
+		reader := RawReader{Config: s.cfg, Bucket: o.bucket, Raw: o.raw}
+		out, err = reader.resend(ctx, &s.cfg.Sinks[i], s.replayable(o), spans, s.log)
+		err = errors.Join(err, o.rejects.loadRepairs(ctx))
+	} else {
+		out, err = s.replayAll(ctx, o, i, spans, r.Skip, progress)
+	}
+	if err != nil {
+		return out, err
+	}
+	if rejected, err := unresolved.OfSink(ctx, o.rejects.index, o.rejects.repairs, r.Sink); err == nil {
+		out.Open = new(int64)
+		for p, span := range spans {
+			*out.Open += rejected[p].Open().Within(span).Len()
 		}
-	})
-	found := false
-	for _, p := range slices.SortedFunc(maps.Keys(o.extents(ctx)), record.Partition.Compare) {
+	}
+	return out, nil
+}
+
+// replaySpans returns the available offsets that a request selects.
+func (s *Stream) replaySpans(ctx context.Context, o *openStream, r ReplayRequest) (map[record.Partition]record.Span, error) {
+	spans := map[record.Partition]record.Span{}
+	for p := range o.extents(ctx) {
 		if r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Number != *r.Partition {
 			continue
 		}
-		found = true
+		span, err := r.Period.Offsets(ctx, s.replayable(o), p)
+		if err != nil {
+			return nil, fmt.Errorf("replaying %v: %w", p, err)
+		}
+		if r.Period == (period.Range{}) {
+			span = span.Intersect(record.Span{From: r.From, To: r.To})
+		}
+		spans[p] = span
+	}
+	if len(spans) == 0 {
+		return nil, &RequestError{Text: "this node has no such partition; `twgd status` lists its partitions"}
+	}
+	return spans, nil
+}
+
+// replayAll writes all records of the spans to sink i. hide keeps their rejects out of the quarantine.
+func (s *Stream) replayAll(ctx context.Context, o *openStream, i int, spans map[record.Partition]record.Span, hide bool, progress func(ReplayProgress)) (out ReplayResult, err error) {
+	l, sink := o.lanes[i], o.sinks[i]
+	replayed, refused := unresolved.Offsets{}, unresolved.Offsets{}
+	ctx = withReplay(ctx, replay{hide: hide, again: true, rejected: refused})
+	ctx = lane.WithReplay(ctx, func(r sinks.Receipt) {
+		out.Rows, out.Rejected = out.Rows+r.Rows, out.Rejected+r.Rejected
+		for p, set := range r.Spans {
+			replayed.Add(p, set.Spans()...)
+		}
+	})
+	before, counted := int64(0), false
+	if l.Ranges() == nil && sink.Traits().Readable() {
+		before, counted = countRows(ctx, sink, spans)
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(spans), record.Partition.Compare) {
 		windows := 0
-		err := o.agents[i].Force(ctx, p, record.Span{From: r.From, To: r.To}, func(done, all int) {
+		err := o.agents[i].Force(ctx, p, spans[p], func(done, all int) {
 			windows = all
 			progress(ReplayProgress{p.String(), done, all})
 		})
@@ -241,12 +302,31 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 		out.Partitions++
 		out.Windows += windows
 	}
-	if !found {
-		return out, &RequestError{Text: "this node has no such partition; `twgd status` lists its partitions"}
+	if l.Ranges() != nil { // only missing files were written
+		out.Added = new(out.Rows)
+	} else if counted {
+		if after, ok := countRows(ctx, sink, spans); ok && after >= before {
+			out.Added = new(after - before)
+		}
 	}
-	out.Resent = o.lanes[i].WriteOnly()
-	if out.Repaired, err = o.rejects.noteRepairs(ctx, r.Sink, o.sinks[i].Count, replayed); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		s.log.Warn("replay finished, but repaired records still count as rejected in the status", "sink", r.Sink, "error", err)
+	out.Resent = l.WriteOnly()
+	if out.Repaired, err = o.rejects.noteRepairs(ctx, l.Name(), sink, replayed, refused); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		s.log.Warn("replay finished, but repaired records still count as rejected in the status", "sink", l.Name(), "error", err)
 	}
 	return out, nil
+}
+
+// countRows returns the number of rows in the spans, or false if the sink does not tell it.
+func countRows(ctx context.Context, sink sinks.Sink, spans map[record.Partition]record.Span) (total int64, ok bool) {
+	for p, span := range spans {
+		if span.Empty() {
+			continue
+		}
+		counts, err := sink.Count(ctx, p, []record.Span{span})
+		if err != nil {
+			return 0, false
+		}
+		total += counts[0]
+	}
+	return total, true
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -26,6 +27,8 @@ type rejectLog struct {
 	writer       *rejects.Writer
 	index        *rejects.Index
 	repairs      rejects.Repairs
+	sinks        []string
+	open         unresolved.Counter
 	duplicates   *raw.DuplicateLog
 	quarantine   *quarantine.Quarantine
 	bucket       objstore.Bucket       // of the quarantine
@@ -53,6 +56,8 @@ type sinkPartition struct {
 type replay struct {
 	hide  bool // keep them out of the quarantine
 	again bool // show them even if they were shown before
+
+	rejected unresolved.Offsets // if not nil, it collects them
 }
 
 type replayKey struct{}
@@ -79,12 +84,16 @@ func (r *rejectLog) report(ctx context.Context, sink string, list []sinks.Reject
 		return err
 	}
 	r.index.Add(entries...)
+	r.open.Add(fresh)
 	r.remember(sink, fresh)
 	for _, e := range r.unlogged(sink, list) {
 		r.log.Warn("sink rejected a record; further rejects with this reason are not logged. They stay in "+r.origin+"; see `twgd quarantine cat`",
 			"sink", sink, "partition", e.Partition.String(), "offset", e.Offset, "reason", e.Reason, "detail", e.Detail)
 	}
 	how, _ := ctx.Value(replayKey{}).(replay)
+	if how.rejected != nil {
+		how.rejected.AddRejects(list)
+	}
 	if how.again {
 		fresh = list
 	}
@@ -243,15 +252,6 @@ func (r *rejectLog) counts() map[rejects.Count]int64 {
 // ReasonDuplicate is the reason for records that were dropped as duplicates.
 const ReasonDuplicate = "duplicate"
 
-// isReject reports whether a reason is that of a reject. For all other reasons a record is dropped.
-func isReject(reason string) bool {
-	switch reason {
-	case sinks.ReasonSink, sinks.ReasonOversize, sinks.ReasonDecode, sinks.ReasonContract, sinks.ReasonQuality:
-		return true
-	}
-	return false
-}
-
 // shed returns how many rejects the quarantine has left out since the start of this process.
 func (r *rejectLog) shed() map[quarantine.Key]int64 {
 	out := map[quarantine.Key]int64{}
@@ -273,13 +273,18 @@ func (r *rejectLog) status() (q QuarantineStatus, drops map[string]int64) {
 		return q, nil
 	}
 	q.Records, drops = 0, map[string]int64{}
+	bySink := map[string]Count{}
 	for c, n := range counts {
-		if isReject(c.Reason) {
-			q.Records += Count(n)
-			q.Rejects = append(q.Rejects, RejectCount{c.Sink, c.Reason, n})
-		} else {
+		if !unresolved.IsReject(c.Reason) {
 			drops[c.Reason] += n
+		} else if slices.Contains(r.sinks, c.Sink) {
+			bySink[c.Sink] += Count(n)
+			q.Records = max(q.Records, bySink[c.Sink])
+			q.Rejects = append(q.Rejects, RejectCount{c.Sink, c.Reason, n})
 		}
+	}
+	if n, exact := r.open.Count(); exact {
+		q.Records = Count(n)
 	}
 	slices.SortFunc(q.Rejects, func(a, b RejectCount) int {
 		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(a.Sink, b.Sink), cmp.Compare(a.Reason, b.Reason))
@@ -309,6 +314,7 @@ func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket, duplic
 		writer:     rejects.NewWriter(rejects.Options{Bucket: bucket, Stream: s.cfg.Name, Node: s.opt.Node, Instance: s.opt.Instance}),
 		index:      rejects.NewIndex(bucket, s.cfg.Name),
 		repairs:    rejects.Repairs{Bucket: bucket, Stream: s.cfg.Name},
+		sinks:      s.cfg.SinkNames(),
 		duplicates: duplicates,
 		notices:    notices, topic: s.cfg.Name + "/_trail/",
 		quarantine: quarantine.New(quarantine.Options{Bucket: view, Stream: s.cfg.Name, Node: s.opt.client(), Budget: s.scaled(s.cfg.Quarantine.Budget), Forward: forward}),
@@ -330,16 +336,21 @@ func (s *Stream) forwarder(ctx context.Context) (*quarantine.Forwarder, error) {
 	return quarantine.NewForwarder(sink, s.cfg.Name, s.scaled(q.Budget), s.log), nil
 }
 
-// noteRepairs asks a sink which of its rejected records have a row after a replay, and records them. It
-// returns the number of newly repaired records.
-func (r *rejectLog) noteRepairs(ctx context.Context, sink string, rows sinks.Rows, replayed map[record.Partition]record.SpanSet) (total int64, err error) {
+// noteRepairs records which of a sink's rejected records a replay has written, and returns how many are newly repaired.
+// It asks the sink, unless that cannot be read back: then those count that were not refused again.
+func (r *rejectLog) noteRepairs(ctx context.Context, sink string, of sinks.Sink, replayed, refused unresolved.Offsets) (total int64, err error) {
 	rejected, err := r.index.OfSink(ctx, sink)
 	if err != nil {
 		return 0, err
 	}
 	defer r.notices.Post(r.topic)
 	for p, checked := range replayed {
-		written, err := rows.Present(ctx, p, rejected[p].All().Intersection(checked))
+		written := checked.Difference(refused[p])
+		if of.Traits().Readable() {
+			written, err = sinks.Rows(of.Count).Present(ctx, p, rejected[p].All().Intersection(checked))
+		} else {
+			checked = written // what an earlier replay has delivered stays delivered
+		}
 		if err != nil {
 			return total, fmt.Errorf("%v: %w", p, err)
 		}
@@ -351,10 +362,10 @@ func (r *rejectLog) noteRepairs(ctx context.Context, sink string, rows sinks.Row
 	return total, r.loadRepairs(ctx)
 }
 
-// loadRepairs reads the counts of repaired records. A stream without rejects makes no request.
+// loadRepairs reads the counts of open and of repaired records. A stream without rejects makes no request.
 func (r *rejectLog) loadRepairs(ctx context.Context) error {
-	if len(r.index.Counts()) == 0 {
-		return nil
+	if err := r.open.Load(ctx, r.index, r.repairs, r.sinks); err != nil || len(r.index.Counts()) == 0 {
+		return err
 	}
 	counts, err := r.repairs.Counts(ctx)
 	if err == nil {

@@ -41,6 +41,7 @@ type Sink struct {
 	Sweeper         sinks.Sweeper
 	CopyFinder      sinks.CopyFinder
 	VersionReporter sinks.VersionReporter
+	Resender        Resender
 	Repairer        Repairer
 	Replacer        Replacer
 	Converter       Converter
@@ -84,6 +85,7 @@ func Of(sink any) (can Sink) {
 	can.Sweeper, _ = sink.(sinks.Sweeper)
 	can.CopyFinder, _ = sink.(sinks.CopyFinder)
 	can.VersionReporter, _ = sink.(sinks.VersionReporter)
+	can.Resender, _ = sink.(Resender)
 	can.Repairer, _ = sink.(Repairer)
 	can.Replacer, _ = sink.(Replacer)
 	can.Converter, _ = sink.(Converter)

@@ -14,17 +14,20 @@ import (
 const spansPerCount = 1000
 
 // findRepaired counts rejected records that have a row as written. The reject log is append-only,
-// so only the sink knows that a later attempt succeeded. If it cannot tell, they stay rejected.
+// so only the sink knows that a later attempt succeeded. If it cannot be read back, its acknowledgements count.
 func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
-	if !a.facts.Sinks[i].readable() {
-		return
-	}
 	h := &f.Sinks[i]
 	var rejected record.SpanSet
 	for why, set := range h.Trail {
 		if isReject(why) {
 			rejected.Union(set)
 		}
+	}
+	if a.facts.Sinks[i].hidesRows() && rejected.Len() > 0 {
+		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
+	}
+	if !a.facts.Sinks[i].readable() {
+		return
 	}
 	rejected = intersect(rejected, h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
 	repaired, err := withRows(ctx, a.Sinks[i].Sink, f.Partition, rejected, a.Sinks[i].Table == nil)
@@ -33,6 +36,10 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 		more, err = a.derivedWhere(ctx, f.Partition, i, subtract(rejected, repaired), filtered)
 		repaired.Union(more)
 	}
+	h.noteRepaired(repaired, err)
+}
+
+func (h *Holding) noteRepaired(repaired record.SpanSet, err error) {
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		h.RepairsUnknown = reason(err)
 	}

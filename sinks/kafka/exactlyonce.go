@@ -344,7 +344,9 @@ func (w *writer) writeRows(ctx context.Context, parts []part) error {
 // commitParts writes the coverage, when all rows are acknowledged or reported as rejected, and commits.
 func (w *writer) commitParts(ctx context.Context, parts []part) error {
 	for _, p := range parts {
-		if w.sink.positionAt(p.source, p.end()) != p.after {
+		now := w.sink.positionAt(p.source, p.end())
+		now.Resent = p.after.Resent
+		if now != p.after {
 			return forward.Failure(sinks.Retry, errTransactionLost, "topic %s was replaced during a transaction", p.after.Topic)
 		}
 	}

@@ -224,7 +224,7 @@ func TestUnusableTransactionsNameTheOption(t *testing.T) {
 }
 
 func FuzzCoverageValue(f *testing.F) {
-	f.Add(position{1, 7, "copy", "0a", 2}.encode())
+	f.Add(position{1, 7, "copy", "0a", 2, ""}.encode())
 	f.Add([]byte(`{"version":2,"next":7}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		at, err := decodePosition(value)

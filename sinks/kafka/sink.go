@@ -165,8 +165,10 @@ func (s *sink) exclusive(ctx context.Context, f func() error) error {
 	return classify(s.connector.Cause(err, began))
 }
 
-func (s *sink) Begin() (sinks.Writer, error) {
-	return &writer{sink: s, spans: map[record.Partition]record.SpanSet{}, queues: map[queueKey]*queue{}}, nil
+func (s *sink) Begin() (sinks.Writer, error) { return s.newWriter(), nil }
+
+func (s *sink) newWriter() *writer {
+	return &writer{sink: s, spans: map[record.Partition]record.SpanSet{}, queues: map[queueKey]*queue{}}
 }
 
 func (*sink) Count(context.Context, record.Partition, []record.Span) ([]int64, error) {

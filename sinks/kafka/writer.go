@@ -49,6 +49,12 @@ type row struct {
 	transactional, rejected       bool
 }
 
+// isRejected reports whether the row or another one of its record was rejected.
+func (r *row) isRejected() bool {
+	whole := r.whole()
+	return r.rejected || whole != nil && whole.rejected
+}
+
 // largestRecord keeps a request below the 100 MiB at which brokers close the connection by default.
 const largestRecord = 96 << 20
 
@@ -254,7 +260,7 @@ func (w *writer) enqueue(source record.Partition, rows []row, by *producer, topi
 	var q *queue
 	var keyed kgo.Record
 	for i := range rows {
-		if whole := rows[i].whole(); rows[i].rejected || whole != nil && whole.rejected { // in an earlier transaction
+		if rows[i].isRejected() { // in an earlier transaction
 			continue
 		}
 		topic, partitions := topicOf(&rows[i])

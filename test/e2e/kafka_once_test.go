@@ -151,7 +151,7 @@ func TestKafkaSinkExactlyOnce_Long(t *testing.T) {
 	}{
 		{"audit", true, "acknowledged, not verified"},
 		{"audit --rows", false, "cannot be read back"},
-		{"recover --stream s --sink copy --from 0 --to 10", false, "cannot recover a range"},
+		{"recover --stream s --sink copy --from 0 --to 10", true, "sent 0 previously rejected records"},
 		{"sink rebuild s/copy", false, "cannot be rebuilt"},
 		{"forget --key ann --yes", false, "copy"},
 	} {

@@ -25,11 +25,11 @@ import (
 )
 
 func (prog *Program) quarantineCommand() *cobra.Command {
-	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", prog.quarantineList(), prog.quarantineCat())
+	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", prog.quarantineCauses(), prog.quarantineList(), prog.quarantineCat())
 }
 
 // rejected makes a command that reads the quarantine of one stream.
-func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error) *cobra.Command {
+func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, s *pipeline.Config, b objstore.Bucket, files []quarantine.File) error) *cobra.Command {
 	cmd.Args = usage(cobra.NoArgs)
 	file, stream := configFlag(cmd), streamFlag(cmd)
 	sink := cmd.Flags().String("sink", "", "this sink only")
@@ -60,7 +60,7 @@ func (prog *Program) rejected(cmd *cobra.Command, f func(cmd *cobra.Command, b o
 			return err
 		}
 		defer func() { err = errors.Join(err, b.Close()) }()
-		return f(cmd, b, files)
+		return f(cmd, s, b, files)
 	}
 	return cmd
 }
@@ -96,7 +96,7 @@ type quarantineFile struct {
 
 func (prog *Program) quarantineList() *cobra.Command {
 	return prog.rejected(&cobra.Command{Use: "ls -c FILE", Short: "List quarantine files", Example: "  twgd quarantine ls -c twgd.yaml --since 24h"},
-		func(cmd *cobra.Command, _ objstore.Bucket, files []quarantine.File) error {
+		func(cmd *cobra.Command, _ *pipeline.Config, _ objstore.Bucket, files []quarantine.File) error {
 			list := []quarantineFile{}
 			for _, f := range files {
 				list = append(list, quarantineFile{f.Sink, f.Time.Format(time.RFC3339), f.Node, f.Size, f.Key})
@@ -128,30 +128,34 @@ type shownReject struct {
 
 func (prog *Program) quarantineCat() *cobra.Command {
 	var only rejectFilter
+	var all bool
 	cmd := prog.rejected(&cobra.Command{
 		Use: "cat -c FILE", Short: "Print rejected records, one JSON object per line",
-		Long: "Prints one JSON object per rejected record, with the reason. Keys and values may be truncated; their sizes are\n" +
+		Long: "Prints one JSON object per open reject of a sink, with the latest reason. Keys and values may be truncated; their sizes are\n" +
 			"the original ones. `twgd raw cat` prints the whole record. A reject with reason dq also names its table and rule.",
 		Example: "  twgd quarantine cat -c twgd.yaml --sink db --since 1h\n  twgd quarantine cat -c twgd.yaml --table clean --rule positive",
-	}, func(cmd *cobra.Command, b objstore.Bucket, files []quarantine.File) error {
+	}, func(cmd *cobra.Command, s *pipeline.Config, b objstore.Bucket, files []quarantine.File) error {
 		if len(files) == 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no rejected records; new ones appear after a few seconds, and erased ones are removed")
 		}
 		out := bufio.NewWriter(cmd.OutOrStdout())
 		lines := json.NewEncoder(out)
-		for _, f := range files {
-			err := quarantine.Cat(cmd.Context(), b, f.Key, func(r *quarantine.Row) error {
-				if shown := newShownReject(r); only.matches(&shown) {
-					return lines.Encode(shown)
-				}
-				return nil
-			})
-			if err != nil {
-				return errors.Join(damagedExit(err), out.Flush())
+		write := func(r *quarantine.Row) error {
+			if shown := newShownReject(r); only.matches(&shown) {
+				return lines.Encode(shown)
 			}
+			return nil
 		}
-		return out.Flush()
+		if all || len(files) == 0 {
+			return errors.Join(eachQuarantined(cmd.Context(), b, files, write), out.Flush())
+		}
+		logged, err := readRejects(cmd.Context(), s, s.SinkNames())
+		if err != nil {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: resolved rejects are printed too, because the reject log cannot be read:", inOneLine(err))
+		}
+		return errors.Join(eachOpen(cmd.Context(), b, files, logged, write), out.Flush())
 	})
+	cmd.Flags().BoolVar(&all, "all", false, "print every attempt, including those of records that were written later")
 	reasons := []string{sinks.ReasonDecode, sinks.ReasonContract, sinks.ReasonQuality, sinks.ReasonOversize, sinks.ReasonSink}
 	cmd.Flags().StringVar(&only.reason, "reason", "", "this reason only: "+strings.Join(reasons, ", "))
 	cmd.Flags().StringVar(&only.table, "table", "", "only records that this derived table rejected")

@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -13,19 +17,21 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/admin"
+	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
 func (prog *Program) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "recover -c FILE [--stream S --sink K --from A --to B]",
-		Short: "Show the recovery backlog, or replay offsets from raw into a sink",
-		Long: "Without --sink, shows the gaps that recovery will fill. With --sink, replays the offsets [from, to) now, even if\n" +
-			"they were written before: missing rows are added, existing rows are unchanged. To correct rows, use `twgd sink rebuild`.\n" +
-			"Kafka, Flight and Zerobus sinks cannot tell which rows exist, and send the whole range again.",
-		Example: "  twgd recover -c twgd.yaml\n  twgd recover -c twgd.yaml --stream orders --sink lake --topic orders --partition 0 --from 1000 --to 2000",
-		Args:    usage(cobra.NoArgs),
+		Use:   "recover -c FILE [STREAM/SINK --from A [--to B]]",
+		Short: "Show the recovery backlog, or replay a range from raw into a sink",
+		Long: "Without a sink, shows the gaps that recovery will fill. With one, replays the offsets or times [from, to) now, even if\n" +
+			"they were written before: missing rows are added, existing rows are unchanged. To correct rows, use `twgd apply`.\n" +
+			"Kafka, Flight and Zerobus sinks cannot tell which rows exist, and send the whole range again. An exactly-once\n" +
+			"Kafka sink sends only the records that it has rejected.",
+		Example: "  twgd recover -c twgd.yaml\n  twgd recover -c twgd.yaml orders/db --from 2026-01-31\n  twgd recover -c twgd.yaml orders/lake --topic orders --partition 0 --from 1000 --to 2000",
+		Args:    usage(cobra.MaximumNArgs(1)),
 	}
 	file, stream := configFlag(cmd), streamFlag(cmd)
 	var a pipeline.ReplayRequest
@@ -33,24 +39,38 @@ func (prog *Program) recoverCommand() *cobra.Command {
 	f.StringVar(&a.Sink, "sink", "", "the sink to replay into")
 	f.StringVar(&a.Topic, "topic", "", "this topic only")
 	partition := f.Int32("partition", -1, "this partition only")
-	f.Int64Var(&a.From, "from", 0, "the first offset")
-	f.Int64Var(&a.To, "to", 0, "the offset after the last one")
+	from, to := f.String("from", "", period.FromHelp), f.String("to", "", period.ToHelp)
 	f.BoolVar(&a.Skip, "skip-quarantine", false, "keep rejects of this replay out of the quarantine; the reject log always has them")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		a.Stream = *stream
+		if len(args) > 0 {
+			a.Stream, a.Sink, _ = strings.Cut(args[0], "/")
+			if a.Stream == "" || a.Sink == "" || f.Changed("stream") || f.Changed("sink") {
+				return exit.With(exit.Usage, fmt.Errorf("%q: expected STREAM/SINK, without --stream and --sink", args[0]))
+			}
+		}
 		if *partition >= 0 {
 			a.Partition = partition
 		}
 		if a.Sink == "" {
 			for _, name := range []string{"from", "to", "topic", "partition", "skip-quarantine"} {
 				if f.Changed(name) {
-					return exit.With(exit.Usage, fmt.Errorf("--%s needs --sink, the sink to fill; see `%s --help`", name, cmd.CommandPath()))
+					return exit.With(exit.Usage, fmt.Errorf("--%s needs --sink or STREAM/SINK, the sink to fill; see `%s --help`", name, cmd.CommandPath()))
 				}
 			}
-		} else if !f.Changed("from") || !f.Changed("to") {
-			return exit.With(exit.Usage, errors.New("--sink needs --from, the first offset to replay, and --to, the offset after the last one"))
-		} else if err := offsets(a.From, a.To); err != nil {
-			return err
+		} else if *from == "" {
+			return exit.With(exit.Usage, errors.New("--sink needs --from, the first offset or time to replay; `twgd apply` retries rejected records"))
+		} else if f.Changed("to") && *to == "" {
+			return exit.With(exit.Usage, errors.New("--to is empty; omit it to replay up to the end"))
+		}
+		r, err := period.Parse(*from, *to)
+		if err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		if r.Since.IsZero() && r.Until.IsZero() { // the form that earlier releases know
+			a.From, a.To = r.From, cmp.Or(r.To, math.MaxInt64)
+		} else {
+			a.Period = r
 		}
 		c, _, err := prog.dial(*file)
 		if err != nil {
@@ -110,20 +130,42 @@ func replayNow(cmd *cobra.Command, c *admin.Client, a pipeline.ReplayRequest) er
 	if err := json.Unmarshal(body, &r); err != nil {
 		return err
 	}
+	if a.To == 0 && !bytes.Contains(body, []byte(`"open_rejects"`)) {
+		return exit.With(exit.Usage, errors.New("the node runs an earlier release, which takes no times; restart it, or give offsets"))
+	}
 	return show(cmd, r, func(to io.Writer) error {
-		if r.Windows == 0 {
-			_, err := fmt.Fprintln(to, "nothing to replay: no rows are missing, or raw (the source, in a stream without raw) has no records in this range")
-			return err
-		}
-		if r.Resent {
-			_, err := fmt.Fprintf(to, "sent %s from %s again, %d rejected\nwarning: this sink cannot skip existing rows, so the destination may have them twice; their record ids are the same\n",
-				plural.Count(r.Rows, "row"), plural.Count(r.Partitions, "partition"), r.Rejected)
-			return err
-		}
-		_, err := fmt.Fprintf(to, "replayed %s from %s (existing rows are unchanged): %d previously rejected and now written, %d rejected\n",
-			plural.Count(r.Rows, "row"), plural.Count(r.Partitions, "partition"), r.Repaired, r.Rejected)
+		_, err := fmt.Fprintln(to, describeReplay(r)+describeOpenRejects(r.Open))
 		return err
 	})
+}
+
+func describeReplay(r pipeline.ReplayResult) string {
+	rows := plural.Count(r.Rows, "row") + " from " + plural.Count(r.Partitions, "partition")
+	switch {
+	case r.RejectsOnly:
+		return fmt.Sprintf("sent %s, %d rejected again; this sink takes no other record a second time", plural.Count(r.Repaired, "previously rejected record"), r.Rejected)
+	case r.Partitions == 0:
+		return "nothing to replay: raw (the source, in a stream without raw) has no records in this range"
+	case r.Windows == 0:
+		return "nothing to replay: all files of this range exist, and recover does not change them"
+	case r.Resent:
+		return fmt.Sprintf("sent %s again, %d rejected\nwarning: this sink cannot skip existing rows, so the destination may have them twice; their record ids are the same", rows, r.Rejected)
+	}
+	text := fmt.Sprintf("replayed %s (existing rows are unchanged): %d previously rejected and now written, %d rejected", rows, r.Repaired, r.Rejected)
+	if r.Added != nil {
+		return "added " + plural.Count(*r.Added, "row") + "; " + text
+	}
+	return text
+}
+
+func describeOpenRejects(open *int64) string {
+	switch {
+	case open == nil:
+		return "\nrejected records were not counted; see `twgd quarantine causes`"
+	case *open > 0:
+		return "\nthe sink still lacks " + plural.Count(*open, "rejected record") + " of this range; see `twgd quarantine causes`"
+	}
+	return ""
 }
 
 // call is Client.Call with typed progress steps.

@@ -19,7 +19,7 @@ type credentials struct{ source, registry, sinks, queries, cluster bool }
 // credentialsOf returns the credentials that a command uses.
 func credentialsOf(cmd *cobra.Command) credentials {
 	switch strings.TrimPrefix(cmd.CommandPath(), "twgd ") {
-	case "raw ls", "raw verify", "quarantine ls", "quarantine cat", "columns show", "columns accept", "columns decline", "sink accept-rejects", "sink keep-earlier-rows", "sink pause", "sink resume", "leave":
+	case "raw ls", "raw verify", "quarantine ls", "quarantine cat", "quarantine causes", "columns show", "columns accept", "columns decline", "sink accept-rejects", "sink keep-earlier-rows", "sink pause", "sink resume", "leave":
 		return credentials{}
 	case "raw cat":
 		return credentials{registry: cmd.Flags().Changed("decode")}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline"
+)
+
+// withRejects runs a node whose four sinks have each rejected offsets 1 and 2 for a rule, and 3 as malformed.
+// Offset n has a timestamp on January n+1.
+func (l *lab) withRejects() (file string, stop func()) {
+	file = l.dir + "/one.yaml"
+	l.replaceFile(file, fmt.Sprintf(`
+node: {id: one, data_dir: %[1]s/one, http: "127.0.0.1:0"}
+streams:
+  - name: orders
+    source: {kafka: {brokers: [%[2]q], partitions: {orders: [0]}}}
+    raw: {to: "file://%[1]s/raw", flush: {age: 10ms}}
+    decode: {value: {format: json, columns: {n: bigint}}}
+    tables: [{name: t, sql: select n from orders, expect: {small: n < 10}}]
+    sinks:
+      - {name: lake, from: t, parquet: {to: "file://%[1]s/lake", roll: {age: 1s}}}
+      - {name: delta, from: t, delta: {to: "file://%[1]s/delta"}}
+      - {name: once, from: t, kafka: {brokers: [%[2]q], topic: once, create: true, delivery: exactly_once}}
+      - {name: copy, from: t, kafka: {brokers: [%[2]q], topic: copy, create: true}}
+`, l.dir, l.broker.ListenAddrs()[0]))
+	for i, value := range []string{`{"n":1}`, `{"n":15}`, `{"n":25}`, `{`} {
+		r := &kgo.Record{Value: []byte(value), Timestamp: time.Date(2026, 1, i+1, 12, 0, 0, 0, time.UTC)}
+		l.must(l.client.ProduceSync(l.Context(), r).FirstErr())
+	}
+	l.wants(exit.Done, []string{"have rejected 3 records so far"}, "run", "--once", "-c", file)
+	stop = l.start(file)
+	l.covered(4)
+	return file, stop
+}
+
+func (l *lab) wantsCauses(file, want string) {
+	l.Helper()
+	s := decode[[]openRejects](l, exit.Done, "quarantine", "causes", "-c", file)[0]
+	got := fmt.Sprint(s.Records)
+	for _, c := range s.Causes {
+		got += fmt.Sprint("; ", c.Records, " ", c.Reason, " ", c.Sinks)
+	}
+	if got != want {
+		l.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestRecoverReportsAndResolvesRejects(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, stop := l.withRejects()
+	l.until("records count once", func() bool { return l.status().Quarantine.Records == 3 })
+	l.wantsCauses(file, "3; 2 dq [copy delta lake once]; 1 decode [copy delta lake once]")
+	l.wants(exit.Done, []string{"small", "/0@1", "`twgd apply`"}, "quarantine", "causes", "-c", file)
+	l.wants(exit.Done, []string{"still lacks 2 rejected records"}, "recover", "orders/lake", "--from", "2026-01-03", "-c", file)
+	l.wants(exit.Done, []string{"no records in this range"}, "recover", "orders/lake", "--from", "2026-02-01", "-c", file)
+	l.wants(exit.Usage, []string{"expected an offset, a date"}, "recover", "orders/lake", "--from", "yesterday", "-c", file)
+	r := decode[pipeline.ReplayResult](l, exit.Done, "recover", "orders/delta", "--from", "0", "--to", "2026-01-03", "-c", file)
+	if r.Added == nil || *r.Added != 0 || r.Rejected != 1 || *r.Open != 1 {
+		t.Errorf("%+v", r)
+	}
+
+	l.edited(file, "n < 10", "n < 30")
+	l.wants(exit.Done, nil, "reload", "-c", file)
+	l.covered(4)
+	for _, want := range []string{"sent 2 previously rejected records, 1 rejected again", "sent 0 previously"} {
+		l.wants(exit.Done, []string{want}, "recover", "orders/once", "--from", "0", "-c", file)
+	}
+	stop()
+	for flags, want := range map[string]int{"--sink once": 1, "--sink once --all": 3, "--sink delta": 3, "--sink delta --all": 4} {
+		if out := l.wants(exit.Done, nil, strings.Fields("quarantine cat -c "+file+" "+flags)...); strings.Count(out, "\n") != want {
+			t.Errorf("%s: want %d lines:\n%s", flags, want, out)
+		}
+	}
+	const left = "3; 2 dq [copy delta lake]; 1 decode [copy delta lake once]"
+	l.wantsCauses(file, left)
+	l.must(os.RemoveAll(l.dir + "/one")) // with the quarantine
+	l.wantsCauses(file, left)
+	l.wants(exit.Audit, []string{"sink once has rejected 1 record"}, "audit", "--strict", "-c", file)
+}

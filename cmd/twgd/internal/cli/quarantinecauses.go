@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+func (prog *Program) quarantineCauses() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "causes -c FILE", Short: "List the open rejects of all sinks by cause",
+		Long:    "Lists the records that a sink has rejected and still lacks, once for each cause. With -o json, it lists all their offsets.",
+		Example: "  twgd quarantine causes -c twgd.yaml",
+		Args:    usage(cobra.NoArgs),
+	}
+	file, stream := configFlag(cmd), streamFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		cfg, err := prog.loadForStream(cmd, *file, *stream)
+		if err != nil {
+			return err
+		}
+		streams, err := chosen(cfg, *stream)
+		if err != nil {
+			return err
+		}
+		all := []openRejects{}
+		var failed error
+		for _, s := range streams {
+			if found, err := findCauses(cmd.Context(), s); err != nil {
+				failed = cmp.Or(failed, fmt.Errorf("stream %s: %w", s.DisplayName(), err))
+			} else {
+				all = append(all, found)
+			}
+		}
+		return errors.Join(failed, show(cmd, all, func(to io.Writer) error { return writeCauses(to, all) }))
+	}
+	return cmd
+}
+
+// openRejects is a stream in `quarantine causes`.
+type openRejects struct {
+	Stream  string         `json:"stream"`
+	Records int64          `json:"records"`
+	Causes  []*rejectCause `json:"causes"` // most frequent first
+
+	retry string // the command
+}
+
+type rejectCause struct {
+	Reason  string                   `json:"reason"`
+	Detail  string                   `json:"detail"` // empty if the quarantine lacks the records
+	Sinks   []string                 `json:"sinks"`
+	Records int64                    `json:"records"`
+	Offsets map[string][]record.Span `json:"offsets"` // by partition
+
+	records recordSet
+}
+
+type recordSet map[record.Partition]record.SpanSet
+
+func (r recordSet) add(p record.Partition, s record.Span) {
+	set := r[p]
+	set.Add(s)
+	r[p] = set
+}
+
+func (r recordSet) count() (n int64) {
+	for _, set := range r {
+		n += set.Len()
+	}
+	return n
+}
+
+// causeTally groups rejects by reason and detail.
+type causeTally struct {
+	causes map[[2]string]*rejectCause
+	bySink map[string]recordSet
+	all    recordSet
+}
+
+// add counts the offsets that have no cause in this sink yet.
+func (t *causeTally) add(sink, reason, detail string, p record.Partition, offsets record.Span) {
+	if t.bySink[sink] == nil {
+		t.bySink[sink] = recordSet{}
+	}
+	for _, span := range t.bySink[sink][p].Missing(offsets) {
+		c := t.causes[[2]string{reason, detail}]
+		if c == nil {
+			c = &rejectCause{Reason: reason, Detail: detail, records: recordSet{}}
+			t.causes[[2]string{reason, detail}] = c
+		}
+		if i, found := slices.BinarySearch(c.Sinks, sink); !found {
+			c.Sinks = slices.Insert(c.Sinks, i, sink)
+		}
+		for _, set := range []recordSet{c.records, t.bySink[sink], t.all} {
+			set.add(p, span)
+		}
+	}
+}
+
+// addLogged counts offsets of which the quarantine may have no row for this sink. They take the detail of another
+// sink that has rejected them for the same reason.
+func (t *causeTally) addLogged(sink, reason string, p record.Partition, offsets record.SpanSet) {
+	offsets = offsets.Difference(t.bySink[sink][p])
+	for _, c := range t.causes {
+		if c.Reason == reason && reason != sinks.ReasonSink {
+			for _, span := range c.records[p].Intersection(offsets).Spans() {
+				t.add(sink, reason, c.Detail, p, span)
+			}
+		}
+	}
+	for _, span := range offsets.Spans() {
+		t.add(sink, reason, "", p, span)
+	}
+}
+
+func (t *causeTally) sorted() []*rejectCause {
+	list := []*rejectCause{}
+	for _, c := range t.causes {
+		c.Records, c.Offsets = c.records.count(), map[string][]record.Span{}
+		for p, set := range c.records {
+			c.Offsets[p.Path()] = set.Spans()
+		}
+		list = append(list, c)
+	}
+	slices.SortFunc(list, func(a, b *rejectCause) int {
+		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Detail, b.Detail))
+	})
+	return list
+}
+
+// findCauses takes the records from the reject log, which is complete, and their details from the quarantine.
+func findCauses(ctx context.Context, s *pipeline.Config) (openRejects, error) {
+	logged, err := readRejects(ctx, s, s.SinkNames())
+	if err != nil {
+		return openRejects{}, err
+	}
+	t := causeTally{causes: map[[2]string]*rejectCause{}, bySink: map[string]recordSet{}, all: recordSet{}}
+	names := map[string]string{}
+	for i := range s.Sinks {
+		names[s.Sinks[i].Name] = s.Sinks[i].DisplayName()
+	}
+	b, files, err := openQuarantine(ctx, s, "", time.Time{})
+	if err == nil {
+		defer b.Close()
+		err = eachOpen(ctx, b, files, logged, func(r *quarantine.Row) error {
+			if len(logged[r.Sink][r.Partition].Logged) > 0 {
+				t.add(names[r.Sink], r.Reason, r.Detail, r.Partition, spanOfRow(r))
+			}
+			return nil
+		})
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the quarantine may be on another host
+		return openRejects{}, err
+	}
+	for sink, partitions := range logged {
+		for p, r := range partitions {
+			for _, reason := range slices.Sorted(maps.Keys(r.Logged)) {
+				t.addLogged(names[sink], reason, p, r.Logged[reason].Difference(r.Resolved))
+			}
+		}
+	}
+	out := openRejects{s.DisplayName(), t.all.count(), t.sorted(), "`twgd apply`"}
+	if s.Sole() {
+		out.retry = "`twgd recover` for these offsets"
+	}
+	return out, nil
+}
+
+func writeCauses(to io.Writer, streams []openRejects) error {
+	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
+	for _, s := range streams {
+		fmt.Fprintf(w, "%s: %s\n", s.Stream, plural.Count(s.Records, "rejected record"))
+		if s.Records == 0 {
+			continue
+		}
+		fmt.Fprintln(w, "  records\tsinks\tfirst\tcause")
+		for _, c := range s.Causes {
+			p := slices.Min(slices.Collect(maps.Keys(c.Offsets)))
+			fmt.Fprintf(w, "  %d\t%s\t%s@%d\t%s: %s\n", c.Records, strings.Join(c.Sinks, ", "), termtext.Line(p), c.Offsets[p][0].From,
+				c.Reason, termtext.Line(cmp.Or(c.Detail, "(not in the quarantine)")))
+		}
+		fmt.Fprintf(w, "  Fix the causes, then run %s.\n", s.retry)
+	}
+	return w.Flush()
+}
