@@ -40,7 +40,7 @@ func (b *Batch) CheckIndex(indexed bool) error {
 	if len(b.Records) == 0 || indexed == (b.Index() != nil) {
 		return nil
 	}
-	return &Error{Kind: Blocked, Reason: fmt.Sprintf("the rows at %v of %v are identified by %s, but the sink's by %s: restore the query, or add a sink with a new name and destination",
+	return &Error{Kind: Blocked, Reason: fmt.Sprintf("the rows at %v of %v are identified by %s, but the sink's by %s: restore the query, or run `twgd apply`",
 		b.Span, b.Partition, RowKey(!indexed), RowKey(indexed))}
 }
 

@@ -5,7 +5,7 @@ import "fmt"
 
 // Remedy ends every message about such rows.
 const Remedy = "if that is intended, set allow_merges: true; " +
-	"otherwise give the sink a new name and table, with a key that identifies a row, and {topic} in the table's name if topics differ"
+	"otherwise set a key that identifies a row, put {topic} in the table's name if topics differ, and run `twgd apply`"
 
 // Describe returns the warning about a number of such rows.
 func Describe(rows int64) string {

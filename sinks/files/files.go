@@ -114,11 +114,11 @@ func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*lake.Sink, erro
 	if err != nil {
 		return nil, err
 	}
-	f := &format{Format: files}
+	f := &format{Format: files, bucket: bucket}
 	f.sink = lake.New(lake.Options{Kind: "files", Target: string(c.To), Bucket: bucket, Stream: d.Stream, Suffix: files.Suffix(),
 		Typed: c.Typed(), Indexed: d.Indexed, Volatile: c.volatile, Retain: time.Duration(c.Retain), ReadOnly: d.ReadOnly, Log: d.Log,
 		By: by, SpoolDir: d.SpoolDir, SpillMemory: min(max(d.Queue/16, 512<<10), 16<<20)}, f)
-	f.sink.Resumes = d.Resumes
+	f.sink.Name, f.sink.Resumes = d.Name, d.Resumes
 	f.sink.UsePolicy(c.metadata())
 	return f.sink, nil
 }
@@ -126,7 +126,22 @@ func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*lake.Sink, erro
 // format implements lake.Format.
 type format struct {
 	*rowfile.Format
-	sink *lake.Sink
+	sink   *lake.Sink
+	bucket objstore.Bucket
+}
+
+// Open also reads the files that a conversion from another format replaces.
+func (f *format) Open(ctx context.Context, e lake.Entry) (lake.File, error) {
+	_, suffix, _ := strings.Cut(e.Key[strings.LastIndexByte(e.Key, '-')+1:], ".")
+	name, packed, _ := strings.Cut(suffix, ".")
+	if !f.sink.Converting() || rowfile.Compressions(name) == nil {
+		return f.Format.Open(ctx, e)
+	}
+	former, err := rowfile.New(rowfile.Options{Bucket: f.bucket, Format: name, Compression: map[string]string{"gz": "gzip", "zst": "zstd"}[packed]})
+	if err != nil {
+		return nil, err
+	}
+	return former.Open(ctx, e)
 }
 
 func (f *format) Prepare(ctx context.Context) error { return f.sink.Claim(ctx) }

@@ -116,7 +116,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if err != nil {
 		return nil, errors.Join(err, bucket.Close())
 	}
-	s.lake.Resumes = d.Resumes
+	s.lake.Name, s.lake.Resumes = d.Name, d.Resumes
 	s.lake.UsePolicy(c.metadata())
 	if c.Glue.Database != "" {
 		s.useGlue(c.Glue, to)

@@ -32,6 +32,7 @@ type diagnosis struct {
 
 	table    *table // its others has all columns; nil if the sink has never written it
 	missing  bool
+	former   string // the table that has the rows of a missing one, if the name with {topic} was edited
 	hasRows  bool
 	primary  []string
 	unique   [][]string
@@ -93,8 +94,13 @@ func (d *diagnosis) examine(ctx context.Context, ss *session) error {
 		return err
 	}
 	if d.missing = len(rows) == 0; d.missing {
-		if d.Damage = []string{fmt.Sprintf("table %s is missing", t.name)}; !o.Create {
-			d.Refusal = d.Damage[0] + "; create it again, or set create: true"
+		if d.former == "" {
+			d.Damage = []string{fmt.Sprintf("table %s is missing", t.name)}
+		} else {
+			d.Changes = []string{fmt.Sprintf("table %s takes the place of %s; drop that afterwards, because `twgd forget` no longer reaches it", t.name, d.former)}
+		}
+		if !o.Create {
+			d.Refusal = fmt.Sprintf("table %s is missing; create it, or set create: true", t.name)
 		}
 		return nil
 	}
@@ -135,7 +141,24 @@ func (d *diagnosis) readCoverage(ctx context.Context, ss *session) error {
 			d.table = t
 		}
 	}
+	if err != nil || d.table != nil || s.topic == "" {
+		return err
+	}
+	rows, err := ss.query(ctx, "SELECT table_name FROM "+t.coverage.sql()+d.ofTopics(t)+" AND table_name <> $1 AND to_regclass($2) IS NULL LIMIT 1", n.table, n.sql())
+	if len(rows) > 0 {
+		d.table, d.former = t, string(rows[0][0])
+	}
 	return err
+}
+
+// ofTopics returns the WHERE clause for the sink's coverage of the table's topics.
+func (d *diagnosis) ofTopics(t *table) string {
+	var topics []string
+	for _, p := range d.partitions {
+		topics = append(topics, literal(p.Topic))
+	}
+	return fmt.Sprintf(" WHERE stream_id = %s AND stream = %s AND sink = %s AND topic IN (%s)",
+		literal(t.stream), literal(d.sink.opts.Stream), literal(d.sink.opts.Sink), strings.Join(slices.Compact(topics), ", "))
 }
 
 // coverageOfTable reads the sink's rows in the order in which commits lock them.
@@ -287,7 +310,7 @@ func (d *diagnosis) mend(ctx context.Context) error {
 	s, t := d.sink, d.table
 	script := "SET LOCAL lock_timeout = '5s'; "
 	if d.missing {
-		script += s.opts.tableDDL(t.name)
+		script += s.opts.tableDDL(t.name) + "UPDATE " + t.coverage.sql() + " SET table_name = " + literal(t.name.table) + d.ofTopics(t) + "; "
 	}
 	for _, c := range d.lacks {
 		script += addColumnsSQL(t, []target{c}) + "; "

@@ -14,7 +14,8 @@ func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err erro
 	t, o := d.table, d.sink.opts
 	results, err := ss.batch(ctx,
 		sql("SELECT stream, sink FROM "+t.coverage.sql()+" WHERE table_name = $1 AND spans <> '{}' AND (stream, sink) <> ($2, $3) LIMIT 1", t.name.table, o.Stream, o.Sink),
-		sql("SELECT conname, conrelid::regclass FROM pg_catalog.pg_constraint WHERE confrelid = $1::regclass LIMIT 1", t.name.sql()))
+		sql("SELECT conname, conrelid::regclass FROM pg_catalog.pg_constraint WHERE confrelid = $1::regclass LIMIT 1", t.name.sql()),
+		sql("SELECT 1 WHERE has_table_privilege($1, 'DELETE') AND has_schema_privilege($2, 'CREATE')", t.coverage.sql(), t.name.schema))
 	if err != nil {
 		return err
 	}
@@ -22,6 +23,8 @@ func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err erro
 	switch writers, references := results[0].Rows, results[1].Rows; {
 	case !o.Create || !t.owned:
 		why = "set create: true and let the user own it"
+	case len(results[2].Rows) == 0:
+		why = "grant CREATE on its schema, and DELETE on " + coverageTable
 	case len(writers) > 0:
 		why = fmt.Sprintf("sink %s/%s has written to it too; undo the edit", writers[0][0], writers[0][1])
 	case len(references) > 0:
@@ -36,10 +39,14 @@ func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err erro
 	return nil
 }
 
+func (d *diagnosis) hasOffsets() bool {
+	return d.has(names[colTopic]) && d.has(names[colPartition]) && d.has(names[colOffset])
+}
+
 // losses describes the rows that raw cannot reproduce.
 func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err error) {
 	t := d.table
-	countable := d.has(names[colTopic]) && d.has(names[colPartition]) && d.has(names[colOffset])
+	countable := d.hasOffsets()
 	var ends [][][]byte // read before raw, so that rows which arrive meanwhile do not count
 	if countable {
 		if ends, err = ss.scan(ctx, sql("SELECT __kafka_topic, __kafka_partition, max(__kafka_offset) FROM "+t.name.sql()+" GROUP BY 1, 2")); err != nil {
@@ -99,7 +106,7 @@ func (w *swap) checkLosses(ctx context.Context, ss *session) error {
 			valuable += " OR t." + quote(name) + " IS NOT NULL"
 		}
 	}
-	if w.has(names[colID]) && w.hasRows && w.sink.opts.Latest == nil { // a copy of a row under another id
+	if w.has(names[colID]) && w.hasOffsets() && w.sink.opts.Latest == nil { // a copy of a row under another id
 		valuable += " OR t._twg_record_id IN (SELECT o._twg_record_id FROM " + w.table.name.sql() + " o JOIN " + w.stage.name.sql() +
 			" s USING (__kafka_topic, __kafka_partition, __kafka_offset) GROUP BY 1 HAVING bool_and(o._twg_record_id <> s._twg_record_id))"
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// Erasures returns the requests to forget records, or ErrForgetting if one has yet to find its records. An open
-// request that has found them all may be waiting for a damaged sink, so a rebuild runs, and leaves those records out.
+// Erasures returns the requests to forget records, or ErrForgetting if no node has started on one. A request that
+// has found records may be waiting for a damaged sink, so a rebuild runs, and leaves those records out. The request's
+// last step, which waits for the lease, removes the rows of any that it finds later.
 func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
 	all, err := forget.List(ctx, bucket, stream)
 	if err != nil {
@@ -24,7 +25,7 @@ func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partit
 			if err != nil {
 				return nil, err
 			}
-			if is.Step == forget.Searching || is.Step != forget.Done && is.Next < is.End {
+			if is.Step == forget.Searching && is.Batches == 0 {
 				return nil, ErrForgetting
 			}
 		}

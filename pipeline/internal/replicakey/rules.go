@@ -62,20 +62,20 @@ func (r replica) refusal(t sources.Table, written []sources.Table) string {
 	if slices.ContainsFunc(written, func(w sources.Table) bool { return w.Topic == t.Topic }) {
 		return ""
 	}
-	others, fresh := written, "give the sink a new name and table, and "
+	others, then := written, ", and run `twgd apply`"
 	if len(written) == 0 {
-		others, fresh = r.tables, ""
+		others, then = r.tables, ""
 	}
 	const intended = "; if that is intended, set allow_merges: true"
 	mixed := slices.ContainsFunc(written, func(w sources.Table) bool { return r.unrelated(w, written) != "" })
 	if other := r.unrelated(t, others); other != "" && !mixed {
 		return fmt.Sprintf("the source tables %s and %s have different columns but get one table, where rows with equal keys would replace each other%s; "+
-			"otherwise %sput {topic} in the table's name, without a rename_topic that makes them equal", t.Topic, other, intended, fresh)
+			"otherwise put {topic} in the table's name, without a rename_topic that makes them equal%s", t.Topic, other, intended, then)
 	}
 	wider := slices.IndexFunc(t.Unique, func(index []string) bool { return contains(index, r.key) })
 	if wider >= 0 && r.mayRepeat(t) && !slices.ContainsFunc(written, r.mayRepeat) {
-		return fmt.Sprintf("key (%s) is only a part of the unique key (%s) of source table %s, so its rows would replace each other%s; otherwise %sset key: [%[2]s]",
-			list(r.key), list(t.Unique[wider]), t.Topic, intended, fresh)
+		return fmt.Sprintf("key (%s) is only a part of the unique key (%s) of source table %s, so its rows would replace each other%s; otherwise set key: [%[2]s]%[5]s",
+			list(r.key), list(t.Unique[wider]), t.Topic, intended, then)
 	}
 	return ""
 }

@@ -32,7 +32,7 @@ func TestOnlyNewMergesThatTheCatalogShowsAreRefused(t *testing.T) {
 		want        string
 	}{
 		"unrelated tables":          {"", "id|total,id|mail", 0, "different columns"},
-		"unrelated table added":     {"", "id|total,id|mail", 1, "a new name and table"},
+		"unrelated table added":     {"", "id|total,id|mail", 1, "run `twgd apply`"},
 		"already merged":            {"", "id|total,id|mail", 2, ""},
 		"added to unrelated ones":   {"", "id|total,id|mail,id|text", 2, ""},
 		"shard with a new column":   {"", "id|total,id|total tax", 0, ""},

@@ -150,7 +150,7 @@ func (s *Sink) readManifest(ctx context.Context, p record.Partition, span record
 	}
 	periods, err := s.by.parseManifest(body)
 	if err != nil {
-		return nil, Blocked(fmt.Sprintf("the manifest %s is corrupt (%v): run `twgd audit --values` and then `twgd apply`", key, err))
+		return nil, Blocked(fmt.Sprintf("the manifest %s is corrupt (%v): %s", key, err, s.rebuildAdvice(p, span)))
 	}
 	return periods, nil
 }

@@ -38,6 +38,11 @@ func Differs(format string, args ...any) error {
 	return repairable(difference(fmt.Sprintf(format, args...)), "undo the edit, or run `twgd apply` to convert the files")
 }
 
+// rebuildAdvice names the command for damage that leaves all rows readable, and so escapes an audit.
+func (s *Sink) rebuildAdvice(p record.Partition, span record.Span) string {
+	return fmt.Sprintf("to replace it, run `twgd sink rebuild %s/%s --topic %s --from %d --to %d`", s.options.Stream, s.Name, p.Topic, span.From, span.To)
+}
+
 // conversionKey exists while the folder has files of two forms. Earlier releases take it for another format's marker.
 func (s *Sink) conversionKey() string { return s.options.Stream + "/" + formatMarker + "-converting" }
 

@@ -109,10 +109,6 @@ type oldRows struct {
 
 // read adds the rows of a file, and returns the number of its erased rows. Only the store can make it fail.
 func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ error) {
-	if !strings.HasSuffix(e.Key, s.options.Suffix) {
-		o.unreadable = true
-		return 0, nil
-	}
 	before := len(o.ids)
 	f, err := s.format.Open(ctx, e)
 	if err == nil {

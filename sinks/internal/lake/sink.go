@@ -63,6 +63,8 @@ type RollConfig struct {
 type Sink struct {
 	// Resumes is as in sinks.Deps, and may be nil. Set it before Open.
 	Resumes func(context.Context) (bool, error)
+	// Name is that of the sink, for messages.
+	Name string
 	// Cataloged means that a catalog has the partitioning too, so that it cannot be converted.
 	Cataloged bool
 
@@ -552,7 +554,7 @@ func (s *Sink) check(ctx context.Context, key string, want Footer) (int64, error
 		want.Rows = r.footer.Rows
 	}
 	if !r.footer.standsFor(want) {
-		return 0, Blocked(fmt.Sprintf("%s already exists with different content: found %s; expected %s", key, r.footer, want))
+		return 0, Blocked(fmt.Sprintf("%s already exists with different content: found %s; expected %s; %s", key, r.footer, want, s.rebuildAdvice(want.Partition, want.Span)))
 	}
 	return e.Size, nil
 }
