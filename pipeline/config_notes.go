@@ -2,12 +2,12 @@ package pipeline
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sources"
@@ -16,24 +16,19 @@ import (
 // warningsTimeout limits how long Warnings waits for raw, and KeyWarnings for the source.
 const warningsTimeout = 10 * time.Second
 
-// Warnings describes the declared columns that have no effect. It reads the stored columns in raw.
+// Warnings describes the edits and findings that wait for `twgd apply`. It connects only to raw's bucket.
 func (s *Config) Warnings(ctx context.Context) (out []string) {
-	if len(s.Decode.Value.Columns) == 0 || MustExist(s.Raw.To, "raw") != nil {
+	if MustExist(s.Raw.To, "raw") != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()
-	var found []string
-	raw, err := objstore.Open(ctx, string(s.Raw.To), objstore.Options{})
-	if err == nil {
-		found, err = s.Decode.Ineffective(ctx, raw, s.Name)
-		err = errors.Join(err, raw.Close())
-	}
-	for _, text := range found {
-		out = append(out, fmt.Sprintf("stream %s: %s; the declaration has no effect until you run `twgd columns retype`", s.Name, termtext.Line(text)))
+	steps, err := s.storedSteps(ctx)
+	for _, text := range change.Warnings(steps) {
+		out = append(out, "stream "+s.DisplayName()+": "+termtext.Line(text))
 	}
 	if err != nil {
-		out = append(out, fmt.Sprintf("stream %s: declared columns were not compared with existing ones: %s", s.Name, objstore.Describe(err)))
+		out = append(out, fmt.Sprintf("stream %s: the configuration was not compared with the stored state: %s", s.Name, objstore.Describe(err)))
 	}
 	return out
 }

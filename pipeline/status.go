@@ -42,6 +42,9 @@ type Status struct {
 
 	Tables []tables.Status `json:"tables,omitempty"` // derived tables
 
+	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
+	Pending []string `json:"pending_steps,omitempty"`
+
 	// Unchecked is true if raw could not be checked for partitions that no reachable node accounts for.
 	Unchecked bool `json:"unchecked,omitempty"`
 
@@ -224,6 +227,9 @@ func (s *Stream) Status() Status {
 	st := s.reading(o, why)
 	if o != nil {
 		s.addSinks(&st, o)
+		if pending := o.pending.Load(); pending != nil {
+			st.Pending = *pending
+		}
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 	} else {
 		state := "live"

@@ -49,6 +49,9 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		for j := range n.Sinks {
 			out.joinSink(&n.Sinks[j], n, len(all) > 1)
 		}
+		if len(n.Pending) > len(out.Pending) {
+			out.Pending = n.Pending
+		}
 		out.Tables = tables.Merge(out.Tables, n.Tables)
 	}
 	for i := range out.Sinks {

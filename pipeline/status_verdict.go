@@ -28,6 +28,9 @@ const (
 
 func (st *Status) verdict() Verdict {
 	v := st.ofFlow()
+	if len(st.Pending) > 0 {
+		v.Text += "; a change is pending, see `twgd plan`"
+	}
 	for _, k := range st.Sinks {
 		if k.Merged > 0 && (v.Level == good || v.Level == work) {
 			return Verdict{warn, fmt.Sprintf("the key of sink %s does not identify a row (merged rows: %d); %s", k.Name, k.Merged, v.Text)}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
@@ -51,6 +52,8 @@ type openStream struct {
 	notices *notice.Board // nil if polls cost no request
 	dropped sync.Map      // partitions of which raw has nothing left that this process has to delete
 	shared  bool          // other nodes recover too, under leases that they share
+
+	pending atomic.Pointer[[]string] // see Status.Pending
 
 	forgetter *forget.Worker
 	trimming  sync.Mutex // held during a round of retention
@@ -143,7 +146,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	}
 	_, exclusive := o.bucket.Local()
 	exclusive = exclusive && !s.cfg.Raw.Shared
-	o.shared = !exclusive && (s.opt.Shared || !s.opt.Ingest)
+	o.shared = !exclusive && (s.opt.Shared || !s.opt.Ingest) && !s.opt.fillsOnly()
 	if _, local := o.bucket.Local(); !local {
 		if o.notices = s.opt.Notices; o.notices == nil && !o.shared {
 			o.notices = notice.Standalone(func() bool { return o.raw.Alone() })
@@ -159,9 +162,6 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		return nil, err
 	}
 	o.misfits = misfits.NewLedger(misfits.Store{Bucket: o.bucket, Stream: s.cfg.Name, Notices: o.notices}, s.opt.client(), s.log)
-	if err := s.cfg.checkFormerTables(ctx, o.bucket); err != nil {
-		return nil, err
-	}
 	if o.tables, err = s.cfg.openTables(o.bucket, o.raw, false); err != nil {
 		return nil, fmt.Errorf("stream %s %w to start: %w", s.cfg.Name, ErrRefused, err)
 	} else if o.tables != nil {
@@ -178,6 +178,9 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		if err := s.openLane(ctx, o, &s.cfg.Sinks[i]); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.recordSettings(ctx, o); err != nil {
+		return nil, err
 	}
 	o.pauses = &pause.Follower{Bucket: o.bucket, Stream: s.cfg.Name, Lanes: o.lanes, Notices: o.notices, Log: s.log}
 	if err := o.pauses.Apply(ctx); err != nil {
@@ -208,7 +211,7 @@ func (s *Stream) schemaKeeper(bucket objstore.Bucket) *schema.Keeper {
 // openRaw opens raw and, if the node ingests, the source. A node that only recovers writes no records,
 // but it takes over partitions that no node reads any more.
 func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (err error) {
-	if !s.opt.Ingest && exclusive {
+	if !s.opt.Ingest && exclusive && !s.opt.fillsOnly() {
 		return fmt.Errorf("stream %s %w to start: a node in recovery mode needs a shared raw store, and only one process can use %s",
 			s.cfg.Name, ErrRefused, s.cfg.Raw.To)
 	}

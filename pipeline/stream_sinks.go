@@ -105,6 +105,9 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Values:       values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
+	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
+		return err
+	}
 	if o.relay != nil {
 		options.Moved, options.Prompt = o.relay.Notify, s.cfg.perRecord()
 	} else {

@@ -7,32 +7,27 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// checkFormerTables refuses a sink that has taken a derived table, and is now configured to take records.
-func (s *Config) checkFormerTables(ctx context.Context, bucket objstore.Bucket) error {
-	for i := range s.Sinks {
-		if why, err := s.refuseFormerTable(ctx, bucket, &s.Sinks[i]); err != nil {
-			return err
-		} else if why != "" {
-			return fmt.Errorf("stream %s %w to start: %s", s.Name, ErrRefused, why)
-		}
+// holdFormerTable blocks a sink that has taken a derived table, and is now configured to take records.
+// A single load is refused instead.
+func (s *Stream) holdFormerTable(ctx context.Context, bucket objstore.Bucket, k *SinkConfig, opt *lane.Options) error {
+	if s.cfg.TableOf(k) != "" {
+		return nil
 	}
+	if had, err := tables.HasPlans(ctx, bucket, s.cfg.Name, k.Name); err != nil || !had {
+		return err
+	}
+	why := "sink " + k.Name + " has rows of a derived table; restore its from, or run `twgd apply` to rewrite them"
+	if s.opt.Once || s.cfg.Sole() {
+		return fmt.Errorf("stream %s %w to start: %s", s.cfg.Name, ErrRefused, why)
+	}
+	opt.AdmitTopic = func(context.Context, record.Partition) error { return &sinks.Error{Kind: sinks.Blocked, Reason: why} }
 	return nil
-}
-
-// refuseFormerTable returns why a sink cannot take the stream's records, or "".
-func (s *Config) refuseFormerTable(ctx context.Context, bucket objstore.Bucket, k *SinkConfig) (string, error) {
-	if s.TableOf(k) != "" {
-		return "", nil
-	}
-	if had, err := tables.HasPlans(ctx, bucket, s.Name, k.Name); err != nil || !had {
-		return "", err
-	}
-	return "sink " + k.Name + " has rows of a derived table; restore its from, or give it a new name and a new destination", nil
 }
 
 // derivation is the derived tables of an open stream. It is nil if there are none.
@@ -107,7 +102,7 @@ func (s *Stream) switchPlans(o *openStream) func(context.Context, record.Partiti
 				return err
 			}
 			if switched {
-				s.log.Info("edited query takes effect; `twgd sink rebuild` applies it to earlier records", "sink", l.Name(), "partition", p.String(), "from", next, "event", true)
+				s.log.Info("edited query takes effect; `twgd apply` applies it to earlier records", "sink", l.Name(), "partition", p.String(), "from", next, "event", true)
 			}
 		}
 		return nil

@@ -54,7 +54,7 @@ type RebuildResult struct {
 // Rebuild makes a sink equal to a fresh load of raw, even if it is damaged or was written with other options. Nodes may
 // be running. It returns a *RequestError if it refuses to start or has to yield, and can be repeated after any error.
 func (s *RawReader) Rebuild(ctx context.Context, sink string, o RebuildOptions) (RebuildResult, error) {
-	return s.rebuildSink(ctx, sink, rebuildRequest{RebuildOptions: o, Token: o.ConfigHash, InPlace: true})
+	return s.rebuildAndSettle(ctx, sink, rebuildRequest{RebuildOptions: o, Token: o.ConfigHash, InPlace: true})
 }
 
 // rebuildRequest describes the rebuild of one sink.

@@ -114,7 +114,7 @@ func (r *retyper) findColumn(ctx context.Context) error {
 		}
 	}
 	if len(r.stored) == 0 {
-		return &RequestError{Text: fmt.Sprintf("no top-level column %q found; `twgd columns show` lists the columns; to add one, declare it in decode.value.columns and run `twgd sink rebuild`", r.field.Name)}
+		return &RequestError{Text: fmt.Sprintf("no top-level column %q found; `twgd columns show` lists the columns; to add one, declare it in decode.value.columns and run `twgd apply`", r.field.Name)}
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (r *retyper) check(ctx context.Context) (refusal error) {
 	if _, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return yielded(err)
 	}
-	trial := retyper{RawReader: &RawReader{Config: r.Config, Raw: r.Raw, Bucket: objstore.Overlay(r.Bucket)}, field: r.field, stored: r.stored}
+	trial := retyper{RawReader: r.dryRun(), field: r.field, stored: r.stored}
 	if err := trial.storeType(ctx); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (r *retyper) rebuildSinks(ctx context.Context) error {
 	all := &r.result
 	all.Complete = true
 	for _, c := range r.typedSinks() {
-		one, err := r.rebuildSink(ctx, c.Name, r.request)
+		one, err := r.rebuildAndSettle(ctx, c.Name, r.request)
 		all.Statements, all.Sinks = append(all.Statements, one.Statements...), append(all.Sinks, one.Sinks...)
 		all.Problems, all.Complete = append(all.Problems, one.Problems...), all.Complete && one.Complete
 		if err != nil {

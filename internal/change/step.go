@@ -7,7 +7,6 @@ package change
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -19,7 +18,7 @@ const (
 	Rewrite = "rewrite" // write the rows of a sink again, in one pass
 	Keep    = "keep"    // accept that the existing rows of a sink do not follow an edit
 	Fill    = "fill"    // write the records that a sink has never had
-	Reload  = "reload"  // put the files into effect on the running nodes
+	Inspect = "inspect" // always blocked: a destination cannot be examined
 )
 
 // Phase orders the steps of a stream.
@@ -44,45 +43,43 @@ type Step struct {
 	Loss     []string `json:"loss,omitempty"`     // what it discards that raw cannot reproduce
 	Optional bool     `json:"optional,omitempty"` // it runs with each apply, and does not count as pending
 
-	Outcome string `json:"outcome,omitempty"` // set once it has run
+	// Prerequisite means that the sinks can be planned only after the step has run.
+	Prerequisite bool `json:"prerequisite,omitempty"`
+
+	Stays     []string `json:"not_rewritten,omitempty"` // rows that a Rewrite must leave as they are
+	Meanwhile string   `json:"meanwhile,omitempty"`     // what holds until it has run
+	Outcome   string   `json:"outcome,omitempty"`       // set once it has run
 
 	Phase Phase `json:"-"`
-	// Spans limits a Rewrite. If it is nil, all offsets are rewritten.
-	Spans map[record.Partition]record.SpanSet `json:"-"`
+	Edit  Edit  `json:"-"` // of a Rewrite or a Keep
+	Spans Spans `json:"-"` // of a Rewrite
 	// Run must be safe to repeat.
 	Run func(context.Context) (outcome string, err error) `json:"-"`
 }
+
+// Spans selects offsets. nil selects all.
+type Spans = map[record.Partition]record.SpanSet
 
 // Options are the choices and the surroundings of one plan.
 type Options struct {
 	Range       period.Range // of the records that are rewritten
 	NewRowsOnly bool
+	Partial     bool // accept rows that cannot follow an edit
 	AllowLoss   bool
 
 	Nodes    Nodes
-	Findings []Finding // set while the facts are gathered
-	SpoolDir string
+	Findings []Finding // about raw; set while the facts are gathered
 	Progress func(text string)
 	Log      *slog.Logger
 }
 
 // Nodes reaches the nodes that run a stream. Its functions do nothing if there are none.
 type Nodes struct {
-	Running bool     // a node runs the stream, or will after a reload
-	Stale   []string // nodes that have the files, and have not loaded them
-	Refusal string   // why the nodes prevent all changes
+	Running bool   // a node runs the stream, or will after a reload
+	Local   string // the id of this machine's node
 
-	Reload     func(context.Context) error
+	Blocked    func(ctx context.Context, sinks []string) (reason string)
+	Reload     func(context.Context) error // puts their files into effect
 	Reopen     func(context.Context) error // restarts the stream
 	SyncCounts func(context.Context)
-}
-
-// Finding is what is stored of an audit's finding. It has no keys or values.
-type Finding struct {
-	Kind      string       `json:"kind"`
-	Sink      string       `json:"sink,omitempty"`
-	Topic     string       `json:"topic,omitempty"`
-	Partition *int32       `json:"partition,omitempty"`
-	Span      *record.Span `json:"span,omitempty"`
-	At        time.Time    `json:"at"` // when the audit began
 }

@@ -45,7 +45,7 @@ func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, erro
 		return nil, err
 	}
 	if other := d.ineffective(t.shape); len(other) > 0 {
-		d.warn(t, "declared type has no effect on an existing column; run twgd columns retype", "columns", strings.Join(other, "; "))
+		d.warn(t, "declared type has no effect on an existing column; run twgd apply", "columns", strings.Join(other, "; "))
 	}
 	if t.programs[ref] == nil {
 		for _, text := range s.warnings(d.declaredFor(s), d.Unwrap) {

@@ -73,7 +73,7 @@ func TestRetypeToAList_Long(t *testing.T) {
 	l.stream = fmt.Sprintf(nestedColumns, "json")
 	l.load("a.ndjson", nestedOrders[:strings.Index(nestedOrders, `{"id":4`)])
 	l.stream = fmt.Sprintf(nestedColumns, `"list<text>"`)
-	if out := l.twgd(0, "validate"); !strings.Contains(out, "tags is json, declared list<text>") {
+	if out := l.twgd(0, "validate"); !strings.Contains(out, "tags: json -> list<text>") {
 		t.Errorf("validate does not ask for a retype:\n%s", out)
 	}
 	l.twgd(0, "columns", "retype", "--column", "tags")

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -130,7 +131,7 @@ func conclude(cmd *cobra.Command, reports []audit.Report) error {
 	return nil
 }
 
-// auditStream audits one stream. It opens all stores read-only.
+// auditStream audits one stream. It needs no write access.
 func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ audit.Report, err error) {
 	o.SkipSinks = slices.Clone(o.SkipSinks)
 	for i, name := range o.SkipSinks {
@@ -144,5 +145,13 @@ func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ au
 		return audit.Report{}, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	return r.Audit(ctx, o)
+	began := time.Now()
+	found, err := r.Audit(ctx, o)
+	if err != nil {
+		return found, err
+	}
+	if err := r.StoreFindings(ctx, &o, &found, began); err != nil {
+		found.Notes = append(found.Notes, "the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw: "+inOneLine(err))
+	}
+	return found, nil
 }

@@ -79,6 +79,7 @@ func damagedExit(err error) error {
 // Main runs the command that the process's arguments name, and exits.
 func (prog *Program) Main() {
 	prog.ownsProcess = true
+	cobra.EnableCommandSorting = false // the help lists commands in the order of their use
 	ctx, stop := untilSignal()
 	cmd := prog.root()
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides
@@ -172,10 +173,11 @@ func (prog *Program) root() *cobra.Command {
 		}
 		cmd.AddCommand(commands...)
 	}
-	section("start", "Get started:", prog.demoCommand(), prog.initCommand(), prog.validateCommand(), prog.testCommand(), prog.configCommand())
-	section("run", "Run a node:", prog.runCommand(), prog.statusCommand(), prog.topCommand(), prog.reloadCommand(), prog.stopCommand())
-	section("inspect", "Inspect data:", prog.auditCommand(), prog.tapCommand(), prog.sqlCommand(), prog.rawCommand(), prog.quarantineCommand())
-	section("change", "Change data:", prog.columnsCommand(), prog.sourceCommand(), prog.sinkCommand(), prog.recoverCommand(), prog.forgetCommand(), prog.migrateCommand())
+	section("main", "Main commands:", prog.initCommand(), prog.runCommand(), prog.statusCommand(), prog.planCommand(), prog.applyCommand(), prog.auditCommand(), prog.forgetCommand())
+	section("start", "Try and check:", prog.demoCommand(), prog.validateCommand(), prog.testCommand(), prog.configCommand())
+	section("run", "Control a node:", prog.topCommand(), prog.reloadCommand(), prog.stopCommand())
+	section("inspect", "Inspect data:", prog.tapCommand(), prog.sqlCommand(), prog.rawCommand(), prog.quarantineCommand())
+	section("change", "Change data:", prog.columnsCommand(), prog.sourceCommand(), prog.sinkCommand(), prog.recoverCommand(), prog.migrateCommand())
 	section("cluster", "Manage a cluster:", prog.joinCommand(), prog.leaveCommand(), prog.membersCommand(), prog.tuneCommand(), prog.backupCommand(), prog.restoreCommand())
 	cmd.AddCommand(prog.versionCommand())
 	return cmd

@@ -199,7 +199,7 @@ func TestReloadWarnsOfAQueryThatDoesNotFit(t *testing.T) {
 	file := l.derivedLake(`sql: "select e from elements"`)
 	l.start(file)
 	l.edited(file, "select e from", "select e + 1 as v from")
-	if out := l.wants(exit.Done, []string{"in effect"}, "reload", "-c", file); strings.Contains(out, "warning") {
+	if out := l.wants(exit.Done, []string{"in effect"}, "reload", "-c", file); strings.Contains(out, "will block") {
 		t.Errorf("got %q for a valid query", out)
 	}
 	l.edited(file, "e + 1", "ee + 1")

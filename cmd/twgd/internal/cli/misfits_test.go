@@ -80,5 +80,5 @@ func TestMisfitsOfARunningNode(t *testing.T) {
 		}
 	}
 	l.edited(file, "others: infer", "others: infer, columns: {paid: text}")
-	l.wants(exit.Done, []string{"warning: stream orders: ", "twgd columns retype"}, "reload", "-c", file)
+	l.wants(exit.Done, []string{"warning: stream orders: ", "twgd apply"}, "reload", "-c", file)
 }

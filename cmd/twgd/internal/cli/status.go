@@ -274,6 +274,9 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 			fmt.Fprintf(to, "  %s: the table has no column for %s\n", k.Name, termtext.Line(strings.Join(k.LeftOut, ", ")))
 		}
 	}
+	for _, line := range s.Pending {
+		fmt.Fprintln(to, "  pending:", termtext.Line(line))
+	}
 	for _, line := range misfitLines(s) {
 		fmt.Fprintln(to, " ", line)
 	}

@@ -81,7 +81,7 @@ type ReloadResult struct {
 	Waiting   []string      `json:"waiting"`             // keys that wait for a restart, from earlier reloads too
 	Restarted []string      `json:"restarted,omitempty"` // streams that had stopped and are running again
 	Failed    []FailedStart `json:"failed,omitempty"`
-	Warnings  []string      `json:"warnings,omitempty"` // declarations that have no effect
+	Warnings  []string      `json:"warnings,omitempty"` // such as edits that wait for an apply
 }
 
 // FailedStart is a stream that is not running after a reload.

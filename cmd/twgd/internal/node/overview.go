@@ -43,6 +43,8 @@ func (n *Node) answer(ctx context.Context, question string) ([]byte, error) {
 		return json.Marshal(statusAnswer{n.Status(), n.agreement.own.Load()})
 	case askReload:
 		return n.answerReload(arguments)
+	case FilesCommand:
+		return n.answerFiles()
 	case askStores:
 		return n.streams.guard.answerStores()
 	case askMarker:

@@ -71,7 +71,7 @@ func (a Change) concerns(s *pipeline.Config) bool {
 }
 
 // judged returns the changes with their effects, or an error if one cannot be made under a running
-// program, or at all under the old name. The location of a store that was refused may be corrected.
+// program. The location of a store that was refused may be corrected.
 func judged(changes []config.Change, refused map[string]error) (out []Change, err error) {
 	for _, c := range changes {
 		a := Change{c, effectOf(c.Path)}
@@ -82,8 +82,11 @@ func judged(changes []config.Change, refused map[string]error) (out []Change, er
 			a.Effect = takesReopening
 		}
 		if a.Effect == impossible && c.How == "changed" {
-			err = errors.Join(err, fmt.Errorf("%s: cannot be changed in place; rename the %s to start over with the new value",
-				c.Path, map[bool]string{true: "sink", false: "stream"}[strings.Contains(c.Path, "].sinks[")]))
+			next := "stop the nodes, copy the store to the new location, and start them"
+			if strings.Contains(c.Path, "].sinks[") {
+				next = "stop the nodes, and run `twgd apply`"
+			}
+			err = errors.Join(err, fmt.Errorf("%s: cannot be changed in place; %s", c.Path, next))
 		}
 		out = append(out, a)
 	}

@@ -49,6 +49,7 @@ func (n *Node) commands() []admin.Command {
 			return out, requestExit(err)
 		}},
 		{Name: ListenersCommand, Reads: true, Handle: n.listeners},
+		{Name: FilesCommand, Handle: n.allFiles},
 		{Name: StreamCommand, Handle: n.relayAction},
 		{Name: "reload", Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
 			result, err := n.Reload(n.options.Load)

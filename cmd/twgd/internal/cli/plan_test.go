@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+// edited is a stream whose NDJSON sink has the first and the third of three records.
+type edited struct {
+	*lab
+	file string
+	stop func()
+}
+
+func newEdited(t *testing.T, edits ...string) *edited {
+	e := &edited{lab: newLab(t)}
+	e.file = e.config("one", "", "")
+	e.replace("parquet: {", "files: {format: ndjson, ", "roll: {", "roll: {rows: 1, ", "    sinks:", `    decode: {value: {format: json, columns: {id: bigint, qty: bigint, email: text}}}
+    tables: [{name: masked, sql: "select * replace (upper(email) as email) from orders"}]
+    sinks:`)
+	e.replace(edits...)
+	e.stop = e.start(e.file)
+	for i, value := range []string{`{"id":1,"qty":1,"email":"a","n":7}`, `{"id":2,"qty":2.5,"email":"b"}`, `{"id":3,"qty":3,"email":"c"}`} {
+		e.produce(value)
+		e.covered(int64(i + 1))
+	}
+	return e
+}
+
+func (e *edited) replace(oldNew ...string) {
+	text, err := os.ReadFile(e.file)
+	e.must(err)
+	e.must(os.WriteFile(e.file, []byte(strings.NewReplacer(oldNew...).Replace(string(text))), 0o644))
+}
+
+func (e *edited) run(code int, command string, texts ...string) {
+	e.Helper()
+	e.wants(code, texts, append(strings.Fields(command), "-c", e.file)...)
+}
+
+// contents returns the files with a suffix below a folder.
+func (e *edited) contents(folder, suffix string) map[string]string {
+	all := map[string]string{}
+	e.must(filepath.WalkDir(filepath.Join(e.dir, folder), func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() || !strings.HasSuffix(path, suffix) {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		all[path] = string(text)
+		return err
+	}))
+	return all
+}
+
+func (e *edited) has(folder, column, want string) {
+	e.Helper()
+	var got []string
+	for _, text := range e.contents(folder, ".ndjson") {
+		for line := range strings.Lines(text) {
+			var row map[string]any
+			e.must(json.Unmarshal([]byte(line), &row))
+			got = append(got, fmt.Sprint(row["id"], "=", row[column]))
+		}
+	}
+	if slices.Sort(got); strings.Join(got, " ") != want {
+		e.Errorf("column %s in %s is %s, want %s", column, folder, got, want)
+	}
+}
+
+func (e *edited) apply(flags string, texts ...string) {
+	e.Helper()
+	e.run(exit.Done, "apply --yes "+flags, texts...)
+	e.run(exit.Done, "plan --check "+flags)
+}
+
+func (e *edited) addSink() {
+	e.replace("sinks: [", `sinks: [{name: copy, files: {format: ndjson, to: "file://`+e.dir+`/copy"}}, `)
+}
+
+func TestApplyEditsAndFillsWithoutANode(t *testing.T) {
+	for flags, raw := range map[string]string{"": "raw: {", "--others-stopped": "raw: {shared: true, "} {
+		e := newEdited(t, "raw: {", raw)
+		e.stop()
+		e.replace("qty: bigint", "qty: double, n: bigint", "name: lake,", "name: lake, from: masked,")
+		e.addSink()
+		before := fmt.Sprint(e.contents("", ""))
+		e.run(exit.Audit, "plan --check "+flags, "column qty: bigint -> double", "from was added", "+ sink copy")
+		e.run(exit.Refused, "apply --yes --new-rows-only "+flags, "omit --new-rows-only")
+		if flags != "" {
+			e.run(exit.Refused, "apply --yes", "--others-stopped")
+		}
+		if fmt.Sprint(e.contents("", "")) != before {
+			t.Error("a plan or a refused apply has changed a file")
+		}
+		e.apply(flags, "3 rows rewritten (1 previously rejected)")
+		e.has("lake", "email", "1=A 2=B 3=C")
+		e.has("lake", "n", "1=7 2=<nil> 3=<nil>")
+		e.has("copy", "qty", "1=1 2=2.5 3=3")
+		e.apply(flags, "Nothing to do")
+		e.start(e.file)
+		e.produce(`{"id":4}`)
+		e.until("the next record", func() bool { return e.status().Sinks[1].Covered == 4 })
+	}
+}
+
+func TestApplyReloadsARunningNode(t *testing.T) {
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	e.replace(" from: masked,", "")
+	e.run(exit.Done, "validate --connect", "from was removed; the sink is blocked until you run `twgd apply`")
+	e.run(exit.Done, "reload", "from was removed; the sink is blocked until you run `twgd apply`")
+	e.produce(`{"id":4,"email":"d"}`)
+	e.until("the block", func() bool { st := e.status(); return st.Sinks[0].State == "blocked" && st.Partitions[0].RawNext == 4 })
+	e.run(exit.Done, "status", "a change is pending", "pending: sink lake")
+	e.has("lake", "email", "1=A 3=C")
+	e.addSink()
+	e.apply("", "reload one")
+	e.has("lake", "email", "1=a 3=c 4=d")
+	e.has("copy", "email", "1=a 3=c 4=d")
+	if pending := e.status().Pending; len(pending) > 0 {
+		t.Errorf("still pending: %q", pending)
+	}
+}
+
+func TestApplyNamesANodeWithAnotherFile(t *testing.T) {
+	e := newEdited(t)
+	other := *e
+	other.file += ".new"
+	e.must(os.WriteFile(other.file, []byte(e.contents("one.yaml", "")[e.file]), 0o644))
+	other.replace("qty: bigint", "qty: double")
+	other.run(exit.Refused, "apply --yes", "the files of node one differ in decode")
+	e.run(exit.Done, "plan --check")
+}
+
+func TestTakingBackAWaitingTypeLeavesNoStep(t *testing.T) {
+	e := newEdited(t)
+	e.replace("email: text", "email: date", "upper(email)", "1")
+	e.run(exit.Done, "reload", "the declaration has no effect until you run `twgd apply`")
+	e.run(exit.Refused, "apply --yes", "would not fit date", "--allow-loss")
+	e.replace("email: date", "email: text")
+	e.run(exit.Done, "reload")
+	e.run(exit.Done, "plan --check")
+}
+
+func TestApplyLeavesRowsOutsideItsRange(t *testing.T) {
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	e.replace("upper(email)", "email || '1'")
+	e.apply("--new-rows-only")
+	e.produce(`{"id":4,"email":"d"}`)
+	e.covered(4)
+	e.has("lake", "email", "1=A 3=C 4=d1")
+	e.run(exit.Done, "plan --check")
+	e.replace("'1'", "'2'")
+	e.apply("--from 2 --to 3")
+	e.has("lake", "email", "1=A 3=c2 4=d1")
+	e.run(exit.Done, "audit --values")
+	e.run(exit.Done, "plan --check")
+}
+
+func TestApplyRepairsWhatAnAuditHasFound(t *testing.T) {
+	e := newEdited(t)
+	e.stop()
+	for path, text := range e.contents("lake", ".ndjson") {
+		e.must(os.WriteFile(path, []byte(strings.Replace(text, `"email":"c"`, `"email":"~"`, 1)), 0o644))
+	}
+	e.run(exit.Audit, "audit --values")
+	e.run(exit.Done, "audit") // which looks less closely, and must not withdraw the finding
+	e.run(exit.Audit, "plan --check", "! sink lake", "audit of")
+	e.apply("")
+	e.has("lake", "email", "1=a 3=c")
+}
+
+func TestAuditWorksIfItCannotStoreFindings(t *testing.T) {
+	e := newEdited(t)
+	e.stop()
+	e.must(os.MkdirAll(filepath.Join(e.dir, "raw/orders/_changes/sinks/lake/findings.json/in-the-way"), 0o755))
+	for path := range e.contents("lake", ".ndjson") {
+		e.must(os.Remove(path))
+	}
+	e.run(exit.Audit, "audit --rows", "the findings were not stored")
+}
+
+func TestApplyAsks(t *testing.T) {
+	e := newEdited(t)
+	e.stop()
+	e.replace("qty: bigint", "qty: double")
+	for _, c := range [][2]string{{"", "1=1 3=3"}, {"no\n", "1=1 3=3"}, {"y\n", "1=1 2=2.5 3=3"}} {
+		cmd := standard.root()
+		cmd.SetArgs([]string{"apply", "-c", e.file})
+		cmd.SetIn(strings.NewReader(c[0]))
+		cmd.SetOut(t.Output())
+		cmd.SetErr(t.Output())
+		if err := cmd.ExecuteContext(t.Context()); (err == nil) != (c[0] == "y\n") {
+			t.Errorf("the answer %q gives %v", c[0], err)
+		}
+		e.has("lake", "qty", c[1])
+	}
+}

@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
+)
+
+// planReport is the result of `plan` and `apply`.
+type planReport struct {
+	Streams      []*change.Plan `json:"streams"`
+	Reload       []string       `json:"reload,omitempty"`        // nodes whose files are not in effect
+	NodeProblems []string       `json:"node_problems,omitempty"` // they prevent an apply from here
+	Pending      int            `json:"pending"`                 // steps; the reload is one
+	Blocked      int            `json:"blocked"`                 // of those
+	Applied      bool           `json:"applied,omitempty"`
+	Notes        []string       `json:"notes,omitempty"`
+
+	lossy, optional int
+}
+
+func (r *planReport) count() {
+	r.Pending, r.Blocked, r.lossy, r.optional = min(len(r.Reload), 1), 0, 0, 0
+	for _, p := range r.Streams {
+		for _, s := range p.Steps {
+			r.Blocked += min(len(s.Blocked), 1)
+			r.lossy += min(len(s.Loss), 1)
+			if s.Optional {
+				r.optional++
+			} else {
+				r.Pending++
+			}
+		}
+	}
+}
+
+// add replaces the steps that have not run with those of a later plan.
+func (r *planReport) add(later *planReport) {
+	for _, p := range later.Streams {
+		if i := slices.IndexFunc(r.Streams, func(earlier *change.Plan) bool { return earlier.Stream == p.Stream }); i >= 0 {
+			p.Steps = append(slices.DeleteFunc(r.Streams[i].Steps, func(s change.Step) bool { return s.Phase != change.BeforeReload }), p.Steps...)
+		}
+	}
+	*r = *later
+	r.count()
+}
+
+// write shows the plan. next follows the summary of one that can be applied.
+func (r *planReport) write(to io.Writer, next string) error {
+	var text strings.Builder
+	lines := func(prefix string, all ...string) {
+		for _, line := range all {
+			if line != "" {
+				text.WriteString(prefix + termtext.Line(line) + "\n")
+			}
+		}
+	}
+	lines("reload ", strings.Join(r.Reload, ", "))
+	for _, p := range r.Streams {
+		if len(p.Steps) > 0 {
+			lines("stream ", p.Stream)
+		}
+		for _, s := range p.Steps {
+			lines("  "+stepSign(s)+" "+stepSubject(s), s.Text)
+			lines("      ", s.Reasons...)
+			lines("      not rewritten: ", s.Stays...)
+			lines("      loss: ", s.Loss...)
+			lines("      refused: ", s.Blocked)
+		}
+		if p.Preliminary() {
+			lines("  ", "The sinks are planned after that.")
+		}
+	}
+	lines("before an apply: ", r.NodeProblems...)
+	switch steps := plural.Count(r.Pending, "step"); {
+	case r.Blocked > 0:
+		lines("", fmt.Sprintf("%s, of which %d cannot run.", steps, r.Blocked))
+	case r.lossy > 0:
+		lines("", fmt.Sprintf("%s, of which %d will lose rows.%s", steps, r.lossy, next))
+	case r.Pending > 0:
+		lines("", steps+". Nothing is lost that raw cannot reproduce."+next)
+	case r.optional > 0:
+		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
+	default:
+		lines("", "Nothing to do.")
+	}
+	_, err := io.WriteString(to, text.String())
+	return err
+}
+
+func stepSign(s change.Step) string {
+	switch {
+	case s.Optional:
+		return "?"
+	case s.Kind == change.Rewrite && !s.Edit.Pending():
+		return "!"
+	}
+	return cmp.Or(map[string]string{change.Fill: "+", change.Keep: "=", change.Inspect: "!"}[s.Kind], "~")
+}
+
+func stepSubject(s change.Step) string {
+	if s.Sink == "" {
+		return ""
+	}
+	return "sink " + s.Sink + ": "
+}
+
+func (r *planReport) writeOutcomes(to io.Writer) error {
+	var text strings.Builder
+	for _, p := range r.Streams {
+		for _, s := range p.Steps {
+			if s.Outcome != "" {
+				text.WriteString(p.Stream + ": " + stepSubject(s) + termtext.Line(s.Outcome) + "\n")
+			}
+		}
+	}
+	for _, note := range r.Notes {
+		text.WriteString("note: " + termtext.Line(note) + "\n")
+	}
+	if r.Applied && r.Pending+r.optional > 0 {
+		text.WriteString("Applied.\n")
+	}
+	_, err := io.WriteString(to, text.String())
+	return err
+}

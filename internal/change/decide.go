@@ -1,0 +1,213 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/plural"
+)
+
+// Decide returns the steps for a stream, in the order in which they run. A sink has at most one Rewrite.
+func Decide(f *Facts, o *Options) []Step {
+	steps := f.retypes(o)
+	var fills []Step
+	for i := range f.Sinks {
+		k := &f.Sinks[i]
+		if k.Unreachable != "" {
+			steps = append(steps, Step{Kind: Inspect, Sink: k.Name, Text: "cannot be inspected", Blocked: k.Unreachable})
+			continue
+		}
+		edit := f.EditOf(k)
+		// After the reload, a node would begin to fill a new sink with the old types.
+		if f.isNew(k) && (!o.Nodes.Running || len(edit.Retyped) == 0) {
+			edit = Edit{}
+		}
+		if edit.Pending() && (o.NewRowsOnly || k.AppendOnly || f.NoRaw) {
+			steps, edit = append(steps, f.keep(k, edit)), Edit{}
+		}
+		rewrite := f.rewrite(k, edit, o)
+		if len(rewrite.Reasons) > 0 {
+			steps = append(steps, rewrite)
+		}
+		// A rewrite ends with a fill, and running nodes fill the sinks that they know.
+		if (len(rewrite.Reasons) == 0 || rewrite.Optional) && k.Lacks > 0 && !k.Paused && (!o.Nodes.Running || len(k.Written) == 0) {
+			fills = append(fills, Step{Kind: Fill, Sink: k.Name, Text: "load " + plural.Count(k.Lacks, "record") + " from raw", Records: k.Lacks})
+		}
+	}
+	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), func(s Step) bool { return s.Kind == Rewrite }))
+	for i := range steps {
+		if s := &steps[i]; len(s.Loss) > 0 && !o.AllowLoss {
+			s.Blocked = cmp.Or(s.Blocked, "raw cannot reproduce what this step discards; to accept that, add --allow-loss")
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.Phase, b.Phase) })
+	return steps
+}
+
+// isNew reports whether nothing shows that a sink was ever written.
+func (f *Facts) isNew(k *Sink) bool {
+	return len(k.Written)+len(k.Corrupt)+len(k.Damage) == 0 && k.Begun == nil && !k.OtherQuery && !k.Reshaped && k.Lacks == f.size(nil, k)
+}
+
+func (f *Facts) retypes(o *Options) (steps []Step) {
+	for _, c := range f.Columns {
+		if !c.waits() {
+			continue
+		}
+		s := Step{Kind: Retype, Text: "topic " + c.Topic + ": " + c.String(), Meanwhile: "the declaration has no effect"}
+		if f.NoRaw {
+			s.Blocked = "a stream without raw cannot rewrite its rows; declare " + c.From + " again"
+		} else if o.NewRowsOnly {
+			s.Blocked = "a column has one type in all rows; omit --new-rows-only"
+		}
+		steps = append(steps, s)
+	}
+	return steps
+}
+
+func (f *Facts) keep(k *Sink, e Edit) Step {
+	s := Step{Kind: Keep, Sink: k.Name, Text: "only new rows follow the edit", Reasons: e.Reasons, Edit: e}
+	if k.Reshaped || k.switchesTable() {
+		s.Meanwhile = sinkBlocked
+	}
+	switch {
+	case k.AppendOnly:
+		s.Text += ", because this kind of sink cannot change what it has sent"
+	case f.NoRaw && (k.Reshaped || len(k.Changes) > 0):
+		s.Blocked = "a stream without raw cannot rewrite its rows; take the edit back, or add a stream for the new table"
+	case f.NoRaw:
+		s.Text += ", because the stream has no raw store"
+	case k.Begun != nil:
+		s.Blocked = "an earlier apply has begun to rewrite the rows; omit --new-rows-only to finish it"
+	case e.Whole || len(k.Changes) > 0:
+		s.Blocked = "this edit concerns all rows; omit --new-rows-only"
+	}
+	return s
+}
+
+const sinkBlocked = "the sink is blocked"
+
+// rewrite returns the one pass that applies all edits and repairs of a sink. It has no reasons if there are none.
+func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
+	if k.AppendOnly || f.NoRaw {
+		return Step{}
+	}
+	if e.Whole && k.Begun != nil { // a later edit has outgrown the stored range
+		e.Range = period.Range{}
+	}
+	e.Range = cmp.Or(o.Range, e.Range)
+	if !e.Whole { // otherwise they only repeat the edit
+		for _, text := range k.Changes {
+			e.add(text, true)
+		}
+	}
+	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Spans: Spans{}, Loss: k.Losses, Meanwhile: k.meanwhile(e)}
+	f.addRepairs(&s, k)
+	if e.Pending() {
+		s.Spans = nil
+	}
+	ranged := e.Range != period.Range{}
+	if s.Text = "rewrite the records of the range from raw"; !ranged {
+		s.Records = f.size(s.Spans, k)
+		s.Text = "rewrite " + plural.Count(s.Records, "record") + " from raw"
+	}
+	if k.Kept && e.Pending() {
+		s.Text += ", also with the edits that applied only to newer rows"
+	}
+	switch s.Stays = k.Obstacles; {
+	case k.Refusal != "":
+		s.Blocked = k.Refusal
+		if len(s.Reasons) == 0 {
+			s.Reasons = []string{"the destination does not fit the configuration"}
+		}
+	case k.Paused:
+		s.Blocked = "the sink is paused; run `twgd sink resume` first"
+	case ranged && (e.Whole || len(e.Retyped) > 0):
+		s.Blocked = "this edit concerns all rows; omit --from and --to"
+	case len(k.Obstacles) > 0 && e.Pending() && !ranged && !o.Partial:
+		s.Blocked = "some rows cannot follow the edit; to leave them as they are, add --partial"
+	}
+	if s.Optional && (s.Blocked != "" || len(s.Loss) > 0) {
+		return Step{}
+	}
+	return s
+}
+
+// addRepairs adds the findings of audits, an interrupted rewrite, and the rewrites that others have asked for.
+func (f *Facts) addRepairs(s *Step, k *Sink) {
+	for _, found := range k.Findings {
+		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (audit of %s)", cmp.Or(symptoms[found.Kind], found.Kind), found.At.UTC().Format("2006-01-02 15:04 UTC")))
+		s.Spans = union(s.Spans, found.spans(f.Raw))
+	}
+	if k.Unfinished && len(s.Reasons) == 0 {
+		s.Spans = nil
+	}
+	if k.Unfinished || k.Begun != nil {
+		s.Reasons = appendNew(s.Reasons, "a rewrite has not finished")
+	}
+	s.Optional = len(s.Reasons) == 0 && k.Refusal == ""
+	for _, other := range f.Found {
+		if other.Kind == Rewrite && other.Sink == k.Name {
+			s.Reasons, s.Spans, s.Optional = appendNew(s.Reasons, other.Reasons...), union(s.Spans, other.Spans), s.Optional && other.Optional
+		}
+	}
+}
+
+// union adds b to a.
+func union(a, b Spans) Spans {
+	if a == nil || b == nil {
+		return nil
+	}
+	for p, more := range b {
+		set := a[p]
+		set.Union(more)
+		a[p] = set
+	}
+	return a
+}
+
+// size estimates the offsets that a rewrite reads.
+func (f *Facts) size(spans Spans, k *Sink) int64 {
+	var all, chosen int64
+	for p, span := range f.Raw {
+		all += span.Len()
+		chosen += spans[p].Within(span).Len()
+	}
+	if spans == nil {
+		return all
+	}
+	return max(chosen, k.Offsets)
+}
+
+func (k *Sink) meanwhile(e Edit) string {
+	switch {
+	case k.Reshaped || k.switchesTable():
+		return sinkBlocked
+	case k.relaid() || len(k.Changes) > 0:
+		return "the sink is blocked or keeps its layout"
+	case e.Pending():
+		return "existing rows stay as they are"
+	}
+	return "the sink differs from raw"
+}
+
+// Warnings describes what the steps mean for a node that runs before they do.
+func Warnings(steps []Step) (out []string) {
+	for _, s := range steps {
+		what := cmp.Or(strings.Join(s.Reasons, ", "), s.Text)
+		if s.Sink != "" {
+			what = "sink " + s.Sink + ": " + what
+		}
+		switch {
+		case s.Optional, s.Kind == Inspect:
+		case s.Blocked != "":
+			out = append(out, what+"; `twgd apply` would refuse: "+s.Blocked)
+		case s.Meanwhile != "":
+			out = append(out, what+"; "+s.Meanwhile+" until you run `twgd apply`")
+		}
+	}
+	return out
+}

@@ -1,0 +1,158 @@
+package change
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/record"
+)
+
+// Facts is what is known about a stream. A caller that does not connect to the sinks leaves their Destination zero.
+type Facts struct {
+	NoRaw   bool // the stream stores no records
+	Raw     map[record.Partition]record.Span
+	Columns []Column
+	Sinks   []Sink
+	Found   []Step // by other parts of the program; a Rewrite among them joins the pass of its sink
+}
+
+// Column is a declaration that the stored columns of a topic do not follow.
+type Column struct {
+	Topic, Name string
+	OfKey       bool
+	From, To    string // From is empty for a new column
+	Widens      bool   // a node makes the change by itself
+}
+
+func (c Column) waits() bool { return c.From != "" && !c.Widens }
+
+// declaredAt reports whether a setting is the type or an option of the column or its members.
+func (c Column) declaredAt(path string) bool {
+	section := "decode.value."
+	if c.OfKey {
+		section = "decode.key."
+	}
+	return strings.HasPrefix(path+".", section+"columns."+c.Name+".") || strings.HasPrefix(path, section+"column_options."+c.Name+".")
+}
+
+func (c Column) String() string {
+	if c.OfKey {
+		return fmt.Sprintf("key column %s: %s -> %s", c.Name, c.From, c.To)
+	}
+	return describe("decode.value.columns."+c.Name, c.From, c.To)
+}
+
+// Sink is what is known about one sink.
+type Sink struct {
+	Name     string
+	Typed    bool
+	Settings Settings // as configured
+	State
+
+	OtherQuery bool // a schedule gives another query to some of raw
+	Reshaped   bool // its schedules show that from or unnest was added or removed
+	Destination
+}
+
+// Destination is the result of connecting to a sink.
+type Destination struct {
+	Unreachable string
+	AppendOnly  bool // its rows cannot be rewritten
+	Paused      bool
+	Lacks       int64 // offsets of raw that it does not cover
+
+	// These are as in ability.Condition and rebuild.Inspection.
+	Damage, Changes, Losses, Obstacles []string
+	Refusal                            string
+	Unfinished                         bool
+	Offsets                            int64
+}
+
+// Edit sums up how the configuration differs from that of a sink's rows.
+type Edit struct {
+	Reasons []string     `json:"reasons"`           // empty if it does not
+	Retyped []string     `json:"retyped,omitempty"` // columns
+	Rekeyed bool         `json:"rekeyed,omitempty"`
+	Whole   bool         `json:"whole,omitempty"` // it cannot apply to only some rows
+	Range   period.Range `json:"range,omitzero"`
+}
+
+// Pending reports whether anything was edited.
+func (e Edit) Pending() bool { return len(e.Reasons) > 0 }
+
+func (e *Edit) add(reason string, whole bool) {
+	e.Reasons, e.Whole = appendNew(e.Reasons, reason), e.Whole || whole
+}
+
+func appendNew(list []string, more ...string) []string {
+	for _, text := range more {
+		if !slices.Contains(list, text) {
+			list = append(slices.Clip(list), text)
+		}
+	}
+	return list
+}
+
+// EditOf compares the configuration with the stored state of a sink. It does not use the Destination.
+func (f *Facts) EditOf(k *Sink) (e Edit) {
+	for _, c := range f.Columns {
+		switch {
+		case !k.Typed, c.From == "" && len(k.Written) > 0: // the settings show a new column
+		case c.From == "":
+			e.add(c.String(), false)
+		case c.OfKey:
+			e.add(c.String(), c.waits())
+			e.Retyped = appendNew(e.Retyped, "_key", c.Name)
+		default:
+			e.add(c.String(), c.waits())
+			e.Retyped = appendNew(e.Retyped, c.Name)
+		}
+	}
+	for _, old := range k.Written {
+		f.compare(&e, old, k.Settings)
+	}
+	switch {
+	case k.Reshaped && !k.switchesTable():
+		e.add("from or unnest was added or removed", true)
+	case k.OtherQuery && !k.Reshaped && !k.Kept:
+		e.add(queryEdited, false)
+	}
+	for _, key := range k.Corrupt {
+		e.add(key+" is corrupt", false)
+	}
+	if b := k.Begun; b != nil {
+		e = Edit{appendNew(b.Reasons, e.Reasons...), appendNew(b.Retyped, e.Retyped...), b.Rekeyed || e.Rekeyed, b.Whole || e.Whole, b.Range}
+	}
+	return e
+}
+
+func (f *Facts) compare(e *Edit, old, now Settings) {
+	for _, path := range now.differences(old) {
+		if now["keep"] == "latest" && (path == "key" || path == "key_from" || strings.HasPrefix(path, "decode.key.")) {
+			e.Rekeyed, e.Whole = true, true
+		}
+		implied := path == Query && old[From] != now[From] || slices.ContainsFunc(f.Columns, func(c Column) bool { return c.From != "" && c.declaredAt(path) })
+		if implied {
+			continue
+		}
+		e.add(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
+		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
+			e.Retyped = appendNew(e.Retyped, name, top)
+		}
+	}
+}
+
+// switchesTable reports whether the settings show that from or unnest was added or removed.
+func (k *Sink) switchesTable() bool {
+	return slices.ContainsFunc(k.Written, func(old Settings) bool { return old[From] != k.Settings[From] || old[Unnest] != k.Settings[Unnest] })
+}
+
+// relaid reports whether an option of the destination's layout was edited.
+func (k *Sink) relaid() bool {
+	return slices.ContainsFunc(k.Written, func(old Settings) bool {
+		return slices.ContainsFunc(layoutKeys, func(key string) bool { return old[key] != k.Settings[key] })
+	})
+}

@@ -1,0 +1,112 @@
+package change
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Settings are the options that decide the rows of one sink, by their paths. Defaults are omitted, so that an option
+// which a later release adds is no edit.
+type Settings map[string]string
+
+// The settings that describe a derived table.
+const (
+	Query  = "query"  // the hash of its plan
+	From   = "from"   // "true" if the sink takes one
+	Unnest = "unnest" // "true" if its rows have an index
+)
+
+var (
+	// layoutKeys apply to a whole destination, which cannot have rows of two of their values.
+	layoutKeys = []string{From, Unnest, "rows", "format", "value_as", "keep", "key", "key_from", "partition_by"}
+	// rowKeys are the other options of sinks that change rows.
+	rowKeys = []string{"deletes", "nul"}
+	// inertKeys are the options below decode that change no existing row.
+	inertKeys = []string{"registry", "schema", "import_paths", "mask", "nano_timestamps", "infer_numbers", "infer_times", "infer_from_tables"}
+)
+
+// SettingsOf reads the options of a sink, and the section decode, which is nil if the sink stores bytes.
+func SettingsOf(sink, decode any) Settings {
+	s := Settings{}
+	s.add("", reflect.ValueOf(sink), "", func(key string) bool { return slices.Contains(layoutKeys, key) || slices.Contains(rowKeys, key) })
+	s.add("decode", reflect.ValueOf(decode), "", func(key string) bool { return !slices.Contains(inertKeys, key) })
+	return s
+}
+
+func (s Settings) add(path string, v reflect.Value, byDefault string, wanted func(key string) bool) {
+	switch v = reflect.Indirect(v); {
+	case !v.IsValid(), v.Kind() == reflect.Slice && v.Len() == 0:
+	case v.Kind() == reflect.Struct:
+		for field, value := range v.Fields() {
+			if key := field.Tag.Get("yaml"); key != "" && wanted(key) {
+				s.add(strings.TrimPrefix(path+"."+key, "."), value, field.Tag.Get("default"), wanted)
+			}
+		}
+	case v.Kind() == reflect.Map:
+		for key, value := range v.Seq2() {
+			s.add(path+"."+key.String(), value, "", wanted)
+		}
+	default:
+		if text := fmt.Sprint(v); text != byDefault && text != "" {
+			s[path] = text
+		}
+	}
+}
+
+// Digest identifies the settings.
+func (s Settings) Digest() string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", map[string]string(s)))) // fmt sorts the keys
+}
+
+// differences returns the paths whose values differ, in ascending order.
+func (s Settings) differences(other Settings) []string {
+	paths := slices.AppendSeq(slices.Collect(maps.Keys(s)), maps.Keys(other))
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return s[path] == other[path] })
+}
+
+// InEffect returns the settings with which a node writes before an apply: the layout and the types that wait for it
+// are the earlier ones. Taking such an edit back therefore leaves nothing to do.
+func (s Settings) InEffect(earlier Settings, columns []Column) Settings {
+	if s[From] != earlier[From] || s[Unnest] != earlier[Unnest] { // the sink is blocked
+		return earlier
+	}
+	out := maps.Clone(s)
+	for _, path := range s.differences(earlier) {
+		if slices.Contains(layoutKeys, path) || slices.ContainsFunc(columns, func(c Column) bool { return c.waits() && c.declaredAt(path) }) {
+			out[path] = earlier[path]
+		}
+	}
+	maps.DeleteFunc(out, func(_, value string) bool { return value == "" })
+	return out
+}
+
+const queryEdited = "the query, or a function or lookup that it uses, has changed"
+
+// describe words the edit of one setting.
+func describe(path, from, to string) string {
+	name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+	switch {
+	case path == Query:
+		return queryEdited
+	case (path == From || path == Unnest) && from == "":
+		return path + " was added"
+	case path == From || path == Unnest:
+		return path + " was removed"
+	case isColumn && from == "":
+		return fmt.Sprintf("column %s is declared as %s", name, to)
+	case isColumn && to == "":
+		return fmt.Sprintf("column %s is no longer declared, but stays", name)
+	case isColumn:
+		path = "column " + name
+	case from == "":
+		from = "the default"
+	case to == "":
+		to = "the default"
+	}
+	return fmt.Sprintf("%s: %s -> %s", path, from, to)
+}

@@ -1,0 +1,56 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/pipeline/audit"
+)
+
+// mostFindings limits what is stored about one sink. Beyond it, the whole sink is rewritten.
+const mostFindings = 1000
+
+// StoreFindings stores what `twgd apply` can repair, and withdraws the earlier findings that an audit has disproved.
+func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audit.Report, began time.Time) error {
+	if s.Config.Sole() { // there is nothing to repair from
+		return nil
+	}
+	for _, sink := range append(s.Config.SinkNames(), "") {
+		depth := depthOf(o, sink)
+		var found []change.Finding
+		for _, f := range r.Findings {
+			stored := change.Finding{Kind: f.Kind, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: f.Span, Depth: depth, At: began.UTC()}
+			if f.Count > 1 || o.Sample != (audit.Sample{}) { // the span is only that of one difference
+				stored.Span = nil
+			}
+			if f.Sink == sink && stored.Repairable() {
+				found = append(found, stored)
+			}
+		}
+		if len(found) > mostFindings {
+			found = []change.Finding{{Kind: found[0].Kind, Sink: sink, Depth: depth, At: began.UTC()}}
+		}
+		proved := o.Sample == audit.Sample{} && !slices.Contains(o.SkipSinks, sink) && (sink == "" || r.Verdict != audit.Damaged) &&
+			!slices.ContainsFunc(slices.Concat(r.Unchecked, r.Findings), func(f audit.Finding) bool {
+				return (f.Sink == sink || f.Sink == "") && (f.Kind == "sink" || f.Kind == "values" || f.Kind == "archived")
+			})
+		outdated := func(f change.Finding) bool { return proved && f.Depth <= depth }
+		if err := s.Config.changes(s.Bucket).UpdateFindings(ctx, sink, outdated, found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// depthOf returns how closely an audit looks at a sink, or at raw for "".
+func depthOf(o *audit.Options, sink string) change.Depth {
+	switch {
+	case o.Values && sink != "":
+		return change.Values
+	case o.Values, o.Rows, o.Full && sink == "":
+		return change.Rows
+	}
+	return change.Coverage
+}
