@@ -142,7 +142,7 @@ func TestDeltaSkippingAndRetypeWithSpark_Long(t *testing.T) {
 	sql("")
 }
 
-// retypeWithSpark runs the statements that columns retype asks for.
+// retypeWithSpark retypes a column of a table to which Spark has added column mapping.
 func retypeWithSpark(t *testing.T, sql sparkSQL) {
 	d := newDeltaTable(t)
 	b := layOrders(t, d, nil)
@@ -150,11 +150,10 @@ func retypeWithSpark(t *testing.T, sql sparkSQL) {
 	b.sendOrders(0, 1, `,"qty":1`)
 	b.sendOrders(1, 2, `,"qty":1.5`)
 	b.stop()
-	retype := []string{"columns", "retype", "--column", "qty", "--type", "double"}
-	for _, statement := range []string{"ALTER TABLE delta.`" + d.to + "` SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name')", "ALTER TABLE delta.`" + d.to + "` DROP COLUMN `qty`"} {
-		b.exits(5, statement, retype...)
-		sql("%s", statement)
+	sql("ALTER TABLE delta.`%s` SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name')", d.to)
+	b.exits(0, "2 rows rebuilt", "columns", "retype", "--column", "qty", "--type", "double")
+	if got := sql("SELECT sum(qty) FROM delta.`%s`", d.to); got[0] != "2.5" {
+		t.Errorf("Spark reads the sum %q", got)
 	}
-	b.exits(0, "2 rows rebuilt", retype...)
 	d.answers(map[string][]string{"select id, qty, _extra from t order by id": {"0 1.0 None", "1 1.5 None"}})
 }

@@ -44,10 +44,7 @@ func TestIcebergRetype_Long(t *testing.T) {
 	b.node.Start()
 	b.committed()
 	b.stop()
-	retype := []string{"columns", "retype", "--column", "price", "--type", "decimal(9,2)"}
-	b.exits(5, "ALTER TABLE sales.orders DROP COLUMN `price`", retype...)
-	harness.Must(t, l.catalog.Python(t.Context(), `catalog().load_table("sales.orders").update_schema().delete_column("price").commit(); print(0)`, nil, new(int)))
-	b.exits(0, "3 rows rebuilt", retype...)
+	b.exits(0, "3 rows rebuilt", "columns", "retype", "--column", "price", "--type", "decimal(9,2)")
 	var got []string
 	harness.Must(t, l.catalog.Python(t.Context(), inDuckDB, nil, &got, "select price from lake.sales.orders order by 1"))
 	if want := []string{"0.50", "1.50", "2.50"}; !slices.Equal(got, want) {
