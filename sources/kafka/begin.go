@@ -34,6 +34,9 @@ func (s *Source) begin() {
 			return
 		}
 	}
+	if s.o.Alone && s.o.Group != "" {
+		s.awaitOwnGroup()
+	}
 	s.nameMember()
 	if s.o.Group != "" && s.o.Peers != nil {
 		s.spawn(s.evict)

@@ -407,7 +407,7 @@ func (s *Source) watchAlone() {
 			s.mu.Lock()
 			if other != "" {
 				other = fmt.Sprintf("group %s has another member, %s, but raw is local to this node and will miss that member's partitions. "+
-					"Stop that member, or share one raw store on object storage", s.o.Group, other)
+					"Stop that member, give it a group of its own, or share one raw store on object storage", s.o.Group, other)
 			}
 			s.hinder(accompanied, other)
 			s.mu.Unlock()
@@ -418,7 +418,31 @@ func (s *Source) watchAlone() {
 	}
 }
 
-// aloneEvery is the interval of that check.
+// awaitOwnGroup waits while the group has another member, from which joining would take partitions. If the group
+// cannot be described, watchAlone is left to find that member.
+func (s *Source) awaitOwnGroup() {
+	expired := time.Now().Add(time.Duration(s.o.SessionTimeout)) // a killed predecessor is gone by then
+	for reason := ""; ; {
+		switch other, err := s.wire.stranger(s.ctx, s.o.Group, s.o.Client); {
+		case other != "":
+			reason = fmt.Sprintf("group %s has another member, %s, and raw is local to this node, so it has not joined. "+
+				"Set source.kafka.group to a name of its own, or stop that member", s.o.Group, other)
+		case err == nil:
+			reason = ""
+		}
+		s.mu.Lock()
+		s.hinder(unadmitted, reason)
+		if time.Now().After(expired) {
+			s.hinder(occupied, reason)
+		}
+		s.mu.Unlock()
+		if reason == "" || sleep(s.ctx, time.Second, nil) != nil {
+			return
+		}
+	}
+}
+
+// aloneEvery is the interval of watchAlone.
 const aloneEvery = 5 * time.Second
 
 // stranger returns the client id of another member of the group, or "".

@@ -24,6 +24,7 @@ const (
 	unreachable                 // the brokers do not answer
 	otherCluster
 	unsettled   // the stream's first offsets
+	occupied    // the group belongs to another raw store or program, so this member does not join
 	outside     // the group does not take this member
 	unadmitted  // the group has not answered yet
 	unmatched   // no topic has a name that the pattern matches
