@@ -121,7 +121,7 @@ func (r *replica) lead(ctx context.Context, term uint64) {
 	defer cancel()
 	l := newLeader(r, term)
 	r.leadership.Store(l)
-	r.n.log.Info("this node is the leader", "term", term, "event", true)
+	r.n.log.Info("elected as leader", "term", term, "event", true)
 	l.changed()
 	if l.store != nil {
 		backups.Go(func() { l.runBackups(ctx) })

@@ -112,7 +112,7 @@ function showCluster(now, c) {
     const node = now.nodes.find(n => n.id === m.id);
     return [m.id, m.state, (m.roles || []).join(", ") + (m.id === c.leader ? ", leader" : ""), node && !node.error ? count(reads(m.id)) : "?"];
   });
-  section.lastElementChild.replaceChildren(element("p", said.text, said.level), ...(c.alarms || []).map(a => element("p", a, "warn")),
+  section.lastElementChild.replaceChildren(element("p", said.text, said.level), ...(c.alarms || []).map(a => element("p", inWords(a), "warn")),
     table("Cluster nodes", ["node", "state", "roles", "partitions"], rows),
     ...(c.backup ? [element("p", `Last backup: ${c.backup.last || "none"}${c.backup.error ? "; the last attempt failed: " + c.backup.error : ""}`, "note")] : []));
 }

@@ -29,16 +29,21 @@ const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 const sinkLevel = (k) => (k.misfits || k.merged_rows) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
 const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
 
-// flow shows the way of the records.
-function flow(s) {
-  const topics = Object.keys(s.topics || {});
-  const sinks = element("div", undefined, "sinks", ...s.sinks.map(k => box(k.name, sinkLevel(k), k.state === "live" ? perSecond(k.rate) : `${k.state}, ${perSecond(k.rate)}`,
+// sinkLines returns the lines below the name of a sink.
+function sinkLines(s, k) {
+  return [k.state === "live" ? perSecond(k.rate) : `${k.state}, ${perSecond(k.rate)}`,
     k.state === "live" ? `${duration(k.behind_s)} behind${s.sole_sink ? "" : " raw"}` : backlog(k.behind_records, k.behind_s, k.done_s), k.left_out ? "no column for " + k.left_out.join(", ") : "",
     k.merged_rows ? `merged rows: ${count(k.merged_rows)}` : "",
-    k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : "")));
+    k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : ""];
+}
+
+// flow draws the data path. With derived tables it ends at raw, and tableGraph draws the sinks.
+function flow(s) {
+  const topics = Object.keys(s.topics || {});
+  const sinks = element("div", undefined, "sinks", ...s.sinks.map(k => box(k.name, sinkLevel(k), ...sinkLines(s, k))));
   const parts = [box("source", stateLevels[s.state] || "good", topics.length === 1 ? topics[0] : topics.length > 0 ? `${topics.length} topics` : "", `${count(existing(s))} ${existing(s) === 1 ? "partition" : "partitions"}`),
     element("i"), box(intakeLabel(s.sole_sink), rawLevel(s), perSecond(s.rate), backlog(s.behind_records, s.behind_s, s.done_s))];
-  if (s.sinks.length > 0) parts.push(element("i"), sinks);
+  if (s.sinks.length > 0 && !s.tables) parts.push(element("i"), sinks);
   return element("div", undefined, "flow", ...parts);
 }
 
@@ -112,9 +117,6 @@ function misfits(s) {
   return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "outcome", "values"], rows),
     ...remedies)];
 }
-
-// reasons of rejects, in words.
-const reasons = {decode: "decoding failed", contract: "value does not fit its column", sink: "refused by the destination", oversize: "larger than max_record", dq: "rule or expression of a table"};
 
 // aside says what did not reach the sinks, and how to look at it.
 function aside(s) {

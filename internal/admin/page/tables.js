@@ -19,7 +19,7 @@ function tableGraph(s) {
   // Nodes of a cluster may disagree during a rollout; each table is drawn at most once.
   const left = new Set(s.tables);
   const below = (name) => [
-    ...s.sinks.filter(k => source(k) === name).map(k => branch(box(`sink ${k.name}`, `${sinkLevel(k)} leaf`, k.state), [])),
+    ...s.sinks.filter(k => source(k) === name).map(k => branch(box(`sink ${k.name}`, `${sinkLevel(k)} leaf`, ...sinkLines(s, k)), [])),
     ...s.tables.filter(t => t.from === name && left.delete(t)).map(t => branch(box(t.name, "", ...tableCounts(t)), below(t.name)))];
   const tree = element("div", undefined, "scroll", element("ul", undefined, "tree", branch(box(s.name, "", "stream"), below(s.name))));
   tree.tabIndex = 0;

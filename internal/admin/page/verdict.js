@@ -49,12 +49,18 @@ function recorded(past, stream, sole) {
   };
 }
 
+// reasons of rejects, in words.
+const reasons = {decode: "decoding failed", contract: "value does not fit its column", sink: "refused by the destination", oversize: "larger than max_record", dq: "rule or expression of a table"};
+
+// inWords spells out the code with which an alarm begins, such as disk_hangs.
+const inWords = (text) => text.replace(/^disk_(?=\w+:)/, "disk ");
+
 // summarize splits an event into its first clause and the details.
 function summarize(e) {
   const about = e.about || {}, given = (...keys) => keys.filter(k => about[k]);
-  const [, summary, rest] = e.text.match(/^(.*?)(?:(?:[:;.] |, (?=so ))(.*))?$/s);
-  const details = [given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", "), rest,
-    ...given("key", "field", "reason", "error", "columns").map(k => about[k])];
+  const [, summary, rest] = inWords(e.text).match(/^(.*?)(?:(?:[:;.] |, (?=so ))(.*))?$/s);
+  const details = [e.node && `node ${e.node}`, given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", "), rest,
+    ...given("key", "field", "reason", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k])];
   return {summary: summary + (e.count > 1 ? ` (${e.count} times)` : ""), details: details.filter(d => d).join(" · ")};
 }
 

@@ -35,6 +35,8 @@ for (const [sole, name] of [[false, "raw"], [true, "read"]]) assert.strictEqual(
 
 assert.deepStrictEqual(summarize({text: "sink unavailable; retrying", count: 4, about: {stream: "a", sink: "db", reason: "refused"}}),
   {summary: "sink unavailable (4 times)", details: "stream a, sink db · retrying · refused"});
+assert.deepStrictEqual(summarize({text: "disk_hangs: check it", node: "twgd-2"}), {summary: "disk hangs", details: "node twgd-2 · check it"});
+assert.strictEqual(summarize({text: "records rejected", about: {reason: "dq"}}).details, "rule or expression of a table");
 assert.deepStrictEqual(summarize({text: "configuration changed", about: {key: "node.log.level"}}), {summary: "configuration changed", details: "node.log.level"});
 
 vm.runInThisContext(fs.readFileSync(path.join(__dirname, "../page/tables.js"), "utf8"));
