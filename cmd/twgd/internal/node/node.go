@@ -176,7 +176,13 @@ func (n *Node) listen() (_ *admin.Server, err error) {
 			return nil, exit.With(exit.Usage, fmt.Errorf("node.http_%w", err))
 		}
 	}
-	return admin.Listen(o)
+	server, err := admin.Listen(o)
+	if errors.Is(err, syscall.EADDRINUSE) && n.options.once != nil && !n.cfg.Given("node.http") {
+		n.log.Info("the default port is in use, so this run has no status page", "address", o.Address)
+		o.Address, o.TLS = "", nil
+		return admin.Listen(o)
+	}
+	return server, err
 }
 
 // endTraces sends the last spans.
