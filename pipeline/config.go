@@ -155,6 +155,9 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 		if source.Describe().Changes {
 			s.Decode.CompleteChanges(d, path+".decode")
 		}
+		if source.Describe().Snapshots {
+			s.Decode.CompleteSnapshots(d, path+".decode")
+		}
 		s.Decode.CompleteEmbedded(d, path+".decode")
 	}
 	if source, ok := s.Source.Options.(sources.Declarable); ok {

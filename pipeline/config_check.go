@@ -202,8 +202,12 @@ func (x DedupConfig) content() dedup.Content {
 
 // checkLatest refuses the settings of a stream that contradict a sink which keeps the latest record of each key.
 func (s *Config) checkLatest(d *config.File, path string) {
+	snapshots := sources.Describe(s.Source.Options).Snapshots
+	if snapshots {
+		s.checkSnapshots(d, path)
+	}
 	for i, k := range s.Sinks {
-		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" {
+		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
 				Text: "value needs deletes: ignore, because a tombstone has no value; only with unwrap: debezium does a delete have the row"})
 		}

@@ -47,6 +47,8 @@ type Config struct {
 	JSON      format.JSONOptions `yaml:"json" doc:"Layout of JSON files."`
 	XML       format.XMLOptions  `yaml:"xml" doc:"Layout of XML files."`
 
+	Snapshot bool `yaml:"snapshot" default:"false" example:"#true" doc:"The source is one file with a whole table, and each new version of it replaces all earlier rows. Every sink needs keep: latest."`
+
 	SampleTypes   bool `yaml:"sample_types" default:"false" doc:"Decide the types of new columns from up to 256 MiB of the text files: bigint, double, boolean, date, timestamp or text. Markers such as NA are then null, except in text columns. If false, each column's first value decides."`
 	FolderColumns bool `yaml:"folder_columns" default:"false" doc:"Add a column for each directory named name=value below from, as Hive, Spark and DuckDB write them, to the rows of files that are discovered from now on."`
 
@@ -73,6 +75,9 @@ func (c *Config) Check(report sources.Report) {
 		report("xml.records", c.XML.Records, err.Error())
 	} else if c.XML.Records != "" && c.format() != format.XML {
 		report("xml.records", c.XML.Records, "requires format: xml")
+	}
+	if c.Snapshot && c.OnError == "skip" {
+		report("on_error", c.OnError, "the rows before an error would replace a complete snapshot without blocking the stream; remove this key")
 	}
 	if c.Topic != "" && !topicName.MatchString(c.Topic) {
 		report("topic", c.Topic, "use at most 249 letters, digits, dots, hyphens and underscores")
@@ -108,7 +113,7 @@ func (c *Config) Ranges(context.Context) (map[record.Partition]record.Span, erro
 
 // Describe implements sources.Described.
 func (c *Config) Describe() sources.Description {
-	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true, XML: c.format() == format.XML}
+	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true, XML: c.format() == format.XML, Snapshots: c.Snapshot}
 }
 
 // Unshard implements sources.Sharded.
@@ -133,7 +138,7 @@ const onceSettle = time.Second
 func (c *Config) discovery(once bool) discover.Options {
 	o := discover.Options{
 		Selection: discover.Selection{Format: c.format(), Include: c.Include, Exclude: c.Exclude},
-		Shards:    c.Shards, Skip: c.OnError == "skip", Once: once, Markers: c.SampleTypes,
+		Shards:    c.Shards, Skip: c.OnError == "skip", Once: once, Markers: c.SampleTypes, Snapshots: c.Snapshot,
 		Text: format.Options{Key: c.Key, CodePage: c.Encoding, MaxLine: int(c.MaxLine), CSV: c.CSV.Declaring(c.declaredText()), JSON: c.JSON, XML: c.XML, FolderColumns: c.FolderColumns},
 	}
 	settle, lastLine := time.Duration(c.Settle), time.Duration(c.LastLine)
@@ -169,6 +174,9 @@ func (c *Config) Probe(ctx context.Context) error {
 		if !selection.Excludes(name) {
 			return fmt.Errorf("%s: %w", name, listing.Unreadable[name])
 		}
+	}
+	if _, err := selection.Snapshot(listing); err != nil && c.Snapshot {
+		return err
 	}
 	var first *folder.Entry
 	tables := selection.Tables(listing)

@@ -26,14 +26,15 @@ const tornLine = "this is the rest of a line that was read without its newline, 
 
 // openPart is a part that is being read.
 type openPart struct {
-	part    catalog.Part
-	file    *catalog.File
-	data    *trackedFile
-	checked folder.Stat // when the content was last compared with file
-	decoder format.Decoder
-	schema  sources.Header
-	sampled int    // how many of the sampler's text columns the decoder knows
-	kept    []byte // the value of headerKept, or nil
+	part     catalog.Part
+	file     *catalog.File
+	data     *trackedFile
+	checked  folder.Stat // when the content was last compared with file
+	decoder  format.Decoder
+	schema   sources.Header
+	sampled  int    // how many of the sampler's text columns the decoder knows
+	kept     []byte // the value of headerKept, or nil
+	numbered bool   // rows get their rowKey
 }
 
 // storedSize is how much of a file belongs to a part.
@@ -57,7 +58,7 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 	if err != nil {
 		return nil, err
 	}
-	p := &openPart{part: part, file: file, data: &trackedFile{File: data}}
+	p := &openPart{part: part, file: file, data: &trackedFile{File: data}, numbered: o.opt.Snapshots && o.opt.Text.Key == ""}
 	if !o.folder.Local() {
 		p.checked = file.Stat
 	}
@@ -162,6 +163,9 @@ func (p *openPart) fill(b *filerows.Batch) (at text.Position, err error) {
 
 // add appends a row with the part's headers.
 func (p *openPart) add(b *filerows.Batch, name string, row *format.Row) {
+	if p.numbered && row.Invalid == "" {
+		row.Key = rowKey(p.file, row.Number)
+	}
 	if b.Add(name, row, p.schema); p.kept != nil && row.Invalid == "" {
 		r := &b.Records[len(b.Records)-1]
 		r.Headers = append(r.Headers, sources.Header{Key: headerKept, Value: p.kept})

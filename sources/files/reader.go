@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/readmem"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
@@ -159,6 +160,9 @@ func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Pa
 		r.origin.warnings.inspect(r.open, r.origin.opt.Text.Key, b.Records[had:])
 	}
 	r.origin.warnings.relay(r.open)
+	if r.beginsSnapshot(part) && (err == io.EOF || len(b.Records) > had) {
+		b.Records = slices.Insert(b.Records, had, record.NewTruncate(r.open.file.Name+":0"))
+	}
 	if err == io.EOF {
 		r.bytes += storedSize(part)
 		r.cursor = cursor{catalog: catalogID, part: part.Number + 1}

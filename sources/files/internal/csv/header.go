@@ -67,10 +67,10 @@ func findHeader(rows []row, nulls []string) (int, error) {
 	}
 	const remedy = "so it may be data rather than a header; set csv.header_line: %[1]d if it is the header, or name the columns in csv.columns"
 	if rows[h].hasNumber() {
-		return 0, fmt.Errorf("line %d contains numbers, "+remedy, rows[h].line)
+		return 0, doubt(rows[h:], fmt.Errorf("line %d contains numbers, "+remedy, rows[h].line))
 	}
 	if field := dataIn(rows[h], rows[h+1:], nulls); field > 0 {
-		return 0, fmt.Errorf("line %d has a value like those below it in field %d, "+remedy, rows[h].line, field)
+		return 0, doubt(rows[h:], fmt.Errorf("line %d has a value like those below it in field %d, "+remedy, rows[h].line, field))
 	}
 	if below := top[h+1:]; rows[h].extent() > width && width > 1 {
 		if i := slices.IndexFunc(below, func(r row) bool { return len(r.cells) == width }); i >= 0 && standsOut(below[i], rows[h+i+2:]) {

@@ -25,6 +25,8 @@ type Options struct {
 	Shards int
 	Skip   bool // files with bad content get parts too, and are not reported as unreadable
 	Once   bool // a single pass, which waits only for files that may be incomplete
+	// Snapshots means that one file is selected, which is read as a whole whenever it changes.
+	Snapshots bool
 	// Markers is catalog.File.Markers for new files.
 	Markers bool
 	// Settle is how long a file must be unchanged before it counts as completely written, and

@@ -41,7 +41,7 @@ func (s *scan) addContent(f catalog.File, e folder.Entry) error {
 			if err != nil || structure == format.LikelyLines && s.unsettled(e) {
 				return truncated(err)
 			}
-			f.Whole = structure == format.Indivisible
+			f.Whole = structure == format.Indivisible || s.opt.Snapshots
 		}
 		if f.Whole {
 			return s.extendWhole(f, e, data)

@@ -3,6 +3,7 @@ package discover
 import (
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
 )
@@ -85,11 +86,12 @@ func (s *scan) reportRepeats() {
 	s.Finder.repeats.Add(int64(len(s.repeats)))
 	for _, r := range s.repeats {
 		if r.copyOf != "" {
-			s.log.Warn("a new file has the content of an earlier one, so its rows are stored again; to remove them, run `twgd forget --file FILE`",
+			s.log.Warn("a new file has the content of an earlier one, so its rows are stored again; to remove them, run `twgd forget --file "+termtext.ShellWord(r.name)+"`",
 				"file", r.name, "copy_of", r.copyOf)
 			continue
 		}
-		s.log.Warn("a file was replaced and is read from its start; its earlier rows stay unless you run `twgd forget --file FILE --to TIME`",
-			"file", r.name, "to", s.now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano))
+		to := s.now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+		s.log.Warn("a file was replaced and is read from its start; its earlier rows stay unless you run `twgd forget --file "+termtext.ShellWord(r.name)+" --to "+to+"`; "+
+			"if each version is a whole table, set snapshot: true", "file", r.name, "to", to)
 	}
 }

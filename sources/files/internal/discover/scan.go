@@ -66,6 +66,9 @@ func newScan(ctx context.Context, f *Finder, listing folder.Listing, suspects ma
 
 // run matches entries with known files, by the strongest evidence first. What is left over is gone or new.
 func (s *scan) run() error {
+	if s.opt.Snapshots {
+		return s.runSnapshot()
+	}
 	rest := s.pass(s.listing.Entries, s.unchanged)
 	if len(rest) > 0 && s.folder.Local() {
 		rest = s.pass(rest, s.byInode())
@@ -210,7 +213,7 @@ func (s *scan) addNew(e folder.Entry) (bool, error) {
 func (s *scan) addFromStart(f catalog.File, e folder.Entry) error {
 	had := len(s.change.Files)
 	err := s.addContent(f, e)
-	if len(s.change.Files) > had {
+	if len(s.change.Files) > had && !s.opt.Snapshots {
 		s.noteRepeat(s.change.Files[had], e)
 	}
 	return err
