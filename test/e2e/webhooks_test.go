@@ -61,11 +61,6 @@ func TestWebhooksSignedByTheSendersSDKs_Long(t *testing.T) {
 		t.Run(scheme, func(t *testing.T) {
 			address := newListeners(t).addresses[0]
 			file := strings.NewReplacer("0.0.0.0:8080", address, "scheme: github", "scheme: "+scheme).Replace(manualFiles(t, "http.md")["hooks"])
-			file = strings.Replace(file, "    sinks:\n", `    tables: [{name: events, sql: "select id, convert_from(header('x-github-event'), 'UTF8') as event from hooks"}]
-    decode: {value: {columns: {id: text}}}
-    sinks:
-      - {name: events, from: events, parquet: {to: "file:///tmp/twgd/events"}}
-`, 1)
 			run := newManualRun(t, file, secret)
 			event := func(id, want string) delivery {
 				return delivery{Scheme: scheme, Secret: secret, ID: id, Body: fmt.Sprintf("{\n  \"id\": %q, \"event_id\": %[1]q, \"text\": \"é & 🎉\"\n}", id), want: want}
@@ -108,7 +103,7 @@ func TestWebhooksSignedByTheSendersSDKs_Long(t *testing.T) {
 			run.expectRows("lake", "id, text", rows(" é & 🎉"))
 			if scheme == "github" {
 				run.expectRows("lake", "id, [decode(h.value) for h in __kafka_headers if h.key = 'x-github-event'][1]", rows(" issues"))
-				run.expectRows("events", "id, event", rows(" issues"))
+				run.expectRows("lake", "id, event", rows(" issues"))
 			}
 			run.expect(0, "", "audit", "--values")
 		})
