@@ -147,7 +147,7 @@ func TestRetypeLosesNoValue(t *testing.T) {
 	const alter = `ALTER TABLE "public"."orders" ALTER COLUMN "discount" TYPE numeric USING "discount"::text::numeric;`
 	b.run(5, alter, "columns retype --column discount")
 	b.table(discountTotals, "bigint 4 12 0")
-	b.run(0, "discount  int64", "columns show")
+	b.run(0, "discount  bigint", "columns show")
 	harness.Exec(t, b.dsn, alter)
 	b.run(0, "is now decimal(12,2)", "columns retype --column discount")
 	b.files(b.lake, "decimal128(38, 2) 4 12.00 0")

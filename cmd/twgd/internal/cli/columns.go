@@ -105,10 +105,10 @@ func (prog *Program) columnsShow() *cobra.Command {
 				fmt.Fprintln(w, "topic\tcolumn\ttype\t")
 				for _, t := range list {
 					for _, c := range t.Columns {
-						fmt.Fprintf(w, "%s\t%s\t%s\t\n", t.Topic, termtext.Quote(c.Name), termtext.Line(c.Type))
+						fmt.Fprintf(w, "%s\t%s\t%s\t\n", t.Topic, termtext.Quote(c.Name), typeText(c.Type))
 					}
 					for _, c := range t.Proposed {
-						fmt.Fprintf(w, "%s\t%s\t%s\tpending `twgd columns accept`\n", t.Topic, termtext.Quote(c.Name), termtext.Line(c.Type))
+						fmt.Fprintf(w, "%s\t%s\t%s\tpending `twgd columns accept`\n", t.Topic, termtext.Quote(c.Name), typeText(c.Type))
 					}
 				}
 				return w.Flush()
@@ -168,7 +168,7 @@ func (prog *Program) deciding(cmd *cobra.Command, decide func(context.Context, o
 		return show(cmd, list, func(to io.Writer) error {
 			for _, t := range list {
 				for _, c := range t.Proposed {
-					fmt.Fprintf(to, line, t.Topic, termtext.Quote(c.Name), termtext.Line(c.Type))
+					fmt.Fprintf(to, line, t.Topic, termtext.Quote(c.Name), typeText(c.Type))
 				}
 			}
 			if len(list) == 0 {

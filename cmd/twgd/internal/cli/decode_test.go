@@ -117,7 +117,7 @@ func TestColumnsWaitForAnOperator(t *testing.T) {
 	text, err := os.ReadFile(file)
 	l.must(err)
 	l.must(os.WriteFile(file, []byte(strings.Replace(string(text), "parquet: {", "parquet: {rows: typed, ", 1)), 0o644))
-	l.wants(exit.Done, []string{"orders: sink lake: ok\n  orders  id int64  → id"}, "validate", "-c", file, "--connect")
+	l.wants(exit.Done, []string{"orders: sink lake: ok\n  orders  id bigint  → id"}, "validate", "-c", file, "--connect")
 	l.produce(`{"id": 1}`)
 	l.start(file)
 	l.covered(1)
@@ -127,13 +127,13 @@ func TestColumnsWaitForAnOperator(t *testing.T) {
 		s := l.status()
 		return s.Sinks[0].State == "blocked" && strings.Contains(s.Sinks[0].LastError, "new columns: sum; `twgd columns accept -c FILE --stream orders --topic orders`") && s.Partitions[0].RawNext == 3
 	})
-	l.wants(exit.Done, []string{"orders  id      int64", "orders  sum     float64  pending `twgd columns accept`"}, "columns", "show", "-c", file)
-	l.wants(exit.Done, []string{"topic orders: declined column sum (float64)"}, "columns", "decline", "-c", file)
+	l.wants(exit.Done, []string{"orders  id      bigint", "orders  sum     double  pending `twgd columns accept`"}, "columns", "show", "-c", file)
+	l.wants(exit.Done, []string{"topic orders: declined column sum (double)"}, "columns", "decline", "-c", file)
 	l.within(time.Minute, "the sink proposes it again", func() bool {
 		got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file)
 		return len(got) == 1 && len(got[0].Proposed) == 1
 	})
-	l.wants(exit.Done, []string{"topic orders: accepted column sum (float64)"}, "columns", "accept", "-c", file)
+	l.wants(exit.Done, []string{"topic orders: accepted column sum (double)"}, "columns", "accept", "-c", file)
 	l.within(time.Minute, "the sink has all", func() bool { return l.status().Sinks[0].Covered == 3 })
 	if got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file); len(got) != 1 || len(got[0].Columns) != 3 || len(got[0].Proposed) != 0 {
 		t.Errorf("the columns are %+v", got)

@@ -55,7 +55,7 @@ func TestInitReadsAFolderOfXMLAndRepeatsTheWarningsOfTheSource(t *testing.T) {
 	l.wants(exit.Failed, []string{"none is selected"}, "init", "--from", in, "--to", l.dir+"/lake")
 	l.must(os.WriteFile(in+"/a.xml", []byte("<all><order><id>1</id></order><order><id>2</id></order></all>"), 0o644))
 	l.initialized(exit.Done, []string{"2 records", "format: xml"}, in)
-	l.must(os.WriteFile(in+"/a.json", []byte("{\n"+`"data": [`+strings.Repeat(`{"id": 1}, `, 50)+`{"id": 2}]}`), 0o644))
+	l.must(os.WriteFile(in+"/a.json", []byte("{\n"+`"id": 7, "data": [`+strings.Repeat(`{"id": 1}, `, 50)+`{"id": 2}]}`), 0o644))
 	l.initialized(exit.Done, []string{"# Warning: ", "json.records"}, in+"/a.json")
 }
 

@@ -239,7 +239,7 @@ func (v *validation) text(to io.Writer, file string) error {
 		}
 		w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 		for _, k := range c.Columns {
-			fmt.Fprintf(w, "  %s\t%s %s\t→ %s\n", k.Topic, termtext.Quote(k.Field), termtext.Line(k.Type), termtext.Line(k.place()))
+			fmt.Fprintf(w, "  %s\t%s %s\t→ %s\n", k.Topic, termtext.Quote(k.Field), typeText(k.Type), termtext.Line(k.place()))
 		}
 		if err := w.Flush(); err != nil {
 			return err

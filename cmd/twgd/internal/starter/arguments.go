@@ -41,7 +41,6 @@ type kafkaTopic struct {
 type fileSet struct {
 	from             config.Location
 	include, exclude []string
-	xml              bool
 }
 
 type registry struct{ url, user string }
@@ -58,6 +57,9 @@ func newDraft(o Options) (*draft, error) {
 	if err := d.setDestination(o.To); err != nil {
 		return nil, fmt.Errorf("--to: %w", err)
 	}
+	if err := d.setOverrides(); err != nil {
+		return nil, fmt.Errorf("--set: %w", err)
+	}
 	fromEnv, _ := o.Env(RegistryVariable)
 	if err := d.setRegistry(cmp.Or(o.Registry, fromEnv)); err != nil {
 		return nil, fmt.Errorf("--registry: %w", err)
@@ -71,6 +73,10 @@ func (d *draft) setSource(from string) (err error) {
 	}
 	if isPostgres(from) {
 		return d.setSourceDatabase(from)
+	}
+	if scheme, _, isURL := strings.Cut(from, "://"); isURL && !slices.Contains(storeSchemes, scheme) {
+		return errors.New("expected a path, or a URL with kafka://, postgres://, file://, s3://, gs:// or azblob://; " +
+			"for a web API or webhooks, start from the source rest or http in the manual")
 	}
 	d.Records, d.files = cmp.Or(d.Records, fileSample), &fileSet{}
 	if _, err := os.Stat(from); err != nil || strings.Contains(from, "://") {
@@ -149,11 +155,18 @@ func (d *draft) setDestination(to string) (err error) {
 		return err
 	}
 	d.raw = d.state.Below("raw")
-	if isPostgres(to) && d.Delta {
+	switch {
+	case d.Iceberg && d.Delta:
+		return errors.New("choose one of --iceberg and --delta")
+	case d.Iceberg:
+		err = d.setCatalog(to)
+	case isWeb(to):
+		return errors.New("expected a path, a bucket or a postgres:// URL; for an Iceberg catalog, add --iceberg")
+	case isPostgres(to) && d.Delta:
 		return errors.New("a Delta table needs a directory or a bucket")
-	} else if isPostgres(to) {
+	case isPostgres(to):
 		d.dsn, err = d.withoutPasswords(to)
-	} else {
+	default:
 		err = d.setLake(to)
 	}
 	if err != nil || d.files == nil {
@@ -238,6 +251,13 @@ func (d *draft) setRegistry(address string) error {
 func isPostgres(address string) bool {
 	return strings.HasPrefix(address, "postgres://") || strings.HasPrefix(address, "postgresql://")
 }
+
+func isWeb(address string) bool {
+	return strings.HasPrefix(address, "http://") || strings.HasPrefix(address, "https://")
+}
+
+// storeSchemes are those that objstore accepts or has advice for.
+var storeSchemes = []string{"file", "s3", "gs", "azblob", "az", "abfs", "abfss", "wasb", "wasbs"}
 
 // locationOf accepts a path or the URL of a store.
 func locationOf(place string) (config.Location, error) {

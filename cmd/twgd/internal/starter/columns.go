@@ -1,22 +1,18 @@
 package starter
 
 import (
-	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/infer"
 )
 
-const (
-	maxAmountScale = 6
-	maxWidth       = 5000 // columns, including nested ones; beyond it, further objects are JSON
-)
+// maxWidth limits the columns, including nested ones. Beyond it, further objects are JSON.
+const maxWidth = 5000
 
 var (
 	reservedName = regexp.MustCompile(`(?i)^(_key|_op|_unchanged|_extra|_type|)$|^(__kafka_|_twg_)|[.\pC\x{FFFD}]|\$\{`)
-	plainName    = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	amountName   = regexp.MustCompile(`(^|[^A-Za-z])(?i:price|amount|total|subtotal|cost|fee|tax|balance|revenue|salary)$|[a-z](Price|Amount|Total|Cost|Fee|Tax|Balance)$`)
 	timeName     = regexp.MustCompile(`(?i:(^|_)(ts|at|ms)|time|timestamp|date|created|updated)$|[a-z]At$`)
 	epochUnits   = map[int]string{10: "s", 13: "ms", 16: "us"}
 )
@@ -41,7 +37,7 @@ type columnOptions struct {
 }
 
 // declare chooses the types of the top-level fields.
-func declare(rows *objects, ofFiles bool) declarations {
+func declare(rows *objects, ofFiles bool, text []string) declarations {
 	d := declarations{ofFiles: ofFiles}
 	for _, c := range rows.sample.Columns() {
 		f := rows.fields[c.Name]
@@ -52,9 +48,15 @@ func declare(rows *objects, ofFiles bool) declarations {
 			d.inferred = append(d.inferred, c.Name)
 			continue
 		}
+		if slices.Contains(text, c.Name) {
+			d.columns, d.width = append(d.columns, declaration{name: c.Name, typ: "text"}), d.width+1
+			continue
+		}
 		column := declaration{name: c.Name, typ: d.typeOf(f, c, c.Name)}
 		if column.typ == "bigint" && timeName.MatchString(c.Name) && epochUnits[c.Digits] != "" {
 			column.remark = "if this is a time, declare timestamp with the option epoch: " + epochUnits[c.Digits]
+		} else if typ, _ := f.dates.guess(); column.typ == "text" && typ != "" {
+			column.remark = "to read these dates, declare " + typ + " with the option date_order: dmy or mdy"
 		} else if column.typ == "text" && (c.Odd != "" || c.Type != infer.Text) {
 			column.remark = "has numbers or times, but also other values"
 		}
@@ -76,6 +78,7 @@ func (o *objects) declarable(name string) bool {
 // typeOf returns the type of the field at a path, and notes its options.
 func (d *declarations) typeOf(f *field, c infer.Column, path string) string {
 	d.width++
+	dateType, order := f.dates.guess()
 	switch values := c.Values + c.Markers; {
 	case values == 0:
 		return "json"
@@ -83,11 +86,14 @@ func (d *declarations) typeOf(f *field, c infer.Column, path string) string {
 		return d.structType(&f.members, path)
 	case f.arrays == values:
 		return d.listType(&f.elements, path)
+	case order != "" && (d.ofFiles || c.Markers == f.empties):
+		d.options = append(d.options, columnOptions{path, []string{"date_order: " + order}})
+		return dateType
 	case c.Type == infer.Text || c.Type == infer.JSON:
 		return c.Type.String()
 	}
 	var settings []string
-	typ := scalarType(c, path)
+	typ := c.Declaration(path)
 	if !d.ofFiles || strings.Contains(path, ".") {
 		isNumber := c.Type == infer.Bigint || c.Type == infer.Double
 		if c.Markers > f.empties+f.nans || f.nans > 0 && !isNumber {
@@ -108,18 +114,6 @@ func (d *declarations) typeOf(f *field, c infer.Column, path string) string {
 	return typ
 }
 
-// scalarType makes an amount a decimal, even if the sample has no cents.
-func scalarType(c infer.Column, path string) string {
-	switch scale := max(c.Scale, 2); {
-	case c.Type == infer.LocalTimestamp:
-		return "timestamp_ntz"
-	case (c.Type == infer.Bigint || c.Type == infer.Double) && amountName.MatchString(path) &&
-		c.Scale >= 0 && scale <= maxAmountScale && c.Digits+scale <= 15: // with room for larger values
-		return fmt.Sprintf("decimal(18,%d)", scale)
-	}
-	return c.Type.String()
-}
-
 func (d *declarations) listType(elements *objects, path string) string {
 	if elements.overflow || len(elements.fields) == 0 {
 		return "json"
@@ -136,7 +130,7 @@ func (d *declarations) structType(members *objects, path string) string {
 		return "json"
 	}
 	for name := range members.fields {
-		if !plainName.MatchString(name) || !members.declarable(name) { // other names suggest a map
+		if !infer.NamesMember(name) || !members.declarable(name) { // other names suggest a map
 			return "json"
 		}
 	}

@@ -61,8 +61,8 @@ func passwordOf(dsn string) string {
 
 // slot names the replication slot and the publication.
 func (d *draft) slot() string {
-	name := "twgd_" + d.Name
-	return name[:min(len(name), 63)]
+	name, suffix := "twgd_"+d.Name, "_"+d.storeID()
+	return name[:min(len(name), maxTableName-len(suffix))] + suffix
 }
 
 // surveyDatabase chooses the tables, and checks that the source could read them.

@@ -14,17 +14,20 @@ import (
 type draft struct {
 	Options
 
-	// From the arguments. One of topic, files and database is set, and one of lake and dsn.
+	// From the arguments. One of topic, files and database is set, and one of lake, dsn and catalog.
 	topic      *kafkaTopic
 	files      *fileSet
 	database   *database
 	lake       config.Location
 	dsn        string
+	catalog    *catalog
+	overrides  settings
 	raw, state config.Location
 	registry   registry
 	passwords  map[string]string // by the variable that replaces them
 
 	// From the sample.
+	guesses    settings // options of files
 	records    int64
 	whole      bool
 	key, value encoding
@@ -56,7 +59,7 @@ func (d *draft) adopt(s *survey) {
 			d.beside = s.beside
 		}
 		if s.described == 0 && !d.sourceSeesMore() {
-			d.declarations = declare(rows, d.files != nil)
+			d.declarations = declare(rows, d.files != nil, s.textColumns)
 		}
 	}
 }
@@ -71,7 +74,7 @@ func (d *draft) decodesKey() bool {
 }
 
 // replicates reports whether the destination can keep one row per key.
-func (d *draft) replicates() bool { return d.dsn != "" || d.Delta }
+func (d *draft) replicates() bool { return d.dsn != "" || d.Delta || d.Iceberg }
 
 // summary says what was guessed, and from what.
 func (d *draft) summary() string {

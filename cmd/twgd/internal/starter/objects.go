@@ -25,6 +25,7 @@ type objects struct {
 type field struct {
 	empties, nans   int // empty strings; NaN
 	structs, arrays int
+	dates           dates
 	members         objects
 	elements        objects // each as the only member of an object
 }
@@ -56,6 +57,7 @@ func (o *objects) add(object []byte, untyped bool, depth int) {
 }
 
 func (f *field) add(value []byte, untyped bool, depth int) {
+	f.dates.add(value)
 	switch {
 	case string(value) == `""`:
 		f.empties++

@@ -2,6 +2,7 @@ package starter
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/url"
 	"regexp"
 	"strconv"
@@ -49,10 +50,10 @@ func (d *draft) render() string {
 	if d.problem != "" {
 		y.comment(0, "Not ready: "+d.problem)
 	}
-	y.comment(0, fmt.Sprintf("Load what is there with `%s run --once -c FILE`, or omit --once to keep loading.", d.Program))
+	y.comment(0, fmt.Sprintf("Save this as twgd.yaml. Load what is there with `%s run --once`, or omit --once to keep loading.", d.Program))
 	y.line(0, "version: 2")
 	state, _ := url.Parse(string(d.state))
-	y.line(0, "node: {data_dir: %s}", scalar(state.Path+"/node"))
+	y.line(0, "node: {data_dir: %s} # beside another node on this machine, add http: 127.0.0.1:7490", scalar(state.Path+"/node"))
 	d.renderRegistry(&y)
 	y.line(0, "streams:")
 	y.line(1, "- name: %s", scalar(d.Name))
@@ -63,7 +64,8 @@ func (d *draft) render() string {
 	case d.database != nil:
 		d.renderDatabase(&y)
 	default:
-		d.renderFiles(&y)
+		y.line(3, "files:")
+		y.settings(4, d.fileSettings())
 	}
 	y.line(2, "raw: {to: %s} # keeps every record, so that tables can be audited and rebuilt", scalar(string(d.raw)))
 	d.renderDecode(&y)
@@ -99,32 +101,43 @@ func (d *draft) renderRegistry(y *document) {
 
 func (d *draft) renderTopic(y *document) {
 	t := d.topic
-	y.line(3, "kafka:")
-	y.line(4, "brokers: %s", list(t.brokers...))
-	y.line(4, "topics: %s", list(t.topic))
-	y.line(4, "group: twgd-%s", d.Name)
+	all := settings{{key: "brokers", value: list(t.brokers...)}, {key: "topics", value: list(t.topic)}, {"group", "twgd-" + d.Name + "-" + d.storeID(), "each raw store needs its own"}}
 	if t.tls {
-		y.line(4, "tls: {enabled: true}")
+		all = append(all, setting{key: "tls.enabled", value: "true"})
+	}
+	if t.mechanism != "" {
+		all = append(all, setting{key: "sasl.mechanism", value: scalar(t.mechanism)})
 	}
 	if t.user != "" {
-		y.line(4, `sasl: {mechanism: %s, username: %s, password: "${%s}"}`, scalar(t.mechanism), scalar(t.user), kafkaPassword)
-	} else if t.mechanism != "" {
-		y.line(4, "sasl: {mechanism: %s}", scalar(t.mechanism))
+		all = append(all, setting{key: "sasl.username", value: scalar(t.user)}, setting{key: "sasl.password", value: `"${` + kafkaPassword + `}"`})
 	}
+	y.line(3, "kafka:")
+	y.settings(4, all.with(d.overrides...))
 }
 
-func (d *draft) renderFiles(y *document) {
-	y.line(3, "files:")
-	y.line(4, "from: %s", scalar(string(d.files.from)))
-	if d.files.xml {
-		y.line(4, "format: xml")
+// storeID ends the name of a consumer group or a slot, so that a pipeline with another raw store does not share it.
+func (d *draft) storeID() string {
+	store := d.raw.Place()
+	if d.raw.Scheme() == "file" {
+		store = d.Host + " " + store
 	}
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(store)))
+}
+
+func (d *draft) fileSettings() settings {
+	all := settings{{key: "from", value: scalar(string(d.files.from))}}
 	if len(d.files.include) > 0 {
-		y.line(4, "include: %s", list(d.files.include...))
+		all = append(all, setting{key: "include", value: list(d.files.include...)})
 	}
-	if len(d.files.exclude) > 0 {
-		y.line(4, "exclude: %s", list(d.files.exclude...))
+	all = all.with(d.guesses...).with(d.overrides...)
+	if len(d.files.exclude) > 0 { // the destination stays excluded
+		exclude := list(d.files.exclude...)
+		if given := all.value("exclude"); given != "" {
+			exclude = strings.TrimSuffix(exclude, "]") + ", " + strings.Trim(given, "[]") + "]"
+		}
+		all = all.with(setting{key: "exclude", value: exclude})
 	}
+	return all
 }
 
 // spareColumns is the default of decode.max_columns, which counts nested columns.
@@ -149,6 +162,9 @@ func (d *draft) renderDecode(y *document) {
 	if !d.value.framed() {
 		y.line(4, "others: infer # new top-level fields become columns")
 	}
+	if len(d.columns) > 0 {
+		y.line(4, "lenient: true # a value that does not fit goes to _extra; with false, its record is rejected and stays in raw")
+	}
 	d.renderColumns(y)
 }
 
@@ -166,13 +182,9 @@ func (d *draft) renderColumns(y *document) {
 	if len(d.columns) == 0 {
 		return
 	}
-	y.line(4, "columns: # a record that does not fit is rejected, and stays in raw")
+	y.line(4, "columns:")
 	for _, c := range d.columns {
-		remark := ""
-		if c.remark != "" {
-			remark = " # " + c.remark
-		}
-		y.line(5, "%s: %s%s", scalar(c.name), scalar(c.typ), remark)
+		y.line(5, "%s: %s%s", scalar(c.name), scalar(c.typ), remarkOf(c.remark))
 	}
 	if len(d.options) > 0 {
 		y.line(4, "column_options:")
@@ -183,26 +195,32 @@ func (d *draft) renderColumns(y *document) {
 }
 
 func (d *draft) renderSink(y *document) {
-	rows := ", rows: typed"
-	if d.value == opaque {
-		rows = ""
+	table, lake, options, remark := d.Name, string(d.lake), ", rows: typed", ""
+	switch key := d.overrides.value("key"); {
+	case d.value == opaque:
+		options = ""
+	case d.database != nil && d.replicates():
+		folder, query, _ := strings.Cut(lake, "?")
+		table, lake = "{topic}", strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
+		options, remark = d.database.renameOption()+options+", keep: latest", "a replica of each table"
+	case d.decodesKey() && d.replicates():
+		options, remark = options+", keep: latest", "a replica"
+	case d.isSnapshot():
+		options, remark = options+", keep: latest", "the rows of the latest file"
+		if key != "" {
+			options += ", key: [" + key + "], key_from: value"
+		}
 	}
+	var sink string
 	switch {
-	case d.Delta && d.database != nil:
-		folder, query, _ := strings.Cut(string(d.lake), "?")
-		to := strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
-		y.line(3, "- {name: lake, delta: {to: %s%s%s, keep: latest}} # a replica of each table", scalar(to), d.database.renameOption(), rows)
-	case d.Delta && d.decodesKey():
-		y.line(3, "- {name: lake, delta: {to: %s%s, keep: latest}} # a replica", scalar(string(d.lake)), rows)
+	case d.Iceberg:
+		sink = fmt.Sprintf("lake, iceberg: {catalog: %s, table: %s", d.catalog.options.sections().value("catalog"), scalar(d.catalog.namespace+"."+table))
 	case d.Delta:
-		y.line(3, "- {name: lake, delta: {to: %s%s}}", scalar(string(d.lake)), rows)
+		sink = "lake, delta: {to: " + scalar(lake)
 	case d.dsn == "":
-		y.line(3, "- {name: lake, parquet: {to: %s%s}}", scalar(string(d.lake)), rows)
-	case d.database != nil:
-		y.line(3, `- {name: db, postgres: {dsn: %s, table: "{topic}"%s%s, keep: latest}} # a replica of each table`, scalar(d.dsn), d.database.renameOption(), rows)
-	case d.decodesKey():
-		y.line(3, "- {name: db, postgres: {dsn: %s, table: %s%s, keep: latest}} # a replica", scalar(d.dsn), scalar(d.Name), rows)
+		sink = "lake, parquet: {to: " + scalar(lake)
 	default:
-		y.line(3, "- {name: db, postgres: {dsn: %s, table: %s%s}}", scalar(d.dsn), scalar(d.Name), rows)
+		sink = fmt.Sprintf("db, postgres: {dsn: %s, table: %s", scalar(d.dsn), scalar(table))
 	}
+	y.line(3, "- {name: %s%s}}%s", sink, options, remarkOf(remark))
 }

@@ -22,17 +22,21 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/sources/files"
 )
 
 // Options are the arguments of `twgd init`.
 type Options struct {
 	From, To string
-	Delta    bool   // To is a Delta table instead of a folder of Parquet files
-	Name     string // of the stream; optional
-	Registry string // optional
-	Records  int64  // the size of the sample; optional
+	Delta    bool     // To is a Delta table instead of a folder of Parquet files
+	Iceberg  bool     // To is an Iceberg REST catalog
+	Set      []string // options of the source, as OPTION=VALUE
+	Name     string   // of the stream; optional
+	Registry string   // optional
+	Records  int64    // the size of the sample; optional
 
 	Program string
+	Host    string // the name of this machine
 	Format  config.Format
 	Env     func(name string) (string, bool)
 }
@@ -76,15 +80,20 @@ func (d *draft) surveyRecords(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var seen survey
+	seen := survey{untyped: d.files != nil && d.fileSettings().value("format") == "csv"}
+	if source, ok := stream.Source.Options.(*files.Config); ok {
+		seen.textColumns = source.CSV.TextColumns
+	}
 	var said warnings
 	d.whole, err = read(ctx, stream, d.Records, false, slog.New(&said), func(records []record.Record, _ *tables.Slice) {
 		for i := range records {
-			seen.add(&records[i])
+			if !record.IsTruncate(&records[i]) {
+				seen.add(&records[i])
+			}
 		}
 	})
 	d.adopt(&seen)
-	d.warnings = said.lines
+	d.warnings = append(d.warnings, said.lines...)
 	if err == nil {
 		err = d.try(ctx)
 	}
@@ -94,33 +103,51 @@ func (d *draft) surveyRecords(ctx context.Context) error {
 		d.problem = err.Error()
 	} else if err != nil {
 		d.problem = "the configuration cannot load the sample yet: " + err.Error()
+		if d.files != nil {
+			d.problem += ". To sample with an option of the source, pass --set OPTION=VALUE"
+		}
 	}
 	return nil
 }
 
-// connect loads the draft and tests its source. A folder is read as XML if it has no other files.
+// connect loads the draft, tests its source, and adds the options that files need.
 func (d *draft) connect(ctx context.Context) (*pipeline.Config, error) {
 	stream, err := d.load()
 	if err != nil {
 		return nil, ArgumentError{err}
 	}
 	err = probe(ctx, stream.Source.Options.Probe)
-	if errors.Is(err, sources.ErrNothingSelected) && !d.files.xml {
-		asXML := *d.files
-		if asXML.xml = true; len(asXML.include) == 0 {
-			asXML.include = []string{"*.xml", "*.xml.gz", "*.xml.zst"}
-		} else if !strings.Contains(asXML.include[0], ".xml") {
-			return nil, fmt.Errorf("--from: %w", err)
-		}
-		d.files = &asXML
-		if stream, xmlErr := d.connect(ctx); xmlErr == nil {
-			return stream, nil
-		}
+	unselected := errors.Is(err, sources.ErrNothingSelected)
+	if unselected && d.selectXML(ctx) {
+		return d.connect(ctx)
 	}
-	if err != nil {
+	if err == nil || unselected {
+		changed, guessErr := d.guessOptions(ctx, stream)
+		if changed {
+			return d.connect(ctx)
+		}
+		err = cmp.Or(err, guessErr)
+	}
+	if errors.Is(err, sources.ErrNothingSelected) {
+		return nil, fmt.Errorf("--from: %w; pass options with --set, as in --set format=csv", err)
+	} else if err != nil {
 		return nil, fmt.Errorf("--from: %w", err)
 	}
 	return stream, nil
+}
+
+// selectXML makes the draft read XML files, if there are any.
+func (d *draft) selectXML(ctx context.Context) bool {
+	given := d.fileSettings()
+	include := cmp.Or(given.value("include"), list("*.xml", "*.xml.gz", "*.xml.zst"))
+	if given.value("format") != "" || !strings.Contains(include, ".xml") {
+		return false
+	}
+	d.guesses = settings{{key: "format", value: "xml"}, {key: "include", value: include}}
+	if stream, err := d.load(); err != nil || probe(ctx, stream.Source.Options.Probe) != nil {
+		d.guesses = nil
+	}
+	return d.guesses != nil
 }
 
 func probe(ctx context.Context, try func(context.Context) error) error {

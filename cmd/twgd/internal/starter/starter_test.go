@@ -90,7 +90,7 @@ func TestFormatsAndEnvelopesAreRecognized(t *testing.T) {
 	const event = `{"before":null,"after":{"id":1},"source":{},"op":"c"}`
 	for value, want := range map[string]string{
 		`{"id":1}`: "format: json\n        others: infer",
-		event:      "unwrap: debezium\n        others: infer # new top-level fields become columns\n        columns: # a record that does not fit is rejected, and stays in raw\n          id: bigint\n",
+		event:      "unwrap: debezium\n        others: infer # new top-level fields become columns\n        lenient: true # a value that does not fit goes to _extra; with false, its record is rejected and stays in raw\n        columns:\n          id: bigint\n",
 		`{"schema":{"type":"struct"},"payload":` + event + `}`: "unwrap: debezium\n        others: infer # new top-level fields become columns\n    sinks",
 		`{"schema":{"type":"struct"},"payload":{"id":1}}`:      "unwrap: connect",
 		"<order id=\"1\"/>\n":                                  "format: xml",
@@ -175,6 +175,45 @@ func TestMistakesInArgumentsAreNamedWithoutTheirPasswords(t *testing.T) {
 	} {
 		if _, err := newDraft(options(c[0], c[1])); err == nil || !strings.Contains(err.Error(), c[2]) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s to %s: got %v, want %q", c[0], c[1], err, c[2])
+		}
+	}
+}
+
+func TestEachRawStoreGetsItsOwnGroupAndSlot(t *testing.T) {
+	names := map[string]bool{}
+	for _, c := range [][2]string{{"a", "/lake"}, {"b", "/lake"}, {"a", "/delta"}, {"a", "s3://lake"}, {"b", "s3://lake"}} {
+		o := options("kafka://localhost/orders", c[1])
+		o.Host = c[0]
+		d, _ := newDraft(o)
+		stream, err := d.load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, group, _, _ := stream.Source.Options.Reads()
+		names[group], names[d.slot()] = true, true
+	}
+	if len(names) != 8 {
+		t.Errorf("four stores have the names %v", names)
+	}
+}
+
+func TestCatalogURLBecomesAnIcebergSink(t *testing.T) {
+	for to, want := range map[string]string{
+		"http://localhost:8181?warehouse=w&namespace=sales":                   `{uri: "http://localhost:8181", warehouse: w, token: "${ICEBERG_TOKEN}"}, table: sales.orders`,
+		"https://glue.eu-west-1.amazonaws.com/iceberg?warehouse=123456789012": "sigv4: {service: glue, region: eu-west-1}}, table: default.orders",
+		"http://localhost?token=hunter2":                                      "",
+		"/lake":                                                               "",
+	} {
+		o := options("kafka://localhost/orders", to)
+		o.Iceberg, o.Env = true, func(name string) (string, bool) {
+			return map[string]string{catalogToken: "hunter2"}[name], name == catalogToken
+		}
+		d, err := newDraft(o)
+		if err == nil {
+			_, err = d.load()
+		}
+		if (err != nil) != (want == "") || err == nil && !strings.Contains(d.render(), want) {
+			t.Errorf("%s: got %v, want %q", to, err, want)
 		}
 	}
 }

@@ -42,7 +42,9 @@ const (
 type survey struct {
 	records      int64
 	keys, values [encodings]int64
-	contentIDs   bool // Apicurio's headers have content ids
+	untyped      bool     // all records are rows of CSV files
+	textColumns  []string // as the user has set them
+	contentIDs   bool     // Apicurio's headers have content ids
 
 	// Counts of JSON objects that are in Connect's envelope, that have a schema there, and that are change events.
 	enveloped, described, changes int64
@@ -61,7 +63,7 @@ func (s *survey) add(r *record.Record) {
 	e := encodingOf(r, "value", r.Value)
 	if s.values[e]++; e == jsonObject {
 		object, _ := json.Check(r.Value)
-		s.addObject(object, untypedFile.Match(r.Header(record.HeaderOrigin)))
+		s.addObject(object, s.untyped || untypedFile.Match(r.Header(record.HeaderOrigin)))
 	}
 }
 
