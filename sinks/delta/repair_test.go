@@ -1,11 +1,13 @@
 package delta
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -113,5 +115,23 @@ func TestReplacementKeepsTheUsersDefinition(t *testing.T) {
 	x.Rebuild(0, "long to string")
 	if v := l.view(); v.state.Version != before.state.Version+1 || v.Identity() != before.Identity() || v.Metadata.Properties["owner"] != "sales" {
 		t.Errorf("version %d has %+v", v.state.Version, v.Metadata)
+	}
+}
+
+func TestUnchangedValuesOlderThanRawAreKept(t *testing.T) {
+	l := newReplica(t)
+	s := l.sink()
+	l.write(s, changes(0, event{"u", 1, "large"}))
+	l.write(s, changes(1, event{"u", 1, "="}, event{"u", 2, "other"}))
+	g := ability.Goal{Partitions: []sinks.Partition{p0}, Whole: true,
+		InRaw: func(context.Context, sinks.Partition) (sinks.SpanSet, error) {
+			return sinks.NewSpanSet(sinks.Span{From: 1, To: 3}), nil
+		}}
+	if c := must(s.Inspect(t.Context(), g)); c.Replace || c.Refusal != "" {
+		t.Errorf("an edit finds %+v", c)
+	}
+	g.Rekeyed = true
+	if c := must(s.Inspect(t.Context(), g)); len(c.Losses) != 1 || !strings.HasPrefix(c.Losses[0], "1 row is older") {
+		t.Errorf("a new key finds %+v", c)
 	}
 }

@@ -176,7 +176,7 @@ func (r *repair) planType(l *Layout, c iceberg.NestedField, fields []field) bool
 	f := fields[0]
 	converted := convert.New(f.of, have, true).Shape()
 	_, unfit := r.shared.columnFor(have, converted.Fields[converted.Index(f.Name)])
-	if unfit == nil && !slices.Contains(r.goal.Retyped, f.Name) && (!r.goal.Whole || len(r.survey.Others) > 0) {
+	if unfit == nil && !slices.Contains(r.goal.Retyped, f.Name) {
 		return true
 	}
 	text := fmt.Sprintf("column %s changes from %s to %s", c.Name, mapping.Describe(c.Type), mapping.Describe(want))

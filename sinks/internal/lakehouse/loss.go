@@ -10,14 +10,18 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
 // reach says which rows of a table a rebuild writes again.
 type reach struct {
 	inside  map[datafile.Origin]record.SpanSet
 	outside record.SpanSet // the other offsets that some sink has covered, of any partition
+	// copied finds the rows with unchanged values from records that raw no longer has. It is nil if there can be none.
+	copied *upsert.Erasure
 }
 
 // reach treats an offset as outside if any partition with the same origin has it there.
@@ -36,8 +40,13 @@ func (r *repair) reach(ctx context.Context) (reach, error) {
 		out.outside.Union(set)
 		out.inside[datafile.OriginOf(p)] = out.inside[datafile.OriginOf(p)].Difference(set)
 	}
+	expired := map[record.Partition]sinks.Sought{}
 	for p, set := range r.survey.Covered {
-		exclude(p, set.Difference(inRaw[p]))
+		expired[p] = sinks.Sought{Offsets: set.Difference(inRaw[p])}
+		exclude(p, expired[p].Offsets)
+	}
+	if out.outside.Len() > 0 && r.survey.Columns.Has(datafile.Unchanged) {
+		out.copied = upsert.NewErasure(sinks.NewFilter(), expired)
 	}
 	for p, set := range r.survey.Others {
 		exclude(p, set)
@@ -104,7 +113,7 @@ func (s stake) texts() (losses []string) {
 func (r *repair) readableLosses(ctx context.Context, in reach, exact bool) (s stake, _ error) {
 	users := slices.ContainsFunc(r.survey.Columns.Schema().Fields(), func(c iceberg.NestedField) bool { return !r.layout.managed[c.ID] })
 	for _, f := range r.survey.Rows.Files {
-		if r.isLost(f) || in.has(f) && !r.survey.Ruined || !exact && s.rows > 0 && !(users && f.Foreign) {
+		if r.isLost(f) || in.has(f) && in.copied == nil && !r.survey.Ruined || !exact && s.rows > 0 && !(users && f.Foreign) {
 			continue
 		}
 		n, filled, err := r.outsideIn(ctx, in, f)
@@ -118,8 +127,8 @@ func (r *repair) readableLosses(ctx context.Context, in reach, exact bool) (s st
 	return s, nil
 }
 
-// outsideIn counts the visible rows of a file that are outside the reach. It also returns the user's own columns in
-// which the other rows have values.
+// outsideIn counts the visible rows of a file that are outside the reach, or have values from there. It also returns
+// the user's own columns in which the other rows have values.
 func (r *repair) outsideIn(ctx context.Context, in reach, f tablesink.File) (rows int64, filled []string, _ error) {
 	if f.Format != "" {
 		return f.Rows, nil, nil
@@ -136,9 +145,17 @@ func (r *repair) outsideIn(ctx context.Context, in reach, f tablesink.File) (row
 	if err != nil {
 		return 0, nil, err
 	}
+	excluded := deleted
+	if in.copied != nil {
+		copies, err := in.copied.Select(ctx, r.survey.Rows.Finder, f)
+		if err != nil {
+			return 0, nil, err
+		}
+		excluded = slices.Compact(slices.Sorted(slices.Values(append(copies, deleted...))))
+	}
 	var inside []int64
 	for origin, runs := range index {
-		inside = append(inside, datafile.Positions(datafile.Without(datafile.Within(runs, in.inside[origin]), deleted))...)
+		inside = append(inside, datafile.Positions(datafile.Without(datafile.Within(runs, in.inside[origin]), excluded))...)
 	}
 	slices.Sort(inside)
 	stored := file.MetaData().Schema
