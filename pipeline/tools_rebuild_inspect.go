@@ -30,7 +30,7 @@ func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildReque
 		return found, err
 	}
 	defer r.close()
-	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 {
+	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
 		return rebuild.Inspection{Supported: r.job.Supported()}, err
 	}
 	found, err = r.inspect(ctx)
@@ -147,6 +147,14 @@ func (r *rebuilder) hasWritten(ctx context.Context) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// lakeMayHaveRows asks an Iceberg or Delta table itself, since a node notes its coverage only at intervals.
+func (r *rebuilder) lakeMayHaveRows(ctx context.Context) bool {
+	return ability.Of(r.job.Sink).BulkRewriter != nil && slices.ContainsFunc(r.partitions, func(p record.Partition) bool {
+		covered, err := r.job.Sink.Coverage(ctx, p)
+		return err != nil || covered.Len() > 0
+	})
 }
 
 // inspect examines the sink, and sets the job's offsets.
