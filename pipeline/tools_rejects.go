@@ -2,12 +2,17 @@ package pipeline
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -27,10 +32,39 @@ func (s *RawReader) repairs() rejects.Repairs {
 	return rejects.Repairs{Bucket: s.Bucket, Stream: s.Config.Name}
 }
 
+var errErasing = errors.New("rejects are not retried until an erasure request has found its records; see `twgd forget`")
+
+// resolveErased marks the rejects of erased records as resolved, in memory. Raw may still have them.
+func (s *RawReader) resolveErased(ctx context.Context, all map[record.Partition]SinkRejects) error {
+	open := slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(p record.Partition) bool { return all[p].Open().Len() == 0 })
+	if len(open) == 0 {
+		return nil
+	}
+	requests, err := rebuild.Erasures(ctx, s.Bucket, s.Config.Name, open)
+	if errors.Is(err, rebuild.ErrForgetting) {
+		return errErasing
+	} else if err != nil {
+		return err
+	}
+	for _, p := range open {
+		erased, err := forget.ErasedIn(ctx, s.Bucket, s.Config.Name, requests, p)
+		if err != nil {
+			return err
+		}
+		r := all[p]
+		r.Resolved.Union(erased.Offsets)
+		all[p] = r
+	}
+	return nil
+}
+
 // resend sends the open rejects in some spans through a connection of its own, with the configured queries.
 func (s *RawReader) resend(ctx context.Context, c *SinkConfig, from sinks.Raw, spans map[record.Partition]record.Span, log *slog.Logger) (out ReplayResult, err error) {
 	all, err := s.Rejects(ctx, c.Name)
 	if err != nil {
+		return out, err
+	}
+	if err := s.resolveErased(ctx, all); err != nil {
 		return out, err
 	}
 	use := sinkUse{queue: int64(c.Queue), log: log, noted: noted(s.Raw, c.Name), first: sinknotes.First(s.Raw),

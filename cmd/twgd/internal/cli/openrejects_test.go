@@ -86,3 +86,27 @@ func TestRecoverReportsAndResolvesRejects(t *testing.T) {
 	l.wantsCauses(file, left)
 	l.wants(exit.Audit, []string{"sink once has rejected 1 record"}, "audit", "--strict", "-c", file)
 }
+
+func TestApplyRetriesRejectsInAllSinks(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, stop := l.withRejects()
+	l.edited(file, "n < 10", "n < 20")
+	l.wants(exit.Done, []string{"1 record sent, 2 rejected again"}, "apply", "--yes", "-c", file)
+	l.until("the node counts what is left", func() bool { return l.status().Quarantine.Records == 2 })
+	stop()
+
+	l.edited(file, "n < 20", "n < 30")
+	l.twgd("sink", "pause", "orders/copy", "-c", file)
+	l.wants(exit.Done, []string{"the sink is paused"}, "apply", "--yes", "-c", file)
+	l.wantsCauses(file, "2; 1 decode [copy delta lake once]; 1 dq [copy]")
+	l.twgd("sink", "resume", "orders/copy", "-c", file)
+	l.wants(exit.Done, nil, "apply", "--yes", "-c", file)
+	l.wantsCauses(file, "1; 1 decode [copy delta lake once]")
+	l.wants(exit.Done, []string{"retry 1 rejected record"}, "plan", "--check", "-c", file)
+
+	l.twgd("forget", "--from", "2026-01-04", "--yes", "--no-wait", "-c", file)
+	if _, out, _ := l.twgd("plan", "-c", file); !strings.Contains(out, "not retried until an erasure") || strings.Contains(out, "retry 1") {
+		t.Errorf("with an open erasure request:\n%s", out)
+	}
+}

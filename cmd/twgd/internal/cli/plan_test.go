@@ -114,7 +114,7 @@ func TestApplyEditsAndFillsWithoutANode(t *testing.T) {
 func TestApplyReloadsARunningNode(t *testing.T) {
 	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
 	e.replace(" from: masked,", "")
-	e.run(exit.Done, "validate --connect", "from was removed; the sink is blocked until you run `twgd apply`")
+	e.run(exit.Done, "validate --connect", "from was removed", "; the sink is blocked until you run `twgd apply`")
 	e.run(exit.Done, "reload", "from was removed; the sink is blocked until you run `twgd apply`")
 	e.produce(`{"id":4,"email":"d"}`)
 	e.until("the block", func() bool { st := e.status(); return st.Sinks[0].State == "blocked" && st.Partitions[0].RawNext == 4 })
