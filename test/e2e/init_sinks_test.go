@@ -105,7 +105,7 @@ func TestInitsConfigurationSurvivesLaterRecords_Long(t *testing.T) {
 			p, topic := newProject(t, kind), suite.Topic(t, 1, nil)
 			producer := suite.Producer(t, topic)
 			producer.Send(keyedRecord("", `{"id":1,"price":1.25,"qty":1,"paid":"2026-12-27T10:00:00Z","due":"28/03/2026","address":{"city":"A"},"items":[{"cost":1}]}`))
-			p.init("kafka://" + suite.Kafka.Brokers()[0] + "/" + topic.Name)
+			config := p.init("kafka://" + suite.Kafka.Brokers()[0] + "/" + topic.Name)
 			p.twgd("run", "--once", "--strict")
 			producer.Send(
 				keyedRecord("", `{"id":2,"price":59.970000000000006,"paid":"","due":"1/4/2026","address":""}`),
@@ -120,8 +120,12 @@ func TestInitsConfigurationSurvivesLaterRecords_Long(t *testing.T) {
 			}
 			want := []string{"1 1.25 1 2026-03-28", "2 59.97 2026-04-01", "3 3 4.99 28 FR", "4 0.10 2.5"}
 			p.has(columns, want...)
-			p.twgd("sink", "rebuild", p.sink)
-			p.has(columns, want...)
+			p.twgd("plan", "--check")
+
+			p.save("twgd.yaml", strings.NewReplacer("qty: bigint", "qty: double", "<cost: decimal(18,2)", "<cost: text").Replace(config))
+			p.twgd("apply", "--yes")
+			p.twgd("plan", "--check")
+			p.has(strings.Replace(columns, "qty,", "(qty * 2)::int,", 1), "1 1.25 2 2026-03-28", want[1], want[2], "4 5 0.10")
 		})
 	}
 }
@@ -163,5 +167,23 @@ func TestSnapshotReplacesEarlierRows_Long(t *testing.T) {
 				p.has("id")
 			})
 		}
+	}
+}
+
+func TestStreamWithRowsBecomesASnapshot_Long(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"delta", "postgres", "iceberg"} {
+		t.Run(kind, func(t *testing.T) {
+			p := newProject(t, kind)
+			p.save("export.csv", "id,balance\n1,10\n2,20\n")
+			p.init("export.csv")
+			p.twgd("run", "--once")
+			p.save("export.csv", "id,balance\n1,15\n3,30\n")
+			p.init("export.csv", "--set", "snapshot=true", "--set", "key=id")
+			p.twgd("apply", "--yes")
+			p.twgd("run", "--once", "--strict")
+			p.has("id, balance", "1 15.00", "3 30.00")
+			p.twgd("plan", "--check")
+		})
 	}
 }

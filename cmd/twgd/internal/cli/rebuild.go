@@ -181,7 +181,7 @@ func writeRebuild(to io.Writer, r pipeline.RebuildResult) error {
 			line("topic %s: column %s is already %s", c.Topic, termtext.Quote(c.Column), c.To)
 			continue
 		}
-		line("topic %s: column %s is now %s (was %s)", c.Topic, termtext.Quote(c.Column), c.To, c.From)
+		line("topic %s: column %s is now %s (was %s)", c.Topic, termtext.Quote(c.Column), typeText(c.To), typeText(c.From))
 	}
 	for _, s := range r.Sinks {
 		line("sink %s: %s rebuilt (%d previously rejected), %d rejected (%d removed), %s without a matching column",

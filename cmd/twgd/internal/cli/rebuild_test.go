@@ -55,7 +55,7 @@ func TestRetypeRefusesATypeThatEmptiesTheColumn(t *testing.T) {
 	stop()
 	retype := []string{"columns", "retype", "-c", file, "--column", "t", "--type"}
 	l.wants(exit.Refused, []string{"nothing was changed: 2 of 2", "use timestamp_ntz"}, append(retype, "timestamp")...)
-	l.wants(exit.Done, []string{"is now local timestamp (was text)", "2 rows rebuilt"}, append(retype, "timestamp_ntz")...)
+	l.wants(exit.Done, []string{"is now timestamp_ntz (was text)", "2 rows rebuilt"}, append(retype, "timestamp_ntz")...)
 	l.wants(exit.Done, []string{"is now bool"}, append(retype, "boolean", "--allow-misfits")...)
 }
 
