@@ -94,12 +94,13 @@ func (a *applier) fill(ctx context.Context, names []string) error {
 
 func (a *applier) awaitFill(ctx context.Context, names []string, look func() (s stall.Sample, done bool)) error {
 	var watch stall.Watch
+	var eta estimate
 	for pause := 20 * time.Millisecond; ; pause = min(pause*5/4, 2*time.Second) {
 		sample, done := look()
 		if done {
 			return nil
 		}
-		a.opt.Progress(fmt.Sprintf("filling %s: %s left", strings.Join(names, ", "), plural.Count(sample.Pending, "record")))
+		a.opt.Progress(fmt.Sprintf("filling %s: %s left%s", strings.Join(names, ", "), plural.Count(sample.Pending, "record"), eta.after(sample.Pending, time.Now())))
 		if err := errors.Join(watch.Check(sample, time.Now()), retry.Sleep(ctx, pause)); err != nil {
 			return err
 		}

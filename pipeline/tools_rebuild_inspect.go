@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/period"
@@ -116,10 +117,11 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 	if err != nil {
 		return err
 	}
+	var eta estimate
 	j := &rebuild.Job{Stream: r.Config.Name, Name: c.Name, Bucket: r.Bucket, Raw: r.Raw, Sink: sink, Ranges: r.Config.ranges(r.Bucket, r.Raw, sink, c.Name),
 		MaxRecord: int64(c.MaxRecord), Window: int64(r.Config.Recovery.Window), Topic: q.Topic, Partitions: partitions, Partial: q.Partial, AllowRejects: q.AllowRejects,
 		Progress: func(done, total int64) {
-			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets", c.Name, done, total))
+			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets%s", c.Name, done, total, eta.after(total-done, time.Now())))
 		}}
 	j.Goal = ability.Goal{Partitions: r.partitions, Retyped: slices.Clone(q.Retyped), Rekeyed: q.Rekeyed, InRaw: j.Reproducible, AllowLoss: q.AllowLoss, Verify: !readOnly,
 		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},

@@ -99,10 +99,8 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		e.Range = period.Range{}
 	}
 	e.Range = cmp.Or(o.Range, e.Range)
-	if !e.Whole { // otherwise they only repeat the edit
-		for _, text := range k.Changes {
-			e.add(text, true)
-		}
+	for _, text := range k.Changes {
+		e.add(text, true)
 	}
 	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Spans: Spans{}, Loss: k.Losses, Meanwhile: k.meanwhile(e)}
 	f.addRepairs(&s, k)

@@ -187,6 +187,11 @@ func TestAuditWorksIfItCannotStoreFindings(t *testing.T) {
 	e.run(exit.Audit, "audit --rows", "the findings were not stored")
 }
 
+func TestValidateSaysThatAMaskChangesNoSink(t *testing.T) {
+	l := newLab(t)
+	l.wants(exit.Done, []string{"only in the output of commands"}, "validate", "-c", l.decoding("one", "{format: json, mask: [email]}", ""))
+}
+
 func TestApplyAsks(t *testing.T) {
 	e := newEdited(t)
 	e.stop()

@@ -75,6 +75,7 @@ func (prog *Program) validateCommand() *cobra.Command {
 		if *connect {
 			out.Connections = append(out.Connections, tryAll(cmd.Context(), cfg)...)
 			out.Notes = append(out.Notes, sourceCaveats(cmd.Context(), cfg, out.Connections)...)
+			out.Notes = append(out.Notes, pendingNotes(cmd.Context(), cfg, out.Connections)...)
 			out.Notes = append(out.Notes, sinkCaveats(cmd.Context(), cfg)...)
 			out.Notes = append(out.Notes, poolNotes(cmd.Context(), cfg, out.Connections)...)
 		}

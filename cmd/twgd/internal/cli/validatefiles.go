@@ -37,7 +37,6 @@ func checkDecoding(ctx context.Context, cfg *nodeconfig.Config, connect bool) (n
 		}
 		if connect {
 			notes = append(notes, s.KeyWarnings(ctx)...)
-			notes = append(notes, planNotes(ctx, s)...)
 		} else if strings.HasPrefix(string(s.Raw.To), "file:") {
 			notes = append(notes, s.Warnings(ctx)...)
 		}
