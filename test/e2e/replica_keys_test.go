@@ -93,7 +93,7 @@ func (r replicaSet) merge(rows, total int) {
 	r.Helper()
 	r.twgd(3, "run --once --strict", fmt.Sprintf("sink SINK: merged rows: %d, .*allow_merges: true", rows))
 	printed := r.twgd(3, "audit --values --strict", "sink SINK, .*another source row", fmt.Sprintf(" 0 differences, %d merged rows", 3*total))
-	if strings.Contains(printed, "sink rebuild") {
+	if strings.Contains(printed, "to repair sink") {
 		r.Errorf("the audit suggests a rebuild, which separates no rows:\n%s", printed)
 	}
 }
@@ -319,11 +319,10 @@ func TestReplicasNeverShortenAKey_Long(t *testing.T) {
 	}
 	r.have("cut", "v", "v1 v2")
 
-	r.set("2", "kept", options)
 	value["nanoseconds"] = "extra"
 	r.twgd(0, strings.NewReplacer("-c FILE", "", "STREAM", s.Name).Replace(command))
 	r.loadCleanly()
-	r.have("kept", "ts", first+" "+second+" "+whole)
+	r.have("cut", "ts", first+" "+second+" "+whole)
 }
 
 func TestReplicasCountRecordKeysThatAreCutOnRequest_Long(t *testing.T) {
