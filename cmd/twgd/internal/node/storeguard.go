@@ -42,6 +42,7 @@ type storeGuard struct {
 type roster struct {
 	running   []string // as a leader last reported
 	joining   bool     // it is new, has addresses of others, and has not heard from a leader
+	invited   bool     // it is joining through `twgd join`, so its cluster exists
 	rejoining bool     // it was a member before it started, and has not heard from a leader
 }
 
@@ -50,6 +51,7 @@ func (n *Node) roster() roster {
 	list := n.agreement.processes.Load()
 	if list == nil {
 		r.joining = !r.rejoining && len(n.cfg.Cluster.Join) > 0
+		r.invited = r.joining && n.options.Join
 		return r
 	}
 	for _, p := range *list {
@@ -60,7 +62,9 @@ func (n *Node) roster() roster {
 	return r
 }
 
-func (r roster) alone() bool { return !r.joining && !r.rejoining && len(r.running) == 0 }
+// alone reports whether no other node is known to exist. The first node of a new cluster must run its streams before
+// the others start, and cannot tell that from their being unreachable.
+func (r roster) alone() bool { return !r.invited && !r.rejoining && len(r.running) == 0 }
 
 // conclusive reports whether the answers show which store a stream uses, or that no running node uses one.
 // founded says that this node's store has the stream.

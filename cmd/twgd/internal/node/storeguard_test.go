@@ -30,7 +30,7 @@ func (all guards) ask(ctx context.Context, question string) (answers [][]byte) {
 
 // start adds a node, and returns a check of its next attempt to open the stream. An empty want means success.
 func (all guards) start(t *testing.T, node, dir string) func(want string) {
-	g := &storeGuard{node: node, ask: all.ask, roster: func() roster { return roster{joining: true} }}
+	g := &storeGuard{node: node, ask: all.ask, roster: func() roster { return roster{joining: true, invited: true} }}
 	g.configure([]pipeline.Config{{Name: "s", Raw: pipeline.RawConfig{To: config.Directory(dir)}}})
 	all[node] = g
 	admit := g.admission("s")
@@ -112,4 +112,13 @@ func TestFailedSurveyAdmitsNoOtherStore(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFirstNodeOfANewClusterRunsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := guards{}
+		opens := all.start(t, "a", t.TempDir())
+		all["a"].roster = func() roster { return roster{joining: true} }
+		opens("")
+	})
 }
