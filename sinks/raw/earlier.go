@@ -29,6 +29,9 @@ func (i *identified) crc() *string { return &i.CRC }
 
 // Earlier implements sinks.Raw.
 func (s *Store) Earlier(ctx context.Context, p record.Partition) (record.Partition, bool, error) {
+	if chain, moved, err := s.movedChain(ctx, p); moved || err != nil {
+		return chain, moved, err
+	}
 	earlier := p
 	earlier.TopicID = [16]byte{}
 	if earlier == p {

@@ -156,7 +156,10 @@ func (f *folding) readLog(ctx context.Context, log string, parts []*folded) erro
 			f.stop(p, fmt.Errorf("%w: offset %d of %v not found in any segment or in log %s", avrofile.ErrDamaged, p.at, p.held.partition, log))
 			continue
 		}
-		p.at = end
+		if p.writer != nil { // the segment that it has begun exists too
+			f.spool.free(p.writer.size)
+		}
+		p.writer, p.at = nil, end
 	}
 	return nil
 }
@@ -178,7 +181,9 @@ func (f *folding) readObjects(ctx context.Context, log string, parts []*folded) 
 			return err
 		}
 		number, err := f.m.reader.seek(ctx, sh, p.held.place, p.at, newest)
-		if err != nil {
+		if errors.Is(err, avrofile.ErrDamaged) && f.m.refilled(ctx, p.c, p.at) {
+			continue
+		} else if err != nil {
 			return err
 		}
 		first, last = min(first, number), max(last, newest)
@@ -223,7 +228,9 @@ func (f *folding) take(ctx context.Context, log string, o *logObject, b logBlock
 	at := o.header.Size + int64(b.at)
 	c, err := o.commit(o.body[at:at+int64(b.size)], b, p.c.of)
 	if err != nil {
-		f.stop(p, fmt.Errorf("object %d of log %s: %w", o.number, log, err))
+		if !f.m.refilled(ctx, p.c, p.at) { // otherwise readLog continues after that segment
+			f.stop(p, fmt.Errorf("object %d of log %s: %w", o.number, log, err))
+		}
 		return nil
 	}
 	defer c.release()

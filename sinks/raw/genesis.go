@@ -85,7 +85,7 @@ func firstOffset(ctx context.Context, p record.Partition, want func(context.Cont
 // found returns the chain's first offset from its genesis, which it creates if there is none.
 func (m *files) found(ctx context.Context, id chainID, want func(context.Context) (int64, error)) (int64, error) {
 	first, err := m.genesis(ctx, id)
-	if !errors.Is(err, sinks.ErrNoChain) {
+	if !errors.Is(err, sinks.ErrNoChain) && !errors.Is(err, errOtherCluster) { // after a move, want redirects the caller to that chain
 		return first, err
 	}
 	p := id.partition
@@ -122,6 +122,8 @@ func (m *files) genesis(ctx context.Context, id chainID) (int64, error) {
 	return max(g.First, first), err
 }
 
+var errOtherCluster = errors.New("offsets are not valid across clusters")
+
 // ownGenesis parses a genesis and returns an error if it belongs to another partition.
 func ownGenesis(b []byte, id chainID) (genesis, error) {
 	g, err := parseGenesis(b, id.dir)
@@ -132,8 +134,7 @@ func ownGenesis(b []byte, id chainID) (genesis, error) {
 	case err != nil:
 		return g, fmt.Errorf("%w: %s/_genesis: %v", avrofile.ErrDamaged, id.dir, err)
 	case p.Cluster != id.partition.Cluster:
-		return g, fmt.Errorf("%s/_genesis belongs to source cluster %q, not %q; offsets are not valid across clusters",
-			id.dir, p.Cluster, id.partition.Cluster)
+		return g, fmt.Errorf("%s/_genesis belongs to source cluster %q, not %q; %w", id.dir, p.Cluster, id.partition.Cluster, errOtherCluster)
 	case p.TopicID != id.partition.TopicID:
 		return g, fmt.Errorf("%s/_genesis belongs to topic id %x, which has the same prefix as the current id %x; use a different raw location for the stream",
 			id.dir, p.TopicID, id.partition.TopicID)

@@ -191,9 +191,14 @@ func (r *logReader) around(sh share, place int32, offset, newest int64) (low, hi
 // of its objects. Those that were deleted count as in front of it.
 func (r *logReader) seek(ctx context.Context, sh share, place int32, offset, newest int64) (int64, error) {
 	low, high := r.around(sh, place, offset, newest)
+	var damage error // of an object that was passed over
 	for low+1 < high {
 		middle := low + (high-low)/2
 		o, err := r.read(ctx, sh.Log, middle)
+		if errors.Is(err, avrofile.ErrDamaged) {
+			low, damage = middle, err
+			continue
+		}
 		if errors.Is(err, objstore.ErrNotFound) {
 			low = middle
 			continue
@@ -210,6 +215,16 @@ func (r *logReader) seek(ctx context.Context, sh share, place int32, offset, new
 		} else {
 			low = middle
 		}
+	}
+	if damage == nil {
+		return high, nil
+	}
+	o, err := r.read(ctx, sh.Log, high)
+	if err != nil {
+		return 0, err
+	}
+	if b, ok := o.block(place); !ok || b.term != sh.Term || b.first > offset {
+		return 0, damage
 	}
 	return high, nil
 }

@@ -267,7 +267,14 @@ func (m *logs) read(ctx context.Context, c chainID, span *record.Span, f func(co
 func (m *logs) readSome(ctx context.Context, c chainID, e extent, s record.Span, f func(commit) error) (at int64, err error) {
 	missing := error(objstore.ErrNotFound)
 	if s.From >= e.end.folded {
-		if at, err = m.readLog(ctx, c, e, s, f); !errors.Is(err, objstore.ErrNotFound) {
+		var refused error
+		at, err = m.readLog(ctx, c, e, s, func(c commit) error {
+			refused = f(c)
+			return refused
+		})
+		if refused == nil && errors.Is(err, avrofile.ErrDamaged) && m.refilled(ctx, c, at) {
+			s.From = at
+		} else if !errors.Is(err, objstore.ErrNotFound) {
 			return at, err
 		}
 		missing = err // the objects may have been folded and deleted since
@@ -283,6 +290,12 @@ func (m *logs) readSome(ctx context.Context, c chainID, e extent, s record.Span,
 		err = fmt.Errorf("%w: offset %d of %v not found in any segment or log: %w", avrofile.ErrDamaged, at, c.partition, missing)
 	}
 	return at, err
+}
+
+// refilled reports whether a segment has an offset that is not folded yet, as after Refill.
+func (m *logs) refilled(ctx context.Context, c chainID, offset int64) bool {
+	end, _, err := newHistory(m.reader.bucket, m.reader.stream, c).end(ctx)
+	return err == nil && end > offset
 }
 
 // newest returns the newest object of the log of a share, as found after the given time, and when that
@@ -338,9 +351,15 @@ func (m *logs) written(ctx context.Context, c chainID, offset int64) (at time.Ti
 	if err != nil || offset >= e.end.next {
 		return at, false, err
 	}
-	if offset < e.end.folded {
-		return newHistory(m.reader.bucket, m.reader.stream, c).written(ctx, offset)
+	if offset >= e.end.folded {
+		if at, ok, err = m.writtenInLog(ctx, e, offset); err == nil || !m.refilled(ctx, c, offset) {
+			return at, ok, err
+		}
 	}
+	return newHistory(m.reader.bucket, m.reader.stream, c).written(ctx, offset)
+}
+
+func (m *logs) writtenInLog(ctx context.Context, e extent, offset int64) (at time.Time, ok bool, err error) {
 	sh, end, ok := e.owned.holding(offset)
 	if !ok {
 		return at, false, nil

@@ -64,6 +64,7 @@ type Store struct {
 	lock   *objstore.FileLock
 
 	duplicates *DuplicateLog
+	moved      atomic.Pointer[move] // as last read
 
 	mu struct {
 		sync.Mutex

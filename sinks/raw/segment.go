@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"sort"
@@ -359,13 +358,10 @@ type foundingStart struct {
 }
 
 // Found records, at the stream's first start, where each partition begins. At every later start it
-// returns what was recorded then. It refuses a stream that was created on another Kafka cluster,
+// returns what was recorded then. After a Move, it returns the offsets of that. It refuses any other Kafka cluster,
 // because its offsets would mean other records.
 func (s *Store) Found(ctx context.Context, cluster string, starts map[record.Partition]int64) (map[record.Partition]int64, error) {
-	f := founding{Version: 1, Stream: s.opt.Stream, Cluster: cluster, Created: s.opt.Now().UTC().Format(time.RFC3339Nano)}
-	for _, p := range slices.SortedFunc(maps.Keys(starts), record.Partition.Compare) {
-		f.Starts = append(f.Starts, foundingStart{p.Topic, hex.EncodeToString(p.TopicID[:]), p.Number, starts[p]})
-	}
+	f := founding{Version: 1, Stream: s.opt.Stream, Cluster: cluster, Created: s.opt.Now().UTC().Format(time.RFC3339Nano), Starts: foundingStarts(starts)}
 	body, err := marshalSealed(&f)
 	if err != nil {
 		return nil, err
@@ -374,7 +370,10 @@ func (s *Store) Found(ctx context.Context, cluster string, starts map[record.Par
 	if err != nil {
 		return nil, fmt.Errorf("initializing stream %s in the raw store: %w", s.opt.Stream, err)
 	}
-	return s.parseFounding(stored, cluster)
+	if f, err = s.current(ctx, stored); err != nil {
+		return nil, err
+	}
+	return s.startsOn(f, cluster)
 }
 
 // Identity returns a hash that differs between all raw stores that a stream of this name ever had.
@@ -393,21 +392,25 @@ func Identity(ctx context.Context, bucket objstore.Bucket, stream string) ([sha2
 	return sha256.Sum256(body), nil
 }
 
-func (s *Store) parseFounding(stored []byte, cluster string) (map[record.Partition]int64, error) {
-	var f founding
+func (s *Store) parseFounding(stored []byte) (f founding, err error) {
 	if err := unmarshalSealed(stored, &f); err != nil {
-		return nil, fmt.Errorf("%w: %s/_stream: %v", avrofile.ErrDamaged, s.opt.Stream, err)
+		return f, fmt.Errorf("%w: %s/_stream: %v", avrofile.ErrDamaged, s.opt.Stream, err)
 	}
 	if f.Version != 1 || f.Stream != s.opt.Stream {
-		return nil, fmt.Errorf("%s/_stream: version %d or stream name %q does not match this release and configuration", s.opt.Stream, f.Version, f.Stream)
+		return f, fmt.Errorf("%s/_stream: version %d or stream name %q does not match this release and configuration", s.opt.Stream, f.Version, f.Stream)
 	}
+	return f, nil
+}
+
+// startsOn returns the first offsets of f, or an error if they belong to another cluster.
+func (s *Store) startsOn(f founding, cluster string) (map[record.Partition]int64, error) {
 	if f.Cluster != cluster && (record.SourceKind(f.Cluster) != "kafka" || record.SourceKind(cluster) != "kafka") {
 		return nil, fmt.Errorf("stream %s was created for the source %q but is configured for %q; its position does not apply there: "+
-			"restore the original source, or use a different stream name or raw location", s.opt.Stream, f.Cluster, cluster)
+			"restore the original source, and add a second stream for the new one", s.opt.Stream, f.Cluster, cluster)
 	}
 	if f.Cluster != cluster {
-		return nil, fmt.Errorf("stream %s was created on Kafka cluster %q but is connected to %q; offsets are not valid across clusters: "+
-			"restore the original brokers, or use a different stream name or raw location", s.opt.Stream, f.Cluster, cluster)
+		return nil, fmt.Errorf("stream %s reads Kafka cluster %q but is connected to %q; offsets are not valid across clusters: "+
+			"restore the original brokers, or set start to committed or a time and run `twgd apply`", s.opt.Stream, f.Cluster, cluster)
 	}
 	out := make(map[record.Partition]int64, len(f.Starts))
 	for _, st := range f.Starts {

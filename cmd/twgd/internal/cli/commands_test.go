@@ -403,9 +403,9 @@ func TestAnotherCluster(t *testing.T) {
 	l.start(file)
 	l.until("it says why", func() bool {
 		code, body := l.get("/ready")
-		return code == 503 && strings.Contains(body, "was created on Kafka cluster")
+		return code == 503 && strings.Contains(body, "reads Kafka cluster")
 	})
-	l.wants(exit.Done, []string{"stream orders: blocked", "  stream orders was created on Kafka cluster"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"stream orders: blocked", "  stream orders reads Kafka cluster"}, "status", "-c", file)
 }
 
 // Commands for a stopped node are refused while the node runs.
