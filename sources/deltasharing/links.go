@@ -176,7 +176,7 @@ func (l *links) find(ctx context.Context, o *origin, q protocol.Query, key fileK
 		return link{}, err
 	}
 	if listing.Metadata.ID != o.Table {
-		return link{}, driver.Blocked(errors.New("the table's id has changed since the file was listed. Correct table, or read the new table with a new stream"))
+		return link{}, driver.Blocked(errors.New("the table's id has changed since the file was listed. Correct table, or add a second stream for the new table"))
 	}
 	if listing.Format != q.Format {
 		return link{}, driver.Blocked(errors.New("the sharing server has not used the requested response format; report this to the provider"))

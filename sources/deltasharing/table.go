@@ -149,14 +149,14 @@ func (t *table) latest(ctx context.Context, at position) (int64, error) {
 	case !t.identified:
 		return 0, t.replaced()
 	case latest.Version < at.Version:
-		return 0, driver.Blocked(fmt.Errorf("%s is at version %d, but version %d has been read; if the provider has reset its history, read it with a new stream",
+		return 0, driver.Blocked(fmt.Errorf("%s is at version %d, but version %d has been read; if the provider has reset its history, add a second stream for it",
 			t.config.Table, latest.Version, at.Version))
 	}
 	return latest.Version, nil
 }
 
 func (t *table) replaced() error {
-	return driver.Blocked(fmt.Errorf("%s is not the table that this stream has read: its id has changed. Correct table, or read the new table with a new stream", t.config.Table))
+	return driver.Blocked(fmt.Errorf("%s is not the table that this stream has read: its id has changed. Correct table, or add a second stream for the new table", t.config.Table))
 }
 
 // changes lists versions from the first on, and at most up to the last.

@@ -38,7 +38,7 @@ func (c cursor) String() string {
 }
 
 func changed(what string) error {
-	return driver.Blocked(fmt.Errorf("cannot resume the download, because %s; restore the flight, or load it into a new stream", what))
+	return driver.Blocked(fmt.Errorf("cannot resume the download, because %s; restore the flight, or add a second stream for it", what))
 }
 
 // download implements driver.Origin. The flight is one log, which one node reads.

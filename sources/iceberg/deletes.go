@@ -178,7 +178,7 @@ func (s *equalitySets) add(set *equalitySet, value []byte) error {
 		return nil
 	}
 	if s.bytes += len(value) + overhead; s.bytes > maxDeleteBytes {
-		return filerows.ContentError{Err: fmt.Errorf("the equality deletes of one data file need more than %d MiB; compact the table, and start a new stream", maxDeleteBytes>>20)}
+		return filerows.ContentError{Err: fmt.Errorf("the equality deletes of one data file need more than %d MiB; compact the table, and add a second stream for it", maxDeleteBytes>>20)}
 	}
 	set.rows[string(value)] = true
 	return nil

@@ -49,7 +49,7 @@ func parseCursor(text string, t pulsarconn.Topic) (cursor, error) {
 		return c, errors.New("the position in raw has an unknown format; upgrade twgd")
 	}
 	if c.Topic != t.String() {
-		return c, fmt.Errorf("the position in raw belongs to %s, not to %s; restore the topic's name, or use a new stream", c.Topic, t)
+		return c, fmt.Errorf("the position in raw belongs to %s, not to %s; restore the topic's name, and add a second stream for the other topic", c.Topic, t)
 	}
 	c.Version = cursorVersion
 	return c, nil

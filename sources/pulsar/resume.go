@@ -84,7 +84,7 @@ func stalled(end pulsarconn.Entry) error {
 }
 
 func diverged(cause string) error {
-	return driver.Blocked(errors.New(cause + ": url names another cluster, or this one lost data; restore url, or read the topic in a new stream"))
+	return driver.Blocked(errors.New(cause + ": url names another cluster, or this one lost data; restore url, or add a second stream for that cluster"))
 }
 
 func (r *reader) verify(ctx context.Context, deleted bool) (driver.Piece, error) {

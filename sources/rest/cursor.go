@@ -64,10 +64,10 @@ func (l *ledger) load(ctx context.Context, text string) (p position, err error) 
 		return p, driver.Blocked(errors.New("the cursor in raw is corrupt or from a later release; upgrade twgd"))
 	}
 	if c.List != l.list {
-		return p, driver.Blocked(errors.New("the position in raw is for another path in url or another watermark.field; restore them, or use a new stream name"))
+		return p, driver.Blocked(errors.New("the position in raw is for another path in url or another watermark.field; restore them, and add a second stream for the new ones"))
 	}
 	if c.Pages != "" && c.Pages != l.pages {
-		return p, driver.Blocked(fmt.Errorf("the position in raw is for pages: %s; restore that, or use a new stream name", c.Pages))
+		return p, driver.Blocked(fmt.Errorf("the position in raw is for pages: %s; restore that, and add a second stream for the new setting", c.Pages))
 	}
 	if c.Digest != "" {
 		name := spillPrefix(c.Spills) + c.Digest

@@ -63,7 +63,7 @@ func (c *Config) followsEnd() bool { return c.Watermark.Field == "" && c.Delta.F
 const trust = ", or set trust_order if nothing is missing"
 
 var errNewestFirst = errors.New("has new records on the first page, but twgd polls only the last one; " +
-	"use a new stream with watermark, or one whose url asks for the oldest records first" + trust)
+	"add a second stream with watermark, or one whose url asks for the oldest records first" + trust)
 
 // compareHeads fails if the first page has changed in a way that hides records from the stream. Records
 // may leave it, and later ones move up.
@@ -79,13 +79,13 @@ func compareHeads(old, now head) error {
 			return errNewestFirst
 		case kept < i:
 			return errors.New("has a changed record on the first page, but twgd polls only the last one; " +
-				"use a new stream with watermark to store changes, or set id to ignore them" + trust)
+				"add a second stream with watermark to store changes, or set id to ignore them" + trust)
 		}
 		next, kept = next+skipped+1, kept+1
 	}
 	if kept == 0 && len(known) > 0 && len(now.Records) > 0 {
 		return errors.New("has only new or changed records on the first page, but twgd polls only the last one; " +
-			"use a new stream with watermark, or one whose url asks for the oldest records first; set id if records have changing fields" + trust)
+			"add a second stream with watermark, or one whose url asks for the oldest records first; set id if records have changing fields" + trust)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (r *reader) checkHead(ctx context.Context, s *step) error {
 	switch read := h.Before + len(s.next.Seen); {
 	case min(listed, r.listed) > read:
 		return r.invalid(fmt.Errorf("shows that the list has %d records, but its pages end after %d, as those of a snapshot do; "+
-			"use a new stream with watermark, or set trust_paging if nothing is missing", listed, read))
+			"add a second stream with watermark, or set trust_paging if nothing is missing", listed, read))
 	case listed > read && r.listed == 0: // they may have arrived after the last page was read
 		r.listed, r.countIn, s.end = listed, 0, false
 	default:

@@ -32,7 +32,7 @@ type shift struct {
 
 var (
 	errInserted = errors.New("shows that a record was inserted before the stream's position, but twgd polls only the last page; " +
-		"use a new stream with watermark, or set trust_order if nothing is missing")
+		"add a second stream with watermark, or set trust_order if nothing is missing")
 	errLostPlace = errors.New("lacks the records that were read last, so the list has shifted and records may be skipped; " +
 		"on_expired: restart reads it again; set id if records have changing fields, or trust_order if nothing is missing")
 )

@@ -172,7 +172,7 @@ func (c *Config) passWatermark(s *step, pg page) error {
 }
 
 var errTooManyTies = errors.New("brings the records at the highest watermark, or within watermark.overlap of it, to more than " +
-	strconv.Itoa(maxRecords) + "; shorten the overlap, or use a finer field in a new stream")
+	strconv.Itoa(maxRecords) + "; shorten the overlap, or add a second stream with a finer field")
 
 // nextPass returns the position after a complete pass. Records that it did not return stay remembered
 // until the watermark passes them, in case a lagging replica has answered.
