@@ -40,6 +40,8 @@ type Config struct {
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
 	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
 	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
+
+	configured []string // the ids of all streams of its file; nil if it is not from one
 }
 
 // SourceConfig is one of the kinds of sources.

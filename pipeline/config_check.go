@@ -16,10 +16,14 @@ import (
 
 // CheckStreams finds mistakes within each stream and between streams. clustered says that there is
 // a cluster. places are the places that other parts of the configuration write to, each with its
-// key.
+// key. It also tells each stream which others there are.
 func CheckStreams(d *config.File, streams []Config, clustered bool, places map[string]string) {
 	for i := range streams {
 		streams[i].Check(d, fmt.Sprintf("streams[%d]", i), clustered)
+	}
+	ids := make([]string, len(streams))
+	for i := range streams {
+		ids[i], streams[i].configured = streams[i].Name, ids
 	}
 	checkNames(d, streams)
 	checkPlaces(d, streams, places)

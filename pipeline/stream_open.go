@@ -215,6 +215,11 @@ func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (er
 		return fmt.Errorf("stream %s %w to start: a node in recovery mode needs a shared raw store, and only one process can use %s",
 			s.cfg.Name, ErrRefused, s.cfg.Raw.To)
 	}
+	if exclusive {
+		if err := awaitRepair(o.bucket, s.cfg.Name); err != nil {
+			return err
+		}
+	}
 	options := s.cfg.RawOptions(o.bucket)
 	options.Node, options.SpoolDir, options.Notices, options.Log = s.opt.Node, s.opt.SpoolDir, o.notices, s.log
 	options.Short = s.opt.Once
@@ -222,6 +227,12 @@ func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (er
 		err = relay.CheckStore(ctx, o.bucket, s.cfg.Name, s.cfg.Sole(), true)
 	}
 	if err != nil || !s.opt.Ingest {
+		return err
+	}
+	if err = s.cfg.admitNew(ctx, o.bucket); err == nil && exclusive {
+		err = s.cfg.checkErasedEnds(ctx, o.bucket, o.raw)
+	}
+	if err != nil {
 		return err
 	}
 	if o.slot, err = s.slot(ctx, o, exclusive); err == nil {

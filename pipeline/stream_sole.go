@@ -41,7 +41,7 @@ func (s *Stream) openRelay(o *openStream) error {
 		return fmt.Errorf("stream %s %w to start: without raw it needs exactly one sink, and a source that can be read again", s.cfg.Name, ErrRefused)
 	}
 	sink := s.cfg.Sinks[0].Name
-	o.relay = relay.New(o.raw, &relay.Reader{Source: source, Client: s.opt.client(), Lost: func(ctx context.Context, gap *record.Batch) error {
+	o.relay = relay.New(o.raw, &relay.Reader{Source: source, Raw: o.raw, Client: s.opt.client(), Lost: func(ctx context.Context, gap *record.Batch) error {
 		e := rejects.Entry{Partition: gap.Partition, Span: gap.Span(), Sink: sink, Reason: rejects.Gap, Detail: gap.Gap, At: time.Now()}
 		if err := o.rejects.writer.Append(ctx, []rejects.Entry{e}); err != nil {
 			return fmt.Errorf("recording a gap: %w", err)
@@ -73,12 +73,12 @@ func (s *Config) sourceLog(store *raw.Store) func(context.Context, record.Partit
 }
 
 // reread returns how an audit reads the source, or nil if the stream has raw.
-func (s *Config) reread() func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error {
+func (s *Config) reread(store *raw.Store) func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error {
 	source, ok := s.Source.Options.(sources.Rereadable)
 	if !ok || !s.Sole() {
 		return nil
 	}
-	r := relay.Reader{Source: source, Client: "twgd-audit", Lost: func(_ context.Context, gap *record.Batch) error {
+	r := relay.Reader{Source: source, Raw: store, Client: "twgd-audit", Lost: func(_ context.Context, gap *record.Batch) error {
 		return fmt.Errorf("the source deleted offsets %v during the audit", gap.Span())
 	}}
 	return r.Read

@@ -56,6 +56,11 @@ func (s *Stream) ListenAddress() netip.AddrPort {
 func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[record.Partition]int64) (map[record.Partition]int64, error) {
 	return func(ctx context.Context, cluster string, starts map[record.Partition]int64) (map[record.Partition]int64, error) {
 		stored, err := r.Found(ctx, cluster, starts)
+		if err == nil && record.SourceKind(cluster) == "kafka" {
+			for _, topic := range mirror.Recreated(ctx, r, starts, stored) {
+				s.log.Warn("the topic was recreated, and is read from its start; if it was refilled, its records are stored twice", "topic", topic)
+			}
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if err == nil && s.settled.IsZero() {

@@ -115,7 +115,7 @@ func (s *Config) rawProbe() Probe {
 		if err != nil {
 			return nil, err
 		}
-		return nil, r.Close()
+		return nil, errors.Join(r.probeRenames(ctx), r.Close())
 	}
 	return probe
 }
@@ -223,8 +223,8 @@ func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, ra
 // they are those in raw. Before the first record, the stream's name stands in where the name has no effect.
 func (s *Config) probedTopics(ctx context.Context, sink sinks.Sink) (topics []record.Partition, err error) {
 	ranges, err := s.Source.Options.Ranges(ctx)
-	if !errors.Is(err, errors.ErrUnsupported) { // a fault is that of the source, which has its own probe
-		return topicsOf(slices.Collect(maps.Keys(ranges))), nil
+	if !errors.Is(err, errors.ErrUnsupported) && len(ranges) == 0 { // a fault is that of the source, which has its own probe
+		return nil, nil
 	}
 	err = s.withTrial(ctx, true, func(t *Trial) (err error) {
 		topics, err = t.topics(ctx, true)

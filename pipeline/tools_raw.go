@@ -12,7 +12,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
@@ -77,8 +76,7 @@ func (s *RawReader) auditedSource() audit.Source {
 	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{s.SourceStore()}, CheckCluster: s.checkCluster}
 	out.Review, _ = s.Config.Source.Options.(sources.Reviewable)
 	if source, ok := s.Config.Source.Options.(sources.Rereadable); ok {
-		r := relay.Reader{Source: source, Client: "twgd-audit", Lost: func(context.Context, *record.Batch) error { return nil }}
-		out.Read = r.Read
+		out.Read = s.rereader(source, "twgd-audit").Read
 	}
 	return out
 }
@@ -109,7 +107,7 @@ func (s *RawReader) SourceStore() sources.Store { return sourcestore.New(s.Bucke
 // the rest.
 func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report, err error) {
 	o.Stream, o.Raw, o.Bucket, o.Window, o.Broker = s.Config.Name, s.Raw, s.Bucket, int64(s.Config.Recovery.Window), s.Config.Source.Options
-	o.Retains, o.RetainsFor, o.Reread = s.Config.Raw.Retains(), s.Config.Raw.shortestRetention(), s.Config.reread()
+	o.Retains, o.RetainsFor, o.Reread = s.Config.Raw.Retains(), s.Config.Raw.shortestRetention(), s.Config.reread(s.Raw)
 	o.Source = s.auditedSource()
 	if decode := &s.Config.Decode; o.Values && decode.Value.Given() {
 		o.Decode = decode.Values(s.Bucket, s.Config.Name)
@@ -135,7 +133,12 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table})
 	}
-	return audit.Run(ctx, o)
+	report, err := audit.Run(ctx, o)
+	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {
+		former, _ := s.FormerRows(ctx) // the report names what is unreachable
+		report.Notes = append(report.Notes, former...)
+	}
+	return report, err
 }
 
 // KeepEarlierRows decides whether a sink may add to the rows that it has from earlier raw stores.

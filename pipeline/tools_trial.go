@@ -246,7 +246,10 @@ func (t *Trial) topics(ctx context.Context, online bool) (partitions []record.Pa
 	if online {
 		ctx, cancel := context.WithTimeout(ctx, topicsTimeout)
 		ranges, _ := t.cfg.Source.Options.Ranges(ctx) // the source has its own probe
-		partitions = slices.Collect(maps.Keys(ranges))
+		partitions = topicsOf(slices.Collect(maps.Keys(ranges)))
+		for i := 0; t.raw != nil && i < len(partitions); i++ {
+			partitions[i], _, _ = t.raw.Earlier(ctx, partitions[i]) // as raw names it; raw has its own probe too
+		}
 		cancel()
 	}
 	if len(partitions) == 0 && t.raw != nil {

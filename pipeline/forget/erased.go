@@ -69,6 +69,14 @@ type Erased struct {
 	InReplica map[string]record.SpanSet
 }
 
+// End returns an offset before which all erased records are, or 0 if there are none.
+func (e Erased) End() int64 {
+	if spans := e.Offsets.Spans(); len(spans) > 0 {
+		return max(e.Below, spans[len(spans)-1].To)
+	}
+	return e.Below
+}
+
 // UnknownTo counts the records whose keys none of these replicas may remember.
 func (e Erased) UnknownTo(replicas ...string) int64 {
 	var known record.SpanSet

@@ -27,5 +27,5 @@ func TestRenamedTopicsShareATable(t *testing.T) {
 	}
 	d.ask("SELECT string_agg(__kafka_value, ' ' ORDER BY __kafka_value) FROM orders", "asia.orders eu.orders us.orders")
 	d.ask("SELECT __kafka_value FROM items", "eu.items")
-	fails(t, renamed(`^eu\.`).Open(t.Context()), sinks.Blocked, "use a new sink name")
+	fails(t, renamed(`^eu\.`).Open(t.Context()), sinks.Blocked, "RENAME TO")
 }

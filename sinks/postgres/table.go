@@ -178,10 +178,16 @@ func (s *Sink) ensureCoverage(ctx context.Context, ss *session, t *table) error 
 	// $4 may be a pattern. The sink of one topic checks only that topic.
 	others, err := ss.query(ctx, "SELECT DISTINCT table_name, topic FROM "+t.coverage.sql()+" WHERE stream = $1 AND sink = $2 AND stream_id = $3 AND table_name <> $4 AND $5 IN ('', topic)",
 		s.opts.Stream, s.opts.Sink, t.stream, t.name.table, s.topic)
+	renamed := map[string]string{}
 	for _, other := range others {
-		if string(other[0]) != s.opts.rename.Expand(t.name.table, string(other[1])) {
-			return s.blocks("%s says that this sink writes to %s.%s: use a new sink name to write to a different table", t.coverage, t.name.schema, other[0])
+		from, to := string(other[0]), s.opts.rename.Expand(t.name.table, string(other[1]))
+		if from == to || renamed[from] == to {
+			continue
 		}
+		if err := s.followRename(ctx, ss, t, name{t.name.schema, from}, name{t.name.schema, to}); err != nil {
+			return err
+		}
+		renamed[from] = to
 	}
 	if err != nil || s.topic == "" {
 		return err

@@ -67,7 +67,7 @@ func TestTablePerTopic(t *testing.T) {
 	d.exec(`DROP TABLE cdc."shop.public.Orders"`)
 	_, err := d.perTopic("cdc.{topic}", "db").Coverage(t.Context(), ofTopic(topics[0]))
 	fails(t, err, sinks.Blocked, "table missing")
-	fails(t, newTopicTables(d.sink(func(o *Options) { o.Table = "cdc.x_{topic}" })).Open(t.Context()), sinks.Blocked, "use a new sink name")
+	fails(t, newTopicTables(d.sink(func(o *Options) { o.Table = "cdc.x_{topic}" })).Open(t.Context()), sinks.Blocked, "RENAME TO")
 }
 
 func TestTopicWithoutUsableTableName(t *testing.T) {

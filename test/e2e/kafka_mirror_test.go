@@ -3,11 +3,6 @@
 package e2e
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -46,37 +41,36 @@ func TestMoveToAMirroredKafkaCluster_Long(t *testing.T) {
 	for _, clusterID := range []string{"", suite.Cluster} {
 		n := node("s", other, clusterID)
 		exits(n, 1, other.Cluster, "validate", "--connect")
-		exits(n, 1, "use a different stream name", "validate", "--connect")
+		exits(n, 1, "run `twgd apply`", "validate", "--connect")
 		exits(n, 6, other.Cluster, "audit", "--values")
 		exits(n, 6, other.Cluster, "audit", "--end-to-end")
 	}
 	exits(node("s", other, suite.Cluster), 1, other.Cluster, "run", "--once")
 	exits(node("s", suite, suite.Cluster), 0, "", "audit", "--end-to-end")
 
-	moved := node("moved", other, "")
+	exits(node("renamed", other, ""), 5, "add `id: s`", "run", "--once")
+	exits(node("s", other, suite.Cluster), 5, "cluster_id does not move", "plan")
+	moved := node("s", other, "")
+	exits(moved, 0, "", "apply", "--yes")
 	exits(moved, 0, "", "validate", "--connect")
 	exits(moved, 0, "", "run", "--once")
 	exits(moved, 0, "", "audit", "--end-to-end")
-	exits(node("s", other, ""), 0, "", "audit", "--values", "--skip-source")
 	var want, inFiles []string
 	for _, r := range records {
 		want = append(want, string(r.Value))
 	}
-	for _, r := range append(suite.Lake(t, lake, "s"), suite.Lake(t, lake, "moved")...) {
+	for _, r := range suite.Lake(t, lake, "s") {
 		inFiles = append(inFiles, string(r.Value))
 	}
 	harness.SameIDs(t, "Parquet", inFiles, want)
 	harness.SameIDs(t, "Postgres", harness.Query[string](t, dsn, "select convert_from(__kafka_value, 'utf8') from orders"), want)
 	delta.answers(map[string][]string{"select count(*) from t": {"50"}, "select count(distinct __kafka_value) from t": {"50"}})
 
-	// A name as cluster_id allows a recreated topic on the same cluster, and on another only by the operator's marker.
-	sinks = slices.Delete(sinks, 0, 2)
+	// A name as cluster_id allows a recreated topic on the same cluster, and on another only after a move.
+	sinks = []harness.Sink{harness.ToParquet("files", "file://"+harness.Dir(t))}
 	exits(node("named", suite, "production"), 0, "40 rows", "run", "--once")
 	harness.Must(t, suite.Kafka.DeleteTopic(t.Context(), topic.Name))
 	suite.Producer(t, suite.TopicNamed(t, topic.Name, 1, nil)).Send(records[:7]...)
 	exits(node("named", suite, "production"), 0, " 7 rows", "run", "--once")
-	named := node("named", other, "production")
-	marker := regexp.MustCompile(`_source/\S+`).FindString(exits(named, 1, "create the empty file", "validate", "--connect"))
-	harness.Must(t, os.WriteFile(filepath.Join(raw, "named", marker), nil, 0o644))
-	exits(named, 0, fmt.Sprint(len(records), " rows"), "run", "--once")
+	exits(node("named", other, "production"), 1, "remove cluster_id", "validate", "--connect")
 }

@@ -12,6 +12,7 @@ import (
 // the program uses its defaults.
 type Stream struct {
 	Name   string `yaml:"name"`
+	ID     string `yaml:"id,omitempty"`
 	Source struct {
 		Kafka Kafka          `yaml:"kafka,omitempty"`
 		Other map[string]any `yaml:",inline"` // instead of Kafka: the options of another kind, by its key

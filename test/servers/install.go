@@ -33,6 +33,7 @@ func Install(ctx context.Context, out io.Writer) error {
 		{"Qpid Proton", installProton},
 		{"moto " + motoVersion, installMoto},
 		{"Debezium " + debeziumVersion, installDebezium},
+		{"MirrorMaker " + mirrorMakerVersion, installMirrorMaker},
 		{"delta-sharing " + deltaSharingVersion, installDeltaSharing},
 		{"protoc", installProtobuf},
 		{"clang", installClang},

@@ -70,7 +70,7 @@ func (c *Check) Find(ctx context.Context, topics []string, current func(context.
 		return Rows{}, nil
 	}
 	if rows.Accepted = !c.replayable; !rows.Accepted {
-		rows.Accepted, err = kept(ctx, c.raw, c.stream, c.name)
+		rows.Accepted, err = Kept(ctx, c.raw, c.stream, c.name)
 	}
 	return rows, err
 }
@@ -131,7 +131,8 @@ func Withdraw(ctx context.Context, raw objstore.Bucket, stream, sink string) err
 	return raw.Delete(ctx, marker(stream, sink))
 }
 
-func kept(ctx context.Context, raw objstore.Bucket, stream, sink string) (bool, error) {
+// Kept reports whether Keep applies to a sink.
+func Kept(ctx context.Context, raw objstore.Bucket, stream, sink string) (bool, error) {
 	_, err := raw.Read(ctx, marker(stream, sink))
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return false, fmt.Errorf("checking whether sink %s keeps its earlier rows: %w", sink, err)

@@ -1,4 +1,4 @@
-// Package mirror keeps a stream from reading its records again on another Kafka cluster.
+// Package mirror keeps a stream from reading its records again on another Kafka cluster, and finds where it continues there.
 //
 // Raw refuses another cluster id, but the option cluster_id hides it. A mirrored topic then looks like a
 // recreated one: it has a new id. Markers beside raw therefore name the real clusters that the stream has read.
@@ -75,6 +75,35 @@ func (g Guard) withLaterIDs(ctx context.Context, c sources.Cluster, stored []rec
 	return stored, nil
 }
 
+// Recreated lists the topics in now that raw has only under another id. first has the partitions of the stream's first start,
+// which need no request. It serves a warning, so it skips what it cannot read.
+func Recreated(ctx context.Context, store *raw.Store, now, first map[record.Partition]int64) (topics []string) {
+	later := map[string]record.Partition{}
+	for p := range now {
+		if _, known := first[p]; !known {
+			later[p.Topic] = p
+		}
+	}
+	if len(later) == 0 {
+		return nil
+	}
+	chains, _ := store.Chains(ctx)
+	ids := map[string][][16]byte{}
+	for _, c := range chains {
+		ids[c.Topic] = append(ids[c.Topic], c.TopicID)
+	}
+	for topic, p := range later {
+		if len(ids[topic]) == 0 || slices.Contains(ids[topic], p.TopicID) {
+			continue
+		}
+		if chain, _, err := store.Earlier(ctx, p); err == nil && !slices.Contains(ids[topic], chain.TopicID) {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
 // generatedID matches the cluster ids that Kafka and Confluent Cloud assign, unlike a name that a user has chosen.
 var generatedID = regexp.MustCompile(`^([\w-]{21}[AQgw]|lkc-\w+)$`)
 
@@ -91,8 +120,8 @@ func judge(c sources.Cluster, stored []record.Partition, marked bool) error {
 	}
 	first := slices.MinFunc(c.Partitions, record.Partition.Compare)
 	return fmt.Errorf("cluster_id is %q, but the brokers belong to Kafka cluster %q, where topic %s has a new id, so mirrored records would be stored twice: "+
-		"restore the original brokers, or use a different stream name with start: committed; if the topic has only new records, create the empty file _source/%s in the stream's store",
-		c.Override, c.ID, first.Topic, marker(c))
+		"restore the original brokers, or remove cluster_id, set start to committed or a time, and run `twgd apply`",
+		c.Override, c.ID, first.Topic)
 }
 
 // sharesTopic reports whether the cluster has a stored topic with the same id.

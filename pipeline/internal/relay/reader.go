@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
 // Reader reads ranges of a source again, over a connection of its own for each range.
 type Reader struct {
 	Source sources.Rereadable
-	Client string // see sources.Deps
+	Raw    *raw.Store // names the partitions of a stream that has moved; may be nil
+	Client string     // see sources.Deps
 	// Lost is called with each range that the source has deleted, before it is passed on. An error ends
 	// the read.
 	Lost func(ctx context.Context, gap *record.Batch) error
@@ -43,8 +45,8 @@ func (r *Reader) Read(ctx context.Context, p record.Partition, s record.Span, f 
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	err = source.Open(ctx, func(_ context.Context, now record.Partition, _ func(context.Context) (int64, error)) (sources.Start, error) {
-		if now.Cluster != p.Cluster || p.TopicID != [16]byte{} && now.TopicID != p.TopicID {
-			fail(fmt.Errorf("topic %s was deleted and created again", p.Topic))
+		if err := r.checkSame(ctx, now, p); err != nil {
+			fail(err)
 			return sources.Start{}, context.Cause(ctx)
 		}
 		return sources.Start{Partition: p, Next: s.From, LeaderEpoch: -1, Stored: true}, nil
@@ -63,6 +65,19 @@ func (r *Reader) Read(ctx context.Context, p record.Partition, s record.Span, f 
 		}
 	}
 	return err
+}
+
+// checkSame returns an error unless a partition of the source has the records of the chain p.
+func (r *Reader) checkSame(ctx context.Context, now, p record.Partition) error {
+	if now.Cluster == p.Cluster && (p.TopicID == [16]byte{} || now.TopicID == p.TopicID) && p.Generation == 0 {
+		return nil
+	}
+	if r.Raw != nil {
+		if chain, ok, err := r.Raw.Earlier(ctx, now); err != nil || ok && chain == p {
+			return err
+		}
+	}
+	return fmt.Errorf("topic %s was deleted and created again, or is on another cluster", p.Topic)
 }
 
 func (r *Reader) pass(ctx context.Context, b *record.Batch, f func(*record.Batch) error) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/removal"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -100,6 +101,7 @@ type Store interface {
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory
+	removal.Lister
 	Versioned(ctx context.Context) bool
 }
 

@@ -123,7 +123,7 @@ func conclude(cmd *cobra.Command, reports []audit.Report) error {
 	case exit.Audit:
 		return exit.With(code, errors.New("audit failed: not every record is accounted for"))
 	case exit.Damaged:
-		return exit.With(code, errors.New("raw is corrupt; run `twgd raw verify` for details"))
+		return exit.With(code, errors.New("raw is corrupt; run `twgd raw verify` for details; `twgd apply` restores what Kafka still has"))
 	}
 	if slices.ContainsFunc(reports, func(r audit.Report) bool { return r.Verdict == audit.Incomplete }) {
 		return exit.With(exit.Incomplete, errors.New("audit incomplete: the report lists what was not checked"))

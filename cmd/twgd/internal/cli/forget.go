@@ -71,6 +71,15 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 	if asked && r.Config.Sole() {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: without raw, only the sink and the quarantine are searched; the source may still have the records, and `twgd recover` can write them again")
 	}
+	if asked {
+		former, failed := r.FormerRows(cmd.Context())
+		if failed != nil {
+			former = append(former, failed.Error())
+		}
+		for _, text := range former {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", termtext.Line(text))
+		}
+	}
 	switch {
 	case err != nil:
 		return exit.With(exit.Usage, err)

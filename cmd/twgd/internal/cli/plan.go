@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -178,7 +177,7 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	case len(r.Reload)+len(c.nodes.changed) == 0:
 		r.Applied = true
 		return nil
-	case !yes && !c.confirmed():
+	case !yes && !confirmed(c.cmd, "Apply?"):
 		return exit.With(exit.Refused, errors.New("nothing was changed; answer yes, or add --yes"))
 	}
 	err := c.nodes.reachAll(ctx)
@@ -201,21 +200,6 @@ func (c *planning) apply(r *planReport, yes bool) error {
 		return exit.With(exit.Audit, err)
 	}
 	return damagedExit(fmt.Errorf("%w\nthe plan is not finished; run the same command again to continue", err))
-}
-
-func (c *planning) confirmed() bool {
-	fmt.Fprint(c.cmd.ErrOrStderr(), "Apply? [y/N] ")
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(c.cmd.InOrStdin()).ReadString('\n') // no input is no
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case text := <-answer:
-		return slices.Contains([]string{"y", "yes"}, text)
-	case <-c.cmd.Context().Done():
-		return false
-	}
 }
 
 // planNotes returns what the plan of a stream means for a node that runs before it is applied.

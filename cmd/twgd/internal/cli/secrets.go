@@ -29,6 +29,8 @@ func credentialsOf(cmd *cobra.Command) credentials {
 		return credentials{source: cmd.Flag("skip-source").Value.String() != "true", sinks: true, registry: cmd.Flags().Changed("values") || cmd.Flags().Changed("sample")}
 	case "forget", "columns retype", "sink rebuild":
 		return credentials{registry: true, sinks: true}
+	case "remove":
+		return credentials{source: cmd.Flag("skip-source").Value.String() != "true", sinks: cmd.Flags().Changed("tables")}
 	case "backup ls", "backup verify", "restore":
 		return credentials{cluster: true}
 	}

@@ -24,6 +24,7 @@ func (prog *Program) sinkKeepEarlierRows() *cobra.Command {
 		Use: "keep-earlier-rows -c FILE STREAM/SINK", Short: "Allow a sink to add to the rows of an earlier raw store",
 		Long: "After raw is deleted or replaced, a source other than Kafka starts over, and a sink that has rows of the earlier\n" +
 			"raw store is blocked. This command unblocks it. Records that the source delivers again are then written twice.\n" +
+			"It also lets a new stream start beside the rows of a stream that is no longer configured.\n" +
 			"The setting applies to all nodes until you use --undo, or replace raw again.",
 		Example: "  twgd sink keep-earlier-rows -c twgd.yaml orders/db",
 		Args:    usage(cobra.ExactArgs(1)),
@@ -40,7 +41,8 @@ func (prog *Program) sinkKeepEarlierRows() *cobra.Command {
 			return err
 		}
 		defer func() { err = errors.Join(err, s.Close()) }()
-		if _, numbered := s.Config.Source.Options.(sources.Described); !numbered {
+		_, unborn := s.Raw.Identity(cmd.Context())
+		if _, numbered := s.Config.Source.Options.(sources.Described); !numbered && unborn == nil {
 			return exit.With(exit.Usage, fmt.Errorf("stream %s reads Kafka, whose records keep their ids in a new raw store, so this command does not apply; see `twgd status` for why a sink is blocked", stream))
 		}
 		if err := s.KeepEarlierRows(cmd.Context(), s.Config.SinkID(sink), !*undo); err != nil {

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -14,6 +17,32 @@ func streamNamed(streams []pipeline.Config, name string) *pipeline.Config {
 	for i := range streams {
 		if streams[i].Named(name) {
 			return &streams[i]
+		}
+	}
+	return nil
+}
+
+// checkRenames refuses to stop a stream for a successor that lacks its id, and so would not start.
+func checkRenames(ctx context.Context, from, to []pipeline.Config) error {
+	has := func(streams []pipeline.Config, id string) bool {
+		return slices.ContainsFunc(streams, func(s pipeline.Config) bool { return s.Name == id })
+	}
+	if !slices.ContainsFunc(from, func(s pipeline.Config) bool { return !has(to, s.Name) }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
+	defer cancel()
+	for i := range to {
+		if has(from, to[i].Name) {
+			continue
+		}
+		p, err := to[i].Plan(ctx, change.Options{})
+		if err != nil { // the stream checks again when it starts
+			continue
+		}
+		_ = p.Close() // it has only read
+		if j := slices.IndexFunc(p.Steps, func(s change.Step) bool { return s.Kind == "rename" }); j >= 0 {
+			return errors.New(p.Steps[j].Blocked)
 		}
 	}
 	return nil

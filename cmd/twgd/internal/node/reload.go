@@ -149,6 +149,9 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	if err != nil {
 		return nil, err
 	}
+	if err := checkRenames(n.streams.ctx, n.current.Streams, to.Streams); err != nil {
+		return nil, err
+	}
 	waiting := []string{}
 	for _, c := range config.Compare(n.cfg.Loaded(), to.Loaded()) {
 		// The chart edits cluster.join whenever it scales, and a running node does not need the new list.

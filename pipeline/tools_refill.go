@@ -1,0 +1,242 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/sinks/fileranges"
+	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
+)
+
+// refill repairs one chain of raw from the source.
+type refill struct {
+	*RawReader
+	source sources.Rereadable
+	chain  record.Partition
+
+	erased    forget.Erased
+	damage    raw.Damage
+	available record.Span // what may be taken from the source
+	records   int64       // that were taken
+}
+
+// refillSteps returns a step for each damaged chain. It reads a chain only if an audit has found damage there, or its end is missing.
+func (s *RawReader) refillSteps(ctx context.Context, o *change.Options) (steps []change.Step, err error) {
+	source, ok := s.Config.Source.Options.(sources.Rereadable)
+	if !ok || s.Config.Sole() {
+		return nil, nil
+	}
+	chains, err := s.Raw.Partitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	requests, err := forget.List(ctx, s.Bucket, s.Config.Name)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range chains {
+		r := &refill{RawReader: s, source: source, chain: p}
+		reported := slices.ContainsFunc(o.Findings, func(f change.Finding) bool { return f.Kind == "damage" && f.Partition == nil || r.concerns(f) })
+		if err := r.examine(ctx, requests, reported); err != nil {
+			return nil, fmt.Errorf("examining %v in raw: %w", p, err)
+		}
+		if !r.damage.None() {
+			steps = append(steps, r.step(o))
+		}
+	}
+	return steps, nil
+}
+
+func (r *refill) concerns(f change.Finding) bool {
+	return f.Kind == "damage" && f.Topic == r.chain.Topic && f.Partition != nil && *f.Partition == r.chain.Number
+}
+
+func (r *refill) examine(ctx context.Context, requests []forget.Request, suspect bool) (err error) {
+	if r.erased, err = forget.ErasedIn(ctx, r.Bucket, r.Config.Name, requests, r.chain); err != nil {
+		return err
+	}
+	reached := r.reached(ctx) // before the head, which a running node advances
+	head, err := r.Raw.Head(ctx, r.chain)
+	if err != nil && !errors.Is(err, avrofile.ErrDamaged) || err == nil && !suspect && head.Next >= reached {
+		return err
+	}
+	if r.damage, err = r.Raw.Damage(ctx, r.chain, reached); err != nil || r.damage.None() {
+		return err
+	}
+	logs, err := r.Config.Source.Options.Ranges(ctx)
+	if err != nil {
+		return fmt.Errorf("raw is corrupt, and the source cannot be read: %w", err)
+	}
+	r.available, _ = rangeOf(ctx, r.Raw, logs, r.chain)
+	r.available.From = max(r.available.From, r.erased.Below) // erased records below it cannot be recognized
+	return nil
+}
+
+// reached returns an offset that the chain has had, according to its erasures and its sinks.
+func (r *refill) reached(ctx context.Context) int64 {
+	end := r.erased.End()
+	for _, sink := range r.Config.SinkNames() {
+		covered, err := r.Raw.NotedCoverage(ctx, r.chain, sink)
+		if err != nil { // a file sink has another form of state; one that is unreadable proves nothing
+			state, _ := fileranges.New(fileranges.Options{Raw: r.Raw, Bucket: r.Bucket, Stream: r.Config.Name, Sink: sink, Cell: int64(r.Config.Recovery.Window)}).State(ctx, r.chain)
+			covered = state.Covered
+		}
+		for _, span := range covered.Spans() {
+			end = max(end, span.To)
+		}
+	}
+	return end
+}
+
+func (r *refill) lost() record.SpanSet {
+	return r.damage.Offsets.Difference(record.NewSpanSet(r.available))
+}
+
+func (r *refill) step(o *change.Options) change.Step {
+	step := change.Step{Kind: "refill", Phase: change.BeforeReload, Prerequisite: true,
+		Text: fmt.Sprintf("repair raw: read %s of %v from Kafka again", plural.Count(r.damage.Offsets.Len(), "offset"), r.chain),
+		Run:  func(ctx context.Context) (string, error) { return r.run(ctx, o) }}
+	if lost := r.lost(); lost.Len() > 0 {
+		why := "the brokers do not have them"
+		if lost.Spans()[0].From < r.erased.Below {
+			why = "they may include records that release 0.2.0 has erased"
+		}
+		step.Loss = []string{fmt.Sprintf("offsets %v of %v become a gap in raw, because %s; a backup of raw may have them", lost, r.chain, why)}
+	}
+	if r.damage.Unfixable != "" {
+		step.Blocked = r.damage.Unfixable + "; Kafka's records cannot replace this object, so restore it from a backup"
+	}
+	return step
+}
+
+func (r *refill) run(ctx context.Context, o *change.Options) (string, error) {
+	err := r.withWritableRaw(ctx, o, func(store *raw.Store) error {
+		requests, err := forget.List(ctx, r.Bucket, r.Config.Name)
+		if err == nil {
+			err = r.examine(ctx, requests, true)
+		}
+		if err != nil {
+			return err
+		}
+		err = store.Refill(ctx, r.damage, func(span record.Span, put func(*record.Batch) error) error { return r.fetch(ctx, o, span, put) })
+		if err != nil {
+			return err
+		}
+		left, err := store.Damage(ctx, r.chain, 0)
+		if err == nil && !left.None() {
+			err = fmt.Errorf("%v is still corrupt (%s); run `twgd audit`, and then `twgd apply` again", r.chain, cmp.Or(left.Unfixable, "offsets "+left.Offsets.String()))
+		}
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	err = r.Config.changes(r.Bucket).UpdateFindings(ctx, "", r.concerns, nil)
+	return fmt.Sprintf("restored %s at %s", plural.Count(r.records, "record"), plural.Count(r.damage.Offsets.Len(), "offset")), err
+}
+
+// fetch passes the source's records without the erased ones, and gaps for what it lacks.
+func (r *refill) fetch(ctx context.Context, o *change.Options, span record.Span, put func(*record.Batch) error) error {
+	pass := func(b *record.Batch) error {
+		if b.Gap != "" && !o.AllowLoss {
+			return &RequestError{Unsafe: true, Text: fmt.Sprintf("Kafka no longer has offsets %v; `twgd apply --allow-loss` records them as a gap", b.Span())}
+		}
+		kept := slices.DeleteFunc(slices.Clone(b.Records), func(one record.Record) bool {
+			return r.erased.Offsets.Overlaps(record.Span{From: one.Offset, To: one.Offset + 1})
+		})
+		r.records += int64(len(kept))
+		o.Progress(fmt.Sprintf("repairing raw: offset %d of %v", b.First, r.chain))
+		return put(&record.Batch{First: b.First, Next: b.Next, LeaderEpoch: b.LeaderEpoch, Records: kept, Gap: b.Gap})
+	}
+	gap := func(from, to int64) error {
+		if from >= to {
+			return nil
+		}
+		return pass(&record.Batch{First: from, Next: to, LeaderEpoch: -1, Gap: "raw was corrupt, and the records could not be read again"})
+	}
+	read := span.Intersect(r.available)
+	if read.Empty() {
+		return gap(span.From, span.To)
+	}
+	if err := gap(span.From, read.From); err != nil {
+		return err
+	}
+	if err := r.rereader(r.source, "twgd-apply").Read(ctx, r.chain, read, pass); err != nil {
+		return err
+	}
+	return gap(read.To, span.To)
+}
+
+// repairLock returns the file whose lock keeps a node from opening a raw store of one process.
+func repairLock(bucket objstore.Bucket, stream string) string {
+	dir, _ := bucket.Local()
+	return filepath.Join(dir, stream, "_repair")
+}
+
+// withWritableRaw calls f with a store whose files it may replace. A running node gives up its lock for that time.
+func (s *RawReader) withWritableRaw(ctx context.Context, o *change.Options, f func(*raw.Store) error) (err error) {
+	defer func() { err = errors.Join(err, o.Nodes.Reopen(ctx)) }()
+	if s.Shared() {
+		return f(s.Raw)
+	}
+	path := repairLock(s.Bucket, s.Config.Name)
+	lock, err := objstore.Lock(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.Remove(path), lock.Unlock()) }()
+	if err := o.Nodes.Reopen(ctx); err != nil {
+		return err
+	}
+	store, err := raw.Open(ctx, s.Config.RawOptions(s.Bucket))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(store), store.Close())
+}
+
+// awaitRepair returns an error while withWritableRaw needs the store.
+func awaitRepair(bucket objstore.Bucket, stream string) error {
+	path := repairLock(bucket, stream)
+	if _, err := os.Stat(path); err != nil {
+		return nil
+	}
+	lock, err := objstore.Lock(path)
+	if errors.Is(err, objstore.ErrLocked) {
+		return errors.New("`twgd apply` is repairing raw")
+	} else if err != nil {
+		return err
+	}
+	return lock.Unlock()
+}
+
+// checkErasedEnds refuses a store that has lost its last files, if reading their offsets again would bring back erased records.
+func (s *Config) checkErasedEnds(ctx context.Context, bucket objstore.Bucket, store *raw.Store) error {
+	if _, ok := s.Source.Options.(sources.Rereadable); !ok || s.Sole() {
+		return nil
+	}
+	requests, _ := forget.List(ctx, bucket, s.Name) // an unreadable request or chain is reported elsewhere, and does not stop the stream
+	if len(requests) == 0 {
+		return nil
+	}
+	chains, _ := store.Partitions(ctx)
+	for _, p := range chains {
+		erased, _ := forget.ErasedIn(ctx, bucket, s.Name, requests, p)
+		if head, err := store.Head(ctx, p); err == nil && head.Next < erased.End() {
+			return fmt.Errorf("stream %s %w to start: raw has lost the end of %v, and reading it again would bring back erased records; `twgd apply` restores the others", s.DisplayName(), ErrRefused, p)
+		}
+	}
+	return nil
+}
