@@ -184,7 +184,8 @@ func TestStreamsShareATableWithoutRefusal_Long(t *testing.T) {
 	t.Parallel()
 	r := newReloadRig(t)
 	r.ask(0, "loaded 2 new records", "run", "--once")
-	r.node.Streams[0].Name = "other"
+	r.in = harness.Dir(t)
+	r.node.Streams[0].Name, r.node.Streams[0].Source.Other = "other", filesSource("file://"+r.in)
 	r.write(3)
 	r.ask(0, "loaded 1 new record", "run", "--once")
 	if got := harness.Query[int](t, r.dsn, "select id::int from orders order by id"); !slices.Equal(got, []int{1, 2, 3}) {

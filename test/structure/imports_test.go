@@ -18,6 +18,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/events", "internal/termtext"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/httpretry internal/scratch"},
+	{"internal/removal", "internal/objstore internal/httpretry internal/scratch"},
 	{"internal/awsapi", "internal/httpretry"},
 	{"internal/oauth", "internal/httpretry internal/tlsfiles"},
 	{"internal/pulsarconn", "internal/config internal/httpretry internal/oauth internal/record internal/tlsfiles"},
