@@ -208,7 +208,7 @@ func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int)
 			"or name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.Columns[n])
 	}
 	if field == column.Extra {
-		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream"
+		f.advice = "a field of the record keys has changed its type; name columns of the value in key, with key_from: value, and run `twgd apply`"
 	}
 	return f
 }
