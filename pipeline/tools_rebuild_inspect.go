@@ -230,6 +230,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 		return err
 	}
 	if r.allRows = reshaped || len(g.Retyped) > 0; reshaped {
+		g.Reshaped = true
 		r.opt.KeepPlans, j.Topic, j.Partitions = false, "", r.partitions
 	}
 	g.Columns = map[string]*column.Shape{}

@@ -30,6 +30,8 @@ type Goal struct {
 	Retyped []string
 	// Obsolete names the fields that the sink has stored before it took a query, and that the query lacks.
 	Obsolete []string
+	// Reshaped means that from or unnest was added or removed.
+	Reshaped bool
 	// Rekeyed means that keep: latest takes its keys from elsewhere, even if their columns are the same.
 	Rekeyed bool
 	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.

@@ -30,7 +30,7 @@ func (c *Config) Keying() sinks.Keying {
 	return sinks.Keying{Columns: c.latest().Key, FromValue: c.KeyFrom == "value", IgnoreDeletes: c.Deletes == "ignore", AllowMerges: c.AllowMerges}
 }
 
-// addedComment is the comment of a column that the sink has added for a field.
+// addedComment ends the comment of a column that the sink has added for a field.
 const addedComment = "added by twgd"
 
 // obsoleteColumns returns the columns that a rewrite sets to null: those that the sink has

@@ -30,14 +30,14 @@ type diagnosis struct {
 	goal       ability.Goal
 	partitions []record.Partition
 
-	table    *table // its others has all columns; nil if the sink has never written it
-	missing  bool
-	former   string // the table that has the rows of a missing one, if the name with {topic} was edited
-	hasRows  bool
-	primary  []string
-	unique   [][]string
-	lacks    []target // dropped columns that can be added again
-	obsolete []string // columns that the sink has yet to mark for obsoleteColumns
+	table   *table // its others has all columns; nil if the sink has never written it
+	missing bool
+	former  string // the table that has the rows of a missing one, if the name with {topic} was edited
+	hasRows bool
+	primary []string
+	unique  [][]string
+	lacks   []target // dropped columns that can be added again
+
 }
 
 // diagnose examines the table of each topic once.
@@ -249,14 +249,29 @@ func (d *diagnosis) compare() {
 			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
 		}
 	}
-	for _, field := range d.goal.Obsolete {
-		if c, ok := t.find(field); ok && o.Derived && t.owned && !c.added && !reservedColumn(c.name) {
-			d.obsolete = append(d.obsolete, c.name)
+	if len(d.unmarked()) > 0 {
+		d.Changes = []string{fmt.Sprintf("table %s now takes a query, and the columns of fields that it omits become null", t.name)}
+	}
+}
+
+// unmarked returns the columns that fields filled before the sink took a query. obsoleteColumns must know them, for
+// this query or a later one.
+func (d *diagnosis) unmarked() (columns []string) {
+	if d.table == nil || !d.table.owned || !d.sink.opts.Derived || !d.goal.Reshaped {
+		return nil
+	}
+	fields := slices.Clone(d.goal.Obsolete)
+	for _, s := range d.shapes() {
+		for _, f := range s.Fields {
+			fields = append(fields, f.Name)
 		}
 	}
-	if len(d.obsolete) > 0 {
-		d.Changes = []string{fmt.Sprintf("table %s has columns that the query lacks, which become null: %s", t.name, strings.Join(d.obsolete, ", "))}
+	for _, field := range fields {
+		if c, ok := d.table.find(field); ok && !c.added && !reservedColumn(c.name) && !slices.Contains(columns, c.name) {
+			columns = append(columns, c.name)
+		}
 	}
+	return columns
 }
 
 func (d *diagnosis) findDropped() {
@@ -304,7 +319,7 @@ func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
 
 // mend creates what was dropped. The coverage stays, and tells the rebuild which rows to write.
 func (d *diagnosis) mend(ctx context.Context) error {
-	if !d.missing && len(d.lacks)+len(d.obsolete) == 0 {
+	if !d.missing && len(d.lacks)+len(d.unmarked()) == 0 {
 		return nil
 	}
 	s, t := d.sink, d.table
@@ -318,7 +333,7 @@ func (d *diagnosis) mend(ctx context.Context) error {
 			script += markAddedSQL(t, c.name)
 		}
 	}
-	for _, name := range d.obsolete {
+	for _, name := range d.unmarked() {
 		script += markAddedSQL(t, name)
 	}
 	err := s.openSession(ctx, func(ss *session) error {
@@ -333,6 +348,9 @@ func (d *diagnosis) mend(ctx context.Context) error {
 	return s.Open(ctx)
 }
 
+// markAddedSQL appends addedComment to the comment of a column.
 func markAddedSQL(t *table, column string) string {
-	return "COMMENT ON COLUMN " + t.name.sql() + "." + quote(column) + " IS " + literal(addedComment) + "; "
+	return "DO " + literal(fmt.Sprintf("BEGIN EXECUTE (SELECT format('COMMENT ON COLUMN %%s.%%I IS %%L', attrelid::regclass, attname, "+
+		"concat_ws('; ', col_description(attrelid, attnum), %s)) FROM pg_catalog.pg_attribute WHERE attrelid = %s::regclass AND attname = %s); END",
+		literal(addedComment), literal(t.name.sql()), literal(column))) + "; "
 }

@@ -174,6 +174,9 @@ func (w *swap) copySQL() (script string) {
 			set = append(set, quote(name)+" = l."+quote(name))
 		}
 	}
+	for _, name := range w.unmarked() {
+		script += markAddedSQL(t, name)
+	}
 	for name, c := range t.others {
 		if w.isStale(c) {
 			set = append(set, quote(name)+" = NULL")

@@ -263,7 +263,7 @@ func coverageDDL(n name) string {
 const columnsSQL = `SELECT a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod), coalesce(b.typreceive, t.typreceive)::text,
   a.attnotnull, a.atthasdef OR a.attidentity <> '', a.attgenerated <> '',
   has_column_privilege(a.attrelid, a.attnum, 'INSERT'), has_column_privilege(a.attrelid, a.attnum, 'SELECT'),
-  a.atttypid, a.atttypmod, t.typreceive::text, pg_catalog.col_description(a.attrelid, a.attnum) = '` + addedComment + `', a.attidentity = 'a'
+  a.atttypid, a.atttypmod, t.typreceive::text, pg_catalog.col_description(a.attrelid, a.attnum) LIKE '%` + addedComment + `', a.attidentity = 'a'
 FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid LEFT JOIN pg_catalog.pg_type b ON b.oid = t.typbasetype
 WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped`
 
