@@ -25,7 +25,7 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 			if f.Count > 1 || o.Sample != (audit.Sample{}) { // the span is only that of one difference
 				stored.Span = nil
 			}
-			if f.Sink == sink && stored.Repairable() {
+			if f.Sink == sink && stored.Repairable() && (sink == "" || f.Remedy != "") {
 				found = append(found, stored)
 			}
 		}

@@ -310,6 +310,8 @@ func (a *auditor) askSinks(ctx context.Context) {
 		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil}
 		if s.Sink != nil {
 			f.Ordered, f.Unreadable = s.Sink.Traits().Ordered, s.Sink.Traits().Unreadable
+			can := ability.Of(s.Sink)
+			f.rewritable, f.replays = can.FileRewriter != nil || can.TableRewriter != nil, s.Sink.Traits().Replays
 		}
 		if !f.Files && !f.WriteOnly { // a file sink can be read without Open, which would write a probe
 			f.fault(s.Sink.Open(ctx))

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -49,14 +48,6 @@ func (j *judge) derivedRows(p record.Partition, sink string, r Rows) {
 	}
 	if n := r.extra(); n > 0 {
 		j.found(p, "rows_extra", sink, &r.Span, "sink %s has %s "+counts, sink, plural.Count(n, "extra row"), r.Span, p, r.Rows, r.needed())
-	}
-}
-
-// misreadRemedy names the command for the misfits that queries have read as null. It needs raw.
-func (j *judge) misreadRemedy() {
-	if v := j.report.Values; v != nil && !j.facts.Sole && slices.ContainsFunc(v.Fields, func(f FieldReport) bool { return f.Status == "null" }) {
-		j.note("queries cannot see the values that do not fit a column; to change its type, run:\n  %s columns retype -c %s --stream %s --column NAME --type TYPE",
-			cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream)
 	}
 }
 

@@ -93,6 +93,8 @@ type SinkFacts struct {
 	Uncountable bool // it does not have a row for every record
 	Derived     bool // it takes a derived table
 
+	rewritable     bool         // it can be rebuilt
+	replays        bool         // as in sinks.Traits
 	earlier        earlier.Rows // its rows from earlier raw stores
 	earlierUnknown string       // why they could not be listed
 }

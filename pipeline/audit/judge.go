@@ -61,6 +61,7 @@ type Finding struct {
 	Sink      string       `json:"sink,omitempty"`
 	Span      *record.Span `json:"span,omitempty"`
 	Text      string       `json:"text"`
+	Remedy    string       `json:"remedy,omitempty"` // the `twgd apply` command, if that repairs the sink
 
 	// A comparison of values makes one finding per column, for the first of Count differences.
 	Offset *int64 `json:"offset,omitempty"`
@@ -137,7 +138,7 @@ func Judge(f Facts, r Rules) Report {
 	j.rejected()
 	j.twice()
 	j.tables()
-	j.valueRemedies()
+	j.remedies()
 	j.report.Verdict, j.report.Complete = j.verdict(), j.complete()
 	return j.report
 }
@@ -385,12 +386,16 @@ func (j *judge) missing(p record.Partition, s SinkFacts, h *Holding, missing []r
 		lost := h.Noted.Within(m)
 		for _, l := range lost.Spans() {
 			out.unaccounted(l)
+			if j.rebuilds(s.Name) {
+				j.found(p, "lost", s.Name, &l, "sink %s has lost %v of %v", s.Name, l, p)
+				continue
+			}
 			if s.Ordered {
 				j.found(p, "lost", s.Name, &l, "sink %s has lost %v of %v; a running node writes these offsets again", s.Name, l, p)
 				continue
 			}
 			j.found(p, "lost", s.Name, &l, "sink %s has lost %v of %v; to restore these offsets, run this while the node is running:\n%s",
-				s.Name, l, p, j.remedy(p, s.Name, l))
+				s.Name, l, p, j.replay(p, s.Name, l))
 		}
 		for _, n := range lost.Missing(m) {
 			old := record.Span{From: n.From, To: min(n.To, h.Young)}
@@ -422,7 +427,7 @@ func (j *judge) rejectedOriginals(p record.Partition, s SinkFacts, dropped recor
 		j.found(p, "original_rejected", s.Name, &whole, "%s; their files are already written and cannot be appended to", what)
 		return
 	}
-	j.found(p, "original_rejected", s.Name, &whole, "%s; to write them, run this while the node is running:\n%s", what, j.remedy(p, s.Name, whole))
+	j.found(p, "original_rejected", s.Name, &whole, "%s; to write them, run this while the node is running:\n%s", what, j.replay(p, s.Name, whole))
 }
 
 // firstOf lists the first offsets of a set.
@@ -451,18 +456,9 @@ func (j *judge) missingOriginals(f *PartitionFacts, within record.Span) {
 	}
 	for _, o := range set.Spans() {
 		j.found(f.Partition, "original_missing", "", &o, "%v of %v were dropped as duplicates, but their originals are not in raw: raw has lost data, or was refilled while its old duplicate log was kept. "+
-			"No sink has their content. To write it into a table, stop the nodes, move the duplicate log %s/_duplicates elsewhere, restart the nodes, and run:\n%s",
-			o, f.Partition, j.facts.Stream, j.remedy(f.Partition, "SINK", o))
+			"No sink has their content. To write it, stop the nodes, move the duplicate log %s/_duplicates elsewhere, restart the nodes, and run:\n%s",
+			o, f.Partition, j.facts.Stream, j.replayAll(f.Partition, o))
 	}
-}
-
-// remedy returns the command that replays a span into a sink.
-func (j *judge) remedy(p record.Partition, sink string, s record.Span) string {
-	if slices.ContainsFunc(j.facts.Sinks, func(f SinkFacts) bool { return f.Name == sink && f.Ordered }) {
-		return "  (no command: this sink takes each offset once, so add a sink with another name and destination)"
-	}
-	return fmt.Sprintf("  %s recover -c %s --stream %s --sink %s --topic %s --partition %d --from %d --to %d",
-		cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, sink, p.Topic, p.Number, s.From, s.To)
 }
 
 func (s *SinkReport) unaccounted(m record.Span) {

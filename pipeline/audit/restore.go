@@ -160,7 +160,12 @@ const erasedAfterBackup = "they may have been erased or rejected after the backu
 // missingRowsAdvice ends a finding about rows that a sink lacks. A restore that has lost no record leaves no trace.
 func (j *judge) missingRowsAdvice(p record.Partition, sink string, s record.Span) string {
 	if j.mayBeErased(p, s.From) {
+		j.erased = append(j.erased, sink)
 		return erasedAfterBackup
 	}
-	return "if raw was restored, first repeat the forget requests since its backup; to restore the rows of a table, run this while the node is running:\n" + j.remedy(p, sink, s)
+	const caution = "if raw was restored, first repeat the forget requests since its backup"
+	if j.rebuilds(sink) {
+		return caution
+	}
+	return caution + "; to restore the rows of a table, run this while the node is running:\n" + j.replay(p, sink, s)
 }

@@ -187,26 +187,6 @@ func (j *judge) countField(f FieldReport, n int64) {
 	sum.Fields[i].Values += n
 }
 
-// valueRemedies names the command that rewrites each sink with differences, and the one for misfits.
-func (j *judge) valueRemedies() {
-	if v := j.report.Values; v != nil && slices.ContainsFunc(v.Fields, func(f FieldReport) bool { return f.Status == "misfit" }) {
-		j.note("queries on a column miss the values that are only in _extra; to change its type, run:\n  %s columns retype -c %s --stream %s --column NAME --type TYPE",
-			cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream)
-	}
-	j.misreadRemedy()
-	for _, s := range j.facts.Sinks {
-		misfit := func(f FieldReport) bool { return f.Sink == s.Name && f.Status == "misfit" }
-		if v := j.report.Values; s.Derived && !j.facts.Sole && v != nil && slices.ContainsFunc(v.Fields, misfit) {
-			j.note("if an edited query has changed the type of the column in sink %s, run this instead:\n  %s sink rebuild -c %s %s/%s",
-				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
-		}
-		if !j.facts.Sole && !slices.Contains(j.erased, s.Name) && slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Sink == s.Name && f.Offset != nil && f.Kind != rowsMerged }) {
-			j.note("to rewrite sink %s from raw, fix the cause and run:\n  %s sink rebuild -c %s %s/%s",
-				s.Name, cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
-		}
-	}
-}
-
 // summary is the second line of the report.
 func (v *ValuesReport) summary(sole bool) string {
 	with := "raw"

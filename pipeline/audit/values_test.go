@@ -63,7 +63,7 @@ func TestValuesNameOffsetAndColumn(t *testing.T) {
 		}
 		return all
 	})
-	prints(t, w.run(nil), "VALUES DIFFER", "12 differences", "sink rebuild -c FILE orders/lake",
+	prints(t, w.run(nil), "VALUES DIFFER", "12 differences", "twgd apply -c FILE --stream orders",
 		`sink lake, partition orders/0, offset 62, column __kafka_value: raw has "NjI=", the sink has null in `+files[1].Key,
 		"offset 62, column _twg_record_id", "column __kafka_producer_id: raw has 0, the sink has 7", "(10 in total, at offsets 1, 11, 21, 31, 41, …)")
 }
@@ -183,7 +183,7 @@ func TestMisfitsSuggestARetype(t *testing.T) {
 		f.Values, h.values = true, &valueFacts{}
 		h.values.Add(compare.Misfit, "total", 7)
 	})
-	prints(t, Judge(facts, Rules{}), "twgd columns retype -c FILE --stream orders")
+	prints(t, Judge(facts, Rules{}), "in decode.value.columns", "twgd apply -c FILE --stream orders")
 	facts.Sinks[0].Derived = true
-	prints(t, Judge(facts, Rules{}), "twgd sink rebuild -c FILE orders/"+facts.Sinks[0].Name)
+	prints(t, Judge(facts, Rules{}), "unless an edited query has changed the type")
 }

@@ -136,7 +136,7 @@ func TestPartitionByDayIsRepaired_Long(t *testing.T) {
 	b.node.Start()
 	b.ready()
 	harness.Must(t, os.RemoveAll(b.glob("s/*/dt=2025-03-02")[0]))
-	b.run(3, "recover", "audit --rows")
+	b.run(3, " apply -c ", "audit --rows")
 	b.run(3, "has no file for 1 offset", "forget --key key-3 --yes")
 	delete(b.want, 3)
 	b.run(0, "replayed 13 rows", "recover --sink lake --from 0 --to 100")

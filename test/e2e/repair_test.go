@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
@@ -72,7 +74,19 @@ func (l *repairLoad) rebuilt() {
 	l.twgd(0, "audit", "--values")
 }
 
-func TestPostgresAccidentsAreRepaired(t *testing.T) {
+// followAudit runs the command that a failing audit prints.
+func (l *repairLoad) followAudit() {
+	l.Helper()
+	out := l.twgd(3, "audit", "--values")
+	command := regexp.MustCompile(` apply -c .*`).FindString(out)
+	if command == "" {
+		l.Fatalf("the audit names no remedy:\n%s", out)
+	}
+	l.twgd(0, append(strings.Fields(command), "--yes")...)
+	l.twgd(0, "audit", "--values")
+}
+
+func TestPostgresAccidentsAreRepaired_Long(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ query, options, want string }{
 		"append":  {"", "", "1:7:a,b 2:8:c 3:7:d 4:8:e"},
@@ -91,7 +105,7 @@ func TestPostgresAccidentsAreRepaired(t *testing.T) {
 				"alter table orders drop _twg_record_id", "drop table orders", "drop schema public cascade; create schema public"} {
 				t.Log(accident)
 				l.exec(accident)
-				l.rebuilt()
+				l.followAudit()
 				l.selects("id, k, email", "orders", c.want)
 			}
 		})
@@ -104,11 +118,12 @@ func TestPostgresTableFollowsItsKeyAndKeepsItsViews(t *testing.T) {
 	l.loadThree()
 	l.exec(`alter table orders add remark text; update orders set remark = 'mine' where id = 3; create publication p for table orders;
 		create view v with (security_barrier) as select * from orders; create view w as select id, k, email, remark from v;
-		grant select on orders, v to public; grant select (id) on w to public; comment on view w is 'report'`)
+		grant select on orders, v to public; grant select (id) on w to public; comment on view w is 'report'; comment on column orders.email is 'private'`)
 	for _, c := range []struct{ query, options, want string }{
 		{"", latestByK, "2:8:c 3:7:d:mine"},
 		{"", strings.Replace(latestByK, "[k]", "[id]", 1), "1:7:a,b 2:8:c 3:7:d:mine"},
 		{"", "", "1:7:a,b 2:8:c 3:7:d:mine"},
+		{"select * from orders", "", "1:7:a,b 2:8:c 3:7:d:mine"},
 		{"select id, 'k' || k::text as k from orders", "", "1:k7 2:k8 3:k7:mine"},
 		{"select id, k, e as email from orders, unnest(string_to_array(email, ',')) as e", "", "1:7:a 1:7:b 2:8:c 3:7:d:mine"},
 		{"", "rows: bytes", "  mine"},
@@ -121,6 +136,7 @@ func TestPostgresTableFollowsItsKeyAndKeepsItsViews(t *testing.T) {
 	}
 	l.selects("has_table_privilege('public', 'orders', 'select'), has_table_privilege('public', 'v', 'select'), has_column_privilege('public', 'w', 'id', 'select'), "+
 		"has_column_privilege('public', 'w', 'k', 'select'), obj_description('w'::regclass), reloptions", "pg_class where relname = 'v'", "t:t:t:f:report:{security_barrier=true}")
+	l.selects("col_description(attrelid, attnum)", "pg_attribute where attrelid = 'orders'::regclass and attname = 'email'", "private; added by twgd")
 	l.selects("count(*)", "pg_class where relname like '_twg_stage%'", "0")
 	l.load("b.ndjson", `{"id":4,"k":8,"email":"e"}`+"\n")
 	l.selects("id", "w", "1 2 3 4")
@@ -140,6 +156,77 @@ func TestPostgresReplacementLosesNothingUnasked(t *testing.T) {
 	l.selects("id, remark", "orders", "1:mine 2 3")
 	l.rebuild(0, "3 rows rebuilt", "--allow-loss")
 	l.selects("id, remark", "orders", "2 3")
+}
+
+func TestPostgresTableIsSplitByTopic(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "table: everything, "+latestByK)
+	l.loadThree()
+	l.table("", "table: '{topic}', "+latestByK)
+	l.rebuild(0, "takes the place of everything")
+	l.load("b.ndjson", `{"id":4,"k":8,"email":"e"}`+"\n")
+	l.selects("id", "orders", "3 4")
+	l.selects("id", "everything", "2 3")
+}
+
+func TestBlockedSinkResumesWithoutErasedRows_Long(t *testing.T) {
+	t.Parallel()
+	b := layRetype(t, map[string]string{"id": "bigint", "discount": "bigint"})
+	b.node.Start()
+	b.discounts(4, "1")
+	harness.Exec(t, b.dsn, "create table backup as table orders; drop table orders")
+	b.send(2, "1")
+	harness.Await(t, "a blocked sink", time.Minute, func() (string, bool) {
+		_, out := b.node.Ask("status")
+		return out, strings.Contains(out, "`twgd apply`")
+	})
+	forgotten := make(chan int, 1)
+	go func() {
+		code, _ := b.node.Ask("forget", "--where", "id=1", "--yes")
+		forgotten <- code
+	}()
+	harness.Await(t, "raw without the record", time.Minute, func() (string, bool) {
+		code, out := b.node.Ask("raw", "cat")
+		return out, code == 0 && strings.Count(out, "discount") == 5
+	})
+	harness.Await(t, "the repair", time.Minute, func() (string, bool) {
+		code, out := b.node.Ask("apply", "--yes")
+		return out, code == 0
+	})
+	if code := <-forgotten; code != 0 {
+		t.Fatalf("forget exits with code %d", code)
+	}
+	b.complete(b.Count())
+	const ids = "string_agg(id::text, ',' order by id)"
+	b.table(ids, "0,2,3,4,5")
+
+	harness.Exec(t, b.dsn, "truncate orders; insert into orders select (jsonb_populate_record(null::orders, to_jsonb(o))).* from backup o")
+	b.run(0, "", "sink rebuild s/db")
+	b.table(ids, "0,2,3,4,5")
+}
+
+func TestInterruptedPostgresRebuildRepeatsLittle_Long(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	var lines strings.Builder
+	for id := range 40_000 {
+		fmt.Fprintf(&lines, `{"id":%d,"k":1}`+"\n", id)
+	}
+	l.load("a.ndjson", lines.String())
+	l.exec("create function fail() returns trigger language plpgsql as $$begin raise disk_full; end$$")
+	interrupt := func() {
+		l.exec("update orders set k = 0; create trigger fail before update on orders for each row when (new.id = 29999) execute function fail()")
+		l.rebuild(1, "run the same command again")
+		l.exec("drop trigger fail on orders; update orders set k = 0")
+	}
+	interrupt()
+	l.rebuild(0, "40000 rows rebuilt")
+	l.selects("sum(k) between 10000 and 13000", "orders", "t")
+
+	interrupt()
+	l.exec("delete from orders where id = 5")
+	l.rebuild(0, "40000 rows rebuilt")
+	l.selects("sum(k)", "orders", "40000")
 }
 
 func TestRebuildOfARange(t *testing.T) {

@@ -229,7 +229,7 @@ func TestAuditFindsWhatIsMissing(t *testing.T) {
 		t.Fatalf("files: %q", files)
 	}
 	l.hidden(files[0], func() {
-		l.wants(exit.Audit, []string{"lost: sink lake has lost [0, 3)", " recover -c " + file + " --stream orders --sink lake", "not every record"}, "audit", "-c", file)
+		l.wants(exit.Audit, []string{"lost: sink lake has lost [0, 3)", " apply -c " + file + " --stream orders", "not every record"}, "audit", "-c", file)
 	})
 	other, err := os.ReadFile(files[1])
 	l.must(err)

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,18 +55,36 @@ var fileAccidents = map[string]func(l *restoreLab, sink, file string){
 	},
 }
 
-func TestRebuildRepairsFiles(t *testing.T) {
+func TestRebuildRepairsManifests(t *testing.T) {
+	l := newRepairLab(t)
+	manifests := l.rangeFiles("days", true)
+	l.must(os.WriteFile(manifests[0], []byte("{"), 0o644))
+	l.must(os.Remove(manifests[1]))
+	l.rebuilds(exit.Done, "6 rows rebuilt", "days", "--topic", "orders", "--from", "0", "--to", "6")
+	l.has(sixIDs, "days")
+	for _, path := range manifests {
+		if content, err := os.ReadFile(path); !strings.Contains(string(content), "periods") {
+			t.Errorf("%s has %q, %v", path, content, err)
+		}
+	}
+}
+
+func TestAuditNamesOneCommandThatRepairsAllSinks(t *testing.T) {
 	for name, accident := range fileAccidents {
 		t.Run(name, func(t *testing.T) {
-			l := newRepairLab(t)
-			l.must(os.WriteFile(l.rangeFiles("days", true)[1], []byte("{"), 0o644))
-			for _, sink := range []string{"lake", "days", "lines"} {
+			l, damaged := newRepairLab(t), []string{"lake", "days", "lines"}
+			for _, sink := range damaged {
 				accident(l, sink, l.rangeFiles(sink, false)[0])
-				l.rebuilds(exit.Done, "6 rows rebuilt", sink)
-				l.has(sixIDs, sink)
 			}
-			l.ok("run", "--once")
+			out := l.wants(exit.Audit, nil, "audit", "-c", l.file, "--values")
+			commands := regexp.MustCompile(` (apply|recover|sink rebuild) -c .*`).FindAllString(out, -1)
+			if len(commands) != 1 {
+				t.Fatalf("want one command:\n%s", out)
+			}
+			l.wants(exit.Done, nil, append(strings.Fields(commands[0]), "--yes")...)
+			l.has(sixIDs, damaged...)
 			l.ok("audit", "--values", "--strict")
+			l.ok("plan", "--check")
 		})
 	}
 }
@@ -95,6 +114,9 @@ func TestRebuildDiscardsForeignRowsOnlyIfAllowed(t *testing.T) {
 	l := newRepairLab(t)
 	l.alterFile(l.rangeFiles("lines", false)[0], func(b []byte) []byte { return append(b, `{"id":99}`+"\n"...) })
 	l.rebuilds(exit.Audit, "rows that twgd did not write", "lines")
+	l.edited(l.file, "format: ndjson", "format: arrow")
+	l.rebuilds(exit.Audit, "stays blocked until", "lines")
+	l.wants(exit.Audit, []string{"has not finished"}, "plan", "--check", "-c", l.file)
 	l.rebuilds(exit.Done, "discarded: ", "lines", "--allow-loss")
 
 	first := l.rangeFiles("lake", false)[0]

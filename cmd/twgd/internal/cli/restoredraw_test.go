@@ -243,7 +243,7 @@ func TestAuditDoesNotAdviseWritingRowsThatWereErasedAfterTheBackup(t *testing.T)
 	l.replace("raw", "backup")
 	for range 2 { // before and after raw has caught up
 		out := l.wants(exit.Audit, []string{"repeat those forget requests"}, "audit", "--rows", "--values", "-c", l.file)
-		if strings.Contains(out, " recover ") || strings.Contains(out, "sink rebuild") {
+		if strings.Contains(out, " recover ") || strings.Contains(out, " apply ") {
 			t.Errorf("the audit advises writing erased rows:\n%s", out)
 		}
 		l.ok("run", "--once")
@@ -321,7 +321,7 @@ func TestAuditDoesNotAdviseWritingErasedRowsBeforeALateSinkIsChecked(t *testing.
 	stop()
 	reconnect()
 	out := l.wants(exit.Audit, []string{"assigned while it was unavailable", "repeat those forget requests"}, "audit", "--rows", "--values", "-c", l.file)
-	if strings.Contains(out, " recover ") || strings.Contains(out, "sink rebuild") {
+	if strings.Contains(out, " recover ") || strings.Contains(out, " apply ") {
 		t.Errorf("the audit advises writing erased rows:\n%s", out)
 	}
 }

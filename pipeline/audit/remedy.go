@@ -1,0 +1,113 @@
+package audit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/termtext"
+)
+
+// command returns a command line for the audited stream.
+func (j *judge) command(name string) string {
+	return fmt.Sprintf("%s %s -c %s --stream %s", cmp.Or(j.facts.Program, "twgd"), name, cmp.Or(j.facts.File, "FILE"), j.facts.Stream)
+}
+
+func (j *judge) sinkNamed(name string) SinkFacts {
+	if i := slices.IndexFunc(j.facts.Sinks, func(s SinkFacts) bool { return s.Name == name }); i >= 0 {
+		return j.facts.Sinks[i]
+	}
+	return SinkFacts{}
+}
+
+// rebuilds reports whether `twgd apply` can rewrite a sink.
+func (j *judge) rebuilds(sink string) bool { return j.sinkNamed(sink).rewritable && !j.facts.Sole }
+
+// replay returns the command that replays a span into a sink.
+func (j *judge) replay(p record.Partition, sink string, s record.Span) string {
+	if f := j.sinkNamed(sink); f.Ordered && !f.replays {
+		return "  (no command: this sink takes each offset once, so add a sink with another name and destination)"
+	}
+	return fmt.Sprintf("  %s --sink %s --topic %s --partition %d --from %d --to %d", j.command("recover"), sink, p.Topic, p.Number, s.From, s.To)
+}
+
+// replayAll returns a command for each sink that writes a span again.
+func (j *judge) replayAll(p record.Partition, span record.Span) string {
+	var lines []string
+	for _, s := range j.facts.Sinks {
+		if !s.Files {
+			lines = append(lines, j.replay(p, s.Name, span))
+		} else {
+			lines = append(lines, fmt.Sprintf("  %s sink rebuild -c %s %s/%s --topic %s --from %d --to %d",
+				cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name, p.Topic, span.From, span.To))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// repairable reports whether `twgd apply` corrects a finding. It must not bring back rows that may have been erased.
+func (j *judge) repairable(f *Finding) bool {
+	if !j.rebuilds(f.Sink) || slices.Contains(j.erased, f.Sink) {
+		return false
+	}
+	switch f.Kind {
+	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable":
+		return true
+	case "uncounted":
+		return j.sinkNamed(f.Sink).Files || !j.hasTwin(f)
+	}
+	return f.Kind == "sink" && strings.Contains(f.Text, "`twgd apply`")
+}
+
+// hasTwin reports whether several chains have the topic name and number of a finding. A sound table may be unable to
+// count their rows separately.
+func (j *judge) hasTwin(f *Finding) bool {
+	chains := 0
+	for _, p := range j.facts.Partitions {
+		if p.Partition.Topic == f.Topic && p.Partition.Number == *f.Partition {
+			chains++
+		}
+	}
+	return chains > 1
+}
+
+// remedies names one command for all findings that it corrects.
+func (j *judge) remedies() {
+	var names []string
+	var caveat string
+	for i := range j.report.Findings {
+		f := &j.report.Findings[i]
+		if !j.repairable(f) {
+			continue
+		}
+		f.Remedy, names = j.command("apply"), append(names, f.Sink)
+		if f.Kind == "rows_extra" {
+			caveat = " (rows that another program has added stay, so delete those yourself)"
+		}
+	}
+	if slices.Sort(names); len(names) > 0 {
+		j.note("to repair sink %s from raw%s, fix the cause and run:\n  %s", strings.Join(slices.Compact(names), " and sink "), caveat, j.command("apply"))
+	}
+	j.typeRemedy("misfit", "queries on a column miss the values that are only in _extra")
+	j.typeRemedy("null", "queries cannot see the values that do not fit a column")
+}
+
+// typeRemedy names the edit for the first field with a status.
+func (j *judge) typeRemedy(status, harm string) {
+	if j.report.Values == nil || j.facts.Sole {
+		return
+	}
+	for _, f := range j.report.Values.Fields {
+		if f.Status != status {
+			continue
+		}
+		edit := "declare a type that fits " + termtext.Quote(f.Field) + " in decode.value.columns"
+		if status == "misfit" && j.sinkNamed(f.Sink).Derived {
+			edit = "unless an edited query has changed the type, " + edit
+		}
+		j.note("%s; %s; then run:\n  %s", harm, edit, j.command("apply"))
+		return
+	}
+}
