@@ -42,7 +42,7 @@ func TestChangesOfAStream(t *testing.T) {
 	reload("sinks[lake].parquet.roll.age: changed, in effect\n")
 
 	s.Sinks[1].Parquet.To = "file://" + other
-	if code, said := b.node.Ask("reload"); code != 2 || !strings.Contains(said, "rename the sink to start over") {
+	if code, said := b.node.Ask("reload"); code != 2 || !strings.Contains(said, "cannot be changed in place") {
 		t.Errorf("another place under the same name: %d %s", code, said)
 	}
 	s.Sinks[1].Name = "lake2"
