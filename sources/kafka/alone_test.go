@@ -36,3 +36,13 @@ func TestNewcomerWithItsOwnRawStaysOutOfAnOccupiedGroup(t *testing.T) {
 		b.Until("an empty group", func() bool { return len(b.Held) == 0 })
 	}, kfake.SeedTopics(2, "orders"))
 }
+
+func TestNewcomerJoinsAGroupThatReadsOtherTopics(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.open(func(o *Options) { o.Topics = []string{"refunds"} })
+		a.For(20 * time.Second)
+		b := w.open(func(o *Options) { o.Client, o.Alone = "node~2", true })
+		a.For(20 * time.Second)
+		b.Until("the warning of a member", func() bool { return strings.Contains(b.Away(), "will miss that member's partitions") })
+	}, kfake.SeedTopics(2, "orders", "refunds"))
+}

@@ -399,7 +399,7 @@ func (s *Source) Rejoin() {
 // predecessor of this process has the same client id and does not count.
 func (s *Source) watchAlone() {
 	for {
-		other, err := s.wire.stranger(s.ctx, s.o.Group, s.o.Client)
+		other, err := s.wire.stranger(s.ctx, s.o.Group, s.o.Client, func(string) bool { return true })
 		if s.ctx.Err() != nil {
 			return
 		}
@@ -418,12 +418,12 @@ func (s *Source) watchAlone() {
 	}
 }
 
-// awaitOwnGroup waits while the group has another member, from which joining would take partitions. If the group
+// awaitOwnGroup waits while the group has another member for its topics, from which joining would take partitions. If the group
 // cannot be described, watchAlone is left to find that member.
 func (s *Source) awaitOwnGroup() {
 	expired := time.Now().Add(time.Duration(s.o.SessionTimeout)) // a killed predecessor is gone by then
 	for reason := ""; ; {
-		switch other, err := s.wire.stranger(s.ctx, s.o.Group, s.o.Client); {
+		switch other, err := s.wire.stranger(s.ctx, s.o.Group, s.o.Client, s.o.wanted()); {
 		case other != "":
 			reason = fmt.Sprintf("group %s has another member, %s, and raw is local to this node, so it has not joined. "+
 				"Set source.kafka.group to a name of its own, or stop that member", s.o.Group, other)
@@ -445,13 +445,15 @@ func (s *Source) awaitOwnGroup() {
 // aloneEvery is the interval of watchAlone.
 const aloneEvery = 5 * time.Second
 
-// stranger returns the client id of another member of the group, or "".
-func (w *wire) stranger(ctx context.Context, group, us string) (string, error) {
+// stranger returns the client id of another member of the group that may read a selected topic, or "".
+func (w *wire) stranger(ctx context.Context, group, us string, selected func(topic string) bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	members, err := w.members(ctx, group)
 	for _, m := range members {
-		if m.ClientID != us {
+		var subscription kmsg.ConsumerMemberMetadata // which brokers omit during a rebalance
+		unknown := subscription.ReadFrom(m.ProtocolMetadata) != nil || len(subscription.Topics) == 0
+		if m.ClientID != us && (unknown || slices.ContainsFunc(subscription.Topics, selected)) {
 			return fmt.Sprintf("%s at %s", m.ClientID, m.ClientHost), nil
 		}
 	}
