@@ -101,5 +101,8 @@ func (s *Config) resendStep(ctx context.Context, c *SinkConfig, open unresolved.
 	if errors.Is(err, errErasing) {
 		return err.Error(), nil
 	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		return plural.Count(sent.Repaired, "record") + " sent, and the others not retried: " + reasonOf(err), nil
+	}
 	return fmt.Sprintf("%s sent, %d rejected again", plural.Count(sent.Repaired, "record"), sent.Rejected), err
 }

@@ -22,10 +22,12 @@ type resender struct{ *writer }
 
 // Resend implements ability.Resender.
 func (s *sink) Resend() (sinks.Writer, error) {
+	w := s.newWriter()
+	w.late = true
 	if !s.config.ExactlyOnce() {
-		return s.Begin()
+		return w, nil
 	}
-	return resender{s.newWriter()}, nil
+	return resender{w}, nil
 }
 
 func (w resender) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -59,5 +60,20 @@ func FuzzResentOffsets(f *testing.F) {
 		if again, err := decodeResent(encodeResent(set)); err != nil || again.String() != set.String() {
 			t.Errorf("%v became %v, %v", set, again, err)
 		}
+	})
+}
+
+func TestRejectsAreNotResentToACompactedTopic(t *testing.T) {
+	transactional(t, func(w *world) {
+		w.config.Topic = "latest"
+		must(0, w.cluster.CreateTopic("latest", 1, map[string]string{cleanupPolicy: "compact"}))
+		s := w.sink()
+		late := must(s.Resend()).(resender)
+		loaded := load(s, 0, record.Record{Key: []byte("k"), Value: []byte("old")}).(*writer)
+		late.runs, late.spans = loaded.runs, loaded.spans
+		if err := w.try(late); !errors.Is(err, errors.ErrUnsupported) {
+			w.Errorf("got %v", err)
+		}
+		w.holds("latest", 0)
 	})
 }

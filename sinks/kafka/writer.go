@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"strings"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,6 +27,7 @@ type writer struct {
 	refused  int64 // messages that a broker has refused
 	sent     int64 // bytes of acknowledged batches
 
+	late          bool // its rows are rejects, which arrive after newer records
 	partlyRefused bool // the open transactions have messages of a rejected record
 }
 
@@ -246,6 +248,9 @@ func (w *writer) open(ctx context.Context, name string, source record.Partition,
 	}
 	if err != nil {
 		return 0, err
+	}
+	if w.late && strings.Contains(s.settingsOf(ctx, name, t)[cleanupPolicy], "compact") {
+		return 0, forward.Failure(sinks.Blocked, errors.ErrUnsupported, "topic %s is compacted, so a late record could replace a newer value; produce the current values of those keys at the source", name)
 	}
 	s.warnOfExpiry(ctx, name, t, rows)
 	return len(t.leaders), nil
