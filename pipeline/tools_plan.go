@@ -186,6 +186,7 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 		return nil
 	}
 	k.Lacks, err = s.lacks(ctx, i, f.Raw)
+	k.Stuck = k.Lacks > 0 && o.Nodes.Running && o.Nodes.Blocked(ctx, []string{k.Name}) != ""
 	if explained := edit.Pending() || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
 		return nil
 	}

@@ -32,8 +32,8 @@ func Decide(f *Facts, o *Options) []Step {
 		if len(rewrite.Reasons) > 0 {
 			steps = append(steps, rewrite)
 		}
-		// A rewrite ends with a fill, and running nodes fill the sinks that they know.
-		if (len(rewrite.Reasons) == 0 || rewrite.Optional) && k.Lacks > 0 && !k.Paused && (!o.Nodes.Running || len(k.Written) == 0) {
+		// A rewrite ends with a fill, and running nodes fill the sinks that they know, unless those are blocked.
+		if (len(rewrite.Reasons) == 0 || rewrite.Optional) && k.Lacks > 0 && !k.Paused && (!o.Nodes.Running || len(k.Written) == 0 || k.Stuck) {
 			fills = append(fills, Step{Kind: Fill, Sink: k.Name, Text: "load " + plural.Count(k.Lacks, "record") + " from raw", Records: k.Lacks})
 		}
 	}

@@ -65,6 +65,7 @@ func TestDecide(t *testing.T) {
 		"an unreachable sink":            {func(in planInput) { in.db.Unreachable = "timeout" }, "inspect 0", "timeout"},
 		"a backlog":                      {func(in planInput) { in.db.Lacks = 7 }, "fill 7", ""},
 		"the backlog of a node":          {func(in planInput) { in.db.Lacks, in.Nodes.Running = 7, true }, "", ""},
+		"the backlog of a blocked sink":  {func(in planInput) { in.db.Lacks, in.db.Stuck, in.Nodes.Running = 7, true, true }, "fill 7", ""},
 		"a new sink beside a node":       {func(in planInput) { in.db.Lacks, in.db.Written, in.Nodes.Running = 100, nil, true }, "fill 100", ""},
 		"phases":                         {func(in planInput) { in.db.Lacks, in.Found = 7, []Step{{Kind: "move", Phase: BeforeReload}} }, "move 0, fill 7", ""},
 	} {

@@ -61,6 +61,7 @@ type Destination struct {
 	Unreachable string
 	AppendOnly  bool // its rows cannot be rewritten
 	Paused      bool
+	Stuck       bool  // a running node reports it as blocked
 	Lacks       int64 // offsets of raw that it does not cover
 
 	// These are as in ability.Condition and rebuild.Inspection.

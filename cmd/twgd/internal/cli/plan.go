@@ -36,7 +36,7 @@ func (prog *Program) planCommand() *cobra.Command {
 		switch {
 		case r.Blocked > 0:
 			return exit.With(exit.Refused, errors.New("the configuration cannot be applied"))
-		case *check && r.Pending > 0:
+		case *check && r.Pending+len(r.NodeProblems) > 0:
 			return exit.With(exit.Audit, errors.New("--check: steps are pending"))
 		}
 		return nil

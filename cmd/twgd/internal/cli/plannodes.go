@@ -90,6 +90,9 @@ func (n *planNodes) reachAll(ctx context.Context) error {
 
 // blocked returns why one of some sinks is blocked, or "".
 func (n *planNodes) blocked(ctx context.Context, s *pipeline.Config, sinks []string) string {
+	if len(n.files) == 0 { // the nodes are on other machines
+		return ""
+	}
 	c, err := admin.Dial(n.local.DataDir)
 	if err != nil {
 		return err.Error()

@@ -85,6 +85,8 @@ func (r *planReport) write(to io.Writer, next string) error {
 		lines("", fmt.Sprintf("%s, of which %d will lose rows.%s", steps, r.lossy, next))
 	case r.Pending > 0:
 		lines("", steps+". Nothing is lost that raw cannot reproduce."+next)
+	case len(r.NodeProblems) > 0:
+		lines("", "The configuration may not be in effect on all nodes.")
 	case r.optional > 0:
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
 	default:
