@@ -29,7 +29,13 @@ type refill struct {
 	erased    forget.Erased
 	damage    raw.Damage
 	available record.Span // what may be taken from the source
+	compacted bool        // the source may lack records within available
 	records   int64       // that were taken
+}
+
+// compacting is a source that can remove records from the middle of a partition.
+type compacting interface {
+	MayCompact(ctx context.Context, topic string) bool
 }
 
 // refillSteps returns a step for each damaged chain. It reads a chain only if an audit has found damage there, or its end is missing.
@@ -81,6 +87,9 @@ func (r *refill) examine(ctx context.Context, requests []forget.Request, suspect
 	}
 	r.available, _ = rangeOf(ctx, r.Raw, logs, r.chain)
 	r.available.From = max(r.available.From, r.erased.Below) // erased records below it cannot be recognized
+	if source, ok := r.source.(compacting); ok && !r.available.Empty() {
+		r.compacted = source.MayCompact(ctx, r.chain.Topic)
+	}
 	return nil
 }
 
@@ -114,6 +123,10 @@ func (r *refill) step(o *change.Options) change.Step {
 			why = "they may include records that release 0.2.0 has erased"
 		}
 		step.Loss = []string{fmt.Sprintf("offsets %v of %v become a gap in raw, because %s; a backup of raw may have them", lost, r.chain, why)}
+	}
+	if r.compacted {
+		step.Loss = append(step.Loss, "topic "+r.chain.Topic+" is compacted, or DESCRIBE_CONFIGS is not granted on it; records that compaction has removed do not return, "+
+			"and later rewrites drop their rows; a backup of raw may have them")
 	}
 	if r.damage.Unfixable != "" {
 		step.Blocked = r.damage.Unfixable + "; Kafka's records cannot replace this object, so restore it from a backup"

@@ -42,7 +42,7 @@ func (c *Config) Removals(ctx context.Context, topics []string) (items []removal
 func (c *Config) withWire(ctx context.Context, f func(context.Context, *wire) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	o := Options{Config: *c, Deps: sources.Deps{Client: "twgd-remove"}}
+	o := Options{Config: *c, Deps: sources.Deps{Client: "twgd-admin"}}
 	if err := o.complete(); err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}

@@ -77,6 +77,9 @@ func (c Comparer) Compare(ctx context.Context, t Target) (Move, error) {
 		found := slices.ContainsFunc(partitions, func(p record.Partition) bool { return p.Number == old.Number && mirrors(p.Topic, old.Topic) })
 		if !found && !old.stored.Empty() && t.Reads(old.Topic) {
 			m.Doubts = append(m.Doubts, fmt.Sprintf("%v is not on the new cluster; if it is mirrored later, its records are stored again", old.Partition))
+			if !old.erasedUntil.IsZero() && !slices.ContainsFunc(partitions, func(p record.Partition) bool { return mirrors(p.Topic, old.Topic) }) {
+				m.Refusal = cmp.Or(m.Refusal, "topic "+old.Topic+" is not on the new cluster, and mirroring it later would bring back erased records; mirror it first, or remove it from the source")
+			}
 		}
 	}
 	return m, nil
@@ -186,6 +189,9 @@ func (c Comparer) place(ctx context.Context, t Target, p record.Partition, origi
 		}
 	}
 	m.doubt(p, tail, window, erasedUntil)
+	if !old.erasedUntil.IsZero() && !slices.ContainsFunc(window, func(r mark) bool { return r.timestamp > old.erasedUntil.UnixMilli() }) {
+		m.Refusal = cmp.Or(m.Refusal, fmt.Sprintf("%v cannot be matched with raw, and a mirror may still copy erased records to it; wait for the mirror, or for a new record there", p))
+	}
 	return nil
 }
 

@@ -173,6 +173,7 @@ func TestMoveUnderARunningNodeLeavesErasedRecordsBehind(t *testing.T) {
 	stop := l.start(l.file)
 	l.covered(4)
 	l.edited(l.file, l.broker.ListenAddrs()[0]+`"]`, second.broker.ListenAddrs()[0]+`"], start: 2020-01-01T00:00:00Z`)
+	l.says(exit.Refused, "may still copy erased records", "apply", "--yes", "--allow-loss")
 	sendAt(second, at, 0, 1)
 	l.says(exit.Refused, "may have erased records", "apply", "--yes", "--allow-loss")
 	sendAt(second, at, 2, 3, 10)
@@ -223,6 +224,9 @@ func TestApplyRepairsRawFromKafka(t *testing.T) {
 	l.must(err)
 	l.must(os.Remove(files[0]))
 	l.says(exit.Refused, "the brokers do not have them", "apply", "--yes")
+	_, err = kadm.NewClient(l.client).AlterTopicConfigs(l.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: kadm.StringPtr("compact")}}, "orders")
+	l.must(err)
+	l.says(exit.Refused, "records that compaction has removed do not return", "plan")
 	l.says(exit.Done, "restored 2 records", "apply", "--yes", "--allow-loss")
 	l.has("0 2 10 11", appendSinks...)
 }
