@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -127,5 +128,23 @@ func TestKeysThatNeverFitBlockTheirTopic(t *testing.T) {
 	blocks(d.opened(latestSink), put(5, 2), put(6, 0), put(7, 0), put(8, 0))
 	if set, err := s.Coverage(t.Context(), orders0); err != nil || !slices.Equal(set.Spans(), []record.Span{{To: 5}}) {
 		t.Errorf("the coverage is %v, %v; want the offsets before the block", set, err)
+	}
+}
+
+func TestReplacementCountsUnchangedValuesOlderThanRaw(t *testing.T) {
+	d := newDatabase(t, server)
+	d.exec("CREATE TABLE orders (id integer PRIMARY KEY, a text); INSERT INTO orders VALUES (3, 'taken over')")
+	s, shape := d.opened(latestSink), changeShape("a")
+	for _, e := range []event{put(0, 1, "a", "large"), put(1, 1, "a", "unchanged"), put(2, 2, "a", "unchanged"), put(3, 3, "a", "unchanged")} {
+		commits(t, changeLoad(t, s, shape, e))
+	}
+	for first, want := range []string{"1 row with unchanged values", "2 rows with unchanged values"} {
+		c, err := s.Inspect(t.Context(), ability.Goal{Partitions: []record.Partition{orders0}, Rekeyed: true,
+			InRaw: func(context.Context, record.Partition) (record.SpanSet, error) {
+				return record.NewSpanSet(record.Span{From: int64(first), To: 4}), nil
+			}})
+		if err != nil || len(c.Losses) != 1 || !strings.Contains(c.Losses[0], want) {
+			t.Errorf("with raw from offset %d: %+v, %v; want %q", first, c, err, want)
+		}
 	}
 }

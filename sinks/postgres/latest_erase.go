@@ -51,10 +51,9 @@ func (s *session) eraseLatest(ctx context.Context, t *table, ids string) (int64,
 // eraseSupplied clears the values that erased records have supplied to the rows of later records,
 // and removes what carriedTable has of them.
 func (s *Sink) eraseSupplied(ctx context.Context, t *table, p record.Partition, records []sinks.Erased) error {
-	partition, positions := keyed.VersionOf(p), make([]string, len(records))
+	positions := make([]string, len(records))
 	for i, r := range records {
-		v := partition.With(&record.Record{Offset: r.Offset})
-		positions[i] = hex.EncodeToString(v[keyed.VersionLog:keyed.VersionKey])
+		positions[i] = versionPosition(p, r.Offset)
 	}
 	erased := func(lineage string) string {
 		return "substr(right(" + lineage + ", 80), 17, 48) IN (SELECT unnest($1::text[]))"

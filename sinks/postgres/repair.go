@@ -161,6 +161,12 @@ func (d *diagnosis) ofTopics(t *table) string {
 		literal(t.stream), literal(d.sink.opts.Stream), literal(d.sink.opts.Sink), strings.Join(slices.Compact(topics), ", "))
 }
 
+// ofOthers returns the WHERE clause for the coverage of the table's other writers.
+func (d *diagnosis) ofOthers() string {
+	return fmt.Sprintf(" WHERE table_name = %s AND spans <> '{}' AND (stream_id, stream, sink) <> (%s::uuid, %s, %s)",
+		literal(d.table.name.table), literal(d.table.stream), literal(d.sink.opts.Stream), literal(d.sink.opts.Sink))
+}
+
 // coverageOfTable reads the sink's rows in the order in which commits lock them.
 func (s *Sink) coverageOfTable(ctx context.Context, ss *session, t *table, locking string) (map[coverageKey]record.SpanSet, error) {
 	results, err := ss.batch(ctx, sql("SELECT topic, topic_id, partition, generation, spans FROM "+t.coverage.sql()+
@@ -317,7 +323,8 @@ func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
 	return err
 }
 
-// mend creates what was dropped. The coverage stays, and tells the rebuild which rows to write.
+// mend creates what was dropped. The sink's coverage stays, and tells the rebuild which rows to write. The other
+// writers of a dropped table lose theirs, as they would with an older backup.
 func (d *diagnosis) mend(ctx context.Context) error {
 	if !d.missing && len(d.lacks)+len(d.unmarked()) == 0 {
 		return nil
@@ -326,6 +333,7 @@ func (d *diagnosis) mend(ctx context.Context) error {
 	script := "SET LOCAL lock_timeout = '5s'; "
 	if d.missing {
 		script += s.opts.tableDDL(t.name) + "UPDATE " + t.coverage.sql() + " SET table_name = " + literal(t.name.table) + d.ofTopics(t) + "; "
+		script += "UPDATE " + t.coverage.sql() + " SET spans = '{}'" + d.ofOthers() + "; "
 	}
 	for _, c := range d.lacks {
 		script += addColumnsSQL(t, []target{c}) + "; "

@@ -2,18 +2,21 @@ package postgres
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 // checkReplaceable sets the refusal or the losses of a replacement.
 func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err error) {
 	t, o := d.table, d.sink.opts
 	results, err := ss.batch(ctx,
-		sql("SELECT stream, sink FROM "+t.coverage.sql()+" WHERE table_name = $1 AND spans <> '{}' AND (stream, sink) <> ($2, $3) LIMIT 1", t.name.table, o.Stream, o.Sink),
+		sql("SELECT stream, sink || CASE WHEN stream = $1 AND stream_id <> $2 THEN ' of another raw store' ELSE '' END FROM "+t.coverage.sql()+d.ofOthers()+" LIMIT 1", o.Stream, t.stream),
 		sql("SELECT conname, conrelid::regclass FROM pg_catalog.pg_constraint WHERE confrelid = $1::regclass LIMIT 1", t.name.sql()),
 		sql("SELECT 1 WHERE has_table_privilege($1, 'DELETE') AND has_schema_privilege($2, 'CREATE')", t.coverage.sql(), t.name.schema))
 	if err != nil {
@@ -54,12 +57,17 @@ func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err er
 		}
 	}
 	sound, expired := map[[2]string]record.SpanSet{}, false
+	var from, to []string // the positions that have not expired
 	for _, p := range d.partitions {
 		inRaw, err := d.goal.InRaw(ctx, p)
 		if err != nil {
 			return nil, err
 		}
-		expired = expired || d.Covered[p].Difference(inRaw).Len() > 0
+		gone := d.Covered[p].Difference(inRaw)
+		expired = expired || gone.Len() > 0
+		for _, s := range gone.Missing(record.Span{To: math.MaxInt64}) {
+			from, to = append(from, versionPosition(p, s.From)), append(to, versionPosition(p, s.To))
+		}
 		inRaw.Union(sound[[2]string{p.Topic, number(p)}])
 		sound[[2]string{p.Topic, number(p)}] = inRaw
 	}
@@ -81,8 +89,30 @@ func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err er
 		return []string{fmt.Sprintf("table %s has %s that raw no longer has, or that twgd did not write", t.name, plural.Count(n, "row"))}, nil
 	case d.hasRows && (!countable || expired && twins):
 		return []string{fmt.Sprintf("table %s may have rows that are not in raw; their metadata does not tell", t.name)}, err
+	case err != nil || !d.has(unchangedColumn):
+		return nil, err
 	}
-	return nil, err
+	return d.unchangedLosses(ctx, ss, from, to)
+}
+
+// versionPosition returns the part of a version that has the partition and the offset, in hex.
+func versionPosition(p record.Partition, offset int64) string {
+	v := keyed.VersionOf(p).With(&record.Record{Offset: offset})
+	return hex.EncodeToString(v[keyed.VersionLog:keyed.VersionKey])
+}
+
+// unchangedLosses describes the rows with an unchanged value from a record outside these ranges of positions. A value
+// that no record has supplied was in the table before it was taken over.
+func (d *diagnosis) unchangedLosses(ctx context.Context, ss *session, from, to []string) ([]string, error) {
+	n, err := ss.number(ctx, sql("SELECT count(*) FROM "+d.table.name.sql()+` t WHERE t._twg_unchanged IS NOT NULL AND EXISTS (
+  SELECT FROM jsonb_each_text(t._twg_unchanged) u, right(u.value, 80) v (version)
+  WHERE CASE WHEN ltrim(v.version, '0') = '' THEN to_jsonb(t.*) ->> u.key <> '' ELSE NOT EXISTS (
+    SELECT FROM unnest($1::text[], $2::text[]) r (first, next)
+    WHERE substr(v.version, 17, 48) COLLATE "C" >= r.first AND substr(v.version, 17, 48) COLLATE "C" < r.next) END)`, array(from), array(to)))
+	if n == 0 {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("table %s has %s with unchanged values that are older than raw", d.table.name, plural.Count(n, "row"))}, nil
 }
 
 // checkLosses is the last check, under the table's lock. Only now is it known which rows go.
@@ -100,10 +130,15 @@ func (w *swap) checkLosses(ctx context.Context, ss *session) error {
 	if len(w.Losses) > 0 {
 		return w.sink.blocks("%s"+next, w.Losses[0])
 	}
+	ordinary, err := ss.query(ctx, "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped"+
+		" AND attidentity = '' AND attgenerated = ''", w.table.name.sql())
+	if err != nil {
+		return err
+	}
 	valuable := "false"
-	for name, c := range w.table.others {
-		if w.isUsers(c) && !c.filled {
-			valuable += " OR t." + quote(name) + " IS NOT NULL"
+	for _, r := range ordinary {
+		if c := w.table.others[string(r[0])]; w.isUsers(c) {
+			valuable += " OR num_nonnulls(t." + quote(c.name) + ") > 0" // IS NOT NULL would miss a composite value with a null
 		}
 	}
 	if w.has(names[colID]) && w.hasOffsets() && w.sink.opts.Latest == nil { // a copy of a row under another id
