@@ -136,7 +136,7 @@ type fileLoad struct {
 // replacer is implemented by a Writer that knows the rows of the file that it replaces.
 type replacer interface {
 	ReplacedID(offset int64) (record.ID, bool)
-	// Replaced reports whether some rows could not be read, and whether some have neither an id nor an offset.
+	// Replaced reports whether some rows could not be read, and whether some lack an id or an offset.
 	Replaced() (unreadable, foreign bool)
 }
 

@@ -71,35 +71,42 @@ func (s *Sink) inspect(ctx context.Context, g ability.Goal) (c ability.Condition
 	if _, err := s.checkPartitioning(ctx); s.Cataloged && errors.As(err, new(difference)) {
 		c.Refusal = string(change) + ", and a Glue table cannot change its partition keys; remove the option glue, run `twgd apply`, drop the Glue table, and add the option again"
 	}
-	expired, foreign, err := s.unconvertible(ctx, g)
+	expired, foreign, unchecked, err := s.unconvertible(ctx, g)
 	if len(expired) > 0 {
 		c.Losses = append(c.Losses, fmt.Sprintf("%s rows that are no longer in raw, such as %q", plural.Phrase(len(expired), "file has", "files have"), expired[0]))
 	}
 	if len(foreign) > 0 {
 		c.Losses = append(c.Losses, fmt.Sprintf("%s written by another program, such as %q", plural.Phrase(len(foreign), "file was", "files were"), foreign[0]))
 	}
+	if unchecked > 0 {
+		c.Losses = append(c.Losses, plural.Count(unchecked, "file")+" of another kind of sink cannot be checked for rows that twgd did not write")
+	}
 	return c, append(expired, foreign...), err
 }
 
-// unconvertible lists the files in the folders of topics that raw cannot reproduce.
-func (s *Sink) unconvertible(ctx context.Context, g ability.Goal) (expired, foreign []string, _ error) {
+// unconvertible lists the files in the folders of topics that raw cannot reproduce. It also counts those that the sink
+// cannot read, after a switch between the kinds parquet and files.
+func (s *Sink) unconvertible(ctx context.Context, g ability.Goal) (expired, foreign []string, unchecked int, _ error) {
 	byPartition := map[string][]Entry{}
 	err := s.each(ctx, s.options.Stream+"/", func(e objstore.Entry) error {
 		topic, _, nested := strings.Cut(strings.TrimPrefix(e.Key, s.options.Stream+"/"), "/")
 		if partition, span, own := s.parseAnyKey(e.Key); own {
 			byPartition[partition] = append(byPartition[partition], Entry{e.Key, span, e.Size})
+			if (path.Ext(e.Key) == ".parquet") != (s.options.Suffix == ".parquet") {
+				unchecked++
+			}
 		} else if nested && strings.Contains(topic, "~") && e.Size > 0 && !strings.ContainsAny(path.Base(e.Key)[:1], "._") {
 			foreign = append(foreign, e.Key)
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, 0, err
 	}
 	for _, p := range g.Partitions {
 		inRaw, err := g.InRaw(ctx, p)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, 0, err
 		}
 		byPartition[p.Path()] = slices.DeleteFunc(byPartition[p.Path()], func(e Entry) bool { return inRaw.Covers(e.Span) })
 	}
@@ -109,7 +116,7 @@ func (s *Sink) unconvertible(ctx context.Context, g ability.Goal) (expired, fore
 		}
 	}
 	slices.Sort(expired)
-	return expired, foreign, nil
+	return expired, foreign, unchecked, nil
 }
 
 var anySuffix = regexp.MustCompile(`\.(parquet|avro|arrow|ndjson(\.gz|\.zst)?)$`)
@@ -133,7 +140,7 @@ func (s *Sink) Mend(ctx context.Context, g ability.Goal) error {
 	if err != nil || len(c.Changes) == 0 {
 		return err
 	}
-	if len(lost) > 0 && !g.AllowLoss {
+	if len(c.Losses) > 0 && !g.AllowLoss {
 		return Blocked(c.Losses[0] + "; --allow-loss deletes such files")
 	}
 	if err := s.options.Bucket.Replace(ctx, s.conversionKey(), nil); err != nil {

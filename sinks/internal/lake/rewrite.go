@@ -3,6 +3,7 @@ package lake
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -109,7 +110,7 @@ type oldRows struct {
 
 // read adds the rows of a file, and returns the number of its erased rows. Only the store can make it fail.
 func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ error) {
-	before := len(o.ids)
+	before := *o
 	f, err := s.format.Open(ctx, e)
 	if err == nil {
 		if footer, _ := f.Footer(); footer != nil { // a program that rewrites the file drops it
@@ -118,21 +119,24 @@ func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ e
 		err = f.Groups(func(g Group) error { o.add(g); return nil })
 	}
 	if Unreadable(err) { // a checksum at the end may have disproved the rows
-		o.ids, o.unreadable, o.foreign, err = o.ids[:before], true, false, nil
+		o.ids, o.unreadable, o.foreign, err = before.ids, true, before.foreign, nil
 	}
 	return erased, err
 }
 
 func (o *oldRows) add(g Group) {
-	rows, noOffsets := rowsOf(g, nil)
+	offsets, noOffsets := g.Offsets()
 	ids, noIDs := g.IDs()
-	lacksID := len(ids) < g.Len() || slices.Contains(ids, record.ID{})
-	if noOffsets != nil || noIDs != nil || lacksID {
-		o.unreadable, o.foreign = true, o.foreign || noOffsets != nil && noIDs == nil && lacksID
+	lacks := func(values int, err error) bool {
+		return values != g.Len() && (err == nil || errors.Is(err, ErrNoColumn))
+	}
+	foreign := lacks(len(offsets), noOffsets) || lacks(len(ids), noIDs) || noIDs == nil && slices.Contains(ids, record.ID{})
+	if noOffsets != nil || noIDs != nil || foreign {
+		o.unreadable, o.foreign = true, o.foreign || foreign
 		return
 	}
-	for i, row := range rows {
-		o.ids = append(o.ids, storedID{row.offset, ids[i]})
+	for i, offset := range offsets {
+		o.ids = append(o.ids, storedID{offset, ids[i]})
 	}
 }
 
@@ -152,7 +156,7 @@ func (r *rewrite) ReplacedID(offset int64) (record.ID, bool) {
 	return r.old.ids[i].id, true
 }
 
-// Replaced reports whether it overwrites unreadable rows, and rows with neither an id nor an offset.
+// Replaced reports whether it overwrites unreadable rows, and readable ones without an id or an offset.
 func (r *rewrite) Replaced() (unreadable, foreign bool) { return r.old.unreadable, r.old.foreign }
 
 // Commit implements sinks.Writer.
