@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -133,5 +134,28 @@ func TestUnchangedValuesOlderThanRawAreKept(t *testing.T) {
 	g.Rekeyed = true
 	if c := must(s.Inspect(t.Context(), g)); len(c.Losses) != 1 || !strings.HasPrefix(c.Losses[0], "1 row is older") {
 		t.Errorf("a new key finds %+v", c)
+	}
+}
+
+func TestRefusedSwapKeepsTheDeletedKeys(t *testing.T) {
+	l := newReplica(t)
+	s := l.sink()
+	l.write(s, changes(0, event{"u", 1, "a"}, event{"d", 1, ""}))
+	version := func() int64 { return must(s.tableOf("").deletedKeys.snapshot(t.Context())).state.Version }
+	before, meanwhile := version(), func() {}
+	g := ability.Goal{Partitions: []sinks.Partition{p0}, Scratch: must(objstore.Open(t.Context(), "file://"+t.TempDir(), objstore.Options{})), ScratchPrefix: "staged/",
+		InRaw: func(context.Context, sinks.Partition) (sinks.SpanSet, error) {
+			meanwhile()
+			return sinks.Prefix(2), nil
+		}}
+	staged := must(l.unopened().Stage(t.Context(), g, "a"))
+	meanwhile = sync.OnceFunc(func() {
+		b := changes(0, event{"u", 2, "b"})
+		l.deps.Name, b.Partition.Number = "other", 1
+		l.write(l.sink(), b)
+		before = version()
+	})
+	if err := staged.Swap(t.Context()); err == nil || !strings.Contains(err.Error(), "--allow-loss") || version() != before {
+		t.Errorf("the swap returns %v, and takes the deleted keys from version %d to %d", err, before, version())
 	}
 }

@@ -1,6 +1,7 @@
 package lakehouse
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -223,6 +224,15 @@ func (r *replacement) coverExpired(ctx context.Context) error {
 }
 
 func (r *replacement) swap(ctx context.Context) error {
+	if r.shared.Keeper != nil { // its deleted keys are replaced first, which a refusal would not undo
+		now, err := r.table.Survey(ctx)
+		if err != nil || now == nil {
+			return cmp.Or(err, ErrStale)
+		}
+		if err := r.admit(ctx, now); err != nil {
+			return err
+		}
+	}
 	if err := r.place.Bucket.Replace(ctx, r.place.Dir+swappingKey, nil); err != nil {
 		return err
 	}
