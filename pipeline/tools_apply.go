@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
@@ -68,10 +69,30 @@ func (a *applier) Declare(ctx context.Context) error {
 	if !retypes && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Edit.Pending() }) {
 		return nil
 	}
+	if err := a.alterTables(ctx); err != nil {
+		return err
+	}
 	if _, err := a.Config.redeclare(ctx, a.Bucket); err != nil || !retypes {
 		return err
 	}
 	return a.opt.Nodes.Reopen(ctx)
+}
+
+// alterTables prepares the tables for the declared types that are not stored yet.
+func (a *applier) alterTables(ctx context.Context) error {
+	trial := a.dryRun()
+	if columns, err := a.Config.redeclare(ctx, trial.Bucket); err != nil || len(columns) == 0 {
+		return err
+	}
+	for _, s := range a.steps {
+		if s.Kind != change.Rewrite || len(s.Edit.Retyped) == 0 {
+			continue
+		}
+		if _, err := trial.alterAhead(ctx, s.Sink, requestFor(s.Edit, a.opt)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *applier) Finish(ctx context.Context) error {
@@ -206,7 +227,8 @@ func summarizeRewrite(r RebuildResult, announced []string) (outcome string, prob
 	return outcome, slices.DeleteFunc(problems, func(text string) bool {
 		return slices.ContainsFunc(announced, func(known string) bool {
 			known, _, _ = strings.Cut(known, ", which has") // the offsets of raw, which grows
-			return strings.Contains(text, known)
+			before, after, _ := strings.Cut(known, rebuild.Uncounted)
+			return strings.Contains(text, before) && strings.Contains(text, after)
 		})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/tables"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // RebuildOptions control RawReader.Rebuild and RawReader.Retype.
@@ -184,6 +185,52 @@ func (r *rebuilder) mend(ctx context.Context, found rebuild.Inspection) error {
 	if err := r.job.Sink.Open(ctx); err != nil {
 		return err
 	}
+	return r.alterColumns(ctx)
+}
+
+// alterAhead alters the tables of a sink for types that only s, a dry run, has stored. This may fail, and nodes that
+// already had the types would then write values that the columns cannot hold.
+func (s *RawReader) alterAhead(ctx context.Context, sink string, q rebuildRequest) (statements []string, _ error) {
+	r, err := s.newRebuilder(ctx, sink, q, false)
+	if err != nil {
+		return nil, yielded(err)
+	}
+	defer r.close()
+	if err := r.alterInPlace(ctx); err != nil {
+		return r.result.Statements, fmt.Errorf("sink %s: %w", sink, err)
+	}
+	return r.result.Statements, nil
+}
+
+// alterInPlace leaves a table to the rebuild if it must be replaced, or is blocked until it is mended.
+func (r *rebuilder) alterInPlace(ctx context.Context) error {
+	can := ability.Of(r.job.Sink)
+	if can.TableRewriter == nil || can.BulkRewriter != nil {
+		return nil
+	}
+	if err := r.describeRows(ctx); err != nil {
+		return err
+	}
+	var found ability.Condition
+	var err error
+	if can.Repairer != nil {
+		if found, err = can.Repairer.Inspect(ctx, r.job.Goal); err != nil || found.Replace {
+			return err
+		}
+	}
+	if err = r.job.Sink.Open(ctx); err == nil {
+		err = r.eachRetyped(ctx, func(retypedColumn) error { return nil }) // opens the table of each topic
+	}
+	if err == nil {
+		return r.alterColumns(ctx)
+	}
+	if sinks.KindOf(err) == sinks.Blocked && len(found.Damage)+len(found.Changes) > 0 {
+		return nil
+	}
+	return err
+}
+
+func (r *rebuilder) alterColumns(ctx context.Context) error {
 	return r.eachRetyped(ctx, func(c retypedColumn) error {
 		r.opt.Progress("altering the table of sink " + r.sink.Name)
 		statement, err := c.table.Retype(ctx, c.Field)

@@ -53,6 +53,7 @@ type rebuilder struct {
 	job        *rebuild.Job
 
 	formerTable bool     // the sink has rows of a derived table, and no longer takes one
+	otherQuery  bool     // some rows have another plan than the configured one
 	allRows     bool     // a range does not apply
 	manual      []string // changes of types that are left to a table's owner
 	replanned   rebuild.Offsets
@@ -180,10 +181,22 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if found, err = j.Inspect(ctx); err == nil && found.Opened && !found.Replace {
 		err = errors.Join(r.inspectTypes(ctx, &found), r.inspectEmptiness(ctx, &found))
 	}
+	if found.Unsound && len(j.Partitions) < len(r.partitions) {
+		found.Refusal = cmp.Or(found.Refusal, fmt.Sprintf("%s, and a repair concerns all topics; first run `twgd sink rebuild %s/%s` without --topic",
+			found.Damage[0], r.Config.DisplayName(), j.Name))
+	}
 	if j.Spans = r.spans(within, found.Missing); found.Unsound || found.Reshapes() {
 		j.Spans, j.Topic, j.Partitions = nil, "", r.partitions
 	}
+	if err == nil && j.Ranges == nil && !found.Opened && !found.Replace && (len(found.Changes) > 0 || found.Unsound && r.edits()) {
+		found.Obstacles, err = j.ExpiredRows(ctx, found)
+	}
 	return found, err
+}
+
+// edits reports whether the rebuild also changes rows that are sound.
+func (r *rebuilder) edits() bool {
+	return r.allRows || !r.opt.KeepPlans && (r.otherQuery || !r.opt.InPlace)
 }
 
 // periodOffsets returns the offsets between From and To, or nil if neither is set.
@@ -266,14 +279,20 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	return nil
 }
 
-// comparePlans reports whether from or unnest was added or removed.
+// comparePlans reports whether from or unnest was added or removed since the last finished rebuild.
 func (r *rebuilder) comparePlans(ctx context.Context) (reshaped bool, err error) {
+	if reshaped, err = r.job.WasReshaping(ctx); reshaped || err != nil {
+		r.formerTable = !r.job.Table.Derives()
+		return reshaped, err
+	}
 	if !r.job.Table.Derives() {
 		r.formerTable, err = tables.HasPlans(ctx, r.Bucket, r.Config.Name, r.sink.Name)
 		return r.formerTable, err
 	}
 	for i := 0; i < len(r.partitions) && err == nil && !reshaped; i++ {
-		_, reshaped, err = r.job.Table.Outdated(ctx, r.partitions[i])
+		var outdated record.SpanSet
+		outdated, reshaped, err = r.job.Table.Outdated(ctx, r.partitions[i])
+		r.otherQuery = r.otherQuery || outdated.Len() > 0
 	}
 	return reshaped, err
 }

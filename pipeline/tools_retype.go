@@ -45,7 +45,7 @@ func (s *RawReader) Retype(ctx context.Context, q RetypeRequest, o RebuildOption
 	if r.request.Reopen = q.Reopen; o.ConfigHash != "" {
 		r.request.Token = fmt.Sprintln(o.ConfigHash, q.Column, schema.DescribeType(to))
 	}
-	for _, step := range []func(context.Context) error{r.findColumn, r.tryType, r.check, r.storeType, q.Reopen, r.rebuildSinks, r.confirm} {
+	for _, step := range []func(context.Context) error{r.findColumn, r.tryType, r.check, r.alterTables, r.storeType, q.Reopen, r.rebuildSinks, r.confirm} {
 		if err := step(ctx); err != nil {
 			r.result.Complete = false
 			return r.result, err
@@ -85,6 +85,7 @@ type retyper struct {
 	field  column.Field // with the new type
 	anyway bool         // tryType accepts any type
 	stored []storedColumn
+	trial  *RawReader // a dry run with the new type
 }
 
 type storedColumn struct {
@@ -137,7 +138,8 @@ func (r *retyper) check(ctx context.Context) (refusal error) {
 	if _, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return yielded(err)
 	}
-	trial := retyper{RawReader: r.dryRun(), field: r.field, stored: r.stored}
+	r.trial = r.dryRun()
+	trial := retyper{RawReader: r.trial, field: r.field, stored: r.stored}
 	if err := trial.storeType(ctx); err != nil {
 		return err
 	}
@@ -153,6 +155,17 @@ func (r *retyper) check(ctx context.Context) (refusal error) {
 		r.result.Problems, refusal = append(r.result.Problems, problems...), cmp.Or(refusal, err)
 	}
 	return refusal
+}
+
+func (r *retyper) alterTables(ctx context.Context) error {
+	for _, c := range r.typedSinks() {
+		statements, err := r.trial.alterAhead(ctx, c.Name, r.request)
+		r.result.Statements = append(r.result.Statements, statements...)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *retyper) typedSinks() []SinkConfig {

@@ -151,11 +151,80 @@ func TestPostgresReplacementLosesNothingUnasked(t *testing.T) {
 	l.rebuild(5, "drop the foreign key child_id_fkey")
 	l.exec(`drop table child; insert into orders select (jsonb_populate_record(o, jsonb_build_object('id', 9, '__kafka_offset', 99, '_twg_record_id', gen_random_uuid()))).* from orders o limit 1`)
 	l.rebuild(5, "1 row that raw no longer has")
-	l.exec("delete from orders where id = 9; alter table orders add remark text; update orders set remark = 'mine' where id = 1")
+	l.exec("insert into _twg_coverage select (jsonb_populate_record(c, jsonb_build_object('stream_id', gen_random_uuid(), 'topic', 'other'))).* from _twg_coverage c")
+	l.rebuild(5, "of another raw store has written to it too")
+	l.exec("delete from _twg_coverage where topic = 'other'")
+	l.exec("delete from orders where id = 9; alter table orders add remark text default '-'; update orders set remark = 'mine' where id = 1")
 	l.rebuild(1, "would lose 1 row with values that twgd did not write")
-	l.selects("id, remark", "orders", "1:mine 2 3")
+	l.selects("id, remark", "orders", "1:mine 2:- 3:-")
 	l.rebuild(0, "3 rows rebuilt", "--allow-loss")
-	l.selects("id, remark", "orders", "2 3")
+	l.selects("id, remark", "orders", "2:- 3:-")
+}
+
+func TestRecreatedTableLosesTheCoverageOfOtherWriters(t *testing.T) {
+	l := newRepairLoad(t)
+	other := &repairLoad{newFileLoad(t, 2), l.dsn}
+	other.source = "topic: returns"
+	l.table("", "")
+	other.table("", "")
+	other.stream += "\n    id: returns"
+	l.loadThree()
+	other.load("b.ndjson", `{"id":4}`+"\n")
+	l.exec("drop table orders")
+	l.rebuild(0, "is missing")
+	other.twgd(0, "run", "--once")
+	l.selects("id", "orders", "1 2 3 4")
+}
+
+// failingDDL makes statements fail that alter the table orders, until the event trigger is dropped.
+const failingDDL = `create function fail() returns event_trigger language plpgsql as $$begin
+	if exists (select from pg_event_trigger_ddl_commands() where object_identity = 'public.orders') then raise insufficient_privilege; end if; end$$;
+	create event trigger fail on ddl_command_end execute function fail()`
+
+func TestInterruptedReshapeStillEmptiesOmittedColumns(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	l.table("select id, e from orders, unnest(string_to_array(email, ',')) as e", "")
+	l.exec(failingDDL)
+	l.rebuild(1, "")
+	l.exec("drop event trigger fail")
+	l.rebuilt()
+	l.selects("id, e, k, email", "orders", "1:a 1:b 2:c 3:d")
+}
+
+func TestTypeIsNotStoredIfItsTableCannotBeAltered(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	l.exec(failingDDL)
+	l.stream = strings.Replace(repairDecode, "k: bigint", "k: text", 1)
+	before := l.twgd(0, "columns", "show")
+	for _, command := range []string{"columns retype --column k", "apply --yes"} {
+		out := l.twgd(1, strings.Fields(command)...)
+		if after := l.twgd(0, "columns", "show"); after != before || !strings.Contains(out, "alter the column yourself") {
+			t.Fatalf("%s prints\n%s\nand leaves\n%s", command, out, after)
+		}
+	}
+	l.load("b.ndjson", `{"id":4,"k":9}`+"\n")
+	l.selects("k", "orders", "7 7 8 9")
+	l.exec("drop event trigger fail")
+	l.twgd(0, "apply", "--yes")
+	l.selects("k, pg_typeof(k)", "orders", "7:text 7:text 8:text 9:text")
+}
+
+func TestEditOfADamagedTableNeedsPartialForRowsThatRawLacks(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	l.exec(`insert into orders select (jsonb_populate_record(o, jsonb_build_object('id', 9, '__kafka_offset', 3, '_twg_record_id', gen_random_uuid()))).* from orders o limit 1;
+		update _twg_coverage set spans = '{"[0,4)"}'; alter table orders drop email`)
+	l.stream = strings.Replace(repairDecode, "k: bigint", "k: text", 1)
+	if out := l.twgd(5, "columns", "retype", "--column", "k"); !strings.Contains(out, "--partial") {
+		t.Fatalf("the refusal lacks --partial:\n%s", out)
+	}
+	l.twgd(0, "apply", "--yes", "--partial")
+	l.selects("id, email", "orders", "1:a,b 2:c 3:d 9")
 }
 
 func TestPostgresTableIsSplitByTopic(t *testing.T) {

@@ -73,6 +73,37 @@ func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
 	return found, err
 }
 
+// Uncounted stands in an obstacle for a number of rows that is known only after a repair.
+const Uncounted = "rows may have"
+
+// ExpiredRows returns the obstacles that Inspect has skipped, because a table has damage or changes.
+func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles []string, _ error) {
+	var plans []plan
+	for _, p := range j.Partitions {
+		covered, err := j.noted(ctx, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		inRaw, err := j.Reproducible(ctx, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		expired := covered.Difference(inRaw)
+		expired.Union(found.Covered[p].Difference(inRaw))
+		if expired.Len() > 0 {
+			plans = append(plans, plan{partition: p, inRaw: inRaw, expired: expired})
+		}
+	}
+	counted := len(plans) > 0 && !found.Unsound && j.Sink.Open(ctx) == nil && j.findExpiredRows(ctx, plans) == nil
+	for _, p := range plans {
+		if !counted {
+			p.obstacles = []string{p.expiredText(Uncounted)}
+		}
+		obstacles = append(obstacles, p.obstacles...)
+	}
+	return obstacles[:min(len(obstacles), maxProblems)], ctx.Err()
+}
+
 func sum(offsets Offsets) (n int64) {
 	for _, set := range offsets {
 		n += set.Len()

@@ -207,10 +207,14 @@ func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
 	rows, err := j.countAll(ctx, expired)
 	for i, p := range plans {
 		if n := rows[p.partition]; n > 0 {
-			plans[i].obstacles = []string{fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p.partition, plural.Phrase(n, "row has", "rows have"), p.inRaw)}
+			plans[i].obstacles = []string{p.expiredText(plural.Phrase(n, "row has", "rows have"))}
 		}
 	}
 	return err
+}
+
+func (p plan) expiredText(rowsHave string) string {
+	return fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p.partition, rowsHave, p.inRaw)
 }
 
 func (j *Job) countAll(ctx context.Context, offsets Offsets) (map[record.Partition]int64, error) {

@@ -26,6 +26,8 @@ const progressVersion = 1
 type progress struct {
 	Version int                      `json:"version"`
 	Wanted  map[string][]record.Span `json:"wanted"` // by partition path
+	// Reshaped is ability.Goal.Reshaped, which the schedules no longer show once the rebuild has begun.
+	Reshaped bool `json:"reshaped,omitempty"`
 
 	// The other fields are valid only for a job with this token.
 	Token   string                   `json:"token"`
@@ -66,6 +68,12 @@ func (j *Job) readProgress(ctx context.Context) (*progress, error) {
 	return stored, nil
 }
 
+// WasReshaping reports whether an unfinished rebuild had Goal.Reshaped.
+func (j *Job) WasReshaping(ctx context.Context) (bool, error) {
+	earlier, err := j.readProgress(ctx)
+	return earlier != nil && earlier.Reshaped, err
+}
+
 func (j *Job) storeProgress(ctx context.Context) error {
 	body, err := json.Marshal(j.state)
 	if err == nil {
@@ -95,6 +103,7 @@ func (j *Job) Start(ctx context.Context, found Inspection) error {
 	} else if earlier != nil {
 		j.state.Wanted = earlier.Wanted
 	}
+	j.state.Reshaped = j.Goal.Reshaped
 	all, spans := true, Offsets{}
 	for _, p := range j.Partitions {
 		wanted := record.NewSpanSet(j.state.Wanted[p.Path()]...)

@@ -128,3 +128,23 @@ func TestRebuildDiscardsForeignRowsOnlyIfAllowed(t *testing.T) {
 	l.rebuilds(exit.Done, "6 rows rebuilt", "lake", "--allow-loss")
 	l.has(sixIDs, "lake", "lines")
 }
+
+func TestRebuildKeepsRowsThatItCannotIdentify(t *testing.T) {
+	l := newRepairLab(t)
+	l.alterFile(l.rangeFiles("lines", false)[0], func(b []byte) []byte { return append(b, `{"id":99,"__kafka_offset":2}`+"\n"...) })
+	l.rebuilds(exit.Audit, "rows that twgd did not write", "lines")
+	l.edited(l.file, "name: lines, files:", "name: lines, parquet:")
+	l.edited(l.file, "format: ndjson", "rows: typed")
+	l.rebuilds(exit.Refused, "2 files of another kind of sink", "lines")
+	l.rebuilds(exit.Done, "6 rows rebuilt", "lines", "--allow-loss")
+	l.has(sixIDs, "lines")
+}
+
+func TestRepairDoesNotExceedItsTopic(t *testing.T) {
+	l := newRepairLab(t)
+	l.edited(l.file, "key: k}", "key: k, topic: returns}")
+	l.load("c", 20, 21)
+	l.must(os.RemoveAll(filepath.Join(l.dir, "lake")))
+	l.rebuilds(exit.Refused, "`twgd sink rebuild orders/lake`", "lake", "--topic", "orders")
+	l.rebuilds(exit.Done, "rows rebuilt", "lake")
+}
