@@ -53,6 +53,9 @@ func (s *RawReader) Remove(ctx context.Context, o RemoveOptions) (err error) {
 	if i := slices.IndexFunc(r.items, func(item removal.Item) bool { return item.InUse != "" }); i >= 0 {
 		return &RequestError{Unsafe: true, Text: r.items[i].What + " is in use by " + r.items[i].InUse + "; stop the nodes, and try again"}
 	}
+	if i := slices.IndexFunc(r.items, func(item removal.Item) bool { return item.Refusal != "" }); i >= 0 {
+		return &RequestError{Unsafe: true, Text: "nothing was deleted: " + r.items[i].Refusal}
+	}
 	if err := o.Confirm(r.items, r.warnings(ctx)); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type Item struct {
 	Kept string `json:"kept,omitempty"` // why it is not deleted
 	// InUse says who is using it, which prevents the whole removal.
 	InUse string `json:"-"`
+	// Refusal says why Delete would fail, and what to do. It prevents the whole removal too.
+	Refusal string `json:"-"`
 	// Delete must be safe to repeat. It is not called if Kept is set.
 	Delete func(context.Context) error `json:"-"`
 }

@@ -60,7 +60,7 @@ func TestRenamesKeepPostgresTables_Long(t *testing.T) {
 		_, out := n.Ask("remove", "--stream", "sales")
 		return out, strings.Contains(out, "delete the consumer group")
 	})
-	twgd(1, "deleting the table public.sales", "remove --stream sales --tables --yes")
+	twgd(5, "first drop view orders", "remove --stream sales --tables --yes")
 	harness.Exec(t, dsn, "DROP VIEW orders")
 	twgd(0, "1 erasure request", "remove --stream sales --tables --yes")
 	if left := harness.Query[string](t, dsn, "select tablename::text from pg_tables where tablename in ('sales', 'current') union all select table_name from _twg_coverage"); len(left) > 0 {

@@ -29,7 +29,7 @@ func (prog *Program) removeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove -c FILE --stream NAME [--tables] [--yes]", Short: "Delete what twgd has created for a stream",
 		Long: "Lists a stream's raw store, quarantine, consumer group, slot and publication, asks, and deletes them. This cannot be undone.\n" +
-			"No node may be running the stream. If it stays in the configuration, it starts over.",
+			"No node may be running the stream. If it stays in the configuration, it starts over, and rows that were kept can block their sinks.",
 		Example:    "  twgd remove -c twgd.yaml --stream orders\n  twgd remove -c twgd.yaml --stream orders --tables --yes",
 		Args:       usage(cobra.NoArgs),
 		SuggestFor: []string{"reset", "delete", "destroy", "drop"},
@@ -85,6 +85,8 @@ func removeStream(cmd *cobra.Command, nodes *streamNodes, o pipeline.RemoveOptio
 	text := "stream %s is removed; delete it from the configuration, or it starts over\n"
 	if len(r.Items) == 0 {
 		text = "nothing is stored for stream %s\n"
+	} else if slices.ContainsFunc(r.Items, func(item removal.Item) bool { return item.Sink != "" && item.Kept != "" }) {
+		text = "stream %s is removed; delete it from the configuration; to load it again, first delete the rows that were kept, which can block their sinks\n"
 	}
 	return show(cmd, r, func(to io.Writer) error {
 		_, err := fmt.Fprintf(to, text, r.Stream)

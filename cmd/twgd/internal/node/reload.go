@@ -83,7 +83,9 @@ func judged(changes []config.Change, refused map[string]error) (out []Change, er
 		}
 		if a.Effect == impossible && c.How == "changed" {
 			next := "stop the nodes, copy the store to the new location, and start them"
-			if strings.Contains(c.Path, "].sinks[") {
+			if strings.HasSuffix(c.Path, ".postgres.table") {
+				next = "stop the nodes, and rename the table with ALTER TABLE; to fill a second table, add a sink; to split it by {topic}, stop the nodes, and run `twgd apply`"
+			} else if strings.Contains(c.Path, "].sinks[") {
 				next = "stop the nodes, and run `twgd apply`"
 			}
 			err = errors.Join(err, fmt.Errorf("%s: cannot be changed in place; %s", c.Path, next))
