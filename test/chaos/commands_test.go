@@ -96,6 +96,36 @@ func (f *fault) rebuild() {
 	}
 }
 
+// apply edits a stream's decoding in a way that changes no value, and repeats `twgd apply` until it has finished.
+// The first attempts are interrupted early. The checker looks first, as before a rebuild.
+func (f *fault) apply() {
+	st := pick(f.dice, f.streams)
+	if st.WithoutRaw || st.Table || f.inLastThird() || !f.take(editing) || !f.take(maintenance+st.Name) {
+		return
+	}
+	for _, k := range st.Sinks {
+		if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
+			return
+		}
+	}
+	f.begin("%s", st.Name)
+	st.edits.Add(1)
+	for _, n := range f.nodes {
+		n.WriteConfig()
+	}
+	args := []string{"apply", "--yes", "--stream", st.Name}
+	for limit := between(f.dice, 2*time.Second, 20*time.Second); sleep(f.ctx, 3*time.Second); limit = min(4*limit, patience) {
+		if nodes := f.responsiveNodes(); len(nodes) > 0 {
+			n := pick(f.dice, nodes)
+			code, printed := n.AskAndInterrupt(limit, patience, args...)
+			if f.judge(n, []int{exitFailed, exitRefused}, args, code, printed) == 0 {
+				f.finished.add("applies")
+				return
+			}
+		}
+	}
+}
+
 // copyTable has the Postgres source copy its table again, and waits until raw has the copy. It repairs mistakes as a
 // rebuild does, and brings erased keys back.
 func (f *fault) copyTable() {

@@ -43,6 +43,7 @@ var faultKinds = []faultKind{
 	{"pause", 4, (*fault).pause},
 	{"reload", 5, (*fault).reload},
 	{"rebuild", 4, (*fault).rebuild},
+	{"apply", 4, (*fault).apply},
 	{"forget", 4, (*fault).forget},
 	{"table copy", 3, (*fault).copyTable},
 }
@@ -54,8 +55,9 @@ const (
 	database = "database"
 	catalog  = "catalog"
 	broker   = "broker"
+	editing  = "configuration"
 
-	maintenance = "maintenance of " // a stream, by an erasure, a rebuild or a copy
+	maintenance = "maintenance of " // a stream, by an erasure, a rebuild, an apply or a copy
 )
 
 // fault is one draw from faultKinds. Its dice depend only on the seed and the number of the draw.

@@ -59,6 +59,7 @@ type stream struct {
 	bed     *bed
 	people  people
 	reloads atomic.Int64 // each changes the configuration
+	edits   atomic.Int64 // each makes `twgd apply` rewrite all sinks
 }
 
 // source is the configuration of a source, and the producer that feeds it.
@@ -150,7 +151,8 @@ func (st *stream) MarshalYAML() (any, error) {
 	out := object{"name": st.Name, "source": st.source.config}
 	if !st.Table {
 		out["decode"] = object{"value": object{"format": "json",
-			"columns": object{"id": "bigint", "person": "text", "amount": "decimal(12,2)", "at": "timestamp", "note": "text", "items": "json"}}}
+			"column_options": object{"at": object{"empty_as_null": st.edits.Load()%2 == 1}}, // no record has an empty time
+			"columns":        object{"id": "bigint", "person": "text", "amount": "decimal(12,2)", "at": "timestamp", "note": "text", "items": "json"}}}
 	}
 	if st.WithoutRaw {
 		out["state"] = object{"to": st.bed.location("state")}

@@ -40,6 +40,9 @@ func (n *Node) config() string {
 	return path
 }
 
+// WriteConfig updates the node's file, as each of its commands does.
+func (n *Node) WriteConfig() { n.config() }
+
 func (n *Node) cluster() map[string]any {
 	f := n.fleet
 	out := map[string]any{"name": f.Cluster, "size": f.Size}
