@@ -107,5 +107,5 @@ func Example_json() {
 	// Output:
 	// {"id":9007199254740993,"price":12.50,"zip":"01067","tags":["a", "b"]}
 	// {"id":4,"price":7.00,"_extra":{"zip": 20095,"new": true}}
-	// refused: field price: cannot convert to decimal(12,2): too many decimal places; declare a wider type and run `twgd columns retype`, or set the column option round
+	// refused: field price: cannot convert to decimal(12,2): too many decimal places; declare a wider type and run `twgd apply`, or set the column option round
 }

@@ -33,7 +33,7 @@ func (d *BatchDecoder) advise(name string) {
 		d.Log.Info("a declared struct lacks members of its values; add them to decode.value.columns, reload, and run `twgd sink rebuild`",
 			"topic", d.lacks.topic.Topic, "column", name)
 	case !d.declares(name):
-		d.Log.Info("another type would hold the misfits of a column; pass it to `twgd columns retype`",
+		d.Log.Info("another type would hold the misfits of a column; declare it, and run `twgd apply`",
 			"topic", d.lacks.topic.Topic, "column", name, "type", TypeName(holding(f.Type, extraValues(d.batch, name))))
 	}
 }

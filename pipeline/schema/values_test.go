@@ -92,7 +92,7 @@ func TestBatches(t *testing.T) {
 	same(t, decode(t, d, "\x00\x00\x00\x00\x0b\x06Ely\x04\x02\x64", "\x00\x00\x00\x00\x07\x04\x06Ulm"), `{"city":"Ely","sum":1.00,"_extra":{"_key":2}}`, `{"id":2,"city":"Ulm"}`)
 	same(t, decode(t, d, `{"id":1}`, "\x00\x00\x00\x00\x08"+`{"id": "3", "city": true, "x": [1]}`, "\x00\x00\x00\x00\x08"+`{"id": 0.5}`),
 		"decode: missing schema id: the value looks like plain JSON; set decode.value.format: json", `{"id":3,"city":"true","_extra":{"x": [1]}}`,
-		"contract: schema 8: field id: cannot convert to bigint: too many decimal places; declare a wider type and run `twgd columns retype`, or set the column option round")
+		"contract: schema 8: field id: cannot convert to bigint: too many decimal places; declare a wider type and run `twgd apply`, or set the column option round")
 	asked := s.asked
 	same(t, decode(t, registryValues(b, away).Decoder(true), first[:4]...), want[:4]...) // from beside raw
 	if s.asked != asked {
@@ -116,7 +116,7 @@ func TestInferredColumns(t *testing.T) {
 	first := []string{`{"id": 1, "price": 2, "at": null, "_key": 3}`, `{"price": 2.5, "tags": ["a"], "id": "7"}`}
 	same(t, decode(t, d, first...), `{"id":1,"_extra":{"_key": 3},"price":2}`, `{"id":7,"price":2.5,"tags":["a"]}`)
 	same(t, decode(t, d, `{"price": "much", "at": "now", "": 0}`, `{"id": 0.5}`), `{"_extra":{"price": "much","": 0},"at":"now"}`,
-		"contract: field id: cannot convert to bigint: too many decimal places; declare a wider type and run `twgd columns retype`, or set the column option round")
+		"contract: field id: cannot convert to bigint: too many decimal places; declare a wider type and run `twgd apply`, or set the column option round")
 	same(t, decode(t, v.Decoder(true), `{"at": [true]}`), `{"_extra":{"at": [true]}}`)
 
 	var wide strings.Builder

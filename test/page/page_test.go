@@ -71,7 +71,7 @@ var scenes = []scene{
 				s.Partitions[i].Lag, s.Partitions[i].Delay = pipeline.Unknown, nil
 			}
 		}},
-	{name: "misfits", parts: 24, nodes: 3, level: "warn", young: true, shows: []string{"<td>&lt;b&gt;discount</td>", "twgd columns retype"},
+	{name: "misfits", parts: 24, nodes: 3, level: "warn", young: true, shows: []string{"<td>&lt;b&gt;discount</td>", "twgd apply"},
 		sentence: "orders: 2,606 values did not fit a column in sink db (field <b>discount); keeping up with the source at 48,201 records/s.",
 		stream: func(s *pipeline.Status) {
 			s.Sinks[1].Misfits = []pipeline.MisfitStatus{{Topic: "orders", Field: "<b>discount", Values: 2606, Outcome: "extra"}}

@@ -112,7 +112,7 @@ function misfits(s) {
   const rows = all.slice(0, 10).map(m => [m.field, m.topic, m.sink, s.sole_sink && m.outcome === "dropped" ? "the source only" : outcomes[m.outcome] || m.outcome, count(m.values)]);
   const title = "Misfits: values that did not fit a column" + (all.length > rows.length ? ` (top ${rows.length} of ${all.length} fields)` : "");
   const remedies = s.sole_sink ? [] : [ // both commands need raw
-    element("p", "To change a column's type: ", "note", element("code", `twgd columns retype -c FILE --stream ${s.name} --column NAME --type TYPE`)),
+    element("p", "To change a column's type, declare it in decode.value.columns, and run: ", "note", element("code", `twgd apply --stream ${s.name}`)),
     element("p", "After altering a table: ", "note", element("code", `twgd sink rebuild -c FILE ${s.name}/SINK`))];
   return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "outcome", "values"], rows),
     ...remedies)];

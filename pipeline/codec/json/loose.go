@@ -61,7 +61,7 @@ func (d *decoder) appendShortened(c *column.Column, value []byte, how column.Con
 	return cause
 }
 
-const losesCharacter = "a code such as 007 or +49 would lose a character; declare text and run `twgd columns retype`, or set the column option codes_as_numbers"
+const losesCharacter = "a code such as 007 or +49 would lose a character; declare text and run `twgd apply`, or set the column option codes_as_numbers"
 
 // code reports whether the well-formed value at i is one of m's Format.Codes.
 func (d *decoder) code(m *member, i int) bool {

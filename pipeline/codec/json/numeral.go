@@ -10,7 +10,7 @@ import (
 const (
 	notNumber  = "not a number such as -1234.5"
 	outOfRange = "out of range"
-	tooPrecise = "too many decimal places; declare a wider type and run `twgd columns retype`, or set the column option round"
+	tooPrecise = "too many decimal places; declare a wider type and run `twgd apply`, or set the column option round"
 )
 
 // numeral is a decimal number as text has it. Unlike JSON, it allows a plus sign, leading zeros and

@@ -43,7 +43,7 @@ func appendTemporal(to *column.Column, s []byte, how column.Conversion) (cause s
 	case kind != column.Date:
 		to.AppendInt64(micros)
 	case micros%dayMicros != 0 && how.Round != column.RoundDown:
-		return "the value has a time of day; declare timestamp_ntz (or timestamp, if it has a zone) and run `twgd columns retype`, or set the column option round: down"
+		return "the value has a time of day; declare timestamp_ntz (or timestamp, if it has a zone) and run `twgd apply`, or set the column option round: down"
 	default:
 		to.AppendInt32(int32(time.UnixMicro(micros).Truncate(24*time.Hour).UnixMicro() / dayMicros))
 	}

@@ -67,12 +67,12 @@ func (l *Ledger) warn(k Key) {
 		return
 	}
 	l.warned[k] = true
-	text := "values have no matching column and are stored in _extra; see `twgd columns retype --help`"
+	text := "values have no matching column and are stored in _extra; declare a type that fits, and run `twgd apply`"
 	switch {
 	case k.Query == sinks.ReadAsNull:
-		text = "values do not fit their column, and a query has read them as null; see `twgd columns retype --help`"
+		text = "values do not fit their column, and a query has read them as null; declare a type that fits, and run `twgd apply`"
 	case k.Query == sinks.RecordRejected:
-		text = "values that a query reads do not fit their column, and their records were rejected; see `twgd columns retype --help`"
+		text = "values that a query reads do not fit their column, and their records were rejected; declare a type that fits, and run `twgd apply`"
 	case k.Dropped:
 		text = "values have no matching column and are not stored in the sink; fix the table, then run `twgd sink rebuild`"
 	}

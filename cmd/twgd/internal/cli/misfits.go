@@ -43,6 +43,6 @@ func misfitLines(s *pipeline.Status) (lines []string) {
 		}
 	}
 	return append(lines,
-		"to change a column's type: twgd columns retype -c FILE --stream "+s.Name+" --column NAME --type TYPE",
+		"to change a column's type, declare it in decode.value.columns, and run: twgd apply --stream "+s.Name,
 		"after altering a table: twgd sink rebuild -c FILE "+s.Name+"/SINK")
 }

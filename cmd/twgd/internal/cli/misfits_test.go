@@ -25,7 +25,7 @@ func TestStatusAndTopShowMisfitsAndEscapeFieldNames(t *testing.T) {
 	}
 	top := (&topView{st, new(history.History), happened, 200}).lines()
 	for _, got := range []string{status.String(), strings.Join(top, "\n")} {
-		for _, want := range []string{`db: misfits in field "a\x1b[2J\nforged" of topic t: 2606, stored in _extra`, "twgd columns retype", `new columns: a\x1b[2J\nforged`} {
+		for _, want := range []string{`db: misfits in field "a\x1b[2J\nforged" of topic t: 2606, stored in _extra`, "twgd apply", `new columns: a\x1b[2J\nforged`} {
 			if !strings.Contains(got, want) {
 				t.Errorf("no %s in\n%s", want, got)
 			}

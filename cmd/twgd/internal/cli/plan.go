@@ -207,8 +207,8 @@ func planNotes(ctx context.Context, s *pipeline.Config) (notes []string) {
 	limited, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
 	p, err := s.Plan(limited, change.Options{})
-	if err != nil { // the connections report the cause
-		return s.Warnings(ctx)
+	if err != nil {
+		return append(s.Warnings(ctx), "stream "+s.DisplayName()+": the sinks were not compared with the configuration; `twgd plan` shows why")
 	}
 	defer p.Close()
 	for _, text := range change.Warnings(p.Steps) {

@@ -175,7 +175,7 @@ func (r *sqlResult) text(to io.Writer) error {
 		}
 	}
 	for _, field := range slices.Sorted(maps.Keys(r.Misfits)) {
-		fmt.Fprintf(w, "warning: the query cannot see %s of field %s that did not fit its column; see `twgd columns retype --help`\n",
+		fmt.Fprintf(w, "warning: the query cannot see %s of field %s that did not fit its column; declare a type that fits, and run `twgd apply`\n",
 			plural.Count(r.Misfits[field], "value"), termtext.Quote(field))
 	}
 	if r.Masked {

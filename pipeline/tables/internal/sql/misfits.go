@@ -31,7 +31,7 @@ type columnUse struct {
 // using makes e, which is a column of the input, note the misfits of the rows that it is evaluated on.
 func using(e *expr) *expr {
 	use, eval := &columnUse{name: e.name}, e.eval
-	use.cause = fmt.Errorf("the value of field %s does not fit its column; see `twgd columns retype --help`", syntax.Quote(e.name))
+	use.cause = fmt.Errorf("the value of field %s does not fit its column; declare a type that fits, and run `twgd apply`", syntax.Quote(e.name))
 	e.use, e.eval = use, func(f *frame, rows []int32) *vector {
 		f.refuseUnchanged(use, rows)
 		if misfit := f.misfits[use.name]; misfit != nil && !use.kept {
