@@ -29,8 +29,8 @@ type abilities struct {
 const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed "
-	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter "
-	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier "
+	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter "
+	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer "
 	postgresSink = tableSink + "Linked AccessChecker Waiter "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
@@ -49,7 +49,7 @@ var builtInSinks = map[string]struct {
 		sink: postgresSink + "Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
 	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities},
 	"delta":   {`to: "file://DIR/out/TABLE"`, lakeAbilities},
-	"kafka":   {`brokers: ["HOST"], topic: copy`, abilities{options: anyOptions, sink: brokerSink}},
+	"kafka":   {`brokers: ["HOST"], topic: copy`, abilities{options: anyOptions, sink: brokerSink + "Resender"}},
 	"pulsar":  {`url: "pulsar://HOST", topic: copy`, abilities{options: anyOptions + "VolatileChecker Inspectable PartlyProbed", sink: brokerSink + "Tailer"}},
 	"flight":  {`to: "grpc://HOST"`, abilities{options: anyOptions}},
 	"zerobus": {`endpoint: "https://HOST", workspace: "https://HOST", table: a.b.c, client_id: id, client_secret: secret`,
