@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
@@ -29,6 +32,21 @@ func (s *Config) settings(derived *derivation) map[string]change.Settings {
 		all[c.Name] = settings
 	}
 	return all
+}
+
+// place returns the sink's directory or bucket without parameters, which may be secret. It is empty if there is none.
+func (c *SinkConfig) place() string {
+	options := reflect.Indirect(reflect.ValueOf(c.Options))
+	if options.Kind() != reflect.Struct {
+		return ""
+	}
+	for field, value := range options.Fields() {
+		if field.Tag.Get("yaml") == "to" && field.Type == reflect.TypeFor[config.Location]() {
+			place, _, _ := strings.Cut(config.Location(value.String()).Place(), "?")
+			return place
+		}
+	}
+	return ""
 }
 
 func (s *Config) changes(bucket objstore.Bucket) change.Store {
@@ -88,11 +106,16 @@ func (s *Stream) notePending(ctx context.Context, o *openStream) (*change.Facts,
 	return f, nil
 }
 
-// recordSettings stores the settings of each sink before it gets a row, unless they are known.
+// recordSettings stores the settings and the place of each sink before it gets a row, unless they are known.
 func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 	f, err := s.notePending(ctx, o)
 	for i := 0; err == nil && i < len(f.Sinks); i++ {
 		k := &f.Sinks[i]
+		if place := s.cfg.Sinks[i].place(); place != "" {
+			if err := s.cfg.changes(o.bucket).RecordPlace(ctx, k.Name, place); err != nil {
+				return err
+			}
+		}
 		if slices.ContainsFunc(k.Written, func(old change.Settings) bool { return maps.Equal(old, k.Settings.InEffect(old, f.Columns)) }) {
 			continue
 		}

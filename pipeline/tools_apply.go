@@ -31,27 +31,6 @@ func (a *applier) sink(name string) *change.Sink {
 	return &a.facts.Sinks[slices.Index(a.Config.SinkNames(), name)]
 }
 
-// Check refuses a type that would empty most of a column.
-func (a *applier) Check(ctx context.Context) error {
-	if a.opt.AllowLoss || len(a.facts.Columns) == 0 {
-		return nil
-	}
-	for _, field := range a.Config.Decode.Values(a.Bucket, a.Config.Name).Columns {
-		if !slices.ContainsFunc(a.facts.Columns, func(c change.Column) bool { return c.Name == field.Name && c.From != "" && !c.OfKey && !c.Widens }) {
-			continue
-		}
-		r := &retyper{RawReader: a.RawReader, field: field}
-		err := errors.Join(r.findColumn(ctx), r.tryType(ctx))
-		if refused, ok := errors.AsType[*RequestError](err); ok {
-			refused.Text = strings.Replace(refused.Text, "--allow-misfits", "--allow-loss", 1)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (a *applier) Begin(ctx context.Context) error {
 	for _, s := range a.steps {
 		if s.Kind != change.Rewrite || !s.Edit.Pending() {

@@ -35,6 +35,9 @@ func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, erro
 		return nil, errors.Join(err, r.Close())
 	}
 	a.steps = append([]change.Step{}, change.Decide(a.facts, &o)...)
+	if err := errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx)); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
 	for i := range a.steps {
 		if step := &a.steps[i]; step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
@@ -96,6 +99,9 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 		err := s.readSchedules(ctx, f, k, derived.tap(k.Name))
 		if err == nil {
 			err = redeclared.readDestination(ctx, f, i, o)
+		}
+		if err == nil {
+			err = s.findRelocations(ctx, f, i)
 		}
 		if err != nil {
 			k.Unreachable = reasonOf(err)
@@ -190,5 +196,22 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 	if explained := edit.Pending() || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
 		return nil
 	}
+	if err != nil {
+		return err
+	}
+	return s.findTruncation(ctx, f, i)
+}
+
+// findRelocations adds the steps for an edit of the option to of sink i, which also explains its missing rows.
+func (s *RawReader) findRelocations(ctx context.Context, f *change.Facts, i int) error {
+	k, place := &f.Sinks[i], s.Config.Sinks[i].place()
+	if place == "" {
+		return nil
+	}
+	steps, err := s.Config.changes(s.Bucket).Relocations(ctx, k.Name, place)
+	if len(steps) > 0 && len(k.Damage) > 0 {
+		k.Damage = []string{"the new location lacks rows"}
+	}
+	f.Found = append(f.Found, steps...)
 	return err
 }

@@ -16,8 +16,6 @@ type Plan struct {
 
 // Hooks is the work of a plan that belongs to no single step.
 type Hooks interface {
-	// Check refuses what only a sample of the rows shows. It changes nothing.
-	Check(context.Context) error
 	// Begin stores the edits, so that they are still known when the stored columns and queries no longer show them.
 	Begin(context.Context) error
 	// Declare stores the declared columns, and makes the nodes use them.
@@ -38,11 +36,9 @@ var ErrIncomplete = errors.New("some rows were not rewritten")
 // Apply runs plans without blocked steps, and sets their outcomes. reload puts the files into effect on all nodes.
 // After that, the failure of one sink does not stop the others. If a plan is preliminary, Apply ends before the reload.
 func Apply(ctx context.Context, plans []*Plan, reload func(context.Context) error) error {
-	for _, stage := range []func(*Plan, context.Context) error{(*Plan).Check, (*Plan).beforeReload} {
-		for _, p := range plans {
-			if err := stage(p, ctx); err != nil {
-				return fmt.Errorf("stream %s: %w", p.Stream, err)
-			}
+	for _, p := range plans {
+		if err := p.beforeReload(ctx); err != nil {
+			return fmt.Errorf("stream %s: %w", p.Stream, err)
 		}
 	}
 	if slices.ContainsFunc(plans, (*Plan).Preliminary) {

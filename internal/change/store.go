@@ -34,6 +34,7 @@ type object struct {
 	Edit     *Edit     `json:"edit,omitempty"`
 	Kept     bool      `json:"kept,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
+	Place    string    `json:"place,omitempty"`
 }
 
 const (

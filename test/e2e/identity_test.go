@@ -200,3 +200,27 @@ func TestMoveWithMirrorMaker_Long(t *testing.T) {
 	}
 	check()
 }
+
+func TestPlanFindsATruncatedTableAndRemoveListsAKeptOne_Long(t *testing.T) {
+	t.Parallel()
+	topic, dsn := suite.Topic(t, 1, nil), suite.Database(t)
+	stream := suite.Stream(topic, "file://"+harness.Dir(t))
+	stream.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)}
+	twgd := commandsOf(t, suite.Node(t, "a", stream))
+	load := func(value string) {
+		suite.Producer(t, topic).Send(harness.Record{Value: []byte(value)})
+		twgd(0, "", "run --once")
+	}
+	load("1")
+	harness.Exec(t, dsn, "VACUUM FULL orders")
+	twgd(0, "twgd audit --values", "plan --check")
+	harness.Exec(t, dsn, "TRUNCATE orders")
+	load("2")
+	twgd(3, "the oldest rows are missing", "plan --check")
+	twgd(0, "2 rows rewritten", "apply --yes")
+	twgd(0, "", "plan --check")
+	twgd(0, "", "audit --values")
+
+	harness.Exec(t, dsn, "UPDATE _twg_coverage SET stream_id = gen_random_uuid()")
+	twgd(0, "keep the table public.orders", "remove --stream s --tables --skip-source --yes")
+}

@@ -90,7 +90,7 @@ func (r *planReport) write(to io.Writer, next string) error {
 	case r.optional > 0:
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
 	default:
-		lines("", "Nothing to do.")
+		lines("", "Nothing to do. The rows were not read; `twgd audit --values` compares them with raw.")
 	}
 	_, err := io.WriteString(to, text.String())
 	return err

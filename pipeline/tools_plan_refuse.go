@@ -1,0 +1,67 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+)
+
+// blockDuringErasure blocks the rewrites that an open forget request would refuse, and omits the optional ones.
+func (a *applier) blockDuringErasure(ctx context.Context) error {
+	rewrites := func(s change.Step) bool { return s.Kind == change.Rewrite }
+	if !slices.ContainsFunc(a.steps, rewrites) {
+		return nil
+	}
+	_, err := rebuild.Erasures(ctx, a.Bucket, a.Config.Name, slices.Collect(maps.Keys(a.facts.Raw)))
+	if !errors.Is(err, rebuild.ErrForgetting) {
+		return err
+	}
+	a.steps = slices.DeleteFunc(a.steps, func(s change.Step) bool { return rewrites(s) && s.Optional })
+	for i, s := range a.steps {
+		if rewrites(s) {
+			a.steps[i].Blocked = cmp.Or(s.Blocked, err.Error()+"; if none is running, start one, or run `twgd run --once`")
+		}
+	}
+	return nil
+}
+
+// blockUnfitTypes blocks the steps whose types would empty most of a column.
+func (a *applier) blockUnfitTypes(ctx context.Context) error {
+	for _, c := range a.facts.Columns {
+		i := slices.IndexFunc(a.steps, func(s change.Step) bool {
+			return s.Kind == change.Retype && s.Text == "topic "+c.Topic+": "+c.String() && s.Blocked == ""
+		})
+		if i < 0 || c.OfKey || a.opt.AllowLoss {
+			continue
+		}
+		err := a.tryColumn(ctx, c)
+		if refused, ok := errors.AsType[*RequestError](err); ok {
+			a.steps[i].Blocked = strings.Replace(refused.Text, "--allow-misfits", "--allow-loss", 1)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tryColumn tries a declared type on a sample of its topic.
+func (a *applier) tryColumn(ctx context.Context, c change.Column) error {
+	for _, field := range a.Config.Decode.Values(a.Bucket, a.Config.Name).Columns {
+		if field.Name != c.Name {
+			continue
+		}
+		r := &retyper{RawReader: a.RawReader, field: field}
+		if err := r.findColumn(ctx); err != nil {
+			return err
+		}
+		r.stored = slices.DeleteFunc(r.stored, func(s storedColumn) bool { return s.topic.Topic != c.Topic })
+		return r.tryType(ctx)
+	}
+	return nil
+}
