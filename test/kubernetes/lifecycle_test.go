@@ -34,8 +34,7 @@ func TestReleaseDeliversEachRecordOnce(t *testing.T) {
 		{"scale to 0 and 1", r.resumeWithOne},
 		{"scale to 3 again", func() { r.scale(3) }},
 		{"lose a volume", r.loseVolume},
-		{"lose two volumes", func() { r.loseTwoVolumes(); r.scale(3) }},
-		{"restore from a disk", r.restore},
+		{"restore after losing two volumes", r.restore},
 		{"resize the volumes", r.resize},
 	} {
 		began := time.Now()
@@ -173,15 +172,11 @@ func (r *release) loseVolume() {
 	}
 }
 
-// loseTwoVolumes stops all pods first, so that no node can hand its vote over.
-func (r *release) loseTwoVolumes() {
+// restore loses two volumes while no node can hand its vote over, and follows the installation guide. Automatic
+// restores are off, because pod 0 would load its final backup if DNS hid pod 1 for cluster.found_after.
+func (r *release) restore() {
 	r.scale(0)
 	r.run("kubectl delete pvc data-twgd-0 data-twgd-2")
-}
-
-// restore follows the installation guide. Pod 0 would otherwise restore the final backup by itself.
-func (r *release) restore() {
-	r.loseTwoVolumes()
 	r.run(upgrade + "--set replicas=3,cluster.config.backup.restore=never")
 	r.awaitOutput("kubectl exec twgd-1 -- twgd status -c /etc/twgd/conf.d", "twgd restore")
 	r.run(upgrade + "--set 'replicas=0,restore.node=twgd-1,restore.lost={twgd-0,twgd-2}'")
