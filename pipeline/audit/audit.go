@@ -80,6 +80,12 @@ type Options struct {
 	Decode     *schema.Values // how to decode records for typed rows
 	HideValues bool           // keep values out of the report
 
+	// Incremental limits Values to the offsets that the checkpoint lacks, and a rotating share of the others.
+	Incremental bool
+	// Budget makes an incremental audit fit into a node. It uses one core, and starts no further comparison after
+	// this time. It reads only the parts of raw that it compares, and a backlog is no finding.
+	Budget time.Duration
+
 	EndToEnd bool   // also compare the source's records with raw; Sample limits that too
 	Source   Source // how to read them
 
@@ -126,6 +132,9 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		o.Window = 100_000
 	}
 	a := &auditor{Options: o, cores: runtime.GOMAXPROCS(0)}
+	if o.Budget > 0 {
+		a.cores = 1
+	}
 	a.facts = Facts{Stream: o.Stream, File: o.File, Program: o.Program, At: o.Now(), Rows: o.Rows}
 	a.Sinks = slices.DeleteFunc(slices.Clone(o.Sinks), func(s Sink) bool {
 		skip := slices.Contains(o.SkipSinks, s.Name)

@@ -33,6 +33,8 @@ type Report struct {
 	Findings   []Finding         `json:"findings"`
 	Notes      []string          `json:"notes"` // remarks on the numbers, not problems
 
+	Sinks []SinkVerdict `json:"sinks"`
+
 	Complete      bool      `json:"complete"`  // every requested check ran
 	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, dedup, values
 	SourceSkipped bool      `json:"source_skipped"`
@@ -139,6 +141,7 @@ func Judge(f Facts, r Rules) Report {
 	j.twice()
 	j.tables()
 	j.remedies()
+	j.sinkVerdicts()
 	j.report.Verdict, j.report.Complete = j.verdict(), j.complete()
 	return j.report
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -145,13 +144,5 @@ func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ au
 		return audit.Report{}, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	began := time.Now()
-	found, err := r.Audit(ctx, o)
-	if err != nil {
-		return found, err
-	}
-	if err := r.StoreFindings(ctx, &o, &found, began); err != nil {
-		found.Notes = append(found.Notes, "the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw: "+inOneLine(err))
-	}
-	return found, nil
+	return r.Verify(ctx, o)
 }
