@@ -34,7 +34,7 @@ func (c *Config) inspect(ctx context.Context, store sources.Store, f func(*catal
 		return err
 	}
 	defer hangUp(db.Conn)
-	tables, err := db.Tables(ctx, c.Publication, c.Tables...)
+	tables, err := c.tables(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 		}
 		return nil
 	})
-	for _, name := range c.Tables {
+	for _, name := range exactNames(c.Tables) {
 		if !slices.ContainsFunc(out, func(t sources.Table) bool { return t.Topic == name }) {
 			out = append(out, sources.Table{Topic: name})
 		}
@@ -76,6 +76,13 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 // StaleTables implements sources.TableSource. It also finds the changes that no node has seen yet.
 func (c *Config) StaleTables(ctx context.Context, store sources.Store) (out []string, err error) {
 	err = c.inspect(ctx, store, func(db *catalog.DB, tables []catalog.Table, m *mark) error {
+		p, err := c.review(ctx, db, tables)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(p.stopped)) {
+			out = append(out, fmt.Sprintf("a table is not read: %v", p.stopped[name]))
+		}
 		witness := db.Witness(ctx, m.Horizon)
 		for _, name := range slices.Sorted(maps.Keys(m.Tables)) {
 			state := m.Tables[name]
@@ -120,7 +127,7 @@ func (c *Config) ReadTables(ctx context.Context, store sources.Store, reads []so
 	} else if err != nil {
 		return nil, classify(err)
 	}
-	tables, err := db.Tables(ctx, c.Publication, c.Tables...)
+	tables, err := c.tables(ctx, db)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +152,9 @@ func (c *Config) ReadTables(ctx context.Context, store sources.Store, reads []so
 func (c *Config) readTable(ctx context.Context, db *catalog.DB, t *catalog.Table, read sources.TableRead) error {
 	if t == nil || t.Member == "" {
 		return fmt.Errorf("it does not exist, or is not in publication %s", c.Publication)
+	}
+	if err := c.exclusionProblem(t); err != nil {
+		return err
 	}
 	if err := db.Exec(ctx, t.Select()+" LIMIT 0"); err != nil { // takes the locks
 		return err

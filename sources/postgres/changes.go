@@ -28,6 +28,7 @@ type followed struct {
 // translator adds the changes in pgoutput's messages to an outbox, unless their logs have them.
 type translator struct {
 	tables     map[uint32]*followed
+	filter     columnFilter
 	outbox     *outbox
 	newEncoder func(context.Context, *followed) (*envelope.Encoder, error)
 
@@ -43,6 +44,7 @@ var errUnexpected = errors.New("the server sent a change that does not match its
 
 // apply handles t.message.
 func (t *translator) apply(ctx context.Context) error {
+	t.filter.apply(&t.message)
 	described := t.described
 	t.described = 0
 	switch m := &t.message; m.Kind {

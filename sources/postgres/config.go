@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -28,11 +27,14 @@ type Config struct {
 	PasswordFile string          `yaml:"password_file" default:"" example:"#/run/secrets/token" doc:"File with the password or token, which is read for each new connection. It replaces a password in dsn or the environment."`
 	Slot         string          `yaml:"slot" required:"name the stream's own replication slot" pattern:"^[a-z0-9_]{1,63}$" form:"up to 63 of a-z, 0-9 and _" example:"twgd_shop" doc:"Replication slot, which is created at the first start. The server retains WAL for it until it is dropped."`
 	Publication  string          `yaml:"publication" required:"name the publication" pattern:"^[^\\x00]{1,63}$" form:"a name of up to 63 characters" example:"twgd_shop" doc:"Publication. With tables, it is created or extended as needed. Without, it must exist, and all its tables are read."`
-	Tables       []string        `yaml:"tables" pattern:"^[^\\x00]+\\.[^\\x00]+$" form:"schema.table, without quotes" example:"[public.orders]" doc:"Tables to read. Each is a topic of this name."`
+	Tables       []string        `yaml:"tables" pattern:"^[^\\x00]+\\.[^\\x00]+$" form:"schema.table, without quotes" example:"[public.orders]" doc:"Tables to read. Each is a topic of its name. A pattern with *, such as public.*, also matches tables that are created later."`
 	Copy         bool            `yaml:"copy" default:"true" doc:"Copy the rows that exist at the stream's first start. Tables that are added later are always copied."`
 	Recopy       bool            `yaml:"recopy" default:"true" doc:"Copy a table again after a statement that changes its rows without logging them, such as adding a column with a default or dropping a partition. Otherwise the audit is incomplete until you run twgd source copy."`
 	TextColumns  []string        `yaml:"text_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.valid_until]" doc:"Columns to read as text, because they have values such as infinity, NaN in a decimal or multidimensional arrays."`
 	Discover     config.Duration `yaml:"discover" default:"30s" min:"100ms" max:"1h" doc:"How often to look for new and altered tables and for requests of twgd source copy, and to measure the retained WAL."`
+
+	ExcludeTables  []string `yaml:"exclude_tables" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.tmp_*]" doc:"Tables to leave out, as names or patterns."`
+	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly."`
 }
 
 // errBadDSN replaces the driver's error, which quotes the DSN.
@@ -46,10 +48,17 @@ func (c *Config) Check(report sources.Report) {
 	for i, name := range c.Tables {
 		if slices.Contains(c.Tables[:i], name) {
 			report("tables["+strconv.Itoa(i)+"]", name, "the table is listed twice")
+		} else if matchesAny(c.ExcludeTables, name) {
+			report("tables["+strconv.Itoa(i)+"]", name, "exclude_tables leaves it out")
+		}
+	}
+	for i, name := range c.ExcludeColumns {
+		if !isPattern(name) && !c.selectsTableOf(name) {
+			report("exclude_columns["+strconv.Itoa(i)+"]", name, "must name a column of one of the tables")
 		}
 	}
 	for i, name := range c.TextColumns {
-		if len(c.Tables) > 0 && !slices.ContainsFunc(c.Tables, func(table string) bool { return strings.HasPrefix(name, table+".") }) {
+		if !c.selectsTableOf(name) {
 			report("text_columns["+strconv.Itoa(i)+"]", name, "must name a column of one of the tables")
 		}
 	}

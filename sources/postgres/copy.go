@@ -39,21 +39,21 @@ func (c *Config) openSnapshot(ctx context.Context, name string) (_ *snapshot, er
 		return nil, err
 	}
 	s := &snapshot{db: catalog.New(conn)}
-	if err := s.begin(ctx, c.Publication, name); err != nil {
+	if err := s.begin(ctx, c, name); err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *snapshot) begin(ctx context.Context, publication, name string) (err error) {
+func (s *snapshot) begin(ctx context.Context, c *Config, name string) (err error) {
 	if s.system, err = wal.Identify(ctx, s.db.Conn); err != nil {
 		return err
 	}
 	if s.point, err = wal.BeginSnapshot(ctx, s.db.Conn); err != nil {
 		return err
 	}
-	tables, err := s.db.Tables(ctx, publication, name)
+	tables, err := c.tables(ctx, s.db, name)
 	if err != nil {
 		return err
 	}

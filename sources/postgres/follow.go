@@ -25,8 +25,6 @@ const (
 	linger = 20 * time.Millisecond
 	// idleWait is how long a read waits if no record does.
 	idleWait = 200 * time.Millisecond
-	// silenceLimit ends a connection that has not answered. A busy server answers within wal_sender_timeout.
-	silenceLimit = 90 * time.Second
 	// A stream is behind while it receives transactions that are older than behindAfter.
 	behindAfter = time.Second
 )
@@ -45,6 +43,10 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, before pgoutp
 	if err := conn.Exec(ctx, "SET application_name = "+catalog.Identifier(s.mark.client())).Close(); err != nil {
 		return err
 	}
+	limit, err := silenceLimit(ctx, s.db)
+	if err != nil {
+		return err
+	}
 	stream, err := wal.Start(ctx, conn, s.config.Slot, s.config.Publication, s.mark.LSN)
 	if err != nil {
 		return err
@@ -55,7 +57,7 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, before pgoutp
 		return cmp.Or(err, driver.ErrReopen)
 	}
 	k := newKeeper(s, stream)
-	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), before: before}
+	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), before: before, silenceLimit: limit}
 	cursors, states := s.cursors(), s.mark.Tables
 
 	ctx, end := context.WithCancelCause(ctx)
@@ -85,7 +87,7 @@ func (s *session) catchUp(ctx context.Context, before pgoutput.LSN) error {
 }
 
 func (s *session) translator() translator {
-	t := translator{tables: map[uint32]*followed{}, outbox: &s.outbox, complete: s.mark.LSN,
+	t := translator{tables: map[uint32]*followed{}, filter: s.config.columnFilter(s.tables), outbox: &s.outbox, complete: s.mark.LSN,
 		newEncoder: func(ctx context.Context, f *followed) (*envelope.Encoder, error) {
 			ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 			defer cancel()
@@ -166,6 +168,8 @@ type receiver struct {
 	behind     bool
 	flushed    time.Time
 	silence    time.Duration // spent waiting for the server since its last message
+
+	silenceLimit time.Duration
 }
 
 func (r *receiver) run(ctx context.Context) (err error) {
@@ -234,7 +238,7 @@ func (r *receiver) await(ctx context.Context) error {
 		return err
 	case received:
 		r.silence = 0
-	case r.silence >= silenceLimit:
+	case r.silence >= r.silenceLimit:
 		return errors.New("the server has stopped answering")
 	default:
 		r.silence, r.behind = r.silence+wait, r.behind && r.translator.open

@@ -36,7 +36,8 @@ type origin struct {
 	hopeless error        // of a copy that would fail again after repeating its rows
 
 	mu      sync.Mutex
-	listed  []string
+	listed  []string         // the tables that can be read
+	stopped map[string]error // why the others cannot
 	waiting map[string]*reader
 	end     context.CancelCauseFunc // of the current session; nil if there is none
 }
@@ -52,70 +53,15 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 // Pinned implements driver.Pinner: an interrupted copy starts again.
 func (o *origin) Pinned() bool { return o.copying.Load() }
 
-func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
-	names, err := o.list(ctx)
-	if err != nil {
-		return nil, classify(err)
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, name := range o.listed {
-		if !slices.Contains(names, name) {
-			o.deps.Log.Warn("a table is no longer published, and is no longer read", "table", name)
-		}
-	}
-	if o.end != nil && !slices.Equal(names, o.listed) {
-		o.end(driver.ErrReopen)
-	}
-	o.listed = names
-	o.startIfReady()
-	for _, name := range names {
-		logs = append(logs, driver.Log{Topic: name})
-	}
-	return logs, nil
-}
-
-// list returns the names of the tables. It also measures the slot, which must continue while no session can start.
-func (o *origin) list(ctx context.Context) (names []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
-	defer cancel()
-	db, err := o.server.sql(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer hangUp(db.Conn)
-	slot, err := db.Slot(ctx, o.config.Slot)
-	if err != nil {
-		return nil, err
-	}
-	var retained int64
-	if slot != nil {
-		retained = slot.Retained
-	}
-	o.deps.Measure(sources.GaugeRetainedBytes, float64(retained))
-	if len(o.config.Tables) > 0 {
-		return o.config.Tables, nil
-	}
-	tables, err := db.Tables(ctx, o.config.Publication)
-	if err == nil && len(tables) == 0 {
-		err = driver.Permanent(o.config.nothingPublished())
-	}
-	for _, t := range tables {
-		names = append(names, t.Name)
-	}
-	return names, err
-}
-
 func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (driver.Reader, error) {
 	at, err := parseCursor(start.Cursor)
 	if err != nil {
 		return nil, driver.Permanent(err)
 	}
 	r := &reader{origin: o, ctx: ctx, table: log.Topic, start: at, pieces: make(chan driver.Piece), over: make(chan struct{})}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waiting[r.table] = r
-	o.startIfReady()
+	if err := o.enlist(ctx, r); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 

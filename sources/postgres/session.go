@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -212,32 +211,6 @@ func (s *session) checkFree(ctx context.Context, slot *catalog.Slot) error {
 
 // client returns the application_name of the connection that uses the slot.
 func (m *mark) client() string { return "twgd " + m.Reader }
-
-// publish adds the configured tables to the publication, and returns them with its OID.
-func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) {
-	for changed := false; ; changed = true {
-		p, err := s.config.readPublication(ctx, s.db)
-		if err != nil {
-			return nil, 0, err
-		}
-		if err := setupError(p.problems()); err != nil {
-			return nil, 0, driver.Permanent(err)
-		}
-		statement := p.statement()
-		if statement == "" {
-			if text := p.omission(); text != "" {
-				s.deps.Log.Warn("some changes are not published", "cause", text)
-			}
-			return p.tables, p.options.OID, nil
-		} else if changed {
-			return nil, 0, errors.New("the publication does not list the tables that were added to it")
-		}
-		if err := s.db.Exec(ctx, statement); err != nil {
-			return nil, 0, fmt.Errorf("%s: %w", statement, err)
-		}
-		s.deps.Log.Info("published tables", "statement", statement)
-	}
-}
 
 // createSlot returns the position of a new slot. An existing one is used unless replace is set.
 func (s *session) createSlot(ctx context.Context, existing *catalog.Slot, replace bool) (position pgoutput.LSN, err error) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -81,6 +82,8 @@ type Server struct {
 	FreeSlots    int
 	UnlimitedWAL bool // max_slot_wal_keep_size is -1
 	MayCreate    bool // a publication
+
+	SenderTimeout time.Duration // wal_sender_timeout
 }
 
 // Server describes the server.
@@ -90,6 +93,7 @@ func (db *DB) Server(ctx context.Context) (*Server, error) {
 		current_setting('wal_level') AS wallevel,
 		current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots) AS freeslots,
 		current_setting('max_slot_wal_keep_size') = '-1' AS unlimitedwal,
+		(SELECT setting::int8 * 1000000 FROM pg_settings WHERE name = 'wal_sender_timeout') AS sendertimeout,
 		has_database_privilege(current_database(), 'CREATE') AS maycreate`)
 }
 

@@ -62,6 +62,7 @@ type Column struct {
 	Labels    []string // of its enum type, each with its OID
 	Generated string   // s for stored, v for virtual, or empty
 	Published bool
+	Excluded  bool // the server sends it, but the configuration has cleared Published
 	Readable  bool
 }
 
@@ -131,23 +132,28 @@ func (t *Table) Select() string {
 	return sql
 }
 
-// Tables returns the tables with the given names, whether they are published or not. Without names, it
-// returns those of the publication.
-func (db *DB) Tables(ctx context.Context, publication string, names ...string) ([]Table, error) {
-	if len(names) == 0 {
+// userTable excludes partitions, the tables of the system and of extensions, and those that twgd writes.
+const userTable = `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
+	AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = '_twg_record_id')
+	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
+
+var likePattern = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%")
+
+// Tables returns the tables with the given names, and the user's tables that match a pattern with *, whether they are
+// published or not. Without either, it returns those of the publication.
+func (db *DB) Tables(ctx context.Context, publication string, names, patterns []string) ([]Table, error) {
+	if len(names)+len(patterns) == 0 {
 		return db.tables(ctx, publication, "t.pubname IS NOT NULL")
 	}
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = literal(name)
+	var exact, like []string
+	for _, name := range names {
+		exact = append(exact, literal(name))
 	}
-	return db.tables(ctx, publication, "n.nspname || '.' || c.relname IN ("+strings.Join(quoted, ",")+")")
-}
-
-// UserTables returns all tables except partitions, those of the system and of extensions, and twgd's own.
-func (db *DB) UserTables(ctx context.Context, publication string) ([]Table, error) {
-	return db.tables(ctx, publication, `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
-		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`)
+	for _, pattern := range patterns {
+		like = append(like, literal(likePattern.Replace(pattern)))
+	}
+	return db.tables(ctx, publication, `(n.nspname || '.' || c.relname = ANY (ARRAY[`+strings.Join(exact, ",")+`]::text[])
+		OR n.nspname || '.' || c.relname LIKE ANY (ARRAY[`+strings.Join(like, ",")+`]::text[]) AND `+userTable+`)`)
 }
 
 func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
