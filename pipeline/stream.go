@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
@@ -39,6 +40,7 @@ type Options struct {
 	Dedup    *DedupSet      // nil without a cluster
 	Balancer *Balancer      // nil without a cluster
 	Flow     *FlowControl   // nil: the stream is never throttled
+	Host     change.Host    // nil: the stream rewrites no sink
 
 	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.

@@ -34,8 +34,7 @@ func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, erro
 	if a.facts, err = r.gatherFacts(ctx, &o); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	a.steps = append([]change.Step{}, change.Decide(a.facts, &o)...)
-	if err := errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx)); err != nil {
+	if err := a.decide(ctx); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	for i := range a.steps {
@@ -71,7 +70,11 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 		return nil, err
 	}
 	o.Findings = ofRaw
-	for _, find := range stepFinders {
+	finders := stepFinders
+	if o.Task != nil {
+		finders, f.Found = nil, slices.Clone(o.Task.Found)
+	}
+	for _, find := range finders {
 		steps, err := find(s, ctx, o)
 		if err != nil {
 			return nil, err
@@ -94,6 +97,9 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 	}
 	for i := 0; i < len(f.Sinks) && len(f.Raw) > 0; i++ {
 		k := &f.Sinks[i]
+		if o.Task != nil && o.Task.Sink != k.Name {
+			continue
+		}
 		o.Progress("inspecting sink " + k.Name)
 		_, k.Paused = paused[k.Name]
 		err := s.readSchedules(ctx, f, k, derived.tap(k.Name))
@@ -179,7 +185,8 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 		return nil
 	}
 	q := requestFor(edit, o)
-	if !edit.Pending() || o.Range != (period.Range{}) {
+	q.Topic = "" // damage in any topic is of interest
+	if !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 || o.Range != (period.Range{}) {
 		q.Spans = change.Spans{}
 	}
 	in, err := s.inspectSink(ctx, k.Name, q)
@@ -192,8 +199,8 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 		return nil
 	}
 	k.Lacks, err = s.lacks(ctx, i, f.Raw)
-	k.Stuck = k.Lacks > 0 && o.Nodes.Running && o.Nodes.Blocked(ctx, []string{k.Name}) != ""
-	if explained := edit.Pending() || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
+	k.Stuck = k.Lacks > 0 && o.Task == nil && o.Nodes.Running && o.Nodes.Blocked(ctx, []string{k.Name}) != ""
+	if explained := edit.Pending() || edit.Rekeyed || len(edit.Retyped) > 0 || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
 		return nil
 	}
 	if err != nil {
