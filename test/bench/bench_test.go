@@ -1,12 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/parquet/file"
+
+	"github.com/stream-arrow/twgd/lease"
 )
 
 func TestPercentile(t *testing.T) {
@@ -116,18 +121,39 @@ func TestSyncsIn(t *testing.T) {
 	}
 }
 
+// slowTable answers each lease command after 7 ms.
+type slowTable struct {
+	mu    sync.Mutex
+	table lease.Table
+}
+
+func (s *slowTable) Propose(_ context.Context, cmd []byte) ([]byte, error) {
+	time.Sleep(7 * time.Millisecond)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.table.Apply(0, cmd), nil
+}
+
 func TestProposeCountsAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow slowTable
+		slow.table.Apply(0, lease.Epoch(1))
+		l, err := propose(t.Context(), lease.New(lease.Options{Proposer: &slow, Holder: "n~1"}), 4, 7*time.Second)
+		if err != nil || len(l.ms) != 4000 || percentile(l.ms, 50) != 7 || l.rate != 4000.0/7 {
+			t.Errorf("%d answers, a median of %v ms, a rate of %v: %v", len(l.ms), percentile(l.ms, 50), l.rate, err)
+		}
+	})
+}
+
+func TestOpenedClusterGrantsLeases(t *testing.T) {
 	b := &bench{dir: t.TempDir()}
 	seats, err := b.openAll(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := propose(t.Context(), seats[0].node.Leases(), 4, 50*time.Millisecond)
+	_, err = seats[0].node.Leases().Acquire(t.Context(), "bench", time.Minute)
 	if err := errors.Join(err, closeSeats(seats)); err != nil {
 		t.Fatal(err)
-	}
-	if len(l.ms) == 0 || percentile(l.ms, 50) <= 0 || l.rate != float64(len(l.ms))/0.05 {
-		t.Errorf("%d answers, a rate of %v", len(l.ms), l.rate)
 	}
 }
 
