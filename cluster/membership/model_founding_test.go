@@ -288,6 +288,9 @@ func (m *machines) moves(b believing) bool {
 	return int(m.n) == len(m.founded)
 }
 
+// fewestStates is how many states explore visits even if its time is up.
+const fewestStates = 1000
+
 // explore visits every state, nearest first, and says what is broken and how it came.
 func explore(start machines, b believing, until time.Time) (states int, found string) {
 	type came struct {
@@ -303,7 +306,7 @@ func explore(start machines, b believing, until time.Time) (states int, found st
 		slices.Reverse(path)
 		return what + "\n    " + strings.Join(path, "\n    ")
 	}
-	for queue := []machines{start}; len(queue) > 0 && found == "" && time.Now().Before(until); queue = queue[1:] {
+	for queue := []machines{start}; len(queue) > 0 && found == "" && (len(seen) < fewestStates || time.Now().Before(until)); queue = queue[1:] {
 		m := queue[0]
 		what := guarded(func() string {
 			m.nexts(b, func(by string, n machines) {
@@ -332,7 +335,7 @@ func TestModelOfFounding(t *testing.T) {
 			t.Parallel()
 			states, found := explore(threeMachines(store), believing{}, time.Now().Add(modelTime(t)))
 			t.Logf("%d states", states)
-			if found != "" || states < 1000 {
+			if found != "" || states < fewestStates {
 				t.Error(found)
 			}
 		})

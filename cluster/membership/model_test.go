@@ -54,6 +54,11 @@ type link struct {
 	by   event
 }
 
+// fewestWorlds is how many worlds a search visits even if its time is up.
+const fewestWorlds = 100
+
+func (s *search) continues() bool { return s.worlds < fewestWorlds || time.Now().Before(s.until) }
+
 // breadth visits every world that the budgets allow, nearest first, and checks each.
 func (s *search) breadth() {
 	seed := maphash.MakeSeed()
@@ -62,7 +67,7 @@ func (s *search) breadth() {
 	h0 := hash(first)
 	came := map[uint64]link{h0: {}}
 	queue := []*world{first}
-	for ; len(queue) > 0 && time.Now().Before(s.until); queue = queue[1:] {
+	for ; len(queue) > 0 && s.continues(); queue = queue[1:] {
 		w := queue[0]
 		h := hash(w)
 		s.closures++
@@ -130,7 +135,7 @@ func (s *search) tell(what string, es []event) {
 
 // walk goes at random, again and again, and checks every fourth world on the way.
 func (s *search) walk(seed uint64, depth int) {
-	for n := uint64(0); time.Now().Before(s.until) && s.found == ""; n++ {
+	for n := uint64(0); s.continues() && s.found == ""; n++ {
 		s.wander(rand.New(rand.NewPCG(seed, n)), depth)
 	}
 }
@@ -208,7 +213,7 @@ func (s *search) fails(t *testing.T) {
 	if s.found != "" {
 		t.Errorf("%s\n    %s", s.found, strings.Join(s.path, "\n    "))
 	}
-	if s.worlds < 100 {
+	if s.worlds < fewestWorlds {
 		t.Errorf("only %d worlds were seen", s.worlds)
 	}
 }
