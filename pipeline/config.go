@@ -40,6 +40,7 @@ type Config struct {
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
 	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
 	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
+	Audit        AuditConfig             `yaml:"audit" doc:"Background comparison of the sinks with raw."`
 
 	configured []string // the ids of all streams of its file; nil if it is not from one
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -41,6 +42,7 @@ type Status struct {
 	Flow       *FlowStatus       `json:"flow,omitempty"`  // nil unless a source is open
 
 	Tables []tables.Status `json:"tables,omitempty"` // derived tables
+	Audit  *AuditStatus    `json:"audit,omitempty"`  // of raw and the source; nil if audits are off
 
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
@@ -111,6 +113,7 @@ type SinkStatus struct {
 	Merged int64 `json:"merged_rows,omitempty"`
 
 	Misfits []MisfitStatus `json:"misfits,omitempty"` // totals of the whole stream, largest first
+	Audit   *AuditStatus   `json:"audit,omitempty"`   // nil if audits are off
 
 	*SinkGaps // nil in the status of a node of a release without these fields
 }
@@ -231,6 +234,7 @@ func (s *Stream) Status() Status {
 			st.Pending = *pending
 		}
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
+		st.Audit = s.auditStatus(o, verdicts.Raw)
 	} else {
 		state := "live"
 		if why.reason != "" {
@@ -293,6 +297,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
+		st.Sinks[i].Audit = s.auditStatus(o, l.Name())
 		if a := o.agents[i]; a.Found() {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}

@@ -161,6 +161,9 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })
 	guard.Go(ctx, &running, func() { o.raw.Duplicates().Run(beside) })
 	guard.Go(ctx, &running, func() { o.owners.Run(recovering, o.intake.loop, o.chains.Refresh) })
+	if o.audits != nil {
+		guard.Go(ctx, &running, func() { o.audits.Run(recovering) })
+	}
 	if o.restore != nil {
 		guard.Go(ctx, &running, func() { o.restore.Run(recovering) })
 	}
