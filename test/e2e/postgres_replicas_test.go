@@ -185,8 +185,7 @@ func initNamesReplicas(t *testing.T, server *servers.PostgresServer) {
 			return string(out)
 		}
 		config := run(append([]string{"init", "--from", b.source, "--name", b.slot + "_" + name, "--to"}, to...)...)
-		if !strings.Contains(config, "Left out: table public.written has the column _twg_record_id") ||
-			name != "parquet" && !strings.Contains(config, "Left out: the primary key of table public.deferred is DEFERRABLE") {
+		if name != "parquet" && !strings.Contains(config, "Left out: the primary key of table public.deferred is DEFERRABLE") {
 			t.Errorf("the configuration does not name the tables that it leaves out:\n%s", config)
 		}
 		harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))

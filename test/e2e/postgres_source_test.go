@@ -306,7 +306,7 @@ func initReadsADatabase(t *testing.T, server *servers.PostgresServer) {
 		return string(out)
 	}
 	config := run("init", "--from", withPassword(b.source, "hunter2"), "--to", withPassword(b.replica, "hunter3"))
-	for _, want := range []string{"tables: [public.Offers, public.items]", "text_columns: [public.Offers.until]", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
+	for _, want := range []string{`tables: ["*.*"]`, "exclude_tables: [public.keyless]", "text_columns: [public.Offers.until]", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
 		if !strings.Contains(config, want) {
 			t.Errorf("the configuration lacks %q:\n%s", want, config)
 		}

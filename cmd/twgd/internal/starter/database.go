@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -24,7 +25,8 @@ type database struct {
 	given  string // the URL with its password
 	public string // without
 	postgres.Suggestion
-	renames []rename
+	selection []string // the option tables, of which Tables is the result
+	renames   []rename
 }
 
 func (d *draft) setSourceDatabase(from string) error {
@@ -39,8 +41,11 @@ func (d *draft) setSourceDatabase(from string) error {
 			if !strings.Contains(name, ".") {
 				name = "public." + name
 			}
-			d.database.Tables = append(d.database.Tables, name)
+			d.database.selection = append(d.database.selection, name)
 		}
+	}
+	if d.database.selection == nil {
+		d.database.selection = []string{"*.*"}
 	}
 	query.Del("tables")
 	u.RawQuery = encodeQuery(query)
@@ -71,14 +76,15 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 	if from, to := passwordOf(db.given), passwordOf(d.To); from != "" && to != "" && from != to {
 		d.passwords[sourcePassword] = ""
 	}
-	source := postgres.Config{DSN: db.given, Slot: d.slot(), Publication: d.slot(), Tables: db.Tables}
+	source := postgres.Config{DSN: db.given, Slot: d.slot(), Publication: d.slot(), Tables: db.selection}
 	if db.Suggestion, err = source.Suggest(ctx, d.Records, d.replicates()); err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
 	if len(db.Tables) == 0 {
 		return errors.New(strings.Join(append([]string{"--from: the database has no table that can be read."}, db.Notes...), " "))
 	}
-	d.records, d.warnings, source.Tables = db.Rows, db.Notes, db.Tables
+	db.selection = slices.DeleteFunc(db.selection, func(name string) bool { return slices.Contains(db.ExcludeTables, name) })
+	d.records, d.warnings, source.Tables, source.ExcludeTables = db.Rows, db.Notes, db.selection, db.ExcludeTables
 	d.nameReplicas()
 	if _, err := d.load(); err != nil {
 		return ArgumentError{err}
@@ -90,7 +96,7 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 		return fmt.Errorf("--from: %w", err)
 	}
 	d.warnings = append(d.warnings, fmt.Sprintf("The first run creates the replication slot %s, for which the server retains WAL. "+
-		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s').", d.slot()))
+		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s') and DROP PUBLICATION %[1]s.", d.slot()))
 	return nil
 }
 
@@ -112,7 +118,10 @@ func (d *draft) renderDatabase(y *document) {
 	y.line(4, "dsn: %s", dsn)
 	y.line(4, "slot: %s", d.slot())
 	y.line(4, "publication: %s", d.slot())
-	y.line(4, "tables: %s", list(db.Tables...))
+	y.line(4, "tables: %s", list(db.selection...))
+	if len(db.ExcludeTables) > 0 {
+		y.line(4, "exclude_tables: %s", list(db.ExcludeTables...))
+	}
 	if len(db.TextColumns) > 0 {
 		y.line(4, "text_columns: %s # with values such as infinity, which typed columns cannot hold", list(db.TextColumns...))
 	}
