@@ -8,9 +8,9 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
-// Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it stores its findings for Plan.
+// Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it confirms its findings, and stores them for Plan.
 func (s *RawReader) Verify(ctx context.Context, o audit.Options) (audit.Report, error) {
-	o.Values = o.Values || o.Incremental
+	o.Confirm, o.Values = true, o.Values || o.Incremental || !o.Since.IsZero()
 	if o.Budget > 0 {
 		o.HideValues, o.Rules.AcceptGaps = true, true
 	}

@@ -20,6 +20,7 @@ type Examination struct {
 	Damage       []string // as in Condition
 	ForeignRows  int64    // that no stream has written
 	ForeignFiles int64    // whose rows name no record
+	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped
 }
 
 // Examine returns the zero value for a sink that is no Examiner.

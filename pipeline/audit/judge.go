@@ -50,13 +50,15 @@ type Report struct {
 	Tables []TableReport `json:"tables,omitempty"` // with --rows, or --values without a sample
 
 	SourceTables []SourceTableReport `json:"source_tables,omitempty"` // what Source sums up, if the source has tables
+
+	outcomes map[sinkPartition]outcome
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
 	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
-	// source_missing, source_changed or source_extra
+	// source_missing, source_changed, source_extra, old_rows_missing, foreign, unread, ignored or uncompared
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -127,7 +129,7 @@ type RowsReport struct {
 func Judge(f Facts, r Rules) Report {
 	j := &judge{facts: f, Rules: r}
 	j.report = Report{Stream: f.Stream, At: f.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"), Partitions: []PartitionReport{},
-		Findings: []Finding{}, Notes: []string{}, Unchecked: []Finding{}}
+		Findings: []Finding{}, Notes: []string{}, Unchecked: []Finding{}, outcomes: map[sinkPartition]outcome{}}
 	if f.Values {
 		j.report.Values = &ValuesReport{Fields: []FieldReport{}}
 	}
@@ -136,7 +138,11 @@ func Judge(f Facts, r Rules) Report {
 		j.partition(&f.Partitions[i])
 	}
 	j.endToEnd()
+	j.examinations()
+	j.expiredRows()
+	j.unread()
 	j.erasedOrMissing()
+	j.withholdUnproved()
 	j.rejected()
 	j.twice()
 	j.tables()
@@ -316,6 +322,9 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 	j.rejectedOriginals(p, s, h.LackingContent.Within(within), &out)
 	j.rows(p, s, h, &out)
 	out.Values = j.values(p, s.Name, h.values)
+	if v := h.values; j.facts.Rows && v != nil && v.err == nil && !v.sampled && (s.keysCounted || h.sharesOffsets) {
+		out.Rows = v.counts()
+	}
 	return out
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math/rand/v2"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -41,6 +40,7 @@ type latestPartition struct {
 	*PartitionFacts
 	table   *latestTable
 	values  *valueFacts
+	from    int64          // earlier records are not read
 	covered record.SpanSet // within raw
 	rowless extsort.Sorter // latest records for which the snapshot has no row
 
@@ -75,8 +75,12 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		t.partitions = append(t.partitions, &latestPartition{PartitionFacts: f, table: t, values: f.Sinks[i].values})
 		t.shared = t.shared || f.Partition.Topic != t.partitions[0].Partition.Topic
 	}
+	began, allowed := time.Now(), a.timeFor(i)
 	for name, t := range tables {
-		err := t.compareTopic(ctx, t.partitions[0].Partition.Topic)
+		if t.reuse() {
+			continue
+		}
+		err := t.compareScoped(ctx, (allowed-time.Since(began))/time.Duration(len(tables)))
 		erasing := a.erasing(ctx)
 		for _, p := range t.partitions {
 			if p.values.erasing = erasing; p.values.err == nil {
@@ -214,7 +218,7 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	}
 	covered = covered.Difference(p.Sinks[t.sink].Trail[restored])
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
-	p.covered, p.values.expired = covered.Within(record.Span{From: first, To: Never}), covered.Within(record.Span{To: first}).Len()
+	p.covered, p.values.expired = covered.Within(record.Span{From: max(first, p.from), To: Never}), covered.Within(record.Span{To: first}).Len()
 	var told time.Time
 	for _, s := range p.covered.Spans() {
 		err := t.Raw.Read(ctx, p.Partition, s, func(b *record.Batch) error {
@@ -318,7 +322,10 @@ func (t *latestTable) compareRows(ctx context.Context) error {
 	wanted := map[record.Partition]record.SpanSet{}
 	for _, p := range t.partitions {
 		v := p.values
-		v.ranges = t.Sample.choose(p.covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+		v.ranges = t.choose(p.PartitionFacts, p.covered)
+		if t.suspect(t.sink) { // another sample could miss the difference
+			v.ranges = record.NewSpanSet(hull(p.covered.Within(record.Span{From: p.since, To: Never})))
+		}
 		if v.sampled = subtract(p.covered, v.ranges).Len() > 0; p.covered.Len() > 0 {
 			wanted[p.Partition] = v.ranges
 		}
@@ -387,6 +394,10 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 		return nil
 	}
 	if isStale(key) { // which is reported already
+		return nil
+	}
+	if !t.Values {
+		p.values.Rows++
 		return nil
 	}
 	suppliers := map[fold.Position]compare.Record{} // read now, because the comparison may be postponed

@@ -40,6 +40,8 @@ type Survey struct {
 	Ruined   bool     // only a replacement can repair that, and the coverage may be incomplete
 	Unlisted bool     // the table has had files that Rows lacks
 	Shared   bool     // with Unlisted: other programs have committed to it
+
+	trustsListing bool // however few files there are
 }
 
 // Surveyed has the operations on the version that a Survey describes.
@@ -77,7 +79,7 @@ const maxProbed = 1000
 // If rewritten is not nil, it also decodes what a rewrite of those rows in place would read.
 func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string, _ error) {
 	sizes, verify := map[string]int64{}, rewritten != nil
-	if len(v.Rows.Files) > maxProbed && !verify {
+	if (v.trustsListing || len(v.Rows.Files) > maxProbed) && !verify {
 		listed, err := v.List(ctx)
 		if err != nil && !errors.Is(err, objstore.ErrPermission) {
 			return nil, err
