@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 )
 
 // Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it confirms its findings, and stores them for Plan.
@@ -23,4 +24,13 @@ func (s *RawReader) Verify(ctx context.Context, o audit.Options) (audit.Report, 
 		report.Notes = append(report.Notes, "the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw: "+termtext.Line(err.Error()))
 	}
 	return report, nil
+}
+
+// noteRewrite tells audits that a rebuild starts or has ended. After an interruption, the end of its lease does.
+func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.opt.AllowLoss || r.job.Goal.Reshaped}
+	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)
 }

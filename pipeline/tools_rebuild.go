@@ -128,6 +128,10 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	} else if len(now) != len(r.erasures) { // the reader's caches may hold erased records
 		return rebuild.ErrForgetting
 	}
+	if err := r.noteRewrite(ctx, true); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.noteRewrite(ctx, false)) }()
 	if err := lease.During(ctx, func(ctx context.Context) error { return r.prepare(ctx, found) }); err != nil {
 		return err
 	}

@@ -43,6 +43,11 @@ type Job struct {
 	Goal       ability.Goal
 	Token      string // identifies all that determines the rows; without one, a job always starts over
 
+	// Expected has the first offset of each partition that expect_rows_for includes. Earlier rows are treated like those
+	// that raw no longer has, except that they are no obstacle if OnlyRepairs is set.
+	Expected    map[record.Partition]int64
+	OnlyRepairs bool
+
 	// Partial accepts that some rows are not rebuilt, and drops their misfit counts.
 	Partial bool
 	// AllowRejects permits removing rows whose records are now rejected.
