@@ -96,6 +96,8 @@ type SinkConfig struct {
 	MaxRecord config.Size     `yaml:"max_record" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
 	Durable   bool            `yaml:"durable" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
 
+	ExpectRowsFor config.Duration `yaml:"expect_rows_for" default:"0s" example:"#30d" doc:"Set it if you delete old rows: audits and repairs skip the records that raw stored longer ago. 0s expects all rows."`
+
 	config.Choice[sinks.Config] `choice:"sink"`
 
 	relaxed bool // durable is false in the file; the zero SinkConfig is durable

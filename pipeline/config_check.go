@@ -212,6 +212,10 @@ func (s *Config) checkLatest(d *config.File, path string) {
 		s.checkSnapshots(d, path)
 	}
 	for i, k := range s.Sinks {
+		if k.ExpectRowsFor > 0 && (sinks.KeepsLatest(k.Options) || s.Sole()) {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].expect_rows_for", path, i), config.Problem{
+				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})
+		}
 		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
 				Text: "value needs deletes: ignore, because a tombstone has no value; only with unwrap: debezium does a delete have the row"})

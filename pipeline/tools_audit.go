@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
@@ -33,4 +34,13 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 	}
 	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.opt.AllowLoss || r.job.Goal.Reshaped}
 	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)
+}
+
+// firstExpected returns the offsets from which on a sink should have its rows. It is empty without expect_rows_for.
+func (s *RawReader) firstExpected(ctx context.Context, c *SinkConfig, partitions []record.Partition) (_ map[record.Partition]int64, err error) {
+	first := map[record.Partition]int64{}
+	for i := 0; i < len(partitions) && c.ExpectRowsFor > 0 && err == nil; i++ {
+		first[partitions[i]], err = s.Raw.Since(ctx, partitions[i], time.Now().Add(-time.Duration(c.ExpectRowsFor)))
+	}
+	return first, err
 }

@@ -136,7 +136,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		defer sink.Close()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
-			Settings: k.Settings.Digest(), Edited: k.Kept || stored.EditOf(k).Pending()})
+			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || stored.EditOf(k).Pending()})
 	}
 	report, err := audit.Run(ctx, o)
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {

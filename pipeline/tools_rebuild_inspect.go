@@ -177,7 +177,10 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if err != nil {
 		return found, err
 	}
-	j.Spans = r.spans(within, nil)
+	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
+		return found, err
+	}
+	j.Spans, j.OnlyRepairs = r.spans(within, nil), !r.edits()
 	if found, err = j.Inspect(ctx); err == nil && found.Opened && !found.Replace {
 		err = errors.Join(r.inspectTypes(ctx, &found), r.inspectEmptiness(ctx, &found))
 	}

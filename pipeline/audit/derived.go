@@ -201,7 +201,7 @@ func (a *auditor) addEmpty(ctx context.Context, f *PartitionFacts, i int) error 
 	}
 	spans, err := a.Sinks[i].Table.Tap.Empty(ctx, f.Partition)
 	h := &f.Sinks[i]
-	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)))
+	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)).Difference(h.Trail[restored]))
 	return err
 }
 
