@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -84,6 +85,8 @@ type PartitionStatus struct {
 	Node      string   `json:"node,omitempty"`    // that reads it, in the overview of a cluster
 	Adopted   bool     `json:"adopted,omitempty"` // no source reads it, and the node only writes its backlog to the sinks
 	Pending   bool     `json:"pending,omitempty"` // it is adopted, and a sink lacks some of it
+
+	Copy *tablecopy.Progress `json:"copy,omitempty"` // nil unless the source is copying the table
 
 	Partition record.Partition `json:"-"`
 	Genesis   int64            `json:"-"` // start of the chain in raw
@@ -257,6 +260,7 @@ func (s *Stream) reading(o *openStream, why cause) Status {
 	if o != nil {
 		st = s.ask(o)
 		s.lags.add(&st, time.Now())
+		st.addCopies(o)
 	}
 	st.hinder(why, time.Now())
 	return st

@@ -91,6 +91,9 @@ func (st *Status) ofFlow() Verdict {
 	if len(st.Unread) > 0 {
 		return Verdict{work, "starting: partitions are being assigned"}
 	}
+	if v, ok := st.ofCopies(); ok {
+		return v
+	}
 	v := st.ofBacklog()
 	if st.Settling && v.Level == warn {
 		v.Level = work

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -257,6 +258,7 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	switch {
 	case id.Op == "t":
+		at.Offset, _ = tablecopy.KeepsFrom(p.Partition, r)
 		if !t.keying.IgnoreDeletes {
 			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
 		}

@@ -120,33 +120,43 @@ func (c *Config) ReadTables(ctx context.Context, store sources.Store, reads []so
 	}
 	defer hangUp(conn)
 	db, at := catalog.New(conn), &auditPosition{config: c, store: store, tables: map[string]*catalog.Table{}}
+	err = server.yielding(ctx, conn.PID(), func(ctx context.Context) error { return c.readTables(ctx, db, at, reads) })
+	if errors.As(err, new(yieldError)) {
+		return nil, fmt.Errorf("%w; audit again", err)
+	} else if err != nil {
+		return nil, err
+	}
+	return at, nil
+}
+
+func (c *Config) readTables(ctx context.Context, db *catalog.DB, at *auditPosition, reads []sources.TableRead) (err error) {
 	waiting, cancel := context.WithTimeout(ctx, auditPatience)
 	defer cancel()
-	if at.point, err = wal.BeginSnapshot(waiting, conn); err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		return nil, fmt.Errorf("no snapshot could be taken within %v, because a transaction in the source has not ended; see pg_stat_activity", auditPatience)
+	if at.point, err = wal.BeginSnapshot(waiting, db.Conn); err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("no snapshot could be taken within %v, because a transaction in the source has not ended; see pg_stat_activity", auditPatience)
 	} else if err != nil {
-		return nil, classify(err)
+		return classify(err)
 	}
 	tables, err := c.tables(ctx, db)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for i := range tables {
 		at.tables[tables[i].Name] = &tables[i]
 	}
 	if err := db.Exec(ctx, fmt.Sprintf("SET lock_timeout = %d; SAVEPOINT start", auditPatience.Milliseconds())); err != nil {
-		return nil, err
+		return err
 	}
 	for _, read := range reads {
 		failed := c.readTable(ctx, db, at.tables[read.Table.Topic], read)
-		if failed != nil {
+		if failed != nil && ctx.Err() == nil {
 			read.Failed(failed)
 		}
 		if err := db.Exec(ctx, "ROLLBACK TO start"); err != nil { // which also releases the table's locks
-			return nil, cmp.Or(failed, err)
+			return cmp.Or(failed, err)
 		}
 	}
-	return at, nil
+	return nil
 }
 
 func (c *Config) readTable(ctx context.Context, db *catalog.DB, t *catalog.Table, read sources.TableRead) error {

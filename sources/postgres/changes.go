@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 )
@@ -17,6 +18,9 @@ type followed struct {
 	key   []string
 	copy  string       // see cursor
 	shape *shape.Shape // nil if its rows are known to have changed without events
+
+	// muted means that its changes are skipped, because a copy replaces them or must precede them.
+	muted, skipped bool
 
 	relation *pgoutput.Relation
 	encoder  *envelope.Encoder // for relation; nil until a change needs it
@@ -100,16 +104,41 @@ func (t *translator) count(oid uint32) *followed {
 	if f.changes++; f.cursor.covers(f.commit, f.changes) {
 		return nil
 	}
+	if f.muted {
+		f.skipped = true
+		return nil
+	}
 	return f
 }
 
+// inspect checks t.message, completes its new row from the old one, and shows it to the table's copy.
+func (t *translator) inspect(f *followed) error {
+	m := &t.message
+	if f.relation == nil || !t.open {
+		return errUnexpected
+	}
+	hasNew := m.Kind == pgoutput.Insert || m.Kind == pgoutput.Update
+	if width := len(f.relation.Columns); m.HasOld && len(m.Old) != width || hasNew && len(m.New) != width {
+		return errUnexpected
+	}
+	for i := 0; m.HasOld && i < len(m.New); i++ {
+		if m.New[i].Kind == pgoutput.Unchanged && m.Old[i].Kind == pgoutput.Text { // a null there was not logged
+			m.New[i] = m.Old[i]
+		}
+	}
+	if f.copying == nil {
+		return nil
+	}
+	return f.copying.observe(m, t.commit)
+}
+
 func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
-	f := t.count(oid)
+	f := t.tables[oid]
 	if f == nil {
 		return nil
 	}
-	if f.relation == nil || !t.open {
-		return errUnexpected
+	if err := t.inspect(f); err != nil || t.count(oid) == nil {
+		return err
 	}
 	if f.encoder == nil {
 		for _, c := range f.relation.Columns {
@@ -121,14 +150,11 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 			return err
 		}
 	}
-	f.cursor = cursor{OID: oid, Copy: f.copy, Copying: f.cursor.Copying, LSN: f.commit, Changes: f.changes}
+	f.cursor.OID, f.cursor.Copy, f.cursor.LSN, f.cursor.Changes = oid, f.copy, f.commit, f.changes
 	m := &t.message
-	if m.Kind == pgoutput.Truncate {
+	switch {
+	case m.Kind == pgoutput.Truncate:
 		return t.add(ctx, f, envelope.Change{Op: 't'})
-	}
-	switch width := f.encoder.Width(); {
-	case m.HasOld && len(m.Old) != width, m.Kind != pgoutput.Delete && len(m.New) != width:
-		return errUnexpected
 	case m.Kind == pgoutput.Insert:
 		return t.add(ctx, f, envelope.Change{Op: 'c', After: m.New})
 	case m.Kind == pgoutput.Delete:
@@ -141,18 +167,11 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 
 // addUpdate adds an update that has the old row or its key.
 func (t *translator) addUpdate(ctx context.Context, f *followed, before, after []pgoutput.Value) error {
-	partial := false
-	for i := range after {
-		if after[i].Kind == pgoutput.Unchanged && before[i].Kind == pgoutput.Text { // a null there was not logged
-			after[i] = before[i]
-		}
-		partial = partial || after[i].Kind == pgoutput.Unchanged
-	}
 	if f.encoder.SameKey(before, after) {
 		return t.add(ctx, f, envelope.Change{Op: 'u', Before: before, After: after})
 	}
 	remove, create := envelope.Change{Op: 'd', Before: before}, envelope.Change{Op: 'c', After: after}
-	if partial {
+	if interleave.IsPartial(after) {
 		remove.Other, create.Other = after, before
 	}
 	if err := t.add(ctx, f, remove); err != nil {

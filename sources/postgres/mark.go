@@ -58,8 +58,22 @@ func (t *tableState) needsCopy(c cursor) bool {
 	return !t.Uncopied && (c.Copy != t.Copy || c.Copying)
 }
 
+// resumes reports whether a log has begun the table's copy, and can continue it.
+func (t *tableState) resumes(c cursor) bool { return c.Copy == t.Copy && c.Progress.Since != 0 }
+
+// startsCopy reports whether the table must be copied from its first row.
+func (t *tableState) startsCopy(c cursor) bool { return t.needsCopy(c) && !t.resumes(c) }
+
 // followed reports whether a log takes the table's changes.
-func (t *tableState) followed(c cursor) bool { return t.Automatic || !t.needsCopy(c) }
+func (t *tableState) followed(c cursor) bool { return t.Automatic || !t.startsCopy(c) }
+
+// expected returns the shape that changes must match, or nil if rows are known to have changed without events.
+func (t *tableState) expected() *shape.Shape {
+	if t.Stale != "" && !t.Automatic {
+		return nil
+	}
+	return &t.Shape
+}
 
 // pendingGap returns Gap unless the log has it.
 func (t *tableState) pendingGap(c cursor) string {

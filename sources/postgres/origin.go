@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -26,14 +27,16 @@ type origin struct {
 	deps    sources.Deps
 	server  server
 	running sync.WaitGroup
-	copying atomic.Bool
+
+	pinned   atomic.Bool // a table is being copied in one snapshot
+	progress atomic.Pointer[map[string]tablecopy.Progress]
 
 	// Only the current session uses these.
 	schemas  map[string]sources.Header
-	until    pgoutput.LSN // with Deps.Once, where the pass ends; 0 until it is known
-	stuck    pgoutput.LSN // where the last session met a change that cannot be read
-	sighted  sighting     // what has ended the last session, until a mark accounts for it
-	hopeless error        // of a copy that would fail again after repeating its rows
+	until    pgoutput.LSN     // with Deps.Once, where the pass ends; 0 until it is known
+	stuck    pgoutput.LSN     // where the last session met a change that cannot be read
+	sighted  sighting         // what has ended the last session, until a mark accounts for it
+	hopeless map[string]error // of copies that would fail again after repeating their rows
 
 	mu      sync.Mutex
 	listed  []string         // the tables that can be read
@@ -47,18 +50,21 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	server, err := c.server()
-	return &origin{config: c, deps: deps, server: server, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
+	return &origin{config: c, deps: deps, server: server, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
 
-// Pinned implements driver.Pinner: an interrupted copy starts again.
-func (o *origin) Pinned() bool { return o.copying.Load() }
+// Pinned implements driver.Pinner: a copy in one snapshot would start again.
+func (o *origin) Pinned() bool { return o.pinned.Load() }
 
 func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (driver.Reader, error) {
 	at, err := parseCursor(start.Cursor)
 	if err != nil {
 		return nil, driver.Permanent(err)
 	}
-	r := &reader{origin: o, ctx: ctx, table: log.Topic, start: at, pieces: make(chan driver.Piece), over: make(chan struct{})}
+	if at.Progress.Replaces && at.Progress.From.Generation != tablecopy.TailOf(ctx).Generation {
+		at.Progress = copyProgress{} // its offset means nothing here, so the copy starts again
+	}
+	r := &reader{origin: o, ctx: ctx, table: log.Topic, start: at, pieces: make(chan driver.Piece), tails: make(chan tablecopy.Tail), over: make(chan struct{})}
 	if err := o.enlist(ctx, r); err != nil {
 		return nil, err
 	}
@@ -88,6 +94,10 @@ func (o *origin) startIfReady() {
 
 // finish passes the error of a session to its readers.
 func (o *origin) finish(readers []*reader, err error) {
+	o.pinned.Store(false)
+	if !errors.Is(err, driver.ErrReopen) {
+		o.progress.Store(nil)
+	}
 	for _, r := range readers {
 		r.err = err
 		close(r.over)
@@ -129,19 +139,33 @@ type reader struct {
 	table  string
 	start  cursor
 	pieces chan driver.Piece
+	tails  chan tablecopy.Tail
 	end    context.CancelCauseFunc // of its session; guarded by origin.mu
 	over   chan struct{}           // closed when the session has ended with err
 	err    error
 }
 
 func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
+	for tail := tablecopy.TailOf(r.ctx); ; {
+		select {
+		case r.tails <- tail:
+		case piece := <-r.pieces:
+			return piece, nil
+		case <-r.over:
+			return driver.Piece{}, r.err
+		case <-ctx.Done():
+			return driver.Piece{}, ctx.Err()
+		}
+	}
+}
+
+// tail returns where the log continues after the pieces that the session has sent.
+func (r *reader) tail(ctx context.Context) (tablecopy.Tail, error) {
 	select {
-	case piece := <-r.pieces:
-		return piece, nil
-	case <-r.over:
-		return driver.Piece{}, r.err
+	case tail := <-r.tails:
+		return tail, nil
 	case <-ctx.Done():
-		return driver.Piece{}, ctx.Err()
+		return tablecopy.Tail{}, ctx.Err()
 	}
 }
 

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -79,17 +80,29 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 		if state.OID != t.OID || state.Member != t.Member || slices.Contains(p.requested, t.Name) || slices.Contains(p.requested, allTables) {
 			state = tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: state.pendingGap(c)}
 		}
-		if state.needsCopy(c) {
-			state.Shape = shape.Of(t, nil) // until the copy's snapshot has a later one
-		} else {
-			p.review(&state, t)
+		if !state.startsCopy(c) {
+			cause := state.Stale
+			if p.review(&state, t); state.resumes(c) {
+				state.Stale = cmp.Or(state.Stale, cause)
+			}
+		}
+		if state.startsCopy(c) {
+			state.Shape = shape.Of(t, p.empty(t))
 		}
 		after[t.Name] = state
 	}
 	return after
 }
 
-// review updates the state of a table whose copy is complete.
+// empty returns the partitions of a table that have no rows.
+func (p *planner) empty(t *catalog.Table) []uint32 {
+	if leaves := t.Leaves(); leaves != nil {
+		return p.witness.Empty(leaves)
+	}
+	return nil
+}
+
+// review updates the state of a table whose copy has begun or is complete.
 func (p *planner) review(state *tableState, t *catalog.Table) {
 	if state.Automatic {
 		state.Stale = ""

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,8 +102,8 @@ func (s *setup) missingSettings() (all []error) {
 		all = append(all, walLevelError(s.server))
 	}
 	switch {
-	case s.slot == nil && s.server.FreeSlots < 2:
-		all = append(all, fmt.Errorf("the source needs 2 replication slots, one of them for copies, and %d are free; raise max_replication_slots", s.server.FreeSlots))
+	case s.slot == nil && s.server.FreeSlots < 1:
+		all = append(all, errors.New("no replication slot is free; raise max_replication_slots"))
 	case s.slot == nil:
 	case !s.slot.Usable:
 		all = append(all, s.config.foreignSlot())

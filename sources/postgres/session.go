@@ -28,6 +28,8 @@ type session struct {
 	conn   *pgconn.PgConn // for replication
 	mark   *mark
 	tables []catalog.Table // those in the mark
+	// inspected is a position after the statements that tables shows, and before the planner has looked for empty partitions.
+	inspected pgoutput.LSN
 }
 
 func newSession(o *origin, readers []*reader) *session {
@@ -41,15 +43,6 @@ func newSession(o *origin, readers []*reader) *session {
 
 // run never returns nil.
 func (s *session) run(ctx context.Context) (err error) {
-	for err == nil {
-		err = s.round(ctx)
-	}
-	return err
-}
-
-// round copies the tables that need it, or else follows the changes. A copy can take hours, so the next round checks
-// the server again.
-func (s *session) round(ctx context.Context) (err error) {
 	if s.db, err = s.server.sql(ctx); err != nil {
 		return err
 	}
@@ -61,22 +54,7 @@ func (s *session) round(ctx context.Context) (err error) {
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	due := slices.DeleteFunc(slices.Clone(s.tables), func(t catalog.Table) bool {
-		state := s.mark.Tables[t.Name]
-		return !state.needsCopy(s.logs[t.Name].cursor)
-	})
-	if len(due) == 0 {
-		return s.follow(ctx, s.conn, 0)
-	}
-	hangUp(s.conn)
-	s.copying.Store(true)
-	defer s.copying.Store(false)
-	for _, t := range due {
-		if err := s.copy(ctx, t.Name); err != nil {
-			return fmt.Errorf("copying %s: %w", t.Name, err)
-		}
-	}
-	return nil
+	return s.follow(ctx)
 }
 
 func (s *session) cursors() map[string]cursor {
@@ -88,7 +66,7 @@ func (s *session) cursors() map[string]cursor {
 }
 
 // prepare verifies that the server continues raw, creates the publication and the slot if the stream starts or
-// restarts, and stores the mark that the round works by.
+// restarts, and stores the mark that the session works by.
 func (s *session) prepare(ctx context.Context) error {
 	f, err := s.inspect(ctx)
 	if err != nil {
@@ -129,6 +107,9 @@ func (s *session) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.inspected, err = s.db.Position(ctx); err != nil {
+		return err
+	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
 	p := planner{cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
 	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
@@ -141,9 +122,9 @@ func (s *session) prepare(ctx context.Context) error {
 		if lost != "" {
 			t.Gap = lost
 		}
-		if next.Tables[name] = t; t.Stale != "" && t.Automatic {
+		if next.Tables[name] = t; t.Stale != "" && t.Automatic && t.startsCopy(cursors[name]) {
 			s.deps.Log.Info("a table is copied again, because its rows may have changed without events", "table", name, "cause", t.Stale)
-		} else if t.Stale != "" {
+		} else if t.Stale != "" && !t.Automatic {
 			s.deps.Log.Warn("rows of a table may have changed without events", "table", name, "cause", t.Stale,
 				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, termtext.ShellWord(name)))
 		}
@@ -223,6 +204,9 @@ func (s *session) createSlot(ctx context.Context, existing *catalog.Slot, replac
 		}
 	}
 	s.deps.Log.Info("creating the replication slot, which waits for running transactions to end", "slot", s.config.Slot)
+	if err := s.reportSlotWait(ctx); err != nil {
+		return 0, err
+	}
 	return wal.CreateSlot(ctx, s.conn, s.config.Slot, s.db.Version >= 17)
 }
 
@@ -238,7 +222,7 @@ func (s *session) adopt(ctx context.Context, next *mark, requests []string) erro
 		if err := s.deps.Store.Delete(ctx, name); err != nil {
 			return err
 		}
-		s.hopeless = nil
+		clear(s.hopeless)
 	}
 	return nil
 }

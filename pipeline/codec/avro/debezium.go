@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/internal/cdc"
@@ -138,6 +139,9 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	switch {
 	case operation == nil:
 		return cdc.NotEvent()
+	case string(operation) == string(tablecopy.End) && p.listed != nil: // only twgd's own events have that field
+		p.change.Operation = tablecopy.End
+		return cdc.AppendEmpty(to, tablecopy.End)
 	case p.row.writer == nil:
 		row = nil
 	}

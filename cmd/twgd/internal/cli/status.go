@@ -229,6 +229,9 @@ func writePartitions(to io.Writer, s *pipeline.Status, several bool) error {
 		}
 	}
 	for _, p := range s.Partitions {
+		if p.Copy != nil {
+			fmt.Fprintf(to, "  copying %s\n", termtext.Line(p.Topic+": "+p.Copy.String()))
+		}
 		if p.Held != "" && !strings.Contains(s.Verdict.Text, p.Held) {
 			fmt.Fprintf(to, "  %s/%d is held: %s\n", p.Topic, p.Number, termtext.Line(p.Held))
 		}

@@ -75,7 +75,7 @@ func (g *target) replay(h hash, rows, events *side, left func(position, *row)) (
 	}
 	events.each(h, func(r *binenc.Reader) {
 		e := readEvent(r)
-		if e.at < g.from || r.Err() != nil {
+		if e.at < max(g.from, t.bridge.truncated-1) || r.Err() != nil {
 			return
 		}
 		switch s.bridged = true; {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
@@ -40,11 +41,12 @@ type Commit struct {
 
 // Change is one event. Its rows have a value for each column, or are nil.
 type Change struct {
-	Op            byte // c, u, d, r or t
+	Op            byte // c, u, d, r, t or tablecopy.End
 	Before, After []pgoutput.Value
 	// Other is the row on the other side of an update that changes the key. It is set on both halves if the
 	// new row has unchanged values, which a sink then takes from the old key.
 	Other []pgoutput.Value
+	Began int64 // the offset at which the copy began, for its end
 }
 
 // LSN returns the commit position of an encoded event.
@@ -97,9 +99,6 @@ func quote(text string) []byte {
 	return quoted
 }
 
-// Width returns the number of columns.
-func (e *Encoder) Width() int { return len(e.columns) }
-
 // SameKey reports whether two rows have the same key.
 func (e *Encoder) SameKey(a, b []pgoutput.Value) bool {
 	for _, i := range e.key {
@@ -117,6 +116,8 @@ func (e *Encoder) Append(ctx context.Context, to []byte, commit Commit, c *Chang
 	out, unfit := e.appendValue(keyed, commit, c)
 	if headers = e.headers; c.Op == 't' {
 		headers = headers[:1:1]
+	} else if c.Op == tablecopy.End {
+		headers = append(headers[:1:1], tablecopy.EndHeader(c.Began))
 	}
 	if unfit >= 0 {
 		plain, err := e.asText(ctx)
