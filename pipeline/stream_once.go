@@ -362,6 +362,14 @@ func (s *RawReader) sinkIsEmpty(ctx context.Context, i int) (bool, error) {
 			return errors.Is(err, sinks.ErrNotCreated), ignoreNotCreated(err)
 		}
 	}
+	return s.hasNoRows(ctx, sink)
+}
+
+// hasNoRows is sinkIsEmpty for an open sink.
+func (s *RawReader) hasNoRows(ctx context.Context, sink sinks.Sink) (bool, error) {
+	if ability.Of(sink).RowReader == nil {
+		return false, nil
+	}
 	partitions, err := s.Raw.Partitions(ctx)
 	if err != nil {
 		return false, err

@@ -112,6 +112,11 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		options.Moved, options.Prompt = o.relay.Notify, s.cfg.perRecord()
 	} else {
 		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
+		if resender := ability.Of(sink).Resender; resender != nil {
+			resender.WatchRejects(func(ctx context.Context) (map[record.Partition]record.SpanSet, error) {
+				return everRejected(ctx, o.rejects.index, c.Name)
+			})
+		}
 	}
 	l := s.newLane(o, c, options)
 	if o.lanes = append(o.lanes, l); o.relay != nil {
