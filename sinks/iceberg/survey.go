@@ -236,6 +236,21 @@ func (s *survey) noteColumns(e ice.ManifestEntry) error {
 	return nil
 }
 
+// AllNull implements lakehouse.Surveyed.
+func (s *survey) AllNull(ctx context.Context, c ice.NestedField) (map[string]bool, error) {
+	files := map[string]bool{}
+	for _, m := range s.readable {
+		if err := s.tree.Walk(ctx, m, func(e ice.ManifestEntry) error {
+			f := e.DataFile()
+			files[f.FilePath()] = f.NullValueCounts()[c.ID] == f.Count()
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
 // ForeignDelete implements lakehouse.Surveyed.
 func (s *survey) ForeignDelete(context.Context) (string, error) {
 	first := s.lastCommit(s.own.key).First
