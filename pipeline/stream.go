@@ -185,21 +185,26 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if o.schemas != nil {
 		guard.Go(ctx, &running, func() { o.schemas.Run(beside) })
 	}
+	stopped := make(chan time.Time, 1)
+	context.AfterFunc(recovering, func() { stopped <- time.Now() })
 	err := o.intake.Run(ctx)
 	stopRecovery()
 	stop()
 	running.Wait()
-	s.flush(ctx, o)
+	s.flush(ctx, o, s.opt.Grace/2-time.Since(<-stopped))
 	return err
 }
 
-// flushTime limits the last writes of the quarantine. It is short, because the quarantine may be
-// incomplete.
-const flushTime = 2 * time.Second
+// The grace period reserves flushTime for the last writes of the quarantine. That is little, because the
+// quarantine may be incomplete. A stream that has drained early waits for up to longestFlush.
+const (
+	flushTime    = 2 * time.Second
+	longestFlush = 10 * time.Second
+)
 
 // flush writes what the quarantine has not written yet, and records the end of a single load.
-func (s *Stream) flush(ctx context.Context, o *openStream) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
+func (s *Stream) flush(ctx context.Context, o *openStream, spare time.Duration) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(max(spare, flushTime), longestFlush))
 	defer cancel()
 	if err := o.dedup.flush(ctx); err != nil {
 		s.log.Warn("the latest duplicate checks were not recorded before shutdown; the audit will list their offsets", "error", err)
