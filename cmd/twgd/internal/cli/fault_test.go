@@ -58,6 +58,7 @@ func TestPanicStopsOnlyItsStream(t *testing.T) {
 		st := l.node.Status().Streams[0]
 		return st.State == "stopped" && strings.Contains(st.Reason, "internal error: no way")
 	})
+	l.until("the other stream reads", func() bool { return l.node.Streams()[1].NotReady() == "" })
 	l.until("all of it has", func() bool {
 		_, body := l.get("/metrics")
 		return strings.Contains(body, `twg_source_held{partition="",stream="bad",topic=""} 1`)
