@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -358,7 +359,11 @@ func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspect
 		return nil
 	}
 	i := slices.Index(r.Config.SinkNames(), r.sink.Name)
-	if empty, err := r.sinkIsEmpty(ctx, i); err != nil || !empty {
+	empty, err := r.sinkIsEmpty(ctx, i)
+	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
+		return nil // the table has a corrupt data file, which a rewrite replaces
+	}
+	if err != nil || !empty {
 		return err
 	}
 	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
