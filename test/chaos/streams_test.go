@@ -56,6 +56,7 @@ type stream struct {
 
 	source  source
 	extra   string // further keys of the configuration, in YAML
+	audited bool   // in the background, every 30 seconds
 	bed     *bed
 	people  people
 	reloads atomic.Int64 // each changes the configuration
@@ -173,6 +174,9 @@ func (st *stream) MarshalYAML() (any, error) {
 		sinks = append(sinks, one)
 	}
 	out["sinks"] = sinks
+	if st.audited {
+		out["audit"] = object{"every": "30s", "end_to_end": st.WithoutRaw}
+	}
 	// A change of this option restarts the stream, and nodes need not agree on it.
 	out["quarantine"] = object{"budget": fmt.Sprintf("%dKiB", 64<<10+st.reloads.Load())}
 	var extra object
