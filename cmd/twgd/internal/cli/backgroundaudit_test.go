@@ -85,3 +85,9 @@ func TestAuditOptionsWithoutEffectAreRefused(t *testing.T) {
 		e.run(exit.Usage, "validate", c[2])
 	}
 }
+
+func TestTheDemoFindsAndRewritesADeletedFile(t *testing.T) {
+	l := newLab(t)
+	l.wants(exit.Usage, []string{"omit --nodes"}, "demo", "--damage", "--nodes", "3")
+	l.wants(exit.Done, []string{"deleted lake/orders/", "the background audit has failed", "sink lake: verified"}, "demo", "--damage", "--seconds", "1", "--rate", "50", "--dir", l.dir+"/demo")
+}
