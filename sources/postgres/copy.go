@@ -16,8 +16,6 @@ import (
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
 
-var copyLimits = interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20}
-
 // tableCopy adds the rows of one table to its log.
 type tableCopy struct {
 	*followed
@@ -46,10 +44,11 @@ func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*
 	}
 	c := &tableCopy{followed: f, access: access, columns: t.Relation().Columns, failure: s.hopeless[t.Name]}
 	key := c.keyIn(c.columns)
+	limits := interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20, Inserted: 32 << 20 / len(s.tables)}
 	// Ranges rely on an event for each row that moves to another page.
 	c.whole = key == nil || len(key) != len(access.Key) || !access.Addresses || t.Unlogged || !strings.HasPrefix(t.Operations, "insert, update")
 	if c.whole {
-		c.order = interleave.AtOnce(key, copyLimits)
+		c.order = interleave.AtOnce(key, limits)
 		return c, nil
 	}
 	var parts []interleave.Part
@@ -60,7 +59,7 @@ func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*
 	if state := s.mark.Tables[t.Name]; state.resumes(f.cursor) {
 		c.started, from = true, f.cursor.Progress.Place
 	}
-	c.order = interleave.InRanges(key, parts, from, copyLimits)
+	c.order = interleave.InRanges(key, parts, from, limits)
 	return c, nil
 }
 

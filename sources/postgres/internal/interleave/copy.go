@@ -19,6 +19,7 @@ type Limits struct {
 	Read       int // the size that reads aim for
 	Journal    int // beyond it, unfinished reads are repeated
 	Incomplete int // beyond it, the table is read again
+	Inserted   int // beyond it, new rows may be copied too
 }
 
 // Read is a request for rows: those with the Keys, or else those of a Range, or else all.
@@ -44,6 +45,7 @@ type Copy struct {
 	key        []int
 	scan       *scan // nil if the table is read in one snapshot
 	incomplete incomplete
+	inserted   inserted
 	lookup     int // keys in the next one
 	reads      []*Read
 
@@ -96,6 +98,9 @@ func (c *Copy) Observe(ch Change, key []int) {
 	if c.scan != nil && (!c.incomplete.observe(&ch, key, !c.scan.done()) || c.incomplete.size > c.limits.Incomplete) {
 		c.Miss()
 		c.incomplete, c.scan = incomplete{}, newScan(c.scan.parts, Place{})
+	}
+	if c.scan != nil {
+		c.inserted.observe(&ch, key, c.limits.Inserted)
 	}
 	if !c.surveyed || c.floor().Sees(ch.XID) {
 		return
@@ -186,6 +191,7 @@ func (c *Copy) Take(complete pgoutput.LSN) (*Read, *Overlay) {
 	}
 	if r.Range != nil {
 		c.scan.store(r.Range)
+		o.logged = c.inserted.keys
 	}
 	for _, key := range r.Keys {
 		// An unseen change may have given the key to a row that the lookup could not find.

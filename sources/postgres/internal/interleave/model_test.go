@@ -322,7 +322,7 @@ func (s *stream) step() (done bool, err error) {
 func simulate(seed uint64) error {
 	d := &database{Rand: rand.New(rand.NewPCG(seed, 1)), keyed: seed%8 != 0, parts: []Part{{1, 1, 30}, {2, 1, 10}}}
 	d.nextXID = math.MaxUint32 - d.Uint32N(20) // ids wrap around
-	s := &stream{database: d, whole: seed%8 < 2, replica: map[string]tuple{}, limits: Limits{3, 1000 << d.IntN(6), 400 << d.IntN(6)}}
+	s := &stream{database: d, whole: seed%8 < 2, replica: map[string]tuple{}, limits: Limits{3, 1000 << d.IntN(6), 400 << d.IntN(6), 500}}
 	for x := d.begin(); len(x.changes) < 20; {
 		d.write(x)
 	}

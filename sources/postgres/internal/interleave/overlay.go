@@ -10,6 +10,7 @@ import (
 type Overlay struct {
 	key        []int
 	incomplete *incomplete
+	logged     map[string]bool // the keys of rows that need no copy
 	truncated  bool
 	// The changed rows, by their identity in the snapshot and by their present one. Only rows without a key can share one.
 	original, current map[string][]*changedRow
@@ -81,13 +82,16 @@ func filled(row, earlier Row) Row {
 	return row
 }
 
-// Update returns a row of the read as it is now, unless it is gone.
+// Update returns a row of the read as it is now, unless it is gone or the log has it.
 func (o *Overlay) Update(row Row) (_ Row, exists bool) {
 	switch r := o.pop(o.original, row); {
 	case o.truncated, r != nil && r.deleted:
 		return nil, false
 	case r != nil:
 		row = filled(r.values, row)
+	}
+	if len(o.logged) > 0 && o.logged[string(o.identity(row))] {
+		return nil, false
 	}
 	if len(o.incomplete.rows) > 0 {
 		o.incomplete.remove(o.identity(row))
