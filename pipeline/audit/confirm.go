@@ -105,6 +105,8 @@ func (j *judge) harmlessCause(f Finding) string {
 		return "a forget request is in progress, so audit again when it has finished"
 	case s.soundAtFirst:
 		return "the sink has changed during the audit, so audit again"
+	case j.facts.inNode && j.facts.Trail+j.facts.Notes != "":
+		return "the reject log or the duplicate log is unreadable"
 	case j.facts.inNode && s.denied:
 		return "twgd may not read the sink"
 	case j.facts.inNode && s.edited && f.Kind == "value":

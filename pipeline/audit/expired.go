@@ -14,9 +14,6 @@ import (
 
 const oldRowsMissing = "old_rows_missing"
 
-// recountedOffsets is how many offsets of a partition an incremental audit counts, if the stored counts are smaller.
-const recountedOffsets = 100_000
-
 // expiredFacts compares a sink with the row counts that retention has stored for a partition.
 type expiredFacts struct {
 	offsets int64       // that the sink has written, and raw no longer has
@@ -103,7 +100,7 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 	}
 	var spans []record.Span
 	for _, c := range slices.Backward(counts) {
-		if c.To <= *below && (a.readsAll() || len(spans) == 0 || spans[0].To-c.From <= recountedOffsets) {
+		if c.To <= *below && (a.readsAll() || len(spans) == 0 || spans[0].To-c.From <= proof.SmallCount) {
 			spans, *below = append(spans, c.Span), c.From
 		}
 	}

@@ -21,7 +21,7 @@ func (t *latestTable) compareScoped(ctx context.Context, allowed time.Duration) 
 	} else if how != ability.ByOffset && t.avoidsScans() {
 		return errNeedsIndex
 	}
-	t.scope(max(leastRound, int64(allowed.Seconds()*float64(cmp.Or(c.Rate, assumedRate)))))
+	t.scope(ctx, max(leastRound, int64(allowed.Seconds()*float64(cmp.Or(c.Rate, assumedRate)))))
 	began := time.Now()
 	err := t.compareTopic(ctx, topic)
 	if n := t.inScope(); n >= leastRound && err == nil {
@@ -57,18 +57,19 @@ func (t *latestTable) inScope() (n int64) {
 
 // scope sets the first offset of each partition. A second look reads everything if it can afford to, because a
 // skipped record of another partition may explain a missing row.
-func (t *latestTable) scope(affordable int64) {
+func (t *latestTable) scope(ctx context.Context, affordable int64) {
 	whole := t.inScope()
 	switch {
 	case t.suspect(t.sink) && whole <= affordable:
 	case t.Incremental:
-		t.scopeIncrement(whole, affordable)
+		t.scopeIncrement(whole, affordable, t.recent(ctx))
+	case t.probes():
+		for p, from := range t.recent(ctx) {
+			p.from = from
+		}
 	default:
 		for _, p := range t.partitions {
 			p.from = p.since
-			if t.probes() {
-				p.from = hull(last(p.scoped(), probedOffsets)).From
-			}
 		}
 	}
 	partial := t.inScope() < whole
@@ -77,8 +78,32 @@ func (t *latestTable) scope(affordable int64) {
 	}
 }
 
+// recent returns where the last few offsets of each partition start. It returns the end of an idle one, such as that
+// of a recreated topic, whose rows the others may have replaced long ago.
+func (t *latestTable) recent(ctx context.Context) map[*latestPartition]int64 {
+	tails, from := map[*latestPartition]record.Span{}, map[*latestPartition]int64{}
+	written := func(p *latestPartition, offset int64) (at time.Time) {
+		if len(t.partitions) > 1 && !tails[p].Empty() {
+			at, _, _ = t.Raw.Written(ctx, p.Partition, offset) // after an error, it counts as idle
+		}
+		return at
+	}
+	var since time.Time
+	for _, p := range t.partitions {
+		tails[p] = hull(last(p.scoped(), probedOffsets))
+		since = later(since, written(p, tails[p].From))
+	}
+	for p, tail := range tails {
+		from[p] = tail.From
+		if written(p, tail.To-1).Before(since) {
+			from[p] = tail.To
+		}
+	}
+	return from
+}
+
 // scopeIncrement selects the suspect and new offsets. Instead of a rotation, it saves up for a recheck of everything.
-func (t *latestTable) scopeIncrement(whole, affordable int64) {
+func (t *latestTable) scopeIncrement(whole, affordable int64, recent map[*latestPartition]int64) {
 	for _, p := range t.partitions {
 		at, covered := p.Sinks[t.sink].progress, p.scoped()
 		verified := record.NewSpanSet(at.Verified...)
@@ -87,7 +112,7 @@ func (t *latestTable) scopeIncrement(whole, affordable int64) {
 		}
 		wanted := covered.Difference(verified)
 		wanted.Union(record.NewSpanSet(at.Suspect...))
-		wanted.Union(last(covered, probedOffsets))
+		wanted.Add(only(recent[p]))
 		p.from = hull(wanted).From
 	}
 	wanted, credit := t.inScope(), &t.partitions[0].Sinks[t.sink].progress.Credit
@@ -97,7 +122,7 @@ func (t *latestTable) scopeIncrement(whole, affordable int64) {
 		if recheck {
 			p.from, *credit = 0, 0
 		} else if wanted > affordable {
-			p.from = hull(last(p.scoped(), portion(affordable, p.scoped().Len(), wanted))).From
+			p.from = max(p.from, hull(last(p.scoped(), portion(affordable, p.scoped().Len(), wanted))).From)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -259,7 +260,7 @@ func (s *sinkValues) comparePart(ctx context.Context, all []*partitionValues, pa
 	var wg sync.WaitGroup
 	for n := range readers {
 		team := compare.NewTeam(s.comparers[n*s.cores/readers : (n+1)*s.cores/readers]...)
-		wg.Go(func() {
+		guard.Go(ctx, &wg, func() {
 			for p := range todo {
 				p.values.err = s.compareRanges(ctx, p, team, part[p.Partition], rows)
 			}

@@ -133,7 +133,7 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "cannot decode the record: "+t.Detail))
 	case unpaired(t) && v.erasing:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
-	case o == compare.NoRow && v.ambiguous && v.Rows > 0:
+	case o == compare.NoRow && v.ambiguous && (v.Rows > 0 || t.Count < probedOffsets):
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "the record has no row, which an earlier record of another partition may explain; run `twgd audit --values`"))
 	case o == compare.Merged:
 		j.merged(finding(rowsMerged, "the record replaces or deletes the row of another source row, such as one with another key or topic"))

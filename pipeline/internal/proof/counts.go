@@ -17,8 +17,11 @@ type Count struct {
 	Rows    map[string]int64 `json:"rows"`
 }
 
-// separateCounts is the number of counts from which on those of one day are merged.
+// separateCounts is the number of counts from which on neighbors are merged.
 const separateCounts = 32
+
+// SmallCount is the number of offsets that an incremental audit counts in a partition, unless one Count has more.
+const SmallCount = 100_000
 
 func (s Store) countsKey(p record.Partition) string {
 	return s.Stream + "/_audit/counts/" + p.Path() + ".json"
@@ -43,5 +46,9 @@ func (s Store) AddCount(ctx context.Context, p record.Partition, all []Count, c 
 }
 
 func (c Count) continuedBy(next Count) bool {
-	return c.To == next.From && next.Stored.Sub(c.Stored) < 24*time.Hour && maps.EqualFunc(c.Rows, next.Rows, func(_, _ int64) bool { return true })
+	period := time.Hour
+	if next.To-c.From <= SmallCount {
+		period = 24 * time.Hour
+	}
+	return c.To == next.From && next.Stored.Sub(c.Stored) < period && maps.EqualFunc(c.Rows, next.Rows, func(_, _ int64) bool { return true })
 }
