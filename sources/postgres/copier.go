@@ -29,6 +29,7 @@ type copier struct {
 	copies   []*tableCopy
 	finished map[*interleave.Read]*chunk
 	surveyed time.Time
+	active   time.Time    // when a read last started
 	prodded  pgoutput.LSN // the server will flush its log up to here
 	reached  bool         // see reachInspection
 
@@ -90,7 +91,7 @@ func (r *receiver) reachInspection(ctx context.Context) (err error) {
 	if r.reached || r.translator.complete < r.inspected {
 		return nil
 	}
-	r.reached = true
+	r.reached, r.active = true, time.Now()
 	for _, c := range r.copies {
 		state := r.mark.Tables[c.name]
 		c.shape = state.expected()
@@ -161,7 +162,7 @@ func (r *receiver) startReads() {
 			if read == nil {
 				break
 			}
-			pool.running++
+			pool.running, r.active = pool.running+1, now
 			pool.jobs <- job{read, c}
 			if c.whole {
 				r.whole = c

@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	surveyEvery = 100 * time.Millisecond
+	// Surveys become less frequent while all copies wait.
+	surveyEvery, idleSurveyEvery = 100 * time.Millisecond, time.Second
 	// A copy that has failed for failingLimit, other than for a lock, needs an operator.
 	failingLimit = time.Minute
 )
 
 // survey tells the copies which transactions are running, and notes what they wait for.
 func (r *receiver) survey(ctx context.Context) error {
-	if time.Since(r.surveyed) < surveyEvery {
+	if time.Since(r.surveyed) < min(max(surveyEvery, time.Since(r.active)/10), idleSurveyEvery) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
