@@ -177,6 +177,7 @@ func (d *demo) place() (remove func() error, err error) {
 }
 
 // configuration returns the file of a node as a user would write it, without the section cluster.
+// It ends with the sinks, so that users can append one.
 func (d *demo) configuration(id, dataDir, http string) string {
 	var source, shared, more string
 	location := func(name string) string { return string(config.Directory(filepath.Join(d.dir, name))) }
@@ -212,10 +213,10 @@ streams:
           from orders, unnest(json_elements(items)) as item
           where state = 'delivered'
         expect: {plausible: revenue < 295}
-    sinks:
+%[10]s    sinks:
       - {name: lake, parquet: {to: %[7]q%[8]s, rows: typed, roll: {age: 3s}}}
       - {name: sales, from: sales, parquet: {to: %[9]q%[8]s, roll: {age: 3s}}}
-`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared, location("sales")) + more
+`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared, location("sales"), more)
 }
 
 // work runs the generator until ctx ends or the time is up, and prints the summary.
