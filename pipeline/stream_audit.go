@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/audit"
@@ -114,20 +113,17 @@ func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(con
 }
 
 func (s *Stream) repairSink(ctx context.Context, r *verdicts.Repair, apply applyFunc) {
-	outcome, result := apply(change.Task{Sink: r.Sink, Repair: true})
-	switch {
-	case ctx.Err() != nil:
-		return
-	case result != nil:
-		s.log.Warn("the sink was not repaired", "sink", r.Sink, "error", result)
-	case outcome != "":
-		s.log.Info("repaired the sink from raw", "sink", r.Sink, "outcome", outcome, "event", true)
-	}
+	var outcome string
 	bucket, err := objstore.Open(ctx, string(s.cfg.Raw.To), objstore.Options{})
 	if err == nil {
-		err = errors.Join(r.Record(ctx, bucket, outcome, result), bucket.Close())
+		defer bucket.Close()
+		outcome, err = r.Run(ctx, bucket, apply)
 	}
-	if err != nil {
-		s.log.Warn("the repair was not recorded, so the same damage would be repaired again", "sink", r.Sink, "error", err)
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		s.log.Warn("the repair of the sink has not finished", "sink", r.Sink, "error", err)
+	case outcome != "":
+		s.log.Info("repaired the sink from raw", "sink", r.Sink, "outcome", outcome, "event", true)
 	}
 }

@@ -45,21 +45,22 @@ const (
 type Repair struct {
 	Sink string
 
-	key     string
-	history history
-	damage  []damage
+	key    string
+	found  time.Time
+	damage []damage
 }
 
 // planRepair returns the repair that a verdict calls for, if any, and sets the verdict's Obstacle.
-func (w *Worker) planRepair(ctx context.Context, sink string, old, v *Verdict, findings []audit.Finding) (_ []Repair, err error) {
-	r := Repair{Sink: sink, key: w.opt.Stream + "/_audit/repairs/" + sink + ".json"}
+func (w *Worker) planRepair(ctx context.Context, sink string, old, v *Verdict, findings []audit.Finding) ([]Repair, error) {
+	r := Repair{Sink: sink, found: v.At, key: w.opt.Stream + "/_audit/repairs/" + sink + ".json"}
 	if old.Obstacle == returned && v.State == Verified { // a user has taken over
 		return nil, w.opt.Bucket.Delete(ctx, r.key)
 	}
 	if w.opt.Repair == nil || sink == Raw || !v.Repairable {
 		return nil, nil
 	}
-	if r.history, err = read[history](ctx, w.opt.Bucket, r.key); err != nil {
+	h, outdated, err := r.history(ctx, w.opt.Bucket)
+	if outdated || err != nil {
 		return nil, err
 	}
 	for _, f := range findings {
@@ -67,23 +68,34 @@ func (w *Worker) planRepair(ctx context.Context, sink string, old, v *Verdict, f
 			r.damage = append(r.damage, damage{Topic: f.Topic, Partition: f.Partition, Span: f.Span})
 		}
 	}
-	r.history.Damage = slices.DeleteFunc(r.history.Damage, func(d damage) bool { return v.At.Sub(d.Repaired) > remembered })
-	for _, d := range r.history.Damage {
-		if d.Repaired.After(v.At) { // the findings are outdated
-			return nil, nil
-		}
+	for _, d := range h.Damage {
 		if slices.ContainsFunc(r.damage, d.overlaps) {
 			v.Obstacle = returned
 			return nil, nil
 		}
 	}
-	v.Obstacle = r.history.Failure
+	v.Obstacle = h.Failure
 	return []Repair{r}, nil
 }
 
-// Record stores the result of a change.Task. One that has not rewritten the rows is tried again after the next audit.
-func (r *Repair) Record(ctx context.Context, bucket objstore.Bucket, outcome string, result error) error {
-	h := history{Version: version, Damage: r.history.Damage}
+// history also reports whether another repair has ended since the audit began.
+func (r *Repair) history(ctx context.Context, bucket objstore.Bucket) (h history, outdated bool, err error) {
+	h, err = read[history](ctx, bucket, r.key)
+	h.Damage = slices.DeleteFunc(h.Damage, func(d damage) bool { return r.found.Sub(d.Repaired) > remembered })
+	return h, slices.ContainsFunc(h.Damage, func(d damage) bool { return d.Repaired.After(r.found) }), err
+}
+
+// Run runs the repair's task, and stores the result. One that has not rewritten the rows is tried again after the next audit.
+func (r *Repair) Run(ctx context.Context, bucket objstore.Bucket, apply func(change.Task) (string, error)) (outcome string, _ error) {
+	h, outdated, err := r.history(ctx, bucket)
+	if outdated || err != nil {
+		return "", err
+	}
+	outcome, result := apply(change.Task{Sink: r.Sink, Repair: true})
+	if errors.Is(result, change.ErrBusy) { // another node may be about to store its result
+		return "", result
+	}
+	h.Version, h.Failure = version, ""
 	if result != nil {
 		h.Failure = objstore.Describe(result)
 	}
@@ -96,5 +108,5 @@ func (r *Repair) Record(ctx context.Context, bucket objstore.Bucket, outcome str
 	if len(h.Damage) > mostDamage {
 		h.Damage = []damage{{Repaired: time.Now().UTC()}}
 	}
-	return write(ctx, bucket, r.key, h)
+	return outcome, errors.Join(result, write(ctx, bucket, r.key, h))
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
@@ -189,9 +190,14 @@ func TestAStartRechecksAFailureUnlessTheLastRunWasInterrupted(t *testing.T) {
 func TestRepairsStopWhenTheSameDamageReturns(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.options.Repair = func(all []Repair) {
-			c.with(func() { c.missing, c.repairs = nil, c.repairs+1 })
-			if err := all[0].Record(c.Context(), c.options.Bucket, "rewritten", nil); err != nil {
-				c.Error(err)
+			rewrite := func(change.Task) (string, error) {
+				c.with(func() { c.missing, c.repairs = nil, c.repairs+1 })
+				return "rewritten", nil
+			}
+			for range 2 { // the second time, its findings are outdated
+				if _, err := all[0].Run(c.Context(), c.options.Bucket, rewrite); err != nil {
+					c.Error(err)
+				}
 			}
 		}
 		w, _ := c.start("a")
