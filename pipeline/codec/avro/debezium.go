@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/internal/cdc"
@@ -139,9 +138,9 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	switch {
 	case operation == nil:
 		return cdc.NotEvent()
-	case string(operation) == string(tablecopy.End) && p.listed != nil: // only twgd's own events have that field
-		p.change.Operation = tablecopy.End
-		return cdc.AppendEmpty(to, tablecopy.End)
+	case string(operation) == "e" && p.listed != nil: // the end of a copy, in twgd's own events
+		p.change.Operation = 'e'
+		return cdc.AppendEmpty(to, 'e')
 	case p.row.writer == nil:
 		row = nil
 	}
