@@ -156,6 +156,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	var running sync.WaitGroup
 	guard.Go(ctx, &running, func() { s.recover(recovering, o) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
+	guard.Go(ctx, &running, func() { o.replicas.run(recovering) })
 	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })
 	guard.Go(ctx, &running, func() { o.rejects.follow(beside, o.covered) })
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })

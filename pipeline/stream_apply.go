@@ -21,20 +21,29 @@ func (s *Stream) unattended(work func(ctx context.Context, apply applyFunc)) (st
 }
 
 // runTask runs a task while no other node runs one for the stream.
-func (s *Stream) runTask(ctx context.Context, t *change.Task, nodes change.Nodes) (outcome string, _ error) {
+func (s *Stream) runTask(ctx context.Context, t *change.Task, nodes change.Nodes) (outcome string, err error) {
+	err = s.asTask(ctx, func(ctx context.Context) (err error) {
+		outcome, err = t.Run(ctx, s.cfg.Plan, change.Options{Nodes: nodes, SpoolDir: s.opt.SpoolDir, Log: s.log})
+		return err
+	})
+	return outcome, err
+}
+
+// asTask calls work under the cluster's lease for the stream's tasks.
+func (s *Stream) asTask(ctx context.Context, work func(context.Context) error) error {
 	held, ok, err := s.opt.Leases.Try(ctx, "apply/"+s.cfg.Name, taskLease)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", change.ErrBusy, err)
+		return fmt.Errorf("%w: %w", change.ErrBusy, err)
 	} else if !ok {
-		return "", fmt.Errorf("%w: another node is rewriting a sink", change.ErrBusy)
+		return fmt.Errorf("%w: another rewrite of a sink is running", change.ErrBusy)
 	}
 	defer func() { _ = held.Release(ctx) }() // the client keeps trying
 	leased, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(held.Context(), stop)()
-	outcome, err = t.Run(leased, s.cfg.Plan, change.Options{Nodes: nodes, SpoolDir: s.opt.SpoolDir, Log: s.log})
+	err = work(leased)
 	if err != nil && leased.Err() != nil {
 		err = fmt.Errorf("%w: %w", change.ErrBusy, err)
 	}
-	return outcome, err
+	return err
 }

@@ -198,6 +198,7 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
 		p.Sinks, p.sample.Pending = append(p.Sinks, k), p.sample.Pending+k.Pending
 	}
+	o.replicas.await(&p)
 	if p.stored {
 		s.finishFiles()
 	} else if *ends != nil {

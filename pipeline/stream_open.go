@@ -31,6 +31,8 @@ import (
 
 // openStream holds the parts of an open stream.
 type openStream struct {
+	replicas replicas
+
 	name    string
 	raw     *raw.Store
 	relay   *relay.Relay      // nil unless raw is only the state of a stream without records
@@ -154,6 +156,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 			o.notices = notice.Standalone(func() bool { return o.raw.Alone() })
 		}
 	}
+	o.replicas.catalog = s.cfg.definitions(o.bucket)
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}

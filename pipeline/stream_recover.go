@@ -104,7 +104,7 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 
 // sharesBacklog reports whether all nodes recover sink i. Otherwise the owner of a partition does.
 func (o *openStream) sharesBacklog(i int) bool {
-	return o.shared && o.relay == nil && !o.lanes[i].InOrder()
+	return o.shared && o.relay == nil && !o.lanes[i].InOrder() && !o.replicas.has(o.lanes[i])
 }
 
 func (o *openStream) sharedAgents() (out []*recovery.Agent) {

@@ -18,7 +18,7 @@ import (
 )
 
 // stepFinders find the steps that change.Decide does not derive itself. They change nothing.
-var stepFinders = []func(*RawReader, context.Context, *change.Options) ([]change.Step, error){(*RawReader).renameSteps, (*RawReader).kafkaSteps, (*RawReader).retrySteps}
+var stepFinders = []func(*RawReader, context.Context, *change.Options) ([]change.Step, error){(*RawReader).renameSteps, (*RawReader).kafkaSteps, (*RawReader).migrationSteps, (*RawReader).retrySteps}
 
 // Plan compares the configuration with the stored state, the destinations and the findings of audits. It changes
 // nothing until its steps are run. The caller closes the plan.

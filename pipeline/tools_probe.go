@@ -302,7 +302,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 	return s.withTrial(ctx, true, func(t *Trial) error {
 		var values *schema.Values
 		if c.Options.Typed() {
-			values = s.valuesFor(t.bucket, c)
+			values = following(s.valuesFor(t.bucket, c), sink, s.definitions(t.bucket))
 			if typer := ability.Of(sink).Typer; typer != nil {
 				values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
 			}
@@ -310,6 +310,9 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 		limited, cancel := context.WithTimeout(ctx, probeRecordsTime)
 		defer cancel()
 		for b := range sample.Last(limited, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
+			if s.migrationStates(t.bucket, c.Name).Check(ctx, values.Definitions(), b.Partition.Topic) != nil {
+				continue
+			}
 			table, err := sinks.ForTopic(ctx, sink, b.Partition.Topic)
 			if err != nil && !errors.Is(err, sinks.ErrNotCreated) {
 				return err

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -70,6 +72,7 @@ type rebuildRequest struct {
 	KeepPlans bool     // records keep the queries that applied to them
 	InPlace   bool     // replace a table only if necessary
 	InNode    bool     // it gives way to commands
+	Migrates  bool     // it is that of a migrator
 	Token     string   // as ConfigHash
 }
 
@@ -132,6 +135,9 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, r.noteRewrite(ctx, false)) }()
+	if migrated, err := r.pendingTopics(ctx); err != nil || len(migrated) > 0 { // by a node, since the inspection
+		return cmp.Or(err, rebuild.ErrLeaseLost)
+	}
 	if err := lease.During(ctx, func(ctx context.Context) error { return r.prepare(ctx, found) }); err != nil {
 		return err
 	}
@@ -149,6 +155,11 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	}
 	for _, text := range r.manual {
 		r.result.Problems = append(r.result.Problems, "sink "+r.sink.Name+": "+text)
+	}
+	for _, topic := range r.migrating {
+		if r.opt.Topic == "" || r.opt.Topic == topic {
+			r.result.Problems = append(r.result.Problems, fmt.Sprintf("sink %s: topic %s was left out: %v", r.sink.Name, topic, migration.ErrPending))
+		}
 	}
 	r.result.Complete = len(r.result.Problems)+len(done.Problems) == 0
 	return nil

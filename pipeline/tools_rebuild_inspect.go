@@ -20,7 +20,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
-	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -57,6 +56,7 @@ type rebuilder struct {
 	otherQuery  bool     // some rows have another plan than the configured one
 	allRows     bool     // a range does not apply
 	manual      []string // changes of types that are left to a table's owner
+	migrating   []string // topics that are left out
 	replanned   rebuild.Offsets
 	result      RebuildResult
 }
@@ -98,6 +98,10 @@ func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequ
 	if err := r.newJob(ctx, selected, readOnly); err != nil {
 		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.close())
 	}
+	if err := r.skipMigrating(ctx); err != nil {
+		r.close()
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -129,7 +133,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	if c.Options.Typed() {
-		j.Values, j.Table = r.Config.valuesFor(r.Bucket, c), r.derived.tap(c.Name)
+		j.Values, j.Table = following(r.Config.valuesFor(r.Bucket, c), sink, r.Config.definitions(r.Bucket)), r.derived.tap(c.Name)
 	}
 	if q.Token != "" {
 		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
@@ -252,7 +256,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	}
 	g.Columns = map[string]*column.Shape{}
 	for _, p := range topicsOf(r.partitions) {
-		stored, _, err := schema.TopicColumns(ctx, r.Bucket, r.Config.Name, p)
+		stored, err := r.topicColumns(ctx, p)
 		shape := stored
 		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
 			shape, err = j.Table.Shape(ctx, stored)

@@ -60,6 +60,8 @@ type Sink struct {
 	Waiter           sinks.Waiter
 	TableIdentifier  sinks.TableIdentifier
 	TableNamer       TableNamer
+	Migrator         Migrator
+	SourceTyper      SourceTyper
 }
 
 // Of returns the abilities of a sink, which may be nil or held in any of its interfaces.
@@ -104,6 +106,8 @@ func Of(sink any) (can Sink) {
 	can.Waiter, _ = sink.(sinks.Waiter)
 	can.TableIdentifier, _ = sink.(sinks.TableIdentifier)
 	can.TableNamer, _ = sink.(TableNamer)
+	can.Migrator, _ = sink.(Migrator)
+	can.SourceTyper, _ = sink.(SourceTyper)
 	return can
 }
 

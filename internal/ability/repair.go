@@ -43,6 +43,8 @@ type Goal struct {
 	Whole bool
 	// Verify means that a rebuild follows, so Inspect may read rows.
 	Verify bool
+	// Migration, if not nil, demands the replacement of the one table that has the partitions.
+	Migration *Migration
 
 	// Scratch is raw's bucket, in which a Replacer may store objects below ScratchPrefix.
 	Scratch       objstore.Bucket

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -106,6 +107,8 @@ type Options struct {
 
 // auditor is a running audit.
 type auditor struct {
+	definitions *tabledef.Catalog // may be nil
+
 	Options
 	facts Facts
 	trail *rejects.Index
@@ -169,7 +172,7 @@ func newAuditor(o Options) *auditor {
 	if o.Window <= 0 {
 		o.Window = 100_000
 	}
-	a := &auditor{Options: o, cores: runtime.GOMAXPROCS(0), began: time.Now()}
+	a := &auditor{Options: o, definitions: definitionsOf(&o), cores: runtime.GOMAXPROCS(0), began: time.Now()}
 	if o.Budget > 0 {
 		a.cores = 1
 	}

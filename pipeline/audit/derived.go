@@ -42,7 +42,7 @@ func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*d
 	}
 	values := t.Values
 	if sinks.KeepsLatest(a.Sinks[i].Sink) {
-		values = values.ForReplica(nil)
+		values = values.ForReplica(nil).Following(a.definitionsFor(i))
 	}
 	return &derivation{deriver: lane.NewDeriver(values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
 }

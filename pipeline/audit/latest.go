@@ -1,10 +1,12 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -52,7 +54,7 @@ type latestPartition struct {
 func (a *auditor) compareLatest(ctx context.Context, i int) {
 	decode := a.Decode
 	if decode != nil {
-		decode = decode.ForReplica(nil)
+		decode = decode.ForReplica(nil).Following(a.definitionsFor(i))
 	}
 	comparers := a.comparers(decode)
 	for _, c := range comparers {
@@ -112,6 +114,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		if d := t.Decode; !t.keying.AllowMerges && (d == nil || d.Key == nil || !d.Key.TruncateNanos) {
 			t.keying.Shortened = nil
 		}
+		if err := t.checkDefinitions(ctx); err != nil {
+			return err
+		}
 		rejected, err := t.rejected(ctx)
 		if err != nil {
 			return fmt.Errorf("read the reject log: %w", err)
@@ -122,7 +127,8 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		if err := t.findOrphanedKeys(ctx); err != nil {
 			return err
 		}
-		return t.compareRows(ctx)
+		err = t.compareRows(ctx)
+		return cmp.Or(t.checkDefinitions(ctx), err)
 	})
 }
 
@@ -244,7 +250,11 @@ func hull(set record.SpanSet) (all record.Span) {
 }
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
-	return p.table.team.Identify(ctx, p.Partition, b.Records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {
+	records := b.Records
+	if d := p.table.definitionsFor(p.table.sink).Of(p.Partition.Topic); d.Revised() != 0 && p.table.keying.Typed {
+		records = slices.DeleteFunc(slices.Clone(records), func(r record.Record) bool { return d.Supersedes(&r) })
+	}
+	return p.table.team.Identify(ctx, p.Partition, records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {
 		if err := p.foldRecord(r, id, err, rejected.Overlaps(only(r.Offset))); err != nil {
 			return fmt.Errorf("offset %d: %w", r.Offset, err)
 		}

@@ -140,7 +140,7 @@ func (s *survey) List(ctx context.Context) ([]objstore.Entry, error) {
 }
 
 // Removable implements lakehouse.Surveyed.
-func (s *survey) Removable(_ context.Context, c iceberg.NestedField) (bool, error) {
+func (s *survey) Removable(_ context.Context, c iceberg.NestedField, _ bool) (bool, error) {
 	return !s.Definition.Columns.Predates(c) || tablesink.ShowsForm(c.Name), nil
 }
 

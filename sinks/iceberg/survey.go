@@ -207,11 +207,11 @@ func (v *view) pinned(id int) bool {
 }
 
 // Removable implements lakehouse.Surveyed. The schema does not say who has added a column, but twgd's files do.
-func (s *survey) Removable(ctx context.Context, c ice.NestedField) (bool, error) {
+func (s *survey) Removable(ctx context.Context, c ice.NestedField, ofSource bool) (bool, error) {
 	if slices.ContainsFunc(idsIn(c), s.pinned) || c.WriteDefault != nil {
 		return false, nil
 	}
-	if metacol.Own(c.Name) {
+	if ofSource || metacol.Own(c.Name) {
 		return true, nil
 	}
 	if s.filled == nil {

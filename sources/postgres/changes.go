@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -71,7 +72,7 @@ func (t *translator) apply(ctx context.Context) error {
 		// The first change of a partition follows the descriptions of its table and of the partition itself.
 		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil {
 			if part, known := f.shape.Parts[described]; part.Unused || !known && t.commit.LSN >= f.cursor.LSN {
-				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}}
+				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}, nil}
 			}
 		}
 		return t.addNew(ctx, m.Table)
@@ -83,6 +84,7 @@ func (t *translator) apply(ctx context.Context) error {
 type sighting struct {
 	table uint32
 	shape.Sighting
+	columns *[]tabledef.Column // of the change, if its table's definition does not accept them
 }
 
 func (sighting) Error() string { return "a table must be inspected" }
@@ -143,12 +145,15 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 	if f.encoder == nil {
 		for _, c := range f.relation.Columns {
 			if f.shape != nil && !f.shape.Expects(c.Name) {
-				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}}
+				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}, nil}
 			}
 		}
 		if f.encoder, err = t.newEncoder(ctx, f); err != nil {
 			return err
 		}
+	}
+	if columns := f.encoder.Undefined(f.commit); columns != nil {
+		return sighting{table: oid, columns: columns}
 	}
 	f.cursor.OID, f.cursor.Copy, f.cursor.LSN, f.cursor.Changes = oid, f.copy, f.commit, f.changes
 	m := &t.message

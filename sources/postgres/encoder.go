@@ -19,10 +19,7 @@ func (c *Config) encoder(ctx context.Context, db *catalog.DB, table string, r *p
 	flagged := !r.Full && slices.ContainsFunc(r.Columns, func(column pgoutput.Column) bool { return column.Key })
 	columns := make([]envelope.Column, len(r.Columns))
 	for i, column := range r.Columns {
-		columns[i] = envelope.Column{Name: column.Name, Key: flagged && column.Key || !flagged && slices.Contains(key, column.Name)}
-		if !slices.Contains(c.TextColumns, table+"."+column.Name) {
-			columns[i].Type = types[i]
-		}
+		columns[i] = c.field(table, column.Name, types[i], flagged && column.Key || !flagged && slices.Contains(key, column.Name))
 	}
 	return envelope.New(ctx, table, columns, embed)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
-	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
@@ -72,12 +71,7 @@ func (s *session) follow(ctx context.Context) error {
 }
 
 func (s *session) translator() translator {
-	t := translator{tables: map[uint32]*followed{}, filter: s.config.columnFilter(s.tables), outbox: &s.outbox, complete: s.mark.LSN,
-		newEncoder: func(ctx context.Context, f *followed) (*envelope.Encoder, error) {
-			ctx, cancel := context.WithTimeout(ctx, catalogWithin)
-			defer cancel()
-			return s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.embed)
-		}}
+	t := translator{tables: map[uint32]*followed{}, filter: s.config.columnFilter(s.tables), outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
 	for _, table := range s.tables {
 		state, l := s.mark.Tables[table.Name], s.logs[table.Name]
 		f := &followed{tableLog: l, name: table.Name, key: table.Key, copy: state.Copy, shape: state.expected(), muted: !state.followed(l.cursor)}
@@ -117,7 +111,7 @@ func (s *session) watch(ctx context.Context, states map[string]tableState, curso
 	}
 }
 
-// replan returns the states that a new session would store, and their horizon.
+// replan returns the states that a new session would store, and their horizon. There are none if it would store a definition.
 func (s *session) replan(ctx context.Context, states map[string]tableState, cursors map[string]cursor, since uint32) (map[string]tableState, uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
@@ -134,8 +128,11 @@ func (s *session) replan(ctx context.Context, states map[string]tableState, curs
 	if err != nil {
 		return nil, 0, err
 	}
+	if changed, err := s.redefined(ctx, db, published.tables, states, sighting{}); err != nil || len(changed) > 0 {
+		return nil, 0, err
+	}
 	witness := db.Witness(ctx, since)
-	p := planner{cursors: cursors, recopy: s.config.Recopy, witness: witness}
+	p := planner{definitions: s.definitions, cursors: cursors, recopy: s.config.Recopy, witness: witness}
 	states = p.plan(states, published.tables)
 	return states, horizon, witness.Err()
 }

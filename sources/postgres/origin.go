@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -23,6 +24,8 @@ const catalogWithin = 2 * time.Minute
 // origin implements driver.Origin. A session starts once every listed table has a new reader, and ends for
 // all of them when one is closed or the list changes.
 type origin struct {
+	definitions *tabledef.Catalog
+
 	config  *Config
 	deps    sources.Deps
 	server  server
@@ -50,7 +53,7 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	server, err := c.server()
-	return &origin{config: c, deps: deps, server: server, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
+	return &origin{definitions: tabledef.NewCatalog(deps.Store), config: c, deps: deps, server: server, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
 
 // Pinned implements driver.Pinner: a copy in one snapshot would start again.

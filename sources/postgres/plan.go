@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
@@ -64,6 +65,8 @@ type planner struct {
 	recopy    bool   // see Config
 	witness   shape.Witness
 	sighted   sighting
+
+	definitions *tabledef.Catalog
 }
 
 // plan returns the states of the current tables. A table gets a new copy if it is new, has been out of the
@@ -85,6 +88,10 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 			if p.review(&state, t); state.resumes(c) {
 				state.Stale = cmp.Or(state.Stale, cause)
 			}
+		}
+		if d := p.definitions.Of(t.Name); d != nil && d.Outdated != "" && d.Outdated == state.Copy {
+			state.Stale = cmp.Or(state.Stale, d.Cause)
+			p.copyAgain(&state, t)
 		}
 		if state.startsCopy(c) {
 			state.Shape = shape.Of(t, p.empty(t))
@@ -114,9 +121,13 @@ func (p *planner) review(state *tableState, t *catalog.Table) {
 	if state.Stale == "" {
 		state.Shape, state.Stale = state.Shape.Next(t, p.witness, seen)
 	}
-	if state.Stale == "" {
-		return
+	if state.Stale != "" {
+		p.copyAgain(state, t)
 	}
+}
+
+// copyAgain gives a stale table a new copy, unless that needs a request.
+func (p *planner) copyAgain(state *tableState, t *catalog.Table) {
 	if state.Automatic = p.recopy && state.mayRecopy(t); state.Automatic {
 		state.Copy, state.Gap = p.token, ""
 	}

@@ -54,7 +54,8 @@ func (c *Config) tables(ctx context.Context, db *catalog.DB, names ...string) ([
 	}
 	tables, err := db.Tables(ctx, c.Publication, names, patterns)
 	tables = slices.DeleteFunc(tables, func(t catalog.Table) bool { return matchesAny(c.ExcludeTables, t.Name) })
-	for _, t := range tables {
+	for n, t := range tables {
+		tables[n].Projected = c.Migrations == "follow"
 		for i, column := range t.Columns {
 			if column.Published && matchesAny(c.ExcludeColumns, t.Name+"."+column.Name) {
 				t.Columns[i].Published, t.Columns[i].Excluded = false, true

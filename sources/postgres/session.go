@@ -111,7 +111,10 @@ func (s *session) prepare(ctx context.Context) error {
 		return err
 	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
-	p := planner{cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
+	if err := s.define(ctx, next.Tables); err != nil {
+		return err
+	}
+	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
 	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
 		return witness.Err()
 	}

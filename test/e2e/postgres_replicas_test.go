@@ -19,7 +19,6 @@ func TestReplicasOfAPostgresSource_Long(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *servers.PostgresServer){
 		"forget beside a truncate":         forgetsBesideATruncate,
 		"waiting rows in a cluster":        waitsInACluster,
-		"renamed key column":               continuesAfterARenamedKey,
 		"init with unusual names":          initNamesReplicas,
 		"audit of Delta":                   auditComparesEveryTypeInDelta,
 		"audit of a derived table's sinks": auditCoversDerivedSinks,
@@ -135,34 +134,6 @@ func auditCoversDerivedSinks(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(0, "sink rebuild s/db")
 	b.silently("UPDATE items SET name = 'd' WHERE id = 3")
 	b.audit(3, "items id=3 name changed")
-}
-
-// continuesAfterARenamedKey follows the advice of each sink.
-func continuesAfterARenamedKey(t *testing.T, server *servers.PostgresServer) {
-	const rename = "ALTER TABLE items RENAME id TO code; UPDATE items SET name = 'c' WHERE code = 1; DELETE FROM items WHERE code = 2"
-	b := layPostgres(t, server, items, "public.items")
-	b.twgd(0, "run --once")
-	b.exec(rename)
-	b.twgd(1, "run --once", "if the source has renamed a key column, rename it in this table too")
-	harness.Exec(t, b.replica, `ALTER TABLE "public.items" RENAME id TO code`)
-	b.twgd(0, "source copy s public.items")
-	b.twgd(0, "run --once")
-	b.equal("public.items")
-	b.audit(0)
-
-	b = layPostgres(t, server, items, "public.items")
-	b.node.Streams[0].Sinks = nil
-	b.addLakes()
-	b.twgd(0, "run --once")
-	b.exec(rename)
-	b.twgd(1, "run --once", `the record keys have the field "code" instead of id`, "restore the source table's key and copy its rows again")
-	b.exec("ALTER TABLE items RENAME code TO id")
-	b.twgd(0, "source copy s public.items")
-	b.node.Ask("run", "--once") // a sink may be blocked again before the copy reaches it, which ends the run
-	b.twgd(0, "run --once")
-	if r := b.audit(0); r.Source.Records != 2 || r.SourceTables[0].Bridged+r.SourceTables[1].Bridged > 0 {
-		t.Errorf("the comparisons are %+v, want one row in each sink", r.SourceTables)
-	}
 }
 
 func initNamesReplicas(t *testing.T, server *servers.PostgresServer) {

@@ -254,12 +254,12 @@ func appliesFilters(t *testing.T, server *servers.PostgresServer) {
 }
 
 func rejectsUnfitValues(t *testing.T, server *servers.PostgresServer) {
-	b := layPostgres(t, server, `CREATE TABLE offers (id int PRIMARY KEY, until date, price numeric(5, 2)); ALTER TABLE offers REPLICA IDENTITY FULL;
-		INSERT INTO offers VALUES (1, '2030-01-01', 1), (2, 'infinity', 1), (3, NULL, 'NaN')`, "public.offers")
+	b := layPostgres(t, server, `CREATE TABLE offers (until date PRIMARY KEY, price numeric(5, 2)); ALTER TABLE offers REPLICA IDENTITY FULL;
+		INSERT INTO offers VALUES ('2030-01-01', 'NaN'), ('infinity', 1)`, "public.offers")
 	b.twgd(3, "run --once --strict")
-	b.twgd(0, "quarantine cat", "public.offers.until to source.postgres.text_columns", "public.offers.price to")
-	b.twgd(3, "audit --values")
-	b.exec("UPDATE offers SET until = '2031-01-01' WHERE id = 2; DELETE FROM offers WHERE id = 3")
+	b.twgd(0, "quarantine cat", "public.offers.until to source.postgres.text_columns")
+	b.options["text_columns"] = []string{"public.offers.until"}
+	b.twgd(0, "apply --yes")
 	b.twgd(0, "run --once --strict")
 	b.equal("public.offers")
 }

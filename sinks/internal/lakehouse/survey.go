@@ -49,7 +49,8 @@ type Surveyed interface {
 	// List returns the files in the table's data folder. Only the last part of their keys is used.
 	List(context.Context) ([]objstore.Entry, error)
 	// Removable reports whether twgd has added a column that does not predate it, and may remove it.
-	Removable(context.Context, iceberg.NestedField) (bool, error)
+	// ofSource says that the source's table has had the column.
+	Removable(ctx context.Context, c iceberg.NestedField, ofSource bool) (bool, error)
 	// ForeignDelete names the latest commit since the last Mend or Swap in which another program has deleted
 	// rows. It returns "" if the table's history shows none.
 	ForeignDelete(context.Context) (string, error)

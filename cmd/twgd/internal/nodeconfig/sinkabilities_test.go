@@ -30,8 +30,8 @@ const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed "
 	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover "
-	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Remover "
-	postgresSink = tableSink + "Linked AccessChecker Waiter "
+	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover "
+	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )

@@ -149,7 +149,7 @@ func (t *table) extendBridge(ctx context.Context, snapshot sources.TablePosition
 				}
 				if began, ends := tablecopy.KeepsFrom(c.partition, r); ends {
 					b.truncated, b.copyEnd = max(b.truncated, c.at(began)+1), c.at(r.Offset+1)
-				} else if err == nil {
+				} else if err == nil && !t.Definitions.Of(t.Topic).Supersedes(r) {
 					err = t.addRecord(c.at(r.Offset), r, e)
 				}
 				if err != nil {
@@ -199,6 +199,11 @@ func (t *table) rowOf(e compare.Event, at position, movedHere bool) row {
 	after := newRow(e.After, logged)
 	if e.Invalid {
 		after = newRow(e.After, loggedAsText)
+	}
+	for i, c := range t.Columns {
+		if c.Kind == datum.List && e.After[i].Kind == datum.Text { // it has several dimensions
+			after.origins[i] = loggedAsText
+		}
 	}
 	for _, name := range e.Unchanged {
 		switch i := slices.Index(t.names, name); {

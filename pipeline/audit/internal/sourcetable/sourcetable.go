@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -47,6 +48,8 @@ type Options struct {
 	Comparer *compare.Comparer
 	Erased   func(record.Partition) (forget.Erased, error)
 	Progress func(what string)
+
+	Definitions *tabledef.Catalog // that the Comparer follows; may be nil
 }
 
 // Tables share a position until their replicas' rows fill groupBytes of disk. Each has open files.

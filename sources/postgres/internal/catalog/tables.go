@@ -36,7 +36,9 @@ type Table struct {
 	Width   int      // the highest column number, including those of dropped columns
 	// Filled names the columns for which older rows have a default that is not stored in them.
 	Filled []string
-	Full   bool // REPLICA IDENTITY FULL
+	// Projected means that replicas get these defaults, and the names of columns, without a copy.
+	Projected bool
+	Full      bool // REPLICA IDENTITY FULL
 	// Key has the columns of the replica identity's index, or else of the primary key.
 	Key           []string
 	DeferrableKey bool // it has a deferrable primary key, which cannot identify rows in the log
