@@ -15,14 +15,14 @@ import (
 const countTime = 30 * time.Second
 
 // storeCounts records how many rows the sinks should have in a span that retention is about to delete.
-func (o *openStream) storeCounts(ctx context.Context, p record.Partition, span record.Span) error {
+func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partition, span record.Span) error {
 	counted := map[string]sinks.Sink{}
 	for i, sink := range o.sinks {
 		if ability.Of(sink).RowReader != nil && !sinks.KeepsLatest(sink) {
 			counted[o.lanes[i].Name()] = sink
 		}
 	}
-	if len(counted) == 0 || span.Empty() {
+	if _, audited := s.cfg.auditSchedule(); !audited || len(counted) == 0 || span.Empty() {
 		return nil
 	}
 	store := proof.Store{Bucket: o.bucket, Stream: o.name}

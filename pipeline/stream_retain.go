@@ -165,7 +165,7 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 			return out, err
 		}
 	}
-	if err := o.storeCounts(ctx, p, record.Span{From: c.First, To: first}); ctx.Err() != nil {
+	if err := s.storeCounts(ctx, o, p, record.Span{From: c.First, To: first}); ctx.Err() != nil {
 		return out, ctx.Err()
 	} else if err != nil { // retention must still free the space
 		s.log.Warn("expiring records were not counted, so audits cannot check their rows", "partition", p.String(), "error", err)

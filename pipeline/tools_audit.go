@@ -32,7 +32,11 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.opt.AllowLoss || r.job.Goal.Reshaped}
+	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.job.Goal.Reshaped}
+	for _, done := range r.result.Sinks {
+		accepted := r.opt.AllowLoss && r.opt.Partial && r.job.Spans == nil && r.job.Topic == ""
+		rewrite.Lossy = rewrite.Lossy || accepted || len(done.Discarded) > 0
+	}
 	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)
 }
 

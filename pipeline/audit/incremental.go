@@ -72,7 +72,9 @@ func (a *auditor) saveCheckpoints(ctx context.Context, r *Report) (err error) {
 			h, o := &f.Sinks[i], r.outcomes[sinkPartition{s.Name, f.Partition}]
 			at, kept := h.progress, record.Span{From: h.expected(f.Chain).From, To: Never}
 			suspect := record.NewSpanSet(at.Suspect...).Difference(o.compared)
-			suspect.Union(o.suspect)
+			if r.Sinks[i].Findings > 0 || r.Verdict == Damaged { // otherwise no difference was confirmed
+				suspect.Union(o.suspect)
+			}
 			at.Verified, at.Suspect = h.verified(o, at.Verified).Within(kept).Spans(), suspect.Within(kept).Spans()
 			c.Partitions[f.Partition.Path()] = at
 		}

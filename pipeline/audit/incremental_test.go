@@ -110,9 +110,15 @@ func TestReplicaIsComparedFromItsCheckpointUntilARecheckIsDue(t *testing.T) {
 	h := newHistory(t, 22_000)
 	h.opt.Sinks[0].Sink = h.twice
 	h.wants("first", "accounted", 22_000, 22_000)
-	h.lost = []int64{12_000}
+	h.stale = 7
 	h.wants("second", "accounted", probedOffsets, 22_000)
-	h.wants("third", "unaccounted; rows_missing [12000, 12001)", 22_000, 21_999)
+	h.wants("third", "unaccounted; rows_missing [11007, 11008); rows_extra [7, 8)", 22_000, 21_998)
+	h.stale, h.opt.Budget = 0, time.Nanosecond
+	h.rewrite(proof.Rewrite{Offsets: offsets{part: set(11_007, 11_008)}})
+	r, err := Run(t.Context(), h.opt)
+	if got := inShort(r); err != nil || got != "unaccounted; value [7, 8)" {
+		t.Errorf("out of reach: %s, %v", got, err)
+	}
 }
 
 func TestPassingDifferenceIsNoFinding(t *testing.T) {

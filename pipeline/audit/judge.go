@@ -139,6 +139,7 @@ func Judge(f Facts, r Rules) Report {
 	}
 	j.endToEnd()
 	j.examinations()
+	j.openSuspects()
 	j.expiredRows()
 	j.unread()
 	j.erasedOrMissing()

@@ -126,3 +126,19 @@ func (t *latestTable) scopeIncrement(whole, affordable int64, recent map[*latest
 		}
 	}
 }
+
+// openSuspects repeats the findings of a replica that are too old for this audit to reach.
+func (j *judge) openSuspects() {
+	for _, f := range j.facts.Partitions {
+		for i, s := range j.facts.Sinks {
+			h := &f.Sinks[i]
+			if !j.facts.incremental || h.values == nil || !h.values.partial {
+				continue
+			}
+			if open := record.NewSpanSet(h.progress.Suspect...).Within(h.expected(f.Chain)).Difference(h.values.ranges); open.Len() > 0 {
+				j.found(f.Partition, "value", s.Name, new(hull(open)), "sink %s differed from raw in an earlier audit of %v (%s), and was not repaired; "+
+					"`twgd audit --values` compares it again", s.Name, f.Partition, firstOf(open))
+			}
+		}
+	}
+}

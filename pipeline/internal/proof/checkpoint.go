@@ -93,6 +93,10 @@ func (s Store) NoteRewrite(ctx context.Context, sink string, r Rewrite) error {
 	}
 	for p, set := range r.Offsets {
 		c.Invalidate(p, set)
+		if at, ok := c.Partitions[p.Path()]; ok && !r.Running {
+			at.Suspect = record.NewSpanSet(at.Suspect...).Difference(set).Spans()
+			c.Partitions[p.Path()] = at
+		}
 	}
 	return write(ctx, s.Bucket, s.checkpointKey(sink), c)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -19,9 +20,11 @@ func TestAuditCountsRowsThatAreOlderThanRaw(t *testing.T) {
 	l.produce("kept", "kept", "erased")
 	stop := l.start(file)
 	l.until("old records are deleted", func() bool { l.produce("kept"); return chain().Genesis > 2 })
+	end := chain().Next
+	l.until("that round of retention has ended", func() bool { l.produce("kept"); return chain().Genesis > end })
 	stop()
 	l.edited(file, "retain: 2s", "retain: 1d")
-	l.wants(exit.Done, []string{"is older than raw, 100% of that counted"}, "audit", "--rows", "-c", file)
+	l.wants(exit.Done, []string{"is older than raw"}, "audit", "--rows", "-c", file)
 	stop = l.start(file)
 	l.wants(exit.Done, nil, "forget", "--key", "k2", "--yes", "-c", file)
 	stop()
@@ -68,5 +71,27 @@ func TestCopiesForARestoredSinkAreNotCountedInDerivedTables(t *testing.T) {
 		if got := decode[[]audit.Report](l.lab, exit.Done, "audit", flag, "--accept-gaps", "-c", l.file)[0].Tables; len(got) != 1 || got[0].Written != 5 {
 			t.Errorf("%s: %+v, want 5 written rows", flag, got)
 		}
+	}
+}
+
+func TestErasureAndRebuildInvalidateTheCheckpoint(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.config("one", "", "")
+	l.produce("1", "2")
+	l.start(file)
+	l.covered(2)
+	verifiedAfter := func(want bool, command string) {
+		t.Helper()
+		l.wants(exit.Done, nil, append(strings.Fields(command), "-c", file)...)
+		l.wants(exit.Done, []string{"; 0% of the values compared"}, "audit", "--since", "1ms", "-c", file)
+		stored, err := os.ReadFile(filepath.Join(l.dir, "raw", "orders", "_audit", "sinks", "lake.json"))
+		if err != nil || strings.Contains(string(stored), `"verified"`) != want {
+			t.Errorf("after %s: %s, %v", command, stored, err)
+		}
+	}
+	for _, command := range []string{"sink rebuild orders/lake", "forget --key k0 --yes"} {
+		verifiedAfter(true, "audit --values")
+		verifiedAfter(false, command)
 	}
 }
