@@ -139,6 +139,7 @@ func (r *receiver) advanceCopies(ctx context.Context) error {
 
 // retire ends a copy.
 func (r *receiver) retire(ctx context.Context, c *tableCopy) error {
+	delete(r.hopeless, c.name)
 	if err := r.endCopy(ctx, c); err != nil || c.skipped || len(r.copies) == 1 {
 		return cmp.Or(err, driver.ErrReopen)
 	}
@@ -157,7 +158,7 @@ func (r *receiver) startReads() {
 		if c.whole {
 			pool, room = &r.wholes, 1
 		}
-		for pool.running < room && waiting < waitingLimit && !now.Before(c.retryAt) && r.hopeless[c.name] == nil {
+		for pool.running < room && waiting < waitingLimit && !now.Before(c.retryAt) && !isUnreadable(r.hopeless[c.name]) {
 			read := c.order.Next()
 			if read == nil {
 				break
@@ -185,7 +186,7 @@ func (r *receiver) accept(c *chunk) error {
 		t.order.Fail(c.Read, true)
 	default:
 		t.order.Fail(c.Read, false)
-		if t.failure == nil {
+		if t.failure == nil || t.failing.IsZero() {
 			t.failing, t.backoff = time.Now(), retry.Backoff{Base: 200 * time.Millisecond, Max: 10 * time.Second}
 			r.deps.Log.Warn("a copy is interrupted, and will be retried", "table", t.name, "error", c.err)
 		}
@@ -261,9 +262,26 @@ func (r *receiver) nextWhole(ctx context.Context, c *tableCopy) (next *chunk, er
 		return next, nil
 	case isUnreadable(next.err): // another attempt would repeat the earlier rows
 		r.hopeless[c.name] = fmt.Errorf("%w (run `twgd source copy %s %s -c FILE` to try again)", next.err, r.deps.Stream, termtext.ShellWord(c.name))
+	default:
+		r.hopeless[c.name] = interrupted(next.err, r.hopeless[c.name])
 	}
 	r.deps.Log.Warn("a copy in one snapshot is interrupted, and must start again", "table", c.name, "error", next.err)
 	return nil, cmp.Or(r.flush(ctx), driver.ErrReopen)
+}
+
+// interruption is the failure of a copy in one snapshot that had added rows. It outlasts the session.
+type interruption struct {
+	error
+	count   int
+	retryAt time.Time
+}
+
+func (i interruption) Unwrap() error { return i.error }
+
+// interrupted doubles the pause, up to about an hour, because each attempt adds the same rows to raw.
+func interrupted(cause, previous error) interruption {
+	last, _ := errors.AsType[interruption](previous)
+	return interruption{cause, last.count + 1, time.Now().Add(time.Second << min(last.count, 12))}
 }
 
 // awaitsChanges reports whether a chunk of a copy has been read, and not added.

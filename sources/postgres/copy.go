@@ -3,6 +3,7 @@ package postgres
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,9 @@ func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*
 		return nil, err
 	}
 	c := &tableCopy{followed: f, access: access, columns: t.Relation().Columns, failure: s.hopeless[t.Name]}
+	if last, ok := errors.AsType[interruption](c.failure); ok {
+		c.retryAt = last.retryAt
+	}
 	key := c.keyIn(c.columns)
 	limits := interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20, Inserted: 32 << 20 / len(s.tables)}
 	// Ranges rely on an event for each row that moves to another page.

@@ -18,6 +18,8 @@ const (
 	surveyEvery, idleSurveyEvery = 100 * time.Millisecond, time.Second
 	// A copy that has failed for failingLimit, other than for a lock, needs an operator.
 	failingLimit = time.Minute
+	// So does a copy in one snapshot after this many interruptions.
+	interruptionLimit = 3
 )
 
 // survey tells the copies which transactions are running, and notes what they wait for.
@@ -81,8 +83,10 @@ func (c *tableCopy) describeWait(writers []catalog.Writer, awaited []uint32) str
 
 // problem returns why a copy needs an operator, or nil.
 func (c *tableCopy) problem() error {
-	switch {
-	case c.failure == nil || c.locked():
+	switch last, _ := errors.AsType[interruption](c.failure); {
+	case last.count >= interruptionLimit:
+		return fmt.Errorf("copying %s: its snapshot was interrupted %d times: %w; remove the cause, or give the table a key so that its copy can resume", c.name, last.count, c.failure)
+	case c.failure == nil || c.locked() || last.count > 0:
 	case isUnreadable(c.failure):
 		return fmt.Errorf("copying %s: %w; correct the row, or add its column to exclude_columns", c.name, c.failure)
 	case code(c.failure) == insufficientPrivilege || time.Since(c.failing) > failingLimit:
