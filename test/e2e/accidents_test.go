@@ -52,7 +52,7 @@ func TestANodeReportsAccidentsAndOneApplyRepairsThem_Long(t *testing.T) {
 			m.each("damage", func(k victim) string { return accidents[k.Accident] })
 			reported := m.audited("after the accident", m.reported)
 			for _, s := range m.node.Streams {
-				if code, printed := m.node.Ask("apply", "--yes", "--stream", s.Name); code != 0 {
+				if code, printed := m.node.Ask("apply", "--yes", "--stream", s.Name, fmt.Sprint("--others-stopped=", m.bucket != "")); code != 0 {
 					t.Errorf("apply exits with code %d:\n%s", code, printed)
 				}
 			}
