@@ -28,7 +28,7 @@ func (j *judge) rebuilds(sink string) bool { return j.sinkNamed(sink).rewritable
 // replay returns the command that replays a span into a sink.
 func (j *judge) replay(p record.Partition, sink string, s record.Span) string {
 	if f := j.sinkNamed(sink); f.Ordered && !f.replays {
-		return "  (no command: this sink takes each offset once, so add a sink with another name and destination)"
+		return "  (no command: this sink takes each offset once, so add a second sink with another destination)"
 	}
 	return fmt.Sprintf("  %s --sink %s --topic %s --partition %d --from %d --to %d", j.command("recover"), sink, p.Topic, p.Number, s.From, s.To)
 }

@@ -51,6 +51,8 @@ type Surveyed interface {
 	// Removable reports whether twgd has added a column that does not predate it, and may remove it.
 	// ofSource says that the source's table has had the column.
 	Removable(ctx context.Context, c iceberg.NestedField, ofSource bool) (bool, error)
+	// AllNull returns the locations of the data files whose statistics show that a column has only nulls.
+	AllNull(context.Context, iceberg.NestedField) (map[string]bool, error)
 	// ForeignDelete names the latest commit since the last Mend or Swap in which another program has deleted
 	// rows. It returns "" if the table's history shows none.
 	ForeignDelete(context.Context) (string, error)
