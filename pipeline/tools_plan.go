@@ -198,15 +198,18 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 	if f.NoRaw {
 		return nil
 	}
-	k.Lacks, err = s.lacks(ctx, i, f.Raw)
+	if in.Opened {
+		for p, span := range f.Raw {
+			k.Lacks += span.Len() - in.Covered[p].Within(span).Len()
+		}
+	} else {
+		k.Lacks, err = s.lacks(ctx, i, f.Raw)
+	}
 	k.Stuck = k.Lacks > 0 && o.Task == nil && o.Nodes.Running && o.Nodes.Blocked(ctx, []string{k.Name}) != ""
 	if explained := edit.Pending() || edit.Rekeyed || len(edit.Retyped) > 0 || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return s.findTruncation(ctx, f, i)
+	return err
 }
 
 // findRelocations adds the steps for an edit of the option to of sink i, which also explains its missing rows.

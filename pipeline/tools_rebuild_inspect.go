@@ -24,7 +24,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// inspectSink says what rebuildSink would find. It changes nothing.
+// inspectSink says what rebuildSink would find, and what a table that opens covers. It changes nothing.
 func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildRequest) (found rebuild.Inspection, err error) {
 	r, err := s.newRebuilder(ctx, sink, q, true)
 	if err != nil {
@@ -34,7 +34,13 @@ func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildReque
 	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
 		return rebuild.Inspection{Supported: r.job.Supported()}, err
 	}
-	found, err = r.inspect(ctx)
+	if found, err = r.inspect(ctx); found.Opened {
+		found.Covered = rebuild.Offsets{}
+		for i := 0; i < len(r.partitions) && err == nil; i++ {
+			found.Covered[r.partitions[i]], err = r.job.Sink.Coverage(ctx, r.partitions[i])
+			err = ignoreNotCreated(err)
+		}
+	}
 	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError)) {
 		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
 	}
@@ -357,22 +363,26 @@ func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection)
 	return err
 }
 
-// inspectEmptiness notices a table that has its coverage, but none of its rows.
+// inspectEmptiness notices a table that has its coverage, although it was emptied.
 func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
 	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
 		return nil
 	}
-	i := slices.Index(r.Config.SinkNames(), r.sink.Name)
-	empty, err := r.sinkIsEmpty(ctx, i)
+	damage := "the table was emptied"
+	suspect, err := r.hasNoRows(ctx, r.job.Sink)
 	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
 		return nil // the table has a corrupt data file, which a rewrite replaces
 	}
-	if err != nil || !empty {
+	if !suspect && err == nil && r.opt.KeepPlans && !r.allRows {
+		damage = "the oldest rows are missing, as after a TRUNCATE"
+		suspect, err = r.looksTruncated(ctx, found.Written)
+	}
+	if !suspect || err != nil {
 		return err
 	}
 	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
-	if errors.Is(r.auditEmptySink(ctx, i), errEmptied) {
-		found.Damage, found.Unsound, found.Offsets = []string{"the table was emptied"}, true, found.Written
+	if errors.Is(r.auditEmptySink(ctx, slices.Index(r.Config.SinkNames(), r.sink.Name)), errEmptied) {
+		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
 	}
 	return ctx.Err()
 }
