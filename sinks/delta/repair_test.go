@@ -125,7 +125,7 @@ func TestUnchangedValuesOlderThanRawAreKept(t *testing.T) {
 	s := l.sink()
 	l.write(s, changes(0, event{"u", 1, "large"}))
 	l.write(s, changes(1, event{"u", 1, "="}, event{"u", 2, "other"}))
-	g := ability.Goal{Partitions: []sinks.Partition{p0}, Whole: true,
+	g := ability.Goal{Partitions: []sinks.Partition{p0}, Whole: true, Scratch: must(objstore.Open(t.Context(), "file://"+t.TempDir(), objstore.Options{})),
 		InRaw: func(context.Context, sinks.Partition) (sinks.SpanSet, error) {
 			return sinks.NewSpanSet(sinks.Span{From: 1, To: 3}), nil
 		}}
