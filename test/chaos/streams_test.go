@@ -27,7 +27,7 @@ func (s *soak) streamTable() []*stream {
 			Sinks: []sink{s.postgres("db", "accounts").latest(), s.iceberg("ice", "accounts").latest().with("format_version", 3), s.delta("delta", "accounts").latest()},
 		},
 		{
-			Name: "ledger", Latest: true, Table: true, source: s.postgresSource("ledger"),
+			Name: "ledger", Latest: true, Table: true, source: s.postgresSource("ledger").migrating(),
 			Sinks: []sink{s.postgres("db", "ledger").latest(), s.iceberg("ice", "ledger").latest().with("partition_by", []string{"day(at)"}), s.delta("delta", "ledger").latest()},
 		},
 		{
