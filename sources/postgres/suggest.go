@@ -12,6 +12,7 @@ import (
 // Suggestion is the result of Config.Suggest.
 type Suggestion struct {
 	Tables, TextColumns []string // for the options of the same names
+	TextKeys            []string // those of TextColumns that belong to a key
 	ExcludeTables       []string // the selected tables that are not in Tables
 	Rows                int64    // in the sample
 	Notes               []string // such as the tables that were left out
@@ -91,6 +92,9 @@ func (s *Suggestion) add(ctx context.Context, db *catalog.DB, t *catalog.Table, 
 		for i, v := range row {
 			if fits[i] != nil && v.Kind == pgoutput.Text && !fits[i](v.Text) {
 				s.TextColumns, fits[i] = append(s.TextColumns, t.Name+"."+columns[i].Name), nil
+				if slices.Contains(t.Key, columns[i].Name) {
+					s.TextKeys = append(s.TextKeys, t.Name+"."+columns[i].Name)
+				}
 			}
 		}
 		s.Rows++

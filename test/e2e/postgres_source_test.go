@@ -306,7 +306,7 @@ func initReadsADatabase(t *testing.T, server *servers.PostgresServer) {
 		return string(out)
 	}
 	config := run("init", "--from", withPassword(b.source, "hunter2"), "--to", withPassword(b.replica, "hunter3"))
-	for _, want := range []string{`tables: ["*.*"]`, "exclude_tables: [public.keyless]", "text_columns: [public.Offers.until]", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
+	for _, want := range []string{`tables: ["*.*"]`, "exclude_tables: [public.keyless]", "migrations: follow", "copy_mode: replace", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
 		if !strings.Contains(config, want) {
 			t.Errorf("the configuration lacks %q:\n%s", want, config)
 		}
@@ -316,7 +316,13 @@ func initReadsADatabase(t *testing.T, server *servers.PostgresServer) {
 	}
 	harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))
 	run("run", "--once", "--strict", "-c", "twgd.yaml")
-	b.equal("public.items", "public.Offers")
+	const query = `SELECT name || ' ' || (until > current_date) FROM public.items JOIN "Offers" USING (id)`
+	if got := harness.Query[string](t, b.replica, query)[0]; got != b.value(query) {
+		t.Errorf("the source's query gives %q on the replica", got)
+	}
+	if config := run("init", "--from", b.source, "--to", b.source+"&application_name=same"); !strings.Contains(config, `table: "{topic}"`) {
+		t.Errorf("the replicas would be the source's own tables:\n%s", config)
+	}
 
 	config = run("init", "--from", b.source+"&tables=items", "--to", "lake", "--name", b.slot+"_lake")
 	harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))

@@ -8,6 +8,9 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/sources"
@@ -26,6 +29,7 @@ type database struct {
 	public string // without
 	postgres.Suggestion
 	selection []string // the option tables, of which Tables is the result
+	mirrored  bool     // the destination is another Postgres database, whose tables can have the same names
 	renames   []rename
 }
 
@@ -85,6 +89,9 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 	}
 	db.selection = slices.DeleteFunc(db.selection, func(name string) bool { return slices.Contains(db.ExcludeTables, name) })
 	d.records, d.warnings, source.Tables, source.ExcludeTables = db.Rows, db.Notes, db.selection, db.ExcludeTables
+	if d.dsn != "" {
+		db.TextColumns, db.mirrored = db.TextKeys, !sameDatabase(ctx, db.given, d.To)
+	}
 	d.nameReplicas()
 	if _, err := d.load(); err != nil {
 		return ArgumentError{err}
@@ -98,6 +105,25 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 	d.warnings = append(d.warnings, fmt.Sprintf("The first run creates the replication slot %s, for which the server retains WAL. "+
 		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s') and DROP PUBLICATION %[1]s.", d.slot()))
 	return nil
+}
+
+// sameDatabase reports whether two DSNs lead to one database. If it cannot connect, it compares the databases' names.
+func sameDatabase(ctx context.Context, a, b string) bool {
+	identify := func(dsn string) (name string, started time.Time) {
+		config, err := pgx.ParseConfig(dsn)
+		if err != nil {
+			return "", started
+		}
+		config.ConnectTimeout, name = 10*time.Second, cmp.Or(config.Database, config.User)
+		if conn, err := pgx.ConnectConfig(ctx, config); err == nil {
+			defer conn.Close(ctx)
+			_ = conn.QueryRow(ctx, "SELECT current_database(), pg_postmaster_start_time()", pgx.QueryExecModeSimpleProtocol).Scan(&name, &started)
+		}
+		return name, started
+	}
+	name, started := identify(a)
+	other, otherStarted := identify(b)
+	return name == other && (started.Equal(otherStarted) || started.IsZero() || otherStarted.IsZero())
 }
 
 func (db *database) summary() string {
@@ -121,6 +147,13 @@ func (d *draft) renderDatabase(y *document) {
 	y.line(4, "tables: %s", list(db.selection...))
 	if len(db.ExcludeTables) > 0 {
 		y.line(4, "exclude_tables: %s", list(db.ExcludeTables...))
+	}
+	if d.replicates() {
+		y.line(4, "migrations: follow # replicas drop and rename columns as the source does")
+		y.line(4, "copy_mode: replace # replicas keep their rows while a table is copied again")
+	}
+	if d.dsn == "" {
+		y.comment(4, "numeric: decimal(38,9) # instead of text, for a numeric without a precision or with over 38 digits")
 	}
 	if len(db.TextColumns) > 0 {
 		y.line(4, "text_columns: %s # with values such as infinity, which typed columns cannot hold", list(db.TextColumns...))
