@@ -287,7 +287,8 @@ func (m *migrator) alteredByHand(ctx context.Context) bool {
 
 func (m *migrator) keepsDeleted() bool {
 	k, _ := sinks.KeyingOf(m.sink.Options)
-	return k.IgnoreDeletes
+	source, ok := m.Config.Source.Options.(interface{ DeleteMarker() string })
+	return k.IgnoreDeletes || ok && source.DeleteMarker() != ""
 }
 
 // inspectReplacement completes the job. expired has the tables of which raw may lack records of the current epoch.

@@ -162,6 +162,8 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 		return t.add(ctx, f, envelope.Change{Op: 't'})
 	case m.Kind == pgoutput.Insert:
 		return t.add(ctx, f, envelope.Change{Op: 'c', After: m.New})
+	case m.Kind == pgoutput.Delete && t.filter.marks:
+		return t.add(ctx, f, f.markDeleted(m.Old))
 	case m.Kind == pgoutput.Delete:
 		return t.add(ctx, f, envelope.Change{Op: 'd', Before: m.Old})
 	case !m.HasOld:

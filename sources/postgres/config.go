@@ -39,6 +39,7 @@ type Config struct {
 
 	ExcludeTables  []string `yaml:"exclude_tables" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.tmp_*]" doc:"Tables to leave out, as names or patterns."`
 	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly."`
+	Deletes        string   `yaml:"deletes" default:"apply" enum:"apply|mark" example:"#mark" doc:"With mark, every table gets the column __deleted, and a delete becomes an update that sets it. Replicas then keep the row until its table is truncated or copied again."`
 }
 
 // errBadDSN replaces the driver's error, which quotes the DSN.

@@ -116,6 +116,8 @@ func (p *publication) problem(t *catalog.Table) error {
 	}
 	unpublished := slices.IndexFunc(t.Columns, func(c catalog.Column) bool { return !p.sends(t, c) && slices.Contains(t.Key, c.Name) })
 	switch {
+	case p.config.marksDeletes() && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Name == marker.Name && !c.Marker }):
+		return fmt.Errorf("table %s has a column %s, which deletes: mark would add; rename it", t.Name, marker.Name)
 	case unpublished >= 0:
 		return fmt.Errorf("the key of table %s has the column %s, which is generated or not published, so its rows cannot be identified", t.Name, t.Columns[unpublished].Name)
 	case t.Member != "":

@@ -62,6 +62,11 @@ func (c *Config) tables(ctx context.Context, db *catalog.DB, names ...string) ([
 			}
 		}
 	}
+	for i := range tables {
+		if t := &tables[i]; c.marksDeletes() {
+			t.Columns, t.Filled = append(t.Columns, marker), append(t.Filled, marker.Name)
+		}
+	}
 	return tables, err
 }
 
@@ -90,16 +95,23 @@ type columnFilter struct {
 	entries []string // see Config.ExcludeColumns
 	tables  []catalog.Table
 	omitted map[uint32][]int // positions in each table's messages
+	marks   bool             // it also adds the marker of deleted rows
 }
 
 func (c *Config) columnFilter(tables []catalog.Table) columnFilter {
-	return columnFilter{c.ExcludeColumns, tables, map[uint32][]int{}}
+	return columnFilter{c.ExcludeColumns, tables, map[uint32][]int{}, c.marksDeletes()}
 }
 
 func (f *columnFilter) apply(m *pgoutput.Message) {
-	if len(f.entries) == 0 {
-		return
+	if len(f.entries) > 0 {
+		f.exclude(m)
 	}
+	if f.marks {
+		addMarker(m)
+	}
+}
+
+func (f *columnFilter) exclude(m *pgoutput.Message) {
 	switch r := m.Relation; m.Kind {
 	case pgoutput.Describe:
 		if i := slices.IndexFunc(f.tables, func(t catalog.Table) bool { return t.OID == r.OID }); i >= 0 {

@@ -25,6 +25,7 @@ func TestPostgresTablesComeAndGo_Long(t *testing.T) {
 			"a locked table waits alone": publishesBesideALock,
 			"without owning the tables":  followsWithoutOwnership,
 			"excluded columns":           excludesColumns,
+			"marked deletes":             marksDeletes,
 			"timeouts":                   appliesTimeouts,
 		} {
 			t.Run(fmt.Sprintf("version 18 %v/%s", version18, name), func(t *testing.T) {
@@ -137,4 +138,39 @@ func appliesTimeouts(t *testing.T, server *servers.PostgresServer) {
 	if got := b.value("TABLE seen"); got != "10min 0" {
 		t.Errorf("wal_sender_timeout and transaction_timeout are %s", got)
 	}
+}
+
+func marksDeletes(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+"CREATE TABLE whole (LIKE items INCLUDING ALL); ALTER TABLE whole REPLICA IDENTITY FULL; INSERT INTO whole TABLE items", "public.*")
+	b.options["migrations"], b.options["copy_mode"] = "follow", "replace"
+	b.logEvents()
+	s, lake := &b.node.Streams[0], harness.Dir(t)
+	s.Sinks = append(s.Sinks, harness.Sink{Name: "lake", Other: map[string]any{"delta": map[string]any{"to": "file://" + lake + "/{topic}", "keep": "latest"}}})
+	b.twgd(0, "run --once")
+	b.options["deletes"] = "mark"
+	b.twgd(0, "run --once --strict")
+	for _, sql := range []string{
+		"INSERT INTO %[1]s VALUES (3, 'c'), (4, 'd'); DELETE FROM %[1]s WHERE id < 4; INSERT INTO %[1]s VALUES (2, 'again'); UPDATE %[1]s SET id = 5 WHERE id = 4",
+		"ALTER TABLE %[1]s RENAME name TO title; ALTER TABLE %[1]s ADD note text",
+	} {
+		b.exec(fmt.Sprintf(sql, "items") + ";" + fmt.Sprintf(sql, "whole"))
+		b.twgd(0, "run --once --strict")
+	}
+	const row = "concat_ws(' ', id, title, CASE WHEN __deleted THEN 'deleted' WHEN NOT __deleted THEN 'exists' END)"
+	for _, table := range []string{"public.items", "public.whole"} {
+		var inLake []string
+		harness.Must(t, servers.DeltaPython(t.Context(), queryDelta, nil, &inLake, lake+"/"+table, row))
+		for _, got := range [][]string{inLake, harness.Query[string](t, b.replica, fmt.Sprintf("SELECT %s FROM %q", row, table))} {
+			if slices.Sort(got); strings.Join(got, ", ") != "1 a deleted, 2 again exists, 3 c deleted, 5 d exists" {
+				t.Errorf("a replica of %s has %q", table, got)
+			}
+		}
+		if got := harness.Query[int](t, b.replica, fmt.Sprintf("SELECT id FROM events.%q WHERE __deleted ORDER BY id", table)); !slices.Equal(got, []int{1, 2, 3}) {
+			t.Errorf("the history of %s marks %v", table, got)
+		}
+	}
+	b.twgd(0, "audit --values")
+	b.twgd(0, "audit --end-to-end")
+	harness.Exec(t, b.replica, `UPDATE "public.items" SET __deleted = false`)
+	b.twgd(3, "audit --end-to-end", "2 keys differ")
 }

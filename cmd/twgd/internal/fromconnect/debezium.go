@@ -45,7 +45,9 @@ func (c *connector) convertPostgresSource() {
 	c.convertSlot(source)
 	c.convertTableLists(source)
 	c.convertColumnLists(source)
-	c.convertSourceTransforms()
+	source.set("migrations", "follow")
+	source.set("copy_mode", "replace")
+	c.convertSourceTransforms(source)
 	if skipped := c.list("skipped.operations"); len(skipped) > 0 && skipped[0] != "none" {
 		c.note(Unsupported, "skipped.operations", "twgd reads all operations of the publication; see its option publish")
 	}
@@ -116,12 +118,18 @@ func (c *connector) convertSlot(source *tree) {
 }
 
 // convertSourceTransforms refuses a transform that may change values or drop records, which raw would then have.
-func (c *connector) convertSourceTransforms() {
+func (c *connector) convertSourceTransforms(source *tree) {
 	for _, alias := range c.list("transforms") {
 		t := step{connector: c, alias: alias, prefix: "transforms." + alias + "."}
 		switch key := t.prefix + "type"; c.class(key) {
 		case "ExtractNewRecordState", "UnwrapFromEnvelope":
 			c.note(Unneeded, key, "typed sinks get the row's columns")
+			mode := c.first(t.prefix+"delete.tombstone.handling.mode", t.prefix+"delete.handling.mode")
+			if deletes := strings.ToLower(c.get(mode)); strings.HasPrefix(deletes, "rewrite") {
+				source.set("deletes", "mark")
+			} else if deletes == "drop" {
+				c.note(Action, mode, "give replicas deletes: ignore, if they must keep deleted rows")
+			}
 		case "RegexRouter", "ByLogicalTableRouter":
 			c.note(Unsupported, key, "topics are named schema.table; give a sink rename_topic")
 		case "OpenLineage":

@@ -57,7 +57,9 @@ func (db *DB) Access(ctx context.Context, t *Table) (*Access, error) {
 func (db *DB) Unaltered(ctx context.Context, a *Access, leaves []Leaf) (bool, error) {
 	var versions []string
 	for _, c := range a.Table.Columns {
-		versions = append(versions, c.Version)
+		if !c.Marker {
+			versions = append(versions, c.Version)
+		}
 	}
 	var sql strings.Builder
 	fmt.Fprintf(&sql, `SELECT WHERE pg_postmaster_start_time() = %s AND to_regclass(%s) = %[3]d::oid AND '{%s}' =

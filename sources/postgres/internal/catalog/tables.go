@@ -65,6 +65,7 @@ type Column struct {
 	Generated string   // s for stored, v for virtual, or empty
 	Published bool
 	Excluded  bool // the server sends it, but the configuration has cleared Published
+	Marker    bool // the configuration has added it, and it is false in all rows
 	Readable  bool
 }
 
@@ -124,8 +125,12 @@ func (t *Table) Only() string {
 // Select returns the query for the published rows and columns.
 func (t *Table) Select() string {
 	var names []string
-	for _, c := range t.Relation().Columns {
-		names = append(names, Identifier(c.Name))
+	for _, c := range t.Columns {
+		if c.Marker {
+			names = append(names, "false AS "+Identifier(c.Name))
+		} else if c.Published {
+			names = append(names, Identifier(c.Name))
+		}
 	}
 	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + t.Only()
 	if t.Filter != "" {

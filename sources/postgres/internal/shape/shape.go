@@ -165,7 +165,7 @@ func (s *Shape) columnChange(t *catalog.Table, w Witness) string {
 			return fmt.Sprintf("column %s was added, and the table rewritten", c.Name)
 		case !known && s.Expects(c.Name):
 			return fmt.Sprintf("column %s was dropped and added again", c.Name)
-		case !known && c.Number > width:
+		case !known && c.Number > width && !c.Marker:
 			return fmt.Sprintf("column %s was added after another was added and dropped", c.Name)
 		case !known:
 		case old.Hidden:

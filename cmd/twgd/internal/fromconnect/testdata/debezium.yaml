@@ -3,7 +3,6 @@
 # No equivalent in twgd:
 #   column.mask.hash.SHA-256: these columns are excluded instead; a derived table can mask or shorten them, but raw then has their values
 #   decimal.handling.mode: a numeric with a precision is a decimal
-#   transforms.unwrap.delete.tombstone.handling.mode
 #
 # Before the first start:
 #   database.sslrootcert: add sslrootcert to the DSN, as a PEM file
@@ -33,5 +32,8 @@ streams:
         tables: [billing.*, public.*]
         exclude_tables: [public.tmp_*]
         exclude_columns: ['*.*.email', public.users.password, public.users.token]
+        migrations: follow
+        copy_mode: replace
+        deletes: mark
     raw:
       to: file:///var/lib/twgd/raw
