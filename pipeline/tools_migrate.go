@@ -45,6 +45,21 @@ func (t *migratedTopic) pending() bool { return t != nil && t.state.Revision != 
 // needsCopy reports whether the replica's rows are those of an earlier epoch.
 func (t *migratedTopic) needsCopy() bool { return t.pending() && t.state.Revision < t.Epoch }
 
+// onlyResized reports whether the records are decoded as before.
+func (t *migratedTopic) onlyResized() bool { return t.Decoded <= t.state.Revision }
+
+// withNewDefaults returns the definition without the defaults that the replica's rows have.
+func (t *migratedTopic) withNewDefaults() *tabledef.Table {
+	out := *t.Table
+	out.Columns = slices.Clone(t.Columns)
+	for i, c := range out.Columns {
+		if c.Default != nil && c.Default.Revision <= t.state.Revision {
+			out.Columns[i].Default = nil
+		}
+	}
+	return &out
+}
+
 // withMigrator calls f for the table of a topic, unless that has its definition. The topic's commits must have ended.
 func (s *RawReader) withMigrator(ctx context.Context, sink, topic string, q rebuildRequest, readOnly bool, f func(*migrator) error) error {
 	q.Topic, q.Migrates, q.Reopen, q.AllowRejects = topic, true, nil, q.AllowLoss
@@ -104,8 +119,12 @@ func (m *migrator) describe(ctx context.Context) error {
 	if j.Goal.Reshaped && m.opt.InNode {
 		return cannotFollow("from or unnest was added or removed; run `twgd apply`")
 	}
-	m.change = ability.Migration{Topic: t.Topic, Shape: j.Goal.Columns[t.Topic], Table: t.Table}
+	m.change = ability.Migration{Topic: t.Topic, Shape: j.Goal.Columns[t.Topic], Table: t.withNewDefaults()}
 	m.rekeyed = t.Rekeyed > t.state.Revision
+	if j.Table.Derives() && t.onlyResized() {
+		m.change.Table = &tabledef.Table{}
+		return nil
+	}
 	if j.Table.Derives() {
 		m.change.Table, m.change.Retyped = &tabledef.Table{Dropped: t.Obsolete()}, j.Goal.Retyped
 		m.change.Table.Dropped = slices.DeleteFunc(m.change.Table.Dropped, func(name string) bool {
@@ -144,7 +163,7 @@ func (m *migrator) checkShared() error {
 	t := m.change.Table
 	for _, p := range m.partitions {
 		other := m.topics[p.Topic]
-		if other == nil {
+		if other == nil || m.topics[t.Topic].onlyResized() {
 			continue
 		}
 		for _, c := range other.Columns {
@@ -163,7 +182,8 @@ func (m *migrator) alter(ctx context.Context) (done bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	if !written || m.keepsRows() {
+	copying := m.checkCopied(ctx)
+	if !written && (copying == nil || sinks.KindOf(copying) != sinks.Blocked) || m.keepsRows() {
 		if done, err = ability.Of(m.job.Sink).Migrator.Migrate(ctx, &m.change); err != nil {
 			return false, err
 		}
@@ -171,7 +191,7 @@ func (m *migrator) alter(ctx context.Context) (done bool, _ error) {
 	if done {
 		return true, m.finish(ctx, m.topics[m.opt.Topic])
 	}
-	return false, m.checkCopied(ctx)
+	return false, copying
 }
 
 // keepsRows reports whether the stored rows, with new names, types and defaults, are those that raw gives.
@@ -181,7 +201,7 @@ func (m *migrator) keepsRows() bool {
 		isDeclared := func(name string) bool { return declares(m.job.Values, name) }
 		return (c.Default != nil || c.Former != nil) && isDeclared(c.Name) || slices.ContainsFunc(c.Former, isDeclared)
 	})
-	return !t.needsCopy() && len(m.topics) == 1 && !m.job.Table.Derives() && !converted && m.job.Values.Evolve != "extra"
+	return t.onlyResized() || !t.needsCopy() && len(m.topics) == 1 && !m.job.Table.Derives() && !converted && m.job.Values.Evolve != "extra"
 }
 
 // noteEnds stores where the table's coverage ends before its first replacement, and reports whether it has any.
@@ -225,13 +245,16 @@ func (m *migrator) checkCopied(ctx context.Context) error {
 		if t != nil && t.Expired {
 			return errCopying
 		}
-		if !t.needsCopy() || checked[p.Topic] || head.Next == head.Genesis {
+		if !t.needsCopy() || checked[p.Topic] || head.Next == head.Genesis && t.Outdated == "" {
 			continue
 		}
 		checked[p.Topic] = true
-		cursor, err := m.Raw.Cursor(ctx, p, head)
-		if err != nil {
-			return err
+		var cursor string
+		if head.Next > head.Genesis {
+			var err error
+			if cursor, err = m.Raw.Cursor(ctx, p, head); err != nil {
+				return err
+			}
 		}
 		switch state, err := m.Config.Source.Options.(tabledef.Source).CopyOf(ctx, m.SourceStore(), t.Table, cursor); {
 		case err != nil:
@@ -239,7 +262,7 @@ func (m *migrator) checkCopied(ctx context.Context) error {
 		case state == tabledef.Unrequested:
 			return &sinks.Error{Kind: sinks.Blocked, Err: errCopying,
 				Reason: fmt.Sprintf("%v; run `twgd source copy %s %s -c FILE`", errCopying, m.Config.DisplayName(), termtext.ShellWord(p.Topic))}
-		case state == tabledef.Copying:
+		case state == tabledef.Copying && cursor != "": // the copy of an empty table may store no cursor
 			return errCopying
 		}
 	}

@@ -53,7 +53,7 @@ func KeySchema(fields []Field) string {
 func (t *Table) Schema(ofKeys bool) string {
 	var fields []Field
 	for _, c := range t.Columns {
-		if c.Key || !ofKeys {
+		if c.Key || !ofKeys && c.Avro != "" {
 			fields = append(fields, Field{Name: c.Name, Avro: c.Avro})
 		}
 	}

@@ -104,7 +104,7 @@ func (c *Catalog) Column(topic, name string) *Column {
 		tables = c.All()
 	}
 	for _, t := range tables {
-		if found := t.Column(name); found != nil && found.Name == name {
+		if found := t.Column(name); found != nil && found.Name == name && found.Avro != "" {
 			return found
 		}
 	}

@@ -21,7 +21,7 @@ type Observed struct {
 
 // Next returns the definition that follows t, or t itself. The caller sets Since and Outdated for a new epoch.
 func (t *Table) Next(o Observed) *Table {
-	s := successor{Table: *t, old: t}
+	s := successor{Table: *t, old: t, lenient: o.KeepDropped}
 	s.Sequence, s.OID, s.Columns, s.Dropped, s.Expired = t.Sequence+1, o.OID, nil, slices.Clone(t.Dropped), false
 	continued := map[*Column]bool{}
 	for _, c := range o.Columns {
@@ -53,6 +53,8 @@ func (t *Table) Next(o Observed) *Table {
 type successor struct {
 	Table
 	old     *Table
+	lenient bool   // a narrower text needs no epoch
+	resized string // a change of only an SQL type
 	revised string // why existing rows change
 	broken  string // why they must be read again
 }
@@ -66,12 +68,11 @@ func (s *successor) add(c Column, old *Column) {
 			c.Former, s.revised = append(c.Former, old.Name), fmt.Sprintf("column %s was renamed to %s", old.Name, c.Name)
 		}
 		if old.SQL != c.SQL || old.Avro != c.Avro {
-			c.Retyped, s.revised = s.Sequence, fmt.Sprintf("the type of column %s has changed", c.Name)
-		}
-		if !c.holds(*old) {
-			s.broken = s.revised
+			s.retype(&c, old)
 		}
 	case c.Default != nil:
+		c.Default = new(*c.Default)
+		c.Default.Revision = s.Sequence
 		s.revised = fmt.Sprintf("column %s was added with a default", c.Name)
 		if c.Default.Avro == "" {
 			s.broken = s.revised
@@ -83,11 +84,26 @@ func (s *successor) add(c Column, old *Column) {
 	s.Columns = append(s.Columns, c)
 }
 
+func (s *successor) retype(c, old *Column) {
+	c.Retyped = s.Sequence
+	switch cause := fmt.Sprintf("the type of column %s has changed", c.Name); {
+	case !c.holds(*old) && !(s.lenient && Holds("text", c.SQL) && Holds("text", old.SQL)):
+		s.broken = cause
+	case old.Avro != c.Avro:
+		s.revised = cause
+	default:
+		s.resized = cause
+	}
+}
+
 func (s *successor) drop(c Column, keep bool) {
 	if keep && !c.Key && !s.has(c.Name) {
 		c.Kept, c.Default, c.Former = true, nil, slices.Clone(c.Former)
 		s.Columns = append(s.Columns, c)
 		return
+	}
+	if c.Former != nil {
+		s.Renamed = append(slices.Clip(s.Renamed), append([]string{c.Name}, c.Former...))
 	}
 	s.Dropped, s.revised = append(append(s.Dropped, c.Name), c.Former...), fmt.Sprintf("column %s was dropped", c.Name)
 }
@@ -108,11 +124,18 @@ func (s *successor) releaseNames() {
 func (s *successor) finish() *Table {
 	if s.broken != "" {
 		s.Epoch = s.Sequence
-		for i := range s.Columns {
+		for i, c := range s.Columns {
 			s.Columns[i].Default = nil
+			if c.Avro == "" { // the copy has no values for it
+				s.drop(c, false)
+			}
 		}
+		s.Columns = slices.DeleteFunc(s.Columns, func(c Column) bool { return c.Avro == "" })
 	}
-	if cause := cmp.Or(s.broken, s.revised); cause != "" {
+	if s.broken+s.revised != "" {
+		s.Decoded = s.Sequence
+	}
+	if cause := cmp.Or(s.broken, s.revised, s.resized); cause != "" {
 		s.Revision, s.Cause = s.Sequence, cause
 	} else if s.OID == s.old.OID && reflect.DeepEqual(s.Columns, s.old.Columns) {
 		return s.old
@@ -128,14 +151,23 @@ var wider = map[string][]string{
 
 // holds reports whether c has each value of an earlier type unchanged, in PostgreSQL and in a decoded column.
 func (c *Column) holds(old Column) bool {
-	from, to := parseType(old.SQL), parseType(c.SQL)
-	switch isText := func(avro string) bool { return strings.Contains(avro, `"string"`) }; {
-	case old.SQL == c.SQL:
-		return old.Avro == c.Avro
-	case isText(old.Avro) != isText(c.Avro), from.name != to.name && !slices.Contains(wider[from.name], to.name):
+	isText := func(avro string) bool { return strings.Contains(avro, `"string"`) }
+	if to := parseType(c.SQL); old.SQL == c.SQL || isText(old.Avro) || isText(c.Avro) || to.name == "numeric" && (to.size < 0 || to.size > 38) {
+		return old.Avro == c.Avro && Holds(c.SQL, old.SQL)
+	}
+	return Holds(c.SQL, old.SQL)
+}
+
+// Holds reports whether one type of PostgreSQL has each value of another unchanged.
+func Holds(wide, narrow string) bool {
+	from, to := parseType(narrow), parseType(wide)
+	switch {
+	case from == to:
+		return true
+	case from.name != to.name && !slices.Contains(wider[from.name], to.name):
 		return false
 	case from.name == "numeric":
-		return from.size >= 0 && to.size >= from.size && to.scale == from.scale && (to.size <= 38 || old.Avro == c.Avro)
+		return to.size < 0 || from.size >= 0 && to.size >= from.size && to.scale == from.scale
 	case from.name == to.name && !strings.HasPrefix(from.name, "character varying") && !strings.HasPrefix(from.name, "time"):
 		return false
 	}
@@ -154,6 +186,8 @@ func parseType(text string) sqlType {
 	if m := modifier.FindStringSubmatch(text); m != nil {
 		t.size, _ = strconv.Atoi(m[1])
 		t.scale = m[2]
+	} else if strings.HasPrefix(text, "time") {
+		t.size = 6
 	}
 	return t
 }

@@ -21,10 +21,14 @@ type Table struct {
 
 	Columns []Column `json:"columns"`
 	Dropped []string `json:"dropped,omitempty"` // all names that dropped columns have had
+	// Renamed groups those by column, if it has had several.
+	Renamed [][]string `json:"renamed,omitempty"`
 
 	// Revision is the Sequence of the last change to existing rows, or 0. Cause describes that change.
 	Revision int    `json:"revision,omitempty"`
 	Cause    string `json:"cause,omitempty"`
+	// Decoded is the last Revision that changed more than limits of SQL types, which decoded rows do not have.
+	Decoded int `json:"decoded,omitempty"`
 	// Epoch is the last Revision whose rows cannot be computed from earlier records, and Rekeyed the last one with another key.
 	Epoch   int `json:"epoch,omitempty"`
 	Rekeyed int `json:"rekeyed,omitempty"`
@@ -39,8 +43,8 @@ type Table struct {
 type Column struct {
 	Number int    `json:"n"`
 	Name   string `json:"name"`
-	SQL    string `json:"sql"` // a built-in type of PostgreSQL
-	Avro   string `json:"avro"`
+	SQL    string `json:"sql"`  // a built-in type of PostgreSQL
+	Avro   string `json:"avro"` // empty for a Kept column whose type is unknown
 	Key    bool   `json:"key,omitempty"`
 
 	Former  []string `json:"former,omitempty"`  // its other names
@@ -51,9 +55,10 @@ type Column struct {
 
 // Default is the value of a column in the rows that are older than the column.
 type Default struct {
-	Text    string `json:"text"`
-	Avro    string `json:"avro"` // the type of Encoded; empty if the value is unknown
-	Encoded []byte `json:"encoded"`
+	Text     string `json:"text"`
+	Avro     string `json:"avro"` // the type of Encoded; empty if the value is unknown
+	Encoded  []byte `json:"encoded"`
+	Revision int    `json:"revision"` // that added the column
 }
 
 // EpochHeader has the Epoch of a record in decimal, unless that is 0.
@@ -104,6 +109,22 @@ func (t *Table) Obsolete() []string {
 	return names
 }
 
+// Synonyms returns the names of each column that has had several. t may be nil.
+func (t *Table) Synonyms() (groups [][]string) {
+	if t == nil {
+		return nil
+	}
+	for _, c := range t.Columns {
+		if c.Former != nil {
+			groups = append(groups, append([]string{c.Name}, c.Former...))
+		}
+	}
+	for _, names := range t.Renamed {
+		groups = append(groups, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return t.Column(name) != nil }))
+	}
+	return groups
+}
+
 // Key returns the sorted names of the key's columns.
 func (t *Table) Key() (names []string) {
 	for _, c := range t.Columns {
@@ -120,7 +141,7 @@ func (t *Table) Accepts(columns []Column) bool {
 	seen := map[*Column]bool{}
 	for _, c := range columns {
 		to := t.Column(c.Name)
-		if to == nil && !slices.Contains(t.Dropped, c.Name) || to != nil && (seen[to] || !to.holds(c)) {
+		if to == nil && !slices.Contains(t.Dropped, c.Name) || to != nil && (seen[to] || to.Avro != "" && !to.holds(c)) {
 			return false
 		}
 		seen[to] = true

@@ -47,6 +47,7 @@ func TestOnlyChangesThatRawCannotReproduceStartAnEpoch(t *testing.T) {
 		"2 a text; 3 b text > 2 b text; 3 a text":                 "2 2 2 []",
 		"2 a text > 2 key text":                                   "2 2 2 [a]",
 		"2 a integer > 2 a bigint > 2 a integer":                  "3 3 3 []",
+		"2 a time with time zone > 2 a time(6) with time zone":    "2 2 0 []",
 		"2 a smallint > 2 a bigint":                               "2 2 0 []",
 		"2 a character varying(5) > 2 a text":                     "2 2 0 []",
 		"2 a text > 2 a character varying(5)":                     "2 2 2 []",
@@ -80,6 +81,23 @@ func TestAKeptColumnNeedsNoRevisionUntilItsNameReturns(t *testing.T) {
 	}
 	if d = d.Next(Observed{Columns: columns("1 id integer; 3 a text"), KeepDropped: true}); d.Epoch != 3 || len(d.Columns) != 2 {
 		t.Errorf("after its return: %+v", d)
+	}
+}
+
+func TestADroppedColumnKeepsItsSynonyms(t *testing.T) {
+	d := (&Table{Columns: columns("1 id integer; 2 a text")}).Next(Observed{Columns: columns("1 id integer; 2 b text")}).Next(Observed{Columns: columns("1 id integer")})
+	if got := fmt.Sprint(d.Synonyms()); got != "[[b a]]" {
+		t.Errorf("the synonyms are %s", got)
+	}
+}
+
+func TestAColumnOfUnknownTypeStaysUntilTheNextEpoch(t *testing.T) {
+	d := &Table{Sequence: 1, Columns: append(columns("1 id integer"), Column{Name: "a", SQL: "text", Kept: true})}
+	if d.Next(Observed{Columns: columns("1 id integer"), KeepDropped: true, Logged: columns("0 id integer; 0 a bigint")}) != d {
+		t.Error("a change with the column needs another definition")
+	}
+	if next := d.Next(Observed{Columns: columns("1 id text"), KeepDropped: true}); !slices.Equal(next.Obsolete(), []string{"a"}) || len(next.Columns) != 1 {
+		t.Errorf("the next epoch has %+v", next)
 	}
 }
 

@@ -213,13 +213,7 @@ func (w *Worker) withFormerNames(ctx context.Context, m *matcher, topic string) 
 	if err := w.opt.Definitions.Refresh(ctx, 0); err != nil {
 		return nil, err
 	}
-	var synonyms [][]string
-	if t := w.opt.Definitions.Of(topic); t != nil {
-		for _, c := range t.Columns {
-			synonyms = append(synonyms, append([]string{c.Name}, c.Former...))
-		}
-	}
-	renamed := newMatcher(&Selection{Where: m.conditions}, synonyms...)
+	renamed := newMatcher(&Selection{Where: m.conditions}, w.opt.Definitions.Of(topic).Synonyms()...)
 	m.byTopic.Store(topic, renamed)
 	return renamed, nil
 }

@@ -41,11 +41,11 @@ func (v *Values) DefinedShape(ctx context.Context, p record.Partition, t *tabled
 	return shape, nil
 }
 
-// definedShape adds the columns of a definition to the stored ones, which only grow. After a revision, it returns
-// columns that are not stored, and have only what the definition has.
+// definedShape returns the stored columns with those of a definition, or after a revision only the latter. It stores
+// them only for an operator to accept, since other sinks get a column with its first record.
 func (d *BatchDecoder) definedShape(ctx context.Context, t *tabledef.Table) (*column.Shape, error) {
 	kept := columnsOf(d.Bucket, d.Stream, d.lacks.topic)
-	kept.dry = d.dry
+	kept.dry = d.dry || d.Evolve != "hold"
 	stored, err := kept.newest(ctx)
 	if err != nil {
 		return nil, err
@@ -65,6 +65,23 @@ func (d *BatchDecoder) definedShape(ctx context.Context, t *tabledef.Table) (*co
 	rules.Closed = false
 	shape, _ := (&column.Shape{Version: stored.Version}).Grow(writer, rules)
 	return shape, nil
+}
+
+// noteColumns adds the fields of a record's own schema to the stored columns, which a revised topic does not use.
+func (d *BatchDecoder) noteColumns(ctx context.Context, t *topic, s Schema) error {
+	if t.definition == nil || d.dry || d.Evolve == "hold" {
+		return nil
+	}
+	kept := columnsOf(d.Bucket, d.Stream, d.lacks.topic)
+	stored, err := kept.newest(ctx)
+	if err != nil {
+		return err
+	}
+	writer, rules, err := d.fields(stored, s)
+	if err == nil {
+		_, _, err = kept.grow(ctx, stored, writer, rules, false)
+	}
+	return err
 }
 
 // outdated reports whether the columns of a topic are those of an earlier definition.

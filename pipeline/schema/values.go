@@ -289,6 +289,9 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if err := d.applyDeclarations(ctx, kept, t, true); err != nil {
 		return d.ofColumns(err)
 	}
+	if err := d.noteColumns(ctx, t, s); err != nil {
+		return d.ofColumns(err)
+	}
 	current, _ := projected(t.definition, s)
 	writer, rules, err := d.valuesOf(t).fields(t.shape, current)
 	if err != nil {

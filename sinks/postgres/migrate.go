@@ -70,6 +70,8 @@ type alteration struct {
 	sink  *Sink
 	table *table // its others follows the statements
 	empty bool
+	// preempted means that a column was added by hand, and may lack the values of older rows.
+	preempted bool
 
 	script  string
 	renamed [][2]string // from and to; the first is empty for a new column
@@ -96,7 +98,7 @@ func (s *Sink) newAlteration(ctx context.Context, ss *session, m *ability.Migrat
 
 func (a *alteration) run(ctx context.Context) (done bool, _ error) {
 	a.planNames()
-	if !a.planDefaults() {
+	if !a.planDefaults() || a.preempted && !a.empty && !a.Verify && a.sink.opts.Create && a.table.owned {
 		return false, nil
 	}
 	types := a.planTypes()
@@ -133,6 +135,7 @@ func (a *alteration) planNames() {
 	}
 	for _, name := range a.Table.Obsolete() {
 		if old, ok := t.find(name); ok && !kept[old.name] && !reservedColumn(old.name) && a.sink.opts.Create {
+			a.preempted = a.preempted || a.Table.Column(name) != nil
 			a.script += alterSQL(t.name, "DROP "+quote(old.name))
 			delete(t.others, old.name)
 		}
@@ -150,7 +153,11 @@ func (a *alteration) noteNames(c tabledef.Column, now string) {
 func (a *alteration) planDefaults() bool {
 	for _, f := range a.Shape.Fields {
 		c := a.Table.Column(f.Name)
-		if _, exists := a.table.find(f.Name); exists || c == nil || c.Default == nil {
+		if c == nil || c.Default == nil {
+			continue
+		}
+		if _, exists := a.table.find(f.Name); exists {
+			a.preempted = true
 			continue
 		}
 		to, value := a.table.columnFor(f), literal(c.Default.Text)
@@ -169,6 +176,9 @@ func (a *alteration) planDefaults() bool {
 // planTypes returns the statements that widen columns.
 func (a *alteration) planTypes() (script string) {
 	for _, c := range a.table.migratedTypes(a.Migration) {
+		if !a.empty && a.isWideEnough(c) {
+			continue
+		}
 		step := "ALTER " + quote(c.column.name) + " TYPE " + c.to
 		if a.empty {
 			step += " USING " + quote(c.column.name) + "::text::" + c.to
@@ -176,6 +186,15 @@ func (a *alteration) planTypes() (script string) {
 		script, a.retyped = script+alterSQL(a.table.name, step), append(a.retyped, c.column.name)
 	}
 	return script
+}
+
+// isWideEnough reports whether a type that its owner has chosen, or that several tables share, can stay.
+func (a *alteration) isWideEnough(c retyping) bool {
+	have := c.column.sqlType
+	if a.table.sourceType(c.field) != "" {
+		return tabledef.Holds(have, c.to) && !tabledef.Holds(c.to, have)
+	}
+	return tabledef.Holds(have, c.to) || !a.Verify && tabledef.Holds("text", c.to) && !strings.Contains(have, "(")
 }
 
 // migratedTypes returns the changes of types. A column that twgd would not have created so gets the source's type.

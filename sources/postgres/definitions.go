@@ -28,7 +28,7 @@ func (c *Config) CopyOf(ctx context.Context, store tabledef.Store, t *tabledef.T
 		return tabledef.Copying, err
 	}
 	switch state, read := m.Tables[t.Topic]; {
-	case read && state.Copy == t.Outdated && state.Stale != "" && !state.Automatic:
+	case read && state.Copy == t.Outdated && (state.Uncopied || state.Stale != "" && !state.Automatic):
 		return tabledef.Unrequested, nil
 	case at.Copy == t.Outdated, at.Copying, read && state.needsCopy(at):
 		return tabledef.Copying, nil
@@ -45,6 +45,9 @@ func (s *session) define(ctx context.Context, before map[string]tableState) erro
 	for _, t := range changed {
 		if t.Epoch == t.Sequence {
 			t.Since, t.Outdated = uint64(s.inspected), s.logs[t.Topic].cursor.Copy
+			if state := before[t.Topic]; state.Uncopied { // its log may be empty
+				t.Outdated = state.Copy
+			}
 		}
 		t.Since = min(t.Since, uint64(s.inspected))
 		if err := s.definitions.Add(ctx, *t); errors.Is(err, fs.ErrExist) {
@@ -105,7 +108,22 @@ func firstDefinition(t *catalog.Table, now tabledef.Observed, state tableState) 
 	if !slices.Equal(state.Shape.Key, t.Key) {
 		first.Rekeyed, first.Epoch, first.Cause = 1, 1, "its key has changed"
 	}
-	first.Revision = first.Epoch
+	first.Revision, first.Decoded = first.Epoch, first.Epoch
+	earlier := slices.Clone(state.Shape.Dropped)
+	for _, c := range state.Shape.Columns {
+		if !c.Hidden {
+			earlier = append(earlier, c.Name)
+		}
+	}
+	for _, name := range earlier { // which replicas still have
+		switch {
+		case first.Column(name) != nil:
+		case first.Epoch != 0:
+			first.Dropped = append(first.Dropped, name)
+		default:
+			first.Columns = append(first.Columns, tabledef.Column{Name: name, SQL: "text", Kept: true})
+		}
+	}
 	return first
 }
 

@@ -34,15 +34,17 @@ func TestReplicasFollowDefinitions_Long(t *testing.T) {
 	for _, version18 := range []bool{false, true} {
 		server := logicalServer(t, version18, nil)
 		for name, test := range map[string]func(*testing.T, *servers.PostgresServer){
-			"in all sinks":         func(t *testing.T, s *servers.PostgresServer) { followsEachMigration(t, s, true) },
-			"with default options": func(t *testing.T, s *servers.PostgresServer) { followsEachMigration(t, s, false) },
-			"built-in types":       keepsBuiltInTypes,
-			"unusual values":       keepsRowsWithUnusualValues,
-			"or block one table":   blocksWhatCannotFollow,
-			"derived tables":       migratesDerivedTables,
-			"shared table":         migratesASharedTable,
-			"in a cluster":         migratesInACluster,
-			"after retention":      copiesWhatRawNoLongerHas,
+			"in all sinks":          func(t *testing.T, s *servers.PostgresServer) { followsEachMigration(t, s, true) },
+			"with default options":  func(t *testing.T, s *servers.PostgresServer) { followsEachMigration(t, s, false) },
+			"built-in types":        keepsBuiltInTypes,
+			"unusual values":        keepsRowsWithUnusualValues,
+			"or block one table":    blocksWhatCannotFollow,
+			"columns added by hand": fillsColumnsAddedByHand,
+			"without a first copy":  asksForACopyOfAnUncopiedTable,
+			"derived tables":        migratesDerivedTables,
+			"shared table":          migratesASharedTable,
+			"in a cluster":          migratesInACluster,
+			"after retention":       copiesWhatRawNoLongerHas,
 		} {
 			if version18 && name != "in all sinks" && name != "built-in types" {
 				continue
@@ -336,6 +338,28 @@ func blocksWhatCannotFollow(t *testing.T, server *servers.PostgresServer) {
 	b.awaitAudit()
 }
 
+func fillsColumnsAddedByHand(t *testing.T, server *servers.PostgresServer) {
+	b := layMirror(t, server, items, "public.items")
+	b.twgd(0, "run --once --strict")
+	for replica, source := range map[string]string{"ADD flag boolean": "ADD flag boolean DEFAULT false", "ADD title text": "RENAME name TO title"} {
+		harness.Exec(t, b.replica, "ALTER TABLE items "+replica)
+		b.exec("ALTER TABLE items " + source)
+		b.twgd(0, "run --once --strict")
+		b.mirrors("public.items")
+	}
+}
+
+func asksForACopyOfAnUncopiedTable(t *testing.T, server *servers.PostgresServer) {
+	b := layMirror(t, server, items, "public.items")
+	b.options["copy"] = false
+	b.twgd(0, "run --once --strict")
+	b.exec("INSERT INTO items VALUES (3); ALTER TABLE items ALTER id TYPE text")
+	b.twgd(1, "run --once", "twgd source copy s public.items")
+	b.twgd(0, "source copy s public.items")
+	b.twgd(0, "run --once --strict")
+	b.mirrors("public.items")
+}
+
 func migratesDerivedTables(t *testing.T, server *servers.PostgresServer) {
 	b := layPostgres(t, server, items+"ALTER TABLE items ADD n int DEFAULT 1", "public.items")
 	b.options["migrations"] = "follow"
@@ -374,6 +398,7 @@ func migratesInACluster(t *testing.T, server *servers.PostgresServer) {
 	b := layMirror(t, server, "CREATE TABLE busy (id int PRIMARY KEY, n int, a int); INSERT INTO busy SELECT i, 0, i FROM generate_series(1, 200) i", "public.busy")
 	lakes, stream := b.withLakes(), &b.node.Streams[0]
 	stream.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
+	stream.Sinks[2].Other["delta"].(map[string]any)["shared"] = true
 	nodes := []*harness.Node{suite.Node(t, "n0", *stream), suite.Node(t, "n1", *stream), suite.Node(t, "n2", *stream)}
 	harness.Gather(t, nodes)
 	for _, n := range nodes {

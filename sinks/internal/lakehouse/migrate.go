@@ -52,7 +52,7 @@ func (f *Front) Migrate(ctx context.Context, m *ability.Migration) (done bool, _
 	}
 	for _, field := range m.Shape.Fields {
 		c := m.Table.Column(field.Name)
-		if c != nil && (c.Default != nil || len(c.Former) > 0) && !have.Has(field.Name) || f.shared.checkType(m, have, field) != nil {
+		if c != nil && (c.Default != nil || len(c.Former) > 0 && !have.Has(field.Name)) || f.shared.checkType(m, have, field) != nil {
 			return false, nil
 		}
 	}
