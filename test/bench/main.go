@@ -57,7 +57,7 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"background", measureBackground}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
