@@ -20,7 +20,7 @@ import (
 )
 
 // generatedStream runs a command that prints a configuration, and returns the source and the sinks of its stream.
-func (b *pgBed) generatedStream(stdin string, args ...string) (source map[string]any, sinks []map[string]any) {
+func (b *pgBed) generatedStream(stdin string, args ...string) (source map[string]any, sinks []harness.Sink) {
 	b.Helper()
 	var stderr strings.Builder
 	cmd := b.node.Command(args...)
@@ -32,7 +32,7 @@ func (b *pgBed) generatedStream(stdin string, args ...string) (source map[string
 	var config struct {
 		Streams []struct {
 			Source struct{ Postgres map[string]any }
-			Sinks  []map[string]any
+			Sinks  []harness.Sink
 		}
 	}
 	harness.Must(b, yaml.Unmarshal(out, &config))
