@@ -130,6 +130,7 @@ func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
 	if !s.opt.Recover {
 		guard.Go(ctx, &reporting, func() { o.scan(ctx) })
 	}
+	<-ctx.Done() // even without agents, or the nodes would hand the role around
 }
 
 // BacklogStatus is what a sink is behind with: what recovery has left to do for it or, on a node whose

@@ -195,10 +195,13 @@ func followsEachMigration(t *testing.T, server *servers.PostgresServer, mirror b
 	b.twgd(0, "run --once --strict")
 	run("unused", "^ ALTER a TYPE text, DROP b, ADD d int DEFAULT 1; ^ RENAME c TO e")
 	for pass := range 2 {
-		for name, c := range definitionChanges {
-			run(name, []string{"DELETE FROM @ WHERE id = 3; " + c.first, c.second}[pass])
+		for names := range slices.Chunk(slices.Sorted(maps.Keys(definitionChanges)), 3) { // each command has a time limit
+			for _, name := range names {
+				c := definitionChanges[name]
+				run(name, []string{"DELETE FROM @ WHERE id = 3; " + c.first, c.second}[pass])
+			}
+			b.twgd(0, "run --once")
 		}
-		b.twgd(0, "run --once")
 		compare(b, tables...)
 		b.inLakes(lakes, mirror, tables...)
 	}
