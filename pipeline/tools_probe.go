@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/sample"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -192,7 +193,14 @@ func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, ra
 	if err != nil {
 		return nil, err
 	}
+	definitions := s.definitions(raw)
+	if err := definitions.Load(ctx); err != nil {
+		return nil, err
+	}
 	for _, p := range topics {
+		if migration.Follows(sink) && definitions.Of(p.Topic).Revised() != 0 { // it does not have the stored columns; see probeRecords
+			continue
+		}
 		var shape *column.Shape
 		if derived != "" {
 			shape, err = s.tableShape(ctx, derived, p)
