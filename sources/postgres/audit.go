@@ -76,7 +76,7 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 // StaleTables implements sources.TableSource. It also finds the changes that no node has seen yet.
 func (c *Config) StaleTables(ctx context.Context, store sources.Store) (out []string, err error) {
 	err = c.inspect(ctx, store, func(db *catalog.DB, tables []catalog.Table, m *mark) error {
-		p, err := c.review(ctx, db, tables)
+		p, err := c.review(ctx, db, tables, m.Excluded)
 		if err != nil {
 			return err
 		}

@@ -71,12 +71,15 @@ func (s *session) follow(ctx context.Context) error {
 }
 
 func (s *session) translator() translator {
-	t := translator{tables: map[uint32]*followed{}, filter: s.config.columnFilter(s.tables), outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
+	t := translator{tables: map[uint32]*followed{}, filter: s.columnFilter(), outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
 	for _, table := range s.tables {
 		state, l := s.mark.Tables[table.Name], s.logs[table.Name]
 		f := &followed{tableLog: l, name: table.Name, key: table.Key, copy: state.Copy, shape: state.expected(), muted: !state.followed(l.cursor)}
 		if state.startsCopy(l.cursor) {
 			f.copy, f.shape = l.cursor.Copy, nil
+		}
+		if state.Uncopied && l.cursor.LSN < state.Resumed { // no copy will record the gap
+			l.gap, l.cursor = state.Gap, cursor{OID: state.OID, Copy: state.Copy, LSN: state.Resumed}
 		}
 		t.tables[table.OID] = f
 	}
@@ -124,7 +127,7 @@ func (s *session) replan(ctx context.Context, states map[string]tableState, curs
 	if err != nil {
 		return nil, 0, err
 	}
-	published, err := s.config.readPublication(ctx, db)
+	published, err := s.config.readPublication(ctx, db, s.mark.Excluded)
 	if err != nil {
 		return nil, 0, err
 	}

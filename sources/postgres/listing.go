@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -58,7 +59,18 @@ func (o *origin) list(ctx context.Context) (p publication, err error) {
 		retained = slot.Retained
 	}
 	o.deps.Measure(sources.GaugeRetainedBytes, float64(retained))
-	if p, err = o.config.readPublication(ctx, db); err != nil {
+	o.hasSlot.Store(slot != nil)
+	var excluded exclusions
+	if len(o.config.ExcludeColumns) > 0 {
+		m, err := readMark(ctx, o.deps.Store)
+		if err != nil {
+			return p, err
+		}
+		if m != nil {
+			excluded = m.Excluded
+		}
+	}
+	if p, err = o.config.readPublication(ctx, db, excluded); err != nil {
 		return p, err
 	}
 	return p, p.empty()
@@ -81,6 +93,9 @@ func (o *origin) relist(names []string) (left bool) {
 // admit fails a waiting reader if its table is stopped, and otherwise ends the session that lacks it. The lock is held.
 func (o *origin) admit(r *reader) {
 	if err := o.stopped[r.table]; err != nil {
+		if len(o.listed) == 0 && o.hasSlot.Load() {
+			err = fmt.Errorf("every table is stopped, so replication slot %s does not advance and the server retains WAL: %w", o.config.Slot, err)
+		}
 		r.err = err
 		close(r.over)
 		delete(o.waiting, r.table)

@@ -31,6 +31,9 @@ type mark struct {
 	// Horizon is a catalog.DB.Horizon at which the tables had their shapes, or 0.
 	Horizon uint32                `json:"horizon"`
 	Tables  map[string]tableState `json:"tables"`
+	// Stopped has the last states of the selected tables whose changes are being skipped.
+	Stopped  map[string]tableState `json:"stopped,omitempty"`
+	Excluded exclusions            `json:"excluded,omitempty"`
 
 	sequence uint64   // of the last attempt to store it
 	obsolete []string // names to delete after the next one is stored
@@ -48,6 +51,8 @@ type tableState struct {
 	Automatic bool `json:"automatic,omitempty"`
 	// Gap is recorded before the copy.
 	Gap string `json:"gap,omitempty"`
+	// Resumed is where the log of an uncopied table continues after Gap.
+	Resumed pgoutput.LSN `json:"resumed,omitzero"`
 	// Stale says how rows have changed without events since the last complete copy.
 	Stale string      `json:"stale,omitempty"`
 	Shape shape.Shape `json:"shape"`
@@ -77,7 +82,7 @@ func (t *tableState) expected() *shape.Shape {
 
 // pendingGap returns Gap unless the log has it.
 func (t *tableState) pendingGap(c cursor) string {
-	if c.Copy == t.Copy {
+	if c.Copy == t.Copy && c.LSN >= t.Resumed {
 		return ""
 	}
 	return t.Gap

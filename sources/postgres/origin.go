@@ -32,6 +32,7 @@ type origin struct {
 	running sync.WaitGroup
 
 	pinned   atomic.Bool // a table is being copied in one snapshot
+	hasSlot  atomic.Bool // at the last listing
 	progress atomic.Pointer[map[string]tablecopy.Progress]
 
 	// Only the current session uses these.

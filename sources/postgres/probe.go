@@ -25,7 +25,7 @@ func (c *Config) readSetup(ctx context.Context, server server) (s setup, err err
 	}
 	defer hangUp(db.Conn)
 	if s.slot, err = db.Slot(ctx, c.Slot); err == nil {
-		s.publication, err = c.readPublication(ctx, db)
+		s.publication, err = c.readPublication(ctx, db, nil)
 	}
 	return s, err
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,24 +19,26 @@ type publication struct {
 	options *catalog.Publication // nil if it does not exist
 	server  *catalog.Server
 
+	excluded exclusions // nil if the mark is not known
+
 	selected []catalog.Table  // those that exist
 	tables   []catalog.Table  // those that can be read
 	stopped  map[string]error // why the others cannot, including named tables that do not exist
 }
 
-func (c *Config) readPublication(ctx context.Context, db *catalog.DB) (publication, error) {
+func (c *Config) readPublication(ctx context.Context, db *catalog.DB, excluded exclusions) (publication, error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
 	selected, err := c.tables(ctx, db)
 	if err != nil {
 		return publication{}, err
 	}
-	return c.review(ctx, db, selected)
+	return c.review(ctx, db, selected, excluded)
 }
 
 // review divides the selected tables into readable and stopped ones.
-func (c *Config) review(ctx context.Context, db *catalog.DB, selected []catalog.Table) (p publication, err error) {
-	p = publication{config: c, version: db.Version, selected: selected, stopped: map[string]error{}}
+func (c *Config) review(ctx context.Context, db *catalog.DB, selected []catalog.Table, excluded exclusions) (p publication, err error) {
+	p = publication{config: c, version: db.Version, excluded: excluded, selected: selected, stopped: map[string]error{}}
 	if p.options, err = db.Publication(ctx, c.Publication); err != nil {
 		return p, err
 	}
@@ -90,9 +93,10 @@ func walLevelError(s *catalog.Server) error {
 // problems returns the reasons why tables cannot be published or read, apart from privileges.
 func (p *publication) problems() map[string]error {
 	all, exists := map[string]error{}, map[string]bool{}
+	stray := p.strayEntries()
 	for i := range p.selected {
 		t := &p.selected[i]
-		switch err := p.problem(t); {
+		switch err := cmp.Or(p.exposure(t, stray), p.problem(t)); {
 		case exists[t.Name]:
 			all[t.Name] = fmt.Errorf("two tables have the name %s; rename one", t.Name)
 		case err != nil && !slices.Contains(p.config.Tables, t.Name):

@@ -19,24 +19,24 @@ type unpublishedError struct{ error }
 
 func isUnpublished(err error) bool { return errors.As(err, new(unpublishedError)) }
 
-// publish adds the session's tables to the publication, and returns the readable tables with its OID. If one of the
+// publish adds the session's tables to the publication, and returns it. If one of the
 // session's tables cannot be read, it stops that table and ends the session.
-func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) {
+func (s *session) publish(ctx context.Context, excluded exclusions) (*publication, error) {
 	missing := func(t catalog.Table) bool { return t.Member == "" && s.logs[t.Name] != nil }
 	for {
-		p, err := s.config.readPublication(ctx, s.db)
+		p, err := s.config.readPublication(ctx, s.db, excluded)
 		if err == nil {
 			err = p.empty()
 		}
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 		if s.stopTables(p.stopped) {
-			return nil, 0, driver.ErrReopen
+			return nil, driver.ErrReopen
 		}
 		if p.options == nil {
 			if err := s.db.Exec(ctx, p.statement()); err != nil {
-				return nil, 0, fmt.Errorf("%s: %w", p.statement(), err)
+				return nil, fmt.Errorf("%s: %w", p.statement(), err)
 			}
 			continue
 		}
@@ -44,7 +44,7 @@ func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) 
 			if text := p.omission(); text != "" {
 				s.deps.Log.Warn("some changes are not published", "cause", text)
 			}
-			return p.tables, p.options.OID, nil
+			return &p, nil
 		}
 		for _, t := range p.tables {
 			if !missing(t) {
@@ -56,7 +56,7 @@ func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) 
 				s.stopTables(map[string]error{t.Name: err})
 			}
 			if err != nil {
-				return nil, 0, err
+				return nil, err
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (o *origin) addTable(ctx context.Context, db *catalog.DB, p *publication, t
 // publishAgain repeats a failed addTable, while the session reads the other tables.
 func (o *origin) publishAgain(ctx context.Context, name string) error {
 	return o.config.withDB(ctx, func(db *catalog.DB) error {
-		p, err := o.config.readPublication(ctx, db)
+		p, err := o.config.readPublication(ctx, db, nil)
 		if err != nil {
 			return err
 		}

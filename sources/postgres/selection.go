@@ -96,14 +96,19 @@ type columnFilter struct {
 	tables  []catalog.Table
 	omitted map[uint32][]int // positions in each table's messages
 	marks   bool             // it also adds the marker of deleted rows
+
+	// Commits before began may have excluded columns that are gone, and that no entry names any more.
+	excluded      exclusions
+	began, commit pgoutput.LSN
 }
 
-func (c *Config) columnFilter(tables []catalog.Table) columnFilter {
-	return columnFilter{c.ExcludeColumns, tables, map[uint32][]int{}, c.marksDeletes()}
+func (s *session) columnFilter() columnFilter {
+	return columnFilter{entries: s.config.ExcludeColumns, tables: s.tables, omitted: map[uint32][]int{}, marks: s.config.marksDeletes(),
+		excluded: s.mark.Excluded, began: s.began}
 }
 
 func (f *columnFilter) apply(m *pgoutput.Message) {
-	if len(f.entries) > 0 {
+	if len(f.entries)+len(f.excluded) > 0 {
 		f.exclude(m)
 	}
 	if f.marks {
@@ -113,6 +118,8 @@ func (f *columnFilter) apply(m *pgoutput.Message) {
 
 func (f *columnFilter) exclude(m *pgoutput.Message) {
 	switch r := m.Relation; m.Kind {
+	case pgoutput.Begin:
+		f.commit = m.LSN
 	case pgoutput.Describe:
 		if i := slices.IndexFunc(f.tables, func(t catalog.Table) bool { return t.OID == r.OID }); i >= 0 {
 			f.omitted[r.OID] = f.positions(&f.tables[i], r)
@@ -130,7 +137,8 @@ func (f *columnFilter) positions(t *catalog.Table, r *pgoutput.Relation) (omitte
 	for i, column := range r.Columns {
 		renamed := i < len(sent) && slices.Contains(f.entries, t.Name+"."+sent[i].Name) && !hasColumn(t, column.Name) &&
 			!slices.ContainsFunc(r.Columns, func(c pgoutput.Column) bool { return c.Name == sent[i].Name })
-		if renamed || matchesAny(f.entries, t.Name+"."+column.Name) {
+		remembered := f.commit < f.began && slices.Contains(f.excluded[t.Name].Columns, column.Name)
+		if renamed || remembered || matchesAny(f.entries, t.Name+"."+column.Name) {
 			omitted = append(omitted, i)
 		}
 	}

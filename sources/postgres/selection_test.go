@@ -38,3 +38,43 @@ func TestExcludedColumnsAreFoundInOlderAndNewerChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestATableStopsIfItsValuesAreExcludedUnderAnotherName(t *testing.T) {
+	table := func(oid uint32, name, column string, ancestors ...string) catalog.Table {
+		return catalog.Table{OID: oid, Name: name, Ancestors: ancestors, Parts: []catalog.Part{{OID: oid}}, Columns: []catalog.Column{{Name: column, Published: true}}}
+	}
+	users := catalog.Table{Name: "s.users", Parts: []catalog.Part{{OID: 1}, {OID: 2}}, Columns: []catalog.Column{{Name: "ssn", Excluded: true}}}
+	excluded := exclusions(nil).with([]catalog.Table{users}).with(nil)
+	for name, c := range map[string]struct {
+		entry string
+		table catalog.Table
+		stops bool
+	}{
+		"renamed":                  {"s.users.ssn", table(1, "s.t", "ssn"), true},
+		"renamed with its column":  {"s.users.ssn", table(1, "s.t", "number"), true},
+		"detached":                 {"*.users.ss*", table(2, "s.t", "ssn"), true},
+		"a partition":              {"*.users.ssn", table(3, "s.t", "ssn", "s.users"), true},
+		"misspelled":               {"s.tt.ssn", table(3, "s.t", "ssn"), true},
+		"without the column":       {"s.tt.ssn", table(3, "s.t", "id"), false},
+		"beside a dropped table":   {"s.users.ssn", table(3, "s.t", "ssn"), false},
+		"beside an excluded table": {"s.tmp.ssn", table(3, "s.t", "ssn"), false},
+		"no longer excluded":       {"*.*.token", table(1, "s.t", "ssn"), false},
+	} {
+		p := publication{config: &Config{ExcludeColumns: []string{c.entry}, ExcludeTables: []string{"s.tmp"}}, excluded: excluded, selected: []catalog.Table{c.table}}
+		if err := p.problems()["s.t"]; (err != nil) != c.stops {
+			t.Errorf("%s: the problem is %v", name, err)
+		}
+	}
+}
+
+func TestADroppedColumnStaysExcludedOnlyFromEarlierChanges(t *testing.T) {
+	f := columnFilter{tables: []catalog.Table{{OID: 1, Name: "s.t"}}, omitted: map[uint32][]int{}, excluded: exclusions{"s.t": {Columns: []string{"card"}}}, began: 10}
+	for commit, want := range map[pgoutput.LSN]int{9: 1, 10: 2} {
+		r := &pgoutput.Relation{OID: 1, Columns: []pgoutput.Column{{Name: "id"}, {Name: "card"}}}
+		f.apply(&pgoutput.Message{Kind: pgoutput.Begin, LSN: commit})
+		f.apply(&pgoutput.Message{Kind: pgoutput.Describe, Relation: r})
+		if len(r.Columns) != want {
+			t.Errorf("the commit at %d has %v", commit, r.Columns)
+		}
+	}
+}

@@ -28,6 +28,7 @@ type session struct {
 	conn   *pgconn.PgConn // for replication
 	mark   *mark
 	tables []catalog.Table // those in the mark
+	began  pgoutput.LSN    // a position before tables was read
 	// inspected is a position after the statements that tables shows, and before the planner has looked for empty partitions.
 	inspected pgoutput.LSN
 }
@@ -99,9 +100,14 @@ func (s *session) prepare(ctx context.Context) error {
 	if next.Horizon, err = s.db.Horizon(ctx); err != nil {
 		return err
 	}
-	if s.tables, next.Publication, err = s.publish(ctx); err != nil {
+	if s.began, err = s.db.Position(ctx); err != nil {
 		return err
 	}
+	published, err := s.publish(ctx, next.Excluded)
+	if err != nil {
+		return err
+	}
+	s.tables, next.Publication, next.Excluded = published.tables, published.options.OID, next.Excluded.with(published.selected)
 	if first || restart {
 		if next.LSN, err = s.createSlot(ctx, f.slot, restart); err != nil {
 			return err
@@ -111,15 +117,20 @@ func (s *session) prepare(ctx context.Context) error {
 		return err
 	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
+	token, uncopied := rand.Text()[:12], first && !restart && !s.config.Copy
+	if uncopied {
+		next.declineCopies(published, token)
+	}
+	next.trackStopped(published, cursors, token, restart)
 	if err := s.define(ctx, next.Tables); err != nil {
 		return err
 	}
-	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
+	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: token, recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
 	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
 		return witness.Err()
 	}
 	for name, t := range next.Tables {
-		if first && !restart && !s.config.Copy {
+		if uncopied {
 			t.Uncopied = true
 		}
 		if lost != "" {

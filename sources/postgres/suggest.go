@@ -34,7 +34,7 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 	if len(c.Tables) == 0 {
 		selection.Tables = []string{"*.*"}
 	}
-	p, err := selection.readPublication(ctx, db)
+	p, err := selection.readPublication(ctx, db, nil)
 	if err != nil {
 		return s, err
 	}

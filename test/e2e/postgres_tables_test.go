@@ -25,6 +25,9 @@ func TestPostgresTablesComeAndGo_Long(t *testing.T) {
 			"a locked table waits alone": publishesBesideALock,
 			"without owning the tables":  followsWithoutOwnership,
 			"excluded columns":           excludesColumns,
+			"excluded columns move":      excludesMovedColumns,
+			"excluded in partitions":     excludesColumnsOfPartitions,
+			"a stop leaves a gap":        recordsTheGapOfAStop,
 			"marked deletes":             marksDeletes,
 			"timeouts":                   appliesTimeouts,
 		} {
@@ -80,15 +83,82 @@ func excludesColumns(t *testing.T, server *servers.PostgresServer) {
 	b.exec(`ALTER TABLE people ADD api_token text DEFAULT 'hunter2'; INSERT INTO people VALUES ('hunter2', 3, 'c'); DELETE FROM people WHERE id = 2`)
 	b.twgd(0, "run --once --strict")
 	b.exec("UPDATE people SET name = 'd' WHERE id = 1; ALTER TABLE people RENAME card TO pan; UPDATE people SET id = 4 WHERE id = 3")
-	b.twgd(1, "run --once", "has no column card")
+	b.twgd(1, "run --once", "has no column card", "does not advance")
 	b.options["exclude_columns"] = []string{"public.people.pan", "*.*.*_token"}
 	b.twgd(0, "run --once --strict")
 	b.twgd(0, "audit --end-to-end")
-	if printed := b.twgd(0, "raw cat --decode", `"name":"d"`); strings.Contains(printed, "hunter2") {
-		t.Errorf("raw has an excluded value:\n%s", printed)
-	}
-	b.exec("UPDATE people SET pan = NULL, api_token = NULL")
+
+	b.exec("UPDATE people SET name = 'unread'; ALTER TABLE people DROP pan, DROP api_token")
+	delete(b.options, "exclude_columns")
+	b.twgd(0, "run --once --strict")
+	b.rawLacksSecret(`"name":"d"`, `"name":"unread"`)
 	b.equal("public.people")
+}
+
+// rawLacksSecret checks that raw has some words, but not the value of the excluded columns.
+func (b *pgBed) rawLacksSecret(words ...string) {
+	b.Helper()
+	if printed := b.twgd(0, "raw cat --decode", words...); strings.Contains(printed, "hunter2") {
+		b.Errorf("raw has an excluded value:\n%s", printed)
+	}
+}
+
+const partitionedUsers = `CREATE TABLE users (id int PRIMARY KEY, ssn text) PARTITION BY LIST (id);
+	CREATE TABLE users_1 PARTITION OF users FOR VALUES IN (1); CREATE TABLE users_2 PARTITION OF users DEFAULT;
+	INSERT INTO users VALUES (1, 'hunter2'), (2, 'hunter2');`
+
+func excludesMovedColumns(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+partitionedUsers, "public.*")
+	b.options["exclude_columns"] = []string{"public.user.ssn"}
+	b.twgd(1, "run --once", "public.user.ssn names no selected table")
+	b.options["exclude_columns"] = []string{"public.users.ssn"}
+	b.twgd(0, "run --once --strict")
+	b.exec("ALTER TABLE users DETACH PARTITION users_1")
+	b.twgd(1, "run --once", "add public.users_1.ssn to exclude_columns")
+	b.options["exclude_columns"] = []string{"public.users.ssn", "public.users_1.ssn"}
+	b.exec("ALTER TABLE users RENAME TO accounts")
+	b.twgd(1, "run --once", "add public.accounts.ssn to exclude_columns")
+	b.options["exclude_columns"] = []string{"public.users.ssn", "public.users_1.ssn", "public.accounts.ssn"}
+	b.twgd(0, "run --once")
+	b.rawLacksSecret("public.accounts", "public.users_1")
+}
+
+func excludesColumnsOfPartitions(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, partitionedUsers+"CREATE PUBLICATION twgd FOR TABLE users")
+	delete(b.options, "tables")
+	b.options["exclude_columns"] = []string{"*.users.ssn"}
+	b.twgd(1, "run --once", "has rows of public.users")
+	b.options["exclude_columns"] = []string{"*.users*.ssn"}
+	b.twgd(0, "run --once --strict")
+	b.rawLacksSecret("public.users_1")
+}
+
+func recordsTheGapOfAStop(t *testing.T, server *servers.PostgresServer) {
+	for copies, want := range map[bool]string{true: "rtrrc", false: "c"} {
+		b := layPostgres(t, server, items+"CREATE TABLE people (id int PRIMARY KEY, card text); INSERT INTO people VALUES (1)", "public.*")
+		b.options["copy"], b.options["exclude_columns"] = copies, []string{"public.people.card"}
+		b.logEvents()
+		b.twgd(0, "run --once")
+		b.exec("ALTER TABLE people DROP card; INSERT INTO people VALUES (2)")
+		b.node.Start()
+		b.held("public.people", "has no column card")
+		b.itemsContinue()
+		b.node.Stop()
+
+		delete(b.options, "exclude_columns")
+		b.twgd(0, "run --once -o json", `"gaps": 1`)
+		b.exec("INSERT INTO people VALUES (3)")
+		b.twgd(0, "run --once")
+		if got := b.operations("public.people"); got != want {
+			t.Errorf("with copy: %v, the events are %q, want %q", copies, got, want)
+		}
+		b.twgd(3, "audit", "gap")
+		if !copies {
+			b.twgd(0, "source copy s public.people")
+			b.twgd(0, "run --once")
+		}
+		b.equal("public.people")
+	}
 }
 
 func publishesBesideALock(t *testing.T, server *servers.PostgresServer) {

@@ -21,6 +21,7 @@ type Table struct {
 	Schema      string // quoted
 	Partitioned bool
 	Partition   bool
+	Ancestors   []string // of a partition, as schema.table
 
 	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
 	Member string
@@ -183,6 +184,8 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 			`+db.since(15, inSchema, "NULL")+`) END AS member,
 		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
 		NOT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) AS implicit,
+		(SELECT json_agg(s.nspname || '.' || a.relname ORDER BY a.oid) FROM pg_partition_ancestors(c.oid) JOIN pg_class a ON a.oid = relid
+			JOIN pg_namespace s ON s.oid = a.relnamespace WHERE c.relispartition AND a.oid <> c.oid) AS ancestors,
 		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
 			'labels', (SELECT json_agg(e.oid || '=' || enumlabel ORDER BY e.oid) FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid),
 			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),
