@@ -134,7 +134,7 @@ func (p *publication) problem(t *catalog.Table) error {
 	case p.options != nil && !p.options.Updates:
 	case t.Unidentified != "":
 		return fmt.Errorf("table %s has no replica identity, so publishing it would make its updates and deletes fail; "+
-			"add a %s, or run ALTER TABLE %[1]s REPLICA IDENTITY FULL", t.Unidentified, missingKey(t))
+			"add a %s or, if no sink has keep: latest, run ALTER TABLE %[1]s REPLICA IDENTITY FULL", t.Unidentified, missingKey(t))
 	case t.Full && p.version >= 18 && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return !p.sends(t, c) }):
 		return fmt.Errorf("table %s has REPLICA IDENTITY FULL and a generated column that is not published, so publishing it would make its updates "+
 			"and deletes fail; run ALTER TABLE %s REPLICA IDENTITY DEFAULT", t.Name, t.SQL)
