@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,7 +34,7 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 	case v.At.IsZero():
 		text = v.Reason
 	case v.State == verdicts.Failed:
-		text = "audit " + join(text, v.Reason) + "; " + s.auditRemedy(&v)
+		text = "audit " + join(text, strings.ReplaceAll(v.Reason, "`twgd apply`", "`twgd apply -c FILE`")) + "; " + s.auditRemedy(&v)
 	case v.State == verdicts.Unverified:
 		text = join(text, v.Reason)
 	case sink != verdicts.Raw:
@@ -48,15 +49,15 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 func (s *Stream) auditRemedy(v *verdicts.Verdict) string {
 	switch {
 	case !v.Repairable && s.cfg.Audit.EndToEnd:
-		return "for details, run `twgd audit --end-to-end`"
+		return "for details, run `twgd audit --end-to-end -c FILE`"
 	case !v.Repairable:
-		return "for details, run `twgd audit --values`"
+		return "for details, run `twgd audit --values -c FILE`"
 	case v.Obstacle != "":
-		return "not repaired automatically (" + v.Obstacle + "); run `twgd apply`"
+		return "not repaired automatically (" + v.Obstacle + "); run `twgd apply -c FILE`"
 	case s.cfg.Audit.Repair:
 		return "a node will repair it"
 	}
-	return "to repair it, run `twgd apply`"
+	return "to repair it, run `twgd apply -c FILE`"
 }
 
 func (a *AuditStatus) failed() bool { return a != nil && a.State == verdicts.Failed }

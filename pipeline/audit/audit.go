@@ -233,6 +233,7 @@ func (a *auditor) gather(ctx context.Context) error {
 	}
 	if a.Confirm {
 		a.findRewrites(ctx)
+		a.findUnrepaired(ctx)
 	}
 	return ctx.Err()
 }
@@ -488,11 +489,23 @@ func (a *auditor) readCoverage(ctx context.Context, i int, f *PartitionFacts) {
 			h.waited, err = w.Waited(ctx, f.Partition)
 		}
 		h.Coverage = set
-		s.fault(err)
+		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
+			h.unusable, s.lacksTable = reason(err), true
+		} else {
+			s.fault(err)
+		}
 	}
-	if !s.answers() {
+	if !s.answers() || h.unusable != "" {
 		h.Coverage = h.Noted
 	}
+}
+
+// hasOtherTables reports whether sink i has more tables than that of a topic.
+func (a *auditor) hasOtherTables(i int, topic string) bool {
+	s := a.Sinks[i].Sink
+	return slices.ContainsFunc(a.facts.Partitions, func(f PartitionFacts) bool {
+		return ability.TableName(s, f.Partition.Topic) != ability.TableName(s, topic)
+	})
 }
 
 func (a *auditor) readTrail(ctx context.Context) {

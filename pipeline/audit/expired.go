@@ -31,7 +31,7 @@ func (a *auditor) countExpired(ctx context.Context) {
 		}
 		counts, err := a.proofs().Counts(ctx, f.Partition)
 		for i, s := range a.facts.Sinks {
-			if h := &f.Sinks[i]; s.readable() && (a.Retains || len(counts) > 0) {
+			if h := &f.Sinks[i]; s.readable() && h.unusable == "" && (a.Retains || len(counts) > 0) {
 				written := h.Coverage.Clone()
 				written.Union(h.Noted)
 				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: err}

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -105,11 +106,13 @@ type SinkFacts struct {
 
 	examination  *ability.Examination // nil if it was not examined
 	unexamined   error
-	keysCounted  bool // instead of its rows
-	denied       bool // it has refused access
-	edited       bool // as in Sink
-	rewriting    bool // a rebuild has run during the audit
-	soundAtFirst bool // this is a second look, for another sink
+	unrepaired   []change.Finding // of earlier comparisons of values
+	lacksTable   bool             // see Holding.unusable
+	keysCounted  bool             // instead of its rows
+	denied       bool             // it has refused access
+	edited       bool             // as in Sink
+	rewriting    bool             // a rebuild has run during the audit
+	soundAtFirst bool             // this is a second look, for another sink
 }
 
 // PartitionFacts are the facts about one partition.
@@ -161,6 +164,7 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
+	unusable      string         // like SinkFacts.Refuse, for one of several tables
 	unchecked     record.SpanSet // see restore.Ledger.Doubtful
 	waited        record.SpanSet // as in sinks.Waiter
 	values        *valueFacts    // nil if values were not compared

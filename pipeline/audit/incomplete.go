@@ -110,6 +110,9 @@ func (r *Report) headline() string {
 	if r.Verdict == Unaccounted && !r.Complete {
 		text += "; INCOMPLETE: some checks could not run"
 	}
+	if len(r.Unrepaired) > 0 {
+		text += "; UNREPAIRED DIFFERENCES from an earlier audit in " + strings.Join(r.Unrepaired, ", ")
+	}
 	text += r.dedupCaveat()
 	if len(r.Unverified) > 0 {
 		text += "; " + strings.Join(r.Unverified, ", ") + ": " + acknowledged

@@ -138,6 +138,43 @@ func TestPassingDifferenceIsNoFinding(t *testing.T) {
 	h.wants("gone at the second look", "accounted", 100, 100)
 }
 
+func TestShareIncludesWhatASinkHasNotWritten(t *testing.T) {
+	h := newHistory(t, 100)
+	h.opt.Budget = time.Hour
+	for _, n := range []int64{0, 25, 100} {
+		h.coverage = set(0, n)
+		if v := h.wants("behind", "accounted", n, n).Sinks[0]; v.Share != float64(n)/100 || v.Behind != 100-n {
+			t.Errorf("with %d of 100 offsets: %+v", n, v)
+		}
+	}
+}
+
+// twoTables has lost the table of the topic "gone".
+type twoTables struct{ *history }
+
+func (twoTables) TableName(topic string) string { return topic }
+
+func (s twoTables) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	if p.Topic == "gone" {
+		return record.SpanSet{}, &sinks.Error{Kind: sinks.Blocked, Reason: "table missing"}
+	}
+	return s.history.Coverage(ctx, p)
+}
+
+func TestMissingTableDoesNotHideDifferencesInOthers(t *testing.T) {
+	h, gone := newHistory(t, 100), part
+	gone.Topic = "gone"
+	store := h.opt.Raw.(*raw.Store)
+	_, err := store.Begin(t.Context(), gone, func(context.Context) (int64, error) { return 0, nil })
+	h.check(err)
+	_, err = store.Append(t.Context(), gone, []*record.Batch{{Partition: gone, Next: 1, LeaderEpoch: -1, Records: []record.Record{h.record(0)}}})
+	h.check(err)
+	h.opt.Sinks[0].Sink, h.lacks, h.opt.Budget = twoTables{h}, set(5, 6), time.Hour
+	if f := h.wants("both", "unaccounted; sink; rows_missing [5, 6)", 100, 99).Findings[0]; f.Topic != "gone" {
+		t.Errorf("the finding lacks its topic: %+v", f)
+	}
+}
+
 type refusal struct{ error }
 
 func (refusal) SQLState() string { return "42501" }

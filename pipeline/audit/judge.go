@@ -44,6 +44,7 @@ type Report struct {
 	Unverified   []string `json:"unverified,omitempty"` // sinks that cannot be read back: acknowledged, not verified
 	Sole         bool     `json:"sole_sink,omitempty"`  // no raw store: the figures of raw are the range that was compared with the source
 	SinksSkipped []string `json:"sinks_skipped,omitempty"`
+	Unrepaired   []string `json:"unrepaired,omitempty"` // sinks with differences from an earlier audit, which this one has not rechecked
 
 	Source *SourceReport `json:"source,omitempty"` // nil if the source's records were not compared
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
@@ -58,7 +59,7 @@ type Report struct {
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
 	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
-	// source_missing, source_changed, source_extra, old_rows_missing, foreign, unread, ignored or uncompared
+	// source_missing, source_changed, source_extra, old_rows_missing, foreign, unread, ignored, uncompared or unrepaired
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -144,6 +145,7 @@ func Judge(f Facts, r Rules) Report {
 	j.unread()
 	j.erasedOrMissing()
 	j.withholdUnproved()
+	j.unrepaired()
 	j.rejected()
 	j.twice()
 	j.tables()
@@ -289,7 +291,10 @@ func (j *judge) log(f *PartitionFacts, raw record.Span) *int64 {
 func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.Span, end int64) SinkReport {
 	p := f.Partition
 	out := SinkReport{Name: s.Name, From: "sink", LeftOut: map[string]int64{}, Missing: []record.Span{}}
-	if s.Away != "" || s.Refuse != "" {
+	if h.unusable != "" {
+		j.unusableTable(p.Topic, s.Name, h.unusable)
+	}
+	if s.Away != "" || s.Refuse != "" || h.unusable != "" {
 		out.From = "raw"
 	} else if s.WriteOnly {
 		out.From = "acknowledgements"
@@ -327,6 +332,14 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 		out.Rows = v.counts()
 	}
 	return out
+}
+
+// unusableTable reports each cause once, however many partitions it concerns.
+func (j *judge) unusableTable(topic, sink, why string) {
+	text := "sink " + sink + " has an unusable table: " + why
+	if !slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Text == text }) {
+		j.report.Findings = append(j.report.Findings, Finding{Kind: "sink", Sink: sink, Topic: topic, Text: text})
+	}
 }
 
 // expired reports what raw has deleted before the sink had it.

@@ -66,7 +66,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
 		f := &a.facts.Partitions[n]
-		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 {
+		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 || f.Sinks[i].unusable != "" {
 			continue
 		}
 		name := ability.TableName(a.Sinks[i].Sink, f.Partition.Topic)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -298,8 +299,8 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 	if h.underivable = c.err; c.err != nil {
 		return
 	}
-	if s.Away != "" || s.Refuse != "" {
-		h.Uncount = s.Away + s.Refuse
+	if s.Away != "" || s.Refuse != "" || h.unusable != "" {
+		h.Uncount = cmp.Or(s.Away, s.Refuse, h.unusable)
 		return
 	}
 	if len(f.Chain.Damage) > 0 {

@@ -53,7 +53,7 @@ func (j *judge) repairable(f *Finding) bool {
 		return false
 	}
 	switch f.Kind {
-	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted":
+	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted", "unrepaired":
 		return true
 	}
 	return f.Kind == "sink" && strings.Contains(f.Text, "`twgd apply`")

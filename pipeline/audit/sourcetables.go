@@ -50,7 +50,7 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 			return forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, p)
 		}}
 	for i, sink := range a.Sinks {
-		if sinks.KeepsLatest(sink.Sink) && sink.Table == nil && a.facts.Sinks[i].readable() {
+		if sinks.KeepsLatest(sink.Sink) && sink.Table == nil && a.facts.Sinks[i].readable() && !a.facts.Sinks[i].lacksTable {
 			o.Replicas = append(o.Replicas, sourcetable.Replica{Name: sink.Name, Sink: sink.Sink})
 		}
 	}

@@ -140,7 +140,7 @@ func (s *sinkValues) partitions(ctx context.Context) (all []*PartitionFacts) {
 		f := &s.facts.Partitions[n]
 		seen, settled := s.seen(f.Partition, s.sink)
 		switch h := &f.Sinks[s.sink]; {
-		case f.Chain == nil || len(f.Chain.Damage) > 0 || ctx.Err() != nil || s.Rows && !s.Values && !h.sharesOffsets:
+		case f.Chain == nil || h.unusable != "" || len(f.Chain.Damage) > 0 || ctx.Err() != nil || s.Rows && !s.Values && !h.sharesOffsets:
 		case settled:
 			h.adopt(seen)
 		case s.facts.Sinks[s.sink].soundAtFirst:

@@ -22,7 +22,8 @@ type SinkVerdict struct {
 	Offsets  int64   `json:"offsets"`  // in raw that it has written, and should still have
 	Compared int64   `json:"compared"` // of those, the ones whose values this audit has compared
 	Verified int64   `json:"verified"` // the ones without a difference; an incremental audit adds those of its checkpoint
-	Share    float64 `json:"share"`    // Verified divided by Offsets
+	Behind   int64   `json:"behind"`   // further offsets in raw, which it has not written yet
+	Share    float64 `json:"share"`    // Verified divided by the sum of Offsets and Behind
 	Counted  int64   `json:"counted"`  // offsets whose rows were counted
 
 	Expired        int64 `json:"expired,omitempty"`         // offsets that it has written, and raw no longer has
@@ -44,8 +45,8 @@ func (j *judge) sinkVerdicts() {
 		if e := s.examination; e != nil {
 			v.ForeignRows, v.ForeignFiles = e.ForeignRows, e.ForeignFiles
 		}
-		if v.Offsets > 0 {
-			v.Share = float64(v.Verified) / float64(v.Offsets)
+		if all := v.Offsets + v.Behind; all > 0 {
+			v.Share = float64(v.Verified) / float64(all)
 		}
 		for _, f := range slices.Backward(j.report.Unchecked) {
 			if f.Sink == s.Name || f.Kind == "archived" && !j.facts.inNode {
@@ -64,9 +65,9 @@ func (j *judge) sinkVerdicts() {
 }
 
 func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counted bool) {
-	written := h.Noted.Clone()
+	written, due := h.Noted.Clone(), record.NewSpanSet(h.expected(f.Chain))
 	for _, set := range h.Trail {
-		written = written.Difference(set)
+		written, due = written.Difference(set), due.Difference(set)
 	}
 	written.Union(h.Coverage)
 	written = written.Within(h.expected(f.Chain))
@@ -76,6 +77,7 @@ func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counte
 		earlier = h.progress.Verified
 	}
 	v.Offsets += written.Len()
+	v.Behind += due.Difference(written).Len()
 	v.Compared += o.compared.Intersection(written).Len()
 	v.Verified += h.verified(o, earlier).Intersection(written).Len()
 	if counted {
@@ -130,6 +132,9 @@ func (j *judge) withoutArchived(p record.Partition, set record.SpanSet) record.S
 
 // verified adds an outcome to the offsets that were verified earlier.
 func (h *Holding) verified(o outcome, earlier []record.Span) record.SpanSet {
+	if h.unusable != "" {
+		return record.SpanSet{}
+	}
 	set := record.NewSpanSet(earlier...)
 	set.Union(o.compared)
 	for _, r := range h.Rows {

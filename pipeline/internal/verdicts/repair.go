@@ -2,7 +2,9 @@ package verdicts
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,19 +14,28 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
-// damage is the place of a finding. Without a partition or a span, it is all of them.
+// damage is the place of a finding. Without a span and a digest, it is the whole sink.
 type damage struct {
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
 	Span      *record.Span `json:"span,omitempty"`
+	Digest    string       `json:"digest,omitempty"` // of the text of a finding without a span, which names the table or file
 	Repaired  time.Time    `json:"repaired"`
 }
 
-func (d damage) overlaps(other damage) bool {
-	if d.Partition == nil || other.Partition == nil {
-		return true
+func damageOf(f audit.Finding) damage {
+	if f.Partition == nil || f.Span == nil {
+		return damage{Topic: f.Topic, Digest: fmt.Sprintf("%.12x", sha256.Sum256([]byte(f.Text)))}
 	}
-	return d.Topic == other.Topic && *d.Partition == *other.Partition && (d.Span == nil || other.Span == nil || !d.Span.Intersect(*other.Span).Empty())
+	return damage{Topic: f.Topic, Partition: f.Partition, Span: f.Span}
+}
+
+// overlaps reports whether repaired damage includes some of a new one.
+func (d damage) overlaps(other damage) bool {
+	if d.Partition == nil || d.Span == nil {
+		return d.Digest == "" || d.Digest == other.Digest
+	}
+	return other.Span != nil && d.Topic == other.Topic && *d.Partition == *other.Partition && d.Span.Overlaps(*other.Span)
 }
 
 // history is what is stored about the automatic repairs of a sink.
@@ -37,9 +48,31 @@ type history struct {
 const (
 	remembered = 400 * day // longer than a lifecycle rule of a year takes to delete the files again
 	mostDamage = 1000
+	// mostWithoutSpan limits the repairs of a topic whose offsets are unknown, since a rewritten file has a new name.
+	mostWithoutSpan = 3
 
 	returned = "the same rows were repaired before; remove the cause, or set the sink's expect_rows_for"
+	frequent = "tables or files were repaired several times before; remove the cause"
 )
+
+// obstacle returns why nodes must not repair some damage, or "".
+func (h *history) obstacle(found []damage) string {
+	if slices.ContainsFunc(h.Damage, func(d damage) bool { return slices.ContainsFunc(found, d.overlaps) }) {
+		return returned
+	}
+	for _, f := range found {
+		repairs := map[int64]bool{}
+		for _, d := range h.Damage {
+			if f.Span == nil && d.Span == nil && d.Topic == f.Topic {
+				repairs[d.Repaired.UnixNano()] = true
+			}
+		}
+		if len(repairs) >= mostWithoutSpan {
+			return frequent
+		}
+	}
+	return ""
+}
 
 // Repair is the automatic repair of one sink.
 type Repair struct {
@@ -53,7 +86,7 @@ type Repair struct {
 // planRepair returns the repair that a verdict calls for, if any, and sets the verdict's Obstacle.
 func (w *Worker) planRepair(ctx context.Context, sink string, old, v *Verdict, findings []audit.Finding) ([]Repair, error) {
 	r := Repair{Sink: sink, found: v.At, key: w.opt.Stream + "/_audit/repairs/" + sink + ".json"}
-	if old.Obstacle == returned && v.State == Verified { // a user has taken over
+	if (old.Obstacle == returned || old.Obstacle == frequent) && v.State == Verified { // a user has taken over
 		return nil, w.opt.Bucket.Delete(ctx, r.key)
 	}
 	if w.opt.Repair == nil || sink == Raw || !v.Repairable {
@@ -65,14 +98,11 @@ func (w *Worker) planRepair(ctx context.Context, sink string, old, v *Verdict, f
 	}
 	for _, f := range findings {
 		if f.Sink == sink && f.Remedy != "" {
-			r.damage = append(r.damage, damage{Topic: f.Topic, Partition: f.Partition, Span: f.Span})
+			r.damage = append(r.damage, damageOf(f))
 		}
 	}
-	for _, d := range h.Damage {
-		if slices.ContainsFunc(r.damage, d.overlaps) {
-			v.Obstacle = returned
-			return nil, nil
-		}
+	if v.Obstacle = h.obstacle(r.damage); v.Obstacle != "" {
+		return nil, nil
 	}
 	v.Obstacle = h.Failure
 	return []Repair{r}, nil
@@ -100,8 +130,9 @@ func (r *Repair) Run(ctx context.Context, bucket objstore.Bucket, apply func(cha
 		h.Failure = objstore.Describe(result)
 	}
 	if result == nil && outcome != "" || errors.Is(result, change.ErrIncomplete) {
+		now := time.Now().UTC()
 		for _, d := range r.damage {
-			d.Repaired = time.Now().UTC()
+			d.Repaired = now
 			h.Damage = append(h.Damage, d)
 		}
 	}

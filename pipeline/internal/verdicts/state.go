@@ -61,7 +61,13 @@ func verdictOf(r *audit.Report, sink string) Verdict {
 			continue
 		}
 		v.Share, v.Foreign, v.Reason = k.Share, k.ForeignRows+k.ForeignFiles, k.Reason
-		if k.Verdict == audit.Accounted {
+		switch {
+		case k.Verdict != audit.Accounted:
+		case k.Share == 0 && k.Offsets == 0:
+			v.Reason = "the sink has not written any of raw's records"
+		case k.Share == 0:
+			v.Reason = "no row was compared"
+		default:
 			v.State = Verified
 		}
 	}

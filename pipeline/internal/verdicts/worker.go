@@ -185,6 +185,9 @@ func (w *Worker) recheck(ctx context.Context, st *State, asked time.Time) error 
 
 // run audits some subjects while the node audits no other stream, and sets the results in next.
 func (w *Worker) run(ctx context.Context, st, next *State, subjects []string, input string) (repairs []Repair, err error) {
+	if w.Verdict(Raw).Suspect { // raw is read only for the comparison with a sink
+		subjects = w.subjects()
+	}
 	var report audit.Report
 	var failure error
 	attempt := *st
@@ -205,6 +208,9 @@ func (w *Worker) run(ctx context.Context, st, next *State, subjects []string, in
 		if sink != Raw && !slices.Contains(subjects, sink) {
 			next.Sinks[sink] = old
 			continue
+		}
+		if sink == Raw && old.Suspect && v.State == Verified && len(report.SinksSkipped) > 0 {
+			v = Verdict{State: Unverified, Reason: "a sink is paused"}
 		}
 		if failure != nil {
 			v = Verdict{State: Unverified, Reason: objstore.Describe(failure)}

@@ -28,6 +28,8 @@ type cluster struct {
 	idle    bool
 	missing *record.Span
 	failure error
+	corrupt bool // raw is, which only the audit of db shows
+	paused  bool
 	runs    []string // the node of each audit of db
 	repairs int
 }
@@ -54,8 +56,13 @@ func (c *cluster) start(node string) (w *Worker, stop func()) {
 		var takes time.Duration
 		c.with(func() {
 			takes, err = c.takes, c.failure
-			if slices.Contains(sinks, "db") && err == nil {
+			if c.paused {
+				r.SinksSkipped = []string{"db"}
+			} else if slices.Contains(sinks, "db") && err == nil {
 				c.runs, r.Sinks = append(c.runs, node), []audit.SinkVerdict{{Name: "db", Verdict: audit.Accounted, Share: 1, Compared: 1}}
+			}
+			if c.corrupt && r.Sinks != nil {
+				r.Findings = []audit.Finding{{Kind: "damage"}}
 			}
 			if c.missing != nil && r.Sinks != nil {
 				r.Findings = []audit.Finding{{Sink: "db", Partition: new(int32), Span: c.missing, Text: "rows are missing", Remedy: "twgd apply"}}
@@ -216,6 +223,50 @@ func TestRepairsStopWhenTheSameDamageReturns(t *testing.T) {
 		after(&record.Span{From: 4, To: 5}, Failed, returned, 2)
 		after(nil, Verified, "", 2) // by a user
 		after(&record.Span{To: 5}, Verified, "", 3)
+	})
+}
+
+func TestASinkWithoutComparedRowsIsUnverified(t *testing.T) {
+	r := audit.Report{Sinks: []audit.SinkVerdict{{Name: "db", Verdict: audit.Accounted, Behind: 7}}}
+	if v := verdictOf(&r, "db"); v.State != Unverified || v.Reason == "" {
+		t.Errorf("the verdict is %+v", v)
+	}
+}
+
+func TestDamageWithoutOffsetsStopsOnlyItsOwnRepair(t *testing.T) {
+	var h history
+	for i, c := range []struct{ topic, text, want string }{
+		{"a", "table a", ""}, {"b", "table b", ""}, {"c", "table c", ""}, {"d", "table d", ""}, {"a", "table a", returned},
+		{"", "file 1", ""}, {"", "file 2", ""}, {"", "file 3", ""}, {"", "file 4", frequent},
+	} {
+		d := damageOf(audit.Finding{Topic: c.topic, Text: c.text})
+		if got := h.obstacle([]damage{d}); got != c.want {
+			t.Errorf("%s: %q, want %q", c.text, got, c.want)
+		}
+		d.Repaired = time.Unix(int64(i), 0)
+		h.Damage = append(h.Damage, d)
+	}
+	if got := h.obstacle([]damage{{Topic: "a", Partition: new(int32), Span: &record.Span{To: 1}}}); got != "" {
+		t.Errorf("an altered row: %q", got)
+	}
+}
+
+func TestRawStaysFailedUntilItIsReadAgain(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.corrupt = true
+		w, _ := c.start("a")
+		c.during(time.Hour)
+		for _, step := range []struct {
+			corrupt, paused bool
+			want            string
+		}{{true, false, Failed}, {true, true, Failed}, {false, false, Verified}} {
+			c.with(func() { c.corrupt, c.paused = step.corrupt, step.paused })
+			w.Recheck()
+			c.during(time.Minute)
+			if v := w.Verdict(Raw); v.State != step.want {
+				c.Errorf("%+v: the verdict is %+v", step, v)
+			}
+		}
 	})
 }
 

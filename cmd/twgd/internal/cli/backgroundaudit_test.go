@@ -40,7 +40,7 @@ func TestANodeReportsAnAlteredValueUntilApplyRepairsIt(t *testing.T) {
 	e := newAudited(t, "every: 1s")
 	e.run(exit.Done, "status", "lake: verified ")
 	e.alterEmail()
-	e.auditSays("failed", "run `twgd apply`")
+	e.auditSays("failed", "run `twgd apply -c ")
 	e.stop()
 	for path, text := range e.contents("raw", ".json") {
 		if strings.Contains(text, "secret") {
@@ -50,7 +50,7 @@ func TestANodeReportsAnAlteredValueUntilApplyRepairsIt(t *testing.T) {
 	e.replace("every: 1s", "every: 1d")
 	e.start(e.file)
 	e.auditSays("failed", "email")
-	e.run(exit.Done, "status", "the audit of sink lake has failed", "lake: audit failed ")
+	e.run(exit.Done, "status", "the audit of sink lake has failed", "lake: audit failed ", "run `twgd apply -c "+e.file+"`")
 	e.run(exit.Done, "apply --yes")
 	e.auditSays("verified", "")
 	e.has("lake", "email", "1=a 3=c")
