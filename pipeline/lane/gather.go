@@ -78,10 +78,6 @@ func (r *round) start(ctx context.Context) {
 		if e == nil {
 			return
 		}
-		if l.opt.Gate.Holds(e.Batch.Partition.Topic) {
-			l.drop(e, false, r.now)
-			continue
-		}
 		if r.ending = r.isLarge(e); r.ending && len(r.jobs) > 0 {
 			return
 		}

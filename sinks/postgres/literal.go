@@ -3,7 +3,6 @@ package postgres
 import (
 	"bytes"
 	"encoding/binary"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -59,10 +58,6 @@ func (c *converter) fromList(b []byte, t *valueType, v column.Value, d *document
 		}
 		if v.At(i).Null() {
 			b = append(b, "NULL"...)
-			continue
-		}
-		if f := t.element.format; t.changes && d.element.kind == column.JSON && (f == formatJSON || f == formatJSONB) { // in which null is a document
-			b = quoteCell(appendTyped(b, f, v.At(i), d.element), len(b), f, "NULL")
 			continue
 		}
 		out, m := c.fromValue(b, t.element, v.At(i), d.element)
@@ -171,9 +166,6 @@ func (c *converter) fromObject(b []byte, t *valueType, v []byte) ([]byte, mismat
 // complete like any other text. The server checks the syntax around them.
 func (c *converter) checkLiteral(t *valueType, s []byte) mismatch {
 	separators := "{}[](),"
-	if t.format == formatArray {
-		s = s[len(arrayBounds.Find(s)):]
-	}
 	switch s = bytes.TrimSpace(s); {
 	case t.format == formatArray && bytes.HasPrefix(s, []byte("{")):
 		separators = "{}" + string(t.element.delimiter)
@@ -199,8 +191,6 @@ func (c *converter) checkLiteral(t *valueType, s []byte) mismatch {
 	}
 	return exact
 }
-
-var arrayBounds = regexp.MustCompile(`^(\[-?\d+:-?\d+\])+=`)
 
 var literalKeywords = []string{"", "null", "empty", "infinity", "-infinity"}
 

@@ -370,7 +370,8 @@ const (
 func (s *segment) resolveLast() error {
 	n := len(s.frames)
 	if n > 0 {
-		got, err := s.lastCommit()
+		got, err := s.commit(n - 1)
+		got.release()
 		switch {
 		case err == nil:
 			s.final = got

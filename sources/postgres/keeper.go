@@ -96,11 +96,12 @@ func (k *keeper) store(ctx context.Context, durable pgoutput.LSN) error {
 }
 
 // finish confirms what raw has at the end of a stream, so that short runs also release WAL.
-func (k *keeper) finish(ctx context.Context) {
+func (k *keeper) finish(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 	defer cancel()
 	if durable, _ := k.outbox.ledger.state(); durable > k.confirmed() {
-		_ = k.store(ctx, durable) // the previous mark stays valid
+		err = k.store(ctx, durable)
 	}
 	_ = k.stream.Status(k.confirmed()) // otherwise the next session skips more
+	return err
 }

@@ -13,7 +13,6 @@ import (
 	"path"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -78,8 +77,6 @@ type Sink struct {
 	// conversion is nil unless this process converts the folder. It has the files of each range, in any form.
 	conversion map[record.Partition]map[record.Span][]Entry
 
-	listing atomic.Pointer[listing] // see Examine
-
 	mu     sync.Mutex
 	probed bool
 
@@ -101,7 +98,6 @@ type Store interface {
 	sinks.FileRewriter
 	ability.Repairer
 	ability.Converter
-	ability.Examiner
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory
@@ -307,9 +303,6 @@ func parseSpan(name, extension string) (record.Span, bool) {
 // Files lists the files of p, ordered by first offset. others are files of the format with names of another
 // form.
 func (s *Sink) Files(ctx context.Context, p record.Partition) (files, others []Entry, err error) {
-	if files, others, ok := s.listedFiles(p); ok {
-		return files, others, nil
-	}
 	if s.by != 0 {
 		return s.periodFiles(ctx, p)
 	}

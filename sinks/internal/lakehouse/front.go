@@ -15,7 +15,6 @@ import (
 
 // Sink is what the sinks of both formats implement.
 type Sink interface {
-	ability.Migrator
 	ability.Repairer
 	ability.Replacer
 	sinks.Sink

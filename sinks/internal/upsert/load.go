@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -259,8 +258,7 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		}
 		return k, false
 	case truncate:
-		from, _ := tablecopy.KeepsFrom(a.batch.Partition, &a.batch.Records[i])
-		a.truncates.Add(a.batch.Partition.Topic, version.At(from))
+		a.truncates.Add(a.batch.Partition.Topic, *version)
 		a.deletes++
 		return k, false
 	case keyed || !tombstone: // which only repeats the key of a delete

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
@@ -99,7 +100,7 @@ func TestFleetScalesFromZero(t *testing.T) {
 	l.until("the gap shows", func() bool { n, shown := l.backlog(ingest); return shown && n > 0 })
 	l.must(os.Remove(lake))
 	worker, stop := l.join(e, "worker", nodeconfig.ModeRecovery)
-	l.until("the gap is filled", func() bool { // not before the deadline of the other writer: 13 s after the record was stored
+	l.within(time.Minute, "the gap is filled", func() bool { // not before the deadline of the other writer: 13 s after the record was stored
 		k := l.status().Sinks[0]
 		return k.Covered == 3 && k.Behind == 0
 	})
@@ -110,7 +111,7 @@ func TestFleetScalesFromZero(t *testing.T) {
 	if p := st.Streams[0].Partitions; len(p) != 1 || p[0].Position >= 0 || p[0].Lag >= 0 || p[0].RawNext != 3 {
 		t.Errorf("%+v", p)
 	}
-	l.until("nothing is behind", func() bool { n, shown := l.backlog(ingest); return shown && n == 0 })
+	l.within(time.Minute, "nothing is behind", func() bool { n, shown := l.backlog(ingest); return shown && n == 0 })
 	if n, shown := l.backlog(worker); shown {
 		t.Errorf("a node that is not elected shows a backlog of %v", n)
 	}
@@ -135,7 +136,7 @@ func TestRecoveryNeedsASharedRaw(t *testing.T) {
 	cfg.Node.Mode = nodeconfig.ModeRecovery
 	n, err := node.New(cfg, node.Options{Log: slog.New(slog.NewTextHandler(l.Output(), nil))})
 	l.must(err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := n.Run(ctx); report(io.Discard, err) != exit.Refused || !strings.Contains(err.Error(), "needs a shared raw store") {
 		t.Errorf("it ended with %v", err)

@@ -45,18 +45,13 @@ func QueriesDigest(s *pipeline.Config) string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// relayAction is the socket command.
+// relayAction is the socket command. It returns when no node is busy with the action any more.
 func (n *Node) relayAction(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
 	var a StreamAction
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 	}
-	return n.relay(ctx, a, rand.Text())
-}
-
-// relay sends an action to all nodes. It returns when none is busy with it any more.
-func (n *Node) relay(ctx context.Context, a StreamAction, token string) (StreamReport, error) {
-	question := strings.Join([]string{StreamCommand, a.Action, token, a.Stream}, " ")
+	question := strings.Join([]string{StreamCommand, a.Action, rand.Text(), a.Stream}, " ")
 	for {
 		report, busy := StreamReport{Cluster: n.part != nil, Queries: map[string]string{}}, false
 		askAll(ctx, n, question, func(node string, answer streamAnswer, err error) {
@@ -74,7 +69,7 @@ func (n *Node) relay(ctx context.Context, a StreamAction, token string) (StreamR
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return report, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -107,7 +102,7 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 		// Draining a stream can take longer than a call between nodes may.
 		done, started := n.reopened.LoadOrStore(token, false)
 		if !started {
-			go func() { n.reopened.Store(token, n.reopen(name, token)) }()
+			go func() { n.reopened.Store(token, n.reopen(name)) }()
 		}
 		answer.Busy = !done.(bool)
 	default:
@@ -118,13 +113,13 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 
 // reopen restarts one stream. It returns false if the node is stopping, since the stream may still be
 // draining then.
-func (n *Node) reopen(name, token string) bool {
+func (n *Node) reopen(name string) bool {
 	n.streams.changing.Lock()
 	defer n.streams.changing.Unlock()
 	if ctx := n.streams.ctx; ctx == nil || ctx.Err() != nil {
 		return ctx == nil // no stream has started yet
 	}
-	n.streams.replace(n.current.Streams, token, func(other string) bool { return other != name })
+	n.streams.replace(n.current.Streams, func(other string) bool { return other != name })
 	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)
 	return true
 }
