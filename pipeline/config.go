@@ -40,6 +40,7 @@ type Config struct {
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
 	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
 	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
+	Audit        AuditConfig             `yaml:"audit" doc:"Background comparison of the sinks with raw."`
 
 	configured []string // the ids of all streams of its file; nil if it is not from one
 }
@@ -94,6 +95,8 @@ type SinkConfig struct {
 	Queue     config.Size     `yaml:"queue" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
 	MaxRecord config.Size     `yaml:"max_record" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
 	Durable   bool            `yaml:"durable" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
+
+	ExpectRowsFor config.Duration `yaml:"expect_rows_for" default:"0s" example:"#30d" doc:"Set it if you delete old rows: audits and repairs skip the records that raw stored longer ago. 0s expects all rows."`
 
 	config.Choice[sinks.Config] `choice:"sink"`
 

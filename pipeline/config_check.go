@@ -143,6 +143,7 @@ func (s *Config) Check(d *config.File, path string, clustered bool) {
 	s.checkTables(d, path)
 	s.checkDedup(d, path, clustered)
 	s.checkLatest(d, path)
+	s.checkAudit(d, path)
 }
 
 // checkRetention refuses to delete records that a sink would still get in time.
@@ -211,6 +212,13 @@ func (s *Config) checkLatest(d *config.File, path string) {
 		s.checkSnapshots(d, path)
 	}
 	for i, k := range s.Sinks {
+		if k.ExpectRowsFor > 0 && (sinks.KeepsLatest(k.Options) || s.Sole()) {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].expect_rows_for", path, i), config.Problem{
+				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})
+		}
+		if c, ok := k.Options.(interface{ NeedsDefinitions() bool }); ok && c.NeedsDefinitions() && s.definitions(nil) == nil {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.columns", path, i, k.Kind), config.Problem{Text: "source needs a postgres source; remove this key"})
+		}
 		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
 				Text: "value needs deletes: ignore, because a tombstone has no value; only with unwrap: debezium does a delete have the row"})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -41,6 +43,7 @@ type Status struct {
 	Flow       *FlowStatus       `json:"flow,omitempty"`  // nil unless a source is open
 
 	Tables []tables.Status `json:"tables,omitempty"` // derived tables
+	Audit  *AuditStatus    `json:"audit,omitempty"`  // of raw and the source; nil if audits are off
 
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
@@ -83,6 +86,8 @@ type PartitionStatus struct {
 	Adopted   bool     `json:"adopted,omitempty"` // no source reads it, and the node only writes its backlog to the sinks
 	Pending   bool     `json:"pending,omitempty"` // it is adopted, and a sink lacks some of it
 
+	Copy *tablecopy.Progress `json:"copy,omitempty"` // nil unless the source is copying the table
+
 	Partition record.Partition `json:"-"`
 	Genesis   int64            `json:"-"` // start of the chain in raw
 }
@@ -111,6 +116,7 @@ type SinkStatus struct {
 	Merged int64 `json:"merged_rows,omitempty"`
 
 	Misfits []MisfitStatus `json:"misfits,omitempty"` // totals of the whole stream, largest first
+	Audit   *AuditStatus   `json:"audit,omitempty"`   // nil if audits are off
 
 	*SinkGaps // nil in the status of a node of a release without these fields
 }
@@ -231,6 +237,7 @@ func (s *Stream) Status() Status {
 			st.Pending = *pending
 		}
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
+		st.Audit = s.auditStatus(o, verdicts.Raw)
 	} else {
 		state := "live"
 		if why.reason != "" {
@@ -253,6 +260,7 @@ func (s *Stream) reading(o *openStream, why cause) Status {
 	if o != nil {
 		st = s.ask(o)
 		s.lags.add(&st, time.Now())
+		st.addCopies(o)
 	}
 	st.hinder(why, time.Now())
 	return st
@@ -293,6 +301,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
+		st.Sinks[i].Audit = s.auditStatus(o, l.Name())
 		if a := o.agents[i]; a.Found() {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}

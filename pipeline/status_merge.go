@@ -53,6 +53,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 			out.Pending = n.Pending
 		}
 		out.Tables = tables.Merge(out.Tables, n.Tables)
+		out.Audit = mergeAudits(out.Audit, n.Audit)
 	}
 	for i := range out.Sinks {
 		out.Sinks[i].doubtIfUnfed(all)
@@ -164,6 +165,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 	to.Rate, to.Lost = to.Rate+k.Rate, max(to.Lost, k.Lost)
 	to.Merged += k.Merged
 	to.Misfits = mergeMisfits(to.Misfits, k.Misfits)
+	to.Audit = mergeAudits(to.Audit, k.Audit)
 	if n.Recovers {
 		return
 	}

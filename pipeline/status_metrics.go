@@ -45,6 +45,7 @@ var (
 // Describe implements prometheus.Collector.
 func (g *Gauges) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descStream, descLag, descLagTime, descHeld, descBuffered, descBudget, descQueue, descState, descBackoff, descBehind, descDelay, descMisfits, descRejected, descShed, descDrops,
+		descAuditState, descAuditTime, descAuditShare, descAuditForeign,
 		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias, descTableWritten, descTableFiltered, descTableRejected} {
 		to <- d
 	}
@@ -105,6 +106,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 	}
 	o.rejects.collect(send)
 	s.collectFlow(o, send)
+	s.collectAudits(o, send)
 	collectTables(o.tables.status(), send)
 }
 

@@ -31,6 +31,9 @@ func (st *Status) verdict() Verdict {
 	if len(st.Pending) > 0 {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}
+	if failure := st.auditFailure(); failure != "" {
+		return Verdict{bad, failure + "; " + v.Text}
+	}
 	for _, k := range st.Sinks {
 		if k.Merged > 0 && (v.Level == good || v.Level == work) {
 			return Verdict{warn, fmt.Sprintf("the key of sink %s does not identify a row (merged rows: %d); %s", k.Name, k.Merged, v.Text)}
@@ -87,6 +90,9 @@ func (st *Status) ofFlow() Verdict {
 	}
 	if len(st.Unread) > 0 {
 		return Verdict{work, "starting: partitions are being assigned"}
+	}
+	if v, ok := st.ofCopies(); ok {
+		return v
 	}
 	v := st.ofBacklog()
 	if st.Settling && v.Level == warn {

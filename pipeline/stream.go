@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
@@ -39,6 +40,7 @@ type Options struct {
 	Dedup    *DedupSet      // nil without a cluster
 	Balancer *Balancer      // nil without a cluster
 	Flow     *FlowControl   // nil: the stream is never throttled
+	Host     change.Host    // nil: the stream rewrites no sink
 
 	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.
@@ -154,11 +156,15 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	var running sync.WaitGroup
 	guard.Go(ctx, &running, func() { s.recover(recovering, o) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
+	guard.Go(ctx, &running, func() { o.replicas.run(recovering) })
 	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })
 	guard.Go(ctx, &running, func() { o.rejects.follow(beside, o.covered) })
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })
 	guard.Go(ctx, &running, func() { o.raw.Duplicates().Run(beside) })
 	guard.Go(ctx, &running, func() { o.owners.Run(recovering, o.intake.loop, o.chains.Refresh) })
+	if o.audits != nil {
+		guard.Go(ctx, &running, func() { o.audits.Run(recovering) })
+	}
 	if o.restore != nil {
 		guard.Go(ctx, &running, func() { o.restore.Run(recovering) })
 	}
@@ -180,21 +186,26 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if o.schemas != nil {
 		guard.Go(ctx, &running, func() { o.schemas.Run(beside) })
 	}
+	stopped := make(chan time.Time, 1)
+	context.AfterFunc(recovering, func() { stopped <- time.Now() })
 	err := o.intake.Run(ctx)
 	stopRecovery()
 	stop()
 	running.Wait()
-	s.flush(ctx, o)
+	s.flush(ctx, o, s.opt.Grace/2-time.Since(<-stopped))
 	return err
 }
 
-// flushTime limits the last writes of the quarantine. It is short, because the quarantine may be
-// incomplete.
-const flushTime = 2 * time.Second
+// The grace period reserves flushTime for the last writes of the quarantine. That is little, because the
+// quarantine may be incomplete. A stream that has drained early waits for up to longestFlush.
+const (
+	flushTime    = 2 * time.Second
+	longestFlush = 10 * time.Second
+)
 
 // flush writes what the quarantine has not written yet, and records the end of a single load.
-func (s *Stream) flush(ctx context.Context, o *openStream) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
+func (s *Stream) flush(ctx context.Context, o *openStream, spare time.Duration) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(max(spare, flushTime), longestFlush))
 	defer cancel()
 	if err := o.dedup.flush(ctx); err != nil {
 		s.log.Warn("the latest duplicate checks were not recorded before shutdown; the audit will list their offsets", "error", err)

@@ -82,6 +82,7 @@ func (s *Stream) FindErasures() {
 // in their order; quarantined may be nil.
 func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.Store, all []sinks.Sink, derived *derivation) forget.Options {
 	opt := forget.Options{Stream: c.Name, Bucket: bucket, Raw: store, SinkNames: store.SinkNames, Unerasable: c.Quarantine.forwardNames()}
+	opt.Definitions = c.definitions(bucket)
 	opt.Versioned = func(ctx context.Context) []string { return c.versioned(ctx, bucket, quarantined, all) }
 	if c.Decode.Value.Given() {
 		opt.Decode = c.unmaskedDecoder(bucket)

@@ -198,6 +198,7 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
 		p.Sinks, p.sample.Pending = append(p.Sinks, k), p.sample.Pending+k.Pending
 	}
+	o.replicas.await(&p)
 	if p.stored {
 		s.finishFiles()
 	} else if *ends != nil {
@@ -361,6 +362,14 @@ func (s *RawReader) sinkIsEmpty(ctx context.Context, i int) (bool, error) {
 		if err := sink.Open(ctx); err != nil {
 			return errors.Is(err, sinks.ErrNotCreated), ignoreNotCreated(err)
 		}
+	}
+	return s.hasNoRows(ctx, sink)
+}
+
+// hasNoRows is sinkIsEmpty for an open sink.
+func (s *RawReader) hasNoRows(ctx context.Context, sink sinks.Sink) (bool, error) {
+	if ability.Of(sink).RowReader == nil {
+		return false, nil
 	}
 	partitions, err := s.Raw.Partitions(ctx)
 	if err != nil {

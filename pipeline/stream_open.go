@@ -20,6 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -30,6 +31,8 @@ import (
 
 // openStream holds the parts of an open stream.
 type openStream struct {
+	replicas replicas
+
 	name    string
 	raw     *raw.Store
 	relay   *relay.Relay      // nil unless raw is only the state of a stream without records
@@ -56,7 +59,8 @@ type openStream struct {
 	pending atomic.Pointer[[]string] // see Status.Pending
 
 	forgetter *forget.Worker
-	trimming  sync.Mutex // held during a round of retention
+	audits    *verdicts.Worker // nil if they are off
+	trimming  sync.Mutex       // held during a round of retention
 }
 
 // openStores opens raw, the source and the sinks. It retries until it succeeds or ctx ends. Without
@@ -152,6 +156,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 			o.notices = notice.Standalone(func() bool { return o.raw.Alone() })
 		}
 	}
+	o.replicas.catalog = s.cfg.definitions(o.bucket)
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
@@ -195,6 +200,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	})
 	s.openRecovery(o, exclusive)
 	o.forgetter = s.forgetter(o)
+	o.audits = s.auditWorker(o)
 	return o, nil
 }
 

@@ -104,7 +104,7 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 
 // sharesBacklog reports whether all nodes recover sink i. Otherwise the owner of a partition does.
 func (o *openStream) sharesBacklog(i int) bool {
-	return o.shared && o.relay == nil && !o.lanes[i].InOrder()
+	return o.shared && o.relay == nil && !o.lanes[i].InOrder() && !o.replicas.has(o.lanes[i])
 }
 
 func (o *openStream) sharedAgents() (out []*recovery.Agent) {
@@ -130,6 +130,7 @@ func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
 	if !s.opt.Recover {
 		guard.Go(ctx, &reporting, func() { o.scan(ctx) })
 	}
+	<-ctx.Done() // even without agents, or the nodes would hand the role around
 }
 
 // BacklogStatus is what a sink is behind with: what recovery has left to do for it or, on a node whose

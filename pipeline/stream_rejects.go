@@ -397,5 +397,8 @@ func (s *Stream) SyncCounts(ctx context.Context) error {
 		return nil
 	}
 	o.notices.Reset() // a command has written to the store
+	if o.audits != nil {
+		o.audits.Recheck()
+	}
 	return errors.Join(s.recordSettings(ctx, o), o.misfits.Sync(ctx), o.rejects.index.Load(ctx), o.rejects.loadRepairs(ctx))
 }

@@ -165,6 +165,11 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 			return out, err
 		}
 	}
+	if err := s.storeCounts(ctx, o, p, record.Span{From: c.First, To: first}); ctx.Err() != nil {
+		return out, ctx.Err()
+	} else if err != nil { // retention must still free the space
+		s.log.Warn("expiring records were not counted, so audits cannot check their rows", "partition", p.String(), "error", err)
+	}
 	whole, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a process that stops deletes what it has begun to
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(dropTime, cancel) })()

@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -83,13 +84,14 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	if ranges != nil || !traits.Readable() {
 		count = nil
 	}
-	if traits.InOrder() { // only the owner of a partition feeds it
-		shared = nil
-	}
 	var values *schema.Values
 	if c.Options.Typed() {
-		values = s.cfg.valuesFor(o.bucket, c)
+		values = following(s.cfg.valuesFor(o.bucket, c), sink, o.replicas.catalog)
 		values.Log, values.Tables = s.log, func() []sinks.Typer { return s.cfg.typers(o.sinks) }
+	}
+	gate := migration.NewGate(values.Definitions())
+	if traits.InOrder() || gate != nil { // only the owner of a partition feeds it
+		shared = nil
 	}
 	options := lane.Options{
 		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
@@ -103,7 +105,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
 		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
 		Values:       values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
-		Metrics: s.opt.Metrics.Lanes, Log: s.log,
+		Gate: gate, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
 		return err
@@ -112,8 +114,14 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		options.Moved, options.Prompt = o.relay.Notify, s.cfg.perRecord()
 	} else {
 		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
+		if resender := ability.Of(sink).Resender; resender != nil {
+			resender.WatchRejects(func(ctx context.Context) (map[record.Partition]record.SpanSet, error) {
+				return everRejected(ctx, o.rejects.index, c.Name)
+			})
+		}
 	}
 	l := s.newLane(o, c, options)
+	s.addFollower(o, l, options)
 	if o.lanes = append(o.lanes, l); o.relay != nil {
 		o.relay.Attach(l)
 	}

@@ -35,6 +35,9 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 			return h, err
 		},
 	}
+	if c := o.replicas.catalog; c != nil {
+		deps.Store = c.Watched()
+	}
 	deps.AdmitCluster = mirror.Guard{Raw: o.raw, Store: deps.Store}.Admit
 	if !exclusive && s.opt.Shared {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}

@@ -131,7 +131,8 @@ func (a *applier) switchTable(ctx context.Context, sink string) error {
 // requestFor returns the rebuild for an edit, or for a repair if none is pending.
 // Only an edit may reject a record that has a row.
 func requestFor(e change.Edit, o *change.Options) rebuildRequest {
-	return rebuildRequest{Retyped: e.Retyped, Rekeyed: e.Rekeyed, KeepPlans: !e.Pending(), RebuildOptions: RebuildOptions{AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
+	return rebuildRequest{Retyped: e.Retyped, Rekeyed: e.Rekeyed, KeepPlans: !e.Pending(), InNode: o.Task != nil, RebuildOptions: RebuildOptions{
+		Topic: e.Topic, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
 		Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Reopen: o.Nodes.Reopen, Log: o.Log}}
 }
 
@@ -147,6 +148,11 @@ func (a *applier) rewrite(ctx context.Context, s *change.Step) (outcome string, 
 		q.Token = max(q.Token, f.At.Format(time.RFC3339Nano))
 	}
 	q.Token += k.Settings.Digest()
+	for _, found := range a.facts.Found {
+		if found.Sink == s.Sink && (found.Edit.Rekeyed || len(found.Edit.Retyped) > 0) {
+			q.Token += fmt.Sprint(found.Reasons)
+		}
+	}
 	if ranged {
 		if q.Spans, err = a.within(ctx, r, s); err != nil {
 			return "", err
@@ -163,7 +169,7 @@ func (a *applier) rewrite(ctx context.Context, s *change.Step) (outcome string, 
 	if !s.Optional {
 		a.unfilled = append(a.unfilled, s.Sink)
 	}
-	if !ranged {
+	if !ranged && (a.opt.Task == nil || a.opt.Task.Repair) {
 		err = a.clearFindings(ctx, s.Sink, a.began)
 	}
 	if err == nil && s.Edit.Pending() {

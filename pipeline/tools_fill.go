@@ -50,7 +50,7 @@ func (s *RawReader) lacks(ctx context.Context, i int, want map[record.Partition]
 	return n, nil
 }
 
-// backlog is lacks for the offsets that the plan saw, unless they have expired. It reads raw's state anew.
+// backlog is lacks for the offsets that the plan saw, unless they have expired. It rereads raw's state.
 func (a *applier) backlog(ctx context.Context, names []string) (total int64, err error) {
 	r, err := OpenRaw(ctx, a.Config)
 	if err != nil {

@@ -22,7 +22,7 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 		var found []change.Finding
 		for _, f := range r.Findings {
 			stored := change.Finding{Kind: f.Kind, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: f.Span, Depth: depth, At: began.UTC()}
-			if f.Count > 1 || o.Sample != (audit.Sample{}) { // the span is only that of one difference
+			if probed := f.Offset != nil && depth == change.Coverage; probed || f.Count > 1 || o.Sample != (audit.Sample{}) { // the span is only that of one difference
 				stored.Span = nil
 			}
 			if f.Sink == sink && stored.Repairable() && (sink == "" || f.Remedy != "") {
@@ -32,7 +32,7 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 		if len(found) > mostFindings {
 			found = []change.Finding{{Kind: found[0].Kind, Sink: sink, Depth: depth, At: began.UTC()}}
 		}
-		proved := o.Sample == audit.Sample{} && !slices.Contains(o.SkipSinks, sink) && (sink == "" || r.Verdict != audit.Damaged) &&
+		proved := sawAll(o, r, sink) && !slices.Contains(o.SkipSinks, sink) && (sink == "" || r.Verdict != audit.Damaged) &&
 			!slices.ContainsFunc(slices.Concat(r.Unchecked, r.Findings), func(f audit.Finding) bool {
 				return (f.Sink == sink || f.Sink == "") && (f.Kind == "sink" || f.Kind == "values" || f.Kind == "archived")
 			})
@@ -42,6 +42,16 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 		}
 	}
 	return nil
+}
+
+// sawAll reports whether an audit, with its checkpoint, has left out no offset of a sink, or of raw for "".
+func sawAll(o *audit.Options, r *audit.Report, sink string) bool {
+	if o.Incremental {
+		return slices.ContainsFunc(r.Sinks, func(v audit.SinkVerdict) bool {
+			return v.Name == sink && (v.Verified == v.Offsets || v.Compared == v.Offsets)
+		})
+	}
+	return o.Sample == audit.Sample{} && o.Since.IsZero()
 }
 
 // depthOf returns how closely an audit looks at a sink, or at raw for "".

@@ -12,6 +12,19 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 )
 
+// decide sets the steps.
+func (a *applier) decide(ctx context.Context) (err error) {
+	if t := a.opt.Task; t != nil {
+		if err := rebuild.CheckNoCommand(ctx, a.Bucket, a.Config.Name); err != nil { // it would explain any damage
+			return postponed(err)
+		}
+		a.steps, err = t.Steps(a.facts)
+		return err
+	}
+	a.steps = append([]change.Step{}, change.Decide(a.facts, a.opt)...)
+	return errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx))
+}
+
 // blockDuringErasure blocks the rewrites that an open forget request would refuse, and omits the optional ones.
 func (a *applier) blockDuringErasure(ctx context.Context) error {
 	rewrites := func(s change.Step) bool { return s.Kind == change.Rewrite }
@@ -33,14 +46,11 @@ func (a *applier) blockDuringErasure(ctx context.Context) error {
 
 // blockUnfitTypes blocks the steps whose types would empty most of a column.
 func (a *applier) blockUnfitTypes(ctx context.Context) error {
-	for _, c := range a.facts.Columns {
-		i := slices.IndexFunc(a.steps, func(s change.Step) bool {
-			return s.Kind == change.Retype && s.Text == "topic "+c.Topic+": "+c.String() && s.Blocked == ""
-		})
-		if i < 0 || c.OfKey || a.opt.AllowLoss {
+	for i, s := range a.steps {
+		if s.Column == nil || s.Column.OfKey || s.Blocked != "" || a.opt.AllowLoss {
 			continue
 		}
-		err := a.tryColumn(ctx, c)
+		err := a.tryColumn(ctx, *s.Column)
 		if refused, ok := errors.AsType[*RequestError](err); ok {
 			a.steps[i].Blocked = strings.Replace(refused.Text, "--allow-misfits", "--allow-loss", 1)
 		} else if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/sample"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -192,7 +193,14 @@ func (s *Config) places(ctx context.Context, sink sinks.Sink, derived string, ra
 	if err != nil {
 		return nil, err
 	}
+	definitions := s.definitions(raw)
+	if err := definitions.Load(ctx); err != nil {
+		return nil, err
+	}
 	for _, p := range topics {
+		if migration.Follows(sink) && definitions.Of(p.Topic).Revised() != 0 { // it does not have the stored columns; see probeRecords
+			continue
+		}
 		var shape *column.Shape
 		if derived != "" {
 			shape, err = s.tableShape(ctx, derived, p)
@@ -302,7 +310,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 	return s.withTrial(ctx, true, func(t *Trial) error {
 		var values *schema.Values
 		if c.Options.Typed() {
-			values = s.valuesFor(t.bucket, c)
+			values = following(s.valuesFor(t.bucket, c), sink, s.definitions(t.bucket))
 			if typer := ability.Of(sink).Typer; typer != nil {
 				values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
 			}
@@ -310,6 +318,9 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 		limited, cancel := context.WithTimeout(ctx, probeRecordsTime)
 		defer cancel()
 		for b := range sample.Last(limited, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
+			if s.migrationStates(t.bucket, c.Name).Check(ctx, values.Definitions(), b.Partition.Topic) != nil {
+				continue
+			}
 			table, err := sinks.ForTopic(ctx, sink, b.Partition.Topic)
 			if err != nil && !errors.Is(err, sinks.ErrNotCreated) {
 				return err

@@ -109,7 +109,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	o.Stream, o.Raw, o.Bucket, o.Window, o.Broker = s.Config.Name, s.Raw, s.Bucket, int64(s.Config.Recovery.Window), s.Config.Source.Options
 	o.Retains, o.RetainsFor, o.Reread = s.Config.Raw.Retains(), s.Config.Raw.shortestRetention(), s.Config.reread(s.Raw)
 	o.Source = s.auditedSource()
-	if decode := &s.Config.Decode; o.Values && decode.Value.Given() {
+	if decode := &s.Config.Decode; decode.Value.Given() {
 		o.Decode = decode.Values(s.Bucket, s.Config.Name)
 	}
 	// A masked value may have been written to any column, so one mask hides all values.
@@ -119,8 +119,12 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		return audit.Report{}, err
 	}
 	defer derived.close()
+	stored, _, err := s.Config.storedFacts(ctx, s.Bucket, derived)
+	if err != nil {
+		return audit.Report{}, err
+	}
 	for i := range s.Config.Sinks {
-		c := &s.Config.Sinks[i]
+		c, k := &s.Config.Sinks[i], &stored.Sinks[i]
 		var table *audit.Table
 		if tap := derived.tap(c.Name); tap.Derives() {
 			table = &audit.Table{Tap: tap, Values: s.Config.Decode.Values(objstore.Overlay(s.Bucket), s.Config.Name), MaxRecord: int64(c.MaxRecord)} // it stores no columns
@@ -131,7 +135,8 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		}
 		defer sink.Close()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
-			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table})
+			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
+			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || stored.EditOf(k).Pending()})
 	}
 	report, err := audit.Run(ctx, o)
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {

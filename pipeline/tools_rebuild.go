@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -68,13 +71,15 @@ type rebuildRequest struct {
 	Rekeyed   bool     // as in ability.Goal
 	KeepPlans bool     // records keep the queries that applied to them
 	InPlace   bool     // replace a table only if necessary
+	InNode    bool     // it gives way to commands
+	Migrates  bool     // it is that of a migrator
 	Token     string   // as ConfigHash
 }
 
 func (s *RawReader) rebuildSink(ctx context.Context, sink string, q rebuildRequest) (RebuildResult, error) {
 	r, err := s.newRebuilder(ctx, sink, q, false)
 	if err != nil {
-		return RebuildResult{}, yielded(err)
+		return RebuildResult{}, q.yielded(err)
 	}
 	defer r.close()
 	found, err := r.inspect(ctx)
@@ -112,15 +117,26 @@ func (o RebuildOptions) admit(sink *SinkConfig, found rebuild.Inspection) (probl
 }
 
 func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err error) {
-	lease, err := rebuild.Acquire(ctx, r.Bucket, r.Config.Name, r.erasures...)
-	if err != nil {
-		return yielded(err)
+	acquire := rebuild.Acquire
+	if r.opt.InNode {
+		acquire = rebuild.AcquireForNode
 	}
-	defer func() { err = errors.Join(yielded(err), lease.Release(ctx)) }()
+	lease, err := acquire(ctx, r.Bucket, r.Config.Name, r.erasures...)
+	if err != nil {
+		return r.opt.yielded(err)
+	}
+	defer func() { err = errors.Join(r.opt.yielded(err), lease.Release(ctx)) }()
 	if now, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return err
 	} else if len(now) != len(r.erasures) { // the reader's caches may hold erased records
 		return rebuild.ErrForgetting
+	}
+	if err := r.noteRewrite(ctx, true); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.noteRewrite(ctx, false)) }()
+	if migrated, err := r.pendingTopics(ctx); err != nil || len(migrated) > 0 { // by a node, since the inspection
+		return cmp.Or(err, rebuild.ErrLeaseLost)
 	}
 	if err := lease.During(ctx, func(ctx context.Context) error { return r.prepare(ctx, found) }); err != nil {
 		return err
@@ -140,13 +156,37 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	for _, text := range r.manual {
 		r.result.Problems = append(r.result.Problems, "sink "+r.sink.Name+": "+text)
 	}
+	for _, topic := range r.migrating {
+		if r.opt.Topic == "" || r.opt.Topic == topic {
+			r.result.Problems = append(r.result.Problems, fmt.Sprintf("sink %s: topic %s was left out: %v", r.sink.Name, topic, migration.ErrPending))
+		}
+	}
 	r.result.Complete = len(r.result.Problems)+len(done.Problems) == 0
 	return nil
 }
 
+func (q rebuildRequest) yielded(err error) error {
+	if q.InNode {
+		return postponed(err)
+	}
+	return yielded(err)
+}
+
+func gaveWay(err error) bool {
+	return errors.Is(err, rebuild.ErrForgetting) || errors.Is(err, rebuild.ErrLeaseLost)
+}
+
+// postponed is yielded for a change.Task.
+func postponed(err error) error {
+	if gaveWay(err) {
+		return fmt.Errorf("%w: %w", change.ErrBusy, err)
+	}
+	return err
+}
+
 // yielded converts the error of a rebuild that gave way to other work into a *RequestError.
 func yielded(err error) error {
-	if errors.Is(err, rebuild.ErrForgetting) || errors.Is(err, rebuild.ErrLeaseLost) {
+	if gaveWay(err) {
 		return &RequestError{Unsafe: true, Text: err.Error()}
 	}
 	return err
@@ -202,7 +242,7 @@ func (s *RawReader) alterAhead(ctx context.Context, sink string, q rebuildReques
 	return r.result.Statements, nil
 }
 
-// alterInPlace leaves a table to the rebuild if it must be replaced, or is blocked until it is mended.
+// alterInPlace leaves a table to the rebuild if it must be replaced, or is blocked until it is repaired.
 func (r *rebuilder) alterInPlace(ctx context.Context) error {
 	can := ability.Of(r.job.Sink)
 	if can.TableRewriter == nil || can.BulkRewriter != nil {
@@ -241,7 +281,7 @@ func (r *rebuilder) alterColumns(ctx context.Context) error {
 	})
 }
 
-// resume makes running nodes open the sink again. After a mere repair they would do so by themselves, only later.
+// resume makes running nodes open the sink again. After a mere repair they would do so anyway, only later.
 func (r *rebuilder) resume(ctx context.Context, found rebuild.Inspection) error {
 	if found.Reshapes() {
 		return r.opt.Reopen(ctx)

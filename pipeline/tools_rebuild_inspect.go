@@ -13,18 +13,18 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
-	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// inspectSink says what rebuildSink would find. It changes nothing.
+// inspectSink says what rebuildSink would find, and what a table that opens covers. It changes nothing.
 func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildRequest) (found rebuild.Inspection, err error) {
 	r, err := s.newRebuilder(ctx, sink, q, true)
 	if err != nil {
@@ -34,7 +34,13 @@ func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildReque
 	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
 		return rebuild.Inspection{Supported: r.job.Supported()}, err
 	}
-	found, err = r.inspect(ctx)
+	if found, err = r.inspect(ctx); found.Opened {
+		found.Covered = rebuild.Offsets{}
+		for i := 0; i < len(r.partitions) && err == nil; i++ {
+			found.Covered[r.partitions[i]], err = r.job.Sink.Coverage(ctx, r.partitions[i])
+			err = ignoreNotCreated(err)
+		}
+	}
 	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError)) {
 		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
 	}
@@ -56,6 +62,7 @@ type rebuilder struct {
 	otherQuery  bool     // some rows have another plan than the configured one
 	allRows     bool     // a range does not apply
 	manual      []string // changes of types that are left to a table's owner
+	migrating   []string // topics that are left out
 	replanned   rebuild.Offsets
 	result      RebuildResult
 }
@@ -97,6 +104,10 @@ func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequ
 	if err := r.newJob(ctx, selected, readOnly); err != nil {
 		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.close())
 	}
+	if err := r.skipMigrating(ctx); err != nil {
+		r.close()
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -128,7 +139,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	if c.Options.Typed() {
-		j.Values, j.Table = r.Config.valuesFor(r.Bucket, c), r.derived.tap(c.Name)
+		j.Values, j.Table = following(r.Config.valuesFor(r.Bucket, c), sink, r.Config.definitions(r.Bucket)), r.derived.tap(c.Name)
 	}
 	if q.Token != "" {
 		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
@@ -177,7 +188,10 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if err != nil {
 		return found, err
 	}
-	j.Spans = r.spans(within, nil)
+	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
+		return found, err
+	}
+	j.Spans, j.OnlyRepairs = r.spans(within, nil), !r.edits()
 	if found, err = j.Inspect(ctx); err == nil && found.Opened && !found.Replace {
 		err = errors.Join(r.inspectTypes(ctx, &found), r.inspectEmptiness(ctx, &found))
 	}
@@ -248,7 +262,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	}
 	g.Columns = map[string]*column.Shape{}
 	for _, p := range topicsOf(r.partitions) {
-		stored, _, err := schema.TopicColumns(ctx, r.Bucket, r.Config.Name, p)
+		stored, err := r.topicColumns(ctx, p)
 		shape := stored
 		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
 			shape, err = j.Table.Shape(ctx, stored)
@@ -349,18 +363,26 @@ func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection)
 	return err
 }
 
-// inspectEmptiness notices a table that has its coverage, but none of its rows.
+// inspectEmptiness notices a table that has its coverage, although it was emptied.
 func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
 	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
 		return nil
 	}
-	i := slices.Index(r.Config.SinkNames(), r.sink.Name)
-	if empty, err := r.sinkIsEmpty(ctx, i); err != nil || !empty {
+	damage := "the table was emptied"
+	suspect, err := r.hasNoRows(ctx, r.job.Sink)
+	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
+		return nil // the table has a corrupt data file, which a rewrite replaces
+	}
+	if !suspect && err == nil && r.opt.KeepPlans && !r.allRows {
+		damage = "the oldest rows are missing, as after a TRUNCATE"
+		suspect, err = r.looksTruncated(ctx, found.Written)
+	}
+	if !suspect || err != nil {
 		return err
 	}
 	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
-	if errors.Is(r.auditEmptySink(ctx, i), errEmptied) {
-		found.Damage, found.Unsound, found.Offsets = []string{"the table was emptied"}, true, found.Written
+	if errors.Is(r.auditEmptySink(ctx, slices.Index(r.Config.SinkNames(), r.sink.Name)), errEmptied) {
+		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
 	}
 	return ctx.Err()
 }

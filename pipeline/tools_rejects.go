@@ -28,6 +28,16 @@ func (s *RawReader) Rejects(ctx context.Context, sink string) (map[record.Partit
 	return unresolved.OfSink(ctx, rejects.NewIndex(s.Bucket, s.Config.Name), s.repairs(), sink)
 }
 
+// everRejected returns all that a sink has ever rejected.
+func everRejected(ctx context.Context, index *rejects.Index, sink string) (map[record.Partition]record.SpanSet, error) {
+	byReason, err := index.OfSink(ctx, sink)
+	all := map[record.Partition]record.SpanSet{}
+	for p := range byReason {
+		all[p] = byReason[p].All()
+	}
+	return all, err
+}
+
 func (s *RawReader) repairs() rejects.Repairs {
 	return rejects.Repairs{Bucket: s.Bucket, Stream: s.Config.Name}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -123,7 +124,7 @@ func (r *remover) listSink(ctx context.Context, i int) error {
 			return err
 		}
 		r.open, items[0].Kept = append(r.open, sink), "twgd cannot delete those of a "+c.Kind+" sink"
-		if lister, ok := sink.(removal.Lister); ok {
+		if lister := ability.Of(sink).Remover; lister != nil {
 			if items, err = lister.Removals(ctx, r.topics); err != nil {
 				return err
 			}

@@ -49,6 +49,9 @@ type Review struct {
 
 	// Note adds a remark to the report, such as the number of files that have not been loaded yet.
 	Note func(text string)
+
+	// Ignored names a file that the configuration does not exclude, and that the stream will never read. It may be nil.
+	Ignored func(name string)
 }
 
 // StoredLog is the state of one partition in raw.
@@ -72,6 +75,10 @@ type Original struct {
 	// Arrived is a time by which the origin had the record, or zero if unknown. It distinguishes lost
 	// records from those that raw's retention has deleted.
 	Arrived time.Time
+
+	// Log is the partition of Review.Logs to which the record belongs, or nil if unknown. Retention in other
+	// partitions then does not explain its absence.
+	Log *Partition
 
 	// Exact says that the key, the timestamp and all headers must match, and the value byte by byte.
 	// Otherwise only the value is compared. An Avro value with a header from Review.Schema is then

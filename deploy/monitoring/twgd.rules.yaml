@@ -139,6 +139,14 @@ groups:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} has {{ $value | printf "%.0f" }} values that did not fit a column
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdmisfits
 
+      - alert: TwgdAuditFailed
+        expr: max without (instance, pod) (twg_audit_state) == 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The audit of {{ with $labels.sink }}sink {{ . }} of {{ end }}stream {{ $labels.stream }} has failed
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+
       - alert: TwgdDuplicatesPass
         expr: |
           sum without (instance, pod, reason) (increase(twg_dedup_unchecked_total[1h])) > 0

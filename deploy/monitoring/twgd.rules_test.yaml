@@ -96,6 +96,30 @@ tests:
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdmisfits
       - {eval_time: 98m, alertname: TwgdMisfits, exp_alerts: []}
 
+  - name: A failed audit raises one alert for all nodes until it passes, and an unverified sink raises none
+    interval: 1m
+    input_series:
+      - {series: 'twg_audit_state{stream="s", sink="db", instance="a"}', values: "0x9 2x20 0x10"}
+      - {series: 'twg_audit_state{stream="s", sink="db", instance="b"}', values: "0x9 2x20 0x10"}
+      - {series: 'twg_audit_state{stream="s", sink="copy", instance="a"}', values: "1x41"}
+      - {series: 'twg_audit_state{stream="s", instance="a"}', values: "0x29 2x11"}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: TwgdAuditFailed, exp_alerts: []}
+      - eval_time: 20m
+        alertname: TwgdAuditFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s, sink: db}
+            exp_annotations:
+              summary: The audit of sink db of stream s has failed
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+      - eval_time: 40m
+        alertname: TwgdAuditFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s}
+            exp_annotations:
+              summary: The audit of stream s has failed
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+
   - name: Refusals that senders do not retry, from the first one on each node
     interval: 1m
     input_series:

@@ -6,7 +6,10 @@
 // The set of public interfaces is closed. A hook that only built-in sinks need is declared here.
 package ability
 
-import "github.com/stream-arrow/twgd/sinks"
+import (
+	"github.com/stream-arrow/twgd/internal/removal"
+	"github.com/stream-arrow/twgd/sinks"
+)
 
 // Sink holds the optional interfaces of a sinks.Sink, by level.
 type Sink struct {
@@ -45,6 +48,8 @@ type Sink struct {
 	Repairer        Repairer
 	Replacer        Replacer
 	Converter       Converter
+	Truncatable     Truncatable
+	Remover         removal.Lister
 
 	// Replica
 	Snapshotter      sinks.Snapshotter
@@ -55,6 +60,8 @@ type Sink struct {
 	Waiter           sinks.Waiter
 	TableIdentifier  sinks.TableIdentifier
 	TableNamer       TableNamer
+	Migrator         Migrator
+	SourceTyper      SourceTyper
 }
 
 // Of returns the abilities of a sink, which may be nil or held in any of its interfaces.
@@ -89,6 +96,8 @@ func Of(sink any) (can Sink) {
 	can.Repairer, _ = sink.(Repairer)
 	can.Replacer, _ = sink.(Replacer)
 	can.Converter, _ = sink.(Converter)
+	can.Truncatable, _ = sink.(Truncatable)
+	can.Remover, _ = sink.(removal.Lister)
 	can.Snapshotter, _ = sink.(sinks.Snapshotter)
 	can.KeyChecker, _ = sink.(sinks.KeyChecker)
 	can.TopicBlocker, _ = sink.(sinks.TopicBlocker)
@@ -97,6 +106,8 @@ func Of(sink any) (can Sink) {
 	can.Waiter, _ = sink.(sinks.Waiter)
 	can.TableIdentifier, _ = sink.(sinks.TableIdentifier)
 	can.TableNamer, _ = sink.(TableNamer)
+	can.Migrator, _ = sink.(Migrator)
+	can.SourceTyper, _ = sink.(SourceTyper)
 	return can
 }
 

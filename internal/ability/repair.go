@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -42,6 +43,8 @@ type Goal struct {
 	Whole bool
 	// Verify means that a rebuild follows, so Inspect may read rows.
 	Verify bool
+	// Migration, if not nil, demands the replacement of the one table that has the partitions.
+	Migration *Migration
 
 	// Scratch is raw's bucket, in which a Replacer may store objects below ScratchPrefix.
 	Scratch       objstore.Bucket
@@ -61,7 +64,7 @@ type Condition struct {
 	Covered map[sinks.Partition]sinks.SpanSet
 }
 
-// Replacer is implemented by a Repairer that can write its tables anew, out of the sight of readers.
+// Replacer is implemented by a Repairer that can write a second copy of its tables, out of the sight of readers.
 type Replacer interface {
 	// Stage returns the replacement with this id, which is 32 hex digits. It keeps the commits of an earlier call
 	// with the same id, and deletes the replacements with other ids. An erasure must delete all of them.
@@ -84,4 +87,11 @@ type Staged interface {
 type Converter interface {
 	// EndConversion opens it again. It is called when all rows have been rewritten.
 	EndConversion(context.Context) error
+}
+
+// Truncatable is implemented by a table whose coverage outlasts a TRUNCATE.
+type Truncatable interface {
+	// LooksTruncated reports, without a scan, whether the open table may have been emptied. oldest returns the id of
+	// its oldest record, or nil.
+	LooksTruncated(ctx context.Context, oldest func() (*record.ID, error)) (bool, error)
 }

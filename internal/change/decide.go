@@ -37,7 +37,7 @@ func Decide(f *Facts, o *Options) []Step {
 			fills = append(fills, Step{Kind: Fill, Sink: k.Name, Text: "load " + plural.Count(k.Lacks, "record") + " from raw", Records: k.Lacks})
 		}
 	}
-	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), func(s Step) bool { return s.Kind == Rewrite }))
+	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), isRewrite))
 	for i := range steps {
 		if s := &steps[i]; len(s.Loss) > 0 && !o.AllowLoss {
 			s.Blocked = cmp.Or(s.Blocked, "raw cannot reproduce what this step discards; to accept that, add --allow-loss")
@@ -57,7 +57,7 @@ func (f *Facts) retypes(o *Options) (steps []Step) {
 		if !c.waits() {
 			continue
 		}
-		s := Step{Kind: Retype, Text: "topic " + c.Topic + ": " + c.String(), Meanwhile: "the declaration has no effect"}
+		s := Step{Kind: Retype, Column: &c, Text: "topic " + c.Topic + ": " + c.String(), Meanwhile: "the declaration has no effect"}
 		if f.NoRaw {
 			s.Blocked = "a stream without raw cannot rewrite its rows; declare " + c.From + " again"
 		} else if o.NewRowsOnly {

@@ -23,7 +23,7 @@ type Column struct {
 	Topic, Name string
 	OfKey       bool
 	From, To    string // From is empty for a new column
-	Widens      bool   // a node makes the change by itself
+	Widens      bool   // a node makes the change without an apply
 }
 
 func (c Column) waits() bool { return c.From != "" && !c.Widens }
@@ -78,6 +78,7 @@ type Edit struct {
 	Rekeyed bool         `json:"rekeyed,omitempty"`
 	Whole   bool         `json:"whole,omitempty"` // it cannot apply to only some rows
 	Range   period.Range `json:"range,omitzero"`
+	Topic   string       `json:"-"` // set if only the rows of this topic are concerned
 }
 
 // Pending reports whether anything was edited.
@@ -96,7 +97,8 @@ func appendNew(list []string, more ...string) []string {
 	return list
 }
 
-// EditOf compares the configuration with the stored state of a sink. It does not use the Destination.
+// EditOf compares the configuration with the stored state of a sink. It adds what the found rewrites ask for,
+// which does not make the edit pending.
 func (f *Facts) EditOf(k *Sink) (e Edit) {
 	for _, c := range f.Columns {
 		switch {
@@ -124,7 +126,16 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 		e.add(key+" is corrupt", false)
 	}
 	if b := k.Begun; b != nil {
-		e = Edit{appendNew(b.Reasons, e.Reasons...), appendNew(b.Retyped, e.Retyped...), b.Rekeyed || e.Rekeyed, b.Whole || e.Whole, b.Range}
+		e = Edit{appendNew(b.Reasons, e.Reasons...), appendNew(b.Retyped, e.Retyped...), b.Rekeyed || e.Rekeyed, b.Whole || e.Whole, b.Range, ""}
+	}
+	var topics []string
+	for _, s := range f.Found {
+		if s.Kind == Rewrite && s.Sink == k.Name {
+			e.Retyped, e.Rekeyed, topics = appendNew(e.Retyped, s.Edit.Retyped...), e.Rekeyed || s.Edit.Rekeyed, appendNew(topics, s.Edit.Topic)
+		}
+	}
+	if len(topics) == 1 && !e.Pending() && len(k.Findings)+len(k.Damage) == 0 {
+		e.Topic = topics[0]
 	}
 	return e
 }

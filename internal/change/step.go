@@ -50,9 +50,10 @@ type Step struct {
 	Meanwhile string   `json:"meanwhile,omitempty"`     // what holds until it has run
 	Outcome   string   `json:"outcome,omitempty"`       // set once it has run
 
-	Phase Phase `json:"-"`
-	Edit  Edit  `json:"-"` // of a Rewrite or a Keep
-	Spans Spans `json:"-"` // of a Rewrite
+	Phase  Phase   `json:"-"`
+	Edit   Edit    `json:"-"` // of a Rewrite or a Keep
+	Column *Column `json:"-"` // of a Retype
+	Spans  Spans   `json:"-"` // of a Rewrite
 	// Run must be safe to repeat.
 	Run func(context.Context) (outcome string, err error) `json:"-"`
 }
@@ -66,8 +67,10 @@ type Options struct {
 	NewRowsOnly bool
 	Partial     bool // accept rows that cannot follow an edit
 	AllowLoss   bool
+	Task        *Task // nil for the plan of a user
 
 	Nodes    Nodes
+	SpoolDir string    // empty for the system's temporary directory
 	Findings []Finding // about raw; set while the facts are gathered
 	Progress func(text string)
 	Log      *slog.Logger
@@ -79,6 +82,7 @@ type Nodes struct {
 	Local   string // the id of this machine's node
 
 	Blocked    func(ctx context.Context, sinks []string) (reason string)
+	Agree      func(context.Context) error // fails if their options differ; a Task has it instead of Blocked and Reload
 	Reload     func(context.Context) error // puts their files into effect
 	Reopen     func(context.Context) error // restarts the stream
 	SyncCounts func(context.Context)

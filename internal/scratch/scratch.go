@@ -22,7 +22,7 @@ var preferred struct {
 }
 
 // Prefer adds a candidate for the default directory, which is used only if it exists. It affects the
-// whole process, so only the command line calls it, and an embedded node does not.
+// whole process, so the nodes that one program embeds share the directory of the first.
 func Prefer(dir string) {
 	preferred.Lock()
 	defer preferred.Unlock()

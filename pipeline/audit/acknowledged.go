@@ -20,6 +20,7 @@ func (j *judge) unverifiable() {
 			j.note("sink %s is %s: its figures are the acknowledgements that twgd has recorded", s.Name, acknowledged)
 		case s.Unreadable:
 			j.note("sink %s is %s: its figures are the coverage that it has committed with its rows", s.Name, acknowledged)
+		case s.keysCounted:
 		case s.Uncountable && j.facts.Values:
 			j.note("sink %s does not have a row for every record, so its rows were not counted", s.Name)
 		case s.Uncountable:

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,12 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -49,6 +53,10 @@ type Sink struct {
 
 	WriteOnly bool   // see sinks.Traits
 	Table     *Table // nil unless the sink takes a derived table
+
+	ExpectRowsFor time.Duration // rows of older records may have been deleted; 0 if none may
+	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
+	Edited        bool          // it has rows that were written with other settings
 }
 
 // Options configures the audit of one stream.
@@ -80,6 +88,16 @@ type Options struct {
 	Decode     *schema.Values // how to decode records for typed rows
 	HideValues bool           // keep values out of the report
 
+	// Confirm takes a second look before it reports a difference in a sink, and updates the sinks' checkpoints.
+	Confirm bool
+	// Since limits Values to the records that raw got from then on.
+	Since time.Time
+	// Incremental limits Values to the offsets that the checkpoint lacks, and a rotating share of the others.
+	Incremental bool
+	// Budget makes an incremental audit fit into a node. It uses one core, and starts no further comparison after
+	// this time. It reads only the parts of raw that it compares, and a backlog is no finding.
+	Budget time.Duration
+
 	EndToEnd bool   // also compare the source's records with raw; Sample limits that too
 	Source   Source // how to read them
 
@@ -89,12 +107,19 @@ type Options struct {
 
 // auditor is a running audit.
 type auditor struct {
+	definitions *tabledef.Catalog // may be nil
+
 	Options
 	facts Facts
 	trail *rejects.Index
 	notes *raw.DuplicateLog
 	cores int
-	mu    sync.Mutex // guards Progress and facts.Archived while partitions are compared
+	mu    sync.Mutex // guards Progress, facts.Archived and facts.Sinks while partitions are read at once
+	began time.Time
+
+	first       *firstLook         // nil unless this is the second look
+	checkpoints []proof.Checkpoint // in the order of Sinks
+	erasures    []forget.Request   // with their totals so far
 
 	rejects bool // the reject log has entries
 
@@ -104,11 +129,27 @@ type auditor struct {
 // Run gathers the facts and judges them. It returns an error only if raw cannot be read. All other
 // problems are in the report.
 func Run(ctx context.Context, o Options) (Report, error) {
-	f, err := Gather(ctx, o)
-	if err != nil {
+	a := newAuditor(o)
+	if err := a.gather(ctx); err != nil {
 		return Report{}, err
 	}
-	return Judge(f, o.Rules), nil
+	report := Judge(a.facts, o.Rules)
+	if !o.Confirm {
+		return report, nil
+	}
+	if first := doubts(a.facts, report); first != nil {
+		a = newAuditor(o)
+		a.first = first
+		a.Progress("taking a second look")
+		if err := a.gather(ctx); err != nil {
+			return Report{}, err
+		}
+		report = Judge(a.facts, o.Rules)
+	}
+	if err := a.saveCheckpoints(ctx, &report); err != nil && o.Incremental {
+		report.Notes = append(report.Notes, "the checkpoint was not stored, so the next audit compares the same offsets: "+err.Error())
+	}
+	return report, nil
 }
 
 // Gather reads the source, raw, the sinks and the logs. The order makes the comparison valid while
@@ -116,6 +157,12 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // the reject log and the duplicate log, which are always ahead of coverage; and again the end of
 // the chains, which no sink can exceed.
 func Gather(ctx context.Context, o Options) (Facts, error) {
+	a := newAuditor(o)
+	err := a.gather(ctx)
+	return a.facts, err
+}
+
+func newAuditor(o Options) *auditor {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -125,8 +172,11 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 	if o.Window <= 0 {
 		o.Window = 100_000
 	}
-	a := &auditor{Options: o, cores: runtime.GOMAXPROCS(0)}
-	a.facts = Facts{Stream: o.Stream, File: o.File, Program: o.Program, At: o.Now(), Rows: o.Rows}
+	a := &auditor{Options: o, definitions: definitionsOf(&o), cores: runtime.GOMAXPROCS(0), began: time.Now()}
+	if o.Budget > 0 {
+		a.cores = 1
+	}
+	a.facts = Facts{Stream: o.Stream, File: o.File, Program: o.Program, At: o.Now(), Rows: o.Rows, Values: o.Values, inNode: o.Budget > 0, incremental: o.Incremental}
 	a.Sinks = slices.DeleteFunc(slices.Clone(o.Sinks), func(s Sink) bool {
 		skip := slices.Contains(o.SkipSinks, s.Name)
 		if skip {
@@ -135,24 +185,27 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 		return skip
 	})
 	a.trail, a.notes = rejects.NewIndex(o.Bucket, o.Stream), o.Raw.Duplicates()
+	return a
+}
+
+func (a *auditor) gather(ctx context.Context) error {
 	a.readOriginals(ctx)
 	if err := a.listRaw(ctx); err != nil {
-		return a.facts, err
+		return err
 	}
 	a.askBroker(ctx)
 	a.findStaleTables(ctx)
 	a.readForgotten(ctx)
 	a.skipArchivedHeads()
+	a.loadCheckpoints(ctx)
 	a.askSinks(ctx)
 	a.findEarlierRows(ctx)
-	for i := range a.facts.Partitions {
-		if err := a.holdings(ctx, &a.facts.Partitions[i]); err != nil {
-			return a.facts, err
-		}
+	if err := a.holdings(ctx); err != nil {
+		return err
 	}
 	a.readTrail(ctx)
 	if err := a.readRestores(ctx); err != nil {
-		return a.facts, err
+		return err
 	}
 	if a.Reread != nil {
 		a.useSource(ctx)
@@ -160,18 +213,29 @@ func Gather(ctx context.Context, o Options) (Facts, error) {
 	a.countNotes(ctx)
 	for i := range a.facts.Partitions {
 		if err := a.finish(ctx, &a.facts.Partitions[i]); err != nil {
-			return a.facts, err
+			return err
 		}
 	}
 	a.findOrphans()
 	a.readDedupHistory(ctx)
-	if a.EndToEnd && !a.facts.Sole { // without raw, the values are compared with the source
+	a.compareValues(ctx)
+	a.countExpired(ctx)
+	if a.first != nil {
+		a.facts.source = a.first.facts.source
+		for _, r := range a.first.facts.Archived {
+			a.noteArchived(r)
+		}
+	} else if a.EndToEnd && !a.facts.Sole { // without raw, the values are compared with the source
 		a.compareSource(ctx)
 	}
-	if a.Values {
-		a.compareValues(ctx)
+	if a.Rules.Strict && a.Source.Read != nil && !a.facts.Sole {
+		a.dateUnread(ctx)
 	}
-	return a.facts, ctx.Err()
+	if a.Confirm {
+		a.findRewrites(ctx)
+		a.findUnrepaired(ctx)
+	}
+	return ctx.Err()
 }
 
 // readOriginals reads the originals of dropped duplicates, if all of raw will be read. Errors are
@@ -196,18 +260,21 @@ func (a *auditor) listRaw(ctx context.Context) error {
 		return fmt.Errorf("listing raw: %w", err)
 	}
 	for _, p := range partitions {
-		head, err := a.Raw.Head(ctx, p)
-		c := &Chain{Genesis: head.Genesis, Next: head.Next, End: head.Next}
-		if errors.Is(err, avrofile.ErrDamaged) {
-			c.Damage = append(c.Damage, err.Error())
-		} else if errors.Is(err, objstore.ErrArchived) {
-			a.noteArchived(ArchivedRange{Partition: p, Reason: err.Error()})
-		} else if err != nil {
+		a.facts.Partitions = append(a.facts.Partitions, PartitionFacts{Partition: p})
+	}
+	return a.eachPartition(ctx, func(f *PartitionFacts) error {
+		head, err := a.Raw.Head(ctx, f.Partition)
+		f.Chain = &Chain{Genesis: head.Genesis, Next: head.Next, End: head.Next}
+		switch {
+		case errors.Is(err, avrofile.ErrDamaged):
+			f.Chain.Damage = []string{err.Error()}
+		case errors.Is(err, objstore.ErrArchived):
+			a.noteArchived(ArchivedRange{Partition: f.Partition, Reason: err.Error()})
+		default:
 			return err
 		}
-		a.facts.Partitions = append(a.facts.Partitions, PartitionFacts{Partition: p, Chain: c})
-	}
-	return nil
+		return nil
+	})
 }
 
 // partition returns the entry of p, and adds one if there is none.
@@ -230,6 +297,8 @@ func (a *auditor) readForgotten(ctx context.Context) {
 	for _, r := range requests {
 		sum, steps, rerr := r.Status(ctx, a.Bucket, a.Stream, partitions)
 		err = errors.Join(err, rerr)
+		r.Totals = sum
+		a.erasures = append(a.erasures, r)
 		waits := r.Ended.IsZero() && len(steps[forget.Sinks])+len(steps[forget.Done]) < len(partitions)
 		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Rows: sum.AllRows(), Waits: waits, Incomplete: sum.Incomplete()})
 	}
@@ -305,9 +374,10 @@ func (a *auditor) chainOf(ctx context.Context, p record.Partition) record.Partit
 
 // askSinks opens the sinks.
 func (a *auditor) askSinks(ctx context.Context) {
-	for _, s := range a.Sinks {
+	for i, s := range a.Sinks {
 		a.Progress("connecting to sink " + s.Name)
-		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil}
+		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil,
+			edited: s.Edited, soundAtFirst: a.first != nil && !a.suspect(i)}
 		if s.Sink != nil {
 			f.Ordered, f.Unreadable = s.Sink.Traits().Ordered, s.Sink.Traits().Unreadable
 			can := ability.Of(s.Sink)
@@ -329,7 +399,7 @@ func (f *SinkFacts) fault(err error) {
 	case errors.Is(err, sinks.ErrNotCreated):
 		f.Fresh = reason(err)
 	case sinks.KindOf(err) == sinks.Blocked, errors.Is(err, avrofile.ErrDamaged):
-		f.Refuse = reason(err)
+		f.Refuse, f.denied = reason(err), isDenied(err)
 	default:
 		f.Away = reason(err)
 	}
@@ -343,36 +413,99 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// holdings reads the coverage of each sink for a partition.
-func (a *auditor) holdings(ctx context.Context, f *PartitionFacts) error {
-	f.Sinks = make([]Holding, len(a.Sinks))
-	for i := range a.Sinks {
-		s, h := &a.facts.Sinks[i], &f.Sinks[i]
-		h.Young = Never
-		a.readNoted(ctx, i, f)
-		if s.answers() && s.Fresh == "" {
-			set, err := a.Sinks[i].Sink.Coverage(ctx, f.Partition)
-			if w := ability.Of(a.Sinks[i].Sink).Waiter; w != nil && err == nil {
-				h.waited, err = w.Waited(ctx, f.Partition)
-			}
-			h.Coverage = set
-			s.fault(err)
-			a.readDeleted(ctx, i, f)
-		}
-		if !s.answers() {
-			h.Coverage = h.Noted
-		}
-	}
-	if f.Chain == nil {
-		return nil
-	}
-	head, err := a.Raw.Head(ctx, f.Partition)
-	if err == nil {
-		f.Chain.End = max(f.Chain.Next, head.Next)
-	} else if !errors.Is(err, avrofile.ErrDamaged) {
+// holdings reads what raw notes of the sinks, then their own coverage, which is never behind that, and then the ends of raw.
+func (a *auditor) holdings(ctx context.Context) error {
+	if err := a.eachPartition(ctx, func(f *PartitionFacts) error { return a.expect(ctx, f) }); err != nil {
 		return err
 	}
-	return nil
+	a.examine(ctx)
+	for i := range a.Sinks {
+		for n := range a.facts.Partitions {
+			a.readCoverage(ctx, i, &a.facts.Partitions[n])
+		}
+	}
+	return a.eachPartition(ctx, func(f *PartitionFacts) error {
+		if f.Chain == nil {
+			return nil
+		}
+		for i := range a.Sinks {
+			a.readDeleted(ctx, i, f)
+		}
+		head, err := a.Raw.Head(ctx, f.Partition)
+		if errors.Is(err, avrofile.ErrDamaged) {
+			return nil
+		}
+		f.Chain.End = max(f.Chain.Next, head.Next)
+		return err
+	})
+}
+
+// partitionsAtOnce limits the partitions whose metadata is read at the same time.
+const partitionsAtOnce = 16
+
+func (a *auditor) eachPartition(ctx context.Context, f func(*PartitionFacts) error) error {
+	all := make([]*PartitionFacts, len(a.facts.Partitions))
+	for i := range all {
+		all[i] = &a.facts.Partitions[i]
+	}
+	return cmp.Or(append(guard.Each(ctx, partitionsAtOnce, all, f), ctx.Err())...)
+}
+
+// expect finds what each sink should have of a partition.
+func (a *auditor) expect(ctx context.Context, f *PartitionFacts) (err error) {
+	f.Sinks = make([]Holding, len(a.Sinks))
+	for i, s := range a.Sinks {
+		h := &f.Sinks[i]
+		h.Young, h.progress = Never, a.checkpoints[i].Partitions[f.Partition.Path()]
+		a.readNoted(ctx, i, f)
+		if s.ExpectRowsFor > 0 && err == nil {
+			h.unexpected, err = a.storedBefore(ctx, f, a.facts.At.Add(-s.ExpectRowsFor))
+			h.Deleted.To = h.unexpected
+		}
+	}
+	if !a.Since.IsZero() && err == nil {
+		f.since, err = a.storedBefore(ctx, f, a.Since)
+	}
+	return err
+}
+
+// storedBefore returns the end of the offsets that raw got before t, or 0 if it has none of them.
+func (a *auditor) storedBefore(ctx context.Context, f *PartitionFacts, t time.Time) (int64, error) {
+	if f.Chain == nil {
+		return 0, nil
+	}
+	end, err := sinks.StoredBefore(ctx, archivedIsOld{a.Raw}, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next}, t, a.Now())
+	if errors.Is(err, avrofile.ErrDamaged) || err == nil && end == f.Chain.Genesis { // reading raw reports damage
+		return 0, nil
+	}
+	return end, err
+}
+
+func (a *auditor) readCoverage(ctx context.Context, i int, f *PartitionFacts) {
+	s, h := &a.facts.Sinks[i], &f.Sinks[i]
+	if s.answers() && s.Fresh == "" {
+		set, err := a.Sinks[i].Sink.Coverage(ctx, f.Partition)
+		if w := ability.Of(a.Sinks[i].Sink).Waiter; w != nil && err == nil {
+			h.waited, err = w.Waited(ctx, f.Partition)
+		}
+		h.Coverage = set
+		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
+			h.unusable, s.lacksTable = reason(err), true
+		} else {
+			s.fault(err)
+		}
+	}
+	if !s.answers() || h.unusable != "" {
+		h.Coverage = h.Noted
+	}
+}
+
+// hasOtherTables reports whether sink i has more tables than that of a topic.
+func (a *auditor) hasOtherTables(i int, topic string) bool {
+	s := a.Sinks[i].Sink
+	return slices.ContainsFunc(a.facts.Partitions, func(f PartitionFacts) bool {
+		return ability.TableName(s, f.Partition.Topic) != ability.TableName(s, topic)
+	})
 }
 
 func (a *auditor) readTrail(ctx context.Context) {
@@ -451,7 +584,7 @@ func (a *auditor) finish(ctx context.Context, f *PartitionFacts) error {
 // compare reads the chain, and the facts that need the reject log.
 func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 	for i := range f.Sinks {
-		if a.Rows || a.Values || a.Rules.Strict { // it may scan a table, which a plain audit avoids
+		if a.readsAll() || a.Sample != (Sample{}) || a.Rules.Strict { // it may scan a table, which a plain audit avoids
 			a.findRepaired(ctx, f, i)
 		}
 		if s := &a.facts.Sinks[i]; s.Files && s.Away == "" && s.Refuse == "" {
@@ -470,7 +603,7 @@ func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 	}
 	a.readNotes(ctx, f)
 	counters := a.counters(ctx, f)
-	if !a.facts.Sole || counters != nil {
+	if counters != nil || !a.facts.Sole && (a.Budget == 0 || a.EndToEnd) {
 		if err := a.readChain(ctx, f, counters); err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package audit
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -43,7 +42,7 @@ func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*d
 	}
 	values := t.Values
 	if sinks.KeepsLatest(a.Sinks[i].Sink) {
-		values = values.ForReplica(nil)
+		values = values.ForReplica(nil).Following(a.definitionsFor(i))
 	}
 	return &derivation{deriver: lane.NewDeriver(values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
 }
@@ -158,7 +157,7 @@ func (a *auditor) findMisreads(ctx context.Context, f *PartitionFacts, i int) *v
 			return nil
 		})
 	}
-	for _, s := range a.Sample.choose(covered, rand.New(rand.NewPCG(rand.Uint64(), 0))).Spans() {
+	for _, s := range a.choose(f, covered).Spans() {
 		if a.readAvailable(ctx, f.Partition, s, search, func(record.Span) {}) != nil {
 			break
 		}
@@ -185,6 +184,10 @@ func (j *rowJoin) pairDerived(ctx context.Context, d lane.Derived) (found int) {
 			continue
 		}
 		seen[n], found = true, found+1
+		if j.pairsOnly {
+			j.result.Rows++
+			continue
+		}
 		r := compare.Record{Record: &d.Rows.Records[d.From+n], Partition: j.partition, ID: d.ID}
 		j.err = j.team.First().CompareDerived(ctx, r, d.Rows.Values.Row(d.From+n), j.row, j.result)
 	}
@@ -198,7 +201,7 @@ func (a *auditor) addEmpty(ctx context.Context, f *PartitionFacts, i int) error 
 	}
 	spans, err := a.Sinks[i].Table.Tap.Empty(ctx, f.Partition)
 	h := &f.Sinks[i]
-	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)))
+	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)).Difference(h.Trail[restored]))
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +39,8 @@ type sourceFacts struct {
 	erasing   bool // a forget request may have removed records meanwhile
 	unchecked limitedTexts
 	notes     limitedTexts
+	ignored   limitedTexts       // names of files
+	gone      []record.Partition // that the source no longer lists
 }
 
 // sourceScope is one partition of a source with offsets, or all of any other.
@@ -116,14 +117,20 @@ func (a *auditor) compareOffsets(ctx context.Context, s *sourceFacts) {
 	c := origin.ByOffset{Raw: a.Raw.Read, Source: a.reporting(a.Source.Read, "comparing the source with raw")}
 	for _, f := range a.chains() {
 		if f.Log == nil {
-			s.notes.add(fmt.Sprintf("%v was not compared, because the source no longer has this partition or the stream no longer reads it", f.Partition))
+			s.gone = append(s.gone, f.Partition)
 			continue
 		}
 		both := record.NewSpanSet(f.Log.Intersect(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
 		for _, g := range f.Chain.Gaps { // they are findings of their own
 			both.Remove(g.Span)
 		}
-		chosen := a.Sample.choose(both, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+		chosen := a.choose(&f, both)
+		if a.Incremental {
+			chosen = last(both, probedOffsets)
+			for _, h := range f.Sinks {
+				chosen.Union(cmp.Or(h.values, &valueFacts{}).ranges)
+			}
+		}
 		left := subtract(both, chosen)
 		s.sampled = s.sampled || left.Len() > 0
 		scope := sourceScope{name: f.Partition.String()}
@@ -147,7 +154,7 @@ func (a *auditor) chains() []PartitionFacts {
 
 func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err error) {
 	scope, schemas := sourceScope{name: "the source"}, schema.NewEmbedded(a.Bucket, a.Stream)
-	options := origin.MatchOptions{Schemas: schemas}
+	options := origin.MatchOptions{Schemas: schemas, Horizons: map[record.Partition]time.Time{}}
 	requests, _ := forget.List(ctx, a.Bucket, a.Stream) // readForgotten reports the error
 	var chains, offsets int64
 	for _, f := range a.chains() {
@@ -159,11 +166,13 @@ func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err erro
 		if f.Chain.Next > f.Chain.Genesis {
 			chains, offsets = chains+1, offsets+f.Chain.Next-f.Chain.Genesis
 		}
-		if horizon, err := a.horizon(ctx, f); err != nil {
+		horizon, err := a.horizon(ctx, f)
+		if err != nil {
 			return fmt.Errorf("read raw: %w", err)
-		} else if horizon.After(options.Horizon) {
-			options.Horizon = horizon
 		}
+		log := f.Partition
+		log.Generation = 0
+		options.Horizon, options.Horizons[log] = later(options.Horizon, horizon), later(options.Horizons[log], horizon)
 	}
 	options.Share = a.Sample.share(chains, offsets)
 	s.sampled = options.Share < 1
@@ -177,6 +186,8 @@ func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err erro
 	}
 	return err
 }
+
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
 // horizon returns a time before which all deleted records of a chain were stored, or zero if none
 // were deleted. The chains of numbered sources begin at 0.
@@ -195,7 +206,7 @@ func (a *auditor) horizon(ctx context.Context, f PartitionFacts) (time.Time, err
 func (a *auditor) review(ctx context.Context, s *sourceFacts, m *origin.Matcher, schemas *schema.Embedded) error {
 	a.Progress("reading the source again")
 	var read int64
-	r := sources.Review{Stream: a.Stream, Log: slog.New(slog.DiscardHandler), Store: a.Source.Store, Unchecked: s.unchecked.add, Note: s.notes.add,
+	r := sources.Review{Stream: a.Stream, Log: slog.New(slog.DiscardHandler), Store: a.Source.Store, Unchecked: s.unchecked.add, Note: s.notes.add, Ignored: s.ignored.add,
 		Schema: func(_ context.Context, avro string) (sources.Header, error) {
 			h, err := schemas.Header(avro)
 			if err != nil {

@@ -16,6 +16,9 @@ type SourceReport struct {
 	Erased      int64 `json:"erased"`      // records that raw lacks because of forget
 	Expired     int64 `json:"expired"`     // records that were not compared because they are older than raw
 	Sampled     bool  `json:"sampled"`
+
+	IgnoredFiles         int `json:"ignored_files,omitempty"`
+	UncomparedPartitions int `json:"uncompared_partitions,omitempty"`
 }
 
 // endToEnd judges the comparison of the source with raw.
@@ -35,6 +38,7 @@ func (j *judge) endToEnd() {
 	if onlyInRaw > 0 {
 		j.note("%s in raw but no longer in the source, as after compaction or retention", plural.Phrase(onlyInRaw, "record is", "records are"))
 	}
+	j.leftOut(s)
 	for _, text := range s.notes.all() {
 		j.note("%s", text)
 	}
@@ -52,6 +56,24 @@ func (j *judge) endToEnd() {
 			cause = "the sample is too small, or " + cause
 		}
 		j.unchecked(Finding{Kind: "source"}, "no record was compared with raw: %s", cause)
+	}
+}
+
+// leftOut counts the parts of the source that the stream does not read.
+func (j *judge) leftOut(s *sourceFacts) {
+	sum := j.report.Source
+	sum.IgnoredFiles, sum.UncomparedPartitions = len(s.ignored.texts)+s.ignored.more, len(s.gone)
+	if n := sum.IgnoredFiles; n > 0 {
+		j.strictly(Finding{Kind: "ignored", Count: int64(n)}, "the source ignores %s of an unknown format, such as %s; set format or exclude",
+			plural.Count(n, "file"), termtext.Quote(s.ignored.texts[0]))
+	}
+	const gone = "%v was not compared, because the source no longer has this partition or the stream no longer reads it"
+	for _, p := range s.gone {
+		if j.AcceptGaps {
+			j.note(gone, p)
+		} else {
+			j.strictly(findingAt(p, "uncompared", ""), gone+"; it may have had unread records, which --accept-gaps accepts", p)
+		}
 	}
 }
 

@@ -25,10 +25,13 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
@@ -58,6 +61,9 @@ type Facts struct {
 	Topics               []*sources.TopicError // configured topics that are missing or unauthorized
 	Archived             []ArchivedRange
 	ForgetLog            string // why the forget requests could not be read; empty if they could
+
+	inNode, incremental bool // see Options.Budget and Options.Incremental
+	erasing             bool // a forget request has run during a confirmed audit
 
 	restored int64 // when raw was last found to have gone back, in Unix milliseconds; 0 if never
 
@@ -97,6 +103,16 @@ type SinkFacts struct {
 	replays        bool         // as in sinks.Traits
 	earlier        earlier.Rows // its rows from earlier raw stores
 	earlierUnknown string       // why they could not be listed
+
+	examination  *ability.Examination // nil if it was not examined
+	unexamined   error
+	unrepaired   []change.Finding // of earlier comparisons of values
+	lacksTable   bool             // see Holding.unusable
+	keysCounted  bool             // instead of its rows
+	denied       bool             // it has refused access
+	edited       bool             // as in Sink
+	rewriting    bool             // a rebuild has run during the audit
+	soundAtFirst bool             // this is a second look, for another sink
 }
 
 // PartitionFacts are the facts about one partition.
@@ -110,6 +126,9 @@ type PartitionFacts struct {
 
 	restore       restore.Ledger
 	beforeRestore int64 // earlier offsets existed before the latest restore of raw
+
+	since       int64     // the first offset that Options.Since selects
+	unreadSince time.Time // see dateUnread
 
 	dedup *DedupReport
 }
@@ -145,13 +164,31 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
-	unchecked   record.SpanSet // see restore.Ledger.Doubtful
-	waited      record.SpanSet // as in sinks.Waiter
-	values      *valueFacts    // nil if values were not compared
-	tables      tables.Tally
-	misfitQuery error       // see tryQueries
-	tap         *tables.Tap // set by tryQueries
-	underivable error       // why the rows of a derived table could not be computed for counting
+	unusable      string         // like SinkFacts.Refuse, for one of several tables
+	unchecked     record.SpanSet // see restore.Ledger.Doubtful
+	waited        record.SpanSet // as in sinks.Waiter
+	values        *valueFacts    // nil if values were not compared
+	tables        tables.Tally
+	misfitQuery   error       // see tryQueries
+	tap           *tables.Tap // set by tryQueries
+	underivable   error       // why the rows of a derived table could not be computed for counting
+	sharesOffsets bool        // with another chain, so that only record ids can tell their rows apart
+	unexpected    int64       // the end of the offsets that Sink.ExpectRowsFor excludes
+	progress      proof.Progress
+	expired       expiredFacts
+}
+
+// expected returns the offsets of raw whose rows should not have been deleted.
+func (h *Holding) expected(c *Chain) record.Span {
+	return record.Span{From: max(c.Genesis, h.Deleted.To), To: c.Next}
+}
+
+// adopt takes over the comparison of the first look.
+func (h *Holding) adopt(first *Holding) {
+	h.values, h.progress.Recheck, h.progress.Credit = first.values, first.progress.Recheck, first.progress.Credit
+	if h.tables == nil {
+		h.tables = first.tables
+	}
 }
 
 // Never is a value of Young that is above every offset.
@@ -184,7 +221,7 @@ func (r Rows) most() int64 { return r.Records + r.Derived + r.Optional }
 
 // WriteText writes the report for people.
 func (r *Report) WriteText(to io.Writer) error {
-	fmt.Fprintf(to, "stream %s: %s\n", r.Stream, r.headline())
+	fmt.Fprintf(to, "stream %s: %s\n", r.Stream, r.headline()+r.extent())
 	if len(r.SourceTables) > 0 {
 		fmt.Fprintln(to, r.Source.tablesSummary(r.SourceTables))
 	} else if r.Source != nil {

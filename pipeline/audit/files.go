@@ -12,20 +12,28 @@ import (
 // readNoted reads what a sink has written of a partition, as raw knows it. What the sink does not have any
 // more is lost, unless the sink itself has deleted it because of its age.
 func (a *auditor) readNoted(ctx context.Context, i int, f *PartitionFacts) {
-	s, of, h := &a.Sinks[i], &a.facts.Sinks[i], &f.Sinks[i]
+	s, h := &a.Sinks[i], &f.Sinks[i]
 	if f.Chain == nil {
 		return
 	}
 	if s.Ranges != nil {
 		state, err := s.Ranges.State(ctx, f.Partition)
 		h.Noted = state.Covered
-		of.fault(err)
+		a.sinkFault(i, err)
 		return
 	}
 	set, err := a.Raw.NotedCoverage(ctx, f.Partition, s.Name)
 	if h.Noted = set; err != nil {
-		of.Noted = err.Error()
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.facts.Sinks[i].Noted = err.Error()
 	}
+}
+
+func (a *auditor) sinkFault(i int, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.facts.Sinks[i].fault(err)
 }
 
 // readDeleted reads what a file sink has deleted. It comes after the listing of the files, which may lack
@@ -33,8 +41,8 @@ func (a *auditor) readNoted(ctx context.Context, i int, f *PartitionFacts) {
 func (a *auditor) readDeleted(ctx context.Context, i int, f *PartitionFacts) {
 	if ranges := a.Sinks[i].Ranges; ranges != nil && f.Chain != nil {
 		state, err := ranges.State(ctx, f.Partition)
-		a.facts.Sinks[i].fault(err)
-		f.Sinks[i].Deleted = record.Span{To: state.Reserved.From}
+		a.sinkFault(i, err)
+		f.Sinks[i].Deleted = record.Span{To: max(state.Reserved.From, f.Sinks[i].unexpected)}
 	}
 }
 

@@ -17,6 +17,16 @@ func (j *judge) unchecked(f Finding, format string, args ...any) {
 	j.report.Unchecked = append(j.report.Unchecked, f)
 }
 
+// strictly records a finding of a strict audit, which is a note in others.
+func (j *judge) strictly(f Finding, format string, args ...any) {
+	f.Text = fmt.Sprintf(format, args...)
+	if j.Strict {
+		j.report.Findings = append(j.report.Findings, f)
+	} else {
+		j.note("%s", f.Text)
+	}
+}
+
 // findingAt returns a finding for a partition, without text.
 func findingAt(p record.Partition, kind, sink string) Finding {
 	return Finding{Kind: kind, Topic: p.Topic, Partition: &p.Number, Sink: sink}
@@ -99,6 +109,9 @@ func (r *Report) headline() string {
 	}
 	if r.Verdict == Unaccounted && !r.Complete {
 		text += "; INCOMPLETE: some checks could not run"
+	}
+	if len(r.Unrepaired) > 0 {
+		text += "; UNREPAIRED DIFFERENCES from an earlier audit in " + strings.Join(r.Unrepaired, ", ")
 	}
 	text += r.dedupCaveat()
 	if len(r.Unverified) > 0 {

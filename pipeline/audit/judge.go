@@ -33,6 +33,8 @@ type Report struct {
 	Findings   []Finding         `json:"findings"`
 	Notes      []string          `json:"notes"` // remarks on the numbers, not problems
 
+	Sinks []SinkVerdict `json:"sinks"`
+
 	Complete      bool      `json:"complete"`  // every requested check ran
 	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, dedup, values
 	SourceSkipped bool      `json:"source_skipped"`
@@ -42,19 +44,22 @@ type Report struct {
 	Unverified   []string `json:"unverified,omitempty"` // sinks that cannot be read back: acknowledged, not verified
 	Sole         bool     `json:"sole_sink,omitempty"`  // no raw store: the figures of raw are the range that was compared with the source
 	SinksSkipped []string `json:"sinks_skipped,omitempty"`
+	Unrepaired   []string `json:"unrepaired,omitempty"` // sinks with differences from an earlier audit, which this one has not rechecked
 
 	Source *SourceReport `json:"source,omitempty"` // nil if the source's records were not compared
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
 	Tables []TableReport `json:"tables,omitempty"` // with --rows, or --values without a sample
 
 	SourceTables []SourceTableReport `json:"source_tables,omitempty"` // what Source sums up, if the source has tables
+
+	outcomes map[sinkPartition]outcome
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
 	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
-	// source_missing, source_changed or source_extra
+	// source_missing, source_changed, source_extra, old_rows_missing, foreign, unread, ignored, uncompared or unrepaired
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -125,7 +130,7 @@ type RowsReport struct {
 func Judge(f Facts, r Rules) Report {
 	j := &judge{facts: f, Rules: r}
 	j.report = Report{Stream: f.Stream, At: f.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"), Partitions: []PartitionReport{},
-		Findings: []Finding{}, Notes: []string{}, Unchecked: []Finding{}}
+		Findings: []Finding{}, Notes: []string{}, Unchecked: []Finding{}, outcomes: map[sinkPartition]outcome{}}
 	if f.Values {
 		j.report.Values = &ValuesReport{Fields: []FieldReport{}}
 	}
@@ -134,11 +139,18 @@ func Judge(f Facts, r Rules) Report {
 		j.partition(&f.Partitions[i])
 	}
 	j.endToEnd()
+	j.examinations()
+	j.openSuspects()
+	j.expiredRows()
+	j.unread()
 	j.erasedOrMissing()
+	j.withholdUnproved()
+	j.unrepaired()
 	j.rejected()
 	j.twice()
 	j.tables()
 	j.remedies()
+	j.sinkVerdicts()
 	j.report.Verdict, j.report.Complete = j.verdict(), j.complete()
 	return j.report
 }
@@ -279,7 +291,10 @@ func (j *judge) log(f *PartitionFacts, raw record.Span) *int64 {
 func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.Span, end int64) SinkReport {
 	p := f.Partition
 	out := SinkReport{Name: s.Name, From: "sink", LeftOut: map[string]int64{}, Missing: []record.Span{}}
-	if s.Away != "" || s.Refuse != "" {
+	if h.unusable != "" {
+		j.unusableTable(p.Topic, s.Name, h.unusable)
+	}
+	if s.Away != "" || s.Refuse != "" || h.unusable != "" {
 		out.From = "raw"
 	} else if s.WriteOnly {
 		out.From = "acknowledgements"
@@ -313,7 +328,18 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 	j.rejectedOriginals(p, s, h.LackingContent.Within(within), &out)
 	j.rows(p, s, h, &out)
 	out.Values = j.values(p, s.Name, h.values)
+	if v := h.values; j.facts.Rows && v != nil && v.err == nil && !v.sampled && (s.keysCounted || h.sharesOffsets) {
+		out.Rows = v.counts()
+	}
 	return out
+}
+
+// unusableTable reports each cause once, however many partitions it concerns.
+func (j *judge) unusableTable(topic, sink, why string) {
+	text := "sink " + sink + " has an unusable table: " + why
+	if !slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Text == text }) {
+		j.report.Findings = append(j.report.Findings, Finding{Kind: "sink", Sink: sink, Topic: topic, Text: text})
+	}
 }
 
 // expired reports what raw has deleted before the sink had it.

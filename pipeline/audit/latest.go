@@ -1,17 +1,19 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -41,6 +43,7 @@ type latestPartition struct {
 	*PartitionFacts
 	table   *latestTable
 	values  *valueFacts
+	from    int64          // earlier records are not read
 	covered record.SpanSet // within raw
 	rowless extsort.Sorter // latest records for which the snapshot has no row
 
@@ -51,7 +54,7 @@ type latestPartition struct {
 func (a *auditor) compareLatest(ctx context.Context, i int) {
 	decode := a.Decode
 	if decode != nil {
-		decode = decode.ForReplica(nil)
+		decode = decode.ForReplica(nil).Following(a.definitionsFor(i))
 	}
 	comparers := a.comparers(decode)
 	for _, c := range comparers {
@@ -63,7 +66,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
 		f := &a.facts.Partitions[n]
-		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 {
+		if f.Chain == nil || f.Sinks[i].Coverage.Len() == 0 || f.Sinks[i].unusable != "" {
 			continue
 		}
 		name := ability.TableName(a.Sinks[i].Sink, f.Partition.Topic)
@@ -75,8 +78,12 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		t.partitions = append(t.partitions, &latestPartition{PartitionFacts: f, table: t, values: f.Sinks[i].values})
 		t.shared = t.shared || f.Partition.Topic != t.partitions[0].Partition.Topic
 	}
+	began, allowed := time.Now(), a.timeFor(i)
 	for name, t := range tables {
-		err := t.compareTopic(ctx, t.partitions[0].Partition.Topic)
+		if t.reuse() {
+			continue
+		}
+		err := t.compareScoped(ctx, (allowed-time.Since(began))/time.Duration(len(tables)))
 		erasing := a.erasing(ctx)
 		for _, p := range t.partitions {
 			if p.values.erasing = erasing; p.values.err == nil {
@@ -107,6 +114,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		if d := t.Decode; !t.keying.AllowMerges && (d == nil || d.Key == nil || !d.Key.TruncateNanos) {
 			t.keying.Shortened = nil
 		}
+		if err := t.checkDefinitions(ctx); err != nil {
+			return err
+		}
 		rejected, err := t.rejected(ctx)
 		if err != nil {
 			return fmt.Errorf("read the reject log: %w", err)
@@ -117,7 +127,8 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 		if err := t.findOrphanedKeys(ctx); err != nil {
 			return err
 		}
-		return t.compareRows(ctx)
+		err = t.compareRows(ctx)
+		return cmp.Or(t.checkDefinitions(ctx), err)
 	})
 }
 
@@ -214,7 +225,7 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	}
 	covered = covered.Difference(p.Sinks[t.sink].Trail[restored])
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
-	p.covered, p.values.expired = covered.Within(record.Span{From: first, To: Never}), covered.Within(record.Span{To: first}).Len()
+	p.covered, p.values.expired = covered.Within(record.Span{From: max(first, p.from), To: Never}), covered.Within(record.Span{To: first}).Len()
 	var told time.Time
 	for _, s := range p.covered.Spans() {
 		err := t.Raw.Read(ctx, p.Partition, s, func(b *record.Batch) error {
@@ -239,7 +250,11 @@ func hull(set record.SpanSet) (all record.Span) {
 }
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
-	return p.table.team.Identify(ctx, p.Partition, b.Records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {
+	records := b.Records
+	if d := p.table.definitionsFor(p.table.sink).Of(p.Partition.Topic); d.Revised() != 0 && p.table.keying.Typed {
+		records = slices.DeleteFunc(slices.Clone(records), func(r record.Record) bool { return d.Supersedes(&r) })
+	}
+	return p.table.team.Identify(ctx, p.Partition, records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {
 		if err := p.foldRecord(r, id, err, rejected.Overlaps(only(r.Offset))); err != nil {
 			return fmt.Errorf("offset %d: %w", r.Offset, err)
 		}
@@ -253,6 +268,7 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
 	switch {
 	case id.Op == "t":
+		at.Offset, _ = tablecopy.KeepsFrom(p.Partition, r)
 		if !t.keying.IgnoreDeletes {
 			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
 		}
@@ -318,7 +334,10 @@ func (t *latestTable) compareRows(ctx context.Context) error {
 	wanted := map[record.Partition]record.SpanSet{}
 	for _, p := range t.partitions {
 		v := p.values
-		v.ranges = t.Sample.choose(p.covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+		v.ranges = t.choose(p.PartitionFacts, p.covered)
+		if t.suspect(t.sink) { // another sample could miss the difference
+			v.ranges = record.NewSpanSet(hull(p.covered.Within(record.Span{From: p.since, To: Never})))
+		}
 		if v.sampled = subtract(p.covered, v.ranges).Len() > 0; p.covered.Len() > 0 {
 			wanted[p.Partition] = v.ranges
 		}
@@ -387,6 +406,10 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 		return nil
 	}
 	if isStale(key) { // which is reported already
+		return nil
+	}
+	if !t.Values {
+		p.values.Rows++
 		return nil
 	}
 	suppliers := map[fold.Position]compare.Record{} // read now, because the comparison may be postponed

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -216,7 +217,7 @@ func (a *auditor) counters(ctx context.Context, f *PartitionFacts) []*counter {
 	out := make([]*counter, len(a.Sinks))
 	for i := range out {
 		h := &f.Sinks[i]
-		out[i] = &counter{window: a.Window, spans: h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}).Spans(), windows: map[place]*Rows{}}
+		out[i] = &counter{window: a.Window, spans: h.Coverage.Within(h.expected(f.Chain)).Spans(), windows: map[place]*Rows{}}
 		for _, set := range h.Trail {
 			out[i].rejected.Union(set)
 		}
@@ -298,8 +299,8 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 	if h.underivable = c.err; c.err != nil {
 		return
 	}
-	if s.Away != "" || s.Refuse != "" {
-		h.Uncount = s.Away + s.Refuse
+	if s.Away != "" || s.Refuse != "" || h.unusable != "" {
+		h.Uncount = cmp.Or(s.Away, s.Refuse, h.unusable)
 		return
 	}
 	if len(f.Chain.Damage) > 0 {
@@ -310,6 +311,9 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 	rows := c.whole()
 	if err := a.count(ctx, f.Partition, i, rows); errors.Is(err, errors.ErrUnsupported) {
 		s.Uncountable = true
+		return
+	} else if err != nil && !s.Files && a.facts.hasTwin(f.Partition.Topic, f.Partition.Number) {
+		h.sharesOffsets = true
 		return
 	} else if err != nil {
 		h.Uncount = reason(err)

@@ -28,7 +28,7 @@ func (j *judge) rebuilds(sink string) bool { return j.sinkNamed(sink).rewritable
 // replay returns the command that replays a span into a sink.
 func (j *judge) replay(p record.Partition, sink string, s record.Span) string {
 	if f := j.sinkNamed(sink); f.Ordered && !f.replays {
-		return "  (no command: this sink takes each offset once, so add a sink with another name and destination)"
+		return "  (no command: this sink takes each offset once, so add a second sink with another destination)"
 	}
 	return fmt.Sprintf("  %s --sink %s --topic %s --partition %d --from %d --to %d", j.command("recover"), sink, p.Topic, p.Number, s.From, s.To)
 }
@@ -53,20 +53,18 @@ func (j *judge) repairable(f *Finding) bool {
 		return false
 	}
 	switch f.Kind {
-	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable":
+	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted", "unrepaired":
 		return true
-	case "uncounted":
-		return j.sinkNamed(f.Sink).Files || !j.hasTwin(f)
 	}
 	return f.Kind == "sink" && strings.Contains(f.Text, "`twgd apply`")
 }
 
-// hasTwin reports whether several chains have the topic name and number of a finding. A sound table may be unable to
+// hasTwin reports whether several chains have a topic name and number. A sound table may be unable to
 // count their rows separately.
-func (j *judge) hasTwin(f *Finding) bool {
+func (f *Facts) hasTwin(topic string, number int32) bool {
 	chains := 0
-	for _, p := range j.facts.Partitions {
-		if p.Partition.Topic == f.Topic && p.Partition.Number == *f.Partition {
+	for _, p := range f.Partitions {
+		if p.Partition.Topic == topic && p.Partition.Number == number {
 			chains++
 		}
 	}
@@ -90,8 +88,17 @@ func (j *judge) remedies() {
 	if slices.Sort(names); len(names) > 0 {
 		j.note("to repair sink %s from raw%s, fix the cause and run:\n  %s", strings.Join(slices.Compact(names), " and sink "), caveat, j.command("apply"))
 	}
+	if slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Remedy != "" && j.lacksOldest(f) }) {
+		j.note("if old rows are deleted on purpose, set the sink's expect_rows_for instead")
+	}
 	j.typeRemedy("misfit", "queries on a column miss the values that are only in _extra")
 	j.typeRemedy("null", "queries cannot see the values that do not fit a column")
+}
+
+func (j *judge) lacksOldest(f Finding) bool {
+	return (f.Kind == "lost" || f.Kind == "rows_missing") && !j.sinkNamed(f.Sink).keysCounted && slices.ContainsFunc(j.facts.Partitions, func(p PartitionFacts) bool {
+		return p.Partition.Topic == f.Topic && p.Chain != nil && f.Span != nil && f.Span.From == p.Chain.Genesis
+	})
 }
 
 // typeRemedy names the edit for the first field with a status.

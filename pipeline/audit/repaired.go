@@ -26,7 +26,7 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	if a.facts.Sinks[i].hidesRows() && rejected.Len() > 0 {
 		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
 	}
-	if !a.facts.Sinks[i].readable() {
+	if !a.facts.Sinks[i].readable() || h.unusable != "" {
 		return
 	}
 	rejected = intersect(rejected, h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))

@@ -149,7 +149,7 @@ func (j *judge) erasedOrMissing() {
 		if f.Kind != "rows_missing" {
 			return false
 		}
-		if f.Kind = "values"; f.Offset != nil {
+		if f.Kind = "values"; f.Offset != nil && j.report.Values != nil {
 			j.report.Values.Differences -= f.Count
 		}
 		j.unchecked(f, "sink %s lacks rows of %s/%d at %v that the source has; they may have been erased by `twgd forget`", f.Sink, f.Topic, *f.Partition, f.Span)

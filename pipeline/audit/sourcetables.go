@@ -37,8 +37,11 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 	if a.Decode == nil || !a.Decode.Unwrap.Debezium {
 		return errors.New("the source's tables can only be compared with decode.value.unwrap: debezium")
 	}
+	if err := a.definitions.Load(ctx); err != nil {
+		return err
+	}
 	o := sourcetable.Options{Source: source, Store: a.Source.Store, Raw: withoutCopies{a.Raw}, Progress: a.Progress,
-		Comparer: compare.New(a.Decode.ForReplica(nil), a.HideValues),
+		Comparer: compare.New(a.Decode.ForReplica(nil).Following(a.definitions), a.HideValues), Definitions: a.definitions,
 		Erased: func(p record.Partition) (forget.Erased, error) {
 			requests, err := forget.List(ctx, a.Bucket, a.Stream)
 			if err != nil {
@@ -47,13 +50,18 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 			return forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, p)
 		}}
 	for i, sink := range a.Sinks {
-		if sinks.KeepsLatest(sink.Sink) && sink.Table == nil && a.facts.Sinks[i].readable() {
+		if sinks.KeepsLatest(sink.Sink) && sink.Table == nil && a.facts.Sinks[i].readable() && !a.facts.Sinks[i].lacksTable {
 			o.Replicas = append(o.Replicas, sourcetable.Replica{Name: sink.Name, Sink: sink.Sink})
 		}
 	}
 	o.WithRaw = len(o.Replicas) == 0 || len(o.Replicas) < len(a.Sinks)
 	if s.tables, err = sourcetable.Compare(ctx, o); err == nil && len(s.tables) == 0 {
 		err = errors.New("the source publishes no table")
+	}
+	for _, r := range s.tables {
+		if i := slices.IndexFunc(a.Sinks, func(k Sink) bool { return k.Name == r.Sink }); i >= 0 && r.Err == nil {
+			r.Err = a.checkMigrated(ctx, i, r.Table)
+		}
 	}
 	return err
 }

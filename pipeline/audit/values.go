@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -30,7 +31,14 @@ type valueFacts struct {
 	erasing bool           // a forget request may have removed records or rows meanwhile
 	err     error          // why the comparison stopped early
 	fed     func(column string) bool
+
+	stoppedAt record.SpanSet // the offsets that were next when err occurred
+	partial   bool           // only the later records of a replica were read
+	ambiguous bool           // and those that were skipped may explain a missing row
 }
+
+// offsets has some offsets of each partition.
+type offsets = map[record.Partition]record.SpanSet
 
 const (
 	// maxReaders bounds the partitions or row groups that are read at once, each of which holds a row group in
@@ -44,13 +52,16 @@ const (
 	maxPartRows      = 10_000_000
 )
 
-// compareValues compares the rows of all sinks with raw, one sink at a time.
+// compareValues compares the rows of all sinks with raw, one sink at a time. Without Values, it only pairs rows
+// with records: a few of each table, or with Rows, all that the sink cannot count.
 func (a *auditor) compareValues(ctx context.Context) {
-	a.facts.Values = true
 	for i := range a.Sinks {
-		if sinks.KeepsLatest(a.Sinks[i].Sink) && a.facts.Sinks[i].readable() {
+		switch s := &a.facts.Sinks[i]; {
+		case !a.Values && (s.Files || !s.readable() || ability.Of(a.Sinks[i].Sink).RowReader == nil), a.probes() && a.facts.Sole:
+		case sinks.KeepsLatest(a.Sinks[i].Sink) && s.readable():
+			s.keysCounted = true
 			a.compareLatest(ctx, i)
-		} else {
+		default:
 			a.compareSink(ctx, i)
 		}
 		a.joinResults(i)
@@ -92,10 +103,11 @@ type sinkValues struct {
 // partitionValues is the part of it that concerns one partition.
 type partitionValues struct {
 	*PartitionFacts
-	values  *valueFacts
-	first   int64          // retained offset
-	covered record.SpanSet // from there on
-	tables  tables.Tally   // nil unless the sink takes a derived table
+	values   *valueFacts
+	first    int64          // retained offset
+	covered  record.SpanSet // from there on
+	tables   tables.Tally   // nil unless the sink takes a derived table
+	repeated bool
 }
 
 // rowSource returns the rows of a partition with some offsets.
@@ -105,26 +117,63 @@ func (a *auditor) compareSink(ctx context.Context, i int) {
 	s := &sinkValues{auditor: a, sink: i, comparers: a.comparers(a.Decode)}
 	s.reader = ability.Of(a.Sinks[i].Sink).RowReader
 	var all []*partitionValues
-	for n := range a.facts.Partitions {
-		switch f := &a.facts.Partitions[n]; {
-		case f.Chain == nil || len(f.Chain.Damage) > 0 || ctx.Err() != nil:
-		case a.facts.Sinks[i].readable():
-			all = append(all, s.begin(f, a.firstRetained(ctx, f, i)))
-		case a.facts.Sinks[i].hidesRows():
-			f.Sinks[i].values = a.findMisreads(ctx, f, i)
+	for _, f := range s.partitions(ctx) {
+		p := s.begin(f, max(f.Chain.Genesis, f.Sinks[i].Deleted.To))
+		if seen, _ := a.seen(f.Partition, i); seen != nil && (a.Incremental || seen.values.sampled) {
+			p.repeat(seen.values)
 		}
+		all = append(all, p)
 	}
-	s.compare(ctx, all)
+	if a.Incremental && !slices.ContainsFunc(all, func(p *partitionValues) bool { return p.repeated }) {
+		s.compareInRounds(ctx, all)
+	} else {
+		s.compare(ctx, all)
+	}
 	for _, p := range all {
 		s.finish(ctx, p)
 	}
+}
+
+// partitions returns those whose rows must be read, and stores the results of the others.
+func (s *sinkValues) partitions(ctx context.Context) (all []*PartitionFacts) {
+	for n := range s.facts.Partitions {
+		f := &s.facts.Partitions[n]
+		seen, settled := s.seen(f.Partition, s.sink)
+		switch h := &f.Sinks[s.sink]; {
+		case f.Chain == nil || h.unusable != "" || len(f.Chain.Damage) > 0 || ctx.Err() != nil || s.Rows && !s.Values && !h.sharesOffsets:
+		case settled:
+			h.adopt(seen)
+		case s.facts.Sinks[s.sink].soundAtFirst:
+		case s.facts.Sinks[s.sink].readable():
+			all = append(all, f)
+		case s.facts.Sinks[s.sink].hidesRows() && !s.Incremental:
+			h.values = s.findMisreads(ctx, f, s.sink)
+		}
+	}
+	if s.probes() {
+		return s.probe(all)
+	}
+	return all
+}
+
+// choose returns the offsets of a set that Since and Sample select.
+func (a *auditor) choose(f *PartitionFacts, set record.SpanSet) record.SpanSet {
+	return a.Sample.choose(set.Within(record.Span{From: f.since, To: Never}), rand.New(rand.NewPCG(rand.Uint64(), 0)))
+}
+
+// repeat selects the offsets of an earlier comparison.
+func (p *partitionValues) repeat(earlier *valueFacts) {
+	p.values.ranges, p.values.sampled, p.repeated = earlier.ranges.Within(record.Span{From: p.first, To: Never}), earlier.sampled, true
 }
 
 // begin selects the offsets to compare.
 func (s *sinkValues) begin(f *PartitionFacts, first int64) *partitionValues {
 	h := &f.Sinks[s.sink]
 	covered := h.Coverage.Within(record.Span{From: first, To: f.Chain.Next})
-	v := &valueFacts{ranges: s.Sample.choose(covered, rand.New(rand.NewPCG(rand.Uint64(), 0)))}
+	v := &valueFacts{ranges: s.choose(f, covered)}
+	if s.probes() {
+		v.ranges = ends(covered)
+	}
 	v.sampled, v.expired = subtract(covered, v.ranges).Len() > 0, h.Coverage.Within(record.Span{From: h.Deleted.To, To: first}).Len()
 	if s.reader == nil {
 		v.err = errors.New("this type of sink cannot read its rows back")
@@ -140,21 +189,33 @@ func (s *sinkValues) finish(ctx context.Context, p *partitionValues) {
 			p.values.erasing = s.erasing(ctx)
 			break
 		}
+		earlier := p.values
 		p = s.begin(p.PartitionFacts, now)
+		if s.Incremental {
+			p.repeat(earlier)
+		}
 		s.compare(ctx, []*partitionValues{p})
 	}
 	h := &p.Sinks[s.sink]
-	if h.values = p.values; p.tables != nil && p.values.err == nil && !p.values.sampled {
+	if h.values = p.values; p.tables != nil && p.values.err == nil && !p.values.sampled && !s.probes() {
 		h.tables = p.tables
 	}
 }
 
-// compare compares the selected offsets. If files hold rows of several partitions, it reads each file once.
+// compare compares the selected offsets.
 func (s *sinkValues) compare(ctx context.Context, all []*partitionValues) {
-	wanted := map[record.Partition]record.SpanSet{}
+	wanted := offsets{}
 	for _, p := range all {
-		if p.values.err == nil && p.values.ranges.Len() > 0 {
-			wanted[p.Partition] = p.values.ranges
+		wanted[p.Partition] = p.values.ranges
+	}
+	s.compareOffsets(ctx, all, wanted)
+}
+
+// compareOffsets reads each file once, even if it holds rows of several partitions.
+func (s *sinkValues) compareOffsets(ctx context.Context, all []*partitionValues, wanted offsets) {
+	for _, p := range all {
+		if p.values.err != nil || wanted[p.Partition].Len() == 0 {
+			delete(wanted, p.Partition)
 		}
 	}
 	can := ability.Of(s.reader)
@@ -169,11 +230,11 @@ func (s *sinkValues) compare(ctx context.Context, all []*partitionValues) {
 			s.comparePart(ctx, all, part, scannedRows(rows), true)
 			rows.Close()
 		} else { // this tells which partitions the error concerns, and needs no temporary file
-			s.comparePart(ctx, all, part, s.reader.ReadRows, parallel)
+			s.comparePart(ctx, all, part, s.readRows, parallel)
 		}
 	}
 	if len(parts) == 0 && len(wanted) > 0 {
-		s.comparePart(ctx, all, wanted, s.reader.ReadRows, parallel)
+		s.comparePart(ctx, all, wanted, s.readRows, parallel)
 	}
 }
 
@@ -199,7 +260,7 @@ func (s *sinkValues) comparePart(ctx context.Context, all []*partitionValues, pa
 	var wg sync.WaitGroup
 	for n := range readers {
 		team := compare.NewTeam(s.comparers[n*s.cores/readers : (n+1)*s.cores/readers]...)
-		wg.Go(func() {
+		guard.Go(ctx, &wg, func() {
 			for p := range todo {
 				p.values.err = s.compareRanges(ctx, p, team, part[p.Partition], rows)
 			}
@@ -223,7 +284,10 @@ func (s *sinkValues) compareRanges(ctx context.Context, p *partitionValues, team
 		}
 		j.table.tally = p.tables
 	}
-	return s.join(ctx, &j, ranges, rows, s.Sinks[s.sink].Name)
+	if err = s.join(ctx, &j, ranges, rows, s.Sinks[s.sink].Name); err != nil {
+		p.values.stoppedAt = first(ranges.Within(record.Span{From: j.reached, To: Never}), leastRound)
+	}
+	return err
 }
 
 func unpaired(t *compare.Tally) bool {
@@ -253,7 +317,7 @@ var errJoinStopped = errors.New("comparison stopped")
 func (a *auditor) join(ctx context.Context, j *rowJoin, ranges record.SpanSet, rows rowSource, sink string) error {
 	next, stop := iter.Pull2(rows(ctx, j.partition, ranges))
 	defer stop()
-	j.next = next
+	j.next, j.pairsOnly = next, !a.Values
 	var told time.Time
 	take := func(b *record.Batch) error {
 		if now := time.Now(); now.Sub(told) > time.Second {
@@ -262,6 +326,7 @@ func (a *auditor) join(ctx context.Context, j *rowJoin, ranges record.SpanSet, r
 			a.Progress(fmt.Sprintf("comparing values of %v in sink %s: offset %d", j.partition, sink, b.First))
 			a.mu.Unlock()
 		}
+		j.reached = b.First
 		if j.batch(ctx, b); j.err != nil {
 			return errJoinStopped
 		}

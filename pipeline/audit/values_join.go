@@ -21,8 +21,10 @@ type rowJoin struct {
 	duplicates *dropping                 // nil if none were dropped
 	latest     *latestPartition          // nil if the sink has a row for each record
 	table      *derivation               // nil unless the sink takes a derived table
+	pairsOnly  bool                      // values are not compared
 
 	batchIDs []record.ID
+	reached  int64 // the first offset of the latest batch
 
 	next func() (sinks.StoredRow, error, bool)
 	row  sinks.StoredRow
@@ -82,6 +84,9 @@ func (j *rowJoin) pair(ctx context.Context, r *record.Record, id record.ID) (fou
 			j.result.Add(compare.NoRecord, "", r.Offset)
 		case j.latest != nil:
 			found, j.err = true, j.latest.compareRow(ctx, compare.Record{Record: r, Partition: j.partition, ID: id}, j.row)
+		case j.pairsOnly:
+			found = true
+			j.result.Rows++
 		default:
 			found, j.err = true, j.team.Compare(ctx, compare.Record{Record: r, Partition: j.partition, ID: id}, j.row, nil, j.result)
 		}

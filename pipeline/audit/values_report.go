@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/merged"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -65,28 +66,58 @@ func (j *judge) values(p record.Partition, sink string, v *valueFacts) *Compared
 	if v == nil {
 		return nil
 	}
-	sum := j.report.Values
-	sum.Rows, sum.Expired, sum.Sampled = sum.Rows+v.Rows, sum.Expired+v.expired, sum.Sampled || v.sampled
+	o := outcome{}
 	for _, t := range v.Tallies() {
-		j.tally(p, sink, v, t)
+		reported := len(j.report.Findings) + len(j.report.Unchecked)
+		if j.facts.Values || t.Outcome == compare.NoRow || j.facts.Rows && (unpaired(t) || t.Outcome == compare.Skipped) {
+			j.tally(p, sink, v, t)
+		}
+		if len(j.report.Findings)+len(j.report.Unchecked) > reported {
+			o.doubt(t)
+		}
 	}
+	j.report.outcomes[sinkPartition{sink, p}] = j.conclude(p, v, o)
 	const stopped = "sink %s: comparing the values of %v stopped after %s: %s"
 	switch {
 	case v.err == nil:
 	case errors.Is(v.err, avrofile.ErrDamaged):
 		j.found(p, "damage", "", nil, stopped, sink, p, plural.Count(v.Rows, "row"), v.err)
-	case sinks.KindOf(v.err) == sinks.Blocked && !v.erasing: // erasure replaces files
+	case !j.facts.Values && !j.facts.Rows:
+		if text := fmt.Sprintf("no row of sink %s was looked up: %s", sink, reason(v.err)); !slices.Contains(j.report.Notes, text) {
+			j.note("%s", text)
+		}
+	case sinks.KindOf(v.err) == sinks.Blocked && !v.erasing && !(j.facts.inNode && isDenied(v.err)): // erasure replaces files
 		j.found(p, "unreadable", sink, nil, stopped, sink, p, plural.Count(v.Rows, "row"), reason(v.err))
 	default:
 		j.unchecked(findingAt(p, "values", sink), stopped, sink, p, plural.Count(v.Rows, "row"), reason(v.err))
 	}
+	sum := j.report.Values
+	if sum == nil {
+		return nil
+	}
+	sum.Rows, sum.Expired, sum.Sampled = sum.Rows+v.Rows, sum.Expired+v.expired, sum.Sampled || v.sampled || v.partial
 	return &ComparedReport{v.Rows, append([]record.Span{}, v.ranges.Spans()...)}
+}
+
+// counts returns the rows that were found, and those that should exist.
+func (v *valueFacts) counts() *RowsReport {
+	r := &RowsReport{Rows: v.Rows, Records: v.Rows}
+	for _, t := range v.Tallies() {
+		if t.Outcome == compare.NoRow {
+			r.Records += t.Count
+		} else if unpaired(t) {
+			r.Rows += t.Count
+		}
+	}
+	return r
 }
 
 func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare.Tally) {
 	finding := func(kind, text string) Finding { return tallyFinding(p, sink, t, kind, text) }
 	differs := func(kind, text string) {
-		j.report.Values.Differences += t.Count
+		if j.report.Values != nil {
+			j.report.Values.Differences += t.Count
+		}
 		j.report.Findings = append(j.report.Findings, finding(kind, text))
 	}
 	switch o := t.Outcome; {
@@ -94,12 +125,16 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		differs("value", t.Detail)
 	case o == compare.Lost:
 		differs("value", "the field is stored nowhere; "+t.Detail)
+	case o == compare.Dropped && cmp.Or(j.sinkNamed(sink).examination, &ability.Examination{}).AddsColumns:
+		differs("value", "the field is stored nowhere, because its column was dropped")
 	case o == compare.Undecodable:
 		differs("value", "the sink has a row for a record that cannot be decoded: "+t.Detail)
 	case o == compare.Skipped:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "cannot decode the record: "+t.Detail))
 	case unpaired(t) && v.erasing:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
+	case o == compare.NoRow && v.ambiguous && (v.Rows > 0 || t.Count < probedOffsets):
+		j.report.Unchecked = append(j.report.Unchecked, finding("values", "the record has no row, which an earlier record of another partition may explain; run `twgd audit --values`"))
 	case o == compare.Merged:
 		j.merged(finding(rowsMerged, "the record replaces or deletes the row of another source row, such as one with another key or topic"))
 	case o == compare.Stale:
@@ -135,12 +170,7 @@ const rowsMerged = "rows_merged"
 // merged reports merged rows, which fail only a strict audit.
 func (j *judge) merged(f Finding) {
 	j.report.Values.Merged += f.Count
-	f.Text += "; " + merged.Remedy
-	if j.Strict {
-		j.report.Findings = append(j.report.Findings, f)
-	} else {
-		j.note("%s", f.Text)
-	}
+	j.strictly(f, "%s; %s", f.Text, merged.Remedy)
 }
 
 // hasMerged reports whether the comparison of values has found merged rows in a sink.

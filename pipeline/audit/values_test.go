@@ -55,7 +55,7 @@ func except(offsets ...int64) func([]record.Record) []record.Record {
 func TestValuesNameOffsetAndColumn(t *testing.T) {
 	w := newWorld(t, "file://"+t.TempDir())
 	w.lake(except())
-	prints(t, w.run(nil), "every offset is accounted for\nvalues: 90 rows compared with raw, 0 differences\n")
+	prints(t, w.run(nil), "every offset is accounted for; 100% of the values compared\nvalues: 90 rows compared with raw, 0 differences\n")
 	prints(t, w.run(func(o *Options) { o.Sample.Offsets = 20 }), "0 differences; SAMPLED")
 	_, files := w.lake(func(all []record.Record) []record.Record {
 		if all[1].ProducerID = 7; all[0].Offset == 60 {

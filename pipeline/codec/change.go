@@ -14,8 +14,8 @@ type ChangeOptions struct {
 
 // Change describes a change event of a database row.
 type Change struct {
-	// Operation is c (create), u (update), r (snapshot read), d (delete) or t (truncate). It is 0 for
-	// a flattened event.
+	// Operation is c (create), u (update), r (snapshot read), d (delete), t (truncate) or e (end of
+	// a copy). It is 0 for a flattened event.
 	Operation byte
 	// Unchanged names the fields whose values an update has left out. They are null in the row.
 	Unchanged []string

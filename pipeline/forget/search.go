@@ -6,10 +6,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -26,18 +28,21 @@ type matcher struct {
 
 	times sinks.Filter // filter without its keys
 
+	conditions []Condition
+	byTopic    sync.Map // of *matcher, for Options.Definitions
+
 	// passedOver, if set, sees the records in raw that fail the filter.
 	passedOver func(*record.Record)
 }
 
-func newMatcher(s *Selection) *matcher {
-	m := &matcher{filter: s.Filter(), file: s.File, exact: map[string][]int{}, framed: map[string][]int{}}
+func newMatcher(s *Selection, synonyms ...[]string) *matcher {
+	m := &matcher{filter: s.Filter(), file: s.File, conditions: s.Where, exact: map[string][]int{}, framed: map[string][]int{}}
 	m.times = (&Selection{From: s.From, To: s.To}).Filter()
 	for _, c := range s.Where {
 		if field, ok := strings.CutPrefix(c.Field, column.Key+"."); ok {
-			m.ofKey = append(m.ofKey, Condition{field, c.Value}.compile())
+			m.ofKey = append(m.ofKey, Condition{field, c.Value}.compile(synonyms...))
 		} else {
-			m.ofValue = append(m.ofValue, c.compile())
+			m.ofValue = append(m.ofValue, c.compile(synonyms...))
 		}
 	}
 	index := func(in map[string][]int, number int, forms ...[]byte) {
@@ -53,7 +58,7 @@ func newMatcher(s *Selection) *matcher {
 		index(m.framed, len(s.Keys)+i+1, k.Framed...)
 	}
 	for _, c := range s.Where {
-		m.where = append(m.where, c.compile())
+		m.where = append(m.where, c.compile(synonyms...))
 	}
 	return m
 }
@@ -99,7 +104,7 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 	seen := map[string]bool{}
 	defer func() { is.Matched = m.numbers(is.Matched, seen) }()
 	return w.readAvailable(ctx, p, is, func(r *record.Record) error {
-		if m.otherFile(r) || record.IsTruncate(r) { // without its truncate, a snapshot would no longer replace earlier rows
+		if _, endsCopy := tablecopy.KeepsFrom(p, r); endsCopy || m.otherFile(r) || record.IsTruncate(r) { // without its truncate, a snapshot would no longer replace earlier rows
 			return nil
 		}
 		if !m.filter.Matches(r) {
@@ -179,6 +184,9 @@ func (w *Worker) valueMatches(ctx context.Context, m *matcher, p record.Partitio
 	if m.otherFile(r) { // a row of the quarantine, which has no headers
 		return false, errUndecodable
 	}
+	if m, err = w.withFormerNames(ctx, m, p.Topic); err != nil {
+		return false, err
+	}
 	ofKey, ofValue := []condition(nil), m.where
 	if w.opt.DecodeKey != nil {
 		ofKey, ofValue = m.ofKey, m.ofValue
@@ -192,6 +200,22 @@ func (w *Worker) valueMatches(ctx context.Context, m *matcher, p record.Partitio
 		return satisfies(ctx, ofKey, r.Key, w.opt.DecodeKey, p.Topic, r)
 	}
 	return true, nil
+}
+
+// withFormerNames returns a matcher whose conditions apply to each name that the columns of a topic have had.
+func (w *Worker) withFormerNames(ctx context.Context, m *matcher, topic string) (*matcher, error) {
+	if w.opt.Definitions == nil || len(m.conditions) == 0 {
+		return m, nil
+	}
+	if known, ok := m.byTopic.Load(topic); ok {
+		return known.(*matcher), nil
+	}
+	if err := w.opt.Definitions.Refresh(ctx, 0); err != nil {
+		return nil, err
+	}
+	renamed := newMatcher(&Selection{Where: m.conditions}, w.opt.Definitions.Of(topic).Synonyms()...)
+	m.byTopic.Store(topic, renamed)
+	return renamed, nil
 }
 
 // satisfies evaluates conditions for the key or value of r. decode may be nil.

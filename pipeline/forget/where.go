@@ -48,13 +48,14 @@ type condition struct {
 
 var jsonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?$`)
 
-func (c Condition) compile() condition {
+// compile lets a name in one of the groups stand for all of that group.
+func (c Condition) compile(synonyms ...[]string) condition {
 	pattern := `(?s)^(\.` + column.Extra + `)?` // decoders nest fields without a column there
 	for name := range strings.SplitSeq(strings.ToValidUTF8(c.Field, "\ufffd"), ".") {
 		if name == "*" {
 			pattern += `(\..*)?`
 		} else {
-			pattern += `\.` + regexp.QuoteMeta(name)
+			pattern += `\.` + anyName(name, synonyms)
 		}
 	}
 	out := condition{path: regexp.MustCompile(pattern + "$"), text: c.Value}
@@ -63,6 +64,16 @@ func (c Condition) compile() condition {
 		out.near, _ = strconv.ParseFloat(c.Value, 64)
 	}
 	return out
+}
+
+func anyName(name string, synonyms [][]string) string {
+	pattern := regexp.QuoteMeta(name)
+	if i := slices.IndexFunc(synonyms, func(group []string) bool { return slices.Contains(group, name) }); i >= 0 {
+		for _, other := range synonyms[i] {
+			pattern += "|" + regexp.QuoteMeta(other)
+		}
+	}
+	return "(?:" + pattern + ")"
 }
 
 // equals compares numbers by their exact value, and everything else as text.

@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
@@ -66,6 +67,9 @@ type Options struct {
 
 	// DecodeKey is like Decode for the key, which conditions see as the field _key. It may be nil.
 	DecodeKey func(ctx context.Context, topic string, r *record.Record) ([]byte, error)
+
+	// Definitions makes conditions match all names that a column has had. It may be nil.
+	Definitions *tabledef.Catalog
 
 	// Unerasable names other destinations that may have the records. They are reported like sinks
 	// without an Eraser.

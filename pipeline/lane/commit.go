@@ -149,6 +149,11 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	if err := l.checkLatePause(ctx); err != nil {
 		return sinks.Receipt{}, err
 	}
+	leave, err := l.opt.Gate.Enter(ctx, ld.revisions)
+	if err != nil {
+		return sinks.Receipt{}, err
+	}
+	defer leave()
 	if err := l.admitTopics(ctx, ld); err != nil {
 		return sinks.Receipt{}, refused(err)
 	}

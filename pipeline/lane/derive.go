@@ -32,10 +32,20 @@ func (d *decoder) fork() *decoder { return newDecoder(d.Fork(), d.tap, d.traces,
 
 // sift returns the first slice of a batch, or false if prepare must be called first.
 func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size int64) (sifted, bool) {
-	switch {
-	case d == nil:
+	if d == nil {
 		return sift(nil, all, maxRecord, size)
-	case d.table == nil:
+	}
+	definition := d.Definitions().Of(all.Partition.Topic)
+	if definition.Revised() != 0 {
+		all, _ = all.Filter(definition.Supersedes)
+	}
+	s, ok := d.derive(ctx, all, maxRecord, size)
+	s.revision = definition.Revised()
+	return s, ok
+}
+
+func (d *decoder) derive(ctx context.Context, all *sinks.Batch, maxRecord, size int64) (sifted, bool) {
+	if d.table == nil {
 		return d.decode(all, maxRecord, size)
 	}
 	s, ok := d.table.Derive(ctx, all, tables.Decoding{Reject: newReject, Refresh: d.Refresh, Variant: maxRecord, Trace: d.traceQuery, Decode: func(b *sinks.Batch) (tables.Slice, bool) {

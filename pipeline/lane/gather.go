@@ -78,6 +78,10 @@ func (r *round) start(ctx context.Context) {
 		if e == nil {
 			return
 		}
+		if l.opt.Gate.Holds(e.Batch.Partition.Topic) {
+			l.drop(e, false, r.now)
+			continue
+		}
 		if r.ending = r.isLarge(e); r.ending && len(r.jobs) > 0 {
 			return
 		}

@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
@@ -55,6 +58,8 @@ type Options struct {
 
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
+	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.
+	Gate *migration.Gate
 	// AdmitTopic, if not nil, is asked before each commit. A sinks.TopicError blocks only that topic.
 	AdmitTopic func(context.Context, record.Partition) error
 
@@ -315,6 +320,13 @@ func (l *Lane) Fill(p record.Partition, raw record.Span) {
 	c.overtake()
 	l.mu.progress[p] = newProgress(p, raw, l.opt.Ranges != nil || l.InOrder() || l.opt.Admit != nil || l.opt.Reconcile != nil)
 	poke(l.wake)
+}
+
+// Partitions returns those that the lane fills.
+func (l *Lane) Partitions() []record.Partition {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.mu.progress))
 }
 
 // Extend says that raw has more of a partition that this process does not read. The lane fills it

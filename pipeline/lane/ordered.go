@@ -137,7 +137,7 @@ func (l *Lane) reorder(ld *load, cause error, now time.Time) {
 func (l *Lane) CheckReplay() error {
 	if l.opt.Ordered && !l.opt.Sink.Traits().Replays {
 		return fmt.Errorf("sink %s takes each offset once and in order, so it cannot recover a range; "+
-			"to write all of raw again, add a sink with another name and destination", l.opt.Name)
+			"to write all of raw again, add a second sink with another destination, and run `twgd apply`", l.opt.Name)
 	}
 	if paused, _ := l.Paused(); paused {
 		return ErrPaused

@@ -17,6 +17,11 @@ import (
 
 // follow is the reader's goroutine. It returns when ctx has ended.
 func (l *Lane) follow(ctx context.Context) {
+	l.opt.Gate.OnAdmission(func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.reads.notify()
+	})
 	var turns sync.WaitGroup
 	defer turns.Wait()
 	for ctx.Err() == nil {
@@ -49,7 +54,7 @@ func (l *Lane) nextTurn(now time.Time) (p record.Partition, g *progress, at time
 		g = l.mu.progress[p]
 		switch {
 		case g == nil || !g.queued: // revoked, or assigned again
-		case l.mu.reading[p]:
+		case l.mu.reading[p], l.opt.Gate.Holds(p.Topic):
 			i++
 			continue
 		case g.pause.over(now):

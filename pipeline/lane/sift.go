@@ -111,6 +111,7 @@ type sifted struct {
 	misreads []tables.Misread
 	tally    tables.Tally
 	passed   int // records that were decoded, and that a derived table has filtered out or rejected
+	revision int // of the definition by which they were decoded
 }
 
 // minExpansion is how many bytes a value may always gain by decoding. Only a larger max_record raises

@@ -312,6 +312,12 @@ func (l *Lane) Status() Status {
 	if r := l.blockedTopic(); r != nil && st.Reason == "" {
 		st.State, st.Reason, st.Since = blocked, r.text, r.blocked
 	}
+	if h := l.opt.Gate.Worst(); h.Reason != "" && st.Reason == "" {
+		st.State, st.Reason, st.Since = waiting, h.Reason, h.Since
+		if h.Blocked {
+			st.State = blocked
+		}
+	}
 	if reason, since := l.longestWaiting(time.Now()); reason != "" && st.Reason == "" {
 		st.State, st.Reason, st.Since = waiting, reason, since
 	}

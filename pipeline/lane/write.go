@@ -32,7 +32,8 @@ type load struct {
 	retry   pause         // after a commit that failed
 	failing time.Time     // since when its commits fail; zero before
 
-	ends map[record.Partition]end // only for a sink that is fed in order
+	ends      map[record.Partition]end // only for a sink that is fed in order
+	revisions map[string]int           // of the first slice of each topic
 }
 
 // partial reports whether a part of the load's reserved file is still to be added. Such a load
@@ -50,6 +51,12 @@ func (ld *load) hasFailed() bool { return !ld.failing.IsZero() }
 // took notes what was added to the load, and what was not because it is rejected.
 func (ld *load) took(p record.Partition, s sifted) {
 	ld.tally(topicOf(p)).take(s)
+	if ld.revisions == nil {
+		ld.revisions = map[string]int{}
+	}
+	if _, known := ld.revisions[p.Topic]; !known {
+		ld.revisions[p.Topic] = s.revision
+	}
 	rejects := s.rejects
 	for i := range rejects {
 		if len(ld.rejects) >= manyRejects { // in a reserved file, which must be whole

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -16,6 +17,9 @@ import (
 func (v *Values) fields(have *column.Shape, s Schema) ([]column.Field, column.Rules, error) {
 	open := v.Unwrap.schemaless(s) && v.Others != json.Ignore
 	rules := column.Rules{Extra: open || s.Encoding == Protobuf || v.Evolve == "hold", Reserved: v.reserved, Closed: v.Evolve == "extra" && begun(have), MaxColumns: v.MaxColumns}
+	if typed, ok := tabledef.Typed(s.Text); ok {
+		s.Text, rules.Extra = typed, true
+	}
 	format, err := v.format(s)
 	if err == nil {
 		format, err = v.Unwrap.unwrapped(format, s)
@@ -40,6 +44,7 @@ func (v *Values) declares(name string) bool {
 
 func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, error) {
 	v := d.valuesOf(t)
+	s, projection := projected(t.definition, s)
 	format, err := v.format(s)
 	if err != nil {
 		return nil, err
@@ -70,6 +75,9 @@ func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, erro
 	p, err := format.Compile(s.Schema, t.shape)
 	if err == nil && d.Registry != "" && d.Frame.omitsLength(s) && !d.Unwrap.Debezium {
 		p = &unsized{Program: p}
+	}
+	if changes, ok := p.(codec.ReplicaProgram); ok && projection != nil {
+		p = &projecting{ReplicaProgram: changes, projection: projection}
 	}
 	return p, err
 }

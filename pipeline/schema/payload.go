@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
@@ -57,6 +58,8 @@ type writerSchema struct {
 	types   *messageTypes // if not nil, each value names one of them
 	unsized bool
 	refusal error
+
+	projection *tabledef.Projection
 }
 
 // Unframer returns an Unframer for the values.
@@ -84,6 +87,9 @@ func (u *Unframer) SchemaOf(ctx context.Context, topic string, r *record.Record)
 	}
 	w, ok := u.known[key]
 	if !ok {
+		if err := u.values.definitions.Load(ctx); err != nil {
+			return Schema{}, nil, err
+		}
 		s, err := lookup(ctx, u.source, key.subject, key.Ref)
 		w = writerSchema{Schema: s, unsized: u.framed && u.frame.omitsLength(s)}
 		if errors.Is(err, ErrUnknown) {
@@ -93,6 +99,7 @@ func (u *Unframer) SchemaOf(ctx context.Context, topic string, r *record.Record)
 		} else if w.types, err = u.frame.messageTypes(s); err != nil {
 			w.refusal = refuse("schema %v: %v", key.Ref, err)
 		}
+		w.Schema, w.projection = projected(u.values.definitions.Of(topic), s)
 		u.remember(key, w)
 	}
 	if types := w.types; types != nil {
@@ -100,6 +107,12 @@ func (u *Unframer) SchemaOf(ctx context.Context, topic string, r *record.Record)
 		if w, ok = u.known[key]; !ok {
 			w.Schema, w.refusal = types.pick(key.Ref)
 			u.remember(key, w)
+		}
+	}
+	if w.projection != nil {
+		var err error
+		if payload, err = w.projection.Append(nil, payload); err != nil {
+			return Schema{}, nil, refuse("%v", err)
 		}
 	}
 	if w.unsized {

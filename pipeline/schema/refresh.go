@@ -12,7 +12,7 @@ func (d *BatchDecoder) Refresh(ctx context.Context) (grown bool, err error) {
 		}
 	}
 	t := d.topicOf(d.lacks.topic)
-	if t.shape == nil {
+	if t.shape == nil || t.definition != nil {
 		return grown, nil
 	}
 	stored, err := columnsOf(d.Bucket, d.Stream, d.lacks.topic).newest(ctx)

@@ -27,6 +27,8 @@ var refusalField = column.Field{ID: column.FirstAddedID + 3, Name: column.Refusa
 
 const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and rebuild the sink"
 
+const forwardedEndRefusal = sinks.ReasonContract + ": a copy has ended in another stream; to remove the rows that it lacks, set copy_mode: truncate there and copy again"
+
 // beforeID is the id of column.Before. The ids of its fields are relative to it.
 const beforeID = column.FirstAddedID + 1<<29
 

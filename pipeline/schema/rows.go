@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -183,6 +184,12 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
 	c := changes.Change()
 	if c.Operation == 't' && !d.Unwrap.Truncates {
 		refusal = truncateRefusal
+	}
+	if c.Operation == tablecopy.End && d.Unwrap.Replica {
+		c.Operation = 't'
+		if tablecopy.Forwarded(d.lacks.topic) {
+			refusal = forwardedEndRefusal
+		}
 	}
 	c.Unchanged = append([]string(nil), c.Unchanged...)
 	d.changes = append(d.changes, change{row, c, refusal})

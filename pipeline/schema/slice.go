@@ -26,6 +26,9 @@ func (d *BatchDecoder) decodeValues(b *sinks.Batch, bounds Bounds) (values *colu
 	t := d.topic(b.Partition)
 	clear(d.lacks.refs)
 	d.lacks.fields = nil
+	if d.outdated(t) {
+		return nil, nil, false
+	}
 	d.empty(cmp.Or(t.shape, noColumns), bounds.Slice)
 	d.emptyBefore()
 	s := slicer{d: d, t: t, bounds: bounds, now: time.Now(), program: d.program(t, Ref{})}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
@@ -53,7 +54,8 @@ type Values struct {
 	Unwrap Unwrapping
 	Key    *Values // how keys become the column _key; nil if they stay bytes
 
-	beforeFields []string // see ForReplica
+	beforeFields []string          // see ForReplica
+	definitions  *tabledef.Catalog // see Following
 
 	embedded bool // the source describes its values
 	sampled  bool // it may name their types; see sampledRef
@@ -95,6 +97,8 @@ type topic struct {
 
 	declared *declarations // nil until they have been read
 	values   *Values       // see valuesOf
+
+	definition *tabledef.Table // nil unless it has a revision
 }
 
 type columnProgram struct {
@@ -201,7 +205,11 @@ const (
 
 // prepareValues is the part of Prepare for the topic's stored columns.
 func (d *BatchDecoder) prepareValues(ctx context.Context) error {
-	t, kept := d.topic(d.lacks.topic), columnsOf(d.Bucket, d.Stream, d.lacks.topic)
+	t := d.topic(d.lacks.topic)
+	kept, err := d.redefine(ctx, t)
+	if err != nil {
+		return d.ofColumns(err)
+	}
 	if kept.dry = d.dry; t.shape == nil {
 		shape, err := kept.newest(ctx)
 		if err != nil {
@@ -281,7 +289,11 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if err := d.applyDeclarations(ctx, kept, t, true); err != nil {
 		return d.ofColumns(err)
 	}
-	writer, rules, err := d.valuesOf(t).fields(t.shape, s)
+	if err := d.noteColumns(ctx, t, s); err != nil {
+		return d.ofColumns(err)
+	}
+	current, _ := projected(t.definition, s)
+	writer, rules, err := d.valuesOf(t).fields(t.shape, current)
 	if err != nil {
 		return d.unusable(ref, err)
 	}

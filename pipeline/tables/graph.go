@@ -92,6 +92,12 @@ func (t *Tap) Shape(ctx context.Context, shape *column.Shape) (*column.Shape, er
 	return fit.Shape, err
 }
 
+// Absent returns the fields that the configured plan reads as null, because a shape lacks them. Shape reports mistakes.
+func (t *Tap) Absent(ctx context.Context, shape *column.Shape) []string {
+	fit, _ := t.fit(ctx, shape)
+	return fit.absent
+}
+
 // Fit is the outcome of type-checking a table and those above it.
 type Fit struct {
 	Shape *column.Shape
@@ -99,6 +105,8 @@ type Fit struct {
 	Absent *TableError
 	// Optional has such fields if the queries say that they may be absent, by naming them in double quotes.
 	Optional []string
+
+	absent []string // all of both kinds
 }
 
 func (t *Tap) fit(ctx context.Context, shape *column.Shape) (Fit, error) {
@@ -119,6 +127,7 @@ func (t *Tap) fit(ctx context.Context, shape *column.Shape) (Fit, error) {
 		if indexed = n.indexed; err != nil {
 			return Fit{}, err
 		}
+		fit.absent = append(fit.absent, program.Absent()...)
 		if first := program.FirstAbsent(); first == nil {
 			fit.Optional = append(fit.Optional, program.Absent()...)
 		} else if fit.Absent == nil {

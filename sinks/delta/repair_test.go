@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -124,7 +125,7 @@ func TestUnchangedValuesOlderThanRawAreKept(t *testing.T) {
 	s := l.sink()
 	l.write(s, changes(0, event{"u", 1, "large"}))
 	l.write(s, changes(1, event{"u", 1, "="}, event{"u", 2, "other"}))
-	g := ability.Goal{Partitions: []sinks.Partition{p0}, Whole: true,
+	g := ability.Goal{Partitions: []sinks.Partition{p0}, Whole: true, Scratch: must(objstore.Open(t.Context(), "file://"+t.TempDir(), objstore.Options{})),
 		InRaw: func(context.Context, sinks.Partition) (sinks.SpanSet, error) {
 			return sinks.NewSpanSet(sinks.Span{From: 1, To: 3}), nil
 		}}
@@ -158,4 +159,32 @@ func TestRefusedSwapKeepsTheDeletedKeys(t *testing.T) {
 	if err := staged.Swap(t.Context()); err == nil || !strings.Contains(err.Error(), "--allow-loss") || version() != before {
 		t.Errorf("the swap returns %v, and takes the deleted keys from version %d to %d", err, before, version())
 	}
+}
+
+// refusing fails the next commit of a table's rows once it is armed.
+type refusing struct {
+	objstore.Bucket
+	armed atomic.Bool
+}
+
+func (b *refusing) Create(ctx context.Context, key string, body []byte) error {
+	if strings.HasPrefix(key, "_delta_log/") && b.armed.Swap(false) {
+		return objstore.ErrPermission
+	}
+	return b.Bucket.Create(ctx, key, body)
+}
+
+func TestRepairCompletesAnInterruptedSwap(t *testing.T) {
+	l, x := repairable(t)
+	b := &refusing{Bucket: l.bucket}
+	l.bucket = b
+	x.InterruptSwap(func() { b.armed.Store(true) })
+}
+
+func TestRepairRetypesAPartitionColumn(t *testing.T) {
+	_, x := repairable(t)
+	x.PartitionBy = []string{"qty"}
+	x.Load(3)
+	x.Retype(column.Text)
+	x.Rebuild(0, "long to string")
 }

@@ -94,6 +94,16 @@ func (t *table) fit(d *description, l *parquetfile.Layout, partial bool) (mappin
 	return t.sink.shared.Encoder.Fit(d.Columns, d.written, l, partial)
 }
 
+// Evolve implements lakehouse.Table.
+func (t *table) Evolve(ctx context.Context, f *tablesink.Encoded) error {
+	return t.transact(ctx, func(v *view) (*change, error) {
+		if !v.exists() {
+			return v.create()
+		}
+		return v.evolve([]*tablesink.Encoded{f})
+	})
+}
+
 // evolve returns the next change that the table needs before it can take files, or nil.
 func (v *view) evolve(files []*tablesink.Encoded) (*change, error) {
 	for _, f := range files {

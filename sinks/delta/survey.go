@@ -140,8 +140,17 @@ func (s *survey) List(ctx context.Context) ([]objstore.Entry, error) {
 }
 
 // Removable implements lakehouse.Surveyed.
-func (s *survey) Removable(_ context.Context, c iceberg.NestedField) (bool, error) {
+func (s *survey) Removable(_ context.Context, c iceberg.NestedField, _ bool) (bool, error) {
 	return !s.Definition.Columns.Predates(c) || tablesink.ShowsForm(c.Name), nil
+}
+
+// AllNull implements lakehouse.Surveyed.
+func (s *survey) AllNull(_ context.Context, c iceberg.NestedField) (map[string]bool, error) {
+	files := map[string]bool{}
+	for _, a := range s.adds {
+		files[s.locate(a.Path)] = s.OnlyNulls(a, c)
+	}
+	return files, nil
 }
 
 // recentVersions bounds the log entries that an inspection reads.

@@ -37,7 +37,8 @@ func TestRepair(t *testing.T) { runRepairs(t, startFake(t)) }
 
 func runRepairs(t *testing.T, catalogURL string) {
 	repairtest.Run(t, func(t *testing.T) repairtest.Fixture { return newLake(t, catalogURL).repairFixture() })
-	for name, scenario := range map[string]func(*lake, *repairtest.Table){"Manifests": lostManifests, "OlderRows": olderRowsStay, "Version3": replacedInVersion3, "LostResponse": lostSwapResponse} {
+	for name, scenario := range map[string]func(*lake, *repairtest.Table){"Manifests": lostManifests, "OlderRows": olderRowsStay, "Version3": replacedInVersion3, "LostResponse": lostSwapResponse,
+		"InterruptedSwap": interruptedSwap, "PartitionType": partitionType} {
 		t.Run(name, func(t *testing.T) {
 			l := newLake(t, catalogURL)
 			scenario(l, repairtest.New(t, l.repairFixture()))
@@ -97,4 +98,22 @@ func lostSwapResponse(l *lake, x *repairtest.Table) {
 	if m := l.meta(); len(m.Snapshots) != 3 || m.Current().Summary["total-records"] != "6" || *m.Current().SchemaID != m.CurrentSchemaID {
 		l.t.Errorf("the table has the snapshots %+v", m.Snapshots)
 	}
+}
+
+func interruptedSwap(l *lake, x *repairtest.Table) {
+	x.InterruptSwap(func() {
+		l.once(func(forward func() int) int {
+			l.once(func(func() int) int { return 403 })
+			return forward()
+		})
+	})
+}
+
+func partitionType(_ *lake, x *repairtest.Table) {
+	x.PartitionBy, x.Goal.Whole = []string{"qty"}, true
+	x.Load(3)
+	x.Retype(column.Text)
+	x.Inspect("long to string", "another column name")
+	x.Fields[2].Name, x.PartitionBy = "amount", []string{"amount"}
+	x.Inspect("partitioning")
 }

@@ -123,6 +123,11 @@ func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
 	return fit, err
 }
 
+// Evolve implements lakehouse.Table.
+func (t *table) Evolve(ctx context.Context, f *tablesink.Encoded) error {
+	return t.transact(ctx, t.loadOrCreate, func(v *view) (*catalog.Change, error) { return v.evolve([]*tablesink.Encoded{f}) })
+}
+
 // evolve returns the next change that the table needs before it can take files, or nil.
 func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 	var layouts []*parquetfile.Layout

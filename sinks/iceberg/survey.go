@@ -207,11 +207,11 @@ func (v *view) pinned(id int) bool {
 }
 
 // Removable implements lakehouse.Surveyed. The schema does not say who has added a column, but twgd's files do.
-func (s *survey) Removable(ctx context.Context, c ice.NestedField) (bool, error) {
+func (s *survey) Removable(ctx context.Context, c ice.NestedField, ofSource bool) (bool, error) {
 	if slices.ContainsFunc(idsIn(c), s.pinned) || c.WriteDefault != nil {
 		return false, nil
 	}
-	if metacol.Own(c.Name) {
+	if ofSource || metacol.Own(c.Name) {
 		return true, nil
 	}
 	if s.filled == nil {
@@ -234,6 +234,21 @@ func (s *survey) noteColumns(e ice.ManifestEntry) error {
 		}
 	}
 	return nil
+}
+
+// AllNull implements lakehouse.Surveyed.
+func (s *survey) AllNull(ctx context.Context, c ice.NestedField) (map[string]bool, error) {
+	files := map[string]bool{}
+	for _, m := range s.readable {
+		if err := s.tree.Walk(ctx, m, func(e ice.ManifestEntry) error {
+			f := e.DataFile()
+			files[f.FilePath()] = f.NullValueCounts()[c.ID] == f.Count()
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
 }
 
 // ForeignDelete implements lakehouse.Surveyed.

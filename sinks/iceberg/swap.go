@@ -69,7 +69,8 @@ func (s *survey) define(l lakehouse.Layout) (*catalog.Change, error) {
 	return change, nil
 }
 
-// keepPinned gives a pinned column with a new type its old id, as REPLACE TABLE does in other engines.
+// keepPinned gives a pinned column that is added again its old id, and refuses another type for it. The specification
+// requires a new id for that, and catalogs reject a schema in which the name of an earlier partition field has one.
 func (s *survey) keepPinned(schema *ice.Schema) (*ice.Schema, error) {
 	columns := slices.Clone(schema.Fields())
 	for i, c := range columns {
@@ -77,9 +78,10 @@ func (s *survey) keepPinned(schema *ice.Schema) (*ice.Schema, error) {
 		if !ok || old.ID == c.ID || !slices.ContainsFunc(idsIn(old), s.pinned) {
 			continue
 		}
-		if len(idsIn(old))+len(idsIn(c)) > 2 {
-			return nil, blocked("column %s cannot change from or to a nested type, because the table is or was partitioned or sorted by it; "+
-				"select the new value under another column name in a derived table", c.Name)
+		if !old.Type.Equals(c.Type) {
+			return nil, blocked("column %s cannot change from %s to %s, because the table is or was partitioned or sorted by it; "+
+				"select the new value under another column name in a derived table, use that in partition_by, and run `twgd apply`",
+				c.Name, mapping.Describe(old.Type), mapping.Describe(c.Type))
 		}
 		columns[i].ID = old.ID
 	}

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -101,9 +100,9 @@ func (s *sink) create(ctx context.Context, name, source string) error {
 	case s.isCoverageTopic(name):
 		return s.createCoverageTopic(ctx)
 	case s.deps.ReadOnly && s.transacted && s.config.ExactlyOnce():
-		return forward.Failure(sinks.Blocked, nil, "topic %s does not exist, although the sink has written before; restore the option topic, or, %s", name, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "topic %s does not exist, although the sink has written before; restore the option topic, or, %s", name, forward.SendAgain(s.deps.Name))
 	case s.config.ExactlyOnce() && s.computed.Has(name):
-		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote to it, so those records are gone; create it to continue, or, %s", name, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote to it, so those records are gone; create it to continue, or, %s", name, forward.SendAgain(s.deps.Name))
 	case !s.config.Create:
 		return forward.Failure(sinks.Blocked, nil, "topic %s does not exist; create it, or set create: true", name)
 	case s.deps.ReadOnly:
@@ -202,25 +201,7 @@ func (s *sink) describeSource(ctx context.Context, from Source, destination stri
 func describe(ctx context.Context, client *kgo.Client, topic string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3)
 	defer cancel()
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
-		ConfigNames: append([]string{cleanupPolicy, timestampType, timestampBefore, timestampDifference}, limits...)}}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	settings := map[string]string{}
-	for _, r := range resp.Resources {
-		if err := kerr.ErrorForCode(r.ErrorCode); kerr.IsRetriable(err) {
-			return nil, fmt.Errorf("describe topic %s: %w", topic, err)
-		}
-		for _, c := range r.Configs {
-			if c.Value != nil {
-				settings[c.Name] = *c.Value
-			}
-		}
-	}
-	return settings, nil
+	return kafkaconn.TopicSettings(ctx, client, topic, append([]string{cleanupPolicy, timestampType, timestampBefore, timestampDifference}, limits...)...)
 }
 
 // settingsOf returns the settings of a topic that the sink writes, or none if they cannot be read.

@@ -201,7 +201,11 @@ func (w *writer) transact(ctx context.Context, report sinks.Report) (map[record.
 		for i, p := range due {
 			due[i].after = s.positionAt(p.source, p.end())
 		}
-		return w.writeRows(ctx, due)
+		err = w.writeRows(ctx, due)
+		for i := 0; i < len(due) && err == nil; i++ {
+			err = w.noteDelivered(&due[i])
+		}
+		return err
 	})
 	if err == nil {
 		err = w.report(ctx, report)
@@ -285,7 +289,7 @@ func (s *sink) takeOver(ctx context.Context, parts []part) error {
 				"partition", p.source.String(), "offsets", record.Span{From: p.last.Next, To: p.next}.String())
 		}
 	}
-	return nil
+	return s.readRejects(ctx, parts)
 }
 
 func (w *writer) checkDestinations(ctx context.Context, parts []part) error {

@@ -77,8 +77,6 @@ func (t *topic) hexID() string {
 	return hex.EncodeToString(t.id[:])
 }
 
-const sendAgain = "to send all of raw again, give the sink another name"
-
 // checkDestination blocks a source partition whose covered records are not in the topic that it is written to now.
 func (s *sink) checkDestination(ctx context.Context, p record.Partition, at position) error {
 	name := s.config.TopicFor(p.Topic)
@@ -86,14 +84,14 @@ func (s *sink) checkDestination(ctx context.Context, p record.Partition, at posi
 		return nil
 	}
 	if at.Topic != name {
-		return forward.Failure(sinks.Blocked, nil, "the sink has written %v to topic %q, so topic %s would lack its earlier records; restore the option topic, or, %s", p, at.Topic, name, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "the sink has written %v to topic %q, so topic %s would lack its earlier records; restore the option topic, or, %s", p, at.Topic, name, forward.SendAgain(s.deps.Name))
 	}
 	if s.config.TopicColumn != "" { // create notices a deleted topic
 		return nil
 	}
 	t, err := s.existing(ctx, name)
 	if err == kerr.UnknownTopicOrPartition || err == nil && at.TopicID != "" && t.hexID() != "" && t.hexID() != at.TopicID {
-		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote %v to it, so those records are gone; %s", name, p, sendAgain)
+		return forward.Failure(sinks.Blocked, nil, "topic %s was deleted after the sink wrote %v to it, so those records are gone; %s", name, p, forward.SendAgain(s.deps.Name))
 	}
 	return s.topicError(name, err)
 }
@@ -125,7 +123,7 @@ func (s *sink) noteCreation(ctx context.Context, name, source string) {
 
 // warnOfGap adds a warning for a topic, and returns it.
 func (s *sink) warnOfGap(topic string) string {
-	text := fmt.Sprintf("topic %s was created after the sink had started to deliver, so it lacks any earlier records; %s", topic, sendAgain)
+	text := fmt.Sprintf("topic %s was created after the sink had started to deliver, so it lacks any earlier records; %s", topic, forward.SendAgain(s.deps.Name))
 	if known := s.gapWarnings(); !slices.Contains(known, text) {
 		known = append(known, text)
 		s.warnings.Store(&known)

@@ -50,7 +50,7 @@ type position struct {
 	Topic   string `json:"topic,omitempty"` // empty until the partition has a destination
 	TopicID string `json:"topic_id,omitempty"`
 	Period  int    `json:"period,omitempty"`
-	Resent  string `json:"resent,omitempty"` // see encodeResent; only for a key with resentSuffix
+	Resent  string `json:"resent,omitempty"` // the logged rejects that were delivered; see encodeResent
 }
 
 func (p position) encode() []byte {

@@ -30,6 +30,70 @@ func (s *sink) Resend() (sinks.Writer, error) {
 	return resender{w}, nil
 }
 
+// WatchRejects implements ability.Resender.
+func (s *sink) WatchRejects(logged func(context.Context) (map[record.Partition]record.SpanSet, error)) {
+	s.loggedRejects = logged
+}
+
+// checkUncompacted returns why rejects cannot be sent to a topic after newer records.
+func checkUncompacted(topic string, settings map[string]string) error {
+	switch policy, known := settings[cleanupPolicy]; {
+	case !known:
+		return forward.Failure(sinks.Blocked, errors.ErrUnsupported, "cannot read whether topic %s is compacted, in which case a late record could replace a newer value; grant DESCRIBE_CONFIGS on it, and run `twgd apply`", topic)
+	case strings.Contains(policy, "compact"):
+		return forward.Failure(sinks.Blocked, errors.ErrUnsupported, "topic %s is compacted, so a late record could replace a newer value; produce the current values of those keys at the source", topic)
+	}
+	return nil
+}
+
+// readRejects gives the sessions of some parts the rejects that failed transactions have logged.
+func (s *sink) readRejects(ctx context.Context, parts []part) error {
+	if s.loggedRejects == nil {
+		return nil
+	}
+	logged, err := s.loggedRejects(ctx)
+	if err != nil {
+		return forward.Failure(sinks.Retry, err, "cannot read the reject log")
+	}
+	for _, p := range parts {
+		p.logged = logged[p.source].Within(record.Span{From: p.next, To: math.MaxInt64})
+	}
+	return nil
+}
+
+// noteDelivered adds the logged rejects that a part has delivered to its coverage record.
+func (w *writer) noteDelivered(p *part) error {
+	delivered, err := w.sink.resentIn(p.key, p.last)
+	for _, span := range p.logged.Within(record.Span{From: p.next, To: p.end()}).Spans() {
+		for _, r := range w.runs {
+			if r.source == p.source {
+				addDelivered(&delivered, r.between(span.From, span.To))
+			}
+		}
+	}
+	p.after.Resent = encodeResent(delivered)
+	return err
+}
+
+// addDelivered adds the offsets of the rows that are not rejected to a set, and counts their messages.
+func addDelivered(to *record.SpanSet, rows []row) (messages int64) {
+	for i := range rows {
+		if r := &rows[i]; !r.isRejected() {
+			to.Add(record.Span{From: r.offset, To: r.offset + 1})
+			messages += int64(r.messages())
+		}
+	}
+	return messages
+}
+
+func (s *sink) resentIn(key string, at position) (record.SpanSet, error) {
+	set, err := decodeResent(at.Resent)
+	if err != nil {
+		return set, forward.Failure(sinks.Blocked, nil, "cannot read key %s of the coverage topic %s: %v", key, s.config.CoverageTopic, err)
+	}
+	return set, nil
+}
+
 func (w resender) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
 	receipt := sinks.Receipt{Spans: w.Spans()}
 	for source := range w.spans {
@@ -80,18 +144,13 @@ func (w resender) resend(ctx context.Context, source record.Partition) (messages
 		return 0, err
 	}
 	for _, rows := range due {
-		for i := range rows {
-			if r := &rows[i]; !r.isRejected() {
-				resent.Add(record.Span{From: r.offset, To: r.offset + 1})
-				messages += int64(r.messages())
-			}
-		}
+		messages += addDelivered(&resent, rows)
 	}
 	p.after.Resent = encodeResent(resent)
 	return messages, w.commitParts(ctx, []part{p})
 }
 
-// takeOverResending fences earlier resenders, and then reads what they have sent.
+// takeOverResending fences earlier resenders, and then reads what they and the owner have sent.
 func (s *sink) takeOverResending(ctx context.Context, source record.Partition) (p part, resent record.SpanSet, err error) {
 	owner, err := s.session(ctx, source)
 	if err != nil {
@@ -108,8 +167,12 @@ func (s *sink) takeOverResending(ctx context.Context, source record.Partition) (
 	if _, open := s.ledger.undecided(t.key); open {
 		return p, resent, forward.Failure(sinks.Retry, nil, "an earlier transaction for %v is still open in topic %s", source, s.config.CoverageTopic)
 	}
-	if resent, err = decodeResent(s.ledger.committed[t.key].Resent); err != nil {
-		return p, resent, forward.Failure(sinks.Blocked, nil, "cannot read key %s of the coverage topic %s: %v", t.key, s.config.CoverageTopic, err)
+	for _, key := range []string{t.key, owner.key} {
+		set, err := s.resentIn(key, s.ledger.committed[key])
+		if err != nil {
+			return p, resent, err
+		}
+		resent.Union(set)
 	}
 	t.last = s.ledger.committed[owner.key]
 	// The part's one offset stands for the transaction, so that it counts as written once that is committed.

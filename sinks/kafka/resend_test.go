@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -75,5 +76,36 @@ func TestRejectsAreNotResentToACompactedTopic(t *testing.T) {
 			w.Errorf("got %v", err)
 		}
 		w.holds("latest", 0)
+	})
+}
+
+func TestRejectsAreNotResentIfThePolicyIsUnknown(t *testing.T) {
+	transactional(t, func(w *world) {
+		w.cluster.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			return req.ResponseKind(), nil, true
+		})
+		late := resending(w.sink(), "a").(resender)
+		late.late = true
+		if err := w.try(late); !errors.Is(err, errors.ErrUnsupported) {
+			w.Errorf("got %v", err)
+		}
+		w.holds("copy", 0)
+	})
+}
+
+func TestARejectThatTheOwnerDeliveredIsNotResent(t *testing.T) {
+	transactional(t, func(w *world) {
+		owner := w.sink()
+		owner.WatchRejects(func(context.Context) (map[record.Partition]record.SpanSet, error) {
+			return map[record.Partition]record.SpanSet{orders(0): sinks.Prefix(2)}, nil // of a transaction that failed
+		})
+		w.commit(load(owner, 0, values("a")...))
+		rejected := must(owner.Begin())
+		must(0, rejected.Add(&sinks.Batch{Partition: orders(0), Span: record.Span{From: 1, To: 2}}))
+		w.commit(rejected)
+		w.commit(load(w.sink(), 0, values("a", "b", "c")...))
+		w.commit(resending(w.sink(), "a", "b"))
+		w.holds("copy", 0, "a", "c", "b")
 	})
 }

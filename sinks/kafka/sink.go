@@ -64,6 +64,8 @@ type sink struct {
 	period        int                         // counts the changes of delivery and coverage_topic; 0 without notes
 	routed        map[string]record.Partition // by source topic: the partition that had rows last
 	warnings      atomic.Pointer[[]string]    // may be read without the turn
+
+	loggedRejects func(context.Context) (map[record.Partition]record.SpanSet, error) // may be nil
 }
 
 var (

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
@@ -26,6 +27,8 @@ type session struct {
 	last        position // the latest coverage record that the session has read or written with its epoch
 	noted       int64    // the end of the noted coverage, when it was last read
 	next        int64    // the end of the coverage: exact while the session has an epoch, otherwise a lower bound
+
+	logged record.SpanSet // the offsets after the coverage that were in the reject log when it took its epoch
 }
 
 const (

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"strings"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -249,8 +248,10 @@ func (w *writer) open(ctx context.Context, name string, source record.Partition,
 	if err != nil {
 		return 0, err
 	}
-	if w.late && strings.Contains(s.settingsOf(ctx, name, t)[cleanupPolicy], "compact") {
-		return 0, forward.Failure(sinks.Blocked, errors.ErrUnsupported, "topic %s is compacted, so a late record could replace a newer value; produce the current values of those keys at the source", name)
+	if w.late {
+		if err := checkUncompacted(name, s.settingsOf(ctx, name, t)); err != nil {
+			return 0, err
+		}
 	}
 	s.warnOfExpiry(ctx, name, t, rows)
 	return len(t.leaders), nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"math"
+	"regexp"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -112,6 +113,9 @@ func (c *converter) fromJSON(b []byte, t *valueType, v []byte) ([]byte, mismatch
 	return b, wrongKind
 }
 
+// dollars matches money as PostgreSQL prints it in the C locale.
+var dollars = regexp.MustCompile(`^-?\$\d{1,3}(,\d{3})*\.\d\d$`)
+
 func (c *converter) fromString(b []byte, t *valueType, s []byte) ([]byte, mismatch) {
 	switch t.format {
 	case formatText, formatParsed:
@@ -121,6 +125,9 @@ func (c *converter) fromString(b []byte, t *valueType, s []byte) ([]byte, mismat
 		}
 		return appendString(b, s), exact
 	case formatInt2, formatInt4, formatInt8, formatFloat4, formatFloat8, formatNumeric, formatMoney:
+		if t.format == formatMoney && dollars.Match(s) {
+			s = bytes.ReplaceAll(bytes.Replace(s, []byte("$"), nil, 1), []byte(","), nil)
+		}
 		return c.fromNumber(b, t, s)
 	case formatDate, formatTime, formatZonedTime, formatTimestamp, formatLocalTimestamp:
 		return timeFromString(b, t, s)

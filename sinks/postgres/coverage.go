@@ -30,7 +30,14 @@ func (s *Sink) spansOf(ctx context.Context, sink string, p record.Partition) (se
 		return set, err
 	}
 	err = s.session(ctx, "read the coverage of "+p.String(), func(ss *session) (err error) {
-		set, err = s.readSpans(ctx, ss, t, id, sink, p)
+		in := t
+		if target, _ := s.opts.nameFor(t.name, p.Topic); target.schema != t.name.schema {
+			in = &table{coverage: name{target.schema, coverageTable}}
+			if exists, err := isTable(ctx, ss, in.coverage); !exists {
+				return err
+			}
+		}
+		set, err = s.readSpans(ctx, ss, in, id, sink, p)
 		return err
 	})
 	return set, err

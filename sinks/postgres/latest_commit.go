@@ -67,13 +67,22 @@ func (u *upserter) writeRows(ctx context.Context) error {
 	if err := u.findCascades(ctx); err != nil {
 		return err
 	}
-	if err := u.applyTruncates(ctx, carried); err != nil || !slices.Contains(u.keys.keyed, true) {
-		return err
-	}
-	if err := u.watchMerges(ctx); err != nil {
+	if err := u.applyTruncates(ctx, carried); err != nil {
 		return err
 	}
 	c := &carrier{upserter: u, active: carried}
+	if slices.Contains(u.keys.keyed, true) {
+		if err := u.writeKeyed(ctx, c); err != nil {
+			return err
+		}
+	}
+	return u.endCopies(ctx, c.active)
+}
+
+func (u *upserter) writeKeyed(ctx context.Context, c *carrier) error {
+	if err := u.watchMerges(ctx); err != nil {
+		return err
+	}
 	if u.load.rewrite != nil {
 		if err := u.revokeDeletes(ctx); err != nil {
 			return err

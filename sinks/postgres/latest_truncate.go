@@ -45,15 +45,11 @@ func truncatesIn(rows [][][]byte) keyed.Truncates {
 // applyTruncates applies the load's truncate events, and drops its records that precede a truncate.
 func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 	for _, i := range slices.Backward(u.keys.truncates) {
-		if !u.truncated.Has(u.load.topic(i), u.load.changes[i].Version) {
-			if err := u.truncate(ctx, i, carried); err != nil {
-				return err
-			}
-		} else if v := u.load.changes[i].Version; u.load.rewrite != nil { // a backup of the table may have brought rows back
-			if _, err := u.scan(ctx, sql("DELETE FROM "+u.table.name.sql()+" WHERE __kafka_topic = $1 AND "+afterSQL("decode($2, 'hex')", ">", versionColumn),
-				u.load.topic(i), hex.EncodeToString(v[:]))); err != nil {
-				return err
-			}
+		if _, later := u.load.copyEnds[i]; later {
+			continue
+		}
+		if err := u.applyTruncate(ctx, i, u.load.changes[i].Version, carried); err != nil {
+			return err
 		}
 	}
 	if len(u.truncated) == 0 {
@@ -76,9 +72,21 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 	return nil
 }
 
-// truncate deletes the rows that precede row i, and remembers that. Only ctx limits its time.
-func (u *upserter) truncate(ctx context.Context, i int, carried bool) error {
-	t, topic, v := u.table, u.load.topic(i), u.load.changes[i].Version
+// applyTruncate applies row i, which removes the rows before a version.
+func (u *upserter) applyTruncate(ctx context.Context, i int, v keyed.Version, carried bool) (err error) {
+	if !u.truncated.Has(u.load.topic(i), v) {
+		return u.truncate(ctx, i, v, carried)
+	}
+	if u.load.rewrite != nil { // a backup of the table may have brought rows back
+		_, err = u.scan(ctx, sql("DELETE FROM "+u.table.name.sql()+" WHERE __kafka_topic = $1 AND "+afterSQL("decode($2, 'hex')", ">", versionColumn),
+			u.load.topic(i), hex.EncodeToString(v[:])))
+	}
+	return err
+}
+
+// truncate deletes the rows that precede a version, and remembers that. Only ctx limits its time.
+func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried bool) error {
+	t, topic := u.table, u.load.topic(i)
 	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", keyed.TruncateKey(topic, v)
 	removed := func(row string) string {
 		return fmt.Sprintf("(%[1]s.__kafka_topic = %[2]s AND %[3]s OR %[1]s._twg_version IS NULL AND NOT EXISTS (SELECT FROM %[4]s WHERE table_name = %[5]s AND topic <> %[2]s))",

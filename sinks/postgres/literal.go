@@ -3,6 +3,7 @@ package postgres
 import (
 	"bytes"
 	"encoding/binary"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,6 +59,10 @@ func (c *converter) fromList(b []byte, t *valueType, v column.Value, d *document
 		}
 		if v.At(i).Null() {
 			b = append(b, "NULL"...)
+			continue
+		}
+		if f := t.element.format; t.changes && d.element.kind == column.JSON && (f == formatJSON || f == formatJSONB) { // in which null is a document
+			b = quoteCell(appendTyped(b, f, v.At(i), d.element), len(b), f, "NULL")
 			continue
 		}
 		out, m := c.fromValue(b, t.element, v.At(i), d.element)
@@ -166,6 +171,9 @@ func (c *converter) fromObject(b []byte, t *valueType, v []byte) ([]byte, mismat
 // complete like any other text. The server checks the syntax around them.
 func (c *converter) checkLiteral(t *valueType, s []byte) mismatch {
 	separators := "{}[](),"
+	if t.format == formatArray {
+		s = s[len(arrayBounds.Find(s)):]
+	}
 	switch s = bytes.TrimSpace(s); {
 	case t.format == formatArray && bytes.HasPrefix(s, []byte("{")):
 		separators = "{}" + string(t.element.delimiter)
@@ -191,6 +199,8 @@ func (c *converter) checkLiteral(t *valueType, s []byte) mismatch {
 	}
 	return exact
 }
+
+var arrayBounds = regexp.MustCompile(`^(\[-?\d+:-?\d+\])+=`)
 
 var literalKeywords = []string{"", "null", "empty", "infinity", "-infinity"}
 

@@ -234,11 +234,11 @@ func (p *planner) byAlias(at *places, i int) bool {
 
 // homeless handles a field without a column.
 func (p *planner) homeless(f column.Field) {
-	name := shortname.Of(f.Name)
+	added := p.table.columnFor(f)
 	switch c, known := p.table.find(f.Name); {
-	case !known && !strings.Contains(f.Name, "\x00") && p.add(target{name, sqlTypeFor(f.Type)}):
-		if name != strings.ToLower(f.Name) {
-			p.fullNames[name] = f.Name
+	case !known && !strings.Contains(f.Name, "\x00") && p.add(added):
+		if added.name != strings.ToLower(f.Name) && added.name != f.Name {
+			p.fullNames[added.name] = f.Name
 		}
 	case p.plan.extra != nil:
 	case known && c.unwritable() != "":
@@ -331,7 +331,7 @@ func (p *planner) place(f column.Field, earlier []column.Field) sinks.Place {
 			return sinks.Place{Field: f, Column: c.name + " " + c.sqlType}
 		}
 	}
-	next := slices.IndexFunc(p.missing, func(m target) bool { return m.name == shortname.Of(f.Name) })
+	next := slices.IndexFunc(p.missing, func(m target) bool { return m.name == p.table.columnFor(f).name })
 	taken := slices.ContainsFunc(earlier, func(o column.Field) bool {
 		return strings.EqualFold(o.Name, f.Name) && p.plan.shapes[0].owned[o.Name] == noField
 	})
@@ -360,6 +360,9 @@ func (s *Sink) faulty(p *planner) error {
 func (t *table) find(field string) (found, bool) {
 	if f, ok := t.others[field]; ok {
 		return f, true
+	}
+	if t.source.column(shortname.Of(field)) != nil {
+		return found{}, false
 	}
 	f, ok := t.others[shortname.Of(field)]
 	return f, ok

@@ -71,6 +71,10 @@ type Options struct {
 
 	exactCreates   bool // as in sinks.Deps
 	maxConnections int  // as in Config
+
+	bySchema    bool // a topic names its schema
+	sourceTypes bool // columns: source
+	source      sourceColumns
 }
 
 // ValueAs is the type of the column __kafka_value.
@@ -246,10 +250,11 @@ func (s *Sink) sessionFor(ctx context.Context, p purpose, doing string, f func(*
 type Config struct {
 	DSN              string           `yaml:"dsn" required:"set the database connection string" secret:"true" pattern:"^(postgres|postgresql)://|=" form:"postgres://user:password@host:5432/database or host=… dbname=…" example:"${PG_DSN:-postgres://localhost:5432/postgres}" doc:"Connection string, as a URL or key=value pairs."`
 	PasswordFile     string           `yaml:"password_file" default:"" example:"#/run/secrets/token" doc:"File with the password or token, which is read for each new connection. It replaces a password in dsn or the environment."`
-	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"a name, or schema.name" example:"orders" doc:"Destination table, optionally qualified with a schema. {topic} in the table's name gives each topic its own table. If it has rows but no unique index on _twg_record_id, only the sink that wrote them can use it, under the same name."`
+	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"a name, or schema.name" example:"orders" doc:"Destination table, optionally qualified with a schema. {topic} in the table's name gives each topic its own table. With keep: latest, {schema}.{table} also takes the schema from the topic, up to its first dot. If it has rows but no unique index on _twg_record_id, only the sink that wrote them can use it, under the same name."`
 	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
 	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
+	Columns          string           `yaml:"columns" default:"decoded" enum:"decoded|source" doc:"Names and types of the columns that the sink adds. decoded: lower-case names and wide types, with arrays as jsonb. source: those of the table in a Postgres source; it requires keep: latest."`
 	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
 	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	ValueAs          string           `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
@@ -278,13 +283,14 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	if c.KeepsLatest() { // checkKeep refuses quoted braces too
 		syntax = topicname.Plain
 	}
-	topicname.CheckPlaceholders(report, "table", c.Table, syntax, topicname.Placeholder)
+	topicname.CheckPlaceholders(report, "table", c.pattern(), syntax, topicname.Placeholder)
 	if n, err := parseName(c.Table); c.Table != "" && err != nil {
 		report("table", "", "invalid table name: "+err.Error())
 	} else if strings.Contains(n.schema, topicPlaceholder) {
 		report("table", "", "{topic} can only be part of the table's name, not of its schema")
 	}
-	c.RenameTopic.Check(c.Table, report)
+	c.RenameTopic.Check(c.pattern(), report)
+	c.checkSource(report)
 	c.checkKeep(report)
 	c.metadata().Check(c.Typed(), report)
 	if c.NUL == "replace" && !c.Typed() {
@@ -306,7 +312,7 @@ func (c *Config) latest() *keyed.Options {
 
 func (c *Config) checkKeep(report func(key, found, problem string)) {
 	c.latest().Check(c.KeepsLatest(), c.Typed(), report)
-	if c.KeepsLatest() && strings.ContainsAny(strings.ReplaceAll(c.Table, topicPlaceholder, ""), "{}") {
+	if c.KeepsLatest() && strings.ContainsAny(strings.ReplaceAll(c.pattern(), topicPlaceholder, ""), "{}") {
 		// Topics would share one table, and overwrite each other's rows.
 		report("table", "", "unknown placeholder; only {topic} is replaced")
 	}
@@ -354,9 +360,9 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if c.KeepsLatest() {
 		keep = (*Latest)(c.latest())
 	}
-	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.Table, rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
+	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.pattern(), rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
-		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections})
+		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections, bySchema: c.Table == schemaAndTable, sourceTypes: c.NeedsDefinitions()})
 	if err != nil {
 		return nil, err
 	}
@@ -376,7 +382,7 @@ func (c *Config) Target(stream string) string {
 	if c.DSN == "" || c.Table == "" {
 		return ""
 	}
-	if strings.Contains(c.Table, topicPlaceholder) {
+	if strings.Contains(c.pattern(), topicPlaceholder) {
 		return c.target() + " of stream " + stream
 	}
 	return c.target()

@@ -41,8 +41,12 @@ var errReadStopped = errors.New("read stopped")
 // ReadRows implements sinks.RowReader. It streams the result of one query. Without an index on
 // partition and offset, the server scans the table and sorts the rows. Only ctx limits its time.
 func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+	return s.readRows(ctx, p, offsets.Spans(), "")
+}
+
+func (s *Sink) readRows(ctx context.Context, p record.Partition, spans []record.Span, ids string) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
-		scan := rowScan{sink: s, table: s.table(), partition: p, spans: offsets.Spans()}
+		scan := rowScan{sink: s, table: s.table(), partition: p, spans: spans, ids: ids}
 		if scan.table == nil {
 			yield(sinks.StoredRow{}, s.notOpen())
 			return
@@ -65,13 +69,18 @@ type rowScan struct {
 	table     *table
 	partition record.Partition
 	spans     []record.Span
+	ids       string // an array that limits the rows further, or empty
 
 	layout sinks.RowLayout
 	types  []storedType // of layout.Columns
 }
 
 func (r *rowScan) run(ctx context.Context, ss *session, yield func(sinks.StoredRow) bool) error {
-	if _, err := ss.batch(ctx, beginRead()...); err != nil {
+	begin := beginRead()
+	if r.ids != "" {
+		begin = append(begin, sql("SET LOCAL enable_seqscan = off"), sql("SET LOCAL jit = off"))
+	}
+	if _, err := ss.batch(ctx, begin...); err != nil {
 		return err
 	}
 	if err := r.read(ctx, ss, yield); err != nil {
@@ -132,8 +141,11 @@ func (r *rowScan) query() statement {
 	if r.table.indexed {
 		order += ", r._twg_index"
 	}
-	return sql("SELECT "+strings.Join(selected, ", ")+" FROM "+r.table.name.sql()+" r WHERE __kafka_topic = $1 AND __kafka_partition = $2 AND ("+
-		strings.Join(within, " OR ")+") ORDER BY "+order, r.partition.Topic, number(r.partition))
+	where, params := "__kafka_topic = $1 AND __kafka_partition = $2 AND ("+strings.Join(within, " OR ")+")", []string{r.partition.Topic, number(r.partition)}
+	if r.ids != "" {
+		where, params = where+" AND _twg_record_id = ANY ($3::uuid[])", append(params, r.ids)
+	}
+	return sql("SELECT "+strings.Join(selected, ", ")+" FROM "+r.table.name.sql()+" r WHERE "+where+" ORDER BY "+order, params...)
 }
 
 func (r *rowScan) stream(ctx context.Context, ss *session, yield func(sinks.StoredRow) bool) (err error) {

@@ -10,7 +10,19 @@ import (
 
 // Removals implements removal.Lister.
 func (m *topicTables) Removals(ctx context.Context, topics []string) ([]removal.Item, error) {
-	return m.root.Removals(ctx, topics)
+	items, err := m.root.Removals(ctx, topics)
+	listed := map[string]bool{m.root.name.schema: true}
+	for i := 0; i < len(topics) && err == nil; i++ {
+		if s := m.sink(topics[i]); !listed[s.name.schema] {
+			listed[s.name.schema] = true
+			var more []removal.Item
+			more, err = s.Removals(ctx, nil)
+			items = append(items, slices.DeleteFunc(more, func(a removal.Item) bool {
+				return slices.ContainsFunc(items, func(b removal.Item) bool { return a.What == b.What })
+			})...)
+		}
+	}
+	return items, err
 }
 
 // Removals lists the tables that `twgd remove --tables` deletes: those that the sink's coverage names.

@@ -127,7 +127,7 @@ func (d *diagnosis) readCoverage(ctx context.Context, ss *session) error {
 	if rows, err := ss.query(ctx, existsSQL, n.schema, coverageTable); err != nil || len(rows) == 0 {
 		return err
 	}
-	t := &table{name: n, coverage: name{n.schema, coverageTable}}
+	t := &table{name: n, coverage: name{n.schema, coverageTable}, source: s.opts.source}
 	if t.stream, err = s.streamID(ctx); err != nil {
 		return err
 	}
@@ -195,6 +195,9 @@ func (d *diagnosis) shapes() (all []*column.Shape) {
 
 // retypings returns the changes of types that the sink may make. A key column counts, although it is not null.
 func (d *diagnosis) retypings() (all []retyping) {
+	if d.goal.Migration != nil {
+		return d.table.migratedTypes(d.goal.Migration)
+	}
 	for _, s := range d.shapes() {
 		for _, f := range s.Fields {
 			c, needed := d.table.retyping(f)
@@ -244,6 +247,10 @@ func (d *diagnosis) compare() {
 	t, o := d.table, d.sink.opts
 	if o.ValueAs == Typed {
 		t.metadata = o.policy().ForTable(func(name string) bool { return d.has(name) && !d.otherRows() })
+	}
+	if d.goal.Migration != nil {
+		d.Replace, d.Changes = true, []string{fmt.Sprintf("table %s follows its source", t.name)}
+		return
 	}
 	if option := d.otherForm(); option != "" {
 		d.Replace, d.Changes = true, []string{fmt.Sprintf("table %s does not match the configured %s", t.name, option)}

@@ -39,6 +39,9 @@ func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err erro
 		return err
 	}
 	d.Refusal = fmt.Sprintf("table %s cannot get another key or row format: %s", t.name, why)
+	if d.goal.Migration != nil {
+		d.Refusal = fmt.Sprintf("the rows of table %s cannot be replaced: %s, or give it the source's columns and key yourself", t.name, why)
+	}
 	return nil
 }
 

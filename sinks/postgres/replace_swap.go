@@ -20,7 +20,7 @@ type swap struct {
 }
 
 func (w *swap) run(ctx context.Context, ss *session) error {
-	for _, step := range []func(context.Context, *session) error{w.lock, w.examine, w.readStage, w.checkLosses, w.mergeRows, w.moveState} {
+	for _, step := range []func(context.Context, *session) error{w.lock, w.followNames, w.examine, w.readStage, w.checkLosses, w.mergeRows, w.moveState} {
 		if err := step(ctx, ss); err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (w *swap) moveState(ctx context.Context, ss *session) error {
 		}
 		set := w.Covered[p].Difference(inRaw)
 		set.Union(staged[keyOf(p)])
-		steps = append(steps, w.cover(p, set))
+		steps = append(steps, w.sink.insertCoverage(t, p, set, "UPDATE SET spans = EXCLUDED.spans"))
 	}
 	sides, err := ss.sideTablesIn(ctx, t.name.schema)
 	for _, side := range sides {
@@ -222,9 +222,9 @@ func (w *swap) moveState(ctx context.Context, ss *session) error {
 	return err
 }
 
-func (w *swap) cover(p record.Partition, set record.SpanSet) statement {
-	t, o := w.table, w.sink.opts
+func (s *Sink) insertCoverage(t *table, p record.Partition, set record.SpanSet, onConflict string) statement {
+	o := s.opts
 	return sql("INSERT INTO "+t.coverage.sql()+" (stream_id, stream, sink, topic, topic_id, partition, generation, table_name, spans) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)"+
-		" ON CONFLICT (stream_id, stream, sink, topic, topic_id, partition, generation) DO UPDATE SET spans = EXCLUDED.spans",
+		" ON CONFLICT (stream_id, stream, sink, topic, topic_id, partition, generation) DO "+onConflict,
 		t.stream, o.Stream, o.Sink, p.Topic, topicID(p), number(p), generation(p), t.name.table, formatSpans(set))
 }

@@ -29,6 +29,7 @@ type table struct {
 	// indexed is true for unnested rows. Then keyed refers to _twg_record_id and _twg_index.
 	indexed bool
 	owned   bool // the user may alter the table
+	source  sourceColumns
 
 	readOnly bool     // Open must not create or alter it
 	latest   *Latest  // nil if it has a row for each record; otherwise the fields below apply
@@ -98,8 +99,11 @@ func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, er
 	if err != nil {
 		return nil, err
 	}
-	t := &table{name: n, coverage: name{n.schema, coverageTable}, readOnly: readOnly, latest: s.opts.Latest, indexed: s.opts.Indexed}
+	t := &table{name: n, coverage: name{n.schema, coverageTable}, readOnly: readOnly, latest: s.opts.Latest, indexed: s.opts.Indexed, source: s.opts.source}
 	if t.stream, err = s.streamID(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.ensureSchema(ctx, ss, t); err != nil {
 		return nil, err
 	}
 	if err := s.ensureCoverage(ctx, ss, t); err != nil {
@@ -180,7 +184,8 @@ func (s *Sink) ensureCoverage(ctx context.Context, ss *session, t *table) error 
 		s.opts.Stream, s.opts.Sink, t.stream, t.name.table, s.topic)
 	renamed := map[string]string{}
 	for _, other := range others {
-		from, to := string(other[0]), s.opts.rename.Expand(t.name.table, string(other[1]))
+		target, _ := s.opts.nameFor(t.name, string(other[1])) // a commit reports an invalid name
+		from, to := string(other[0]), target.table
 		if from == to || renamed[from] == to {
 			continue
 		}

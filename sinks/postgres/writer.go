@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -27,6 +28,8 @@ type load struct {
 	twice   bool            // a span was added twice, so there may be duplicate rows
 	values  []*column.Batch // of a typed sink, one for each shape
 	changes []keyed.Change  // with keep: latest, one for each row
+	// copyEnds has the rows that end a copy, each with the offset at which that began.
+	copyEnds map[int]int64
 	// rewrite, if set, forces a merge and returns statements to run before its INSERT.
 	rewrite func(w *writer) string
 
@@ -78,6 +81,9 @@ func (l *load) Add(b *sinks.Batch) error {
 	if l.sink != nil && l.sink.KeepsLatest() {
 		partition := keyed.VersionOf(b.Partition)
 		for i := range b.Records {
+			if began, ends := tablecopy.KeepsFrom(b.Partition, &b.Records[i]); ends {
+				l.noteCopyEnd(len(l.changes), began)
+			}
 			l.changes = append(l.changes, keyed.Change{Version: partition.With(&b.Records[i])})
 		}
 	}

@@ -21,11 +21,10 @@ const (
 	reassignedNote = "pulsar-offsets-reassigned"
 )
 
-const renameAdvice = "give the sink a new name, which sends all of raw again"
-
 // history detects that the sink's coverage, or the broker's sequence ids, describe other deliveries than those
 // that the sink is about to continue. It is safe for concurrent use.
 type history struct {
+	sink     string      // its id
 	notes    sinks.Notes // may be nil
 	topic    string      // with its namespace, Placeholder and rename_topic
 	added    sync.Map    // the notes that are known to exist
@@ -64,12 +63,12 @@ func (h *history) add(ctx context.Context, name string) error {
 func (h *history) check(ctx context.Context) error {
 	names, err := h.load(ctx)
 	if slices.Contains(names, reassignedNote) {
-		return reassigned()
+		return h.reassigned()
 	}
 	for _, name := range names {
 		if hash, is := strings.CutPrefix(name, topicNote); is && hash != shortHash(h.topic) {
 			return forward.Failure(sinks.Blocked, nil, "the sink has written to another topic, so %s would lack the earlier records; "+
-				"restore topic, namespace and rename_topic, or %s", h.topic, renameAdvice)
+				"restore topic, namespace and rename_topic, or, %s", h.topic, forward.SendAgain(h.sink))
 		}
 	}
 	return err
@@ -80,9 +79,9 @@ func (h *history) noteTopic(ctx context.Context) error {
 	return h.add(ctx, topicNote+shortHash(h.topic))
 }
 
-func reassigned() error {
+func (h *history) reassigned() error {
 	return forward.Failure(sinks.Blocked, nil, "the broker would drop new records as duplicates, because it has sequence ids for offsets that raw did not have, "+
-		"as after raw is restored from an older copy; %s", renameAdvice)
+		"as after raw is restored from an older copy; %s", forward.SendAgain(h.sink))
 }
 
 // assignedFrom returns the first offset of p that this process has assigned. A Kafka source assigns none: its
@@ -126,7 +125,7 @@ func (h *history) checkSequence(ctx context.Context, key routeKey, p record.Part
 			if err := h.add(ctx, reassignedNote); err != nil { // the next process inherits these offsets, and could not tell
 				return err
 			}
-			return reassigned()
+			return h.reassigned()
 		}
 	}
 	h.checked.Store(key, true)

@@ -39,8 +39,8 @@ func TestReassignedOffsetsBlockTheSink(t *testing.T) {
 		successor    int64 // where another one took it, and sent offset 5
 		want         string
 	}{
-		"after a restore":                   {"files:a", 12, 10, 0, "new name"},
-		"after a crash and a restore":       {"files:a", 12, 30, 10, "new name"},
+		"after a restore":                   {"files:a", 12, 10, 0, "twgd apply"},
+		"after a crash and a restore":       {"files:a", 12, 30, 10, "twgd apply"},
 		"after a restore of Kafka's":        {"abc", 12, 30, 0, ""},
 		"after a failover":                  {"files:a", 12, 9, 0, ""},
 		"in a former owner":                 {"files:a", 12, 30, 13, ""},

@@ -61,7 +61,7 @@ func newSink(c Config, d sinks.Deps) (*sink, error) {
 	}
 	s := &sink{config: c, deps: d, dialer: dialer, stop: stop, dedup: dedupReport{log: d.Log}, turn: forward.NewTurn(), computed: c.routing().NewTopics(d.Notes),
 		topics: map[pulsarconn.Topic]*topic{}, links: map[string]*link{}, routes: map[routeKey]*route{}, schemas: map[string]*pulsarconn.Schema{}}
-	s.history.notes, s.history.topic = d.Notes, c.template().String()+c.RenameTopic.String()
+	s.history.sink, s.history.notes, s.history.topic = d.Name, d.Notes, c.template().String()+c.RenameTopic.String()
 	s.turn <- struct{}{} // the timer's function reads s.idle
 	s.idle = time.AfterFunc(idleAfter, func() { _ = s.exclusive(life, func() error { return nil }) })
 	<-s.turn
@@ -170,8 +170,8 @@ func (s *sink) classify(topic string, err error) error {
 	switch refusal := pulsarconn.Refusal(err, "produce"); {
 	case pulsarconn.Is(err, pulsarconn.IncompatibleSchema):
 		s.deps.Log.Debug("the broker has refused a schema", "topic", topic, "answer", answer.Text)
-		kind, reason = sinks.Blocked, "the topic refuses the schema of the messages; change its schema compatibility strategy, or choose another topic "+
-			"(under a new sink name, if this one has written). The broker says: "+schemaRefusal(answer.Text)
+		kind, reason = sinks.Blocked, "the topic refuses the schema of the messages; change its schema compatibility strategy, or choose another topic. "+
+			"The broker says: "+schemaRefusal(answer.Text)
 	case lacksNamespace(err):
 		return noNamespace(s.config.template())
 	case refusal != nil:

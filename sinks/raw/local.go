@@ -370,8 +370,7 @@ const (
 func (s *segment) resolveLast() error {
 	n := len(s.frames)
 	if n > 0 {
-		got, err := s.commit(n - 1)
-		got.release()
+		got, err := s.lastCommit()
 		switch {
 		case err == nil:
 			s.final = got

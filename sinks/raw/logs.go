@@ -28,7 +28,7 @@ type logs struct {
 	warn   func(text string, args ...any)
 	claims sync.Map // term → *seenClaim
 
-	upkeep  sync.Mutex // held by Fold, Maintain and Retire; guards the fields below
+	upkeep  longLock   // held by Fold, Maintain and Retire; guards the fields below
 	cleaned time.Time  // when objects were last deleted
 	runs    *shortRuns // nil until it has been read
 }

@@ -75,7 +75,7 @@ type Store struct {
 // openChain is a chain that this process writes or has written. Its mutex is held while the chain
 // is opened, appended to or closed, so a file never has two writers.
 type openChain struct {
-	sync.Mutex
+	longLock
 	writer writer // nil while the chain is not open
 
 	// head is nil while the chain is not open. Readers load it without waiting for an Append.

@@ -6,11 +6,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"os"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
@@ -114,6 +116,35 @@ func (s *segment) commit(i int) (commit, error) {
 	}
 	s.learn(i, &got)
 	return got, nil
+}
+
+// checkedBlock is a valid block, without its records.
+type checkedBlock struct {
+	hash uint64
+	commit
+}
+
+var blockSeed = maphash.MakeSeed()
+
+// lastCommit returns the offsets and the epoch of the last block. Readers ask for the head often, so it is decoded only if
+// its bytes have changed.
+func (s *segment) lastCommit() (commit, error) {
+	i := len(s.frames) - 1
+	var h maphash.Hash
+	h.SetSeed(blockSeed)
+	if _, err := io.Copy(&h, io.NewSectionReader(s.f, s.frames[i].Offset, s.frames[i].Size)); err != nil {
+		return commit{}, fmt.Errorf("reading %s: %w", s.path, err)
+	}
+	if last := s.known.last.Load(); last != nil && last.hash == h.Sum64() {
+		return last.commit, nil
+	}
+	got, err := s.commit(i)
+	got.release()
+	got = commit{first: got.first, next: got.next, epoch: got.epoch}
+	if err == nil {
+		s.known.last.Store(&checkedBlock{h.Sum64(), got})
+	}
+	return got, err
 }
 
 func (s *segment) learn(i int, c *commit) {
@@ -251,6 +282,8 @@ func (x *index) written(path string, offset int64) (time.Time, bool) {
 // fileIndex caches one file: frames that will never change, and the places of those blocks in the
 // chain that were written or read.
 type fileIndex struct {
+	last atomic.Pointer[checkedBlock]
+
 	sync   [16]byte
 	mu     sync.Mutex
 	frames []avrofile.Frame

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/refill"
 	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -78,7 +79,7 @@ func (a *assignment) open(ctx context.Context) (*openReader, error) {
 		cancel()
 		prefetch.Set(0)
 	}
-	reader, err := a.source.origin.Open(life, a.log, Start{Cursor: a.cursor, Recent: a.recent, Prefetch: prefetch})
+	reader, err := a.source.origin.Open(tablecopy.WithTail(life, a.tail), a.log, Start{Cursor: a.cursor, Recent: a.recent, Prefetch: prefetch})
 	if err != nil {
 		end()
 		return nil, err

@@ -35,9 +35,10 @@ type review struct {
 	intact  map[string]*catalog.File // by the name of the entry that begins with its content
 	byName  map[string]*catalog.File // the others
 	byInode map[uint64]*catalog.File
-	unread  map[uint64]catalog.Part // the first part of each file that raw may lack, from the cursor on
-	overdue time.Time               // an unknown file that is older should have been loaded
-	pending []string                // files with rows that are yet to be loaded
+	unread  map[uint64]catalog.Part       // the first part of each file that raw may lack, from the cursor on
+	logs    map[uint64]*sources.Partition // by file; nil if it has parts in several shards
+	overdue time.Time                     // an unknown file that is older should have been loaded
+	pending []string                      // files with rows that are yet to be loaded
 }
 
 // Review implements sources.Reviewable.
@@ -101,6 +102,16 @@ func (v *review) learnProgress(ctx context.Context, delay time.Duration) error {
 			v.byName[f.Name], v.byInode[f.Inode] = f, f
 		}
 	}
+	v.logs = map[uint64]*sources.Partition{}
+	for _, l := range v.Logs {
+		for _, part := range known.View(int(l.Partition.Number), 0).Parts {
+			if other, seen := v.logs[part.File]; !seen {
+				v.logs[part.File] = &l.Partition
+			} else if other != &l.Partition {
+				v.logs[part.File] = nil
+			}
+		}
+	}
 	for shard := range known.View(0, 0).Shards {
 		at := cursors[shard]
 		for i, part := range known.View(shard, at.part).Parts {
@@ -160,7 +171,12 @@ func (v *review) file(ctx context.Context, e folder.Entry) error {
 	case v.intact[e.Name] != nil:
 	case f != nil:
 		v.Note(e.Name + " was changed or replaced after it was loaded")
-	case !v.opt.Matches(e) || v.opt.FormatOf(e.Name) == "":
+	case !v.opt.Matches(e):
+		return nil
+	case v.opt.FormatOf(e.Name) == "":
+		if v.Ignored != nil {
+			v.Ignored(e.Name)
+		}
 		return nil
 	case time.Unix(0, e.Modified).Before(v.overdue):
 		v.Note(e.Name + " has never been loaded, although it is older than the last load")
@@ -232,6 +248,9 @@ func (v *review) rows(ctx context.Context, e folder.Entry, kept keptLines, conte
 	}
 	var row format.Row
 	original := sources.Original{Arrived: time.Unix(0, e.Modified), Altered: v.intact[e.Name] == nil}
+	if f := v.intact[e.Name]; f != nil {
+		original.Log = v.logs[f.ID]
+	}
 	for b := filerows.NewBatch(1, 1); decoder.Position().Offset < until; b.Records = b.Records[:0] {
 		if err := decoder.Next(&row); err == io.EOF || err == nil && decoder.Position().Offset > until {
 			return nil

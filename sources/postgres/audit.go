@@ -34,7 +34,7 @@ func (c *Config) inspect(ctx context.Context, store sources.Store, f func(*catal
 		return err
 	}
 	defer hangUp(db.Conn)
-	tables, err := db.Tables(ctx, c.Publication, c.Tables...)
+	tables, err := c.tables(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 		}
 		return nil
 	})
-	for _, name := range c.Tables {
+	for _, name := range exactNames(c.Tables) {
 		if !slices.ContainsFunc(out, func(t sources.Table) bool { return t.Topic == name }) {
 			out = append(out, sources.Table{Topic: name})
 		}
@@ -76,6 +76,13 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 // StaleTables implements sources.TableSource. It also finds the changes that no node has seen yet.
 func (c *Config) StaleTables(ctx context.Context, store sources.Store) (out []string, err error) {
 	err = c.inspect(ctx, store, func(db *catalog.DB, tables []catalog.Table, m *mark) error {
+		p, err := c.review(ctx, db, tables, m.Excluded)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(p.stopped)) {
+			out = append(out, fmt.Sprintf("a table is not read: %v", p.stopped[name]))
+		}
 		witness := db.Witness(ctx, m.Horizon)
 		for _, name := range slices.Sorted(maps.Keys(m.Tables)) {
 			state := m.Tables[name]
@@ -113,38 +120,51 @@ func (c *Config) ReadTables(ctx context.Context, store sources.Store, reads []so
 	}
 	defer hangUp(conn)
 	db, at := catalog.New(conn), &auditPosition{config: c, store: store, tables: map[string]*catalog.Table{}}
+	err = server.yielding(ctx, conn.PID(), func(ctx context.Context) error { return c.readTables(ctx, db, at, reads) })
+	if errors.As(err, new(yieldError)) {
+		return nil, fmt.Errorf("%w; audit again", err)
+	} else if err != nil {
+		return nil, err
+	}
+	return at, nil
+}
+
+func (c *Config) readTables(ctx context.Context, db *catalog.DB, at *auditPosition, reads []sources.TableRead) (err error) {
 	waiting, cancel := context.WithTimeout(ctx, auditPatience)
 	defer cancel()
-	if at.point, err = wal.BeginSnapshot(waiting, conn); err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		return nil, fmt.Errorf("no snapshot could be taken within %v, because a transaction in the source has not ended; see pg_stat_activity", auditPatience)
+	if at.point, err = wal.BeginSnapshot(waiting, db.Conn); err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("no snapshot could be taken within %v, because a transaction in the source has not ended; see pg_stat_activity", auditPatience)
 	} else if err != nil {
-		return nil, classify(err)
+		return classify(err)
 	}
-	tables, err := db.Tables(ctx, c.Publication, c.Tables...)
+	tables, err := c.tables(ctx, db)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for i := range tables {
 		at.tables[tables[i].Name] = &tables[i]
 	}
 	if err := db.Exec(ctx, fmt.Sprintf("SET lock_timeout = %d; SAVEPOINT start", auditPatience.Milliseconds())); err != nil {
-		return nil, err
+		return err
 	}
 	for _, read := range reads {
 		failed := c.readTable(ctx, db, at.tables[read.Table.Topic], read)
-		if failed != nil {
+		if failed != nil && ctx.Err() == nil {
 			read.Failed(failed)
 		}
 		if err := db.Exec(ctx, "ROLLBACK TO start"); err != nil { // which also releases the table's locks
-			return nil, cmp.Or(failed, err)
+			return cmp.Or(failed, err)
 		}
 	}
-	return at, nil
+	return nil
 }
 
 func (c *Config) readTable(ctx context.Context, db *catalog.DB, t *catalog.Table, read sources.TableRead) error {
 	if t == nil || t.Member == "" {
 		return fmt.Errorf("it does not exist, or is not in publication %s", c.Publication)
+	}
+	if err := c.exclusionProblem(t); err != nil {
+		return err
 	}
 	if err := db.Exec(ctx, t.Select()+" LIMIT 0"); err != nil { // takes the locks
 		return err

@@ -38,6 +38,12 @@ func (p *auditPosition) Includes(r *sources.Record) bool {
 	return commit < p.point
 }
 
+// Copying implements tablecopy.Cursors.
+func (p *auditPosition) Copying(text string) bool {
+	c, _ := parseCursor(text) // Await reports an error
+	return c.Copying
+}
+
 // auditProgress is the state of the stream.
 type auditProgress struct {
 	mark   pgoutput.LSN

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
 )
@@ -18,6 +20,9 @@ type followed struct {
 	copy  string       // see cursor
 	shape *shape.Shape // nil if its rows are known to have changed without events
 
+	// muted means that its changes are skipped, because a copy replaces them or must precede them.
+	muted, skipped bool
+
 	relation *pgoutput.Relation
 	encoder  *envelope.Encoder // for relation; nil until a change needs it
 
@@ -28,6 +33,7 @@ type followed struct {
 // translator adds the changes in pgoutput's messages to an outbox, unless their logs have them.
 type translator struct {
 	tables     map[uint32]*followed
+	filter     columnFilter
 	outbox     *outbox
 	newEncoder func(context.Context, *followed) (*envelope.Encoder, error)
 
@@ -43,6 +49,7 @@ var errUnexpected = errors.New("the server sent a change that does not match its
 
 // apply handles t.message.
 func (t *translator) apply(ctx context.Context) error {
+	t.filter.apply(&t.message)
 	described := t.described
 	t.described = 0
 	switch m := &t.message; m.Kind {
@@ -65,7 +72,7 @@ func (t *translator) apply(ctx context.Context) error {
 		// The first change of a partition follows the descriptions of its table and of the partition itself.
 		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil {
 			if part, known := f.shape.Parts[described]; part.Unused || !known && t.commit.LSN >= f.cursor.LSN {
-				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}}
+				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}, nil}
 			}
 		}
 		return t.addNew(ctx, m.Table)
@@ -77,6 +84,7 @@ func (t *translator) apply(ctx context.Context) error {
 type sighting struct {
 	table uint32
 	shape.Sighting
+	columns *[]tabledef.Column // of the change, if its table's definition does not accept them
 }
 
 func (sighting) Error() string { return "a table must be inspected" }
@@ -98,37 +106,64 @@ func (t *translator) count(oid uint32) *followed {
 	if f.changes++; f.cursor.covers(f.commit, f.changes) {
 		return nil
 	}
+	if f.muted {
+		f.skipped = true
+		return nil
+	}
 	return f
 }
 
+// inspect checks t.message, completes its new row from the old one, and shows it to the table's copy.
+func (t *translator) inspect(f *followed) error {
+	m := &t.message
+	if f.relation == nil || !t.open {
+		return errUnexpected
+	}
+	hasNew := m.Kind == pgoutput.Insert || m.Kind == pgoutput.Update
+	if width := len(f.relation.Columns); m.HasOld && len(m.Old) != width || hasNew && len(m.New) != width {
+		return errUnexpected
+	}
+	for i := 0; m.HasOld && i < len(m.New); i++ {
+		if m.New[i].Kind == pgoutput.Unchanged && m.Old[i].Kind == pgoutput.Text { // a null there was not logged
+			m.New[i] = m.Old[i]
+		}
+	}
+	if f.copying == nil {
+		return nil
+	}
+	return f.copying.observe(m, t.commit)
+}
+
 func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
-	f := t.count(oid)
+	f := t.tables[oid]
 	if f == nil {
 		return nil
 	}
-	if f.relation == nil || !t.open {
-		return errUnexpected
+	if err := t.inspect(f); err != nil || t.count(oid) == nil {
+		return err
 	}
 	if f.encoder == nil {
 		for _, c := range f.relation.Columns {
 			if f.shape != nil && !f.shape.Expects(c.Name) {
-				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}}
+				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}, nil}
 			}
 		}
 		if f.encoder, err = t.newEncoder(ctx, f); err != nil {
 			return err
 		}
 	}
-	f.cursor = cursor{OID: oid, Copy: f.copy, Copying: f.cursor.Copying, LSN: f.commit, Changes: f.changes}
-	m := &t.message
-	if m.Kind == pgoutput.Truncate {
-		return t.add(ctx, f, envelope.Change{Op: 't'})
+	if columns := f.encoder.Undefined(f.commit); columns != nil {
+		return sighting{table: oid, columns: columns}
 	}
-	switch width := f.encoder.Width(); {
-	case m.HasOld && len(m.Old) != width, m.Kind != pgoutput.Delete && len(m.New) != width:
-		return errUnexpected
+	f.cursor.OID, f.cursor.Copy, f.cursor.LSN, f.cursor.Changes = oid, f.copy, f.commit, f.changes
+	m := &t.message
+	switch {
+	case m.Kind == pgoutput.Truncate:
+		return t.add(ctx, f, envelope.Change{Op: 't'})
 	case m.Kind == pgoutput.Insert:
 		return t.add(ctx, f, envelope.Change{Op: 'c', After: m.New})
+	case m.Kind == pgoutput.Delete && t.filter.marks:
+		return t.add(ctx, f, f.markDeleted(m.Old))
 	case m.Kind == pgoutput.Delete:
 		return t.add(ctx, f, envelope.Change{Op: 'd', Before: m.Old})
 	case !m.HasOld:
@@ -139,18 +174,11 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 
 // addUpdate adds an update that has the old row or its key.
 func (t *translator) addUpdate(ctx context.Context, f *followed, before, after []pgoutput.Value) error {
-	partial := false
-	for i := range after {
-		if after[i].Kind == pgoutput.Unchanged && before[i].Kind == pgoutput.Text { // a null there was not logged
-			after[i] = before[i]
-		}
-		partial = partial || after[i].Kind == pgoutput.Unchanged
-	}
 	if f.encoder.SameKey(before, after) {
 		return t.add(ctx, f, envelope.Change{Op: 'u', Before: before, After: after})
 	}
 	remove, create := envelope.Change{Op: 'd', Before: before}, envelope.Change{Op: 'c', After: after}
-	if partial {
+	if interleave.IsPartial(after) {
 		remove.Other, create.Other = after, before
 	}
 	if err := t.add(ctx, f, remove); err != nil {

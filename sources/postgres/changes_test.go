@@ -17,7 +17,7 @@ func TestARestartContinuesAfterAnyChange(t *testing.T) {
 	id := func(text string) []pgoutput.Value { return []pgoutput.Value{{Kind: pgoutput.Text, Text: []byte(text)}} }
 	log := []pgoutput.Message{
 		{Kind: pgoutput.Begin, LSN: 10},
-		{Kind: pgoutput.Describe, Relation: &pgoutput.Relation{OID: 1}},
+		{Kind: pgoutput.Describe, Relation: &pgoutput.Relation{OID: 1, Columns: make([]pgoutput.Column, 1)}},
 		{Kind: pgoutput.Insert, Table: 1, New: id("a")},
 		{Kind: pgoutput.Insert, Table: 2, New: id("of another table")},
 		{Kind: pgoutput.Update, Table: 1, HasOld: true, Old: id("a"), New: id("b")},

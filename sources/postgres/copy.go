@@ -1,193 +1,181 @@
 package postgres
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"reflect"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
-	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
-	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
 
-// snapshot is a table with exactly the commits before point.
-type snapshot struct {
-	db     *catalog.DB // in the snapshot's transaction
-	system wal.System
-	point  pgoutput.LSN
-	table  catalog.Table
+// tableCopy adds the rows of one table to its log.
+type tableCopy struct {
+	*followed
+	access  *catalog.Access
+	columns []pgoutput.Column
+	order   *interleave.Copy
+	rows    *envelope.Encoder // nil until the changes have reached the session's inspection
+	started bool
+
+	// whole means that the table is read in one snapshot. Its changes are then skipped from the first row on, and read
+	// again afterwards.
+	whole   bool
+	overlay *interleave.Overlay // of that snapshot
+
+	waiting string
+	failure error // of the last attempt
+	failing time.Time
+	retryAt time.Time
+	backoff retry.Backoff
 }
 
-var errAltered = errors.New("the table was altered, truncated or unpublished while its snapshot was taken")
-
-// openSnapshot takes a snapshot of a published table. Close it.
-func (c *Config) openSnapshot(ctx context.Context, name string) (_ *snapshot, err error) {
-	server, err := c.server()
+func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*tableCopy, error) {
+	access, err := s.db.Access(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := server.replication(ctx)
-	if err != nil {
-		return nil, err
+	c := &tableCopy{followed: f, access: access, columns: t.Relation().Columns, failure: s.hopeless[t.Name]}
+	if last, ok := errors.AsType[interruption](c.failure); ok {
+		c.retryAt = last.retryAt
 	}
-	s := &snapshot{db: catalog.New(conn)}
-	if err := s.begin(ctx, c.Publication, name); err != nil {
-		s.close()
-		return nil, err
+	key := c.keyIn(c.columns)
+	limits := interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20, Inserted: 32 << 20 / len(s.tables)}
+	// Ranges rely on an event for each row that moves to another page.
+	c.whole = key == nil || len(key) != len(access.Key) || !access.Addresses || t.Unlogged || !strings.HasPrefix(t.Operations, "insert, update")
+	if c.whole {
+		c.order = interleave.AtOnce(key, limits)
+		return c, nil
 	}
-	return s, nil
+	var parts []interleave.Part
+	for _, l := range access.Leaves {
+		parts = append(parts, l.Part)
+	}
+	var from interleave.Place
+	if state := s.mark.Tables[t.Name]; state.resumes(f.cursor) {
+		c.started, from = true, f.cursor.Progress.Place
+	}
+	c.order = interleave.InRanges(key, parts, from, limits)
+	return c, nil
 }
 
-func (s *snapshot) begin(ctx context.Context, publication, name string) (err error) {
-	if s.system, err = wal.Identify(ctx, s.db.Conn); err != nil {
-		return err
+// keyIn returns the indexes of the key's columns, or nil if there is no key or a column is missing.
+func (c *tableCopy) keyIn(columns []pgoutput.Column) (key []int) {
+	for _, name := range c.key {
+		key = append(key, slices.IndexFunc(columns, func(c pgoutput.Column) bool { return c.Name == name }))
 	}
-	if s.point, err = wal.BeginSnapshot(ctx, s.db.Conn); err != nil {
-		return err
+	if slices.Contains(key, -1) {
+		return nil
 	}
-	tables, err := s.db.Tables(ctx, publication, name)
-	if err != nil {
-		return err
+	return key
+}
+
+// observe passes a change to the copy, even if the log has it already. It returns driver.ErrReopen if the table was altered.
+func (c *tableCopy) observe(m *pgoutput.Message, commit envelope.Commit) error {
+	switch {
+	case c.overlay != nil, c.rows == nil && (!c.started || commit.LSN < c.cursor.Progress.Since):
+		return nil
+	case c.rows != nil && !slices.EqualFunc(c.columns, c.relation.Columns, func(a, b pgoutput.Column) bool { return a.Name == b.Name }):
+		return driver.ErrReopen
 	}
-	if len(tables) != 1 || tables[0].Member == "" {
-		return errAltered
+	change := interleave.Change{Kind: m.Kind, Commit: commit.LSN, XID: commit.XID, Old: m.Old, New: m.New}
+	if m.Kind == pgoutput.Update && !m.HasOld {
+		change.Old = m.New
 	}
-	s.table = tables[0]
-	// This locks the table and its partitions. Unlike LOCK TABLE, it needs privileges only on the published columns.
-	if err := s.db.Exec(ctx, s.table.Select()+" LIMIT 0"); err != nil {
-		return err
-	}
-	if rewritten, err := s.db.Rewritten(ctx, &s.table); err != nil || rewritten {
-		return cmp.Or(err, errAltered)
+	if c.order.Observe(change, c.keyIn(c.relation.Columns)); !c.whole {
+		c.cursor.Progress.Place = c.order.Place()
 	}
 	return nil
 }
 
-func (s *snapshot) close() { hangUp(s.db.Conn) }
-
-// rows calls f with each published row, which is valid only during the call.
-func (s *snapshot) rows(ctx context.Context, f func([]pgoutput.Value) error) error {
-	return copyRows(ctx, s.db, s.table.Select(), len(s.table.Relation().Columns), f)
-}
-
-func copyRows(ctx context.Context, db *catalog.DB, query string, width int, f func([]pgoutput.Value) error) error {
-	_, err := db.Conn.CopyTo(ctx, &rowWriter{width, []pgoutput.Value{}, f}, "COPY ("+query+") TO STDOUT")
-	return err
-}
-
-// rowWriter receives the output of COPY, which has one row in each message.
-type rowWriter struct {
-	width int
-	row   []pgoutput.Value
-	f     func([]pgoutput.Value) error
-}
-
-func (w *rowWriter) Write(line []byte) (_ int, err error) {
-	if w.row, err = pgoutput.AppendCopied(w.row[:0], line, w.width); err != nil {
-		return 0, err
+// hold returns the position up to which the copy lets the mark advance.
+func (c *tableCopy) hold(complete pgoutput.LSN) pgoutput.LSN {
+	if c.overlay != nil {
+		return min(complete, c.cursor.LSN)
 	}
-	return len(line), w.f(w.row)
+	return c.order.Hold(complete)
 }
 
-// encoder returns the encoder for the columns of a relation. key names the table's key, which the relation
-// does not show with REPLICA IDENTITY FULL.
-func (c *Config) encoder(ctx context.Context, db *catalog.DB, table string, r *pgoutput.Relation, key []string, embed envelope.Embed) (*envelope.Encoder, error) {
-	types, err := db.Types(ctx, r.Columns)
-	if err != nil {
-		return nil, err
+// beginCopy makes a log continue with its new copy, at the present position.
+func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
+	state, at := r.mark.Tables[c.name], r.translator.complete
+	progress := copyProgress{}
+	if !c.whole {
+		progress.Since = at
 	}
-	flagged := !r.Full && slices.ContainsFunc(r.Columns, func(column pgoutput.Column) bool { return column.Key })
-	columns := make([]envelope.Column, len(r.Columns))
-	for i, column := range r.Columns {
-		columns[i] = envelope.Column{Name: column.Name, Key: flagged && column.Key || !flagged && slices.Contains(key, column.Name)}
-		if !slices.Contains(c.TextColumns, table+"."+column.Name) {
-			columns[i].Type = types[i]
+	if c.cursor.Copy != "" {
+		if err := r.flush(ctx); err != nil {
+			return err
 		}
-	}
-	return envelope.New(ctx, table, columns, embed)
-}
-
-// noteShape stores the shape that a table has in the snapshot of its copy.
-func (s *session) noteShape(ctx context.Context, snap *snapshot) error {
-	empty, err := snap.db.Empty(ctx, snap.table.Leaves())
-	state, now := s.mark.Tables[snap.table.Name], shape.Of(&snap.table, empty)
-	if err != nil || reflect.DeepEqual(state.Shape, now) {
-		return err
-	}
-	state.Shape = now
-	s.mark.Tables[snap.table.Name] = state
-	return s.mark.store(ctx, s.deps.Store)
-}
-
-// copy sends the rows of a table, after a truncate if its log has earlier ones.
-func (s *session) copy(ctx context.Context, name string) error {
-	if s.hopeless != nil {
-		return s.hopeless
-	}
-	state, l := s.mark.Tables[name], s.logs[name]
-	if state.Automatic { // so that the snapshot does not lock the table while a backlog is read
-		now, err := s.db.Position(ctx)
-		if err == nil {
-			err = s.catchUp(ctx, now)
-		}
+		tail, err := c.reader.tail(ctx)
 		if err != nil {
 			return err
 		}
-	}
-	s.deps.Log.Info("copying a table, once the running transactions have ended", "table", name)
-	snap, err := s.config.openSnapshot(ctx, name)
-	if err != nil {
-		return err
-	}
-	defer snap.close()
-	if snap.system.ID != s.mark.System || snap.system.Timeline != s.mark.Timeline || snap.table.OID != state.OID || snap.table.Member != state.Member {
-		return errAltered
-	}
-	if state.Automatic {
-		if err := s.catchUp(ctx, snap.point); err != nil {
+		// Without a key, a replica could not tell a row's replacement from another row.
+		if r.config.CopyMode == "replace" && c.key != nil && !tail.Uncertain {
+			progress.Replaces, progress.From = true, tail
+		} else if err := r.addCopied(ctx, c, &envelope.Change{Op: 't'}, at); err != nil {
 			return err
 		}
 	}
-	if err := s.noteShape(ctx, snap); err != nil {
-		return err
+	c.gap, c.copy, c.started, c.muted, c.skipped = state.pendingGap(c.cursor), state.Copy, true, c.whole, false
+	c.cursor.OID, c.cursor.Copy, c.cursor.Copying, c.cursor.Progress = state.OID, state.Copy, true, progress
+	c.cursor.LSN, c.cursor.Changes = at, 0
+	if c.gap == "" {
+		c.sent = c.cursor // which is not worth an offset until a record follows
 	}
-	encoder, err := s.config.encoder(ctx, snap.db, name, snap.table.Relation(), snap.table.Key, s.embed)
-	if err != nil {
-		return err
+	r.deps.Log.Info("copying a table", "table", c.name, "resumable", !c.whole)
+	return nil
+}
+
+// copiedAt returns the commit of a copy's records, which follow all commits before a position.
+func copiedAt(position pgoutput.LSN) envelope.Commit {
+	return envelope.Commit{LSN: position - 1, Time: time.Now().UnixMicro()}
+}
+
+func (r *receiver) addCopied(ctx context.Context, c *tableCopy, change *envelope.Change, at pgoutput.LSN) error {
+	return r.outbox.add(ctx, c.tableLog, c.rows, copiedAt(at), change)
+}
+
+// addChunk adds rows as of the cursor's position.
+func (r *receiver) addChunk(ctx context.Context, c *tableCopy, lines []byte, overlay *interleave.Overlay) (err error) {
+	row, change, commit := []pgoutput.Value{}, envelope.Change{Op: 'r'}, copiedAt(c.cursor.LSN)
+	for line := range bytes.Lines(lines) {
+		if row, err = pgoutput.AppendCopied(row[:0], line, len(c.columns)); err != nil {
+			return err
+		}
+		var exists bool
+		if change.After, exists = overlay.Update(row); !exists {
+			continue
+		}
+		if err := r.outbox.add(ctx, c.tableLog, c.rows, commit, &change); err != nil {
+			return err
+		}
+		c.cursor.Progress.Rows++
 	}
-	commit := envelope.Commit{LSN: snap.point - 1, Time: time.Now().UnixMicro()}
-	if l.cursor != (cursor{}) {
-		if err := s.outbox.add(ctx, l, encoder, commit, &envelope.Change{Op: 't'}); err != nil {
+	return nil
+}
+
+// endCopy completes a log's copy, at the present position unless changes were skipped.
+func (r *receiver) endCopy(ctx context.Context, c *tableCopy) error {
+	progress := c.cursor.Progress
+	if !c.skipped {
+		c.cursor.LSN, c.cursor.Changes = r.translator.complete, 0
+	}
+	if progress.Replaces {
+		if err := r.addCopied(ctx, c, &envelope.Change{Op: tablecopy.End, Began: progress.From.Offset}, c.cursor.LSN); err != nil {
 			return err
 		}
 	}
-	l.gap, l.cursor = state.pendingGap(l.cursor), cursor{OID: state.OID, Copy: state.Copy, Copying: true, LSN: snap.point}
-	rows, change := 0, envelope.Change{Op: 'r'}
-	err = snap.rows(ctx, func(row []pgoutput.Value) error {
-		change.After, rows = row, rows+1
-		if err := s.outbox.add(ctx, l, encoder, commit, &change); err != nil || !s.outbox.full() {
-			return err
-		}
-		if len(s.outbox.encoded) > wal.MaxMessage {
-			return errTooLarge
-		}
-		return s.outbox.flush(ctx, 0, false)
-	})
-	if isUnreadable(err) {
-		s.hopeless = driver.Permanent(fmt.Errorf("%w; correct the row or leave its column out of the publication, and run `twgd source copy %s %s -c FILE`", err, s.deps.Stream, termtext.ShellWord(name)))
-		return s.hopeless
-	} else if err != nil {
-		return err
-	}
-	l.cursor.Copying = false
-	s.deps.Log.Info("copied a table", "table", name, "rows", rows)
-	return s.outbox.flush(ctx, 0, false)
+	c.cursor.Copying, c.cursor.Progress = false, copyProgress{}
+	r.deps.Log.Info("copied a table", "table", c.name, "rows", progress.Rows)
+	return r.flush(ctx)
 }

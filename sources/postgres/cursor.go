@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
 
@@ -19,6 +21,18 @@ type cursor struct {
 	// The log has the table's changes in all commits before LSN, and the first Changes of the commit at LSN.
 	LSN     pgoutput.LSN `json:"lsn"`
 	Changes int64        `json:"n"`
+
+	Progress copyProgress `json:"progress,omitzero"` // while Copying
+}
+
+// copyProgress describes an unfinished copy. It has no key, because erasure does not reach cursors.
+type copyProgress struct {
+	Since pgoutput.LSN `json:"since,omitzero"` // where it began; 0 if it cannot be resumed
+	interleave.Place
+	Rows int64 `json:"rows"`
+	// Replaces means that its end removes the rows of the records before From.
+	Replaces bool           `json:"replaces,omitempty"`
+	From     tablecopy.Tail `json:"from,omitzero"`
 }
 
 func parseCursor(text string) (c cursor, err error) {

@@ -10,12 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
-	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
@@ -25,27 +22,22 @@ const (
 	linger = 20 * time.Millisecond
 	// idleWait is how long a read waits if no record does.
 	idleWait = 200 * time.Millisecond
-	// silenceLimit ends a connection that has not answered. A busy server answers within wal_sender_timeout.
-	silenceLimit = 90 * time.Second
+	// chunkWait is how long it waits while rows of a copy are expected.
+	chunkWait = 2 * time.Millisecond
 	// A stream is behind while it receives transactions that are older than behindAfter.
 	behindAfter = time.Second
 )
 
-// errReached ends the reading of a bounded stream.
-var errReached = errors.New("the position is reached")
-
-// follow reads changes from the mark on, and closes the connection. If before is not 0, it returns nil once it has sent
-// exactly the commits before that position.
-func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, before pgoutput.LSN) (err error) {
-	if s.deps.Once && s.until == 0 && before == 0 {
-		if s.until, err = s.db.Position(ctx); err != nil {
-			return err
-		}
-	}
-	if err := conn.Exec(ctx, "SET application_name = "+catalog.Identifier(s.mark.client())).Close(); err != nil {
+// follow reads changes from the mark on, runs the copies beside them, and closes the replication connection.
+func (s *session) follow(ctx context.Context) error {
+	if err := s.conn.Exec(ctx, "SET application_name = "+catalog.Identifier(s.mark.client())).Close(); err != nil {
 		return err
 	}
-	stream, err := wal.Start(ctx, conn, s.config.Slot, s.config.Publication, s.mark.LSN)
+	limit, err := silenceLimit(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	stream, err := wal.Start(ctx, s.conn, s.config.Slot, s.config.Publication, s.mark.LSN)
 	if err != nil {
 		return err
 	}
@@ -55,53 +47,39 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, before pgoutp
 		return cmp.Or(err, driver.ErrReopen)
 	}
 	k := newKeeper(s, stream)
-	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), before: before}
+	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), silenceLimit: limit}
 	cursors, states := s.cursors(), s.mark.Tables
 
 	ctx, end := context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
-	defer func() { err = cmp.Or(err, k.finish(ctx)) }() // the session may continue only from a stored mark
+	defer k.finish(ctx)
 	defer helpers.Wait()
 	defer end(nil)
 	guard.Go(ctx, &helpers, func() { end(k.report(ctx)) })
 	guard.Go(ctx, &helpers, func() { end(k.advance(ctx)) })
-	if !s.deps.Once && before == 0 {
+	if !s.deps.Once {
 		guard.Go(ctx, &helpers, func() { end(s.watch(ctx, states, cursors, &k.horizon)) })
 	}
-	if end(r.run(ctx)); errors.Is(context.Cause(ctx), errReached) {
-		return nil
+	if err := r.prepareCopies(ctx, &helpers); err != nil {
+		return err
 	}
+	if s.deps.Once && s.until == 0 && len(r.copies) == 0 {
+		s.until = s.inspected
+	}
+	end(r.run(ctx))
 	return context.Cause(ctx)
 }
 
-// catchUp reads the commits before a position.
-func (s *session) catchUp(ctx context.Context, before pgoutput.LSN) error {
-	conn, err := s.server.replication(ctx)
-	if err != nil {
-		return err
-	}
-	defer hangUp(conn)
-	return s.follow(ctx, conn, before)
-}
-
 func (s *session) translator() translator {
-	t := translator{tables: map[uint32]*followed{}, outbox: &s.outbox, complete: s.mark.LSN,
-		newEncoder: func(ctx context.Context, f *followed) (*envelope.Encoder, error) {
-			ctx, cancel := context.WithTimeout(ctx, catalogWithin)
-			defer cancel()
-			return s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.embed)
-		}}
+	t := translator{tables: map[uint32]*followed{}, filter: s.columnFilter(), outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
 	for _, table := range s.tables {
 		state, l := s.mark.Tables[table.Name], s.logs[table.Name]
-		if !state.followed(l.cursor) {
-			continue
+		f := &followed{tableLog: l, name: table.Name, key: table.Key, copy: state.Copy, shape: state.expected(), muted: !state.followed(l.cursor)}
+		if state.startsCopy(l.cursor) {
+			f.copy, f.shape = l.cursor.Copy, nil
 		}
-		f := &followed{tableLog: l, name: table.Name, key: table.Key, copy: state.Copy}
-		switch {
-		case state.needsCopy(l.cursor):
-			f.copy = l.cursor.Copy
-		case state.Stale == "" || state.Automatic:
-			f.shape = &state.Shape
+		if state.Uncopied && l.cursor.LSN < state.Resumed { // no copy will record the gap
+			l.gap, l.cursor = state.Gap, cursor{OID: state.OID, Copy: state.Copy, LSN: state.Resumed}
 		}
 		t.tables[table.OID] = f
 	}
@@ -118,6 +96,9 @@ func (s *session) watch(ctx context.Context, states map[string]tableState, curso
 			return ctx.Err()
 		case <-ticker.C:
 		}
+		if s.Pinned() {
+			continue
+		}
 		// Errors are left to the listing of the logs and to raw, which report them.
 		if requests, err := s.deps.Store.List(ctx, requestFolder); err == nil && len(requests) > 0 {
 			return driver.ErrReopen
@@ -133,7 +114,7 @@ func (s *session) watch(ctx context.Context, states map[string]tableState, curso
 	}
 }
 
-// replan returns the states that a new session would store, and their horizon.
+// replan returns the states that a new session would store, and their horizon. There are none if it would store a definition.
 func (s *session) replan(ctx context.Context, states map[string]tableState, cursors map[string]cursor, since uint32) (map[string]tableState, uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
@@ -146,12 +127,15 @@ func (s *session) replan(ctx context.Context, states map[string]tableState, curs
 	if err != nil {
 		return nil, 0, err
 	}
-	published, err := s.config.readPublication(ctx, db)
+	published, err := s.config.readPublication(ctx, db, s.mark.Excluded)
 	if err != nil {
 		return nil, 0, err
 	}
+	if changed, err := s.redefined(ctx, db, published.tables, states, sighting{}); err != nil || len(changed) > 0 {
+		return nil, 0, err
+	}
 	witness := db.Witness(ctx, since)
-	p := planner{cursors: cursors, recopy: s.config.Recopy, witness: witness}
+	p := planner{definitions: s.definitions, cursors: cursors, recopy: s.config.Recopy, witness: witness}
 	states = p.plan(states, published.tables)
 	return states, horizon, witness.Err()
 }
@@ -159,13 +143,15 @@ func (s *session) replan(ctx context.Context, states map[string]tableState, curs
 // receiver moves the events of a stream to the outbox.
 type receiver struct {
 	*session
+	copier
 	translator translator
 	stream     *wal.Stream
 	keeper     *keeper
-	before     pgoutput.LSN // see follow
 	behind     bool
 	flushed    time.Time
 	silence    time.Duration // spent waiting for the server since its last message
+
+	silenceLimit time.Duration
 }
 
 func (r *receiver) run(ctx context.Context) (err error) {
@@ -186,11 +172,14 @@ func (r *receiver) run(ctx context.Context) (err error) {
 
 // step handles the events that have arrived, and waits for more.
 func (r *receiver) step(ctx context.Context) error {
-	for {
-		if r.before != 0 && r.translator.complete >= r.before {
-			return cmp.Or(r.flush(ctx), errReached)
+	for copying := len(r.copies) > 0; ; {
+		if copying && r.reached && !r.translator.open {
+			copying = false
+			if err := r.advanceCopies(ctx); err != nil {
+				return err
+			}
 		}
-		if r.before == 0 && r.deps.Once && r.translator.complete >= r.until {
+		if r.deps.Once && len(r.copies) == 0 && r.translator.complete >= r.until {
 			if err := r.outbox.flush(ctx, r.translator.complete, true); err != nil {
 				return err
 			}
@@ -216,7 +205,7 @@ func (r *receiver) flush(ctx context.Context) error {
 	if r.flushed = time.Now(); r.translator.complete <= r.stuck && len(r.outbox.entries) == 0 {
 		return nil // any piece would clear the error from the status
 	}
-	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind && r.before == 0)
+	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind)
 }
 
 // await sends the records that have lingered, and reads from the server once.
@@ -229,15 +218,18 @@ func (r *receiver) await(ctx context.Context) error {
 	} else if len(r.outbox.entries) > 0 {
 		wait = linger
 	}
+	if r.ranges.running+r.wholes.running+len(r.finished) > 0 {
+		wait = chunkWait
+	}
 	switch received, err := r.stream.Fill(wait); {
 	case err != nil:
 		return err
 	case received:
 		r.silence = 0
-	case r.silence >= silenceLimit:
+	case r.silence >= r.silenceLimit:
 		return errors.New("the server has stopped answering")
 	default:
-		r.silence, r.behind = r.silence+wait, r.behind && r.translator.open
+		r.silence, r.behind = r.silence+wait, r.behind && (r.translator.open || r.silence+wait < linger)
 	}
 	return nil
 }
@@ -252,7 +244,7 @@ func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
 		if e.Urgent {
 			r.keeper.urgent.Store(true)
 		}
-		return nil
+		return r.reachInspection(ctx)
 	case e.Cut:
 		oid, ok := pgoutput.ChangedTable(e.Data)
 		if !ok {
@@ -260,6 +252,9 @@ func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
 		}
 		if f := t.count(oid); f != nil {
 			return fmt.Errorf("%s: %w", f.name, errTooLarge)
+		}
+		if f := t.tables[oid]; f != nil && f.copying != nil {
+			f.copying.order.Miss()
 		}
 		return nil
 	}
@@ -269,6 +264,9 @@ func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
 	if t.message.Kind == pgoutput.Begin {
 		// Commits arrive in order, so all earlier ones have been added.
 		t.complete, r.behind = max(t.complete, t.message.LSN), e.Sent-t.message.Time > behindAfter.Microseconds()
+		if err := r.reachInspection(ctx); err != nil {
+			return err
+		}
 	}
 	return t.apply(ctx)
 }

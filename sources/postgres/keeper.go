@@ -96,12 +96,11 @@ func (k *keeper) store(ctx context.Context, durable pgoutput.LSN) error {
 }
 
 // finish confirms what raw has at the end of a stream, so that short runs also release WAL.
-func (k *keeper) finish(ctx context.Context) (err error) {
+func (k *keeper) finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 	defer cancel()
 	if durable, _ := k.outbox.ledger.state(); durable > k.confirmed() {
-		err = k.store(ctx, durable)
+		_ = k.store(ctx, durable) // the previous mark stays valid
 	}
 	_ = k.stream.Status(k.confirmed()) // otherwise the next session skips more
-	return err
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -22,21 +24,27 @@ const catalogWithin = 2 * time.Minute
 // origin implements driver.Origin. A session starts once every listed table has a new reader, and ends for
 // all of them when one is closed or the list changes.
 type origin struct {
+	definitions *tabledef.Catalog
+
 	config  *Config
 	deps    sources.Deps
 	server  server
 	running sync.WaitGroup
-	copying atomic.Bool
+
+	pinned   atomic.Bool // a table is being copied in one snapshot
+	hasSlot  atomic.Bool // at the last listing
+	progress atomic.Pointer[map[string]tablecopy.Progress]
 
 	// Only the current session uses these.
 	schemas  map[string]sources.Header
-	until    pgoutput.LSN // with Deps.Once, where the pass ends; 0 until it is known
-	stuck    pgoutput.LSN // where the last session met a change that cannot be read
-	sighted  sighting     // what has ended the last session, until a mark accounts for it
-	hopeless error        // of a copy that would fail again after repeating its rows
+	until    pgoutput.LSN     // with Deps.Once, where the pass ends; 0 until it is known
+	stuck    pgoutput.LSN     // where the last session met a change that cannot be read
+	sighted  sighting         // what has ended the last session, until a mark accounts for it
+	hopeless map[string]error // of copies that would fail again after repeating their rows
 
 	mu      sync.Mutex
-	listed  []string
+	listed  []string         // the tables that can be read
+	stopped map[string]error // why the others cannot
 	waiting map[string]*reader
 	end     context.CancelCauseFunc // of the current session; nil if there is none
 }
@@ -46,76 +54,24 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	server, err := c.server()
-	return &origin{config: c, deps: deps, server: server, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
+	return &origin{definitions: tabledef.NewCatalog(deps.Store), config: c, deps: deps, server: server, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
 
-// Pinned implements driver.Pinner: an interrupted copy starts again.
-func (o *origin) Pinned() bool { return o.copying.Load() }
-
-func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
-	names, err := o.list(ctx)
-	if err != nil {
-		return nil, classify(err)
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, name := range o.listed {
-		if !slices.Contains(names, name) {
-			o.deps.Log.Warn("a table is no longer published, and is no longer read", "table", name)
-		}
-	}
-	if o.end != nil && !slices.Equal(names, o.listed) {
-		o.end(driver.ErrReopen)
-	}
-	o.listed = names
-	o.startIfReady()
-	for _, name := range names {
-		logs = append(logs, driver.Log{Topic: name})
-	}
-	return logs, nil
-}
-
-// list returns the names of the tables. It also measures the slot, which must continue while no session can start.
-func (o *origin) list(ctx context.Context) (names []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
-	defer cancel()
-	db, err := o.server.sql(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer hangUp(db.Conn)
-	slot, err := db.Slot(ctx, o.config.Slot)
-	if err != nil {
-		return nil, err
-	}
-	var retained int64
-	if slot != nil {
-		retained = slot.Retained
-	}
-	o.deps.Measure(sources.GaugeRetainedBytes, float64(retained))
-	if len(o.config.Tables) > 0 {
-		return o.config.Tables, nil
-	}
-	tables, err := db.Tables(ctx, o.config.Publication)
-	if err == nil && len(tables) == 0 {
-		err = driver.Permanent(o.config.nothingPublished())
-	}
-	for _, t := range tables {
-		names = append(names, t.Name)
-	}
-	return names, err
-}
+// Pinned implements driver.Pinner: a copy in one snapshot would start again.
+func (o *origin) Pinned() bool { return o.pinned.Load() }
 
 func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (driver.Reader, error) {
 	at, err := parseCursor(start.Cursor)
 	if err != nil {
 		return nil, driver.Permanent(err)
 	}
-	r := &reader{origin: o, ctx: ctx, table: log.Topic, start: at, pieces: make(chan driver.Piece), over: make(chan struct{})}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waiting[r.table] = r
-	o.startIfReady()
+	if at.Progress.Replaces && at.Progress.From.Generation != tablecopy.TailOf(ctx).Generation {
+		at.Progress = copyProgress{} // its offset means nothing here, so the copy starts again
+	}
+	r := &reader{origin: o, ctx: ctx, table: log.Topic, start: at, pieces: make(chan driver.Piece), tails: make(chan tablecopy.Tail), over: make(chan struct{})}
+	if err := o.enlist(ctx, r); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -142,6 +98,10 @@ func (o *origin) startIfReady() {
 
 // finish passes the error of a session to its readers.
 func (o *origin) finish(readers []*reader, err error) {
+	o.pinned.Store(false)
+	if !errors.Is(err, driver.ErrReopen) {
+		o.progress.Store(nil)
+	}
 	for _, r := range readers {
 		r.err = err
 		close(r.over)
@@ -183,19 +143,33 @@ type reader struct {
 	table  string
 	start  cursor
 	pieces chan driver.Piece
+	tails  chan tablecopy.Tail
 	end    context.CancelCauseFunc // of its session; guarded by origin.mu
 	over   chan struct{}           // closed when the session has ended with err
 	err    error
 }
 
 func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
+	for tail := tablecopy.TailOf(r.ctx); ; {
+		select {
+		case r.tails <- tail:
+		case piece := <-r.pieces:
+			return piece, nil
+		case <-r.over:
+			return driver.Piece{}, r.err
+		case <-ctx.Done():
+			return driver.Piece{}, ctx.Err()
+		}
+	}
+}
+
+// tail returns where the log continues after the pieces that the session has sent.
+func (r *reader) tail(ctx context.Context) (tablecopy.Tail, error) {
 	select {
-	case piece := <-r.pieces:
-		return piece, nil
-	case <-r.over:
-		return driver.Piece{}, r.err
+	case tail := <-r.tails:
+		return tail, nil
 	case <-ctx.Done():
-		return driver.Piece{}, ctx.Err()
+		return tablecopy.Tail{}, ctx.Err()
 	}
 }
 

@@ -17,6 +17,8 @@ type tableLog struct {
 	sent   cursor // after the last piece
 	gap    string // for the next piece
 
+	copying *tableCopy // nil unless its copy is unfinished
+
 	begun, ended bool // a piece has been sent; the last one had End
 
 	// The next piece, while it is assembled.
@@ -84,6 +86,10 @@ func (o *outbox) assemble() {
 func (o *outbox) flush(ctx context.Context, complete pgoutput.LSN, end bool) error {
 	o.assemble()
 	for _, l := range o.logs {
+		end := end && l.copying == nil
+		if l.copying != nil {
+			complete = l.copying.hold(complete)
+		}
 		piece := driver.Piece{Records: l.records, Gap: l.gap, End: end}
 		if l.records != nil || l.cursor != l.sent {
 			piece.Cursor, piece.Done = l.cursor.String(), o.ledger.piece()

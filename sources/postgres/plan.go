@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/shape"
@@ -63,6 +65,8 @@ type planner struct {
 	recopy    bool   // see Config
 	witness   shape.Witness
 	sighted   sighting
+
+	definitions *tabledef.Catalog
 }
 
 // plan returns the states of the current tables. A table gets a new copy if it is new, has been out of the
@@ -79,17 +83,33 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 		if state.OID != t.OID || state.Member != t.Member || slices.Contains(p.requested, t.Name) || slices.Contains(p.requested, allTables) {
 			state = tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: state.pendingGap(c)}
 		}
-		if state.needsCopy(c) {
-			state.Shape = shape.Of(t, nil) // until the copy's snapshot has a later one
-		} else {
-			p.review(&state, t)
+		if !state.startsCopy(c) {
+			cause := state.Stale
+			if p.review(&state, t); state.resumes(c) {
+				state.Stale = cmp.Or(state.Stale, cause)
+			}
+		}
+		if d := p.definitions.Of(t.Name); d != nil && d.Outdated != "" && d.Outdated == state.Copy {
+			state.Stale = cmp.Or(state.Stale, d.Cause)
+			p.copyAgain(&state, t)
+		}
+		if state.startsCopy(c) {
+			state.Shape = shape.Of(t, p.empty(t))
 		}
 		after[t.Name] = state
 	}
 	return after
 }
 
-// review updates the state of a table whose copy is complete.
+// empty returns the partitions of a table that have no rows.
+func (p *planner) empty(t *catalog.Table) []uint32 {
+	if leaves := t.Leaves(); leaves != nil {
+		return p.witness.Empty(leaves)
+	}
+	return nil
+}
+
+// review updates the state of a table whose copy has begun or is complete.
 func (p *planner) review(state *tableState, t *catalog.Table) {
 	if state.Automatic {
 		state.Stale = ""
@@ -101,9 +121,13 @@ func (p *planner) review(state *tableState, t *catalog.Table) {
 	if state.Stale == "" {
 		state.Shape, state.Stale = state.Shape.Next(t, p.witness, seen)
 	}
-	if state.Stale == "" {
-		return
+	if state.Stale != "" {
+		p.copyAgain(state, t)
 	}
+}
+
+// copyAgain gives a stale table a new copy, unless that needs a request.
+func (p *planner) copyAgain(state *tableState, t *catalog.Table) {
 	if state.Automatic = p.recopy && state.mayRecopy(t); state.Automatic {
 		state.Copy, state.Gap = p.token, ""
 	}

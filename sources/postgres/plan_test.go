@@ -57,7 +57,7 @@ func TestASilentChangeMakesATableStaleUntilItIsCopied(t *testing.T) {
 		"by default":           {true, false, "id", true},
 		"without recopy":       {false, false, "id", false},
 		"of an uncopied table": {true, true, "id", false},
-		"with another key":     {true, false, "other", false},
+		"with another key":     {true, false, "other", true},
 	} {
 		states := map[string]tableState{"t": {OID: 1, Copy: "x", Uncopied: c.uncopied, Gap: "recorded", Shape: shape.Of(&table("a", "id")[0], nil)}}
 		plan := func(at cursor, token string, requested ...string) *tableState {

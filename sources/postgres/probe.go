@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,8 +15,7 @@ import (
 // setup is all that Probe and Caveats judge.
 type setup struct {
 	publication
-	server *catalog.Server
-	slot   *catalog.Slot // nil if there is none
+	slot *catalog.Slot // nil if there is none
 }
 
 func (c *Config) readSetup(ctx context.Context, server server) (s setup, err error) {
@@ -23,11 +24,8 @@ func (c *Config) readSetup(ctx context.Context, server server) (s setup, err err
 		return s, err
 	}
 	defer hangUp(db.Conn)
-	if s.server, err = db.Server(ctx); err == nil {
-		s.slot, err = db.Slot(ctx, c.Slot)
-	}
-	if err == nil {
-		s.publication, err = c.readPublication(ctx, db)
+	if s.slot, err = db.Slot(ctx, c.Slot); err == nil {
+		s.publication, err = c.readPublication(ctx, db, nil)
 	}
 	return s, err
 }
@@ -42,7 +40,7 @@ func (c *Config) Probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all := slices.Concat(s.missingSettings(), s.problems(), s.missingGrants(), s.unknownTextColumns())
+	all := slices.Concat(s.missingSettings(), s.tableProblems(), s.missingGrants(), s.unknownTextColumns())
 	if conn, err := server.replication(ctx); err != nil {
 		all = append(all, err)
 	} else {
@@ -104,8 +102,8 @@ func (s *setup) missingSettings() (all []error) {
 		all = append(all, walLevelError(s.server))
 	}
 	switch {
-	case s.slot == nil && s.server.FreeSlots < 2:
-		all = append(all, fmt.Errorf("the source needs 2 replication slots, one of them for copies, and %d are free; raise max_replication_slots", s.server.FreeSlots))
+	case s.slot == nil && s.server.FreeSlots < 1:
+		all = append(all, errors.New("no replication slot is free; raise max_replication_slots"))
 	case s.slot == nil:
 	case !s.slot.Usable:
 		all = append(all, s.config.foreignSlot())
@@ -115,12 +113,28 @@ func (s *setup) missingSettings() (all []error) {
 	return all
 }
 
+func (s *setup) tableProblems() (all []error) {
+	if err := s.empty(); err != nil {
+		return []error{err}
+	}
+	problems := s.problems()
+	for _, name := range slices.Sorted(maps.Keys(problems)) {
+		all = append(all, problems[name])
+	}
+	return all
+}
+
+// selectsColumn reports whether a selected table has a column that matches an entry.
+func (s *setup) selectsColumn(entry string) bool {
+	return slices.ContainsFunc(s.selected, func(t catalog.Table) bool {
+		return slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return matches(entry, t.Name+"."+c.Name) })
+	})
+}
+
 func (s *setup) missingGrants() (all []error) {
 	var grants []string
-	mayPublish := s.options == nil && s.server.MayCreate || s.options != nil && s.options.Owned
-	for i := range s.tables {
-		t := &s.tables[i]
-		mayPublish = mayPublish && (t.Owned || t.Member != "")
+	for i := range s.selected {
+		t := &s.selected[i]
 		if grant := fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", t.Schema, s.server.User); !t.Usable && !slices.Contains(grants, grant) {
 			grants = append(grants, grant)
 		}
@@ -134,15 +148,16 @@ func (s *setup) missingGrants() (all []error) {
 	if len(grants) > 0 {
 		all = append(all, fmt.Errorf("the user cannot copy the tables; run %s", strings.Join(grants, "; ")))
 	}
-	if statement := s.statement(); statement != "" && !mayPublish {
-		all = append(all, fmt.Errorf("the user cannot publish the tables; as their owner, run %s", statement))
+	if problems := s.problems(); len(s.forbidden(problems)) > 0 {
+		unpublished := slices.DeleteFunc(slices.Clone(s.selected), func(t catalog.Table) bool { return t.Member != "" || problems[t.Name] != nil })
+		all = append(all, s.ownerError(unpublished...))
 	}
 	return all
 }
 
 func (s *setup) unknownTextColumns() (all []error) {
 	for _, name := range s.config.TextColumns {
-		if !slices.ContainsFunc(s.tables, func(t catalog.Table) bool {
+		if !slices.ContainsFunc(s.selected, func(t catalog.Table) bool {
 			return slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return t.Name+"."+c.Name == name })
 		}) {
 			all = append(all, fmt.Errorf("text_columns: the tables have no column %s", name))
@@ -175,8 +190,8 @@ func (s *setup) caveats() (all []string) {
 		all = append(all, fmt.Sprintf("replication slot %s was created without FAILOVER, so a promoted standby will not have it", s.config.Slot))
 	}
 	var keyless, omitted, partial []string
-	for i := range s.tables {
-		t := &s.tables[i]
+	for i := range s.selected {
+		t := &s.selected[i]
 		if len(t.Key) == 0 {
 			keyless = append(keyless, t.Name)
 		}
@@ -194,6 +209,7 @@ func (s *setup) caveats() (all []string) {
 			all = append(all, text+": "+strings.Join(names, ", "))
 		}
 	}
+	note(slices.DeleteFunc(slices.Clone(s.config.ExcludeColumns), s.selectsColumn), "these entries of exclude_columns match no column")
 	note(keyless, "records of tables without a primary key have no key, so keep: latest needs key and key_from: value")
 	note(omitted, "the server does not publish these generated columns")
 	note(partial, "without REPLICA IDENTITY FULL, updates omit large values that they do not change, also if they change the key; "+

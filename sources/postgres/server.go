@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"strings"
 	"time"
 
@@ -26,8 +27,11 @@ var sessionSettings = map[string]string{
 	"extra_float_digits": "3", "bytea_output": "hex", "search_path": "pg_catalog",
 	"row_security":      "off", // a policy then fails the copy instead of hiding rows
 	"statement_timeout": "0", "lock_timeout": "0", "idle_in_transaction_session_timeout": "0", "idle_session_timeout": "0",
-	"wal_sender_timeout": "60s", "jit": "off",
+	"jit": "off",
 }
+
+// senderTimeout is a setting that the DSN may override.
+const senderTimeout = "wal_sender_timeout"
 
 // server opens connections to the source's database. It is safe for concurrent use.
 type server struct {
@@ -49,12 +53,33 @@ func (c *Config) server() (server, error) {
 		return name == "replication"
 	})
 	maps.Copy(parsed.RuntimeParams, sessionSettings)
+	if given := parsed.RuntimeParams; given[senderTimeout] == "" && !strings.Contains(given["options"], senderTimeout) {
+		given[senderTimeout] = "60s"
+	}
+	parsed.AfterConnect = disableTransactionTimeout
 	parsed.RuntimeParams["application_name"] = cmp.Or(parsed.RuntimeParams["application_name"], "twgd")
 	// A standby's timeline can change under an open connection, which would hide a failover.
 	parsed.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	replicating := parsed.Copy()
 	replicating.RuntimeParams["replication"] = "database"
 	return server{&pgconnect.Dialer{Config: parsed, PasswordFile: c.PasswordFile}, &pgconnect.Dialer{Config: replicating, PasswordFile: c.PasswordFile}}, nil
+}
+
+// disableTransactionTimeout is not in sessionSettings, because servers before version 17 would refuse the connection.
+func disableTransactionTimeout(ctx context.Context, conn *pgconn.PgConn) error {
+	if db := catalog.New(conn); db.Version >= 17 {
+		return db.Exec(ctx, "SET transaction_timeout = 0")
+	}
+	return nil
+}
+
+// silenceLimit returns how long a replication connection may go unanswered. A busy server answers within senderTimeout.
+func silenceLimit(ctx context.Context, db *catalog.DB) (time.Duration, error) {
+	s, err := db.Server(ctx)
+	if err != nil || s.SenderTimeout == 0 {
+		return math.MaxInt64, err
+	}
+	return max(s.SenderTimeout, time.Minute) * 3 / 2, nil
 }
 
 // sql opens an ordinary connection.
@@ -92,6 +117,7 @@ const (
 	insufficientPrivilege = "42501"
 	noSuchDatabase        = "3D000"
 	noFreeSlot            = "53400"
+	lockNotAvailable      = "55P03"
 	dataCorrupted         = "XX001"
 	classData             = "22"
 	classAuthorization    = "28"

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -29,6 +28,9 @@ type session struct {
 	conn   *pgconn.PgConn // for replication
 	mark   *mark
 	tables []catalog.Table // those in the mark
+	began  pgoutput.LSN    // a position before tables was read
+	// inspected is a position after the statements that tables shows, and before the planner has looked for empty partitions.
+	inspected pgoutput.LSN
 }
 
 func newSession(o *origin, readers []*reader) *session {
@@ -42,15 +44,6 @@ func newSession(o *origin, readers []*reader) *session {
 
 // run never returns nil.
 func (s *session) run(ctx context.Context) (err error) {
-	for err == nil {
-		err = s.round(ctx)
-	}
-	return err
-}
-
-// round copies the tables that need it, or else follows the changes. A copy can take hours, so the next round checks
-// the server again.
-func (s *session) round(ctx context.Context) (err error) {
 	if s.db, err = s.server.sql(ctx); err != nil {
 		return err
 	}
@@ -62,22 +55,7 @@ func (s *session) round(ctx context.Context) (err error) {
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	due := slices.DeleteFunc(slices.Clone(s.tables), func(t catalog.Table) bool {
-		state := s.mark.Tables[t.Name]
-		return !state.needsCopy(s.logs[t.Name].cursor)
-	})
-	if len(due) == 0 {
-		return s.follow(ctx, s.conn, 0)
-	}
-	hangUp(s.conn)
-	s.copying.Store(true)
-	defer s.copying.Store(false)
-	for _, t := range due {
-		if err := s.copy(ctx, t.Name); err != nil {
-			return fmt.Errorf("copying %s: %w", t.Name, err)
-		}
-	}
-	return nil
+	return s.follow(ctx)
 }
 
 func (s *session) cursors() map[string]cursor {
@@ -89,7 +67,7 @@ func (s *session) cursors() map[string]cursor {
 }
 
 // prepare verifies that the server continues raw, creates the publication and the slot if the stream starts or
-// restarts, and stores the mark that the round works by.
+// restarts, and stores the mark that the session works by.
 func (s *session) prepare(ctx context.Context) error {
 	f, err := s.inspect(ctx)
 	if err != nil {
@@ -122,29 +100,45 @@ func (s *session) prepare(ctx context.Context) error {
 	if next.Horizon, err = s.db.Horizon(ctx); err != nil {
 		return err
 	}
-	if s.tables, next.Publication, err = s.publish(ctx); err != nil {
+	if s.began, err = s.db.Position(ctx); err != nil {
 		return err
 	}
+	published, err := s.publish(ctx, next.Excluded)
+	if err != nil {
+		return err
+	}
+	s.tables, next.Publication, next.Excluded = published.tables, published.options.OID, next.Excluded.with(published.selected)
 	if first || restart {
 		if next.LSN, err = s.createSlot(ctx, f.slot, restart); err != nil {
 			return err
 		}
 	}
+	if s.inspected, err = s.db.Position(ctx); err != nil {
+		return err
+	}
 	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
-	p := planner{cursors: cursors, requested: requested, token: rand.Text()[:12], recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
+	token, uncopied := rand.Text()[:12], first && !restart && !s.config.Copy
+	if uncopied {
+		next.declineCopies(published, token)
+	}
+	next.trackStopped(published, cursors, token, restart)
+	if err := s.define(ctx, next.Tables); err != nil {
+		return err
+	}
+	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: token, recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
 	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
 		return witness.Err()
 	}
 	for name, t := range next.Tables {
-		if first && !restart && !s.config.Copy {
+		if uncopied {
 			t.Uncopied = true
 		}
 		if lost != "" {
 			t.Gap = lost
 		}
-		if next.Tables[name] = t; t.Stale != "" && t.Automatic {
+		if next.Tables[name] = t; t.Stale != "" && t.Automatic && t.startsCopy(cursors[name]) {
 			s.deps.Log.Info("a table is copied again, because its rows may have changed without events", "table", name, "cause", t.Stale)
-		} else if t.Stale != "" {
+		} else if t.Stale != "" && !t.Automatic {
 			s.deps.Log.Warn("rows of a table may have changed without events", "table", name, "cause", t.Stale,
 				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, termtext.ShellWord(name)))
 		}
@@ -213,32 +207,6 @@ func (s *session) checkFree(ctx context.Context, slot *catalog.Slot) error {
 // client returns the application_name of the connection that uses the slot.
 func (m *mark) client() string { return "twgd " + m.Reader }
 
-// publish adds the configured tables to the publication, and returns them with its OID.
-func (s *session) publish(ctx context.Context) ([]catalog.Table, uint32, error) {
-	for changed := false; ; changed = true {
-		p, err := s.config.readPublication(ctx, s.db)
-		if err != nil {
-			return nil, 0, err
-		}
-		if err := setupError(p.problems()); err != nil {
-			return nil, 0, driver.Permanent(err)
-		}
-		statement := p.statement()
-		if statement == "" {
-			if text := p.omission(); text != "" {
-				s.deps.Log.Warn("some changes are not published", "cause", text)
-			}
-			return p.tables, p.options.OID, nil
-		} else if changed {
-			return nil, 0, errors.New("the publication does not list the tables that were added to it")
-		}
-		if err := s.db.Exec(ctx, statement); err != nil {
-			return nil, 0, fmt.Errorf("%s: %w", statement, err)
-		}
-		s.deps.Log.Info("published tables", "statement", statement)
-	}
-}
-
 // createSlot returns the position of a new slot. An existing one is used unless replace is set.
 func (s *session) createSlot(ctx context.Context, existing *catalog.Slot, replace bool) (position pgoutput.LSN, err error) {
 	if existing != nil && !replace {
@@ -250,6 +218,9 @@ func (s *session) createSlot(ctx context.Context, existing *catalog.Slot, replac
 		}
 	}
 	s.deps.Log.Info("creating the replication slot, which waits for running transactions to end", "slot", s.config.Slot)
+	if err := s.reportSlotWait(ctx); err != nil {
+		return 0, err
+	}
 	return wal.CreateSlot(ctx, s.conn, s.config.Slot, s.db.Version >= 17)
 }
 
@@ -265,7 +236,7 @@ func (s *session) adopt(ctx context.Context, next *mark, requests []string) erro
 		if err := s.deps.Store.Delete(ctx, name); err != nil {
 			return err
 		}
-		s.hopeless = nil
+		clear(s.hopeless)
 	}
 	return nil
 }

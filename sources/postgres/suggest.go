@@ -12,6 +12,8 @@ import (
 // Suggestion is the result of Config.Suggest.
 type Suggestion struct {
 	Tables, TextColumns []string // for the options of the same names
+	TextKeys            []string // those of TextColumns that belong to a key
+	ExcludeTables       []string // the selected tables that are not in Tables
 	Rows                int64    // in the sample
 	Notes               []string // such as the tables that were left out
 }
@@ -28,29 +30,31 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 		return s, err
 	}
 	defer hangUp(db.Conn)
-	p, err := c.readPublication(ctx, db)
-	if err == nil && len(c.Tables) == 0 {
-		p.tables, err = db.UserTables(ctx, c.Publication)
+	selection := *c
+	if len(c.Tables) == 0 {
+		selection.Tables = []string{"*.*"}
 	}
+	p, err := selection.readPublication(ctx, db, nil)
 	if err != nil {
 		return s, err
 	}
-	for _, name := range c.Tables {
-		if !slices.ContainsFunc(p.tables, func(t catalog.Table) bool { return t.Name == name }) {
+	for _, name := range exactNames(c.Tables) {
+		if !slices.ContainsFunc(p.selected, func(t catalog.Table) bool { return t.Name == name }) {
 			return s, fmt.Errorf("table %s does not exist", name)
 		}
 	}
-	for i := range p.tables {
-		t := &p.tables[i]
-		if len(c.Tables) == 0 && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Name == "_twg_record_id" }) {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has the column _twg_record_id, like a table that twgd writes.", t.Name))
-		} else if problem := p.problem(t); problem != nil {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: %v.", problem))
-		} else if keyed && len(t.Key) == 0 && t.DeferrableKey {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: the primary key of table %s is DEFERRABLE, so it cannot identify the rows of a replica.", t.Name))
-		} else if keyed && len(t.Key) == 0 {
-			s.Notes = append(s.Notes, fmt.Sprintf("Left out: table %s has no primary key, which a replica needs.", t.Name))
-		} else if err := s.add(ctx, db, t, rows); err != nil {
+	for i := range p.selected {
+		t := &p.selected[i]
+		if why := p.unsuitable(t, keyed); why != nil {
+			s.ExcludeTables, s.Notes = append(s.ExcludeTables, t.Name), append(s.Notes, fmt.Sprintf("Left out: %v.", why))
+			continue
+		}
+		for _, column := range t.Columns {
+			if column.Generated != "" && !p.sends(t, column) {
+				s.Notes = append(s.Notes, fmt.Sprintf("Left out: the generated column %s.%s. Only PostgreSQL 18 and later publish one, and only if it is stored.", t.Name, column.Name))
+			}
+		}
+		if err := s.add(ctx, db, t, rows); err != nil {
 			return s, fmt.Errorf("sampling %s: %w", t.Name, err)
 		}
 	}
@@ -59,6 +63,17 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 		s.Notes = append(s.Notes, fmt.Sprintf("The replication slot %s exists. If another stream uses it, choose another name.", c.Slot))
 	}
 	return s, err
+}
+
+// unsuitable returns the reason to leave a table out, or nil.
+func (p *publication) unsuitable(t *catalog.Table, keyed bool) error {
+	switch err := p.problem(t); {
+	case err != nil || !keyed || len(t.Key) > 0:
+		return err
+	case t.DeferrableKey:
+		return fmt.Errorf("the primary key of table %s is DEFERRABLE, so it cannot identify the rows of a replica", t.Name)
+	}
+	return fmt.Errorf("table %s has no primary key, which a replica needs", t.Name)
 }
 
 // add adds a table, and its columns with values that their types cannot hold.
@@ -77,6 +92,9 @@ func (s *Suggestion) add(ctx context.Context, db *catalog.DB, t *catalog.Table, 
 		for i, v := range row {
 			if fits[i] != nil && v.Kind == pgoutput.Text && !fits[i](v.Text) {
 				s.TextColumns, fits[i] = append(s.TextColumns, t.Name+"."+columns[i].Name), nil
+				if slices.Contains(t.Key, columns[i].Name) {
+					s.TextKeys = append(s.TextKeys, t.Name+"."+columns[i].Name)
+				}
 			}
 		}
 		s.Rows++

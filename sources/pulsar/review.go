@@ -39,6 +39,7 @@ func (c *Config) Review(ctx context.Context, r sources.Review) error {
 		}
 		var stop error
 		err := o.review(ctx, p, r.Logs[i].Cursor, forms, r.Note, func(original *sources.Original) error {
+			original.Log = &r.Logs[i].Partition
 			stop = r.Found(original)
 			return stop
 		})

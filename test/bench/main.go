@@ -47,6 +47,7 @@ type options struct {
 	chart      string // file for the chart; empty for none
 	profile    string // directory for profiles; empty for none
 
+	copyRows     int
 	applyRecords int // of the smaller table that apply rewrites
 }
 
@@ -56,14 +57,14 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"background", measureBackground}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
-var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
+var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
 
 // clusterSections need no server. -only cluster selects all of them.
 var clusterSections = []section{{"commits", measureCommits}, {"gaps", measureGaps}, {"start", measureStart}, {"rest", measureRest}}
@@ -121,6 +122,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.slow, "slow", 30, "seconds that records are produced beside a slow sink, and again beside a fast one")
 	f.IntVar(&o.keys, "keys", 20_000_000, "keys of the Iceberg table whose updates are measured for memory")
 	f.IntVar(&o.applyRecords, "apply-records", 200_000, "rows that the section apply rewrites; it also uses ten times as many")
+	f.IntVar(&o.copyRows, "copy-rows", 10_000_000, "rows that the section pgcopy copies; it also uses a tenth as many")
 	f.IntVar(&o.years, "years", 1, "above 1: measure the history again after so many years")
 	f.StringVar(&o.queue, "queue", "", "what a lane may hold, as in the configuration; empty for its default")
 	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, and for CPU, mutex and allocation profiles of the cluster's commits")
@@ -143,6 +145,7 @@ func parseOptions(args []string) (o options, err error) {
 		}
 	}
 	if *quick {
+		o.copyRows = min(o.copyRows, 1_000_000)
 		o.keys, o.applyRecords = min(o.keys, 200_000), min(o.applyRecords, 20_000)
 		o.records, o.runs, o.pairs, o.idle, o.seconds, o.slow = min(o.records, 120_000), 1, 1, min(o.idle, 100), 3, 5
 	}
@@ -154,7 +157,7 @@ func (o *options) check(f *flag.FlagSet) error {
 	switch {
 	case f.NArg() > 0:
 		err = fmt.Errorf("%q is not an option", f.Arg(0))
-	case o.records < o.partitions*100 || o.partitions < 1 || o.keys < 1 || o.applyRecords < o.partitions || o.runs < 1 || o.pairs < 1 || o.idle < 1 || o.seconds < 1 || o.slow < 1 || o.valueSize < 1:
+	case o.records < o.partitions*100 || o.partitions < 1 || o.keys < 1 || o.copyRows < 10 || o.applyRecords < o.partitions || o.runs < 1 || o.pairs < 1 || o.idle < 1 || o.seconds < 1 || o.slow < 1 || o.valueSize < 1:
 		err = errors.New("a number is too small; -records must be 100 times -partitions and more")
 	}
 	for _, name := range o.peers {

@@ -111,13 +111,18 @@ func measurePostgresSource(ctx context.Context, b *bench) (err error) {
 	return nil
 }
 
+// readOrders starts a node that reads the table orders into raw in dir.
+func (b *bench) readOrders(dsn, dir string) (*node, error) {
+	return launch(b.twgd, dir, "id: bench", fmt.Sprintf("streams:\n  - {name: bench, source: {postgres: {dsn: %q, slot: twgd, publication: twgd, "+
+		"tables: [public.orders]}}, raw: {to: \"file://%s/raw\"}}\n", dsn, dir), nil)
+}
+
 func (b *bench) followWithTwgd(ctx context.Context, dsn string, closers *[]func() error) (f follower, err error) {
 	dir, err := b.scratch()
 	if err != nil {
 		return f, err
 	}
-	n, err := launch(b.twgd, dir, "id: bench", fmt.Sprintf("streams:\n  - {name: bench, source: {postgres: {dsn: %q, slot: twgd, publication: twgd, "+
-		"tables: [public.orders]}}, raw: {to: \"file://%s/raw\"}}\n", dsn, dir), nil)
+	n, err := b.readOrders(dsn, dir)
 	if err != nil {
 		return f, err
 	}
@@ -131,7 +136,11 @@ func (b *bench) followWithTwgd(ctx context.Context, dsn string, closers *[]func(
 	}}, err
 }
 
-func followWithDebezium(ctx context.Context, dsn string, closers *[]func() error) (f follower, err error) {
+func followWithDebezium(ctx context.Context, dsn string, closers *[]func() error) (follower, error) {
+	return startDebezium(ctx, dsn, closers, "")
+}
+
+func startDebezium(ctx context.Context, dsn string, closers *[]func() error, setting string) (f follower, err error) {
 	const topic = "bench.public.orders"
 	kafka, err := servers.Kafka(ctx, servers.KafkaOptions{})
 	if err != nil {
@@ -152,7 +161,7 @@ func followWithDebezium(ctx context.Context, dsn string, closers *[]func() error
 		return f, err
 	}
 	defer os.Unsetenv("_JAVA_OPTIONS")
-	connector, err := servers.Debezium(ctx, dsn, kafka.Brokers(), "bench", "tombstones.on.delete=false", "converter.schemas.enable=false")
+	connector, err := servers.Debezium(ctx, dsn, kafka.Brokers(), "bench", "tombstones.on.delete=false", "converter.schemas.enable=false", setting)
 	if err != nil {
 		return f, err
 	}

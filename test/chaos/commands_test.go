@@ -126,36 +126,50 @@ func (f *fault) apply() {
 	}
 }
 
-// copyTable has the Postgres source copy its table again, and waits until raw has the copy. It repairs mistakes as a
-// rebuild does, and brings erased keys back.
-func (f *fault) copyTable() {
+// beginCopy returns the stream of the Postgres source, or nil if its table must not be copied now. A copy repairs
+// mistakes as a rebuild does, and brings erased keys back.
+func (f *fault) beginCopy() *stream {
 	st := f.streams[slices.IndexFunc(f.streams, func(st *stream) bool { return st.Table })]
+	if f.inLastThird() || !f.take(maintenance+st.Name) {
+		return nil
+	}
+	for _, k := range st.Sinks {
+		if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
+			return nil
+		}
+	}
+	f.begin("%s", st.Name)
+	f.journal.add(entry{Event: "copy", Stream: st.Name})
+	return st
+}
+
+// endCopy waits until raw has a copy that the source has finished.
+func (f *fault) endCopy(st *stream, kind string) {
+	if f.awaitSlot(st.Name) {
+		f.journal.add(entry{Event: "copied", Stream: st.Name})
+		f.finished.add(kind)
+	}
+}
+
+// copyTable has the Postgres source copy its table again.
+func (f *fault) copyTable() {
+	st := f.beginCopy()
+	if st == nil {
+		return
+	}
 	copies := func() (n int) {
 		for _, node := range f.nodes {
 			n += strings.Count(node.Log(), `"table":"public.`+st.Name+`","rows"`)
 		}
 		return n
 	}
-	if f.inLastThird() || !f.take(maintenance+st.Name) {
-		return
-	}
-	for _, k := range st.Sinks {
-		if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
-			return
-		}
-	}
-	f.begin("%s", st.Name)
-	f.journal.add(entry{Event: "copy", Stream: st.Name})
 	before := copies()
 	if f.insist(nil, "source", "copy", st.Name, "public."+st.Name) != 0 {
 		return
 	}
 	for copies() == before && sleep(f.ctx, time.Second) {
 	}
-	if f.awaitSlot(st.Name) {
-		f.journal.add(entry{Event: "copied", Stream: st.Name})
-		f.finished.add("copies")
-	}
+	f.endCopy(st, "copies")
 }
 
 // forget erases a person whose records are all in raw, and waits until the request has ended.

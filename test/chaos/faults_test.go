@@ -46,6 +46,7 @@ var faultKinds = []faultKind{
 	{"apply", 4, (*fault).apply},
 	{"forget", 4, (*fault).forget},
 	{"table copy", 3, (*fault).copyTable},
+	{"migration", 4, (*fault).migrate},
 }
 
 // Resources that only one fault at a time may disturb. Nodes, clocks, streams and sinks are others.

@@ -44,6 +44,11 @@ class Record:
         return {i: {"id": self.id, "sku": item["sku"], "total": self.columns["amount"] * item["qty"]} for i, item in enumerate(self.columns["items"])}
 
 
+def journaled(values):
+    """Removes the columns that migrations have added."""
+    return {name: v for name, v in values.items() if not name.startswith("migrated_")} if isinstance(values, dict) else values
+
+
 class Stream:
     def __init__(self, setup):
         self.setup, self.records, self.at_place = setup, {}, {}
@@ -98,7 +103,7 @@ class Stream:
             return list(self.compare_events(rows, due, forgotten)), collections.defaultdict(set)
         findings, groups, copies = [], collections.defaultdict(list), collections.defaultdict(set)
         for row in rows:
-            groups[row.place].append(row)
+            groups[row.place].append(row._replace(values=journaled(row.values)))
         for place, group in groups.items():
             r = self.identify(group[0])
             if r is None:
@@ -175,19 +180,21 @@ class Stream:
 
         Together, the events must give the last record of each key.
         """
-        table, changes, before_copies = {}, [0], set()
+        table, written, changes, before_copies = {}, {}, [0], set()
         for row in sorted(rows, key=lambda row: row.place):
             event, key = row.values, row.key and row.key.decode()
             if key in forgotten:
                 yield "erased row", f"{key} is at {row.place} after its erasure has ended"
             if event["op"] == "t":
                 table.clear()
+            elif event["op"] == "e":
+                table = {key: id for key, id in table.items() if written[key] >= event["keep_from"]}
             elif event["op"] == "d":
-                if table.pop(key, None) is None and key not in self.forget:
+                if table.pop(key, None) is None and key not in self.forget and key in written:  # or the first copy has not reached it
                     yield "doubled", f"{key} is deleted at {row.place}, but has no row"
             elif r := self.records.get(event["after"]["id"]):
-                table[key] = r.id
-                if key != r.key or event["after"] != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
+                table[key], written[key] = r.id, row.place[1]
+                if key != r.key or journaled(event["after"]) != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
                     yield "changed", f"{r} has {event['after']} and the key {key} at {row.place}"
                 if event["op"] == "r":
                     before_copies.add(changes[-1])

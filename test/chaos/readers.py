@@ -1,5 +1,5 @@
 # Readers of the sinks. Each takes a stream's name and a sink, and returns a list of Row.
-import functools, io, json, os, sys
+import functools, io, json, os, sys, uuid
 
 setup = json.loads(sys.argv[1])
 sys.path += [setup["pulsar_client"], setup["deltalake"]]
@@ -147,7 +147,7 @@ topic_reader = functools.cache(TopicReader)
 
 
 def read_kafka(stream, sink):
-    return decoded(stream, sink, topic_reader(sink["place"]).read())
+    return decoded(topic_reader(sink["place"]).read())
 
 
 @functools.cache
@@ -163,40 +163,42 @@ def read_pulsar(stream, sink):
     while reader.has_message_available():
         message = reader.read_next(120_000)
         rows.append(Row(message.properties()["_twg_record_id"], None, message.partition_key().encode(), message.data()))
-    return decoded(stream, sink, rows)
+    return decoded(rows)
 
 
 def read_raw(stream, sink):
     """A record can be both in a log and in a segment, but must be the same there."""
     import fastavro
-    rows = set()
+    rows, headers = set(), {}
     for info in objects(f"raw/{stream}", ".avro"):
         if f"/{stream}/_" not in info.path:
             for e in fastavro.reader(download(info.path)):
                 if e["kind"] == "record":
-                    rows.add(Row((e["__kafka_partition"], e["__kafka_offset"]), None, e["__kafka_key"], e["__kafka_value"]))
-    return decoded(stream, sink, rows)
+                    place = e["__kafka_partition"], e["__kafka_offset"]
+                    rows.add(Row(place, None, e["__kafka_key"], e["__kafka_value"]))
+                    headers[place] = e["__kafka_headers"]
+    if sink["table"]:
+        return [row._replace(values=change_event(stream, row.values, {h["key"]: h["value"] for h in headers[row.place]})) for row in rows]
+    return decoded(rows)
 
 
-def decoded(stream, sink, rows):
-    decode_value = functools.partial(change_event, stream) if sink["table"] else bytes.decode
-    return [row._replace(values=row.values and decode_value(row.values)) for row in rows]
+def decoded(rows):
+    return [row._replace(values=row.values and row.values.decode()) for row in rows]
 
 
 @functools.cache
-def event_schema(stream):
+def event_schema(stream, guid):
     import fastavro
-    stored = (json.loads(json.load(download(info.path))["schema"]["schema"]) for info in objects(f"raw/{stream}/_schemas", ".json"))
-    envelope, = (schema for schema in stored if schema["name"] == "Envelope")
-    return fastavro.parse_schema(envelope)
+    stored, = objects(f"raw/{stream}/_schemas", f"{guid}.json")
+    return fastavro.parse_schema(json.loads(json.load(download(stored.path))["schema"]["schema"]))
 
 
-def change_event(stream, value):
+def change_event(stream, value, headers):
     import fastavro
-    event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream))
+    event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream, uuid.UUID(bytes=headers["__value_schema_id"][1:])))
     if event["after"]:
         event["after"]["items"] = json.loads(event["after"]["items"])
-    return dict(event, time=event["source"]["ts_us"])
+    return dict(event, time=event["source"]["ts_us"], keep_from=int(headers.get("__twg_keep_from", 0)))
 
 
 def with_text_keys(rows):

@@ -104,6 +104,9 @@ func (s *soak) report(f finding) {
 func newSoak(t *testing.T, program string, faults int) *soak {
 	s := newRun(t)
 	s.faults, s.streams = faults, s.streamTable()
+	for _, st := range s.streams {
+		st.audited = true
+	}
 	s.deploy(program, nodeCount, append(s.bed.proxies(), s.bed.pulsarAddress()))
 	s.fleet.Backup = object{"to": s.bed.location("backups"), "every": "1m"}
 	return s
@@ -209,8 +212,10 @@ func (s *soak) exercise() {
 	s.inject()
 	healed := s.heal(stopProducing)
 	if s.ctx.Err() == nil {
+		healedAt := time.Now()
 		s.compare(healed)
 		s.audit()
+		s.checkBackgroundAudits(healedAt)
 	}
 }
 

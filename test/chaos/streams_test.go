@@ -27,7 +27,7 @@ func (s *soak) streamTable() []*stream {
 			Sinks: []sink{s.postgres("db", "accounts").latest(), s.iceberg("ice", "accounts").latest().with("format_version", 3), s.delta("delta", "accounts").latest()},
 		},
 		{
-			Name: "ledger", Latest: true, Table: true, source: s.postgresSource("ledger"),
+			Name: "ledger", Latest: true, Table: true, source: s.postgresSource("ledger").migrating(),
 			Sinks: []sink{s.postgres("db", "ledger").latest(), s.iceberg("ice", "ledger").latest().with("partition_by", []string{"day(at)"}), s.delta("delta", "ledger").latest()},
 		},
 		{
@@ -56,6 +56,7 @@ type stream struct {
 
 	source  source
 	extra   string // further keys of the configuration, in YAML
+	audited bool   // in the background, every 30 seconds
 	bed     *bed
 	people  people
 	reloads atomic.Int64 // each changes the configuration
@@ -173,6 +174,9 @@ func (st *stream) MarshalYAML() (any, error) {
 		sinks = append(sinks, one)
 	}
 	out["sinks"] = sinks
+	if st.audited {
+		out["audit"] = object{"every": "30s", "end_to_end": st.WithoutRaw}
+	}
 	// A change of this option restarts the stream, and nodes need not agree on it.
 	out["quarantine"] = object{"budget": fmt.Sprintf("%dKiB", 64<<10+st.reloads.Load())}
 	var extra object

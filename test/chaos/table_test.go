@@ -162,8 +162,7 @@ func (t *sourceTable) attempt(ctx context.Context, dsn string, lastID int64) err
 	})
 }
 
-// awaitSlot waits until a slot has passed the server's current position, which it does not during a copy. It
-// returns false if the run is aborted.
+// awaitSlot waits until a slot has passed the server's current position. It returns false if the run is aborted.
 func (s *soak) awaitSlot(name string) bool {
 	var position *string
 	for passed := false; !passed; {

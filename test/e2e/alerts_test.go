@@ -44,6 +44,7 @@ func TestAlertsWhileAllIsAway(t *testing.T) {
 	topic := suite.Topic(t, 1, nil)
 	taken, away := suite.Stream(topic, "file://"+harness.Dir(t)), suite.Stream(topic, "file://"+harness.Dir(t))
 	taken.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)}
+	taken.Audit = map[string]any{"every": "2s"}
 	away.Name, away.Source.Kafka.Brokers, away.Source.Kafka.Group = "away", []string{faults.Addr()}, "away"
 	node := suite.Node(t, "a", taken, away).Start()
 	suite.Producer(t, topic).Send(harness.Plain(0, 100, 10)...)

@@ -218,7 +218,7 @@ func TestDedupTwinOfARejectedRecord(t *testing.T) {
 	if code, out := w.node.Ask("recover", "--stream", "s", "--sink", "db", "--topic", w.topic.Name, "--partition", "1", "--from", "0", "--to", "3"); code != 0 {
 		t.Errorf("recover exits with code %d:\n%s", code, out)
 	}
-	harness.Await(t, "the twin to be there", 30*time.Second, func() (string, bool) {
+	harness.Await(t, "the twin to be there", patience, func() (string, bool) {
 		got := harness.Query[int64](t, w.dsn, "select __kafka_offset from orders where __kafka_partition = 1 order by 1")
 		return fmt.Sprint(got), fmt.Sprint(got) == "[0 1]"
 	})
@@ -324,7 +324,7 @@ func TestDedupKeepsStreamsSeparate(t *testing.T) {
 	w.begin()
 	both := func() {
 		t.Helper()
-		harness.Await(t, "both streams to have all", 30*time.Second, func() (string, bool) {
+		harness.Await(t, "both streams to have all", patience, func() (string, bool) {
 			st, err := w.node.Status()
 			if err != nil || len(st.Streams) != 2 {
 				return fmt.Sprint(err), false
@@ -372,7 +372,7 @@ func TestDedupIsValidated(t *testing.T) {
 	validates(2, "cluster.size")
 	w.node.Cluster = map[string]any{"size": 0}
 	validates(2, "cluster.size")
-	if code := w.node.Run(20 * time.Second); code != 2 {
+	if code := w.node.Run(patience); code != 2 {
 		t.Errorf("run exits with code %d", code)
 	}
 	s.Dedup.Mode = "measure"

@@ -95,7 +95,7 @@ func TestDedupNotesFail(t *testing.T) {
 	faults.Clear()
 	w.Send(values(1, orders(30)[20:])...)
 	w.complete(w.Count())
-	harness.Await(t, "duplicates to be dropped again", 30*time.Second, func() (string, bool) {
+	harness.Await(t, "duplicates to be dropped again", patience, func() (string, bool) {
 		before := w.dropped()
 		w.Send(values(1, orders(5))...)
 		w.complete(w.Count())

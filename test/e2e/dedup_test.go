@@ -42,7 +42,7 @@ func (w *twinned) begin() {
 	w.Helper()
 	w.node.Start()
 	w.ready()
-	w.node.Led(20 * time.Second)
+	w.node.Led(patience)
 }
 
 // unscreened is how many records passed unchecked. There are none unless the node loses its Kafka session.
@@ -94,7 +94,7 @@ func (w *twinned) audited(args ...string) map[string]int64 {
 // drops waits until the status says that so many records were dropped.
 func (w *twinned) drops(n int64) {
 	w.Helper()
-	w.node.WaitUntil(fmt.Sprintf("%d dropped records", n), 20*time.Second, func(s harness.StreamStatus) bool {
+	w.node.WaitUntil(fmt.Sprintf("%d dropped records", n), patience, func(s harness.StreamStatus) bool {
 		return s.Drops["duplicate"] == n
 	})
 }
@@ -208,7 +208,7 @@ func TestDedupRecoveryDropsTheSame(t *testing.T) {
 			return r
 		}})
 	w.stored(w.Count())
-	w.node.WaitUntil("the lake to have all", 30*time.Second, func(s harness.StreamStatus) bool {
+	w.node.WaitUntil("the lake to have all", patience, func(s harness.StreamStatus) bool {
 		return s.Sink("lake").Covers(w.Count())
 	})
 	harness.Must(t, faults.Set(servers.TCPPass))

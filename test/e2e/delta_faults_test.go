@@ -53,6 +53,7 @@ func deltaFaultsOnS3(t *testing.T, sql sparkSQL) {
 	harness.Must(t, err)
 	d := deltaTable{t, suite.S3.URL(bucket, "orders")}
 	b := lay(t, 6, func(s *harness.Stream) {
+		s.Source.Kafka.Session = harness.Session()
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
 		s.Sinks = d.sink(map[string]any{"to": proxy.URL(bucket, "orders")})
 	})

@@ -41,6 +41,7 @@ func TestEverySinkCountsTheMisfitsThatItsQueryReads(t *testing.T) {
 	b.committed()
 	b.node.WaitUntil("two misfits in each sink", sourcePatience, func(harness.StreamStatus) bool { return b.node.Metric("twg_sink_misfit_values") == 6 })
 	_, status := b.node.Ask("status")
+	b.stop() // stores the latest counts, which the audit reads for Kafka
 	code, report := b.node.Audit("--values", "--strict")
 	for _, k := range sinks {
 		for _, field := range []string{"zip", "level"} {

@@ -159,7 +159,7 @@ func TestAbortedTransactionsFollowTheIsolationLevel(t *testing.T) {
 	kept := suite.Transaction(t, topic, "b-"+topic.Name, true, harness.Plain(0, 2, 10)...)
 	committed := layOn(t, topic, nil)
 	committed.node.Start()
-	committed.node.WaitUntil("lag 0 behind the last marker", 30*time.Second, func(s harness.StreamStatus) bool {
+	committed.node.WaitUntil("lag 0 behind the last marker", patience, func(s harness.StreamStatus) bool {
 		lag, ok := s.Lag()
 		return ok && lag == 0 && s.Raw() == 7
 	})

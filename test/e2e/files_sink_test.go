@@ -135,6 +135,7 @@ func TestFilesSinkAfterKillsAndASuspendedNode_Long(t *testing.T) {
 	const n, step = 6000, 1000
 	raw := suite.Bucket(t, "raw")
 	f, records := layFilesSinks(t, n, true, func(s *harness.Stream, format string, options map[string]any) {
+		s.Source.Kafka.Session = harness.Session()
 		s.Raw = harness.Raw{To: raw, Flush: harness.Flush{Age: "200ms"}}
 		options["shared"], options["roll"] = true, map[string]any{"age": "1s", "rows": 150}
 		options["compression"] = map[string]string{"arrow": "zstd", "avro": "snappy", "ndjson": "gzip"}[format]

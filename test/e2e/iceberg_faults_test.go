@@ -43,6 +43,7 @@ func TestIcebergGatewayFaults_Long(t *testing.T) {
 		return gatewayFaults[faults.Add(1)%int64(len(gatewayFaults))](p)
 	})
 	b := lay(t, 6, func(s *harness.Stream) {
+		s.Source.Kafka.Session = harness.Session()
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Age: "200ms"}}
 		s.Sinks = l.sink(map[string]any{"snapshots": map[string]any{"keep": 10}})
 	})

@@ -362,7 +362,7 @@ func kafkaSecured(k *kafkaTopic) {
 			o := k.opt
 			o.Group += name
 			change(&o)
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			if err := kafka.Check(ctx, o); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Fatalf("Check: %v, want %q", err, want)

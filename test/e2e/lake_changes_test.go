@@ -93,8 +93,10 @@ func TestLakesFollowEdits_Long(t *testing.T) {
 	c.have("id:int64 name:string region:string", "ID hidden REGION")
 
 	c.configure("double", "select 'n' || id::text as id, region from s", map[string]any{"partition_by": []string{"id"}})
+	c.exits(5, "another column name", "plan")
+	c.configure("double", "select id, 'n' || id::text as name, region from s", map[string]any{"partition_by": []string{"name"}})
 	c.apply("sink delta")
-	c.have("id:string region:string", "nID REGION")
+	c.have("id:int64 name:string region:string", "ID nID REGION")
 
 	for _, key := range []string{"region", "name"} {
 		c.configure("decimal(38,2)", "", map[string]any{"keep": "latest", "key": []string{key}, "key_from": "value", "deletes": "ignore", "allow_merges": true})

@@ -16,6 +16,9 @@ var suite *harness.Suite
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m, &suite)) }
 
+// patience limits a wait for something that must happen. It allows for a machine that stalls.
+const patience = 2 * time.Minute
+
 // long makes outages as long as the cases name them; otherwise they are shortened to what a check
 // on every change can afford.
 var long = os.Getenv("TWGD_E2E_LONG") != ""
@@ -48,6 +51,7 @@ func layOn(t *testing.T, topic harness.Topic, shape func(*harness.Stream)) *bed 
 	t.Helper()
 	b := &bed{T: t, topic: topic, raw: "file://" + harness.Dir(t)}
 	b.stream = suite.Stream(topic, b.raw)
+	b.stream.Source.Kafka.Session = "15s" // outlasts a stall; harness.Session makes a takeover quick
 	if shape != nil {
 		shape(&b.stream)
 		b.raw = b.stream.Raw.To
@@ -60,7 +64,7 @@ func layOn(t *testing.T, topic harness.Topic, shape func(*harness.Stream)) *bed 
 // complete waits until raw and every sink have n offsets.
 func (b *bed) complete(n int64) {
 	b.Helper()
-	b.node.WaitUntil(fmt.Sprintf("%d offsets everywhere", n), 60*time.Second, func(s harness.StreamStatus) bool { return s.Complete(n) })
+	b.node.WaitUntil(fmt.Sprintf("%d offsets everywhere", n), patience, func(s harness.StreamStatus) bool { return s.Complete(n) })
 }
 
 // stop ends the node, which must go without complaint.
@@ -90,19 +94,19 @@ func (b *bed) chain(topic harness.Topic, partition int32) *harness.Chain {
 // stored waits until raw has n offsets.
 func (b *bed) stored(n int64) {
 	b.Helper()
-	b.node.WaitUntil(fmt.Sprintf("%d offsets in raw", n), 30*time.Second, func(s harness.StreamStatus) bool { return s.Raw() == n })
+	b.node.WaitUntil(fmt.Sprintf("%d offsets in raw", n), patience, func(s harness.StreamStatus) bool { return s.Raw() == n })
 }
 
 // ready waits until the node reads all partitions.
 func (b *bed) ready() {
 	b.Helper()
-	b.node.WaitUntil("its partitions", 30*time.Second, func(s harness.StreamStatus) bool { return len(s.Partitions) == int(b.topic.Partitions) })
+	b.node.WaitUntil("its partitions", patience, func(s harness.StreamStatus) bool { return len(s.Partitions) == int(b.topic.Partitions) })
 }
 
 // taken waits until the node has taken n offsets from the broker, stored or not.
 func (b *bed) taken(n int64) {
 	b.Helper()
-	b.node.WaitUntil(fmt.Sprintf("%d offsets read", n), 30*time.Second, func(s harness.StreamStatus) bool {
+	b.node.WaitUntil(fmt.Sprintf("%d offsets read", n), patience, func(s harness.StreamStatus) bool {
 		sum := int64(0)
 		for _, p := range s.Partitions {
 			if p.Position != nil {

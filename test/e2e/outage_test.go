@@ -82,7 +82,7 @@ func TestFailedLoginRejectsNothing(t *testing.T) {
 	})
 	b.node.Start()
 	b.Send(harness.Plain(0, 3, 10)...)
-	b.node.WaitUntil("raw to have 3 and the sink to be blocked", 30*time.Second, func(s harness.StreamStatus) bool {
+	b.node.WaitUntil("raw to have 3 and the sink to be blocked", patience, func(s harness.StreamStatus) bool {
 		db := s.Sink("db")
 		return s.Raw() == 3 && db.State == "blocked" && strings.Contains(db.LastError, "log in") && (db.Covered == nil || *db.Covered == 0)
 	})
@@ -112,7 +112,7 @@ func TestFullDatabaseDiskRejectsNothing(t *testing.T) {
 	o := b.observe("db")
 	b.Begin(1000)
 	time.Sleep(lasting(60*time.Second, 10*time.Second))
-	b.node.WaitUntil("raw to keep up", 5*time.Second, func(s harness.StreamStatus) bool { return s.Raw() >= b.Count()-1000 })
+	b.node.WaitUntil("raw to keep up", patience, func(s harness.StreamStatus) bool { return s.Raw() >= b.Count()-1000 })
 	want := b.End()
 	b.nothingRejected()
 	harness.Exec(t, dsn, "drop trigger full_disk on orders")
@@ -145,7 +145,7 @@ func TestDroppedTableBlocksItsSink(t *testing.T) {
 	b.complete(10)
 	harness.Exec(t, dsn, "create table kept (like orders including all); insert into kept select * from orders; drop table orders")
 	b.Send(harness.Plain(0, 1000, 10)...)
-	b.node.WaitUntil("raw to have all and the sink to be blocked", 30*time.Second, func(s harness.StreamStatus) bool {
+	b.node.WaitUntil("raw to have all and the sink to be blocked", patience, func(s harness.StreamStatus) bool {
 		db := s.Sink("db")
 		return s.Raw() == 1010 && db.State == "blocked" && strings.Contains(db.LastError, "table missing") && db.Covered != nil && *db.Covered == 10
 	})
@@ -234,7 +234,7 @@ func TestRowsLostInAFailoverAreRewritten(t *testing.T) {
 	harness.Exec(t, dsn, `begin; delete from orders where __kafka_offset >= 500; update _twg_coverage set spans = '{"[0,500)"}'; commit;
 		select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()`)
 	b.Send(harness.Plain(0, 10, 10)...)
-	harness.Await(t, "all rows", 30*time.Second, func() (string, bool) {
+	harness.Await(t, "all rows", patience, func() (string, bool) {
 		n := len(harness.TableIDs(t, dsn, "orders"))
 		return fmt.Sprint(n), n == 2010
 	})

@@ -21,7 +21,7 @@ func TestAnyNodeShowsAll(t *testing.T) {
 	var nodes []*harness.Node
 	for _, id := range []string{"a", "b", "c"} {
 		s := suite.Stream(topic, raw)
-		s.Source.Kafka.Session = "8s" // long enough to be seen
+		s.Source.Kafka.Session = "15s"
 		nodes = append(nodes, suite.Node(t, id, s))
 	}
 	harness.Gather(t, nodes)
@@ -62,12 +62,14 @@ func TestAnyNodeShowsAll(t *testing.T) {
 			return readers, shared(readers, "abc", 2)
 		})
 	}
+	release := suite.HoldRebalance(t, topic)
 	nodes[1].Kill()
-	harness.Await(t, "two partitions without a reader", 8*time.Second, func() (string, bool) {
+	harness.Await(t, "two partitions without a reader", patience, func() (string, bool) {
 		_, verdict := seen(nodes[0])
 		return verdict, strings.HasPrefix(verdict, "2 partitions are not assigned to a reachable node, including "+topic.Name+"/")
 	})
-	harness.Await(t, "the others to read them", 30*time.Second, func() (string, bool) {
+	release()
+	harness.Await(t, "the others to read them", patience, func() (string, bool) {
 		readers, verdict := seen(nodes[2])
 		return readers + ": " + verdict, shared(readers, "ac", 3) && !strings.Contains(verdict, "reachable node")
 	})

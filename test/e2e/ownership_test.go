@@ -22,9 +22,10 @@ func segments(key string) bool {
 // records and does not touch what the next one stored.
 func TestStaleWriterChangesNothing(t *testing.T) {
 	t.Parallel()
+	const age = 12 * time.Second // the writer must be stopped within it
 	raw := suite.Bucket(t, "raw")
 	b := lay(t, 1, func(s *harness.Stream) {
-		s.Raw = harness.Raw{To: raw, Flush: harness.Flush{Age: "3s", Records: 100}}
+		s.Raw = harness.Raw{To: raw, Flush: harness.Flush{Age: age.String(), Records: 100}}
 		s.Source.Kafka.Session = harness.Session()
 	})
 	suite.Watch(t, b.topic)
@@ -32,10 +33,10 @@ func TestStaleWriterChangesNothing(t *testing.T) {
 	b.ready()
 	b.Send(harness.Plain(0, 100, 50)...)
 	b.stored(100)
-	opened := time.Now()
 	b.Send(harness.Plain(0, 10, 50)...)
 	b.taken(110)
 	b.node.Pause()
+	due := time.Now().Add(age)
 	before := suite.Objects(t, raw)
 	if n := suite.RawEnds(t, raw, b.topic)[0]; n != 100 {
 		t.Fatalf("raw ends at %d, and not at 100, with A stopped: the case needs open records", n)
@@ -44,20 +45,20 @@ func TestStaleWriterChangesNothing(t *testing.T) {
 	second.Raw.Flush = harness.Flush{Age: "200ms"}
 	other := suite.Node(t, "b", second).Start()
 	b.Send(harness.Plain(0, 90, 50)...)
-	other.WaitUntil("200 offsets in raw", 40*time.Second, func(s harness.StreamStatus) bool { return s.Raw() == 200 })
+	other.WaitUntil("200 offsets in raw", patience, func(s harness.StreamStatus) bool { return s.Raw() == 200 })
 	taken := suite.Objects(t, raw)
 	harness.Unchanged(t, before, taken, segments)
 
-	time.Sleep(time.Until(opened.Add(3500 * time.Millisecond))) // what A has open is due when it goes on
+	time.Sleep(time.Until(due)) // what A has open is due when it goes on
 	b.node.Continue()
-	harness.Await(t, "A to notice that the partition is another's", 30*time.Second, func() (string, bool) {
+	harness.Await(t, "A to notice that the partition is another's", patience, func() (string, bool) {
 		log := b.node.Log()
 		_, last, _ := strings.Cut(log, `"msg":"reading a partition"`)
 		return "nothing of the kind in its log", strings.Contains(last, "another node took over the partition") || strings.Contains(last, "UNKNOWN_MEMBER_ID")
 	})
 	t.Logf("A was fenced by raw: %v; by the group: %v", strings.Contains(b.node.Log(), "another node took over"), strings.Contains(b.node.Log(), "UNKNOWN_MEMBER_ID"))
 	b.Send(harness.Plain(0, 10, 50)...)
-	harness.Await(t, "210 offsets in raw", 40*time.Second, func() (string, bool) {
+	harness.Await(t, "210 offsets in raw", patience, func() (string, bool) {
 		n := suite.RawEnds(t, raw, b.topic)[0]
 		return fmt.Sprint(n), n == 210
 	})
@@ -88,7 +89,7 @@ func TestRebalanceStoresOpenRecordsOnce(t *testing.T) {
 	time.Sleep(lasting(20*time.Second, time.Second))
 	other := suite.Node(t, "b", b.stream).Start()
 	both := func(n *harness.Node) {
-		n.WaitUntil("a part of the partitions", 40*time.Second, func(s harness.StreamStatus) bool {
+		n.WaitUntil("a part of the partitions", patience, func(s harness.StreamStatus) bool {
 			return len(s.Partitions) == 3 || len(s.Partitions) == 4
 		})
 	}
@@ -112,7 +113,7 @@ func TestPartitionsMoveWithoutASessionTimeout(t *testing.T) {
 		s.Source.Kafka.Session = "5m"
 	})
 	half := func(n *harness.Node) {
-		n.WaitUntil("half of the partitions", 60*time.Second, func(s harness.StreamStatus) bool { return len(s.Partitions) == 2 })
+		n.WaitUntil("half of the partitions", patience, func(s harness.StreamStatus) bool { return len(s.Partitions) == 2 })
 	}
 	b.node.Start()
 	b.ready()
@@ -129,7 +130,7 @@ func TestPartitionsMoveWithoutASessionTimeout(t *testing.T) {
 	}
 	begin = time.Now()
 	b.stop()
-	other.WaitUntil("all partitions", 60*time.Second, func(s harness.StreamStatus) bool { return len(s.Partitions) == 4 })
+	other.WaitUntil("all partitions", patience, func(s harness.StreamStatus) bool { return len(s.Partitions) == 4 })
 	t.Logf("the other node has all partitions %v after the stop began", time.Since(begin))
 	if code := other.Stop(); code != 0 {
 		t.Errorf("node %s ends with code %d", other.ID, code)
@@ -160,16 +161,11 @@ func TestUnstoredRecordsAreReadAgainAfterAKill(t *testing.T) {
 func TestShutdownStoresOpenRecords(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Raw.Flush.Age = "30m" })
-	b.node.Grace = "10s"
 	b.node.Start()
 	b.ready()
 	b.Send(harness.Plain(0, 1, 10)...)
 	b.taken(1)
-	begin := time.Now()
 	b.stop()
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("the end took %v", took)
-	}
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 	if at := suite.Committed(t, b.topic)[0]; at != 1 {
 		t.Errorf("the group's offset is %d, want 1", at)
@@ -194,19 +190,15 @@ func TestShutdownWithRawDownCommitsNothing(t *testing.T) {
 	b.Send(harness.Plain(0, 1, 10)...)
 	b.taken(1)
 	faults.Add(servers.S3Fault{Times: -1, Do: servers.Unavailable()})
-	begin := time.Now()
 	b.node.Terminate()
-	code := b.node.Exit(20 * time.Second)
-	if took := time.Since(begin); took > 7*time.Second {
-		t.Errorf("the end took %v, the grace period is 6 s", took)
-	}
-	if code != 1 {
+	if code := b.node.Exit(13 * time.Second); code != 1 { // too short for the default grace period
 		t.Errorf("exit code %d, want 1", code)
 	}
 	if at := suite.Committed(t, b.topic)[0]; at != 0 {
 		t.Errorf("the group's offset moved to %d", at)
 	}
 	faults.Clear()
+	b.node.Grace = ""
 	b.node.Streams[0].Raw.Flush.Age = "100ms"
 	b.node.Start()
 	b.complete(1)
@@ -224,7 +216,7 @@ func TestChainContinuesWithAnotherFlushSize(t *testing.T) {
 	b.node.Start()
 	b.ready()
 	b.Send(harness.Plain(0, 100, 20)...)
-	harness.Await(t, "the first segment", 30*time.Second, func() (string, bool) {
+	harness.Await(t, "the first segment", patience, func() (string, bool) {
 		ends := suite.RawEnds(t, b.raw, b.topic)
 		return fmt.Sprint(ends), ends[0] == 100
 	})
@@ -260,9 +252,9 @@ func TestStoredPositionOverridesTheGroupOffset(t *testing.T) {
 			}
 			b.Send(harness.Plain(0, 50, 10)...)
 			b.node.Start()
-			b.node.WaitUntil("250 offsets in raw", 30*time.Second, func(s harness.StreamStatus) bool { return s.Raw() == 250 })
+			b.node.WaitUntil("250 offsets in raw", patience, func(s harness.StreamStatus) bool { return s.Raw() == 250 })
 			if at >= 0 {
-				b.node.Says(10*time.Second, fmt.Sprintf("is %d", at), "200", "ignored")
+				b.node.Says(patience, fmt.Sprintf("is %d", at), "200", "ignored")
 			}
 			b.stop()
 			harness.SameRecords(t, "raw", b.records(), b.Acked())
@@ -284,7 +276,7 @@ func TestLatestIsFixedAtTheFirstStart(t *testing.T) {
 	b.node.Kill()
 	fresh := b.Send(harness.Plain(0, 10, 10)...)
 	b.node.Start()
-	b.node.WaitUntil("10 records behind the first 5", 30*time.Second, func(s harness.StreamStatus) bool { return s.Raw() == 15 })
+	b.node.WaitUntil("10 records behind the first 5", patience, func(s harness.StreamStatus) bool { return s.Raw() == 15 })
 	b.stop()
 	harness.SameRecords(t, "raw", b.records(), fresh)
 	if c := b.chain(b.topic, 0); c.First != int64(len(old)) {

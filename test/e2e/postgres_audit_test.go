@@ -337,8 +337,9 @@ func auditReportsABlockedReplica(t *testing.T, server *servers.PostgresServer) {
 	b = layPostgres(t, server, items, "public.items")
 	b.node.Streams[0].Sinks[0].Deadline = "1s"
 	b.twgd(0, "run --once")
-	b.exec("ALTER TABLE items DROP CONSTRAINT items_pkey, ADD PRIMARY KEY (id, name); UPDATE items SET name = name")
-	b.twgd(1, "run --once", `table public."public.items": the record keys have the field "name"`)
+	harness.Exec(t, b.replica, `ALTER TABLE "public.items" ADD required int NOT NULL DEFAULT 0; ALTER TABLE "public.items" ALTER required DROP DEFAULT`)
+	b.exec("UPDATE items SET name = name")
+	b.twgd(1, "run --once", "column required is not null")
 	harness.Await(t, "the deadline", sourcePatience, func() (string, bool) {
 		code, printed := b.node.Ask("audit", "--end-to-end")
 		return printed, code == 3 && strings.Contains(printed, "2 rows; 2 with later changes from raw; the sink is BEHIND")

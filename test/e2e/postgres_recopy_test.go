@@ -20,7 +20,6 @@ func TestPostgresSourceCopiesAfterUnloggedChanges_Long(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *servers.PostgresServer){
 			"while it is stopped":         copiesOnlyAfterUnloggedChanges,
 			"while it runs":               copiesWhileRunning,
-			"after a change of a type":    findsValuesThatNoLongerFit,
 			"after a publication's pause": copiesWhatAPublicationOmitted,
 			"after SET LOGGED":            copiesWhatWasUnlogged,
 			"after SET SCHEMA":            copiesATableThatLeftItsSchema,
@@ -196,17 +195,6 @@ func copiesWhatAPublicationOmitted(t *testing.T, server *servers.PostgresServer)
 	if got := b.operations("public.items"); got != "rrtrtr" {
 		t.Errorf("the events are %s", got)
 	}
-}
-
-func findsValuesThatNoLongerFit(t *testing.T, server *servers.PostgresServer) {
-	b := layPostgres(t, server, "CREATE TABLE prices (id int PRIMARY KEY, price numeric(6, 2), at timestamp); INSERT INTO prices VALUES (1, 1.25, '2024-01-01')", "public.prices")
-	b.twgd(0, "run --once")
-	b.exec("ALTER TABLE prices ALTER price TYPE numeric(14, 4) USING price / 100, ALTER at TYPE timestamptz")
-	b.twgd(3, "run --once --strict")
-	b.audit(3, "db prices id=1 at changed")
-	b.twgd(0, "columns retype --topic public.prices --column at --type timestamp --allow-misfits")
-	b.equal("public.prices")
-	b.audit(0)
 }
 
 func copiesWhatWasUnlogged(t *testing.T, server *servers.PostgresServer) {

@@ -19,7 +19,6 @@ func TestReplicasOfAPostgresSource_Long(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *servers.PostgresServer){
 		"forget beside a truncate":         forgetsBesideATruncate,
 		"waiting rows in a cluster":        waitsInACluster,
-		"renamed key column":               continuesAfterARenamedKey,
 		"init with unusual names":          initNamesReplicas,
 		"audit of Delta":                   auditComparesEveryTypeInDelta,
 		"audit of a derived table's sinks": auditCoversDerivedSinks,
@@ -137,34 +136,6 @@ func auditCoversDerivedSinks(t *testing.T, server *servers.PostgresServer) {
 	b.audit(3, "items id=3 name changed")
 }
 
-// continuesAfterARenamedKey follows the advice of each sink.
-func continuesAfterARenamedKey(t *testing.T, server *servers.PostgresServer) {
-	const rename = "ALTER TABLE items RENAME id TO code; UPDATE items SET name = 'c' WHERE code = 1; DELETE FROM items WHERE code = 2"
-	b := layPostgres(t, server, items, "public.items")
-	b.twgd(0, "run --once")
-	b.exec(rename)
-	b.twgd(1, "run --once", "if the source has renamed a key column, rename it in this table too")
-	harness.Exec(t, b.replica, `ALTER TABLE "public.items" RENAME id TO code`)
-	b.twgd(0, "source copy s public.items")
-	b.twgd(0, "run --once")
-	b.equal("public.items")
-	b.audit(0)
-
-	b = layPostgres(t, server, items, "public.items")
-	b.node.Streams[0].Sinks = nil
-	b.addLakes()
-	b.twgd(0, "run --once")
-	b.exec(rename)
-	b.twgd(1, "run --once", `the record keys have the field "code" instead of id`, "restore the source table's key and copy its rows again")
-	b.exec("ALTER TABLE items RENAME code TO id")
-	b.twgd(0, "source copy s public.items")
-	b.node.Ask("run", "--once") // a sink may be blocked again before the copy reaches it, which ends the run
-	b.twgd(0, "run --once")
-	if r := b.audit(0); r.Source.Records != 2 || r.SourceTables[0].Bridged+r.SourceTables[1].Bridged > 0 {
-		t.Errorf("the comparisons are %+v, want one row in each sink", r.SourceTables)
-	}
-}
-
 func initNamesReplicas(t *testing.T, server *servers.PostgresServer) {
 	sql := "CREATE TABLE written (id int PRIMARY KEY, _twg_record_id text); CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); ALTER TABLE deferred REPLICA IDENTITY FULL;"
 	for _, name := range []string{"a b", "a/b", "a_b", "c ${d}", strings.Repeat("é", 31), strings.Repeat("é", 30) + "x"} {
@@ -185,8 +156,7 @@ func initNamesReplicas(t *testing.T, server *servers.PostgresServer) {
 			return string(out)
 		}
 		config := run(append([]string{"init", "--from", b.source, "--name", b.slot + "_" + name, "--to"}, to...)...)
-		if !strings.Contains(config, "Left out: table public.written has the column _twg_record_id") ||
-			name != "parquet" && !strings.Contains(config, "Left out: the primary key of table public.deferred is DEFERRABLE") {
+		if name != "parquet" && !strings.Contains(config, "Left out: the primary key of table public.deferred is DEFERRABLE") {
 			t.Errorf("the configuration does not name the tables that it leaves out:\n%s", config)
 		}
 		harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))

@@ -132,6 +132,20 @@ func (b *pgBed) addStandby(primary *servers.PostgresServer) (standby *servers.Po
 	return standby, dsn
 }
 
+func (b *pgBed) awaitSyncedSlot(standby string) {
+	harness.Await(b, "the standby to have the slot", sourcePatience, func() (string, bool) {
+		b.exec("SELECT pg_log_standby_snapshot()")
+		conn := harness.Connect(b, standby)
+		defer conn.Close(b.Context())
+		var synced bool
+		_, err := conn.Exec(b.Context(), "SELECT pg_sync_replication_slots()")
+		if err == nil {
+			err = conn.QueryRow(b.Context(), "SELECT synced AND NOT temporary FROM pg_replication_slots").Scan(&synced)
+		}
+		return fmt.Sprint(err), synced
+	})
+}
+
 func TestPostgresSourceAfterAPromotion_Long(t *testing.T) {
 	t.Parallel()
 	for name, lagging := range map[string]bool{"caught up": false, "lagging": true} {
@@ -143,17 +157,7 @@ func TestPostgresSourceAfterAPromotion_Long(t *testing.T) {
 			b.logEvents()
 			b.node.Start()
 			b.converges("public.items")
-			harness.Await(t, "the standby to have the slot", sourcePatience, func() (string, bool) {
-				b.exec("SELECT pg_log_standby_snapshot()")
-				conn := harness.Connect(t, second)
-				defer conn.Close(t.Context())
-				var synced bool
-				_, err := conn.Exec(t.Context(), "SELECT pg_sync_replication_slots()")
-				if err == nil {
-					err = conn.QueryRow(t.Context(), "SELECT synced AND NOT temporary FROM pg_replication_slots").Scan(&synced)
-				}
-				return fmt.Sprint(err), synced
-			})
+			b.awaitSyncedSlot(second)
 
 			if lagging {
 				harness.Must(t, standby.Stop())

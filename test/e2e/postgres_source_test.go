@@ -254,12 +254,12 @@ func appliesFilters(t *testing.T, server *servers.PostgresServer) {
 }
 
 func rejectsUnfitValues(t *testing.T, server *servers.PostgresServer) {
-	b := layPostgres(t, server, `CREATE TABLE offers (id int PRIMARY KEY, until date, price numeric(5, 2)); ALTER TABLE offers REPLICA IDENTITY FULL;
-		INSERT INTO offers VALUES (1, '2030-01-01', 1), (2, 'infinity', 1), (3, NULL, 'NaN')`, "public.offers")
+	b := layPostgres(t, server, `CREATE TABLE offers (until date PRIMARY KEY, price numeric(5, 2)); ALTER TABLE offers REPLICA IDENTITY FULL;
+		INSERT INTO offers VALUES ('2030-01-01', 'NaN'), ('infinity', 1)`, "public.offers")
 	b.twgd(3, "run --once --strict")
-	b.twgd(0, "quarantine cat", "public.offers.until to source.postgres.text_columns", "public.offers.price to")
-	b.twgd(3, "audit --values")
-	b.exec("UPDATE offers SET until = '2031-01-01' WHERE id = 2; DELETE FROM offers WHERE id = 3")
+	b.twgd(0, "quarantine cat", "public.offers.until to source.postgres.text_columns")
+	b.options["text_columns"] = []string{"public.offers.until"}
+	b.twgd(0, "apply --yes")
 	b.twgd(0, "run --once --strict")
 	b.equal("public.offers")
 }
@@ -306,7 +306,7 @@ func initReadsADatabase(t *testing.T, server *servers.PostgresServer) {
 		return string(out)
 	}
 	config := run("init", "--from", withPassword(b.source, "hunter2"), "--to", withPassword(b.replica, "hunter3"))
-	for _, want := range []string{"tables: [public.Offers, public.items]", "text_columns: [public.Offers.until]", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
+	for _, want := range []string{`tables: ["*.*"]`, "exclude_tables: [public.keyless]", "migrations: follow", "copy_mode: replace", "Left out: table public.keyless", "${SOURCE_PASSWORD}"} {
 		if !strings.Contains(config, want) {
 			t.Errorf("the configuration lacks %q:\n%s", want, config)
 		}
@@ -316,7 +316,13 @@ func initReadsADatabase(t *testing.T, server *servers.PostgresServer) {
 	}
 	harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))
 	run("run", "--once", "--strict", "-c", "twgd.yaml")
-	b.equal("public.items", "public.Offers")
+	const query = `SELECT name || ' ' || (until > current_date) FROM public.items JOIN "Offers" USING (id)`
+	if got := harness.Query[string](t, b.replica, query)[0]; got != b.value(query) {
+		t.Errorf("the source's query gives %q on the replica", got)
+	}
+	if config := run("init", "--from", b.source, "--to", b.source+"&application_name=same"); !strings.Contains(config, `table: "{topic}"`) {
+		t.Errorf("the replicas would be the source's own tables:\n%s", config)
+	}
 
 	config = run("init", "--from", b.source+"&tables=items", "--to", "lake", "--name", b.slot+"_lake")
 	harness.Must(t, os.WriteFile(filepath.Join(dir, "twgd.yaml"), []byte(config), 0o600))

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -54,21 +55,31 @@ func TestGuideQueriesAgreeInDuckDBAndPostgres(t *testing.T) {
 	t.Parallel()
 	dsn, dir := suite.Database(t), filepath.Join(harness.Dir(t), "demo")
 	fill := strings.NewReplacer("postgres://user:password@localhost:5432/demo", dsn, "/tmp/twgd-demo", dir)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	demo := exec.CommandContext(ctx, suite.Program, "demo", "--dir", dir, "--seconds", "12")
+	demo := exec.CommandContext(ctx, suite.Program, "demo", "--dir", dir)
 	out, err := demo.StdoutPipe()
 	harness.Must(t, err)
 	harness.Must(t, demo.Start())
-	said := ""
+	file, said := filepath.Join(dir, "twgd.yaml"), ""
+	var added, stopped bool
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var at string
 		var produced, taken, covered int
-		if n, _ := fmt.Sscanf(lines.Text(), "%s  produced %d, in raw %d, in Parquet %d", &at, &produced, &taken, &covered); n == 4 && covered > taken {
+		said += lines.Text() + "\n"
+		if n, _ := fmt.Sscanf(lines.Text(), "%s  produced %d, in raw %d, in Parquet %d", &at, &produced, &taken, &covered); n != 4 {
+			continue
+		}
+		if covered > taken {
 			t.Errorf("the demo counts the rows of the new sink as those of Parquet: %s", lines.Text())
 		}
-		if said += lines.Text() + "\n"; strings.HasPrefix(strings.TrimSpace(lines.Text()), "2s ") {
-			addSink(t, filepath.Join(dir, "twgd.yaml"), fill.Replace(blocks(t, "yaml")[0]))
+		switch {
+		case !added:
+			addSink(t, file, fill.Replace(blocks(t, "yaml")[0]))
+			added = true
+		case !stopped && produced >= 11_000 && backfilled(t, file):
+			harness.Must(t, demo.Process.Signal(syscall.SIGTERM))
+			stopped = true
 		}
 	}
 	if err := demo.Wait(); err != nil {
@@ -89,6 +100,30 @@ func TestGuideQueriesAgreeInDuckDBAndPostgres(t *testing.T) {
 			}
 		}
 	}
+}
+
+// backfilled reports whether all sinks of the demo are live, and none has to be filled from raw.
+func backfilled(t *testing.T, file string) bool {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), suite.Program, "status", "-o", "json", "-c", file).Output()
+	var st struct {
+		Streams []struct {
+			Sinks []struct {
+				State string
+				Gap   *int64 `json:"gap_records"`
+			}
+		}
+	}
+	if err != nil || json.Unmarshal(out, &st) != nil || len(st.Streams) == 0 {
+		t.Logf("status: %v: %s", err, out)
+		return false
+	}
+	for _, k := range st.Streams[0].Sinks {
+		if k.State != "live" || k.Gap == nil || *k.Gap > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // addSink appends a sink to the demo's configuration, and lets the demo take it.

@@ -78,7 +78,7 @@ func (b *retypeBed) files(dir, want string) {
 
 func (b *retypeBed) counts(misfits float64, rejected int64) {
 	b.Helper()
-	b.node.WaitUntil(fmt.Sprint(misfits, " misfits and ", rejected, " rejects"), 30*time.Second, func(s harness.StreamStatus) bool {
+	b.node.WaitUntil(fmt.Sprint(misfits, " misfits and ", rejected, " rejects"), patience, func(s harness.StreamStatus) bool {
 		return b.metric("twg_sink_misfit_values") == misfits && s.Quarantine.Records != nil && *s.Quarantine.Records == rejected
 	})
 }

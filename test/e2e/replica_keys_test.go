@@ -320,7 +320,7 @@ func TestReplicasNeverShortenAKey_Long(t *testing.T) {
 	r.have("cut", "v", "v1 v2")
 
 	value["nanoseconds"] = "extra"
-	r.twgd(0, strings.NewReplacer("-c FILE", "", "STREAM", s.Name).Replace(command))
+	r.twgd(0, command)
 	r.loadCleanly()
 	r.have("cut", "ts", first+" "+second+" "+whole)
 }

@@ -144,7 +144,7 @@ func TestRawResumesAfterAFullDisk(t *testing.T) {
 	for range 20 {
 		b.Send(harness.Plain(0, 100, 1000)...)
 	}
-	b.node.WaitUntil("the disk to be full", 30*time.Second, func(s harness.StreamStatus) bool { return s.State == "blocked" })
+	b.node.WaitUntil("the disk to be full", patience, func(s harness.StreamStatus) bool { return s.State == "blocked" })
 	time.Sleep(lasting(30*time.Second, 4*time.Second))
 	st, err := b.node.Status()
 	harness.Must(t, err)
@@ -189,7 +189,7 @@ func TestStoreWithoutCreateOnlyIsRefused(t *testing.T) {
 	t.Parallel()
 	b, faults := faulty(t)
 	faults.Add(servers.S3Fault{Times: -1, Do: servers.IgnoreIfNoneMatch()})
-	if code := b.node.Run(30 * time.Second); code != 5 {
+	if code := b.node.Run(patience); code != 5 {
 		t.Errorf("exit code %d, want 5", code)
 	}
 	b.node.Says(0, "If-None-Match", "refused to start")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stream-arrow/twgd/test/harness"
 )
@@ -25,8 +24,8 @@ func TestRecreatedTopicGetsANewChain(t *testing.T) {
 	again := suite.TopicNamed(t, b.topic.Name, 1, nil)
 	p := suite.Producer(t, again)
 	fresh := p.Send(append([]harness.Record{same}, harness.Plain(0, 9, 10)...)...)
-	b.node.WaitUntil("10 records of the new topic", 60*time.Second, func(s harness.StreamStatus) bool { return s.Raw() == 10 && s.Complete(10) })
-	b.node.Says(10*time.Second, "topic_recreated")
+	b.node.WaitUntil("10 records of the new topic", patience, func(s harness.StreamStatus) bool { return s.Raw() == 10 && s.Complete(10) })
+	b.node.Says(patience, "topic_recreated")
 	b.stop()
 	harness.SameRecords(t, "the old chain", b.chain(b.topic, 0).Records, old)
 	harness.SameRecords(t, "the new chain", b.chain(again, 0).Records, fresh)
@@ -52,7 +51,7 @@ func TestRetentionPastThePositionIsAGap(t *testing.T) {
 			harness.Must(t, err)
 			b.node.Start()
 			if onGap == "stop" {
-				b.node.WaitUntil("the partition to be held", 30*time.Second, func(s harness.StreamStatus) bool {
+				b.node.WaitUntil("the partition to be held", patience, func(s harness.StreamStatus) bool {
 					return len(s.Partitions) == 1 && strings.Contains(s.Partitions[0].Held, "100") && strings.Contains(s.Partitions[0].Held, "500")
 				})
 				if n := suite.RawAfterKill(t, b.raw, "s")[b.topic.Path(0)].Next; n != 100 {

@@ -176,7 +176,7 @@ func severalSchemas(t *testing.T, at string) {
 	harness.Must(t, faults.Set(servers.TCPRefuse))
 	b.node.Start()
 	send(5000)
-	b.node.WaitUntil("raw to have all while the sinks wait for the registry", 30*time.Second, func(s harness.StreamStatus) bool {
+	b.node.WaitUntil("raw to have all while the sinks wait for the registry", patience, func(s harness.StreamStatus) bool {
 		return s.Raw() == 5000 && s.Sink("db").State == "waiting" && s.Sink("lake").State == "waiting"
 	})
 	b.nothingRejected()
@@ -187,7 +187,7 @@ func severalSchemas(t *testing.T, at string) {
 	}
 	for range 3 {
 		send(round)
-		b.node.WaitUntil("some of them in the table", 30*time.Second, func(s harness.StreamStatus) bool {
+		b.node.WaitUntil("some of them in the table", patience, func(s harness.StreamStatus) bool {
 			covered := s.Sink("db").Covered
 			return covered != nil && *covered > b.Count()-round
 		})

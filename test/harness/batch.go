@@ -24,7 +24,7 @@ func (s *Suite) SendAsIs(t testing.TB, topic Topic, r Record) Record {
 // offset 0, as faulty clients have sent them. The broker assigns the offsets itself.
 func (s *Suite) SendUncounted(t testing.TB, topic Topic, records ...Record) []Record {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	listed, err := kadm.NewClient(s.admin).ListTopics(ctx, topic.Name)
 	Must(t, err)
@@ -67,7 +67,7 @@ func batchOf(records []Record) []byte {
 // as acknowledged.
 func (s *Suite) Transaction(t testing.TB, topic Topic, id string, commit bool, records ...Record) []Record {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.Kafka.Brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.DefaultProduceTopic(topic.Name), kgo.TransactionalID(id))

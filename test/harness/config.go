@@ -30,6 +30,7 @@ type Stream struct {
 	Sinks      []Sink           `yaml:"sinks,omitempty"`
 	Quarantine map[string]any   `yaml:"quarantine,omitempty"`
 	Recovery   map[string]any   `yaml:"recovery,omitempty"`
+	Audit      map[string]any   `yaml:"audit,omitempty,flow"`
 }
 
 // Kafka is source.kafka.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Committed returns the committed offsets of the topic's group, by partition. It retries, because a
@@ -36,6 +38,28 @@ func (s *Suite) committed(ctx context.Context, topic Topic) (map[int32]int64, er
 		}
 	})
 	return out, nil
+}
+
+// HoldRebalance keeps the next rebalance of the topic's group from completing until release is called
+// or the rebalance times out. It requests a member id and does not join with it, so the coordinator waits.
+func (s *Suite) HoldRebalance(t testing.TB, topic Topic) (release func()) {
+	t.Helper()
+	join := kmsg.NewPtrJoinGroupRequest()
+	join.Group, join.SessionTimeoutMillis, join.ProtocolType = "g-"+topic.Name, 300_000, "consumer"
+	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "cooperative-sticky"}}
+	pending, err := join.RequestWith(t.Context(), s.admin)
+	Must(t, err)
+	if pending.ErrorCode != kerr.MemberIDRequired.Code {
+		t.Fatalf("the coordinator assigned no member id: %v", kerr.ErrorForCode(pending.ErrorCode))
+	}
+	return func() {
+		t.Helper()
+		leave := kmsg.NewPtrLeaveGroupRequest()
+		leave.Group, leave.Members = join.Group, []kmsg.LeaveGroupRequestMember{{MemberID: pending.MemberID}}
+		left, err := leave.RequestWith(t.Context(), s.admin)
+		Must(t, err)
+		Must(t, kerr.ErrorForCode(left.ErrorCode))
+	}
 }
 
 // SetCommitted changes the group's offsets, like another tool would. The group must be empty.

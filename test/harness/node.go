@@ -49,7 +49,7 @@ func (s *Suite) Node(t testing.TB, id string, streams ...Stream) *Node {
 	t.Cleanup(func() {
 		if n.child != nil && !n.child.Ended() {
 			n.child.Signal(syscall.SIGKILL)
-			n.child.Wait(10 * time.Second)
+			n.child.Wait(time.Minute)
 		}
 		if t.Failed() {
 			t.Logf("the log of node %s ends:\n%s", n.ID, tail(n.Log(), 60))
@@ -98,7 +98,7 @@ func (n *Node) spawn() {
 func (n *Node) Start() *Node {
 	n.t.Helper()
 	n.spawn()
-	Await(n.t, "node "+n.ID+" to listen", 20*time.Second, func() (string, bool) {
+	Await(n.t, "node "+n.ID+" to listen", time.Minute, func() (string, bool) {
 		if n.child.Ended() {
 			n.t.Fatalf("node %s ended at its start with code %d:\n%s", n.ID, n.child.Code(), tail(n.Log(), 20))
 		}
@@ -143,7 +143,7 @@ func (n *Node) Exit(bound time.Duration) int {
 func (n *Node) Stop() int {
 	n.t.Helper()
 	n.Terminate()
-	return n.Exit(30 * time.Second)
+	return n.Exit(time.Minute)
 }
 
 // Terminate sends SIGTERM.
@@ -156,7 +156,7 @@ func (n *Node) Hangup() { n.signal(syscall.SIGHUP) }
 func (n *Node) Kill() {
 	n.t.Helper()
 	n.signal(syscall.SIGKILL)
-	n.Exit(10 * time.Second)
+	n.Exit(time.Minute)
 }
 
 // KillIfRunning is Kill, but accepts a process that has ended by itself.
@@ -164,7 +164,7 @@ func (n *Node) KillIfRunning() {
 	n.t.Helper()
 	if !n.child.Ended() {
 		_ = n.child.Signal(syscall.SIGKILL) // it may have just ended
-		n.Exit(10 * time.Second)
+		n.Exit(time.Minute)
 	}
 }
 
@@ -216,7 +216,7 @@ func holds(line string, words []string) bool {
 
 // Get sends a request to the node's HTTP server.
 func (n *Node) Get(path string) (status int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.address+path, nil)
 	if err != nil {

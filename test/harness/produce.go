@@ -188,7 +188,7 @@ func (p *Producer) End() []Record {
 	p.t.Helper()
 	p.stop()
 	p.done.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	Must(p.t, p.client.Flush(ctx))
 	return p.Acked()

@@ -1,6 +1,9 @@
 package harness
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Status is the answer of /status. null is nil.
 type Status struct {
@@ -37,6 +40,15 @@ type SinkStatus struct {
 	Behind      *int64   `json:"behind_records"`
 	LastError   string   `json:"last_error"`
 	Backoff     *float64 `json:"backoff_s"`
+	Audit       AuditStatus
+}
+
+// AuditStatus is the result of a background audit.
+type AuditStatus struct {
+	State, Text string
+	At          time.Time
+	Share       float64 `json:"verified_share"`
+	Foreign     int64
 }
 
 // Covers reports whether the sink's coverage is known and has n offsets.

@@ -33,7 +33,7 @@ func (s *Suite) Database(t testing.TB) string {
 // Connect opens a session, which ends with the test.
 func Connect(t testing.TB, dsn string) *pgx.Conn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	conn, err := pgx.Connect(ctx, dsn)
 	Must(t, err)

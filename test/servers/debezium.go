@@ -72,7 +72,7 @@ slot.name=%[5]s
 topic.prefix=%s
 %s
 `, db.Host, db.Port, db.User, db.Password, db.Database, prefix, strings.Join(settings, "\n"))
-	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 5 * time.Minute,
+	s.process = &process{name: "Debezium", death: syscall.SIGKILL, log: filepath.Join(s.dir, "debezium.log"), limit: 20 * time.Minute,
 		ready: func(ctx context.Context) error { return streaming(ctx, db) },
 		command: func() *exec.Cmd {
 			cmd := exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", lib+"/*",

@@ -14,7 +14,7 @@ const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/*
 
 // rules says who may import what, directly or indirectly. The first matching rule applies, and tests are exempt.
 var rules = []struct{ packages, allowed string }{
-	{"internal/avrofile internal/refill", "internal/record"},
+	{"internal/avrofile internal/refill internal/tablecopy internal/tabledef", "internal/record"},
 	{"internal/events", "internal/termtext"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/httpretry internal/scratch"},
@@ -43,7 +43,7 @@ var rules = []struct{ packages, allowed string }{
 	{"pipeline/codec/**",
 		"pipeline/codec pipeline/codec/avro pipeline/codec/column pipeline/codec/json pipeline/codec/protobuf pipeline/codec/xml pipeline/codec/internal/**"},
 	{"pipeline/internal/intake",
-		"pipeline/lane pipeline/dedup pipeline/schema/** pipeline/tables/** pipeline/codec/** pipeline/tracing pipeline/internal/misfits internal/** dedupset sources sinks sinks/raw"},
+		"pipeline/lane pipeline/dedup pipeline/schema/** pipeline/tables/** pipeline/codec/** pipeline/tracing pipeline/internal/misfits pipeline/internal/migration internal/** dedupset sources sinks sinks/raw"},
 	{"pipeline/**", "pipeline/** internal/** lease dedupset sources sinks sinks/raw sinks/fileranges"},
 	{"cmd/twgd/internal/exit", ""},
 	{"cmd/twgd/internal/nodeconfig", "cmd/twgd/internal/exit " + libraries},

@@ -28,7 +28,8 @@
 //   - They serve HTTP only if the configuration sets node.http.
 //
 // A node locks node.data_dir and listens on the Unix socket in it, so commands such as `twgd status` work. Several
-// nodes can run in one process if each has its own data directory.
+// nodes can run in one process if each has its own data directory. Unless TMPDIR is set, all of them sort in that of the
+// first one.
 //
 // # Compatibility
 //

@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -43,6 +44,7 @@ func (p *Program) Run(ctx context.Context, yaml []byte, o Options) error {
 	if err != nil {
 		return err
 	}
+	scratch.Prefer(cfg.SpoolPath())
 	return node.Run(ctx, cfg, p.nodeOptions(o))
 }
 
@@ -58,6 +60,7 @@ func (p *Program) Once(ctx context.Context, yaml []byte, o Options) ([]pipeline.
 	if err != nil {
 		return nil, err
 	}
+	scratch.Prefer(cfg.SpoolPath())
 	loads, err := node.Once(ctx, cfg, p.nodeOptions(o))
 	return loads.Progress, errors.Join(err, errors.Join(loads.Failures...))
 }

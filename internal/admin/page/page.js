@@ -67,7 +67,7 @@ function showStreams(streams) {
     d.querySelector("summary").replaceChildren(element("b", s.name), ...(several ? verdictLine(s.verdict) : [])); // a single one is told above
     if (!open) return;
     const scrolled = d.querySelector(".tables .scroll")?.scrollLeft;
-    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s.flow), ...tableGraph(s), ...misfits(s));
+    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s.flow), ...tableGraph(s), ...audits(s), ...misfits(s));
     if (scrolled) d.querySelector(".tables .scroll")?.scrollTo(scrolled, 0);
     d.querySelector(".detail").replaceChildren(partitions(s), aside(s));
   });

@@ -26,7 +26,7 @@ function backlog(records, seconds, done) {
 
 const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 
-const sinkLevel = (k) => (k.misfits || k.merged_rows) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
+const sinkLevel = (k) => k.audit?.state === "failed" ? "bad" : (k.misfits || k.merged_rows) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
 const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
 
 // sinkLines returns the lines below the name of a sink.
@@ -34,7 +34,8 @@ function sinkLines(s, k) {
   return [k.state === "live" ? perSecond(k.rate) : `${k.state}, ${perSecond(k.rate)}`,
     k.state === "live" ? `${duration(k.behind_s)} behind${s.sole_sink ? "" : " raw"}` : backlog(k.behind_records, k.behind_s, k.done_s), k.left_out ? "no column for " + k.left_out.join(", ") : "",
     k.merged_rows ? `merged rows: ${count(k.merged_rows)}` : "",
-    k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : ""];
+    k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : "",
+    k.audit?.text.split(/[:;] /)[0]];
 }
 
 // flow draws the data path. With derived tables it ends at raw, and tableGraph draws the sinks.
@@ -116,6 +117,13 @@ function misfits(s) {
     element("p", "After altering a table: ", "note", element("code", `twgd sink rebuild -c FILE ${s.name}/SINK`))];
   return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "outcome", "values"], rows),
     ...remedies)];
+}
+
+// audits returns the results of the background audit that say more than fits the box of a sink.
+function audits(s) {
+  const all = [["stream", s.audit], ...s.sinks.map(k => ["sink " + k.name, k.audit])];
+  return all.filter(([, a]) => a?.at && (a.state !== "verified" || a.foreign > 0 || s.sinks.length === 0))
+    .map(([name, a]) => element("p", `${name}: ${a.text}`, a.state === "failed" ? "bad" : "note"));
 }
 
 // aside says what did not reach the sinks, and how to look at it.

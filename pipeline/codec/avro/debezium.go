@@ -138,6 +138,9 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	switch {
 	case operation == nil:
 		return cdc.NotEvent()
+	case string(operation) == "e" && p.listed != nil: // the end of a copy, in twgd's own events
+		p.change.Operation = 'e'
+		return cdc.AppendEmpty(to, 'e')
 	case p.row.writer == nil:
 		row = nil
 	}

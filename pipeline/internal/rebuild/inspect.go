@@ -97,7 +97,7 @@ func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles []st
 	counted := len(plans) > 0 && !found.Unsound && j.Sink.Open(ctx) == nil && j.findExpiredRows(ctx, plans) == nil
 	for _, p := range plans {
 		if !counted {
-			p.obstacles = []string{p.expiredText(Uncounted)}
+			p.obstacles = []string{j.expiredText(p, Uncounted)}
 		}
 		obstacles = append(obstacles, p.obstacles...)
 	}

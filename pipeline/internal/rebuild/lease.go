@@ -33,6 +33,7 @@ type Lease struct {
 	bucket  objstore.Bucket
 	stream  string
 	holder  string
+	node    bool
 	known   []forget.Request // see Erasures
 	renewed time.Time        // wall clock, which also advances while the machine is suspended
 }
@@ -41,6 +42,7 @@ type storedLease struct {
 	Version int       `json:"version"`
 	Holder  string    `json:"holder"`
 	Until   time.Time `json:"until"`
+	Node    bool      `json:"node,omitempty"`
 }
 
 func leaseKey(stream string) string { return stream + "/_rebuild/lease.json" }
@@ -66,7 +68,28 @@ func Running(ctx context.Context, bucket objstore.Bucket, stream string) (bool, 
 // Acquire takes the lease. An earlier holder may have been killed, so Acquire does not wait for it: if
 // it is still running, it stops before its next commit. Open requests other than the known ones stop the rebuild.
 func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, known ...forget.Request) (*Lease, error) {
-	l := &Lease{bucket: bucket, stream: stream, holder: rand.Text(), known: known}
+	return acquire(ctx, &Lease{bucket: bucket, stream: stream, known: known})
+}
+
+// AcquireForNode is Acquire, except that it leaves the lease to a command. Nodes exclude each other by a lease of the cluster.
+func AcquireForNode(ctx context.Context, bucket objstore.Bucket, stream string, known ...forget.Request) (*Lease, error) {
+	if err := CheckNoCommand(ctx, bucket, stream); err != nil {
+		return nil, err
+	}
+	return acquire(ctx, &Lease{bucket: bucket, stream: stream, known: known, node: true})
+}
+
+// CheckNoCommand returns ErrLeaseLost if a command holds the lease.
+func CheckNoCommand(ctx context.Context, bucket objstore.Bucket, stream string) error {
+	s, err := readLease(ctx, bucket, stream)
+	if !s.Node && time.Now().Before(s.Until) {
+		return ErrLeaseLost
+	}
+	return err
+}
+
+func acquire(ctx context.Context, l *Lease) (*Lease, error) {
+	l.holder = rand.Text()
 	if err := l.store(ctx); err != nil {
 		return nil, errors.Join(err, l.Release(ctx))
 	}
@@ -75,7 +98,7 @@ func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, known .
 
 func (l *Lease) store(ctx context.Context) error {
 	l.renewed = time.Now().UTC().Round(0)
-	body, err := json.Marshal(storedLease{1, l.holder, l.renewed.Add(leaseTime)})
+	body, err := json.Marshal(storedLease{1, l.holder, l.renewed.Add(leaseTime), l.node})
 	if err == nil {
 		err = l.bucket.Replace(ctx, leaseKey(l.stream), append(body, '\n'))
 	}

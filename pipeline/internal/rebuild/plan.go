@@ -63,7 +63,23 @@ func (j *Job) plan(ctx context.Context) ([]plan, error) {
 // inRaw returns the offsets that raw has. It is called after the sink was read, which is never ahead.
 func (j *Job) inRaw(ctx context.Context, p record.Partition) (record.Span, error) {
 	head, err := j.Raw.Head(ctx, p)
-	return record.Span{From: head.Genesis, To: head.Next}, err
+	return record.Span{From: max(head.Genesis, j.Expected[p]), To: head.Next}, err
+}
+
+// required returns the wanted offsets whose rows must not stay as they are.
+func (j *Job) required(p record.Partition) record.SpanSet {
+	if j.OnlyRepairs && len(j.found.Changes) == 0 {
+		return j.wanted(p).Difference(record.NewSpanSet(record.Span{To: j.Expected[p]}))
+	}
+	return j.wanted(p)
+}
+
+// outside says why the offsets of a partition other than these cannot be written.
+func (j *Job) outside(p record.Partition, inRaw fmt.Stringer) string {
+	if j.Expected[p] > 0 {
+		return fmt.Sprintf("offsets that are older than expect_rows_for, which leaves %v", inRaw)
+	}
+	return fmt.Sprintf("offsets that are no longer in raw, which has %v", inRaw)
 }
 
 func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.Partition) (plan, error) {
@@ -79,16 +95,17 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	if out.empty, err = j.Table.Empty(ctx, p); err != nil {
 		return plan{}, err
 	}
-	raw, err := j.inRaw(ctx, p)
+	head, err := j.Raw.Head(ctx, p)
 	if err != nil {
 		return plan{}, err
 	}
+	raw := record.Span{From: max(head.Genesis, startOfFile(files, j.Expected[p])), To: head.Next}
 	ledger, err := restore.Load(ctx, j.Raw, p)
 	if err != nil {
 		return plan{}, err
 	}
 	out.hidden, out.orphaned = ledger.Hidden(j.Name), ledger.Orphaned(j.Name)
-	wanted, expired := withOverlaps(j.wanted(p), files), 0
+	wanted, expired := withOverlaps(j.required(p), files), 0
 	for _, f := range files {
 		if f.Intersect(raw) == f {
 			out.spans = append(out.spans, f)
@@ -97,7 +114,7 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 		}
 	}
 	if expired > 0 {
-		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p, plural.Phrase(expired, "file has", "files have"), raw))
+		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s %s", p, plural.Phrase(expired, "file has", "files have"), j.outside(p, raw)))
 	}
 	if out.foreign && wanted.Len() > 0 {
 		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s written by another program, such as %q", p, plural.Phrase(len(foreign), "file was", "files were"), foreign[0]))
@@ -117,6 +134,11 @@ func overlapping(files []record.Span) (runs []record.Span) {
 		}
 	}
 	return runs
+}
+
+// startOfFile moves an offset back to the start of the files that have it.
+func startOfFile(files []record.Span, offset int64) int64 {
+	return withOverlaps(record.NewSpanSet(only(offset)), files).Spans()[0].From
 }
 
 // withOverlaps widens offsets to whole runs of overlapping files, between which rows can move.
@@ -186,7 +208,7 @@ func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
 		return plan{}, err
 	}
 	fromRaw := covered.Within(raw).Difference(ledger.Unrelated(j.Name)).Difference(doubtful)
-	wanted := j.wanted(p)
+	wanted := j.required(p)
 	out := plan{partition: p, first: raw.From, hidden: ledger.Hidden(j.Name), spans: fromRaw.Intersection(wanted).Spans(),
 		inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw).Intersection(wanted),
 		lost: noted.Within(raw).Difference(covered)}
@@ -207,14 +229,14 @@ func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
 	rows, err := j.countAll(ctx, expired)
 	for i, p := range plans {
 		if n := rows[p.partition]; n > 0 {
-			plans[i].obstacles = []string{p.expiredText(plural.Phrase(n, "row has", "rows have"))}
+			plans[i].obstacles = []string{j.expiredText(p, plural.Phrase(n, "row has", "rows have"))}
 		}
 	}
 	return err
 }
 
-func (p plan) expiredText(rowsHave string) string {
-	return fmt.Sprintf("%v: %s offsets that are no longer in raw, which has %v", p.partition, rowsHave, p.inRaw)
+func (j *Job) expiredText(p plan, rowsHave string) string {
+	return fmt.Sprintf("%v: %s %s", p.partition, rowsHave, j.outside(p.partition, p.inRaw))
 }
 
 func (j *Job) countAll(ctx context.Context, offsets Offsets) (map[record.Partition]int64, error) {

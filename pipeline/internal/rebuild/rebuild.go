@@ -41,7 +41,13 @@ type Job struct {
 	Partitions []record.Partition // all partitions of Topic
 	Spans      Offsets            // nil for all offsets
 	Goal       ability.Goal
-	Token      string // identifies all that determines the rows; without one, a job always starts over
+	Through    map[record.Partition]int64 // a replacement also gets the offsets before these that the sink has never written
+	Token      string                     // identifies all that determines the rows; without one, a job always starts over
+
+	// Expected has the first offset of each partition that expect_rows_for includes. Earlier rows are treated like those
+	// that raw no longer has, except that they are no obstacle if OnlyRepairs is set.
+	Expected    map[record.Partition]int64
+	OnlyRepairs bool
 
 	// Partial accepts that some rows are not rebuilt, and drops their misfit counts.
 	Partial bool

@@ -51,6 +51,7 @@ func (r *run) planStage(ctx context.Context, p record.Partition) (_ plan, loaded
 		return plan{}, 0, err
 	}
 	written.Union(r.found.Covered[p])
+	written.Add(record.Span{To: r.Through[p]})
 	if live, err := r.Sink.Coverage(ctx, p); err == nil { // otherwise no node can write the table either
 		written.Union(live)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -232,7 +233,7 @@ func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err
 		if noter := ability.OfWriter(t.open).RejectNoter; noter != nil { // now, while their records are valid
 			noter.NoteRejects(s.Rejects)
 		}
-		if s.Rows.Span.From == w.first && t.Sink.Traits().Ordered { // its coverage starts at 0
+		if s.Rows.Span.From == w.first && (t.Sink.Traits().Ordered || t.Goal.Migration != nil) { // its coverage starts at 0
 			rows := *s.Rows
 			rows.Span.From, s.Rows = 0, &rows
 		}
@@ -321,7 +322,7 @@ func (t *transactions) commitNew(ctx context.Context) error {
 	report := func(ctx context.Context, refused []sinks.Reject) error {
 		t.reject(refused)
 		for _, s := range t.shares {
-			if rows := hadRows(s); rows.Len() > 0 && t.staged != nil && !t.AllowRejects {
+			if rows := hadRows(s); rows.Len() > 0 && t.staged != nil && !t.AllowRejects && !t.expects(s) {
 				stop = kept(fmt.Sprintf("%v: %s", s.p, s.nowRejected(rows)))
 				return stop
 			}
@@ -343,6 +344,11 @@ func (t *transactions) commitNew(ctx context.Context) error {
 		t.result.Removed += hadRows(s).Len()
 	}
 	return nil
+}
+
+// expects reports whether the latest rejects of a migration are all by the user's own rules.
+func (t *transactions) expects(s share) bool {
+	return t.Goal.Migration != nil && !slices.ContainsFunc(s.entries, func(e rejects.Entry) bool { return e.Reason != sinks.ReasonQuality })
 }
 
 // settleRejects logs the rejects of a committed transaction. Rows that these records already have are removed

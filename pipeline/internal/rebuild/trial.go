@@ -13,8 +13,8 @@ import (
 
 // Limits of the sample of one topic.
 const (
-	trialOffsets = 500    // at each end of a partition
-	trialValues  = 10_000 // no further partition is read after these
+	trialOffsets = 250  // at each end of a partition
+	trialValues  = 1000 // no further partition is read after these
 )
 
 // TryType decodes a sample of a topic with a new type for one of its columns. If most of the values that the

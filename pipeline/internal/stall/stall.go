@@ -19,6 +19,7 @@ const (
 type Sample struct {
 	Records int64 // stored in raw
 	Pending int64 // offsets that the sinks lack
+	Working bool  // a table is being migrated, which neither count shows
 
 	Blocked string // what needs an operator
 	Waiting string // an outage, or what else the stream waits for
@@ -40,6 +41,9 @@ func (w *Watch) Check(s Sample, now time.Time) error {
 		w.began, w.moved = now, now
 	}
 	if s.Records != w.last.Records || s.Pending != w.last.Pending {
+		w.moved = now
+	}
+	if s.Working && w.last.Working && s.Blocked == "" {
 		w.moved = now
 	}
 	w.last = s

@@ -122,7 +122,7 @@ func (r Routing) NewRouter(b *sinks.Batch, refuse func(topic string) string) (_ 
 			return b.Values.Column(i)
 		}
 		err = Failure(sinks.Blocked, nil, "the rows at %v of %v have no column %q, which %s names; declare the field and select it. "+
-			"If these rows are from an earlier query, remove the option until they are sent, or give the sink a new name", b.Span, b.Partition, name, option)
+			"If these rows are from an earlier query, remove the option until they are sent", b.Span, b.Partition, name, option)
 		return nil
 	}
 	router := &Router{Routing: r, template: r.Template(b.Partition.Topic), refuse: refuse, names: map[string]string{}}

@@ -136,7 +136,7 @@ const ShortenedDetail = "the key has a time with digits beyond microseconds, whi
 // ShortenedAdvice says what to change if the values of a key column have lost digits.
 func ShortenedAdvice(name string) string {
 	return "key column " + name + " has times with digits beyond microseconds, and cutting them could merge rows; if that is intended, set allow_merges: true; " +
-		"otherwise set decode.value.nanoseconds: extra, and run `twgd columns retype -c FILE --stream STREAM --column " + name + " --type text`"
+		"otherwise set decode.value.nanoseconds: extra, and run `twgd columns retype -c FILE --column " + name + " --type text`"
 }
 
 // RefusesShortened reports whether a key that has lost digits blocks its topic. The record's own key loses them

@@ -38,6 +38,12 @@ func (v Version) With(r *record.Record) Version {
 	return v
 }
 
+// At returns the version with another offset.
+func (v Version) At(offset int64) Version {
+	binary.BigEndian.PutUint64(v[versionOffset:], uint64(offset))
+	return v
+}
+
 // Offset returns that of the record.
 func (v *Version) Offset() int64 { return int64(binary.BigEndian.Uint64(v[versionOffset:])) }
 

@@ -103,10 +103,12 @@ func (s *Sink) periodFiles(ctx context.Context, p record.Partition) (files, othe
 	if err == nil && len(files) == 0 {
 		_, err = s.checkFormat(ctx)
 	}
-	slices.SortStableFunc(files, func(a, b Entry) int {
-		return cmp.Or(cmp.Compare(a.Span.From, b.Span.From), cmp.Compare(a.Span.To, b.Span.To))
-	})
+	slices.SortStableFunc(files, bySpan)
 	return files, others, err
+}
+
+func bySpan(a, b Entry) int {
+	return cmp.Or(cmp.Compare(a.Span.From, b.Span.From), cmp.Compare(a.Span.To, b.Span.To))
 }
 
 // periodCoverage returns the ranges that have all of their files. Of other ranges it returns only the

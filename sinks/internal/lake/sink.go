@@ -13,6 +13,7 @@ import (
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -77,6 +78,8 @@ type Sink struct {
 	// conversion is nil unless this process converts the folder. It has the files of each range, in any form.
 	conversion map[record.Partition]map[record.Span][]Entry
 
+	listing atomic.Pointer[listing] // see Examine
+
 	mu     sync.Mutex
 	probed bool
 
@@ -98,6 +101,7 @@ type Store interface {
 	sinks.FileRewriter
 	ability.Repairer
 	ability.Converter
+	ability.Examiner
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory
@@ -303,6 +307,9 @@ func parseSpan(name, extension string) (record.Span, bool) {
 // Files lists the files of p, ordered by first offset. others are files of the format with names of another
 // form.
 func (s *Sink) Files(ctx context.Context, p record.Partition) (files, others []Entry, err error) {
+	if files, others, ok := s.listedFiles(p); ok {
+		return files, others, nil
+	}
 	if s.by != 0 {
 		return s.periodFiles(ctx, p)
 	}

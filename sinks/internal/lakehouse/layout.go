@@ -50,6 +50,9 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	if rekeyed {
 		l.required = append(l.required, "its rows have another key")
 	}
+	if r.goal.Migration != nil {
+		l.required = append(l.required, "its source has changed")
+	}
 	if rekeyed || !encoder.Latest {
 		l.Key = ""
 	}
@@ -78,6 +81,9 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 		l.optional = append(l.optional, repartitioned)
 	}
 	target, unfit := r.extend(have.WithColumns(kept, l.Reserved), shapes)
+	if unfit == nil {
+		unfit = r.checkMigrated(target)
+	}
 	switch {
 	case unfit != nil:
 		l.unfit = unfit
@@ -107,8 +113,7 @@ func (r *repair) shapes(l *Layout) (shapes []*column.Shape) {
 			continue
 		}
 		if r.shared.Keeper != nil {
-			fields := slices.DeleteFunc(slices.Clone(shape.Fields), func(f column.Field) bool { return f.ID >= column.FirstAddedID })
-			shape = &column.Shape{Version: shape.Version, Fields: append(fields, tablesink.StateFields()...)}
+			shape = withState(shape)
 		}
 		shapes = append(shapes, shape)
 	}
@@ -134,7 +139,7 @@ func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedFiel
 	case !removes || fresh.Has(name) || ofKey && l.Key != "" || l.Partial && !tablesink.ShowsForm(c.Name):
 		return true, nil
 	}
-	removable, err := r.survey.Removable(ctx, c)
+	removable, err := r.survey.Removable(ctx, c, isObsolete(r.goal.Migration, have, c))
 	if removable && !implied {
 		l.managed[c.ID], l.optional = true, append(l.optional, "column "+c.Name+" is removed")
 	}

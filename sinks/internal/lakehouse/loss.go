@@ -87,6 +87,21 @@ func (r *repair) unreadableLosses(in reach) (losses []string) {
 	return losses
 }
 
+// copiedLosses describes the lost files inside the reach whose rows may have had values from outside it.
+func (r *repair) copiedLosses(ctx context.Context, in reach) ([]string, error) {
+	if in.copied == nil || len(r.lost) == 0 {
+		return nil, nil
+	}
+	lineage, _ := r.survey.Columns.Column(datafile.Unchanged)
+	complete, err := r.survey.AllNull(ctx, lineage)
+	files := slices.DeleteFunc(slices.Clone(r.survey.Rows.Files), func(f tablesink.File) bool { return !r.isLost(f) || !in.has(f) || complete[f.Location] })
+	if len(files) == 0 || err != nil {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("%s (%s) may have had unchanged values from records older than raw, which would become null",
+		plural.Count(len(files), "unreadable file"), path.Base(files[0].Location))}, nil
+}
+
 func (r *repair) isLost(f tablesink.File) bool {
 	_, found := slices.BinarySearch(r.lost, f.Location)
 	return found

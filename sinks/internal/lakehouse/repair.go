@@ -28,6 +28,7 @@ type repair struct {
 	layout         Layout
 	lost, lostKeys []string // data files, in ascending order
 	foreignDelete  string
+	swapping       []Place // replacements that may have committed only their deleted keys
 }
 
 // repairs returns one for each table of a goal. They have read nothing yet.
@@ -62,6 +63,9 @@ func (r *repair) examine(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.findLost(ctx, false); err != nil {
+		return err
+	}
+	if err := r.findSwapping(ctx); err != nil {
 		return err
 	}
 	commit, err := r.survey.ForeignDelete(ctx)
@@ -123,6 +127,9 @@ func (r *repair) damage() []string {
 	for _, text := range cmp.Or(r.survey.Keys, &Survey{}).Damage {
 		all = append(all, "in the table of deleted keys, "+text)
 	}
+	if len(r.swapping) > 0 {
+		all = append(all, "a replacement was interrupted, so the deleted keys may not match the rows")
+	}
 	if r.foreignDelete != "" {
 		all = append(all, "another program has deleted rows in "+r.foreignDelete)
 	}
@@ -164,7 +171,11 @@ func (r *repair) losses(ctx context.Context, replace bool) ([]string, error) {
 	if replace && err == nil {
 		readable, err = r.readableLosses(ctx, in, true)
 	}
-	return append(readable.texts(), r.unreadableLosses(in)...), err
+	if err != nil {
+		return nil, err
+	}
+	copied, err := r.copiedLosses(ctx, in)
+	return slices.Concat(readable.texts(), r.unreadableLosses(in), copied), err
 }
 
 // checkLosses fails if there are losses that the goal does not allow.
@@ -312,6 +323,11 @@ func (r *repair) mend(ctx context.Context) error {
 	}
 	if keys := r.survey.Keys; keys != nil && len(r.lostKeys)+len(keys.Damage) > 0 {
 		if err := keys.Mend(ctx, r.lostKeys, false); err != nil {
+			return err
+		}
+	}
+	for _, p := range r.swapping { // the rewrite adds the missing keys
+		if err := r.discard(ctx, p); err != nil {
 			return err
 		}
 	}

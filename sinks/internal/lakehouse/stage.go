@@ -115,15 +115,29 @@ func (r *replacement) start(ctx context.Context, id string) error {
 	return err
 }
 
-func (r *replacement) dir() string { return r.goal.ScratchPrefix + digest(r.table.Name()) + "/" }
+func (r *repair) dir() string { return r.goal.ScratchPrefix + digest(r.table.Name()) + "/" }
 
-func (r *replacement) placeOf(tag string) Place {
+func (r *repair) placeOf(tag string) Place {
 	return Place{r.goal.Scratch, r.dir() + tag + "/", tag}
 }
 
 func (p Place) has(ctx context.Context, key string) (bool, error) {
 	found, err := p.Bucket.List(ctx, p.Dir+key, "", 1)
 	return len(found) > 0, err
+}
+
+// findSwapping sets r.swapping.
+func (r *repair) findSwapping(ctx context.Context) error {
+	if r.shared.Keeper == nil {
+		return nil
+	}
+	stored, err := r.goal.Scratch.List(ctx, r.dir(), "", 0)
+	for _, e := range stored {
+		if tag, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, r.dir()), "/"+swappingKey); ok {
+			r.swapping = append(r.swapping, r.placeOf(tag))
+		}
+	}
+	return err
 }
 
 // intact reports whether the replacement was begun, and has all its files. Other programs take those for orphans.
@@ -144,7 +158,7 @@ func (r *replacement) intact(ctx context.Context) (bool, error) {
 }
 
 // discard deletes a replacement, and its data files unless the table may have them.
-func (r *replacement) discard(ctx context.Context, p Place) error {
+func (r *repair) discard(ctx context.Context, p Place) error {
 	swapping, err := p.has(ctx, swappingKey)
 	if !swapping && err == nil {
 		err = r.table.DeleteStaged(ctx, func(location string) bool { return strings.Contains(location, p.Tag) })

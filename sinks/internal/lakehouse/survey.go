@@ -40,6 +40,8 @@ type Survey struct {
 	Ruined   bool     // only a replacement can repair that, and the coverage may be incomplete
 	Unlisted bool     // the table has had files that Rows lacks
 	Shared   bool     // with Unlisted: other programs have committed to it
+
+	trustsListing bool // however few files there are
 }
 
 // Surveyed has the operations on the version that a Survey describes.
@@ -47,7 +49,10 @@ type Surveyed interface {
 	// List returns the files in the table's data folder. Only the last part of their keys is used.
 	List(context.Context) ([]objstore.Entry, error)
 	// Removable reports whether twgd has added a column that does not predate it, and may remove it.
-	Removable(context.Context, iceberg.NestedField) (bool, error)
+	// ofSource says that the source's table has had the column.
+	Removable(ctx context.Context, c iceberg.NestedField, ofSource bool) (bool, error)
+	// AllNull returns the locations of the data files whose statistics show that a column has only nulls.
+	AllNull(context.Context, iceberg.NestedField) (map[string]bool, error)
 	// ForeignDelete names the latest commit since the last Mend or Swap in which another program has deleted
 	// rows. It returns "" if the table's history shows none.
 	ForeignDelete(context.Context) (string, error)
@@ -77,7 +82,7 @@ const maxProbed = 1000
 // If rewritten is not nil, it also decodes what a rewrite of those rows in place would read.
 func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string, _ error) {
 	sizes, verify := map[string]int64{}, rewritten != nil
-	if len(v.Rows.Files) > maxProbed && !verify {
+	if (v.trustsListing || len(v.Rows.Files) > maxProbed) && !verify {
 		listed, err := v.List(ctx)
 		if err != nil && !errors.Is(err, objstore.ErrPermission) {
 			return nil, err

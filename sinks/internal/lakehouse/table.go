@@ -31,6 +31,8 @@ type Table interface {
 	Survey(context.Context) (*Survey, error)
 	// Create creates the table if it does not exist.
 	Create(context.Context) error
+	// Evolve creates the table if necessary, and gives it the columns for a file.
+	Evolve(context.Context, *tablesink.Encoded) error
 	// StageAt turns an unused table of Shared.Twin into the replacement at a place.
 	StageAt(Place)
 	// Swap gives the table the definition, rows and coverage of a replacement in one commit, after its deleted keys.

@@ -43,6 +43,8 @@ type Table struct {
 	Fields []column.Field
 	Raw    record.Span // of each partition
 	t      *testing.T
+
+	omitsFrom int64 // if not 0, the records from this offset on leave email unchanged
 }
 
 func partition(topic string) record.Partition {
@@ -89,7 +91,11 @@ func valueOf(f column.Field, n int64) any {
 }
 
 func (x *Table) batch(p record.Partition, s record.Span) *sinks.Batch {
-	b := &sinks.Batch{Partition: p, Span: s, Values: column.NewBatch(&column.Shape{Fields: slices.Clone(x.Fields)})}
+	fields, omits := slices.Clone(x.Fields), x.omitsFrom > 0 && s.From >= x.omitsFrom
+	if omits {
+		fields = append(fields, column.Field{ID: column.FirstAddedID + 1, Name: column.Unchanged, Type: column.ListOf(column.Type{Kind: column.Text})})
+	}
+	b := &sinks.Batch{Partition: p, Span: s, Values: column.NewBatch(&column.Shape{Fields: fields})}
 	for n := max(s.From, x.Raw.From); n < s.To; n++ {
 		b.Records = append(b.Records, record.Record{Offset: n, Timestamp: 1_700_000_000_000 + n, Value: []byte("value")})
 		for i, f := range x.Fields {
@@ -101,6 +107,11 @@ func (x *Table) batch(p record.Partition, s record.Span) *sinks.Batch {
 			case string:
 				b.Values.Column(i).AppendBytes([]byte(v))
 			}
+		}
+		if omits {
+			unchanged := b.Values.Column(len(x.Fields))
+			unchanged.Child(0).AppendBytes([]byte("email"))
+			unchanged.End()
 		}
 		b.Values.EndRows(1)
 	}

@@ -25,7 +25,7 @@ func Run(t *testing.T, start func(*testing.T) Fixture) {
 			scenario(x)
 		})
 	}
-	for name, scenario := range map[string]func(*Table){"Forms": forms, "OtherStream": otherStream, "TablePerTopic": tablePerTopic} {
+	for name, scenario := range map[string]func(*Table){"Forms": forms, "OtherStream": otherStream, "TablePerTopic": tablePerTopic, "LostUnchangedValues": lostUnchangedValues} {
 		t.Run(name, func(t *testing.T) { scenario(New(t, start(t))) })
 	}
 }
@@ -37,7 +37,7 @@ func edits(x *Table) {
 	}
 	x.Retype(column.Float64)
 	x.Rebuild(0, "qty changes from long to double")
-	x.Goal.Whole, x.Fields[3].Name, x.PartitionBy = true, "note", []string{"qty", "day(__kafka_timestamp)"}
+	x.Goal.Whole, x.Fields[3].Name, x.PartitionBy = true, "note", []string{"region", "day(__kafka_timestamp)"}
 	x.Retype(column.Int64)
 	x.must(x.stage("a", 6).Swap(x.t.Context()))
 	x.Retype(column.Text)
@@ -122,6 +122,36 @@ func rowsOlderThanRaw(x *Table) {
 	x.fails(x.stage("a", 9).Swap(x.t.Context()), "--allow-loss")
 	x.Goal.AllowLoss = true
 	x.Rebuild(6, "long to string", "3 rows are older than raw")
+}
+
+func lostUnchangedValues(x *Table) {
+	x.Key, x.omitsFrom = []string{"id"}, 6
+	x.Load(6)
+	older := x.Files("*.parquet")
+	x.Load(9)
+	x.Raw.From = 6
+	for _, path := range x.containing("*.parquet", "email-") {
+		if !slices.Contains(older, path) {
+			x.must(os.Remove(path))
+		}
+	}
+	x.Inspect("missing or corrupt", "unchanged values from records older than raw")
+	x.fails(ability.Of(x.Sink(x.Options)).Repairer.Mend(x.t.Context(), x.goal()), "--allow-loss")
+}
+
+// InterruptSwap checks that a rebuild completes a swap that has committed only the deleted keys, also if retention has
+// ruled out a replacement since. failSecond makes the commit of the rows fail once.
+func (x *Table) InterruptSwap(failSecond func()) {
+	x.Key = []string{"email"}
+	x.Load(6)
+	for _, first := range []int64{0, 3} {
+		s := x.stage("a", x.Raw.To)
+		failSecond()
+		x.fails(s.Swap(x.t.Context()), "")
+		x.Load(x.Raw.To + 3)
+		x.Raw.From = first
+		x.Rebuild(0, "deleted keys may not match")
+	}
 }
 
 func (x *Table) fails(err error, text string) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -258,7 +259,8 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		}
 		return k, false
 	case truncate:
-		a.truncates.Add(a.batch.Partition.Topic, *version)
+		from, _ := tablecopy.KeepsFrom(a.batch.Partition, &a.batch.Records[i])
+		a.truncates.Add(a.batch.Partition.Topic, version.At(from))
 		a.deletes++
 		return k, false
 	case keyed || !tombstone: // which only repeats the key of a delete

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
@@ -20,12 +22,12 @@ import (
 func (prog *Program) auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "audit -c FILE", Short: "Check that every record is accounted for",
-		Long: "Compare the source, raw, each sink's coverage and the reject log, for every partition. With --values, also\n" +
-			"compare every stored value with raw. With --end-to-end, also read the source again and compare its records with raw.\n" +
+		Long: "Compare the source, raw, each sink's coverage and the reject log, for every partition, and look for missing files and emptied tables.\n" +
+			"With --values, also compare every stored value with raw. With --end-to-end, also read the source again and compare its records with raw.\n" +
 			"An audit changes no records, and works with or without a running node.\n\n" +
 			"Exit codes:\n  0  all checks passed\n  3  records are missing or values differ\n  4  raw is corrupt\n" +
 			"  6  incomplete: no findings, but some checks could not run",
-		Example: "  twgd audit -c twgd.yaml\n  twgd audit -c twgd.yaml --stream orders --rows -o json\n  twgd audit -c twgd.yaml --values --sample 1%\n  twgd audit -c twgd.yaml --end-to-end",
+		Example: "  twgd audit -c twgd.yaml\n  twgd audit -c twgd.yaml --stream orders --rows -o json\n  twgd audit -c twgd.yaml --since last\n  twgd audit -c twgd.yaml --values --sample 1%\n  twgd audit -c twgd.yaml --end-to-end",
 		Args:    usage(cobra.NoArgs),
 	}
 	file, stream := configFlag(cmd), streamFlag(cmd)
@@ -34,7 +36,7 @@ func (prog *Program) auditCommand() *cobra.Command {
 	f.BoolVar(&o.Rows, "rows", false, "count the rows in the sinks instead of trusting their coverage; reads all of raw")
 	f.BoolVar(&o.Full, "full", false, "read all of raw, including segments verified by a previous audit")
 	f.BoolVar(&o.Rules.AcceptGaps, "accept-gaps", false, "do not fail on gaps recorded in raw")
-	f.BoolVar(&o.Rules.Strict, "strict", false, "fail if any record is rejected, a query is blocked or names a field that never arrived or, with --values, a replica has merged rows, or any value missed its column or was dropped")
+	f.BoolVar(&o.Rules.Strict, "strict", false, "fail if any record is rejected or long unread, a sink has foreign rows, a source file is ignored, a query is blocked or names a field that never arrived or, with --values, a replica has merged rows, or any value missed its column or was dropped")
 	f.BoolVar(&o.SkipSource, "skip-source", false, "compare only raw and the sinks, without connecting to the source")
 	f.StringArrayVar(&o.SkipSinks, "skip-sink", nil, "do not audit the sink with this `NAME`; may be repeated")
 	f.BoolVar(&o.Values, "values", false, "decode raw and compare it with the values stored in each sink")
@@ -44,7 +46,14 @@ func (prog *Program) auditCommand() *cobra.Command {
 		o.Sample, err = audit.ParseSample(text)
 		return err
 	})
+	f.Func("since", "compare only the values stored since `WHEN`: a duration such as 24h, a date, a time, or last for those that no audit has verified; implies --values", func(text string) (err error) {
+		o.Since, o.Incremental, err = parseSince(text)
+		return err
+	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if f.Changed("since") && (o.Rows || o.Full || f.Changed("sample")) {
+			return exit.With(exit.Usage, errors.New("--since selects what is compared, so it cannot be combined with --rows, --full or --sample"))
+		}
 		if o.EndToEnd && o.SkipSource {
 			return exit.With(exit.Usage, errors.New("--end-to-end reads the source, so it cannot be combined with --skip-source"))
 		}
@@ -86,6 +95,19 @@ func (prog *Program) auditCommand() *cobra.Command {
 		return withSkipped(cmd, cfg, err)
 	}
 	return cmd
+}
+
+func parseSince(text string) (since time.Time, incremental bool, _ error) {
+	if text == "last" {
+		return since, true, nil
+	}
+	if age, err := config.ParseDuration(text); err == nil && age > 0 {
+		return time.Now().Add(-time.Duration(age)), false, nil
+	}
+	if at, err := period.ParseTime("--since", text); err == nil && !at.IsZero() && at.Before(time.Now()) {
+		return at, false, nil
+	}
+	return since, false, errors.New("expected last, a duration such as 24h, or a past date or time such as 2026-01-31 or 2026-01-31T12:00:00Z")
 }
 
 // concludeAll is conclude, but the first stream that could not be audited decides the exit code.
@@ -140,18 +162,13 @@ func auditStream(ctx context.Context, s *pipeline.Config, o audit.Options) (_ au
 	if s.Sole() && (o.SkipSource || slices.Contains(o.SkipSinks, s.Sinks[0].Name)) {
 		return audit.Report{}, exit.With(exit.Usage, errors.New("without raw, the source and the sink are all there is to compare; neither can be skipped"))
 	}
+	if s.Sole() && !o.Since.IsZero() {
+		return audit.Report{}, exit.With(exit.Usage, errors.New("without raw, nothing tells when a record was stored; use --since last"))
+	}
 	r, err := pipeline.OpenRaw(ctx, s)
 	if err != nil {
 		return audit.Report{}, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	began := time.Now()
-	found, err := r.Audit(ctx, o)
-	if err != nil {
-		return found, err
-	}
-	if err := r.StoreFindings(ctx, &o, &found, began); err != nil {
-		found.Notes = append(found.Notes, "the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw: "+inOneLine(err))
-	}
-	return found, nil
+	return r.Verify(ctx, o)
 }

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"net"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -11,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/test/servers"
 )
 
 // TestBrokerUpgradeGivesTopicIDs: the brokers give an existing topic an id while the node is
@@ -18,18 +17,19 @@ import (
 func TestBrokerUpgradeGivesTopicIDs(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
-	l := newLab(t, kfake.DataDir(data), kfake.ClusterID("lab"), kfake.MaxVersions(kversion.V2_7_0()))
+	ports, release, err := servers.Ports(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(release)
+	l := newLab(t, kfake.DataDir(data), kfake.ClusterID("lab"), kfake.Ports(ports...), kfake.MaxVersions(kversion.V2_7_0()))
 	file := l.config("one", "", "")
 	l.produce("0", "1", "2")
 	stop := l.start(file)
 	l.covered(3)
 	stop()
-	_, port, err := net.SplitHostPort(l.broker.ListenAddrs()[0])
-	l.must(err)
-	n, err := strconv.Atoi(port)
-	l.must(err)
 	l.broker.Close()
-	broker, err := kfake.NewCluster(kfake.DataDir(data), kfake.ClusterID("lab"), kfake.Ports(n), kfake.MaxVersions(kversion.V3_9_0()))
+	broker, err := kfake.NewCluster(kfake.DataDir(data), kfake.ClusterID("lab"), kfake.Ports(ports...), kfake.MaxVersions(kversion.V3_9_0()))
 	l.must(err)
 	defer broker.Close()
 	l.produce("3", "4")

@@ -85,9 +85,9 @@ func (prog *Program) Main() {
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides
 		cmd.SetOut(termtext.NewWriter(os.Stdout))
 	}
-	err := cmd.ExecuteContext(ctx)
+	cmd, err := cmd.ExecuteContextC(ctx)
 	stop()
-	os.Exit(report(os.Stderr, err))
+	os.Exit(report(withHints(cmd, os.Stderr), err))
 }
 
 // untilSignal returns a context that ends at the first SIGTERM or SIGINT. The second one ends the

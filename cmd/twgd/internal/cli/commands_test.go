@@ -496,7 +496,7 @@ func rawForgets(t *testing.T, raw string) {
 		n++
 		return len(chain().Segments) >= 3
 	})
-	l.within(10*time.Second, "raw is held back", func() bool {
+	l.until("raw is held back", func() bool {
 		_, body := l.get("/metrics")
 		return regexp.MustCompile(`twg_raw_held_back_bytes\{stream="orders"\} [1-9]`).MatchString(body)
 	})
@@ -508,7 +508,7 @@ func rawForgets(t *testing.T, raw string) {
 		st := l.status()
 		return int64(st.Sinks[0].Covered)+st.Partitions[0].Genesis == n
 	})
-	l.within(20*time.Second, "old records are deleted", func() bool { return chain().Genesis > 0 })
+	l.until("old records are deleted", func() bool { return chain().Genesis > 0 })
 	stop()
 	l.wants(exit.Done, []string{"every offset is accounted for"}, "audit", "-c", file, "--rows")
 	l.wants(exit.Done, []string{"1 partition is intact"}, "raw", "verify", "-c", file)
@@ -530,13 +530,13 @@ func TestRawForgetsWhatASinkLacks(t *testing.T) {
 	lake := filepath.Join(l.dir, "lake")
 	l.must(os.WriteFile(lake, nil, 0o644)) // the sink fails
 	stop := l.start(file)
-	l.within(30*time.Second, "records are deleted that no sink has", func() bool {
+	l.until("records are deleted that no sink has", func() bool {
 		l.produce("old")
 		return chain().Genesis > 0
 	})
 	l.must(os.Remove(lake))
-	l.within(time.Minute, "the sink writes again, although more is deleted meanwhile", func() bool { l.produce("new"); return len(l.parquet()) > 1 })
-	l.within(time.Minute, "the sink has all that is left", func() bool { k := l.status().Sinks[0]; return k.State == "live" && k.Behind == 0 })
+	l.until("the sink writes again, although more is deleted meanwhile", func() bool { l.produce("new"); return len(l.parquet()) > 1 })
+	l.until("the sink has all that is left", func() bool { k := l.status().Sinks[0]; return k.State == "live" && k.Behind == 0 })
 	stop()
 	l.wants(exit.Audit, []string{"expired: sink lake will never receive "}, "audit", "-c", file, "--rows")
 	l.wants(exit.Done, []string{"which is accepted"}, "audit", "-c", file, "--rows", "--accept-gaps")
@@ -552,7 +552,7 @@ func TestSinkDeletesOldFiles(t *testing.T) {
 	stop := l.start(file)
 	l.produce("1", "2")
 	l.covered(2)
-	l.within(20*time.Second, "old files are deleted", func() bool { return len(l.parquet()) == 0 })
+	l.until("old files are deleted", func() bool { return len(l.parquet()) == 0 })
 	l.wants(exit.Done, []string{"nothing to replay"}, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "2")
 	stop()
 	l.wants(exit.Done, []string{"every offset is accounted for", "deleted 2"}, "audit", "-c", file, "--rows")

@@ -15,8 +15,9 @@ import (
 
 func (prog *Program) configFromConnect() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "from-connect FILE", Short: "Convert the configuration of a Kafka Connect sink connector",
-		Long: "Converts a JDBC, S3 or Iceberg sink connector. FILE has its properties, or JSON as Connect's REST API takes or returns it;\n" +
+		Use: "from-connect FILE", Short: "Convert the configuration of a Kafka Connect connector",
+		Long: "Converts a JDBC, S3 or Iceberg sink connector, or Debezium's Postgres source.\n" +
+			"FILE has its properties, or JSON as Connect's REST API takes or returns it;\n" +
 			"- is standard input. Comments at the top of the output list the settings that have no equivalent, and what you must supply.\n" +
 			"Secrets are replaced with environment variables.",
 		Example: "  twgd config from-connect orders-sink.json --worker connect-distributed.properties > twgd.yaml",

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
@@ -129,12 +128,12 @@ func TestColumnsWaitForAnOperator(t *testing.T) {
 	})
 	l.wants(exit.Done, []string{"orders  id      bigint", "orders  sum     double  pending `twgd columns accept`"}, "columns", "show", "-c", file)
 	l.wants(exit.Done, []string{"topic orders: declined column sum (double)"}, "columns", "decline", "-c", file)
-	l.within(time.Minute, "the sink proposes it again", func() bool {
+	l.until("the sink proposes it again", func() bool {
 		got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file)
 		return len(got) == 1 && len(got[0].Proposed) == 1
 	})
 	l.wants(exit.Done, []string{"topic orders: accepted column sum (double)"}, "columns", "accept", "-c", file)
-	l.within(time.Minute, "the sink has all", func() bool { return l.status().Sinks[0].Covered == 3 })
+	l.until("the sink has all", func() bool { return l.status().Sinks[0].Covered == 3 })
 	if got := decode[[]topicColumns](l, exit.Done, "columns", "show", "-c", file); len(got) != 1 || len(got[0].Columns) != 3 || len(got[0].Proposed) != 0 {
 		t.Errorf("the columns are %+v", got)
 	}

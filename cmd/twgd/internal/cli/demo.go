@@ -43,12 +43,16 @@ func (prog *Program) demoCommand() *cobra.Command {
 	f.IntVar(&d.rate, "rate", 1000, "records per second")
 	f.IntVar(&d.repeat, "repeat", 0, "percentage of records to send twice; enables deduplication")
 	f.IntVar(&d.nodes, "nodes", 1, "number of nodes: 1, or 3 to 5 for a cluster with three voters")
+	f.BoolVar(&d.damage, "damage", false, "first delete a Parquet file, and wait until the background audit has found and repaired that")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if d.seconds < 0 || d.rate < 1 || d.rate > 100_000 || d.repeat < 0 || d.repeat > 100 {
 			return exit.With(exit.Usage, fmt.Errorf("--seconds must be at least 0, --rate between 1 and 100000, and --repeat between 0 and 100"))
 		}
 		if d.nodes != 1 && (d.nodes < 3 || d.nodes > 5) {
 			return exit.With(exit.Usage, fmt.Errorf("--nodes %d: use 1, or 3 to 5 for a cluster", d.nodes))
+		}
+		if d.damage && d.nodes != 1 {
+			return exit.With(exit.Usage, errors.New("--damage runs one node; omit --nodes"))
 		}
 		d.out = cmd.ErrOrStderr()
 		if !asJSON(cmd) {
@@ -64,6 +68,7 @@ type demo struct {
 	prog *Program
 
 	seconds, rate, repeat, nodes int
+	damage                       bool
 
 	dir       string
 	temporary bool      // the directory is removed at the end
@@ -172,12 +177,18 @@ func (d *demo) place() (remove func() error, err error) {
 }
 
 // configuration returns the file of a node as a user would write it, without the section cluster.
+// It ends with the sinks, so that users can append one.
 func (d *demo) configuration(id, dataDir, http string) string {
 	var source, shared, more string
 	location := func(name string) string { return string(config.Directory(filepath.Join(d.dir, name))) }
 	if d.nodes > 1 {
 		source, shared = ", session_timeout: 10s", ", shared: true"
 		more = fmt.Sprintf("    quarantine: {to: %q}\n", location("quarantine"))
+	}
+	if d.damage {
+		more += "    audit: {every: 2s, repair: true}\n"
+	} else {
+		more += "    audit: {every: 30s}\n"
 	}
 	if d.repeat > 0 {
 		more += "    contract: {unique: true}\n    dedup: {mode: drop, window: 1m}\n"
@@ -202,10 +213,10 @@ streams:
           from orders, unnest(json_elements(items)) as item
           where state = 'delivered'
         expect: {plausible: revenue < 295}
-    sinks:
+%[10]s    sinks:
       - {name: lake, parquet: {to: %[7]q%[8]s, rows: typed, roll: {age: 3s}}}
       - {name: sales, from: sales, parquet: {to: %[9]q%[8]s, roll: {age: 3s}}}
-`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared, location("sales")) + more
+`, id, dataDir, http, d.broker.ListenAddrs()[0], source, location("raw"), location("lake"), shared, location("sales"), more)
 }
 
 // work runs the generator until ctx ends or the time is up, and prints the summary.
@@ -215,10 +226,6 @@ func (d *demo) work(cmd *cobra.Command) error {
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		defer onHangup(cancel)()
 	}
-	if d.seconds > 0 {
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(d.seconds)*time.Second)
-		defer cancel()
-	}
 	var err error
 	if d.orders, err = newOrders(d.broker.ListenAddrs()[0], d.rate, d.repeat); err != nil {
 		return errors.Join(err, d.started.stop())
@@ -226,6 +233,15 @@ func (d *demo) work(cmd *cobra.Command) error {
 	produced := make(chan error, 1)
 	go func() { produced <- d.orders.run(ctx) }()
 	d.introduce()
+	if d.damage {
+		if failure := d.loseFile(ctx); failure != nil && ctx.Err() == nil {
+			cancel()
+			return errors.Join(failure, <-produced, d.started.stop())
+		}
+	}
+	if d.seconds > 0 {
+		defer time.AfterFunc(time.Duration(d.seconds)*time.Second, cancel).Stop()
+	}
 	d.watch(ctx)
 	if err := errors.Join(<-produced, d.catchUp(), d.started.stop()); err != nil {
 		return err

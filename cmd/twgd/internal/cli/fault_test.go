@@ -58,6 +58,7 @@ func TestPanicStopsOnlyItsStream(t *testing.T) {
 		st := l.node.Status().Streams[0]
 		return st.State == "stopped" && strings.Contains(st.Reason, "internal error: no way")
 	})
+	l.until("the other stream reads", func() bool { return l.node.Streams()[1].NotReady() == "" })
 	l.until("all of it has", func() bool {
 		_, body := l.get("/metrics")
 		return strings.Contains(body, `twg_source_held{partition="",stream="bad",topic=""} 1`)
@@ -100,7 +101,7 @@ func TestNodeStopsWithItsLastStream(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "internal error") || !strings.Contains(l.lines.String(), "all streams have stopped") {
 			t.Errorf("the node ended with %v:\n%s", err, l.lines.String())
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(patience):
 		t.Fatal("the node goes on without a stream")
 	}
 	l.start(file)
@@ -125,5 +126,5 @@ func TestASinkWithoutADirectory(t *testing.T) {
 	for _, name := range []string{"lake", "quarantine"} {
 		l.must(os.Remove(filepath.Join(l.dir, name)))
 	}
-	l.within(time.Minute, "the sink has all", func() bool { return l.status().Sinks[0].Covered == 2 })
+	l.until("the sink has all", func() bool { return l.status().Sinks[0].Covered == 2 })
 }

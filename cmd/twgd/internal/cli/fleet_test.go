@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
@@ -100,7 +99,7 @@ func TestFleetScalesFromZero(t *testing.T) {
 	l.until("the gap shows", func() bool { n, shown := l.backlog(ingest); return shown && n > 0 })
 	l.must(os.Remove(lake))
 	worker, stop := l.join(e, "worker", nodeconfig.ModeRecovery)
-	l.within(time.Minute, "the gap is filled", func() bool { // not before the deadline of the other writer: 13 s after the record was stored
+	l.until("the gap is filled", func() bool { // not before the deadline of the other writer: 13 s after the record was stored
 		k := l.status().Sinks[0]
 		return k.Covered == 3 && k.Behind == 0
 	})
@@ -111,7 +110,7 @@ func TestFleetScalesFromZero(t *testing.T) {
 	if p := st.Streams[0].Partitions; len(p) != 1 || p[0].Position >= 0 || p[0].Lag >= 0 || p[0].RawNext != 3 {
 		t.Errorf("%+v", p)
 	}
-	l.within(time.Minute, "nothing is behind", func() bool { n, shown := l.backlog(ingest); return shown && n == 0 })
+	l.until("nothing is behind", func() bool { n, shown := l.backlog(ingest); return shown && n == 0 })
 	if n, shown := l.backlog(worker); shown {
 		t.Errorf("a node that is not elected shows a backlog of %v", n)
 	}
@@ -136,7 +135,7 @@ func TestRecoveryNeedsASharedRaw(t *testing.T) {
 	cfg.Node.Mode = nodeconfig.ModeRecovery
 	n, err := node.New(cfg, node.Options{Log: slog.New(slog.NewTextHandler(l.Output(), nil))})
 	l.must(err)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := n.Run(ctx); report(io.Discard, err) != exit.Refused || !strings.Contains(err.Error(), "needs a shared raw store") {
 		t.Errorf("it ended with %v", err)

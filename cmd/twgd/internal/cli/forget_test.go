@@ -72,7 +72,7 @@ func forgets(t *testing.T, raw string) {
 	l.wants(exit.Done, []string{"orders/0: 4 records"}, "forget", "-c", file, "--keys", keys)
 	l.wants(exit.Done, []string{"orders/0: 5 records", "records of all keys"}, "forget", "-c", file, "--from", "2000-01-01")
 	l.wants(exit.Done, []string{"2 records were removed from raw, and their rows from the sinks: lake 2"}, "forget", "-c", file, "--key", "k0", "--reason", "request 1", "--yes")
-	l.within(20*time.Second, "no file has the data", func() bool { return len(l.holding(personal)) == 0 })
+	l.until("no file has the data", func() bool { return len(l.holding(personal)) == 0 })
 	l.wants(exit.Done, []string{"request 1", "lake 2", "removed everywhere on "}, "forget", "-c", file)
 	if found := l.holding("azA="); len(found) > 0 { // k0 in base64
 		t.Errorf("%q still have the key", found)

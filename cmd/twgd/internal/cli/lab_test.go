@@ -154,16 +154,13 @@ func (l *lab) start(file string) (stop func()) {
 	return stop
 }
 
+// patience limits a wait for something that must happen. It allows for a machine that stalls.
+const patience = 2 * time.Minute
+
 // until waits for a condition.
 func (l *lab) until(what string, f func() bool) {
 	l.Helper()
-	l.within(20*time.Second, what, f)
-}
-
-// within waits for a condition that may take longer.
-func (l *lab) within(bound time.Duration, what string, f func() bool) {
-	l.Helper()
-	for end := time.Now().Add(bound); !f(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(patience); !f(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			l.Fatalf("waited in vain until %s; status: %+v", what, l.status())
 		}

@@ -3,7 +3,6 @@ package cli
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
@@ -23,7 +22,7 @@ func TestForgetReachesTheDefaultQuarantineAfterItWasReplaced(t *testing.T) {
 	l.start(file)
 	l.wants(exit.Done, nil, "forget", "-c", file, "--key", "k0", "--yes", "--no-wait")
 	l.edited(file, "quarantine: {", "# quarantine: {") // only for the command
-	l.within(time.Minute, "only the other record is quarantined", func() bool {
+	l.until("only the other record is quarantined", func() bool {
 		_, out, _ := l.twgd("quarantine", "cat", "-c", file)
 		return strings.Contains(out, "stays") && !strings.Contains(out, personal)
 	})

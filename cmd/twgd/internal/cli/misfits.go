@@ -37,12 +37,13 @@ func misfitLines(s *pipeline.Status) (lines []string) {
 		return lines
 	}
 	for _, k := range s.Sinks {
-		ofSink := slices.ContainsFunc(k.Misfits, func(m pipeline.MisfitStatus) bool { return m.Outcome == "extra" || m.Outcome == "dropped" })
-		if ofSink && slices.ContainsFunc(s.Tables, func(t tables.Status) bool { return slices.Contains(t.Sinks, k.Name) }) {
-			lines = append(lines, "if an edited query has changed the type: twgd sink rebuild -c FILE "+s.Name+"/"+k.Name)
+		when := "after altering the table"
+		if slices.ContainsFunc(s.Tables, func(t tables.Status) bool { return slices.Contains(t.Sinks, k.Name) }) {
+			when = "if an edited query has changed the type"
+		}
+		if slices.ContainsFunc(k.Misfits, func(m pipeline.MisfitStatus) bool { return m.Outcome == "extra" || m.Outcome == "dropped" }) {
+			lines = append(lines, when+": twgd sink rebuild -c FILE "+s.Name+"/"+k.Name)
 		}
 	}
-	return append(lines,
-		"to change a column's type, declare it in decode.value.columns, and run: twgd apply --stream "+s.Name,
-		"after altering a table: twgd sink rebuild -c FILE "+s.Name+"/SINK")
+	return append(lines, "to change a column's type, declare it in decode.value.columns, and run: twgd apply --stream "+s.Name)
 }

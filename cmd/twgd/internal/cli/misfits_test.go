@@ -48,8 +48,8 @@ func TestMisfitsOfADerivedTableSuggestARebuild(t *testing.T) {
 	misfits := []pipeline.MisfitStatus{{Field: "qty", Values: 2, Outcome: "extra"}}
 	got := strings.Join(misfitLines(&pipeline.Status{Name: "orders", Tables: []tables.Status{{Name: "t", Sinks: []string{"items"}}},
 		Sinks: []pipeline.SinkStatus{{Name: "db", Misfits: misfits}, {Name: "items", Misfits: misfits}}}), "\n")
-	if !strings.Contains(got, "twgd sink rebuild -c FILE orders/items") || strings.Contains(got, "orders/db") {
-		t.Errorf("got %q, want a rebuild of the sink items only", got)
+	if !strings.Contains(got, "type: twgd sink rebuild -c FILE orders/items") || !strings.Contains(got, "table: twgd sink rebuild -c FILE orders/db") {
+		t.Errorf("got %q, want the query as the cause for the sink items only", got)
 	}
 }
 

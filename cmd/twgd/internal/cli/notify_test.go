@@ -20,7 +20,7 @@ func TestNotifiesSystemd(t *testing.T) {
 	stop := l.start(l.config("one", "", ""))
 	told := func(want ...string) {
 		t.Helper()
-		l.must(systemd.SetReadDeadline(time.Now().Add(20 * time.Second)))
+		l.must(systemd.SetReadDeadline(time.Now().Add(patience)))
 		for text := make([]byte, 4096); ; {
 			n, err := systemd.Read(text)
 			if err != nil {

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -109,4 +110,21 @@ func TestApplyRetriesRejectsInAllSinks(t *testing.T) {
 	if _, out, _ := l.twgd("plan", "-c", file); !strings.Contains(out, "not retried until an erasure") || strings.Contains(out, "retry 1") {
 		t.Errorf("with an open erasure request:\n%s", out)
 	}
+}
+
+func TestAKafkaSinkFillsAnotherTopicAsItsMessageSays(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, stop := l.withRejects()
+	stop()
+	l.edited(file, "topic: once", "topic: moved")
+	l.start(file)
+	var edit []string
+	l.until("the sink is blocked", func() bool {
+		edit = regexp.MustCompile("set `(.*)` on the sink, and run `twgd apply`").FindStringSubmatch(l.status().Sinks[2].LastError)
+		return edit != nil
+	})
+	l.edited(file, "name: once,", "name: once, "+edit[1]+",")
+	l.wants(exit.Done, []string{"4 records loaded"}, "apply", "--yes", "-c", file)
+	l.wants(exit.Done, nil, "plan", "--check", "-c", file)
 }

@@ -55,25 +55,30 @@ func newOrders(broker string, rate, repeat int) (*orders, error) {
 // run produces until ctx ends, then waits for the acknowledgements.
 func (o *orders) run(ctx context.Context) error {
 	const steps = 20 // a second
+	began, sent := time.Now(), 0
 	tick := time.NewTicker(time.Second / steps)
 	defer tick.Stop()
-	for due := 0; ; {
+	for ended := false; !ended; {
 		select {
 		case <-ctx.Done():
-			flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-			defer cancel()
-			err := o.client.Flush(flush)
-			o.client.Close()
-			if failed := o.failed.Load(); failed != nil {
-				return *failed
-			}
-			return err
+			ended = true
 		case <-tick.C:
 		}
-		for due += o.rate; due >= steps; due -= steps {
+		// A busy machine misses ticks. Their records are sent late, up to a limit.
+		due := int(time.Since(began).Seconds() * float64(o.rate))
+		for range min(due-sent, o.rate/steps+5000) {
 			o.send(context.WithoutCancel(ctx))
 		}
+		sent = due
 	}
+	flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	err := o.client.Flush(flush)
+	o.client.Close()
+	if failed := o.failed.Load(); failed != nil {
+		return *failed
+	}
+	return err
 }
 
 // send produces the next record, and sometimes a second time.

@@ -39,7 +39,7 @@ func asJSON(cmd *cobra.Command) bool {
 // show writes a result as one JSON document with -o json, or else calls text.
 func show(cmd *cobra.Command, v any, text func(io.Writer) error) error {
 	if !asJSON(cmd) {
-		return text(termtext.NewWriter(cmd.OutOrStdout()))
+		return text(withHints(cmd, termtext.NewWriter(cmd.OutOrStdout())))
 	}
 	e := json.NewEncoder(cmd.OutOrStdout())
 	e.SetIndent("", "  ")

@@ -171,9 +171,11 @@ func TestApplyRepairsWhatAnAuditHasFound(t *testing.T) {
 		e.must(os.WriteFile(path, []byte(strings.Replace(text, `"email":"c"`, `"email":"~"`, 1)), 0o644))
 	}
 	e.run(exit.Audit, "audit --values")
-	e.run(exit.Done, "audit") // which looks less closely, and must not withdraw the finding
+	e.run(exit.Audit, "audit --strict", "unrepaired: sink lake", " apply -c ")
+	e.run(exit.Done, "audit", "UNREPAIRED DIFFERENCES", "has not been repaired") // it looks less closely, and must not withdraw the finding
 	e.run(exit.Audit, "plan --check", "! sink lake", "audit of")
 	e.apply("")
+	e.run(exit.Done, "audit --strict")
 	e.has("lake", "email", "1=a 3=c")
 }
 

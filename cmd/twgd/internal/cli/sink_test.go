@@ -22,8 +22,10 @@ func TestRefusedTopicWaitsUntilRejectsAreAccepted(t *testing.T) {
 	if st := l.status(); !strings.Contains(st.Verdict.Text, command) || st.Quarantine.Records != 0 || st.Sinks[0].Behind != 150 {
 		t.Errorf("%+v", st)
 	}
+	command = strings.Replace(command, "FILE", file, 1)
+	l.wants(exit.Done, []string{command}, "status", "-c", file)
 	stop()
-	args := strings.Fields(strings.Replace(command, "FILE", file, 1))[1:]
+	args := strings.Fields(command)[1:]
 	l.wants(exit.Usage, []string{`has no sink "db"; it has lake`}, "sink", "accept-rejects", "orders/db", "--topic", "orders", "-c", file)
 	l.wants(exit.Usage, []string{`raw of stream orders has no topic "bills"; it has orders`}, "sink", "accept-rejects", "orders/lake", "--topic", "bills", "-c", file)
 	l.wants(exit.Usage, []string{"--topic are required"}, "sink", "accept-rejects", "orders/lake", "-c", file)

@@ -23,8 +23,8 @@ func (prog *Program) sourceCommand() *cobra.Command {
 	const example = "  twgd source copy -c twgd.yaml shop public.orders"
 	cmd := &cobra.Command{
 		Use: "copy -c FILE STREAM [TABLE]", Short: "Copy the tables of a Postgres source again",
-		Long: "Stores a request that the stream fulfills within source.postgres.discover, or when it next runs. A copy starts with a truncate\n" +
-			"event, so replicas of the table are incomplete until it ends. Without TABLE, the stream also replaces its replication slot,\n" +
+		Long: "Stores a request that the stream fulfills within source.postgres.discover, or when it next runs. Without copy_mode: replace,\n" +
+			"replicas of the table are incomplete until the copy ends. Without TABLE, the stream also replaces its replication slot,\n" +
 			"and records a gap if it had lost its position.",
 		Example: example, Args: usage(cobra.RangeArgs(1, 2)),
 	}

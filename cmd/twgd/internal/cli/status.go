@@ -229,6 +229,9 @@ func writePartitions(to io.Writer, s *pipeline.Status, several bool) error {
 		}
 	}
 	for _, p := range s.Partitions {
+		if p.Copy != nil {
+			fmt.Fprintf(to, "  copying %s\n", termtext.Line(p.Topic+": "+p.Copy.String()))
+		}
 		if p.Held != "" && !strings.Contains(s.Verdict.Text, p.Held) {
 			fmt.Fprintf(to, "  %s/%d is held: %s\n", p.Topic, p.Number, termtext.Line(p.Held))
 		}
@@ -274,6 +277,9 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 			fmt.Fprintf(to, "  %s: the table has no column for %s\n", k.Name, termtext.Line(strings.Join(k.LeftOut, ", ")))
 		}
 	}
+	for _, line := range auditLines(s) {
+		fmt.Fprintln(to, " ", line.Text)
+	}
 	for _, line := range s.Pending {
 		fmt.Fprintln(to, "  pending:", termtext.Line(line))
 	}
@@ -281,6 +287,26 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 		fmt.Fprintln(to, " ", line)
 	}
 	return err
+}
+
+// auditLines describes the background audit of each sink, and that of raw if it adds something.
+func auditLines(s *pipeline.Status) (lines []pipeline.Verdict) {
+	add := func(name string, a *pipeline.AuditStatus) {
+		level := "quiet"
+		if a.State == "failed" {
+			level = "bad"
+		}
+		lines = append(lines, pipeline.Verdict{Level: level, Text: name + ": " + termtext.Line(a.Text)})
+	}
+	if a := s.Audit; a != nil && (len(s.Sinks) == 0 || a.State != "verified" && !a.At.IsZero()) {
+		add("stream", a)
+	}
+	for _, k := range s.Sinks {
+		if k.Audit != nil {
+			add(k.Name, k.Audit)
+		}
+	}
+	return lines
 }
 
 // duration formats seconds, which may be unknown.

@@ -1,5 +1,5 @@
-// Package fromconnect converts the configuration of Kafka Connect's JDBC, S3 and Iceberg sink connectors
-// to that of twgd. Each setting is either converted or named in a Note. It does no I/O, and never
+// Package fromconnect converts the configuration of Kafka Connect's JDBC, S3 and Iceberg sink connectors, and of
+// Debezium's Postgres source, to that of twgd. Each setting is either converted or named in a Note. It does no I/O, and never
 // outputs a secret.
 package fromconnect
 
@@ -49,7 +49,9 @@ var sinkConverters = map[string]func(c *connector) string{"jdbc": convertJDBC, "
 // Connect accepts a class with or without its package and the suffix Connector.
 var connectorClass = regexp.MustCompile(`^(?:io\.(?:confluent|aiven|debezium|tabular)\.[\w.]+\.|org\.apache\.iceberg\.connect\.)?(Jdbc|S3|Iceberg)Sink(?:Connector)?$`)
 
-const supported = "only Confluent's S3 sink, the JDBC sinks of Confluent, Aiven and Debezium, and the Iceberg sink can be converted"
+const supported = "only Confluent's S3 sink, the JDBC sinks of Confluent, Aiven and Debezium, the Iceberg sink and Debezium's Postgres source can be converted"
+
+const localRaw = "file:///var/lib/twgd/raw"
 
 // conversion is the state that all connectors of a file share.
 type conversion struct {
@@ -59,6 +61,7 @@ type conversion struct {
 	streams    []*tree
 	registries []*tree
 	names      map[string]bool
+	hasSinks   bool // the file has a sink connector of a known class
 }
 
 // Convert returns a configuration with one stream for each connector in f.
@@ -71,6 +74,7 @@ func Convert(f File, o Options) (Result, error) {
 	if err := v.readWorker(); err != nil {
 		return Result{}, err
 	}
+	v.hasSinks = slices.ContainsFunc(connectors, func(p properties) bool { return connectorClass.MatchString(p["connector.class"].value) })
 	for _, p := range connectors {
 		c := v.newConnector(p)
 		if c.convert(); c.err != nil && len(connectors) == 1 {
@@ -152,13 +156,19 @@ func (c *connector) convert() {
 	case strings.ContainsAny(c.get("connector.class"), `"'`):
 		c.fail("connector.class", "remove the quotes, which are part of a property's value")
 		return
+	case isPostgresSource(c.settings) && c.hasSinks:
+		c.fail("connector.class", "the converted sinks may still read its topics; to replace it, convert it alone")
+		return
+	case isPostgresSource(c.settings):
+		c.convertPostgresSource()
+		return
 	case class == nil:
 		c.fail("connector.class", supported)
 		return
 	}
 	c.stream.set("name", c.name)
 	c.convertSource()
-	c.stream.set("raw.to", cmp.Or(c.options.Raw, "file:///var/lib/twgd/raw"))
+	c.stream.set("raw.to", cmp.Or(c.options.Raw, localRaw))
 	c.convertTransforms()
 	c.convertValue()
 	c.sink.set("name", "")

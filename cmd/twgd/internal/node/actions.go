@@ -45,13 +45,18 @@ func QueriesDigest(s *pipeline.Config) string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// relayAction is the socket command. It returns when no node is busy with the action any more.
+// relayAction is the socket command.
 func (n *Node) relayAction(ctx context.Context, args json.RawMessage, _ func(any)) (any, error) {
 	var a StreamAction
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, &admin.Error{Exit: admin.ExitUsage, Text: err.Error()}
 	}
-	question := strings.Join([]string{StreamCommand, a.Action, rand.Text(), a.Stream}, " ")
+	return n.relay(ctx, a, rand.Text())
+}
+
+// relay sends an action to all nodes. It returns when none is busy with it any more.
+func (n *Node) relay(ctx context.Context, a StreamAction, token string) (StreamReport, error) {
+	question := strings.Join([]string{StreamCommand, a.Action, token, a.Stream}, " ")
 	for {
 		report, busy := StreamReport{Cluster: n.part != nil, Queries: map[string]string{}}, false
 		askAll(ctx, n, question, func(node string, answer streamAnswer, err error) {
@@ -69,7 +74,7 @@ func (n *Node) relayAction(ctx context.Context, args json.RawMessage, _ func(any
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return report, ctx.Err()
 		}
 	}
 }
@@ -102,7 +107,7 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 		// Draining a stream can take longer than a call between nodes may.
 		done, started := n.reopened.LoadOrStore(token, false)
 		if !started {
-			go func() { n.reopened.Store(token, n.reopen(name)) }()
+			go func() { n.reopened.Store(token, n.reopen(name, token)) }()
 		}
 		answer.Busy = !done.(bool)
 	default:
@@ -113,13 +118,13 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 
 // reopen restarts one stream. It returns false if the node is stopping, since the stream may still be
 // draining then.
-func (n *Node) reopen(name string) bool {
+func (n *Node) reopen(name, token string) bool {
 	n.streams.changing.Lock()
 	defer n.streams.changing.Unlock()
 	if ctx := n.streams.ctx; ctx == nil || ctx.Err() != nil {
 		return ctx == nil // no stream has started yet
 	}
-	n.streams.replace(n.current.Streams, func(other string) bool { return other != name })
+	n.streams.replace(n.current.Streams, token, func(other string) bool { return other != name })
 	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)
 	return true
 }

@@ -209,6 +209,9 @@ func (n *Node) streamOptions() (pipeline.Options, error) {
 	if n.part != nil {
 		n.part.coordinate(&o)
 	}
+	if !o.Once {
+		o.Host = n.startTask
+	}
 	if t := n.cfg.Node.Traces; err == nil && t.To != "" {
 		o.Traces, err = tracing.New(context.Background(), string(t.To), t.Share, n.cfg.Node.ID, n.options.Version, n.log)
 		n.traces = o.Traces

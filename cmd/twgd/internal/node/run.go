@@ -87,7 +87,13 @@ func NewLog(cfg *nodeconfig.Config, level *slog.LevelVar) *slog.Logger {
 	if err := level.UnmarshalText([]byte(cfg.Node.Log.Level)); err != nil {
 		level.Set(slog.LevelInfo)
 	}
-	o := &slog.HandlerOptions{Level: level}
+	o := &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		text := a.Value.String()
+		if complete := nodeconfig.CompleteHints(text, cfg.Path()); complete != text {
+			return slog.String(a.Key, complete)
+		}
+		return a
+	}}
 	if cfg.Node.Log.Format == "json" {
 		return slog.New(slog.NewJSONHandler(os.Stderr, o))
 	}

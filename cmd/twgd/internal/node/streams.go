@@ -26,6 +26,7 @@ type streams struct {
 
 	changing sync.Mutex // held while streams are replaced
 	ctx      context.Context
+	tasks    sync.Map // by stream: its *task
 
 	mu    sync.Mutex
 	list  []*running // in the order of the configuration; written while changing is held too
@@ -130,6 +131,7 @@ func (s *streams) wait() (err error) {
 	defer s.changing.Unlock()
 	for _, r := range s.list {
 		<-r.done
+		s.endTask(r.Name(), "")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,8 +213,8 @@ func (s *streams) tune(c *pipeline.Config) bool {
 
 // replace makes the streams those of configs. Streams for which keep returns true go on; the others
 // are stopped, together, before their successors start, since these use the same stores. The caller
-// holds changing.
-func (s *streams) replace(configs []pipeline.Config, keep func(name string) bool) {
+// holds changing. token is that of the action which asks for it, if any.
+func (s *streams) replace(configs []pipeline.Config, token string, keep func(name string) bool) {
 	old := map[string]*running{}
 	var stopping []*running
 	for _, r := range s.list {
@@ -228,6 +230,7 @@ func (s *streams) replace(configs []pipeline.Config, keep func(name string) bool
 	}
 	for _, r := range stopping {
 		<-r.done
+		s.endTask(r.Name(), token)
 	}
 	s.guard.configure(configs)
 	var list, fresh []*running

@@ -29,9 +29,9 @@ type abilities struct {
 const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed "
-	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter "
-	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer "
-	postgresSink = tableSink + "Linked AccessChecker Waiter "
+	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover "
+	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover "
+	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
@@ -46,7 +46,7 @@ var builtInSinks = map[string]struct {
 	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink + "ColumnNamer AccessChecker"}},
 	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
-		sink: postgresSink + "Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
+		sink: postgresSink + "Truncatable Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
 	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities},
 	"delta":   {`to: "file://DIR/out/TABLE"`, lakeAbilities},
 	"kafka":   {`brokers: ["HOST"], topic: copy`, abilities{options: anyOptions, sink: brokerSink + "Resender"}},

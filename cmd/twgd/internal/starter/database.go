@@ -6,7 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/sources"
@@ -24,7 +28,9 @@ type database struct {
 	given  string // the URL with its password
 	public string // without
 	postgres.Suggestion
-	renames []rename
+	selection []string // the option tables, of which Tables is the result
+	mirrored  bool     // the destination is another Postgres database, whose tables can have the same names
+	renames   []rename
 }
 
 func (d *draft) setSourceDatabase(from string) error {
@@ -39,8 +45,11 @@ func (d *draft) setSourceDatabase(from string) error {
 			if !strings.Contains(name, ".") {
 				name = "public." + name
 			}
-			d.database.Tables = append(d.database.Tables, name)
+			d.database.selection = append(d.database.selection, name)
 		}
+	}
+	if d.database.selection == nil {
+		d.database.selection = []string{"*.*"}
 	}
 	query.Del("tables")
 	u.RawQuery = encodeQuery(query)
@@ -71,14 +80,18 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 	if from, to := passwordOf(db.given), passwordOf(d.To); from != "" && to != "" && from != to {
 		d.passwords[sourcePassword] = ""
 	}
-	source := postgres.Config{DSN: db.given, Slot: d.slot(), Publication: d.slot(), Tables: db.Tables}
+	source := postgres.Config{DSN: db.given, Slot: d.slot(), Publication: d.slot(), Tables: db.selection}
 	if db.Suggestion, err = source.Suggest(ctx, d.Records, d.replicates()); err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
 	if len(db.Tables) == 0 {
 		return errors.New(strings.Join(append([]string{"--from: the database has no table that can be read."}, db.Notes...), " "))
 	}
-	d.records, d.warnings, source.Tables = db.Rows, db.Notes, db.Tables
+	db.selection = slices.DeleteFunc(db.selection, func(name string) bool { return slices.Contains(db.ExcludeTables, name) })
+	d.records, d.warnings, source.Tables, source.ExcludeTables = db.Rows, db.Notes, db.selection, db.ExcludeTables
+	if d.dsn != "" {
+		db.TextColumns, db.mirrored = db.TextKeys, !sameDatabase(ctx, db.given, d.To)
+	}
 	d.nameReplicas()
 	if _, err := d.load(); err != nil {
 		return ArgumentError{err}
@@ -90,8 +103,27 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 		return fmt.Errorf("--from: %w", err)
 	}
 	d.warnings = append(d.warnings, fmt.Sprintf("The first run creates the replication slot %s, for which the server retains WAL. "+
-		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s').", d.slot()))
+		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s') and DROP PUBLICATION %[1]s.", d.slot()))
 	return nil
+}
+
+// sameDatabase reports whether two DSNs lead to one database. If it cannot connect, it compares the databases' names.
+func sameDatabase(ctx context.Context, a, b string) bool {
+	identify := func(dsn string) (name string, started time.Time) {
+		config, err := pgx.ParseConfig(dsn)
+		if err != nil {
+			return "", started
+		}
+		config.ConnectTimeout, name = 10*time.Second, cmp.Or(config.Database, config.User)
+		if conn, err := pgx.ConnectConfig(ctx, config); err == nil {
+			defer conn.Close(ctx)
+			_ = conn.QueryRow(ctx, "SELECT current_database(), pg_postmaster_start_time()", pgx.QueryExecModeSimpleProtocol).Scan(&name, &started)
+		}
+		return name, started
+	}
+	name, started := identify(a)
+	other, otherStarted := identify(b)
+	return name == other && (started.Equal(otherStarted) || started.IsZero() || otherStarted.IsZero())
 }
 
 func (db *database) summary() string {
@@ -112,7 +144,17 @@ func (d *draft) renderDatabase(y *document) {
 	y.line(4, "dsn: %s", dsn)
 	y.line(4, "slot: %s", d.slot())
 	y.line(4, "publication: %s", d.slot())
-	y.line(4, "tables: %s", list(db.Tables...))
+	y.line(4, "tables: %s", list(db.selection...))
+	if len(db.ExcludeTables) > 0 {
+		y.line(4, "exclude_tables: %s", list(db.ExcludeTables...))
+	}
+	if d.replicates() {
+		y.line(4, "migrations: follow # replicas drop and rename columns as the source does")
+		y.line(4, "copy_mode: replace # replicas keep their rows while a table is copied again")
+	}
+	if d.dsn == "" {
+		y.comment(4, "numeric: decimal(38,9) # instead of text, for a numeric without a precision or with over 38 digits")
+	}
 	if len(db.TextColumns) > 0 {
 		y.line(4, "text_columns: %s # with values such as infinity, which typed columns cannot hold", list(db.TextColumns...))
 	}

@@ -203,6 +203,12 @@ func (d *draft) renderSink(y *document) {
 		folder, query, _ := strings.Cut(lake, "?")
 		table, lake = "{topic}", strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
 		options, remark = d.database.renameOption()+options+", keep: latest", "a replica of each table"
+		if d.dsn != "" {
+			options += ", columns: source"
+		}
+		if d.database.mirrored {
+			table = "{schema}.{table}"
+		}
 	case d.decodesKey() && d.replicates():
 		options, remark = options+", keep: latest", "a replica"
 	case d.isSnapshot():

@@ -27,7 +27,7 @@ func (d *draft) nameReplicas() {
 		switch folder := topicname.Folder(table); {
 		case d.Delta && folder != table && folders[folder] > 1:
 			why = "would share a folder with another"
-		case d.dsn != "" && len(table) > maxTableName:
+		case d.dsn != "" && !db.mirrored && len(table) > maxTableName:
 			why = fmt.Sprintf("would have a name of more than %d bytes", maxTableName)
 		default:
 			continue

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/avrovalue"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
@@ -130,6 +131,12 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		}
 		if c.Op = v.Member("op").Text; c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"
+			return nil, c, nil
+		}
+		if c.Op == string(tablecopy.End) && listed.Kind == datum.List {
+			if u.Replica {
+				c.Op = "t"
+			}
 			return nil, c, nil
 		}
 		if v = v.document("after"); c.Op != "c" && c.Op != "u" && c.Op != "r" {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -89,7 +90,7 @@ func DerivationOf(row column.Value) (d Derivation) {
 // unless that is nil.
 func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field, Change, error) {
 	fields, change, err := c.decoder.row(ctx, r.Partition.Topic, r.Record)
-	if c.Derive == nil || err != nil || change.Deleted || change.Op == "t" {
+	if c.Derive == nil || err != nil || change.Deleted || change.Op == "t" || change.Op == string(tablecopy.End) {
 		return fields, change, err
 	}
 	d, err := c.Derive(ctx, r)

@@ -24,6 +24,8 @@ type MatchOptions struct {
 	Share float64
 	// Horizon is the time before which raw has deleted records; zero if it has deleted none.
 	Horizon time.Time
+	// Horizons has the same for each partition, under its generation 0.
+	Horizons map[record.Partition]time.Time
 }
 
 // Matcher looks for the contents of a source's records anywhere in raw, because files are renamed,
@@ -98,6 +100,15 @@ func (m *Matcher) sampled(d digest) bool {
 	return m.Share >= 1 || float64(binary.BigEndian.Uint64(d[:])+m.rotation) < m.Share*math.MaxUint64
 }
 
+func (m *Matcher) horizonOf(log *record.Partition) time.Time {
+	if log == nil {
+		return m.Horizon
+	}
+	p := *log
+	p.Generation = 0
+	return m.Horizons[p]
+}
+
 // Original adds a record of the source.
 func (m *Matcher) Original(ctx context.Context, o *sources.Original) error {
 	m.exact = o.Exact
@@ -111,7 +122,7 @@ func (m *Matcher) Original(ctx context.Context, o *sources.Original) error {
 	}
 	if o.Altered {
 		i.flags |= isAltered
-	} else if !o.Arrived.IsZero() && o.Arrived.Before(m.Horizon) {
+	} else if !o.Arrived.IsZero() && o.Arrived.Before(m.horizonOf(o.Log)) {
 		i.flags |= isOld
 	}
 	m.count++

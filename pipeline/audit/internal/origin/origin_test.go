@@ -187,3 +187,13 @@ func TestASampleSelectsTheSameRecordsOnBothSides(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestRetentionExcusesNothingInAnotherPartition(t *testing.T) {
+	horizon, old, other := time.Unix(1000, 0), time.Unix(1, 0), record.Partition{Topic: "orders", Number: 1}
+	r := match(t, MatchOptions{Horizon: horizon, Horizons: map[record.Partition]time.Time{orders: horizon}}, []sources.Original{
+		{Record: row("a:1", "a"), Arrived: old, Log: &orders}, {Record: row("b:1", "b"), Arrived: old, Log: &other},
+	})
+	if got := r.Excusable.String(); r.Expired != 1 || got != "1 | b:1@0" {
+		t.Errorf("%d expired, and %s missing", r.Expired, got)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/sources"
@@ -80,7 +81,9 @@ type bridge struct {
 	events    extsort.Sorter // after the last truncate, by key and position
 	end       position       // of the records that were read
 	next      string         // the operation of the first record after the snapshot; empty if raw has none yet
-	truncated position       // after the last truncate; 0 if there is none
+	truncated position       // after the offset at which the last truncate applies; 0 if there is none
+	copyEnd   position       // after the last event that ends a copy; 0 if there is none
+	midCopy   bool           // the snapshot may be from the middle of a copy
 	expired   position       // after the last records that raw has deleted; 0 if there are none
 	moves     bool           // some row takes values from its previous key
 	buffer    []byte
@@ -102,6 +105,12 @@ type event struct {
 
 // Debezium's headers on the two halves of an update that changes the key.
 const newKeyHeader, oldKeyHeader = "__debezium.newkey", "__debezium.oldkey"
+
+// isCopying reports whether a cursor is from the middle of a copy.
+func isCopying(at sources.TablePosition, cursor string) bool {
+	cursors, ok := at.(tablecopy.Cursors)
+	return ok && cursors.Copying(cursor)
+}
 
 var errPassed = errors.New("the record is after the snapshot")
 
@@ -135,10 +144,12 @@ func (t *table) extendBridge(ctx context.Context, snapshot sources.TablePosition
 				r := &batch.Records[i]
 				e, err := t.Comparer.Event(ctx, t.Topic, r, t.names)
 				if err == nil && !snapshot.Includes(r) {
-					b.next = e.Op
+					b.next, b.midCopy = e.Op, b.midCopy || isCopying(snapshot, batch.Cursor)
 					return errPassed
 				}
-				if err == nil {
+				if began, ends := tablecopy.KeepsFrom(c.partition, r); ends {
+					b.truncated, b.copyEnd = max(b.truncated, c.at(began)+1), c.at(r.Offset+1)
+				} else if err == nil && !t.Definitions.Of(t.Topic).Supersedes(r) {
 					err = t.addRecord(c.at(r.Offset), r, e)
 				}
 				if err != nil {
@@ -188,6 +199,11 @@ func (t *table) rowOf(e compare.Event, at position, movedHere bool) row {
 	after := newRow(e.After, logged)
 	if e.Invalid {
 		after = newRow(e.After, loggedAsText)
+	}
+	for i, c := range t.Columns {
+		if c.Kind == datum.List && e.After[i].Kind == datum.Text { // it has several dimensions
+			after.origins[i] = loggedAsText
+		}
 	}
 	for _, name := range e.Unchanged {
 		switch i := slices.Index(t.names, name); {

@@ -75,7 +75,7 @@ func (g *target) replay(h hash, rows, events *side, left func(position, *row)) (
 	}
 	events.each(h, func(r *binenc.Reader) {
 		e := readEvent(r)
-		if e.at < g.from || r.Err() != nil {
+		if e.at < max(g.from, t.bridge.truncated-1) || r.Err() != nil {
 			return
 		}
 		switch s.bridged = true; {
@@ -193,6 +193,7 @@ func (m *merger) compareKey(ctx context.Context, want *sourceRow, got *state) er
 		m.Erased++
 	case got.count < want.count && want.count > 0:
 		m.report(Difference{Kind: Missing}, want.values)
+	case want.count == 0 && got.count > 0 && t.marked(&got.row):
 	case got.count > want.count && m.keying.IgnoreDeletes:
 		m.Kept++
 	case got.count != want.count:
@@ -201,6 +202,16 @@ func (m *merger) compareKey(ctx context.Context, want *sourceRow, got *state) er
 		return m.compareValues(ctx, want, &got.row)
 	}
 	return ctx.Err()
+}
+
+// marked reports whether a row says that the source has deleted it.
+func (t *table) marked(r *row) bool {
+	source, ok := t.Source.(interface{ DeleteMarker() string })
+	if !ok {
+		return false
+	}
+	i := slices.Index(t.names, source.DeleteMarker())
+	return i >= 0 && r.values[i].Kind == datum.Bool && r.values[i].Int == 1
 }
 
 func (m *merger) report(d Difference, values []datum.Value) {

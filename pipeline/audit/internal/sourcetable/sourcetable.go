@@ -16,6 +16,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -46,6 +48,8 @@ type Options struct {
 	Comparer *compare.Comparer
 	Erased   func(record.Partition) (forget.Erased, error)
 	Progress func(what string)
+
+	Definitions *tabledef.Catalog // that the Comparer follows; may be nil
 }
 
 // Tables share a position until their replicas' rows fill groupBytes of disk. Each has open files.
@@ -86,6 +90,9 @@ func compareGroup(ctx context.Context, o *Options, group []*table) {
 	var reading *table
 	for _, t := range group {
 		if slices.ContainsFunc(t.targets, (*target).usable) {
+			var err error
+			t.earlier, err = t.cursor(ctx)
+			t.fail(err)
 			reads = append(reads, t.sourceRead(&reading))
 		}
 	}
@@ -110,6 +117,7 @@ type table struct {
 	names []string
 	key   []int // the columns that identify a row; nil if rows are compared as a whole, and may repeat
 
+	earlier string // a cursor from before the snapshot
 	chains  []chain
 	erased  []forget.Erased // of each chain
 	targets []*target
@@ -205,6 +213,9 @@ func (t *table) compare(ctx context.Context, at sources.TablePosition) error {
 
 // completeBridge waits until the bridge has all changes before a position.
 func (t *table) completeBridge(ctx context.Context, at sources.TablePosition) error {
+	if isCopying(at, t.earlier) {
+		return errors.New("it is being copied; audit again when `twgd status` no longer shows the copy")
+	}
 	if t.bridge.next == "" {
 		t.Progress("waiting for raw to receive the changes of table " + t.Topic)
 		if err := at.Await(ctx, t.Topic, func() (string, error) { return t.cursor(ctx) }); err != nil {
@@ -214,7 +225,7 @@ func (t *table) completeBridge(ctx context.Context, at sources.TablePosition) er
 			return err
 		}
 	}
-	if t.bridge.next == "r" || t.bridge.next == "t" { // a copy replaces the changes that were not read before it
+	if t.bridge.midCopy || slices.Contains([]string{"r", "t", string(tablecopy.End)}, t.bridge.next) { // a copy replaces the changes that were not read before it
 		return errors.New("it was copied or truncated during the audit; audit again")
 	}
 	return nil
@@ -227,6 +238,9 @@ func (t *table) mergeTargets(ctx context.Context, at sources.TablePosition) {
 			target.Result = Result{Table: t.Topic, Sink: target.Sink, Position: at.String(), Foreign: target.foreign}
 			target.Err = target.compare(ctx)
 			target.Unapplied = target.unapplied()
+			if b := &t.bridge; target.differs() && b.truncated <= target.from && target.from < b.copyEnd { // its older rows are unknown
+				target.Result = Result{Table: t.Topic, Sink: target.Sink, Err: errors.New("the sink has only a part of the latest copy; audit again when it has caught up")}
+			}
 		}
 	}
 }

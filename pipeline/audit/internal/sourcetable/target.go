@@ -40,7 +40,7 @@ func (g *target) unapplied() string {
 	case g.replica == nil:
 	case !g.written && g.Bridged > 0:
 		return "any of its records"
-	case g.written && g.of.bridge.truncated > g.from:
+	case g.written && max(g.of.bridge.truncated, g.of.bridge.copyEnd) > g.from:
 		return "its latest truncate or copy"
 	}
 	return ""

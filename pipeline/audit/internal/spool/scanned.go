@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/extsort"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -58,7 +59,10 @@ func Scan(ctx context.Context, from sinks.RowScanner, offsets map[record.Partiti
 		}
 		groups++
 		w := &runWriter{to: s, number: [2]int{groups}}
-		readers.Go(func() error { return cmp.Or(group(w.add), w.flush()) })
+		readers.Go(func() error {
+			defer guard.Catch(ctx)
+			return cmp.Or(group(w.add), w.flush())
+		})
 	}
 	if err := cmp.Or(readers.Wait(), failed, ctx.Err()); err != nil {
 		s.Close()

@@ -177,6 +177,16 @@ func (d *Definition) Extent(a *txlog.Add) Extent {
 	return Extent{stats.NumRecords, number(stats.MinValues, 0), number(stats.MaxValues, math.MaxInt64)}
 }
 
+// OnlyNulls reports whether the statistics of a file show that a top-level column has no value.
+func (d *Definition) OnlyNulls(a *txlog.Add, c iceberg.NestedField) bool {
+	var stats struct {
+		NumRecords int64
+		NullCount  map[string]json.RawMessage
+	}
+	return json.Unmarshal([]byte(a.Stats), &stats) == nil && stats.NumRecords > 0 &&
+		string(stats.NullCount[d.storage.Physical[c.ID]]) == strconv.FormatInt(stats.NumRecords, 10)
+}
+
 // WideStats returns statistics that are valid after rows of their file were deleted.
 func WideStats(text string) string {
 	var stats map[string]json.RawMessage

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -81,6 +82,8 @@ type Server struct {
 	FreeSlots    int
 	UnlimitedWAL bool // max_slot_wal_keep_size is -1
 	MayCreate    bool // a publication
+
+	SenderTimeout time.Duration // wal_sender_timeout
 }
 
 // Server describes the server.
@@ -90,6 +93,7 @@ func (db *DB) Server(ctx context.Context) (*Server, error) {
 		current_setting('wal_level') AS wallevel,
 		current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots) AS freeslots,
 		current_setting('max_slot_wal_keep_size') = '-1' AS unlimitedwal,
+		(SELECT setting::int8 * 1000000 FROM pg_settings WHERE name = 'wal_sender_timeout') AS sendertimeout,
 		has_database_privilege(current_database(), 'CREATE') AS maycreate`)
 }
 
@@ -154,5 +158,8 @@ func (db *DB) Types(ctx context.Context, columns []pgoutput.Column) ([]envelope.
 		UNION ALL SELECT n, CASE t.typtype WHEN 'd' THEN t.typbasetype ELSE t.typelem END, CASE t.typtype WHEN 'd' THEN t.typtypmod ELSE modifier END,
 			list OR t.typtype <> 'd', depth + 1
 		FROM step JOIN pg_type t ON t.oid = type WHERE t.typtype = 'd' OR NOT list AND t.typoutput = 'array_out'::regproc AND t.typdelim = ',')
-		SELECT DISTINCT ON (n) type::int8 AS oid, modifier, list AS array FROM step ORDER BY n, depth DESC`)
+		SELECT DISTINCT ON (n) type::int8 AS oid, modifier, list AS array,
+			(SELECT format_type(type, modifier) FROM pg_type t WHERE t.oid = type AND t.oid < 10000 AND t.typtype <> 'c' AND t.typreceive <> 0
+				AND t.typname !~ '^(_|reg|pg_[nmdb])|^(int2|oid)vector$' AND (t.typname <> 'money' OR (-1234.5)::money::text = '-$1,234.50')) AS name
+		FROM step ORDER BY n, depth DESC`)
 }

@@ -21,6 +21,7 @@ type Table struct {
 	Schema      string // quoted
 	Partitioned bool
 	Partition   bool
+	Ancestors   []string // of a partition, as schema.table
 
 	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
 	Member string
@@ -36,7 +37,9 @@ type Table struct {
 	Width   int      // the highest column number, including those of dropped columns
 	// Filled names the columns for which older rows have a default that is not stored in them.
 	Filled []string
-	Full   bool // REPLICA IDENTITY FULL
+	// Projected means that replicas get these defaults, and the names of columns, without a copy.
+	Projected bool
+	Full      bool // REPLICA IDENTITY FULL
 	// Key has the columns of the replica identity's index, or else of the primary key.
 	Key           []string
 	DeferrableKey bool // it has a deferrable primary key, which cannot identify rows in the log
@@ -62,6 +65,8 @@ type Column struct {
 	Labels    []string // of its enum type, each with its OID
 	Generated string   // s for stored, v for virtual, or empty
 	Published bool
+	Excluded  bool // the server sends it, but the configuration has cleared Published
+	Marker    bool // the configuration has added it, and it is false in all rows
 	Readable  bool
 }
 
@@ -121,8 +126,12 @@ func (t *Table) Only() string {
 // Select returns the query for the published rows and columns.
 func (t *Table) Select() string {
 	var names []string
-	for _, c := range t.Relation().Columns {
-		names = append(names, Identifier(c.Name))
+	for _, c := range t.Columns {
+		if c.Marker {
+			names = append(names, "false AS "+Identifier(c.Name))
+		} else if c.Published {
+			names = append(names, Identifier(c.Name))
+		}
 	}
 	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + t.Only()
 	if t.Filter != "" {
@@ -131,23 +140,28 @@ func (t *Table) Select() string {
 	return sql
 }
 
-// Tables returns the tables with the given names, whether they are published or not. Without names, it
-// returns those of the publication.
-func (db *DB) Tables(ctx context.Context, publication string, names ...string) ([]Table, error) {
-	if len(names) == 0 {
+// userTable excludes partitions, the tables of the system and of extensions, and those that twgd writes.
+const userTable = `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
+	AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = '_twg_record_id')
+	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
+
+var likePattern = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%")
+
+// Tables returns the tables with the given names, and the user's tables that match a pattern with *, whether they are
+// published or not. Without either, it returns those of the publication.
+func (db *DB) Tables(ctx context.Context, publication string, names, patterns []string) ([]Table, error) {
+	if len(names)+len(patterns) == 0 {
 		return db.tables(ctx, publication, "t.pubname IS NOT NULL")
 	}
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = literal(name)
+	var exact, like []string
+	for _, name := range names {
+		exact = append(exact, literal(name))
 	}
-	return db.tables(ctx, publication, "n.nspname || '.' || c.relname IN ("+strings.Join(quoted, ",")+")")
-}
-
-// UserTables returns all tables except partitions, those of the system and of extensions, and twgd's own.
-func (db *DB) UserTables(ctx context.Context, publication string) ([]Table, error) {
-	return db.tables(ctx, publication, `NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' AND c.relname !~ '^_twg_'
-		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`)
+	for _, pattern := range patterns {
+		like = append(like, literal(likePattern.Replace(pattern)))
+	}
+	return db.tables(ctx, publication, `(n.nspname || '.' || c.relname = ANY (ARRAY[`+strings.Join(exact, ",")+`]::text[])
+		OR n.nspname || '.' || c.relname LIKE ANY (ARRAY[`+strings.Join(like, ",")+`]::text[]) AND `+userTable+`)`)
 }
 
 func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
@@ -170,6 +184,8 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 			`+db.since(15, inSchema, "NULL")+`) END AS member,
 		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
 		NOT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) AS implicit,
+		(SELECT json_agg(s.nspname || '.' || a.relname ORDER BY a.oid) FROM pg_partition_ancestors(c.oid) JOIN pg_class a ON a.oid = relid
+			JOIN pg_namespace s ON s.oid = a.relnamespace WHERE c.relispartition AND a.oid <> c.oid) AS ancestors,
 		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
 			'labels', (SELECT json_agg(e.oid || '=' || enumlabel ORDER BY e.oid) FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid),
 			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
@@ -29,6 +31,8 @@ type Column struct {
 	Name string
 	Type Type // the zero Type is text
 	Key  bool
+
+	asText bool // as in tabledef.Field
 }
 
 // Commit is the transaction of a change.
@@ -40,11 +44,12 @@ type Commit struct {
 
 // Change is one event. Its rows have a value for each column, or are nil.
 type Change struct {
-	Op            byte // c, u, d, r or t
+	Op            byte // c, u, d, r, t or tablecopy.End
 	Before, After []pgoutput.Value
 	// Other is the row on the other side of an update that changes the key. It is set on both halves if the
 	// new row has unchanged values, which a sink then takes from the old key.
 	Other []pgoutput.Value
+	Began int64 // the offset at which the copy began, for its end
 }
 
 // LSN returns the commit position of an encoded event.
@@ -64,28 +69,28 @@ type Encoder struct {
 	key        []int
 	headers    []sources.Header // the schema of the value, and that of the key if there is one
 	embed      Embed
-	plain      *Encoder // with only text columns, for events with a value that its type cannot hold
+	plain      *Encoder         // with only text columns, for events with a key that its type cannot hold
+	variants   map[int]*Encoder // with one more column as text, for other such values
+	epoch      epoch
 }
 
 // New stores the schemas of a table, and returns its encoder.
 func New(ctx context.Context, table string, columns []Column, embed Embed) (*Encoder, error) {
-	e := &Encoder{table: table, columns: columns, embed: embed}
-	var row, key []string
+	e := &Encoder{table: table, columns: columns, embed: embed, variants: map[int]*Encoder{}}
+	var row, key []tabledef.Field
 	for i, c := range columns {
 		e.converters = append(e.converters, c.Type.converter())
-		field := fmt.Sprintf(`{"name":%s,"type":["null",%s]}`, quote(c.Name), e.converters[i].schema)
+		field := tabledef.Field{Name: c.Name, Avro: e.converters[i].schema, AsText: c.asText}
+		if c.asText {
+			e.converters[i] = asText
+		}
 		if row = append(row, field); c.Key {
 			e.key, key = append(e.key, i), append(key, field)
 		}
 	}
-	header, err := embed(ctx, `{"type":"record","name":"Envelope","namespace":"twgd.postgres","fields":[`+
-		`{"name":"source","type":{"type":"record","name":"Source","fields":[{"name":"lsn","type":"long"},{"name":"txId","type":"long"},{"name":"ts_us","type":"long"}]}},`+
-		`{"name":"op","type":"string"},`+
-		`{"name":"before","type":["null",{"type":"record","name":"Value","fields":[`+strings.Join(row, ",")+`]}]},`+
-		`{"name":"after","type":["null","Value"]},`+
-		`{"name":"unchanged","type":{"type":"array","items":"string"}}]}`)
+	header, err := embed(ctx, tabledef.ValueSchema(row))
 	if e.headers = append(e.headers, header); err == nil && key != nil {
-		header, err = embed(ctx, `{"type":"record","name":"Key","namespace":"twgd.postgres","fields":[`+strings.Join(key, ",")+`]}`)
+		header, err = embed(ctx, tabledef.KeySchema(key))
 		e.headers = append(e.headers, sources.Header{Key: keySchemaHeader, Value: header.Value})
 	}
 	e.headers = slices.Clip(e.headers)
@@ -96,9 +101,6 @@ func quote(text string) []byte {
 	quoted, _ := json.Marshal(text) // cannot fail for a string
 	return quoted
 }
-
-// Width returns the number of columns.
-func (e *Encoder) Width() int { return len(e.columns) }
 
 // SameKey reports whether two rows have the same key.
 func (e *Encoder) SameKey(a, b []pgoutput.Value) bool {
@@ -117,6 +119,15 @@ func (e *Encoder) Append(ctx context.Context, to []byte, commit Commit, c *Chang
 	out, unfit := e.appendValue(keyed, commit, c)
 	if headers = e.headers; c.Op == 't' {
 		headers = headers[:1:1]
+	} else if c.Op == tablecopy.End {
+		headers = append(headers[:1:1], tablecopy.EndHeader(c.Began))
+	}
+	for v := e; unfit >= 0 && !e.columns[unfit].Key; {
+		if v, err = v.variant(ctx, unfit); err != nil {
+			return to, 0, nil, err
+		}
+		out, unfit = v.appendValue(keyed, commit, c)
+		headers = v.headers
 	}
 	if unfit >= 0 {
 		plain, err := e.asText(ctx)
@@ -129,15 +140,28 @@ func (e *Encoder) Append(ctx context.Context, to []byte, commit Commit, c *Chang
 		}
 		out, _ = plain.appendValue(keyed, commit, c)
 		headers = append(headers, sources.Header{Key: sources.HeaderInvalid, Value: fmt.Appendf(nil,
-			"column %[1]s has a value that its typed column cannot hold, such as infinity, NaN or a multidimensional array; "+
-				"add %[2]s.%[1]s to source.postgres.text_columns, and run `twgd source copy`", e.columns[unfit].Name, e.table)})
+			"key column %[1]s has a value that its typed column cannot hold, such as infinity, NaN or a multidimensional array; "+
+				"add %[2]s.%[1]s to source.postgres.text_columns, and run `twgd apply`", e.columns[unfit].Name, e.table)})
 	}
 	if c.Other != nil && c.Op == 'd' {
 		headers = append(headers, sources.Header{Key: newKeyHeader, Value: e.keyAsJSON(c.Other)})
 	} else if c.Other != nil {
 		headers = append(headers, sources.Header{Key: oldKeyHeader, Value: e.keyAsJSON(c.Other)})
 	}
-	return out, len(keyed) - len(to), headers, nil
+	return out, len(keyed) - len(to), e.withEpoch(headers, commit.LSN), nil
+}
+
+func (e *Encoder) variant(ctx context.Context, column int) (*Encoder, error) {
+	if e.variants[column] == nil {
+		columns := slices.Clone(e.columns)
+		columns[column].asText = true
+		v, err := New(ctx, e.table, columns, e.embed)
+		if err != nil {
+			return nil, err
+		}
+		e.variants[column] = v
+	}
+	return e.variants[column], nil
 }
 
 func (e *Encoder) asText(ctx context.Context) (*Encoder, error) {

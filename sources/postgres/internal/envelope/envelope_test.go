@@ -95,7 +95,7 @@ func FuzzConverters(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		for _, oid := range append(slices.Collect(maps.Keys(converters)), oidNumeric, 0) {
 			for _, array := range []bool{false, true} {
-				if out, ok := (Type{oid, numeric(38, 2).Modifier, array}).converter().append([]byte{7}, text); ok && (len(out) < 2 || out[0] != 7) {
+				if out, ok := (Type{OID: oid, Modifier: numeric(38, 2).Modifier, Array: array}).converter().append([]byte{7}, text); ok && (len(out) < 2 || out[0] != 7) {
 					t.Fatalf("type %d appends %x", oid, out)
 				}
 			}
@@ -120,7 +120,7 @@ func row(texts ...string) (values []pgoutput.Value) {
 }
 
 func TestEvents(t *testing.T) {
-	e, err := New(t.Context(), "s.t", []Column{{"n", numeric(3, 0), false}, {"id", numeric(3, 0), true}}, embed)
+	e, err := New(t.Context(), "s.t", []Column{{Name: "n", Type: numeric(3, 0)}, {Name: "id", Type: numeric(3, 0), Key: true}}, embed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestEvents(t *testing.T) {
 		`key map[id:1/1]: <nil> u map[id:1/1 n:<nil>] [n]`:                            {Op: 'u', After: row("?", "1")},
 		`key <nil>: <nil> t <nil> []`:                                                 {Op: 't'},
 		`key map[id:1/1]: map[id:1/1 n:<nil>] d <nil> []`:                             {Op: 'd', Before: row("NaN", "1")},
-		`key map[id:1/1]: <nil> c map[id:1 n:NaN] [] invalid`:                         {Op: 'c', After: row("NaN", "1")},
+		`key map[id:1/1]: <nil> c map[id:1/1 n:NaN] []`:                               {Op: 'c', After: row("NaN", "1")},
 		`key map[id:NaN]: map[id:NaN n:1] d <nil> [] invalid`:                         {Op: 'd', Before: row("1", "NaN")},
 		`key map[id:2/1]: <nil> c map[id:2/1 n:<nil>] [n] __debezium.oldkey={"id":1}`: {Op: 'c', After: row("?", "2"), Other: row("?", "1")},
 		`key map[id:1/1]: map[id:1/1 n:3/1] d <nil> [] __debezium.newkey={"id":2}`:    {Op: 'd', Before: row("3", "1"), Other: row("?", "2")},
@@ -158,7 +158,7 @@ func TestEvents(t *testing.T) {
 func TestEncodingAllocatesNothing(t *testing.T) {
 	var columns []Column
 	for i, typ := range []Type{{OID: oidInt8}, {OID: oidFloat8}, numeric(12, 2), {OID: oidTimestamptz}, {OID: oidBytea}, {Array: true}} {
-		columns = append(columns, Column{fmt.Sprint("c", i), typ, i == 0})
+		columns = append(columns, Column{Name: fmt.Sprint("c", i), Type: typ, Key: i == 0})
 	}
 	e, err := New(t.Context(), "s.t", columns, embed)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 type Type struct {
 	OID      uint32 // of the elements, if it is an array
 	Modifier int32
-	Array    bool // its text has elements that are separated by commas
+	Array    bool   // its text has elements that are separated by commas
+	Name     string // of the elements in SQL; empty unless any server has the type
 }
 
 // Built-in types.
@@ -91,6 +92,17 @@ func (t Type) Checker() func(text []byte) bool {
 	}
 }
 
+// Encode returns a value in Avro, or false if the type cannot hold it.
+func (t Type) Encode(text string) ([]byte, bool) { return t.converter().append(nil, []byte(text)) }
+
+// WithScale turns a numeric that no decimal holds into the widest decimal with a scale.
+func (t Type) WithScale(scale int) Type {
+	if _, _, fits := t.decimal(); t.OID == oidNumeric && !fits {
+		t.Modifier = int32(maxPrecision<<16|scale) + 4
+	}
+	return t
+}
+
 // maxPrecision is that of the widest decimal column.
 const maxPrecision = 38
 
@@ -139,6 +151,9 @@ func appendDecimal(out, text []byte, scale int) ([]byte, bool) {
 	whole, fraction, _ := bytes.Cut(text, []byte("."))
 	if string(whole) == "0" {
 		whole = nil
+	}
+	if len(fraction) > scale {
+		fraction = bytes.TrimRight(fraction, "0")
 	}
 	if len(fraction) > scale || len(whole)+scale > maxPrecision {
 		return out, false

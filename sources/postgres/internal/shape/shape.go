@@ -17,7 +17,7 @@ type Shape struct {
 	Columns []Column `json:"columns,omitempty"`
 	// Width is the highest column number, including those of dropped columns.
 	Width int `json:"width"`
-	// Dropped names the published columns that were dropped since the copy. Replicas still have their values.
+	// Dropped names the published columns that were dropped or renamed since the copy.
 	Dropped []string `json:"dropped,omitempty"`
 	// Key and Operations are those of the copy.
 	Key        []string `json:"key,omitempty"`
@@ -85,10 +85,19 @@ func Of(t *catalog.Table, empty []uint32) Shape {
 	return s
 }
 
-// MayRecopy reports whether another copy would make the table's replicas right. With another key it would empty
-// them, because they refuse its rows. If the publication omits further changes, they would differ again.
+// MayRecopy reports whether another copy would make the table's replicas right. If the publication omits
+// further changes, they would differ again.
 func (s *Shape) MayRecopy(t *catalog.Table) bool {
-	return slices.Equal(s.Key, t.Key) && (t.Operations == s.Operations || t.Operations == catalog.AllOperations)
+	return t.Operations == s.Operations || t.Operations == catalog.AllOperations
+}
+
+// Altered reports whether a column has been renamed since s, or has been altered and its table rewritten.
+func (s *Shape) Altered(t *catalog.Table, number int) bool {
+	current := Of(t, nil)
+	old, known := s.column(number)
+	now, _ := current.column(number)
+	rewritten := slices.ContainsFunc(t.Parts, func(p catalog.Part) bool { return s.Parts[p.OID].File != 0 && s.Parts[p.OID].File != p.File })
+	return known && (old.Name != now.Name || old.Version != now.Version && rewritten)
 }
 
 // Expects reports whether changes may have a column.
@@ -114,7 +123,7 @@ func (s *Shape) Next(t *catalog.Table, w Witness, seen Sighting) (next Shape, ch
 	next = Of(t, nil)
 	next.Key, next.Operations, next.Dropped = s.Key, s.Operations, slices.Clip(s.Dropped)
 	for _, c := range s.Columns {
-		if _, kept := next.column(c.Number); !kept && !c.Hidden {
+		if now, _ := next.column(c.Number); now.Name != c.Name && !c.Hidden {
 			next.Dropped = append(next.Dropped, c.Name)
 		}
 	}
@@ -150,18 +159,18 @@ func (s *Shape) columnChange(t *catalog.Table, w Witness) string {
 		}
 		switch {
 		case !c.Published:
-		case !known && slices.Contains(t.Filled, c.Name):
+		case !known && slices.Contains(t.Filled, c.Name) && !t.Projected:
 			return fmt.Sprintf("column %s was added with a default", c.Name)
 		case !known && len(rewritten) > 0: // a volatile default, or a rewrite that has stored the default in the rows
 			return fmt.Sprintf("column %s was added, and the table rewritten", c.Name)
 		case !known && s.Expects(c.Name):
 			return fmt.Sprintf("column %s was dropped and added again", c.Name)
-		case !known && c.Number > width:
+		case !known && c.Number > width && !c.Marker:
 			return fmt.Sprintf("column %s was added after another was added and dropped", c.Name)
 		case !known:
 		case old.Hidden:
 			return fmt.Sprintf("column %s is now published", c.Name)
-		case old.Name != c.Name:
+		case old.Name != c.Name && !t.Projected:
 			return fmt.Sprintf("column %s was renamed to %s", old.Name, c.Name)
 		case slices.ContainsFunc(old.Labels, func(label string) bool { return !slices.Contains(c.Labels, label) }):
 			return fmt.Sprintf("a value of the type of column %s was renamed", c.Name)

@@ -1,7 +1,7 @@
 # Converted from Kafka Connect.
 #
 # No equivalent in twgd:
-#   capture: the whole connector: connector.class: only Confluent's S3 sink, the JDBC sinks of Confluent, Aiven and Debezium, and the Iceberg sink can be converted
+#   capture: the whole connector: connector.class: the converted sinks may still read its topics; to replace it, convert it alone
 #
 # Before the first start:
 #   glue: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers

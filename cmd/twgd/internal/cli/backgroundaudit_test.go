@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+func newAudited(t *testing.T, options string) *edited {
+	e := newEdited(t, "    sinks:", "    audit: {"+options+"}\n    sinks:")
+	e.auditSays("verified", "(100% of raw)")
+	return e
+}
+
+func (e *edited) auditSays(state, text string) {
+	e.Helper()
+	e.until("the audit is "+state+": "+text, func() bool {
+		a := e.status().Sinks[0].Audit
+		return a != nil && a.State == state && strings.Contains(a.Text, text)
+	})
+}
+
+// alterEmail changes a value of the first row, and returns a test of whether it is still changed.
+func (e *edited) alterEmail() (altered func() bool) {
+	files := e.contents("lake", ".ndjson")
+	path := slices.Sorted(maps.Keys(files))[0]
+	e.must(os.WriteFile(e.dir+"/altered", []byte(strings.Replace(files[path], `"email":"a"`, `"email":"secret"`, 1)), 0o644))
+	e.must(os.Rename(e.dir+"/altered", path))
+	return func() bool {
+		text, _ := os.ReadFile(path)
+		return strings.Contains(string(text), "secret")
+	}
+}
+
+func TestANodeReportsAnAlteredValueUntilApplyRepairsIt(t *testing.T) {
+	e := newAudited(t, "every: 1s")
+	e.run(exit.Done, "status", "lake: verified ")
+	e.alterEmail()
+	e.auditSays("failed", "run `twgd apply -c ")
+	e.stop()
+	for path, text := range e.contents("raw", ".json") {
+		if strings.Contains(text, "secret") {
+			t.Errorf("%s quotes a value: %s", path, text)
+		}
+	}
+	e.replace("every: 1s", "every: 1d")
+	e.start(e.file)
+	e.auditSays("failed", "email")
+	e.run(exit.Done, "status", "the audit of sink lake has failed", "lake: audit failed ", "run `twgd apply -c "+e.file+"`")
+	e.run(exit.Done, "apply --yes")
+	e.auditSays("verified", "")
+	e.has("lake", "email", "1=a 3=c")
+}
+
+func TestANodeRepairsTheSameDamageOnce(t *testing.T) {
+	e := newAudited(t, "every: 1s, repair: true")
+	altered := e.alterEmail()
+	e.until("the repair", func() bool {
+		_, err := os.Stat(e.dir + "/raw/orders/_audit/repairs/lake.json")
+		return err == nil && !altered()
+	})
+	e.auditSays("verified", "")
+	e.alterEmail()
+	e.auditSays("failed", "repaired before")
+	e.has("lake", "email", "1=secret 3=c")
+	e.run(exit.Done, "apply --yes")
+	e.auditSays("verified", "")
+}
+
+func TestAuditOptionsWithoutEffectAreRefused(t *testing.T) {
+	e := &edited{lab: newLab(t)}
+	for _, c := range [][3]string{
+		{"raw", "every: hourly", "auto, never or a duration"},
+		{"raw", "every: 0s", "between 1s and 30d"},
+		{"raw", "every: never, repair: true", "need audits"},
+		{"state", "every: 1h", "add end_to_end: true"},
+		{"state", "end_to_end: true, repair: true", "nothing to repair from"},
+	} {
+		e.file = e.config("one", "", "")
+		e.replace("    raw:", "    "+c[0]+":", "    sinks:", "    audit: {"+c[1]+"}\n    sinks:")
+		e.run(exit.Usage, "validate", c[2])
+	}
+}
+
+func TestTheDemoFindsAndRewritesADeletedFile(t *testing.T) {
+	l := newLab(t)
+	l.wants(exit.Usage, []string{"omit --nodes"}, "demo", "--damage", "--nodes", "3")
+	l.wants(exit.Done, []string{"deleted lake/orders/", "the background audit has failed", "sink lake: verified"}, "demo", "--damage", "--seconds", "1", "--rate", "50", "--dir", l.dir+"/demo")
+}

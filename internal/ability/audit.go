@@ -1,0 +1,56 @@
+package ability
+
+import (
+	"context"
+	"iter"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Examiner is implemented by a sink that can check its destination without raw.
+type Examiner interface {
+	// Examine checks the tables or folders of these partitions. Unless thorough is set, it reads few rows, and may
+	// count too few foreign ones. A read-only file sink answers later calls from the listing that Examine has made.
+	Examine(ctx context.Context, partitions []sinks.Partition, thorough bool) (Examination, error)
+}
+
+// Examination is the result of Examine.
+type Examination struct {
+	Damage       []string // as in Condition
+	ForeignRows  int64    // that no stream has written
+	ForeignFiles int64    // whose rows name no record
+	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped
+}
+
+// Examine returns the zero value for a sink that is no Examiner.
+func Examine(ctx context.Context, s sinks.Sink, partitions []sinks.Partition, thorough bool) (Examination, error) {
+	if e, ok := s.(Examiner); ok {
+		return e.Examine(ctx, partitions, thorough)
+	}
+	return Examination{}, nil
+}
+
+// Seeker is implemented by a database sink, whose Count and ReadRows may scan a whole table.
+type Seeker interface {
+	// Lookup returns how rows of a topic can be found without the scan of a large table.
+	Lookup(ctx context.Context, topic string) (Lookup, error)
+	// SeekRows is ReadRows for the rows with these record ids.
+	SeekRows(ctx context.Context, p sinks.Partition, within sinks.Span, ids []record.ID) iter.Seq2[sinks.StoredRow, error]
+}
+
+// Lookup is a way to find rows.
+type Lookup int
+
+// The lookups.
+const (
+	ByOffset Lookup = iota // the table is small, or has an index on the offset
+	ByID                   // only with SeekRows
+	ByScan                 // there is no cheap way
+)
+
+// SeekerOf returns nil for a sink that always finds rows by offset.
+func SeekerOf(s sinks.Sink) Seeker {
+	seeker, _ := s.(Seeker)
+	return seeker
+}

@@ -1,0 +1,42 @@
+package pipeline
+
+import (
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
+)
+
+// AuditConfig configures the background audit. The zero value turns it off.
+type AuditConfig struct {
+	Every    string `yaml:"every" default:"auto" pattern:"^(auto|never|([0-9]+[smhd])+)$" form:"auto, never or a duration such as 15m" doc:"Time between audits, from 1s to 30d. auto is hourly, but daily while no records arrive, and less often if audits are slow."`
+	Repair   bool   `yaml:"repair" default:"false" doc:"Rewrite missing and altered rows from raw, including those that you have deleted on purpose. It stops if the same damage returns."`
+	EndToEnd bool   `yaml:"end_to_end" default:"false" doc:"Also read the source again, as twgd audit --end-to-end does. A stream without raw is audited only with this option."`
+}
+
+// auditSchedule returns false if nodes do not audit the stream.
+func (s *Config) auditSchedule() (verdicts.Schedule, bool) {
+	schedule := verdicts.Schedule{Stream: s.Name, Streams: s.configured, Every: time.Hour, Auto: s.Audit.Every == "auto"}
+	if !schedule.Auto {
+		every, _ := config.ParseDuration(s.Audit.Every) // 0 for never
+		schedule.Every = time.Duration(every)
+	}
+	return schedule, schedule.Every > 0 && (!s.Sole() || s.Audit.EndToEnd)
+}
+
+func (s *Config) checkAudit(d *config.File, path string) {
+	schedule, on := s.auditSchedule()
+	problem := func(key, text string) { d.Problem(path+".audit."+key, config.Problem{Text: text}) }
+	switch a := s.Audit; {
+	case a.Every == "" || d.Noted(path+".audit.every"):
+	case a.Every == "never" && (a.Repair || a.EndToEnd):
+		problem("every", "repair and end_to_end need audits; remove them, or set every to auto or a duration")
+	case a.Every == "never":
+	case schedule.Every < time.Second || schedule.Every > 30*24*time.Hour:
+		problem("every", "must be between 1s and 30d; never turns audits off")
+	case a.Repair && s.Sole():
+		problem("repair", "a stream without raw has nothing to repair from; remove this key")
+	case !on && !schedule.Auto:
+		problem("every", "a stream without raw can be compared only with its source; add end_to_end: true")
+	}
+}

@@ -1,0 +1,245 @@
+package verdicts
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/notice"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/lease"
+	"github.com/stream-arrow/twgd/pipeline/audit"
+)
+
+// Options connect a Worker to its stream and node.
+type Options struct {
+	Schedule
+	Sinks     []string
+	Bucket    objstore.Bucket
+	Leases    *lease.Client
+	Notices   *notice.Board // may be nil
+	Node      string        // differs between processes
+	Preferred bool          // this node goes first
+	Log       *slog.Logger
+
+	// Input returns a text that changes when raw gets a record.
+	Input func(context.Context) (string, error)
+	// Audit audits raw and these sinks, except paused ones.
+	Audit func(ctx context.Context, sinks []string) (audit.Report, error)
+	// Repair starts repairs, and does not wait for them. It may be nil.
+	Repair func([]Repair)
+}
+
+// Worker takes part in the audits of one stream.
+type Worker struct {
+	opt   Options
+	state atomic.Pointer[State]
+	asked atomic.Pointer[time.Time] // of the last call of Recheck
+	wake  chan struct{}
+}
+
+// New does no I/O.
+func New(opt Options) *Worker {
+	w := &Worker{opt: opt, wake: make(chan struct{}, 1)}
+	w.state.Store(new(State))
+	return w
+}
+
+// Verdict returns that of a sink or of Raw.
+func (w *Worker) Verdict(sink string) Verdict {
+	if v, ok := w.state.Load().Sinks[sink]; ok {
+		return v
+	}
+	return Verdict{State: Unverified, Reason: "not audited yet"}
+}
+
+// Recheck asks for an early audit of the failed sinks, which may have been repaired. It does not block.
+func (w *Worker) Recheck() {
+	w.asked.Store(new(time.Now()))
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (w *Worker) key() string { return w.opt.Stream + "/_audit/verdicts.json" }
+
+// Run audits and follows the audits of other nodes until ctx ends.
+func (w *Worker) Run(ctx context.Context) {
+	turn := w.opt.Notices.Turn(w.key())
+	if st, err := w.load(ctx); err == nil && !st.Ended.Before(st.Attempted) { // otherwise that run may have ended the process
+		w.asked.Store(new(time.Now()))
+	}
+	slot := w.nextSlot(time.Now().Add(min(w.opt.Every/4, warmUp)))
+	for fault := ""; ctx.Err() == nil; {
+		var err error
+		switch asked := w.asked.Swap(nil); {
+		case !time.Now().Before(slot):
+			err = w.leased(ctx, w.scheduled)
+			slot = w.nextSlot(time.Now())
+			w.asked.CompareAndSwap(nil, asked)
+		case asked != nil && len(w.suspects()) > 0:
+			err = w.leased(ctx, func(ctx context.Context, st *State) error { return w.recheck(ctx, st, *asked) })
+		default:
+			turn.Done("")
+			if due := turn.Wait(ctx, time.Until(slot), "", w.wake); !due {
+				_, err = w.load(ctx)
+			}
+		}
+		if err != nil && ctx.Err() == nil && err.Error() != fault {
+			fault = err.Error()
+			w.opt.Log.Warn("the background audit could not run; it is retried at its next time", "error", err)
+		}
+	}
+}
+
+// nextSlot adds this node's delay to the stream's slot. Its random part separates nodes that share no leases.
+func (w *Worker) nextSlot(after time.Time) time.Time {
+	step := w.opt.period() / 120
+	delay := rand.N(step)
+	if !w.opt.Preferred {
+		delay += 2 * step
+	}
+	return w.opt.slot(after).Add(delay)
+}
+
+func (w *Worker) load(ctx context.Context) (*State, error) {
+	st, err := read[State](ctx, w.opt.Bucket, w.key())
+	if err == nil {
+		w.state.Store(&st)
+	}
+	return &st, err
+}
+
+// subjects returns Raw and the sinks.
+func (w *Worker) subjects() []string { return append([]string{Raw}, w.opt.Sinks...) }
+
+func (w *Worker) suspects() []string {
+	return slices.DeleteFunc(w.subjects(), func(sink string) bool { return !w.Verdict(sink).Suspect })
+}
+
+const leaseTime = 30 * time.Second
+
+// holding waits for a lease, and calls f with a context that ends if it is lost.
+func (w *Worker) holding(ctx context.Context, name string, f func(context.Context) error) error {
+	held, err := w.opt.Leases.Acquire(ctx, name, leaseTime)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = held.Release(ctx) }() // the client keeps trying
+	leased, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(held.Context(), stop)()
+	return f(leased)
+}
+
+// leased calls f with the current state, while no other node audits the stream.
+func (w *Worker) leased(ctx context.Context, f func(context.Context, *State) error) error {
+	return w.holding(ctx, "audit/stream/"+w.opt.Stream, func(ctx context.Context) error {
+		st, err := w.load(ctx)
+		if err != nil {
+			return err
+		}
+		return f(ctx, st)
+	})
+}
+
+func (w *Worker) scheduled(ctx context.Context, st *State) error {
+	if !w.opt.due(st, time.Now()) {
+		return nil
+	}
+	next := *st
+	next.Version, next.Scheduled, next.Seconds = version, time.Now().UTC(), 0
+	input, err := w.opt.Input(ctx) // the audit reports why raw is unreadable
+	active := slices.DeleteFunc(w.subjects(), func(sink string) bool { return err == nil && w.opt.idle(st.Sinks[sink], input, time.Now()) })
+	if len(active) == 0 {
+		return write(ctx, w.opt.Bucket, w.key(), &next)
+	}
+	repairs, err := w.run(ctx, st, &next, active, input)
+	if err != nil {
+		return err
+	}
+	next.Seconds = next.Ended.Sub(next.Attempted).Seconds()
+	if err := w.publish(ctx, &next); err != nil || len(repairs) == 0 {
+		return err
+	}
+	w.opt.Repair(repairs)
+	return nil
+}
+
+// recheck starts no repair, because each repair asks for a recheck.
+func (w *Worker) recheck(ctx context.Context, st *State, asked time.Time) error {
+	stale := slices.DeleteFunc(w.suspects(), func(sink string) bool { return st.Sinks[sink].At.After(asked) })
+	if len(stale) == 0 {
+		return nil
+	}
+	next := *st
+	if _, err := w.run(ctx, st, &next, stale, ""); err != nil {
+		return err
+	}
+	return w.publish(ctx, &next)
+}
+
+// run audits some subjects while the node audits no other stream, and sets the results in next.
+func (w *Worker) run(ctx context.Context, st, next *State, subjects []string, input string) (repairs []Repair, err error) {
+	if w.Verdict(Raw).Suspect { // raw is read only for the comparison with a sink
+		subjects = w.subjects()
+	}
+	var report audit.Report
+	var failure error
+	attempt := *st
+	err = w.holding(ctx, "audit/node/"+w.opt.Node, func(ctx context.Context) error {
+		attempt.Version, attempt.Attempted, attempt.Ended = version, time.Now().UTC(), time.Time{}
+		if err := write(ctx, w.opt.Bucket, w.key(), &attempt); err != nil {
+			return err
+		}
+		report, failure = w.opt.Audit(ctx, subjects)
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+	next.Attempted, next.Ended, next.Sinks = attempt.Attempted, time.Now().UTC(), map[string]Verdict{}
+	for _, sink := range w.subjects() {
+		old, v := w.Verdict(sink), verdictOf(&report, sink)
+		if sink != Raw && !slices.Contains(subjects, sink) {
+			next.Sinks[sink] = old
+			continue
+		}
+		if sink == Raw && old.Suspect && v.State == Verified && len(report.SinksSkipped) > 0 {
+			v = Verdict{State: Unverified, Reason: "a sink is paused"}
+		}
+		if failure != nil {
+			v = Verdict{State: Unverified, Reason: objstore.Describe(failure)}
+		}
+		v.At, v.Input = next.Attempted, input
+		repair, err := w.planRepair(ctx, sink, &old, &v, report.Findings)
+		if err != nil {
+			return nil, err
+		}
+		repairs = append(repairs, repair...)
+		next.Sinks[sink] = old.then(v, slices.ContainsFunc(report.Sinks, func(k audit.SinkVerdict) bool { return k.Name == sink && k.Compared > 0 }))
+	}
+	return repairs, nil
+}
+
+// publish stores the verdicts of a run, and logs those that have changed.
+func (w *Worker) publish(ctx context.Context, next *State) error {
+	defer w.opt.Notices.Post(w.key())
+	if err := write(ctx, w.opt.Bucket, w.key(), next); err != nil {
+		return err
+	}
+	old := w.state.Swap(next)
+	for sink, v := range next.Sinks {
+		switch was := old.Sinks[sink]; {
+		case v.State == Failed && was.State != Failed:
+			w.opt.Log.Error("the background audit has failed", "sink", sink, "findings", v.Findings, "reason", v.Reason)
+		case v.State == Verified && was.Suspect:
+			w.opt.Log.Info("the background audit passes again", "sink", sink, "event", true)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package pipeline
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/tablecopy"
+)
+
+// addCopies adds the progress of the tables that the source is copying.
+func (st *Status) addCopies(o *openStream) {
+	source, ok := o.source.(tablecopy.Reporter)
+	if !ok {
+		return
+	}
+	copies := source.Copies()
+	for i := range st.Partitions {
+		p := &st.Partitions[i]
+		if progress, ok := copies[p.Topic]; ok && !p.Adopted && p.Held == "" {
+			p.Copy = &progress
+			st.hinder(cause{state: "blocked", reason: progress.Error}, time.Now())
+		}
+	}
+}
+
+// ofCopies describes the copy that has come furthest.
+func (st *Status) ofCopies() (Verdict, bool) {
+	var first *PartitionStatus
+	copies := 0
+	for i := range st.Partitions {
+		if p := &st.Partitions[i]; p.Copy != nil {
+			if copies++; first == nil || p.Copy.Rows > first.Copy.Rows {
+				first = p
+			}
+		}
+	}
+	switch copies {
+	case 0:
+		return Verdict{}, false
+	case 1:
+		return Verdict{work, fmt.Sprintf("copying %s: %s", first.Topic, first.Copy)}, true
+	}
+	return Verdict{work, fmt.Sprintf("copying %d tables; %s: %s", copies, first.Topic, first.Copy)}, true
+}

@@ -1,0 +1,157 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/migration"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// definitions returns nil unless the source stores the definitions of its tables.
+func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
+	if _, ok := s.Source.Options.(tabledef.Source); !ok {
+		return nil
+	}
+	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
+}
+
+func (s *Config) migrationStates(raw objstore.Bucket, sink string) migration.States {
+	return migration.States{Bucket: raw, Stream: s.Name, Sink: sink}
+}
+
+// following returns the values of a sink, which follow the definitions if it is a replica that can. It also tells the sink
+// the source's types. values and c may be nil.
+func following(values *schema.Values, sink sinks.Sink, c *tabledef.Catalog) *schema.Values {
+	if values == nil || c == nil || !migration.Follows(sink) {
+		return values
+	}
+	if typer := ability.Of(sink).SourceTyper; typer != nil {
+		typer.UseSourceTypes(func(topic, field string) *tabledef.Column {
+			found := c.Column(topic, field)
+			if found != nil && declares(values, field) {
+				return &tabledef.Column{Name: field}
+			}
+			return found
+		})
+	}
+	return values.Following(c)
+}
+
+func declares(v *schema.Values, field string) bool {
+	return slices.ContainsFunc(v.Columns, func(c column.Field) bool { return c.Name == field })
+}
+
+// topicColumns returns the columns that the sink's decoder gives a topic.
+func (r *rebuilder) topicColumns(ctx context.Context, p record.Partition) (*column.Shape, error) {
+	if t := r.job.Values.Definitions().Of(p.Topic); t.Revised() != 0 {
+		return r.job.Values.DefinedShape(ctx, p, t)
+	}
+	shape, _, err := schema.TopicColumns(ctx, r.Bucket, r.Config.Name, p)
+	return shape, err
+}
+
+// pendingTopics returns those of a rebuild whose tables lack the definitions by which it reads their records.
+func (r *rebuilder) pendingTopics(ctx context.Context) (topics []string, _ error) {
+	if r.opt.Migrates {
+		return nil, nil
+	}
+	for _, p := range topicsOf(r.partitions) {
+		err := r.Config.migrationStates(r.Bucket, r.sink.Name).Check(ctx, r.job.Values.Definitions(), p.Topic)
+		if errors.Is(err, migration.ErrPending) {
+			topics = append(topics, p.Topic)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return topics, nil
+}
+
+// skipMigrating leaves the tables of pendingTopics out of a rebuild.
+func (r *rebuilder) skipMigrating(ctx context.Context) (err error) {
+	j := r.job
+	r.migrating, err = r.pendingTopics(ctx)
+	for _, topic := range r.migrating {
+		inTable := func(p record.Partition) bool {
+			return ability.TableName(j.Sink, p.Topic) == ability.TableName(j.Sink, topic)
+		}
+		r.partitions, j.Partitions = slices.DeleteFunc(slices.Clone(r.partitions), inTable), slices.DeleteFunc(slices.Clone(j.Partitions), inTable)
+		j.Goal.Partitions = r.partitions
+	}
+	return err
+}
+
+// migrationSteps returns a step for each table that can follow its source now, or that a node would refuse to migrate.
+func (s *RawReader) migrationSteps(ctx context.Context, o *change.Options) (steps []change.Step, _ error) {
+	if s.Config.definitions(s.Bucket) == nil {
+		return nil, nil
+	}
+	for _, c := range s.Config.Sinks {
+		if !sinks.KeepsLatest(c.Options) {
+			continue
+		}
+		r, err := s.newRebuilder(ctx, c.Name, rebuildRequest{}, true)
+		if err != nil {
+			return nil, err
+		}
+		r.close()
+		for _, topic := range r.migrating {
+			step := s.migrationStep(c.Name, r.job.Values.Definitions().Of(topic), o)
+			err := s.dryRun().withMigrator(ctx, c.Name, topic, rebuildRequest{}, true, func(m *migrator) error { return m.plan(ctx, &step) })
+			if err != nil {
+				step.Blocked = reasonOf(err)
+			}
+			if !errors.Is(err, errCopying) {
+				steps = append(steps, step)
+			}
+		}
+	}
+	return steps, nil
+}
+
+// plan adds the losses of a replacement to a step. Whether rows that stay valid need one is known only when it runs.
+func (m *migrator) plan(ctx context.Context, step *change.Step) error {
+	if err := m.checkCopied(ctx); err != nil || m.keepsRows() && ability.Of(m.job.Sink).BulkRewriter == nil {
+		return err
+	}
+	found, expired, err := m.inspectReplacement(ctx)
+	if (len(expired) == 0 || m.keepsDeleted()) && !m.alteredByHand(ctx) {
+		step.Blocked, step.Loss = found.Refusal, found.Losses
+	}
+	return err
+}
+
+func (s *RawReader) migrationStep(sink string, t *tabledef.Table, o *change.Options) change.Step {
+	q := rebuildRequest{RebuildOptions: RebuildOptions{AllowLoss: o.AllowLoss, Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Log: o.Log}}
+	return change.Step{Kind: "migrate", Sink: sink, Text: "follow the source's table " + t.Topic, Reasons: []string{t.Cause}, Phase: change.BeforeReload,
+		Run: func(ctx context.Context) (string, error) {
+			err := s.Config.migrate(ctx, sink, t.Topic, q, func(m *migrator) error {
+				if done, err := m.alter(ctx); done || err != nil {
+					return err
+				}
+				return m.replace(ctx)
+			})
+			if err != nil {
+				return "", err
+			}
+			return "table " + t.Topic + " has the source's definition", nil
+		}}
+}
+
+// migrate is withMigrator for the current state of raw.
+func (s *Config) migrate(ctx context.Context, sink, topic string, q rebuildRequest, f func(*migrator) error) error {
+	r, err := OpenRaw(ctx, s)
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.withMigrator(ctx, sink, topic, q, false, f), r.Close())
+}

@@ -1,0 +1,100 @@
+package lakehouse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// examinedRows limits the rows of other engines' files that a quick examination reads.
+const examinedRows = 1_000_000
+
+// Examine implements ability.Examiner. It compares the files of each table with one listing.
+func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thorough bool) (found ability.Examination, err error) {
+	found.AddsColumns = f.shared.Encoder.Alters
+	repairs := f.shared.repairs(ability.Goal{Partitions: partitions})
+	err = forEach(repairs, "examine", func(r *repair) (err error) {
+		r.survey, err = r.table.Survey(ctx)
+		r.unloadable, _ = errors.AsType[*Unloadable](err)
+		if r.unloadable == nil && (r.survey == nil || err != nil) {
+			return err
+		}
+		if err := r.findUnlisted(ctx); err != nil {
+			return err
+		}
+		for _, text := range r.damage() {
+			if len(repairs) > 1 {
+				text = "table " + r.table.Name() + ": " + text
+			}
+			found.Damage = append(found.Damage, text)
+		}
+		if len(r.damage()) > 0 {
+			return nil
+		}
+		rows, err := r.survey.foreignRows(ctx, thorough)
+		found.ForeignRows += rows
+		return err
+	})
+	return found, err
+}
+
+// findUnlisted is findLost without reading the files that a listing shows with their size.
+func (r *repair) findUnlisted(ctx context.Context) error {
+	for s := r.survey; s != nil; s = s.Keys {
+		s.trustsListing = true
+	}
+	return r.findLost(ctx, false)
+}
+
+// foreignRows counts the visible rows at offsets that no sink covers. It starts with the smallest files, because the
+// large ones come from compaction.
+func (v *Survey) foreignRows(ctx context.Context, thorough bool) (rows int64, _ error) {
+	covered := map[datafile.Origin]record.SpanSet{}
+	for _, spans := range []tablesink.Spans{v.Covered, v.Others} {
+		for p, set := range spans {
+			all := covered[datafile.OriginOf(p)]
+			all.Union(set)
+			covered[datafile.OriginOf(p)] = all
+		}
+	}
+	files := slices.DeleteFunc(slices.Clone(v.Rows.Files), func(f tablesink.File) bool { return !f.Foreign || f.Format != "" })
+	slices.SortFunc(files, func(a, b tablesink.File) int { return cmp.Compare(a.Size, b.Size) })
+	var read int64
+	for _, f := range files {
+		read += max(f.Rows, examinedRows/100)
+		if read > examinedRows && !thorough {
+			break
+		}
+		n, err := v.rowsOutside(ctx, f, covered)
+		if err != nil {
+			return rows, err
+		}
+		rows += n
+	}
+	return rows, nil
+}
+
+func (v *Survey) rowsOutside(ctx context.Context, f tablesink.File, covered map[datafile.Origin]record.SpanSet) (int64, error) {
+	file, err := v.Rows.Open(ctx, f)
+	if err != nil {
+		return 0, err
+	}
+	index, err := v.Rows.Index(ctx, f, record.NewSpanSet(tablesink.AllOffsets))
+	if err != nil {
+		return 0, err
+	}
+	deleted, err := deletedIn(ctx, f)
+	rows := file.NumRows() - int64(len(deleted))
+	for origin, runs := range index {
+		for _, run := range datafile.Without(datafile.Within(runs, covered[origin]), deleted) {
+			rows -= run.Len()
+		}
+	}
+	return rows, err
+}

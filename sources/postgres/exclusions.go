@@ -1,0 +1,92 @@
+package postgres
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
+)
+
+// exclusions remembers, by table name, what exclude_columns has applied to. Its entries are names, which a
+// migration can separate from the values.
+type exclusions map[string]exclusion
+
+type exclusion struct {
+	Parts   []uint32 `json:"parts"`   // the tables that have had the name, and their partitions
+	Columns []string `json:"columns"` // excluded, and not published since
+}
+
+// with returns the exclusions after an inspection of tables, or nil if there are none.
+func (e exclusions) with(tables []catalog.Table) exclusions {
+	next := exclusions{}
+	maps.Copy(next, e)
+	for _, t := range tables {
+		parts, columns := slices.Clone(e[t.Name].Parts), slices.Clone(e[t.Name].Columns)
+		for _, c := range t.Columns {
+			if c.Published {
+				columns = slices.DeleteFunc(columns, func(name string) bool { return name == c.Name })
+			} else if c.Excluded && !slices.Contains(columns, c.Name) {
+				columns = append(columns, c.Name)
+			}
+		}
+		for _, p := range t.Parts {
+			parts = append(parts, p.OID)
+		}
+		slices.Sort(parts)
+		next[t.Name] = exclusion{slices.Compact(parts), columns}
+	}
+	maps.DeleteFunc(next, func(_ string, x exclusion) bool { return len(x.Columns) == 0 })
+	if len(next) == 0 {
+		return nil
+	}
+	return next
+}
+
+// namesOf returns the names under which rows of a table have had excluded columns.
+func (e exclusions) namesOf(t *catalog.Table) (names []string) {
+	for name, x := range e {
+		if slices.ContainsFunc(t.Parts, func(p catalog.Part) bool { return slices.Contains(x.Parts, p.OID) }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// strayEntries returns the exact entries of exclude_columns that name no selected table.
+func (p *publication) strayEntries() []string {
+	return slices.DeleteFunc(exactNames(p.config.ExcludeColumns), func(entry string) bool {
+		return slices.ContainsFunc(p.selected, func(t catalog.Table) bool { return strings.HasPrefix(entry, t.Name+".") })
+	})
+}
+
+// exposure returns an error if a table may have values that exclude_columns names under another table.
+func (p *publication) exposure(t *catalog.Table, stray []string) error {
+	former := p.excluded.namesOf(t)
+	for _, entry := range stray {
+		for _, name := range former {
+			if column, ok := strings.CutPrefix(entry, name+"."); ok && !hasColumn(t, column) {
+				return fmt.Errorf("table %s has rows of %s but no column %s, whose values may now have another name; correct or remove the entry in exclude_columns", t.Name, name, column)
+			}
+		}
+	}
+	for _, c := range t.Columns {
+		if !c.Published || c.Marker {
+			continue
+		}
+		for _, name := range slices.Concat(former, t.Ancestors) {
+			if matchesAny(p.config.ExcludeColumns, name+"."+c.Name) {
+				return fmt.Errorf("table %s has rows of %s, whose column %s is excluded; add %[1]s.%[3]s to exclude_columns", t.Name, name, c.Name)
+			}
+		}
+		for _, entry := range stray {
+			// An entry that has applied before is not misspelled, so dropping its table stops no other.
+			if name, ok := strings.CutSuffix(entry, "."+c.Name); ok && !slices.Contains(p.excluded[name].Columns, c.Name) && !matchesAny(p.config.ExcludeTables, name) {
+				return fmt.Errorf("table %s has a column %s, and %s names no selected table; correct or remove the entry in exclude_columns", t.Name, c.Name, entry)
+			}
+		}
+	}
+	return nil
+}
