@@ -106,13 +106,13 @@ type SinkFacts struct {
 
 	examination  *ability.Examination // nil if it was not examined
 	unexamined   error
-	unrepaired   []change.Finding // of earlier comparisons of values
-	lacksTable   bool             // see Holding.unusable
-	keysCounted  bool             // instead of its rows
-	denied       bool             // it has refused access
-	edited       bool             // as in Sink
-	rewriting    bool             // a rebuild has run during the audit
-	soundAtFirst bool             // this is a second look, for another sink
+	unrepaired   *change.Finding // the last of an earlier comparison of values
+	lacksTable   bool            // see Holding.unusable
+	keysCounted  bool            // instead of its rows
+	denied       bool            // it has refused access
+	edited       bool            // as in Sink
+	rewriting    bool            // a rebuild has run during the audit
+	soundAtFirst bool            // this is a second look, for another sink
 }
 
 // PartitionFacts are the facts about one partition.

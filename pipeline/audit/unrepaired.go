@@ -22,7 +22,7 @@ func (a *auditor) findUnrepaired(ctx context.Context) {
 		s := &a.facts.Sinks[i]
 		for _, f := range states[s.Name].Findings {
 			if f.Depth == change.Values && (f.Kind == "value" || !a.Rows && (f.Kind == "rows_missing" || f.Kind == "rows_extra")) {
-				s.unrepaired = append(s.unrepaired, f)
+				s.unrepaired = &f
 			}
 		}
 	}
@@ -31,10 +31,10 @@ func (a *auditor) findUnrepaired(ctx context.Context) {
 // unrepaired repeats them. They fail only a strict audit, because a user may have corrected the rows since.
 func (j *judge) unrepaired() {
 	for _, s := range j.facts.Sinks {
-		if len(s.unrepaired) == 0 {
+		if s.unrepaired == nil {
 			continue
 		}
-		last := s.unrepaired[len(s.unrepaired)-1]
+		last := s.unrepaired
 		j.report.Unrepaired = append(j.report.Unrepaired, s.Name)
 		j.strictly(Finding{Kind: "unrepaired", Sink: s.Name, Topic: last.Topic},
 			"sink %s differed from raw in the audit of %s UTC (%s, topic %s), and has not been repaired; compare it again with --values, or run `%s`",

@@ -175,7 +175,9 @@ func TestApplyRepairsWhatAnAuditHasFound(t *testing.T) {
 	e.run(exit.Done, "audit", "UNREPAIRED DIFFERENCES", "has not been repaired") // it looks less closely, and must not withdraw the finding
 	e.run(exit.Audit, "plan --check", "! sink lake", "audit of")
 	e.apply("")
-	e.run(exit.Done, "audit --strict")
+	if report := e.wants(exit.Done, nil, "audit", "-c", e.file); strings.Contains(report, "UNREPAIRED") {
+		t.Errorf("the finding has outlived its repair:\n%s", report)
+	}
 	e.has("lake", "email", "1=a 3=c")
 }
 
