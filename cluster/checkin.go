@@ -83,7 +83,7 @@ func (n *Node) checkIn(ctx context.Context) (answered bool) {
 		if err != nil || !a.Leading {
 			return false
 		}
-		n.takeIn(a)
+		n.takeIn(c.ID, a)
 		return true
 	}
 	at := n.leaderOrAnyPeer()
@@ -97,7 +97,7 @@ func (n *Node) checkIn(ctx context.Context) (answered bool) {
 	case err != nil:
 		n.clearLeaderHint(at)
 	case a.Leading:
-		n.takeIn(a)
+		n.takeIn(c.ID, a)
 		return true
 	case a.Addr != "" && a.Addr != at.Address:
 		n.setLeaderHint(a.leader())
@@ -109,10 +109,11 @@ func (n *Node) checkIn(ctx context.Context) (answered bool) {
 
 // self is who this node is and what it intends.
 func (n *Node) self() members.Process {
-	p := members.Process{Name: n.o.Node, Ordinal: n.o.Ordinal, Addr: n.address(), Nonce: n.nonce, Facts: n.facts()}
+	// The id is read first, so that a new server never reports the facts of its predecessor.
+	p := members.Process{ID: n.id(), Name: n.o.Node, Ordinal: n.o.Ordinal, Addr: n.address(), Nonce: n.nonce, Facts: n.facts()}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p.ID, p.Intent = n.mu.id, n.mu.departure.intent
+	p.Intent = n.mu.departure.intent
 	return p
 }
 
@@ -142,18 +143,22 @@ func (n *Node) present() checkIn {
 	return c
 }
 
-// takeIn keeps the answer of a leader.
-func (n *Node) takeIn(a answer) {
+// takeIn keeps a leader's answer to the server id. If the node has since become another server, the
+// answer is dropped: it would tie the empty disk to the cluster that the node has left.
+func (n *Node) takeIn(id string, a answer) {
 	for _, m := range a.Members {
 		n.addresses.see(m.ServerID, m.Address)
 	}
 	n.mu.Lock()
+	if n.mu.id != id {
+		n.mu.Unlock()
+		return
+	}
 	before := n.mu.answer
 	a.inheritMembers(before)
 	n.mu.answer, n.mu.answered, n.mu.firstWords = &a, time.Now(), true
 	n.mu.hint = a.leader()
 	n.mu.rejoined = n.mu.rejoined || a.Role != membership.None
-	id := n.mu.id
 	n.mu.Unlock()
 	if a.Confirmed { // a provisional cluster still needs the addresses to find the one that it yields to
 		n.addresses.expire(a.Members)

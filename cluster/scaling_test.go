@@ -236,6 +236,27 @@ func TestRecoveryNodeDoesNotKeepASecondClusterAlive(t *testing.T) {
 	})
 }
 
+func TestLateAnswerDoesNotTieANewDiskToTheOldCluster(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.scaleUp("n1 n2 n3", names3...)
+		old := l.procs["n3"].n.present()
+		late, err := l.leader().n.leads().checkIn(l.ctx, old)
+		if err != nil || !late.Leading {
+			t.Fatalf("%+v, %v", late, err)
+		}
+		l.procs["n3"].kill()
+		l.wipe("n3")
+		l.net.Isolate("n1")
+		l.net.Isolate("n2")
+		n := l.run("n3").n
+		time.Sleep(time.Second)
+		n.takeIn(old.ID, late)
+		if n.facts().ClusterID == late.ClusterID || n.hasRole() {
+			t.Errorf("%s has taken the answer to %s", n.id(), old.ID)
+		}
+	})
+}
+
 func TestLastLogSurvivesAClusterThatEmptyNodesFound(t *testing.T) {
 	bubble(t, func(l *lab) {
 		l.scaleUp("n1 n2 n3", names3...)
