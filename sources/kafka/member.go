@@ -195,6 +195,9 @@ func (s *Source) each(m *member, keys []key, f func([]key)) {
 
 func (s *Source) onAssigned(m *member, keys []key) {
 	s.mu.Lock()
+	if s.admitted != m && m.name != "" && !s.closed {
+		s.spawn(func() { s.finishRebalance(m) })
+	}
 	s.refusals, s.admitted = 0, m
 	s.hinder(outside, "")
 	s.hinder(unadmitted, "")

@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/stream-arrow/twgd/sources"
@@ -30,6 +31,52 @@ func (o *Options) instanceID() string {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%q %q", o.TopicsRegex, slices.Sorted(slices.Values(o.names())))
 	return fmt.Sprintf("%s.%08x", o.Member, h.Sum32())
+}
+
+// finishRebalance starts a rebalance if the group has left a partition unassigned. A cooperative rebalance takes
+// a partition from one member, and assigns it only when that member joins again. If its process is killed in
+// between, the next one takes its place without a rebalance, and nobody would ever read the partition.
+func (s *Source) finishRebalance(m *member) {
+	for sleep(s.ctx, unjoined, nil) == nil && s.memberIs(m) { // a rebalance that is under way can end meanwhile
+		ctx, cancel := context.WithTimeout(s.ctx, patience)
+		members, err := s.wire.members(ctx, s.o.Group)
+		cancel()
+		if err != nil && !answered(err) || kerr.IsRetriable(err) {
+			continue
+		}
+		s.mu.Lock()
+		incomplete := err != nil || leaveUnassigned(members, s.topics)
+		s.mu.Unlock()
+		if incomplete {
+			m.ForceRebalance()
+		}
+		return
+	}
+}
+
+// leaveUnassigned reports whether a partition belongs to none of the members. It returns false during a rebalance,
+// when brokers omit the assignments.
+func leaveUnassigned(members []kmsg.DescribeGroupsResponseGroupMember, topics map[string]topic) bool {
+	assigned := map[key]bool{}
+	for _, m := range members {
+		var assignment kmsg.ConsumerMemberAssignment
+		if assignment.ReadFrom(m.MemberAssignment) != nil {
+			return false
+		}
+		for _, t := range assignment.Topics {
+			for _, n := range t.Partitions {
+				assigned[key{t.Topic, n}] = true
+			}
+		}
+	}
+	for name, t := range topics {
+		for n := range t.partitions {
+			if t.err == nil && !assigned[key{name, n}] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // sayByName sends the request that takes a static member out of the group. The library sends none

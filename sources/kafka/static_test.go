@@ -99,6 +99,24 @@ func together(a, b *sourcetest.Reader, cond func() bool) time.Duration {
 	return time.Since(begin)
 }
 
+// Kafka gives a restarted member the assignment of a rebalance that its predecessor did not finish. The fake broker
+// would rebalance instead, so the test takes the partition out of the first assignment.
+func TestStaticMemberHasAnUnassignedPartitionAssigned(t *testing.T) {
+	bubble(t, func(w *world) {
+		var once sync.Once
+		w.cluster.ControlKey(int16(kmsg.SyncGroup), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			once.Do(func() {
+				part := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "orders", Partitions: []int32{0, 1}}}}
+				req.(*kmsg.SyncGroupRequest).GroupAssignment[0].MemberAssignment = part.AppendTo(nil)
+			})
+			return nil, nil, false
+		})
+		a, _ := w.start("a")
+		a.Until("the incomplete assignment", func() bool { return len(a.Assigned) == 2 })
+		a.Until("the last partition", func() bool { return len(a.Assigned) == 3 })
+	}, kfake.SeedTopics(3, "orders"))
+}
+
 // A process that is killed and started again has its partitions back at once. Nothing moves.
 func TestKilledNodeGetsItsPartitionsBack(t *testing.T) {
 	bubble(t, func(w *world) {
