@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -368,8 +367,7 @@ func (j *judge) rejected() {
 		if n == 0 {
 			continue
 		}
-		text := fmt.Sprintf("sink %s has rejected %s; `%s quarantine cat -c %s --stream %s --sink %s` shows the reasons",
-			s.Name, plural.Count(n, "record"), cmp.Or(j.facts.Program, "twgd"), cmp.Or(j.facts.File, "FILE"), j.facts.Stream, s.Name)
+		text := fmt.Sprintf("sink %s has rejected %s; `%s` shows the reasons", s.Name, plural.Count(n, "record"), j.command("quarantine causes"))
 		if j.Strict && s.Away == "" { // only the sink knows which rejects were written later
 			j.report.Findings = append(j.report.Findings, Finding{Kind: "rejected", Sink: s.Name, Text: text})
 		} else {

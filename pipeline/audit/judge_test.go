@@ -173,7 +173,7 @@ func TestRejectsAreNotCountedAsRows(t *testing.T) {
 	if err := r.WriteText(&b); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"stream orders: every offset is accounted for, 100 as rejected", "lake  0        sink 100", "sink lake has rejected 100 records; `twgd quarantine cat -c FILE --stream orders --sink lake`"} {
+	for _, want := range []string{"stream orders: every offset is accounted for, 100 as rejected", "lake  0        sink 100", "sink lake has rejected 100 records; `twgd quarantine causes -c FILE --stream orders`"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("the text has no %q:\n%s", want, b.String())
 		}

@@ -250,29 +250,57 @@ func (x *Index) look(ctx context.Context, copy func(*Set) *Set, add func(*Set, *
 	now, more := copy(x.mu.now.set), x.mu.now.more
 	x.mu.Unlock()
 	if more {
-		listed, err := x.listNew(ctx)
-		if err == nil {
-			err = x.readNew(ctx, listed, func(string) bool { return false }, func(_ string, entries []Entry) error {
-				for i := range entries {
-					add(now, &entries[i])
-				}
-				return nil
-			})
-		}
-		if err != nil {
+		if err := x.eachUnfolded(ctx, func(e *Entry) { add(now, e) }); err != nil {
 			return now, err
 		}
 	}
+	return now, x.withNewest(ctx, func(m *manifest) error { return f(now, m) })
+}
+
+// Entries reads the whole log, and calls f for each entry with its detail. An entry may be repeated, and is valid only during the call.
+func (x *Index) Entries(ctx context.Context, f func(*Entry)) error {
+	if err := x.eachUnfolded(ctx, f); err != nil {
+		return err
+	}
+	return x.withNewest(ctx, func(m *manifest) error {
+		for r, err := range x.rows(ctx, slices.Concat(m.Levels...)) {
+			if err != nil {
+				return err
+			}
+			if !r.byID {
+				f(&r.Entry)
+			}
+		}
+		return nil
+	})
+}
+
+// eachUnfolded calls f for the entries of the objects that have not been folded.
+func (x *Index) eachUnfolded(ctx context.Context, f func(*Entry)) error {
+	listed, err := x.listNew(ctx)
+	if err != nil {
+		return err
+	}
+	return x.readNew(ctx, listed, func(string) bool { return false }, func(_ string, entries []Entry) error {
+		for i := range entries {
+			f(&entries[i])
+		}
+		return nil
+	})
+}
+
+// withNewest calls f with the newest manifest, and again if another process replaces objects while f reads them.
+func (x *Index) withNewest(ctx context.Context, f func(*manifest) error) error {
 	for {
 		m, err := x.newest(ctx, nil)
 		if err == nil {
-			err = f(now, m)
+			err = f(m)
 		}
 		if errors.Is(err, objstore.ErrNotFound) {
 			if _, err = x.replaced(ctx, m.number, err); err == nil {
 				continue
 			}
 		}
-		return now, err
+		return err
 	}
 }

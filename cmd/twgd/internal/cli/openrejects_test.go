@@ -85,6 +85,7 @@ func TestRecoverReportsAndResolvesRejects(t *testing.T) {
 	l.wantsCauses(file, left)
 	l.must(os.RemoveAll(l.dir + "/one")) // with the quarantine
 	l.wantsCauses(file, left)
+	l.wants(exit.Done, []string{"small"}, "quarantine", "causes", "-c", file)
 	l.wants(exit.Audit, []string{"sink once has rejected 1 record"}, "audit", "--strict", "-c", file)
 }
 
@@ -127,4 +128,14 @@ func TestAKafkaSinkFillsAnotherTopicAsItsMessageSays(t *testing.T) {
 	l.edited(file, "name: once,", "name: once, "+edit[1]+",")
 	l.wants(exit.Done, []string{"4 records loaded"}, "apply", "--yes", "-c", file)
 	l.wants(exit.Done, nil, "plan", "--check", "-c", file)
+}
+
+func TestRecordsThatAnEditRejectsShareOneCause(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.write("a", `{"id":1,"k":1}`, `{"id":2,"k":2}`, `{"id":3,"k":3}`, `{"id":100,"k":4}`, `{"id":200,"k":5}`)
+	l.ok("run", "--once")
+	l.edited(l.file, "id: bigint", `id: "decimal(2,0)"`)
+	l.ok("apply", "--yes")
+	l.wantsCauses(l.file, "2; 2 contract [days delta lake latest lines]")
+	l.says(exit.Done, "contract: a.ndjson:4: field id", "quarantine", "causes")
 }

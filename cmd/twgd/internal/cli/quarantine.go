@@ -136,7 +136,8 @@ func (prog *Program) quarantineCat() *cobra.Command {
 		Example: "  twgd quarantine cat -c twgd.yaml --sink db --since 1h\n  twgd quarantine cat -c twgd.yaml --table clean --rule positive",
 	}, func(cmd *cobra.Command, s *pipeline.Config, b objstore.Bucket, files []quarantine.File) error {
 		if len(files) == 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "no rejected records; new ones appear after a few seconds, and erased ones are removed")
+			fmt.Fprintln(cmd.ErrOrStderr(), "no rejected records in the quarantine; new ones appear after a few seconds, and erased ones are removed. "+
+				"`twgd quarantine causes` also lists those that a rewrite has rejected")
 		}
 		out := bufio.NewWriter(cmd.OutOrStdout())
 		lines := json.NewEncoder(out)

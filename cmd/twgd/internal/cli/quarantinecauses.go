@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -20,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -65,7 +67,7 @@ type openRejects struct {
 
 type rejectCause struct {
 	Reason  string                   `json:"reason"`
-	Detail  string                   `json:"detail"` // empty if the quarantine lacks the records
+	Detail  string                   `json:"detail"` // of one of the records
 	Sinks   []string                 `json:"sinks"`
 	Records int64                    `json:"records"`
 	Offsets map[string][]record.Span `json:"offsets"` // by partition
@@ -101,10 +103,11 @@ func (t *causeTally) add(sink, reason, detail string, p record.Partition, offset
 		t.bySink[sink] = recordSet{}
 	}
 	for _, span := range t.bySink[sink][p].Missing(offsets) {
-		c := t.causes[[2]string{reason, detail}]
+		key := causeKey(reason, detail)
+		c := t.causes[key]
 		if c == nil {
 			c = &rejectCause{Reason: reason, Detail: detail, records: recordSet{}}
-			t.causes[[2]string{reason, detail}] = c
+			t.causes[key] = c
 		}
 		if i, found := slices.BinarySearch(c.Sinks, sink); !found {
 			c.Sinks = slices.Insert(c.Sinks, i, sink)
@@ -115,20 +118,15 @@ func (t *causeTally) add(sink, reason, detail string, p record.Partition, offset
 	}
 }
 
-// addLogged counts offsets of which the quarantine may have no row for this sink. They take the detail of another
-// sink that has rejected them for the same reason.
-func (t *causeTally) addLogged(sink, reason string, p record.Partition, offsets record.SpanSet) {
-	offsets = offsets.Difference(t.bySink[sink][p])
-	for _, c := range t.causes {
-		if c.Reason == reason && reason != sinks.ReasonSink {
-			for _, span := range c.records[p].Intersection(offsets).Spans() {
-				t.add(sink, reason, c.Detail, p, span)
-			}
-		}
+// originOfDetail matches the file and line, or the message id, that precedes the detail of a decoder.
+var originOfDetail = regexp.MustCompile(`^.*?:-?\d+: `)
+
+// causeKey leaves out the record's origin, so that the rejects of different lines share a cause.
+func causeKey(reason, detail string) [2]string {
+	if reason == sinks.ReasonDecode || reason == sinks.ReasonContract {
+		detail = originOfDetail.ReplaceAllString(detail, "")
 	}
-	for _, span := range offsets.Spans() {
-		t.add(sink, reason, "", p, span)
-	}
+	return [2]string{reason, detail}
 }
 
 func (t *causeTally) sorted() []*rejectCause {
@@ -146,7 +144,7 @@ func (t *causeTally) sorted() []*rejectCause {
 	return list
 }
 
-// findCauses takes the records from the reject log, which is complete, and their details from the quarantine.
+// findCauses takes the records from the reject log, which is complete. It prefers the details of the quarantine, which has the latest attempt.
 func findCauses(ctx context.Context, s *pipeline.Config) (openRejects, error) {
 	logged, err := readRejects(ctx, s, s.SinkNames())
 	if err != nil {
@@ -170,18 +168,29 @@ func findCauses(ctx context.Context, s *pipeline.Config) (openRejects, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the quarantine may be on another host
 		return openRejects{}, err
 	}
-	for sink, partitions := range logged {
-		for p, r := range partitions {
-			for _, reason := range slices.Sorted(maps.Keys(r.Logged)) {
-				t.addLogged(names[sink], reason, p, r.Logged[reason].Difference(r.Resolved))
-			}
-		}
+	if err := t.addLogged(ctx, s, logged, names); err != nil {
+		return openRejects{}, damagedExit(err)
 	}
 	out := openRejects{s.DisplayName(), t.all.count(), t.sorted(), "`twgd apply`"}
 	if s.Sole() {
 		out.retry = "`twgd recover` for these offsets"
 	}
 	return out, nil
+}
+
+// addLogged counts the open rejects that the quarantine lacks, such as those of a rewrite or of another node.
+func (t *causeTally) addLogged(ctx context.Context, s *pipeline.Config, logged loggedRejects, names map[string]string) (err error) {
+	r, err := pipeline.OpenRaw(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	return rejects.NewIndex(r.Bucket, s.Name).Entries(ctx, func(e *rejects.Entry) {
+		known := logged[e.Sink][e.Partition]
+		for _, span := range known.Logged[e.Reason].Within(e.Span).Difference(known.Resolved.Within(e.Span)).Spans() {
+			t.add(names[e.Sink], e.Reason, e.Detail, e.Partition, span)
+		}
+	})
 }
 
 func writeCauses(to io.Writer, streams []openRejects) error {
@@ -195,7 +204,7 @@ func writeCauses(to io.Writer, streams []openRejects) error {
 		for _, c := range s.Causes {
 			p := slices.Min(slices.Collect(maps.Keys(c.Offsets)))
 			fmt.Fprintf(w, "  %d\t%s\t%s@%d\t%s: %s\n", c.Records, strings.Join(c.Sinks, ", "), termtext.Line(p), c.Offsets[p][0].From,
-				c.Reason, termtext.Line(cmp.Or(c.Detail, "(not in the quarantine)")))
+				c.Reason, termtext.Line(c.Detail))
 		}
 		fmt.Fprintf(w, "  Fix the causes, then run %s.\n", s.retry)
 	}
