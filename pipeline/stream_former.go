@@ -177,35 +177,51 @@ func (s *Config) admitNew(ctx context.Context, bucket objstore.Bucket) error {
 	return err
 }
 
-// refuseRenamedSink returns why sink i must not start, or "": it is new, and its location has the files of a sink that is gone.
+// refuseRenamedSink returns why sink i must not start, or "": it is new, and its destination has the rows of a sink that is gone.
 func (s *RawReader) refuseRenamedSink(ctx context.Context, i int) (string, error) {
-	sink, err := s.NewSink(ctx, i)
-	if err != nil {
-		return "", err
-	}
-	defer sink.Close()
-	spot, c := ability.Of(sink).Spot, &s.Config.Sinks[i]
-	if spot == nil {
-		return "", nil
-	}
+	c := &s.Config.Sinks[i]
 	chains, err := s.Raw.Partitions(ctx)
 	for _, p := range chains {
 		known, err := s.Raw.SinkNames(ctx, p)
 		if err != nil || slices.Contains(known, c.Name) {
 			return "", err
 		}
-		gone := slices.DeleteFunc(known, func(id string) bool { return slices.Contains(s.Config.SinkNames(), id) })
-		if len(gone) == 0 {
-			continue
+		var candidates []string
+		for _, id := range slices.DeleteFunc(known, func(id string) bool { return slices.Contains(s.Config.SinkNames(), id) }) {
+			if has, err := s.hasRowsOfSink(ctx, i, id, p); err != nil {
+				return "", err
+			} else if has {
+				candidates = append(candidates, id)
+			}
 		}
-		if first, err := spot.First(ctx, p); err != nil {
-			return "", err
-		} else if !first.Empty() {
-			return fmt.Sprintf("sink %s is new, but its location has files of this stream. If you renamed it, add `id: %s` to it; otherwise use another location",
-				c.DisplayName(), strings.Join(gone, "` or `id: ")), nil
+		if len(candidates) > 0 {
+			return fmt.Sprintf("sink %s is new, but its destination has rows of this stream. If you renamed it, add `id: %s` to it; otherwise use another destination",
+				c.DisplayName(), strings.Join(candidates, "` or `id: ")), nil
 		}
 	}
 	return "", err
+}
+
+// hasRowsOfSink reports whether the folder or the lake table of sink i may have rows of p from a sink with another id.
+// A Postgres table can take the same records again, so it is not asked.
+func (s *RawReader) hasRowsOfSink(ctx context.Context, i int, id string, p record.Partition) (bool, error) {
+	former := *s.Config
+	former.Sinks = slices.Clone(former.Sinks)
+	former.Sinks[i].Name = id
+	sink, err := (&RawReader{Config: &former, Bucket: s.Bucket, Raw: s.Raw}).NewSink(ctx, i)
+	if err != nil {
+		return false, err
+	}
+	defer sink.Close()
+	switch can := ability.Of(sink); {
+	case can.Spot != nil:
+		first, err := can.Spot.First(ctx, p)
+		return !first.Empty(), err
+	case can.BulkRewriter != nil:
+		covered, err := sink.Coverage(ctx, p)
+		return covered.Len() > 0, ignoreNotCreated(err)
+	}
+	return false, nil
 }
 
 // renameSteps returns a step that cannot be applied for each rename without id.
