@@ -159,7 +159,7 @@ func (a *applier) rewrite(ctx context.Context, s *change.Step) (outcome string, 
 		}
 	}
 	result, err := r.rebuildSink(ctx, s.Sink, q)
-	outcome, problems := summarizeRewrite(result, s.Stays)
+	outcome, problems := summarizeRewrite(result, acceptedObstacles(s, a.opt))
 	if len(problems) > 0 {
 		err = errors.Join(err, fmt.Errorf("%w: %s", change.ErrIncomplete, strings.ReplaceAll(strings.Join(problems, "; "), "--allow-rejects", "--allow-loss")))
 	}
@@ -193,7 +193,16 @@ func (a *applier) within(ctx context.Context, r *RawReader, s *change.Step) (cha
 	return spans, nil
 }
 
-// summarizeRewrite leaves out the problems that the plan has announced.
+// acceptedObstacles returns those that do not make a step fail. Nothing can be done about rows that raw no longer has,
+// but another program's file may be the very damage that a repair is for.
+func acceptedObstacles(s *change.Step, o *change.Options) []string {
+	if o.Partial {
+		return s.Stays
+	}
+	return slices.DeleteFunc(slices.Clone(s.Stays), func(text string) bool { return strings.Contains(text, rebuild.OthersFiles) })
+}
+
+// summarizeRewrite moves the problems that the plan has announced into the outcome.
 func summarizeRewrite(r RebuildResult, announced []string) (outcome string, problems []string) {
 	problems = r.Problems
 	for _, s := range r.Sinks {
@@ -208,6 +217,9 @@ func summarizeRewrite(r RebuildResult, announced []string) (outcome string, prob
 			outcome += ", " + plural.Count(s.Misfits, "value") + " without a matching column"
 		}
 		problems = append(problems, s.Problems...)
+	}
+	if outcome != "" && len(announced) > 0 {
+		outcome += "; not rewritten: " + strings.Join(announced, "; ")
 	}
 	return outcome, slices.DeleteFunc(problems, func(text string) bool {
 		return slices.ContainsFunc(announced, func(known string) bool {

@@ -186,8 +186,10 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 	}
 	q := requestFor(edit, o)
 	q.Topic = "" // damage in any topic is of interest
-	if !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 || o.Range != (period.Range{}) {
+	if o.Range != (period.Range{}) {
 		q.Spans = change.Spans{}
+	} else if !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 {
+		q.Spans = f.Suspect(k)
 	}
 	in, err := s.inspectSink(ctx, k.Name, q)
 	if err != nil {

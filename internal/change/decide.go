@@ -102,7 +102,7 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	for _, text := range k.Changes {
 		e.add(text, true)
 	}
-	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Spans: Spans{}, Loss: k.Losses, Meanwhile: k.meanwhile(e)}
+	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Loss: k.Losses, Meanwhile: k.meanwhile(e)}
 	f.addRepairs(&s, k)
 	if e.Pending() {
 		s.Spans = nil
@@ -138,8 +138,8 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 func (f *Facts) addRepairs(s *Step, k *Sink) {
 	for _, found := range k.Findings {
 		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (audit of %s)", cmp.Or(symptoms[found.Kind], found.Kind), found.At.UTC().Format("2006-01-02 15:04 UTC")))
-		s.Spans = union(s.Spans, found.spans(f.Raw))
 	}
+	s.Spans = f.Suspect(k)
 	if k.Unfinished && len(s.Reasons) == 0 {
 		s.Spans = nil
 	}
@@ -152,6 +152,15 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 			s.Reasons, s.Spans, s.Optional = appendNew(s.Reasons, other.Reasons...), union(s.Spans, other.Spans), s.Optional && other.Optional
 		}
 	}
+}
+
+// Suspect returns the offsets that the findings about a sink concern.
+func (f *Facts) Suspect(k *Sink) Spans {
+	spans := Spans{}
+	for _, found := range k.Findings {
+		spans = union(spans, found.spans(f.Raw))
+	}
+	return spans
 }
 
 // union adds b to a.

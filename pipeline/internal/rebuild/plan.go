@@ -13,6 +13,9 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
+// OthersFiles is part of the obstacle for files that twgd has not written.
+const OthersFiles = "written by another program"
+
 // plan is the work for one partition.
 type plan struct {
 	partition record.Partition
@@ -117,7 +120,8 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s %s", p, plural.Phrase(expired, "file has", "files have"), j.outside(p, raw)))
 	}
 	if out.foreign && wanted.Len() > 0 {
-		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s written by another program, such as %q", p, plural.Phrase(len(foreign), "file was", "files were"), foreign[0]))
+		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s %s, such as %q; if it only repeats rows, move it out of the folder",
+			p, plural.Phrase(len(foreign), "file was", "files were"), OthersFiles, foreign[0]))
 	}
 	more, err := j.newFiles(ctx, p, state.Covered.Within(state.Reserved).Within(raw).Difference(record.NewSpanSet(files...)), out.empty)
 	out.spans = slices.DeleteFunc(append(out.spans, more...), func(s record.Span) bool { return !wanted.Overlaps(s) })

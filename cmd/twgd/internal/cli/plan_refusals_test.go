@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
@@ -34,4 +37,26 @@ func TestPlanSaysThatAFormerLocationKeepsItsRows(t *testing.T) {
 	e.apply("")
 	e.has("other", "email", "1=a 3=c")
 	e.has("lake", "email", "1=a 3=c")
+}
+
+// lakeFiles returns the files of the sink lake, in the order of their offsets.
+func (l *restoreLab) lakeFiles() []string {
+	files, err := filepath.Glob(filepath.Join(l.dir, "lake", "orders", "*", "*", "*.parquet"))
+	l.must(err)
+	return files
+}
+
+func TestRepairNamesACopiedFileAndFailsUntilItIsGone(t *testing.T) {
+	l := newRestoreLab(t, true)
+	l.load("a", 0, 2)
+	original := l.lakeFiles()[0]
+	copied := strings.TrimSuffix(original, ".parquet") + " (copy).parquet"
+	l.must(os.Link(original, copied))
+	l.says(exit.Audit, "rows_extra", "audit", "--values")
+	l.says(exit.Done, "not rewritten: ", "plan")
+	l.says(exit.Audit, "move it out of the folder", "apply", "--yes")
+	l.must(os.Rename(copied, filepath.Join(l.dir, "copy.parquet")))
+	l.ok("apply", "--yes")
+	l.has("0 1", "lake")
+	l.ok("audit", "--values", "--strict")
 }
