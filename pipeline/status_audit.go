@@ -38,12 +38,20 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 	case v.State == verdicts.Unverified:
 		text = join(text, v.Reason)
 	case sink != verdicts.Raw:
-		text += fmt.Sprintf(" (%v%% of raw)", math.Floor(1000*v.Share)/10)
+		text += fmt.Sprintf(" (%v%% of %s)", math.Floor(1000*v.Share)/10, s.cfg.auditedPart(sink))
 	}
 	if v.Foreign > 0 {
 		text += "; rows or files of other writers: " + grouped(v.Foreign)
 	}
 	return &AuditStatus{v.State, v.At, v.Share, v.Findings, v.Foreign, text}
+}
+
+// auditedPart names the whole of which the verified share of a sink is a part.
+func (s *Config) auditedPart(sink string) string {
+	if slices.ContainsFunc(s.Sinks, func(c SinkConfig) bool { return c.Name == sink && c.ExpectRowsFor > 0 }) {
+		return "raw within expect_rows_for"
+	}
+	return "raw"
 }
 
 func (s *Stream) auditRemedy(v *verdicts.Verdict) string {

@@ -101,6 +101,7 @@ func (s *Stream) notePending(ctx context.Context, o *openStream) (*change.Facts,
 	}
 	for i, sink := range o.sinks {
 		f.Sinks[i].AppendOnly = appendOnly(sink)
+		f.Sinks[i].Findings = nil // any audit may withdraw them; the status has the sink's verdict instead
 	}
 	o.pending.Store(new(change.Warnings(change.Decide(f, &change.Options{}))))
 	return f, nil

@@ -32,7 +32,7 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.job.Goal.Reshaped}
+	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.job.Goal.Reshaped && r.opt.AllowLoss}
 	for _, done := range r.result.Sinks {
 		accepted := r.opt.AllowLoss && r.opt.Partial && r.job.Spans == nil && r.job.Topic == ""
 		rewrite.Lossy = rewrite.Lossy || accepted || len(done.Discarded) > 0

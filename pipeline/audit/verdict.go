@@ -29,6 +29,8 @@ type SinkVerdict struct {
 	Expired        int64 `json:"expired,omitempty"`         // offsets that it has written, and raw no longer has
 	ExpiredCounted int64 `json:"expired_counted,omitempty"` // of those, the ones whose rows were counted
 
+	Unexpected int64 `json:"unexpected,omitempty"` // offsets in raw that were skipped, because they are older than expect_rows_for
+
 	ForeignRows  int64 `json:"foreign_rows,omitempty"`  // of a table, that no stream has written
 	ForeignFiles int64 `json:"foreign_files,omitempty"` // in a folder, whose rows name no record
 }
@@ -77,6 +79,7 @@ func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counte
 		earlier = h.progress.Verified
 	}
 	v.Offsets += written.Len()
+	v.Unexpected += max(0, h.unexpected-f.Chain.Genesis)
 	v.Behind += due.Difference(written).Len()
 	v.Compared += o.compared.Intersection(written).Len()
 	v.Verified += h.verified(o, earlier).Intersection(written).Len()
@@ -151,9 +154,11 @@ func (r *Report) extent() (text string) {
 	for _, v := range r.Sinks {
 		sum.Offsets, sum.Compared, sum.Verified, sum.Counted = sum.Offsets+v.Offsets, sum.Compared+v.Compared, sum.Verified+v.Verified, sum.Counted+v.Counted
 		sum.Expired, sum.ExpiredCounted = sum.Expired+v.Expired, sum.ExpiredCounted+v.ExpiredCounted
+		sum.Unexpected += v.Unexpected
 		sum.ForeignRows, sum.ForeignFiles = sum.ForeignRows+v.ForeignRows, sum.ForeignFiles+v.ForeignFiles
 	}
-	switch all := sum.Offsets + sum.Expired; {
+	all := sum.Offsets + sum.Expired + sum.Unexpected
+	switch {
 	case all == 0:
 		text = "; no rows to compare"
 	case r.Values != nil:
@@ -167,7 +172,10 @@ func (r *Report) extent() (text string) {
 		text = "; coverage and files checked, no rows counted or values compared"
 	}
 	if sum.Expired > 0 {
-		text += "; " + percent(sum.Expired, sum.Offsets+sum.Expired) + " is older than raw, " + percent(sum.ExpiredCounted, sum.Expired) + " of that counted"
+		text += "; " + percent(sum.Expired, all) + " is older than raw, " + percent(sum.ExpiredCounted, sum.Expired) + " of that counted"
+	}
+	if sum.Unexpected > 0 {
+		text += "; " + percent(sum.Unexpected, all) + " is older than expect_rows_for, and was skipped"
 	}
 	count := func(n int64, what string) {
 		if n > 0 {

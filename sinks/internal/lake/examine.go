@@ -3,12 +3,14 @@ package lake
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
@@ -27,10 +29,11 @@ type listedFile struct {
 	period Period
 }
 
-// Examine implements ability.Examiner. The coverage shows missing files.
+// Examine implements ability.Examiner. It finds files without bytes; the coverage shows missing ones.
 func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool) (found ability.Examination, _ error) {
 	s.listing.Store(nil)
 	l, root, mixed := &listing{files: map[string][]listedFile{}}, s.options.Stream+"/", false
+	var empty []string
 	err := s.each(ctx, root, func(e objstore.Entry) error {
 		if partition, span, ok := s.parseKey(s.by, e.Key); ok {
 			f := listedFile{span: span, size: e.Size}
@@ -38,6 +41,9 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 				f.period, _ = s.by.ParseFolder(folder + "/")
 			}
 			l.files[partition] = append(l.files[partition], f)
+			if e.Size == 0 && !strings.HasPrefix(s.options.Suffix, ".ndjson") { // all other formats have a header
+				empty = append(empty, e.Key)
+			}
 		} else if s.checkKey(e.Key) != nil { // which Files reports
 			mixed = true
 		} else if strings.HasSuffix(e.Key, s.options.Suffix) && !s.isManifest(e.Key) {
@@ -47,6 +53,9 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 	})
 	if err != nil {
 		return found, err
+	}
+	if len(empty) > 0 {
+		found.Damage = append(found.Damage, fmt.Sprintf("%s no bytes, such as %q", plural.Phrase(len(empty), "file has", "files have"), empty[0]))
 	}
 	if s.options.ReadOnly && !mixed {
 		s.listing.Store(l)

@@ -95,3 +95,43 @@ func TestErasureAndRebuildInvalidateTheCheckpoint(t *testing.T) {
 		verifiedAfter(false, command)
 	}
 }
+
+func TestVerdictNamesTheRowsThatAreNoLongerExpected(t *testing.T) {
+	e := newAudited(t, "every: 1s")
+	e.stop()
+	e.replace("{name: lake,", "{name: lake, expect_rows_for: 1s,")
+	e.until("all rows are too old", func() bool {
+		return strings.Contains(e.wants(exit.Done, nil, "audit", "--values", "-c", e.file), "; 0% of the values compared; 100% is older than expect_rows_for")
+	})
+	e.start(e.file)
+	e.auditSays("verified", "of raw within expect_rows_for")
+}
+
+func TestPlainAuditFindsAFileWithoutBytes(t *testing.T) {
+	l := newRestoreLab(t, true)
+	l.load("a", 0, 2)
+	l.load("b", 10, 12)
+	l.must(os.Truncate(l.lakeFiles()[1], 0))
+	l.says(exit.Audit, "1 file has no bytes", "audit")
+	l.ok("apply", "--yes")
+	l.has("0 1 10 11", "lake")
+	l.ok("audit", "--values")
+}
+
+func TestOldRowsAreStillCountedAfterAnEditThatLeavesThem(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, chain := l.retaining("retain: 2s", "")
+	l.edited(file, "parquet: {", "parquet: {rows: typed, ")
+	l.edited(file, "    sinks:", `    decode: {value: {format: json, columns: {n: bigint}}}
+    tables: [{name: masked, sql: select n - n as n from orders}]
+    sinks:`)
+	stop := l.start(file)
+	l.until("old records are deleted", func() bool { l.produce(`{"n":1}`); return chain().Genesis > 2 })
+	stop()
+	l.edited(file, "retain: 2s", "retain: 1d")
+	l.edited(file, "{name: lake,", "{name: lake, from: masked,")
+	l.wants(exit.Done, []string{"rewritten; not rewritten: "}, "apply", "--yes", "--partial", "-c", file)
+	l.must(os.RemoveAll(filepath.Join(l.dir, "lake", "orders")))
+	l.wants(exit.Audit, []string{"old_rows_missing: sink lake"}, "audit", "-c", file)
+}

@@ -91,3 +91,19 @@ func TestTheDemoFindsAndRewritesADeletedFile(t *testing.T) {
 	l.wants(exit.Usage, []string{"omit --nodes"}, "demo", "--damage", "--nodes", "3")
 	l.wants(exit.Done, []string{"deleted lake/orders/", "the background audit has failed", "sink lake: verified"}, "demo", "--damage", "--seconds", "1", "--rate", "50", "--dir", l.dir+"/demo")
 }
+
+func TestWithdrawnFindingLeavesNoPendingStepInTheStatus(t *testing.T) {
+	e := newAudited(t, "every: 1s")
+	e.alterEmail()
+	e.auditSays("failed", "email")
+	e.stop()
+	e.start(e.file) // which reads the stored findings
+	for path, text := range e.contents("lake", ".ndjson") {
+		e.must(os.WriteFile(e.dir+"/restored", []byte(strings.Replace(text, "secret", "a", 1)), 0o644))
+		e.must(os.Rename(e.dir+"/restored", path))
+	}
+	e.auditSays("verified", "")
+	if out := e.wants(exit.Done, nil, "status", "-c", e.file); strings.Contains(out, "pending: ") {
+		t.Errorf("the status has a pending step:\n%s", out)
+	}
+}
