@@ -43,7 +43,7 @@ var faultKinds = []faultKind{
 	{"pause", 4, (*fault).pause},
 	{"reload", 5, (*fault).reload},
 	{"rebuild", 4, (*fault).rebuild},
-	{"apply", 4, (*fault).apply},
+	{"apply", 12, (*fault).apply},
 	{"forget", 4, (*fault).forget},
 	{"table copy", 3, (*fault).copyTable},
 	{"migration", 4, (*fault).migrate},

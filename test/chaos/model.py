@@ -181,6 +181,7 @@ class Stream:
         Together, the events must give the last record of each key.
         """
         table, written, changes, before_copies = {}, {}, [0], set()
+        offsets = {0: -1}  # of the changes
         for row in sorted(rows, key=lambda row: row.place):
             event, key = row.values, row.key and row.key.decode()
             if key in forgotten:
@@ -189,6 +190,8 @@ class Stream:
                 table.clear()
             elif event["op"] == "e":
                 table = {key: id for key, id in table.items() if written[key] >= event["keep_from"]}
+                # Changes can precede the first row of a copy, so only its end shows where it began.
+                before_copies.add(max(id for id in changes if offsets[id] < event["keep_from"]))
             elif event["op"] == "d":
                 if table.pop(key, None) is None and key not in self.forget and key in written:  # or the first copy has not reached it
                     yield "doubled", f"{key} is deleted at {row.place}, but has no row"
@@ -202,6 +205,7 @@ class Stream:
                     if r.id <= changes[-1]:
                         yield "doubled" if r.id in changes else "out of order", f"{r} follows record {changes[-1]}"
                     changes.append(r.id)
+                    offsets[r.id] = row.place[1]
             else:
                 yield "invented", f"no record was sent for {row}"
         for r in due:

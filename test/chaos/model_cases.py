@@ -83,6 +83,8 @@ case("a replica without an erased row", "", [forget], [second], source=table)
 def log(*events):
     """Returns the rows of raw for events such as ("u", "ann", 2, {"amount": None})."""
     def event(op, key, id=None, changes={}):
+        if op == "e":
+            return None, {"op": op, "keep_from": id}
         unchanged = [name for name, value in changes.items() if value is None]
         return key and key.encode(), {"op": op, "after": id and dict(decode(value(id)), **changes), "unchanged": unchanged}
     return [Row((0, offset), None, *event(*e)) for offset, e in enumerate(events)]
@@ -93,6 +95,8 @@ copied, create, update, last, delete = ("r", "ann", 1), ("c", "bob", 2), ("u", "
 case("all events", "", history, log(copied, create, update, last, delete), events=True)
 case("a copy that is repeated", "", history, log(copied, ("t", None), copied, ("r", "bob", 2), update, last, delete), events=True)
 case("an update that a copy has replaced", "", history, log(copied, create, ("t", None), copied, ("r", "bob", 4), delete), events=True)
+case("an update that a copy beside later changes has replaced", "", history, log(copied, create, last, copied, ("e", None, 2), delete), events=True)
+case("an update that is missing before a copy began", "lost", history, log(copied, create, last, ("r", "bob", 4), copied, ("e", None, 3), delete), events=True)
 case("an unchanged value", "", history, log(copied, create, update, ("u", "bob", 4, {"items": None}), delete), events=True)
 case("a missing update", "lost", history, log(copied, create, last, delete), events=True)
 case("a missing delete", "lost", history, log(copied, create, update, last), events=True)
