@@ -64,7 +64,7 @@ func TestInitSamplesATopicWithoutJoiningAGroup(t *testing.T) {
 	l := newLab(t)
 	l.initialized(exit.Incomplete, []string{"no records yet", "nothing was checked"}, l.topicURL())
 	l.produce(`{"qty":3}`, `{"qty":4}`, `{"qty":5}`, `{"qty":`, `{"qty":0.25}`)
-	l.initialized(exit.Done, []string{"a sample of 2 records", "qty: double"}, l.topicURL(), "--sample", "2")
+	l.initialized(exit.Done, []string{"a sample of 2 records", "qty: double", "roll: {age: 1h}"}, l.topicURL(), "--sample", "2")
 	l.initialized(exit.Done, []string{"all of the source, 5 records", "1 sampled record would be rejected"}, l.topicURL())
 	if groups, err := kadm.NewClient(l.client).ListGroups(t.Context()); err != nil || len(groups) > 0 {
 		t.Errorf("the broker has the groups %v, %v", groups, err)

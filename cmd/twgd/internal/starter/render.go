@@ -225,6 +225,9 @@ func (d *draft) renderSink(y *document) {
 		sink = "lake, delta: {to: " + scalar(lake)
 	case d.dsn == "":
 		sink = "lake, parquet: {to: " + scalar(lake)
+		if d.topic != nil {
+			y.line(3, "# Each active partition makes a file a minute. With roll: {age: 1h} it makes 24 a day, and rows appear up to an hour later.")
+		}
 	default:
 		sink = fmt.Sprintf("db, postgres: {dsn: %s, table: %s", scalar(d.dsn), scalar(table))
 	}
