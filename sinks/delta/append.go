@@ -81,7 +81,7 @@ func (l *load) committer(next func(context.Context, *tableLoad, *view) (*change,
 				for p := range t.Spans {
 					t.Holds[p] = sinks.Prefix(v.offsets[feed{t.writer, p}])
 				}
-				v.schedule()
+				v.schedule(t.upload)
 			}
 			return c, err
 		})

@@ -44,7 +44,7 @@ func (v *view) addDeletedKeys(ctx context.Context, rows []upsert.Deletion) error
 	return v.deletedKeys.wrap(v.deletedKeys.transact(ctx, func(deleted *view) (*change, error) {
 		switch {
 		case l.upload.done():
-			deleted.schedule()
+			deleted.schedule(l.upload)
 			return nil, nil
 		case !v.owns(deleted):
 			return v.adopt(deleted)

@@ -19,14 +19,11 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-const (
-	upkeepEvery = 4 // versions
-	vacuumEvery = time.Hour
-)
+const vacuumEvery = time.Hour
 
-// schedule starts the maintenance after a load was committed. The caller holds the turn.
-func (v *view) schedule() {
-	if since := v.state.Version - v.examined; (since < 0 || since >= upkeepEvery) && v.sink.shared.Upkeep.Start(v.table, v.maintain) {
+// schedule starts the maintenance after a load was committed with some files. The caller holds the turn.
+func (v *view) schedule(u *upload) {
+	if tablesink.CompactionDue(v.state.Version-v.examined, len(u.adds()), len(v.state.Files)) && v.sink.shared.Upkeep.Start(v.table, v.maintain) {
 		v.examined = v.state.Version
 	}
 }
@@ -65,9 +62,9 @@ func (t *table) maintain(ctx context.Context) error {
 	return err
 }
 
-// compactable returns the groups of twgd's files that are worth merging. With keep: latest, it adds the files
-// of any writer in which many rows are hidden.
-func (v *view) compactable() [][]*txlog.Add {
+// compactable returns the groups of twgd's files that are worth merging, by commit. With keep: latest, it adds the
+// files of any writer in which many rows are hidden.
+func (v *view) compactable() [][][]*txlog.Add {
 	if !v.sink.config.Compact || !v.exists() || v.TracksRows() {
 		return nil
 	}
@@ -91,16 +88,13 @@ func (v *view) compactable() [][]*txlog.Add {
 	return tablesink.Compactable(files)
 }
 
-// groupsPerCommit bounds the work that a conflict wastes.
-const groupsPerCommit = 16
-
 // compact merges small files. It reads and writes them outside of the transaction.
 func (t *table) compact(ctx context.Context) error {
 	v, err := t.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	for groups := range slices.Chunk(v.compactable(), groupsPerCommit) {
+	for _, groups := range v.compactable() {
 		if err := v.merge(ctx, groups); err != nil && !errors.Is(err, lakehouse.ErrReplaced) { // another commit was faster
 			return err
 		}

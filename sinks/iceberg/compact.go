@@ -24,8 +24,8 @@ func kindOf(e snapshots.Entry) string {
 	return fmt.Sprintf("%d %#v %d", e.SpecID, e.Partition, e.Columns)
 }
 
-// compactable returns groups of files that are worth merging, each oldest first.
-func compactable(data, deletes []snapshots.Entry) [][]snapshots.Entry {
+// compactable returns groups of files that are worth merging, by commit.
+func compactable(data, deletes []snapshots.Entry) [][][]snapshots.Entry {
 	var files []tablesink.Candidate[snapshots.Entry]
 	for _, e := range data {
 		if e.Size < tablesink.SmallFile && ours(e.Location) && !slices.ContainsFunc(deletes, func(d snapshots.Entry) bool { return d.Affects(e) }) {
@@ -34,9 +34,6 @@ func compactable(data, deletes []snapshots.Entry) [][]snapshots.Entry {
 	}
 	return tablesink.Compactable(files)
 }
-
-// groupsPerCommit bounds the work that a conflict wastes.
-const groupsPerCommit = 16
 
 // compact merges small files. It reads and writes them outside of the transaction.
 func (v *view) compact(ctx context.Context) error {
@@ -60,7 +57,7 @@ func (v *view) compact(ctx context.Context) error {
 	if s.deletes, err = v.tree.Deletes(ctx, v.meta.Current()); err != nil {
 		return err
 	}
-	for groups := range slices.Chunk(compactable(s.data, s.deletes), groupsPerCommit) {
+	for _, groups := range compactable(s.data, s.deletes) {
 		if err := s.compactGroups(ctx, groups); err != nil {
 			return err
 		}
@@ -68,8 +65,8 @@ func (v *view) compact(ctx context.Context) error {
 	return nil
 }
 
-// compactKeyed also rewrites the files of any size and any writer in which many rows are hidden. It commits each
-// group on its own, since the loads remove files too.
+// compactKeyed also rewrites the files of any size and any writer in which many rows are hidden. The loads
+// remove files too, so after a conflict it commits each group on its own.
 func (v *view) compactKeyed(ctx context.Context) error {
 	s, err := v.cachedScan(ctx)
 	if err != nil {
@@ -86,9 +83,12 @@ func (v *view) compactKeyed(ctx context.Context) error {
 			files = append(files, c)
 		}
 	}
-	for _, group := range tablesink.Compactable(files) {
-		if err := s.compactGroups(ctx, [][]snapshots.Entry{group}); err != nil && !errors.Is(err, snapshots.ErrNotLive) {
+	for commits := tablesink.Compactable(files); len(commits) > 0; commits = commits[1:] {
+		switch err := s.compactGroups(ctx, commits[0]); {
+		case err != nil && !errors.Is(err, snapshots.ErrNotLive):
 			return err
+		case err != nil && len(commits[0]) > 1:
+			commits = slices.AppendSeq(commits, slices.Chunk(commits[0], 1))
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (s *scan) merge(ctx context.Context, u *upload, files []snapshots.Entry) (m
 		if err != nil {
 			return nil, err
 		}
-		schema := in.File.MetaData().Schema.String()
+		schema := in.Form()
 		inputs[schema], entries[schema] = append(inputs[schema], in), append(entries[schema], e)
 	}
 	for schema, same := range inputs {

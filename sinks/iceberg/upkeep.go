@@ -10,14 +10,13 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // tableUpkeep is guarded by the table's mutex.
 type tableUpkeep struct {
 	examined int64 // the table's sequence number at the last search for small files
 }
-
-const compactEvery = 4 // snapshots
 
 // cleanupContext allows for deleting unused files when the work that made them was cancelled.
 func cleanupContext() (context.Context, context.CancelFunc) {
@@ -29,10 +28,17 @@ func (v *view) schedule() {
 	t, due := v.table, v.expiryDue() || v.purgeDue()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	compact := v.mayCompact() && (v.meta.LastSequenceNumber < t.upkeep.examined || v.meta.LastSequenceNumber >= t.upkeep.examined+compactEvery)
+	compact := v.mayCompact() && tablesink.CompactionDue(v.meta.LastSequenceNumber-t.upkeep.examined, v.countFiles("added"), v.countFiles("total"))
 	if (due || compact) && t.sink.shared.Upkeep.Start(t, func(ctx context.Context) error { return v.maintain(ctx, compact) }) && compact {
 		t.upkeep.examined = v.meta.LastSequenceNumber
 	}
+}
+
+// countFiles returns the added or total data and delete files in the current snapshot's summary.
+func (v *view) countFiles(which string) int {
+	data, _ := strconv.Atoi(v.meta.Current().Summary[which+"-data-files"]) // a missing count is 0
+	deletes, _ := strconv.Atoi(v.meta.Current().Summary[which+"-delete-files"])
+	return data + deletes
 }
 
 // Maintain implements lakehouse.Table.

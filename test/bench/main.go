@@ -64,7 +64,7 @@ var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureP
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
-var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
+var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"compaction", measureCompaction}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
 
 // clusterSections need no server. -only cluster selects all of them.
 var clusterSections = []section{{"commits", measureCommits}, {"gaps", measureGaps}, {"start", measureStart}, {"rest", measureRest}}

@@ -73,6 +73,11 @@ func (b *bench) push(ctx context.Context, dir string, clients int) ([]float64, e
 }
 
 func post(ctx context.Context, client *http.Client, address, body string) error {
+	return postRecords(ctx, client, address, body, 1)
+}
+
+// postRecords is post for a body with several records.
+func postRecords(ctx context.Context, client *http.Client, address, body string, records int) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address, strings.NewReader(body))
 	if err != nil {
 		return err
@@ -84,7 +89,7 @@ func post(ctx context.Context, client *http.Client, address, body string) error 
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err == nil && !strings.Contains(string(text), `"stored":1,`) {
+	if err == nil && !strings.Contains(string(text), fmt.Sprintf(`"stored":%d,`, records)) {
 		err = fmt.Errorf("POST: %s: %s", response.Status, text)
 	}
 	return err

@@ -40,7 +40,7 @@ type Entry struct {
 	Sequence   int64
 	SpecID     int
 	Partition  map[int]any // by partition field id
-	Columns    uint64      // a hash of the field ids in the file
+	Columns    uint64      // a hash of the field ids in the file, without the reserved ones
 
 	Least, Most int64 // bounds of the column Tree.Bounded; the extremes of int64 if unknown
 
@@ -49,6 +49,9 @@ type Entry struct {
 	Referenced               string // the only data file that a delete file applies to, if that is known
 	VectorOffset, VectorSize int64  // of a deletion vector; several may share a Location
 }
+
+// lastFieldID is the highest id of a column. The others are reserved, as for row lineage.
+const lastFieldID = math.MaxInt32 - 200
 
 // entryOf leaves out the fields that come from the statistics.
 func entryOf(e iceberg.ManifestEntry) Entry {
@@ -172,7 +175,7 @@ func (t Tree) Entries(ctx context.Context, m iceberg.ManifestFile) ([]Entry, err
 	}
 	err := t.each(ctx, m, func(e iceberg.ManifestEntry) error {
 		f, columns := e.DataFile(), fnv.New64a()
-		fmt.Fprint(columns, slices.Sorted(maps.Keys(f.ColumnSizes())))
+		fmt.Fprint(columns, slices.DeleteFunc(slices.Sorted(maps.Keys(f.ColumnSizes())), func(id int) bool { return id > lastFieldID }))
 		entry := entryOf(e)
 		entry.Columns = columns.Sum64()
 		entry.Least, entry.Most = bound(f.LowerBoundValues()[t.Bounded], math.MinInt64), bound(f.UpperBoundValues()[t.Bounded], math.MaxInt64)

@@ -78,14 +78,15 @@ func unchanged(s *schema.Schema) layout {
 }
 
 // Rewrite calls emit for each of the outputs from 0 up to n that has rows. The spool is valid until emit
-// returns. All inputs must have the same schema.
+// returns. All inputs must have the same schema, except that some may have columns of lineage at its end.
 func (r Rewriter) Rewrite(ctx context.Context, inputs []Input, n int, emit func(output int, s *Spool) error) (err error) {
 	if len(inputs) == 0 {
 		return nil
 	}
-	l := unchanged(inputs[0].File.MetaData().Schema)
+	narrowest := slices.MinFunc(inputs, func(a, b Input) int { return a.File.MetaData().Schema.NumColumns() - b.File.MetaData().Schema.NumColumns() })
+	l := unchanged(narrowest.File.MetaData().Schema)
 	if inputs[0].Lineage != nil {
-		if l, err = withLineage(l); err != nil {
+		if l, err = withLineage(l, inputs[0].Lineage.columns()); err != nil {
 			return err
 		}
 	}

@@ -87,18 +87,19 @@ next:
 	return kept
 }
 
-// mergeAt is the number of delete files in a partition from which the smaller ones are merged.
-const mergeAt = 16
+// filePositions is how many positions a reader handles in the time that it takes to open a file of them.
+const filePositions = 1 << 13
 
-// mergeable returns the files to merge. A file is rewritten only together with about as many other positions.
-func mergeable(files []int, rows func(int) int64) []int {
-	if len(files) < mergeAt {
-		return nil
-	}
+// mergeable returns the files of a partition whose positions are copied into a new file with some of its own. The
+// largest costs no more to copy than the others cost to read.
+func mergeable(files []int, rows func(int) int64, own int64) []int {
 	slices.SortStableFunc(files, func(a, b int) int { return cmp.Compare(rows(a), rows(b)) })
-	n := 0
-	for sum := int64(0); n < len(files) && (n < mergeAt/2 || rows(files[n]) <= sum); n++ {
-		sum += rows(files[n])
+	n, others := 0, own+filePositions
+	for i, file := range files {
+		if rows(file) <= others {
+			n = i + 1
+		}
+		others += rows(file) + filePositions
 	}
 	return files[:n]
 }
@@ -125,8 +126,15 @@ func (w *Writer) writeFiles(ctx context.Context, live map[string]snapshots.Entry
 		}
 	}
 	add(more)
-	for _, files := range stored {
-		for _, i := range mergeable(files, func(i int) int64 { return w.set.files[i].Rows }) {
+	for partition, files := range stored {
+		var own int64
+		for _, positions := range wanted[partition] {
+			own += int64(positions.GetCardinality())
+		}
+		if own == 0 {
+			continue
+		}
+		for _, i := range mergeable(files, func(i int) int64 { return w.set.files[i].Rows }, own) {
 			add(w.set.content[i])
 			w.edit.Remove = append(w.edit.Remove, w.set.files[i].ID())
 		}

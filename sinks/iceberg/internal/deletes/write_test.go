@@ -25,3 +25,12 @@ func TestVectorsAreStoredFromSmallestToLargest(t *testing.T) {
 		t.Errorf("the vectors are in the order %q, want %q", got, want)
 	}
 }
+
+func TestNewPositionsTakeOverSmallFiles(t *testing.T) {
+	rows := []int64{1_000_000, 10_000, 50}
+	for own, want := range map[int64][]int{10: {2, 1}, 1_000_000: {2, 1, 0}} {
+		if got := mergeable([]int{0, 1, 2}, func(i int) int64 { return rows[i] }, own); !slices.Equal(got, want) {
+			t.Errorf("%d new positions take over the files %v, want %v", own, got, want)
+		}
+	}
+}
