@@ -116,9 +116,12 @@ func (s *State) actions() []Action {
 	return all
 }
 
-func encodeCheckpoint(actions []Action) ([]byte, error) {
-	row := arrowType(reflect.TypeFor[Action]()).(*arrow.StructType)
-	columns := arrow.NewSchema(row.Fields(), nil)
+// encodeCheckpoint gives the action add the further columns from State.parsedColumns.
+func encodeCheckpoint(actions []Action, parsed ...arrow.Field) ([]byte, error) {
+	fields := arrowType(reflect.TypeFor[Action]()).(*arrow.StructType).Fields()
+	add := slices.IndexFunc(fields, func(f arrow.Field) bool { return f.Name == "add" })
+	fields[add].Type = arrow.StructOf(append(fields[add].Type.(*arrow.StructType).Fields(), parsed...)...)
+	row, columns := arrow.StructOf(fields...), arrow.NewSchema(fields, nil)
 	var out bytes.Buffer
 	w, err := pqarrow.NewFileWriter(columns, &out, parquet.NewWriterProperties(parquet.WithCreatedBy("twgd"), parquet.WithCompression(compress.Codecs.Snappy),
 		parquet.WithRootRepetition(parquet.Repetitions.Required), parquet.WithDictionaryDefault(false), parquet.WithStats(false)), pqarrow.DefaultWriterProps())
@@ -128,7 +131,12 @@ func encodeCheckpoint(actions []Action) ([]byte, error) {
 	for group := range slices.Chunk(actions, checkpointGroup) {
 		b := array.NewStructBuilder(memory.DefaultAllocator, row)
 		for i := range group {
-			appendValue(b, reflect.ValueOf(&group[i]))
+			if appendValue(b, reflect.ValueOf(&group[i])); group[i].Add == nil || len(parsed) == 0 {
+				continue
+			}
+			if err := appendParsed(b.FieldBuilder(add).(*array.StructBuilder), group[i].Add); err != nil {
+				return nil, err
+			}
 		}
 		if err := w.Write(array.RecordFromStructArray(b.NewStructArray(), columns)); err != nil {
 			return nil, err
@@ -151,7 +159,11 @@ func (s Store) WriteCheckpoint(ctx context.Context, state *State, since int64) (
 // AddCheckpoint is WriteCheckpoint for a version that needs a checkpoint even if there is a later one.
 func (s Store) AddCheckpoint(ctx context.Context, state *State) (int64, error) {
 	actions, key := state.actions(), versionPrefix(state.Version)+".checkpoint.parquet"
-	data, err := encodeCheckpoint(actions)
+	parsed, err := state.parsedColumns()
+	if err != nil {
+		return 0, err
+	}
+	data, err := encodeCheckpoint(actions, parsed...)
 	if err != nil {
 		return 0, err
 	}
