@@ -95,7 +95,7 @@ func TestSuspendedWriterDoesNotReviveACleanedVersion(t *testing.T) {
 			l.write(other, rows(p1, i, i+1))
 		}
 		v := l.view()
-		must(v.store.Clean(t.Context(), time.Now().Add(time.Hour), must(v.store.WriteCheckpoint(t.Context(), v.state, 1))))
+		must(v.store.Clean(t.Context(), time.Now().Add(time.Hour), must(v.store.WriteCheckpoint(t.Context(), v.state, 1)), 0))
 	})
 	l.write(s, rows(p0, 0, 3))
 	l.holds(rows(p0, 0, 3))

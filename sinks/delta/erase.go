@@ -217,7 +217,7 @@ func (s *sweep) purge(ctx context.Context, keys []string, erased int64, gone fun
 		}
 	}
 	first := v.state // the earliest version that stays
-	if next := v.state.Txn(erasedApp) + 1; next < first.Version {
+	if next := max(v.state.Txn(erasedApp)+1, v.ProtectedBefore()); next < first.Version {
 		if first, err = s.log.StateAt(ctx, next); errors.Is(err, txlog.ErrNoHistory) {
 			first = v.state
 		} else if err != nil {
@@ -232,7 +232,7 @@ func (s *sweep) purge(ctx context.Context, keys []string, erased int64, gone fun
 	if _, err := s.store.AddCheckpoint(ctx, first); err != nil && !errors.Is(err, txlog.ErrUnsure) { // a later purge was faster
 		return err
 	}
-	sidecars, err := s.store.Clean(ctx, time.Now().AddDate(100, 0, 0), first.Version)
+	sidecars, err := s.store.Clean(ctx, time.Now().AddDate(100, 0, 0), first.Version, v.ProtectedBefore())
 	if err != nil && !errors.Is(err, objstore.ErrPermission) {
 		return err
 	}

@@ -203,7 +203,7 @@ func (t *table) vacuum(ctx context.Context) error {
 		err = t.store.Delete(ctx, keys[i])
 	}
 	if err == nil && !strings.EqualFold(v.Metadata.Properties["delta.enableExpiredLogCleanup"], "false") {
-		_, err = t.store.Clean(ctx, time.Now().Add(-logKept), v.state.Version)
+		_, err = t.store.Clean(ctx, time.Now().Add(-logKept), v.state.Version, v.ProtectedBefore())
 	}
 	t.vacuumed = time.Now()
 	return err

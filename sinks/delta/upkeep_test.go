@@ -3,6 +3,7 @@ package delta
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -258,4 +259,42 @@ func TestCompactionKeepsPartitionsApartWithoutTheirSource(t *testing.T) {
 	if l.config.Compact = true; len(l.view().compactable()) > 0 {
 		t.Error("the files of different hours would be merged")
 	}
+}
+
+func TestProtectedCheckpointsAreDeletedOnlyWithAllEarlierHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLake(t)
+		l.define(writerFeatures("checkpointProtection"), map[string]string{"delta.checkpointInterval": "4", "delta.requireCheckpointProtectionBeforeVersion": "11"}, nil, "n:long")
+		s, deleted := l.sink(), []string{}
+		l.faults.Fault(func(c storetest.Call) storetest.Fault {
+			if c.Op == "delete" && strings.HasPrefix(c.Key, txlog.Dir) {
+				deleted = append(deleted, c.Key)
+			}
+			return storetest.None
+		})
+		for i := int64(0); len(deleted) == 0 && i < 30; i++ {
+			time.Sleep(5 * day)
+			l.write(s, rows(p0, i, i+1))
+		}
+		if first := l.stored(txlog.Dir)[0]; len(deleted) == 0 || first < entryKey(11) || !strings.HasSuffix(deleted[len(deleted)-2], "4.checkpoint.parquet") {
+			t.Errorf("the log starts with %s after the deletion of %q", first, deleted)
+		}
+	})
+}
+
+func TestErasureDeletesAllProtectedHistory(t *testing.T) {
+	l, name := typedLake(t), []column.Field{field("name", column.Text)}
+	l.define(writerFeatures("checkpointProtection"), map[string]string{}, nil, "name:string")
+	s := l.sink()
+	l.write(s, typed(0, name, []any{"Zebulon"}))
+	l.replace("")
+	must(0, l.bucket.Delete(t.Context(), l.stored("twgd-")[0]))
+	l.write(s, typed(1, name, []any{"Ann"}))
+	protected := l.view().state.Version + 1
+	l.setProperty("delta.requireCheckpointProtectionBeforeVersion", fmt.Sprint(protected))
+	got := must(l.forget(s, "key-0", 0))
+	if left := l.objectsWith("Zebulon"); len(got.Others)+len(left) > 0 || l.stored(txlog.Dir)[1] != entryKey(protected) {
+		t.Errorf("the value is in %q, the erasure reports %v, and the log has %q", left, got.Others, l.stored(txlog.Dir))
+	}
+	l.has("name", "Ann")
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ const (
 	timestampNTZ    = "timestampNtz"
 	columnMapping   = "columnMapping"
 	rowTracking     = "rowTracking"
+	protection      = "checkpointProtection"
 )
 
 // legacyFeatures has the features that each writer version below 7 adds.
@@ -30,7 +32,7 @@ var legacyFeatures = [][]string{2: {"appendOnly", "invariants"}, 3: {"checkConst
 // otherFeatures are the further ones whose rules the sink follows.
 var otherFeatures = []string{DeletionVectors, timestampNTZ, rowTracking, "allowColumnDefaults", "domainMetadata", "v2Checkpoint", "vacuumProtocolCheck",
 	"inCommitTimestamp", "inCommitTimestamp-preview", "clustering", "typeWidening", "typeWidening-preview", "variantType", "variantType-preview",
-	"variantShredding", "variantShredding-preview", "materializePartitionColumns"}
+	"variantShredding", "variantShredding-preview", "materializePartitionColumns", protection}
 
 func features(p *txlog.Protocol) []string {
 	if p.Writer >= 7 {
@@ -70,7 +72,7 @@ func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
 	for _, name := range slices.Concat(p.ReaderFeatures, p.WriterFeatures) {
 		switch {
 		case name == "catalogManaged" || strings.HasPrefix(name, "catalogOwned"):
-			return fmt.Errorf("it has the table feature %.100s, so only its catalog may commit to it; use an external table", name)
+			return fmt.Errorf("it has the table feature %.100s, so only its catalog may commit to it; use an external table, or the iceberg sink with a managed Iceberg table", name)
 		case !slices.Contains(otherFeatures, name) && !slices.Contains(slices.Concat(legacyFeatures...), name):
 			return fmt.Errorf("it has the table feature %.100q, which twgd does not support; remove it with ALTER TABLE DROP FEATURE", name)
 		}
@@ -183,4 +185,18 @@ func (d *Definition) CheckpointInterval() int64 {
 		return n
 	}
 	return 100
+}
+
+// ProtectedBefore returns the version before which checkpoints must not be added, and may be deleted only together
+// with all earlier history. DROP FEATURE sets it. If it is invalid, all versions are protected.
+func (d *Definition) ProtectedBefore() int64 {
+	text, set := d.Metadata.Properties["delta.requireCheckpointProtectionBeforeVersion"]
+	if !set || !d.Has(protection) {
+		return 0
+	}
+	version, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return version
 }

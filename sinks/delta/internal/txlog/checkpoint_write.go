@@ -208,8 +208,9 @@ func (s Store) HasUpTo(ctx context.Context, version int64) (bool, error) {
 }
 
 // Clean deletes the versions before the latest checkpoint that was stored before a time and has at most a version.
-// It returns the sidecars that are left and older than that checkpoint.
-func (s Store) Clean(ctx context.Context, before time.Time, last int64) (left []string, _ error) {
+// It deletes the versions before protected all at once or not at all, and their checkpoints last. It returns the
+// sidecars that are left and older than that checkpoint.
+func (s Store) Clean(ctx context.Context, before time.Time, last, protected int64) (left []string, _ error) {
 	listed, err := s.list(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -218,12 +219,14 @@ func (s Store) Clean(ctx context.Context, before time.Time, last int64) (left []
 		last = min(last, listed[i].version-1)
 	}
 	kept := newestCheckpoint(listed, last)
-	if kept == nil {
+	if kept == nil || kept[0].version < protected {
 		return nil, nil
 	}
+	isProtected := func(f logFile) bool { return f.version < protected && checkpointName.MatchString(f.Key) }
+	listed = append(slices.DeleteFunc(slices.Clone(listed), isProtected), slices.DeleteFunc(listed, func(f logFile) bool { return !isProtected(f) })...)
 	var deleted time.Time // of the latest checkpoint that was deleted
 	var staying []string
-	for _, f := range listed { // in ascending order, which Commit relies on
+	for _, f := range listed { // entries in ascending order, which Commit relies on
 		checkpoint := checkpointName.MatchString(f.Key)
 		if f.version < kept[0].version {
 			if err := s.Delete(ctx, f.Key); err != nil {
