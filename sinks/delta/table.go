@@ -235,6 +235,7 @@ func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 	} else if actions = append(actions, txlog.Action{Metadata: d.Metadata}); !reflect.DeepEqual(d.Protocol, v.state.Protocol) {
 		actions = append(actions, txlog.Action{Protocol: d.Protocol})
 	}
+	info.Metrics = c.metrics(d)
 	txns := v.corrections()
 	maps.Copy(txns, c.txns)
 	for _, app := range slices.Sorted(maps.Keys(txns)) {

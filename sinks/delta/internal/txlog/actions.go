@@ -43,6 +43,7 @@ type Info struct {
 	InCommit    *int64                     `json:"inCommitTimestamp,omitempty"`
 	Operation   string                     `json:"operation"`
 	Parameters  map[string]json.RawMessage `json:"operationParameters"`
+	Metrics     map[string]string          `json:"operationMetrics,omitempty"`
 	BlindAppend bool                       `json:"isBlindAppend"`
 	Engine      string                     `json:"engineInfo"`
 	ID          string                     `json:"txnId"`
