@@ -33,6 +33,9 @@ func (t *table) open(ctx context.Context, create bool) error {
 		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
 			s.deps.Log.Warn("vacuum is ignored because the Delta table keeps files longer; lower its property "+definition.FileRetention, "table", t.name, "retention", kept.String())
 		}
+		if s.config.Compact && v.CopiesLoseRowIDs() {
+			s.deps.Log.Warn("compact is ignored because the Delta table tracks rows, and lacks the properties delta.rowTracking.materialized* that copies need; enable row tracking with Spark, or set compact: false", "table", t.name)
+		}
 		_, err := t.TryFit(s.shared.Encoder.EmptyShape(), s.config.Typed())
 		if err == nil && s.KeepsLatest() {
 			err = v.checkKeyed()

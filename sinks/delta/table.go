@@ -251,5 +251,5 @@ func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 			actions = append(actions, txlog.Action{Add: &add})
 		}
 	}
-	return d.Complete(v.state, actions)
+	return d.Complete(v.state, actions, len(c.remove) > 0 && !c.upload.keepsRowIDs())
 }

@@ -65,7 +65,7 @@ func (t *table) maintain(ctx context.Context) error {
 // compactable returns the groups of twgd's files that are worth merging, by commit. With keep: latest, it adds the
 // files of any writer in which many rows are hidden.
 func (v *view) compactable() [][][]*txlog.Add {
-	if !v.sink.config.Compact || !v.exists() || v.TracksRows() {
+	if !v.sink.config.Compact || !v.exists() || v.CopiesLoseRowIDs() {
 		return nil
 	}
 	var files []tablesink.Candidate[*txlog.Add]

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,6 +46,7 @@ type upload struct {
 	files   []*txlog.Add
 	keys    []string  // including that of a write that failed
 	written time.Time // of the last file, by the wall clock
+	copies  int       // files whose rows have kept their ids
 
 	named     bool // an entry may have the files, so only a vacuum may delete them
 	committed bool
@@ -64,13 +66,16 @@ func (u *upload) adds() []*txlog.Add {
 	return u.files
 }
 
+// keepsRowIDs reports whether all rows of the files are copies that have kept their ids.
+func (u *upload) keepsRowIDs() bool { return u != nil && u.copies == len(u.files) }
+
 // maxWait is how long files may wait for their commit. Another engine's VACUUM takes them for orphans.
 const maxWait = 10 * time.Minute
 
 // usable reports whether the files may be committed to a version.
 func (u *upload) usable(v *view) bool {
 	return u != nil && !u.abandoned && v.exists() && u.definition.Metadata.ID == v.Metadata.ID && u.fence == v.state.Txn(fenceApp) &&
-		(len(u.keys) == 0 || time.Since(u.written) < maxWait)
+		u.definition.RowColumns() == v.RowColumns() && (len(u.keys) == 0 || time.Since(u.written) < maxWait)
 }
 
 // abandon deletes the files, unless an entry may have them. A failure only leaves orphans.
@@ -106,19 +111,23 @@ func (u *upload) addNew(ctx context.Context, s *datafile.Spool, at datafile.Plac
 	if err != nil {
 		return err
 	}
-	return u.add(ctx, s, partition, mark)
+	return u.add(ctx, s, partition, mark, nil)
 }
 
 // add stores a data file. Its name has a digest of its schema, so that compaction can group files without reading them.
-func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[string]*string, mark string) error {
+// lineage is nil unless it is a copy that has the ids of its rows.
+func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[string]*string, mark string, lineage *datafile.Lineage) error {
 	file, err := s.Open(ctx, "the temporary file")
 	if err != nil {
 		return err
 	}
 	a := &txlog.Add{Partition: partition, Size: s.Tell(), Modified: time.Now().UnixMilli(),
-		Path: ownPrefix(u.definition) + mark + digest(file.MetaData().Schema.String()) + "." + u.table.tag + uuid.NewString() + ".parquet"}
+		Path: ownPrefix(u.definition) + mark + digest(datafile.Input{File: file, Lineage: lineage}.Form()) + "." + u.table.tag + uuid.NewString() + ".parquet"}
 	if a.Stats, err = u.definition.Stats(file); err != nil {
 		return err
+	}
+	if lineage != nil {
+		u.copies++
 	}
 	if u.files = append(u.files, a); u.table.index != nil {
 		if err := u.table.index.Put(tablesink.File{Location: u.table.locate(a.Path), Size: a.Size, Rows: file.NumRows()}, file, u.definition.Columns); err != nil {
@@ -151,6 +160,8 @@ func (u *upload) put(ctx context.Context, key string, content io.Reader) error {
 func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64) error {
 	var inputs []datafile.Input
 	mark, rewriter := ownMark, u.table.sink.shared.Encoder.Rewriter
+	// The rows of a replacement get their ids when the table adopts it.
+	tracked := u.definition.RowColumns()[0] != "" && u.table.tag == "" && !slices.ContainsFunc(files, func(a *txlog.Add) bool { return a.BaseRowID == nil || a.RowVersion == nil })
 	for i, a := range files {
 		spool, location := &datafile.Spool{Dir: rewriter.Dir}, u.table.locate(a.Path)
 		defer spool.Close()
@@ -162,6 +173,9 @@ func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64
 			return err
 		}
 		in := datafile.Input{File: file, Route: make([]int32, file.NumRows())}
+		if tracked {
+			in.Lineage = &datafile.Lineage{FirstRowID: *a.BaseRowID, Sequence: *a.RowVersion, Names: u.definition.RowColumns()}
+		}
 		for _, position := range drop[i] {
 			if position >= file.NumRows() {
 				return blocked("the deletion vector of %s names a row that the file does not have", location)
@@ -172,7 +186,9 @@ func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64
 			mark = copyMark
 		}
 	}
-	return rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error { return u.add(ctx, s, files[0].Partition, mark) })
+	return rewriter.Rewrite(ctx, inputs, 1, func(_ int, s *datafile.Spool) error {
+		return u.add(ctx, s, files[0].Partition, mark, inputs[0].Lineage)
+	})
 }
 
 // replace commits an upload in place of files of the scanned version. The rows stay the same unless it erases some.

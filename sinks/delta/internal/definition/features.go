@@ -25,6 +25,8 @@ const (
 	protection      = "checkpointProtection"
 )
 
+const enableRowTracking = "delta.enableRowTracking"
+
 // legacyFeatures has the features that each writer version below 7 adds.
 var legacyFeatures = [][]string{2: {"appendOnly", "invariants"}, 3: {"checkConstraints"}, 4: {"changeDataFeed", "generatedColumns"},
 	5: {columnMapping}, 6: {"identityColumns"}}
@@ -112,11 +114,24 @@ func (d *Definition) CheckDelete() error {
 	return nil
 }
 
-// TracksRows reports whether rows have ids that a copy should keep. The sink's copies do not.
-func (d *Definition) TracksRows() bool { return d.Enabled("delta.enableRowTracking") }
+// RowColumns returns the names of the columns in which a copy keeps the id and the commit version of each row. They
+// are empty unless the table tracks rows.
+func (d *Definition) RowColumns() (names [2]string) {
+	id, version := d.Metadata.Properties["delta.rowTracking.materializedRowIdColumnName"], d.Metadata.Properties["delta.rowTracking.materializedRowCommitVersionColumnName"]
+	if !d.Enabled(enableRowTracking) || id == "" || version == "" {
+		return names
+	}
+	return [2]string{id, version}
+}
+
+// CopiesLoseRowIDs reports whether the table tracks rows without the names of RowColumns, which the protocol requires.
+func (d *Definition) CopiesLoseRowIDs() bool {
+	return d.Enabled(enableRowTracking) && d.RowColumns()[0] == ""
+}
 
 // Complete adds what the table's features demand to the actions of the version after s. They start with an Info.
-func (d *Definition) Complete(s *txlog.State, actions []txlog.Action) ([]txlog.Action, error) {
+// renumbers means that they replace rows by ones with other ids.
+func (d *Definition) Complete(s *txlog.State, actions []txlog.Action, renumbers bool) ([]txlog.Action, error) {
 	info := actions[0].Info
 	if d.Enabled("delta.enableInCommitTimestamps") || d.Enabled("delta.enableInCommitTimestamps-preview") {
 		info.InCommit = new(max(info.Timestamp, s.InCommit+1))
@@ -131,7 +146,7 @@ func (d *Definition) Complete(s *txlog.State, actions []txlog.Action) ([]txlog.A
 	if stored := s.Domains[domain]; stored != nil && json.Unmarshal([]byte(stored.Configuration), &state) != nil {
 		return nil, fmt.Errorf("%w: the domain %s is invalid", txlog.ErrCorrupt, domain)
 	}
-	before, copies := state.Last, slices.ContainsFunc(actions, func(a txlog.Action) bool { return a.Remove != nil })
+	before := state.Last
 	for i, a := range actions {
 		if a.Add != nil && a.Add.BaseRowID == nil {
 			add := *a.Add // the next attempt needs other ids
@@ -139,7 +154,7 @@ func (d *Definition) Complete(s *txlog.State, actions []txlog.Action) ([]txlog.A
 			state.Last += d.Extent(&add).Rows
 		}
 	}
-	info.Tags = map[string]string{"delta.rowTracking.preserved": strconv.FormatBool(!copies)}
+	info.Tags = map[string]string{"delta.rowTracking.preserved": strconv.FormatBool(!renumbers)}
 	if state.Last == before {
 		return actions, nil
 	}
