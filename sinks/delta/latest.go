@@ -168,15 +168,7 @@ func (s *scan) labeled(ctx context.Context, i int, needed func(string) bool) (*p
 	if err != nil {
 		return nil, nil, err
 	}
-	defaults, err := datafile.DefaultsFor(f.MetaData().Schema, s.view.PartitionDefaults(s.adds[i], needed))
-	if defaults == nil {
-		return f, nil, err
-	}
-	spool, err := s.Rewriter.AddDefaults(ctx, f, defaults)
-	if err == nil {
-		f, err = spool.Open(ctx, s.Files[i].Location)
-	}
-	return f, spool.Close, err
+	return s.Rewriter.WithDefaults(ctx, f, s.view.PartitionDefaults(s.adds[i], needed))
 }
 
 // hide makes a change delete rows of the scanned files. It stores all their deletion vectors in one file. A

@@ -143,6 +143,9 @@ func (s *survey) replaceBy(staged *view) (*change, error) {
 	if err != nil {
 		return nil, blocked("%v", err)
 	}
+	if d.Rules() != staged.Rules() { // the staged rows were not checked
+		return nil, lakehouse.ErrStale
+	}
 	c := &change{operation: "CREATE OR REPLACE TABLE AS SELECT", txns: map[string]int64{}, upload: s.newUpload(), remove: slices.DeleteFunc(s.adds, staged.state.Has)}
 	if len(s.result.Damage) > 0 || !reflect.DeepEqual(d.Metadata, s.Metadata) || d.Protocol != s.Protocol {
 		c.definition = d

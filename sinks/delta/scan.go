@@ -106,7 +106,7 @@ func (v *view) scanOf(adds []*txlog.Add, file func(*txlog.Add) upsert.File) *sca
 func (v *view) file(a *txlog.Add) upsert.File {
 	t, e := v.table, v.Extent(a)
 	f := upsert.File{File: tablesink.File{Location: t.locate(a.Path), Size: a.Size, Rows: e.Rows, Least: e.Least, Most: e.Most,
-		Foreign: foreignRows(a.Path) || v.UserDefined, Shared: v.Shared(a)}}
+		Foreign: foreignRows(a.Path) || v.UserDefined, Loaded: !foreignRows(a.Path), Shared: v.Shared(a)}}
 	columns := v.Definition
 	f.Constants = func() []datum.Value { return columns.Constants(a) }
 	var read atomic.Pointer[roaring.Bitmap]

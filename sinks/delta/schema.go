@@ -94,6 +94,9 @@ func (t *table) fit(d *description, l *parquetfile.Layout, partial bool) (mappin
 	if err := d.CheckAppend(); err != nil {
 		return mapping.Fit{}, blocked("%v", err)
 	}
+	if d.Rules() != "" && !t.sink.config.Typed() {
+		return mapping.Fit{}, blocked("it has constraints or generated columns, which twgd evaluates only for typed rows; set decode.value and rows: typed")
+	}
 	return t.sink.shared.Encoder.Fit(d.Columns, d.written, l, partial)
 }
 

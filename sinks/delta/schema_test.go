@@ -21,15 +21,14 @@ func writerFeatures(names ...string) txlog.Protocol {
 
 func TestUnsupportedTablesAreRefusedByName(t *testing.T) {
 	for want, define := range map[string]func(*lake){
-		"catalogManaged":      func(l *lake) { l.define(writerFeatures("catalogManaged"), nil, nil, "n:long") },
-		"icebergCompatV2":     func(l *lake) { l.define(writerFeatures("icebergCompatV2"), nil, nil, "n:long") },
-		"writer version 8":    func(l *lake) { l.define(txlog.Protocol{Reader: 1, Writer: 8}, nil, nil, "n:long") },
-		"invariants":          func(l *lake) { l.define(plain, nil, nil, `n:long "delta.invariants":"{}"`) },
-		"generatedColumns":    func(l *lake) { l.define(plain, nil, nil, `n:long "delta.generationExpression":"1"`) },
-		"identityColumns":     func(l *lake) { l.define(plain, nil, nil, `n:long "delta.identity.start":1`) },
-		"allowColumnDefaults": func(l *lake) { l.define(plain, nil, nil, `n:long "CURRENT_DEFAULT":"1"`) },
+		"catalogManaged":   func(l *lake) { l.define(writerFeatures("catalogManaged"), nil, nil, "n:long") },
+		"icebergCompatV2":  func(l *lake) { l.define(writerFeatures("icebergCompatV2"), nil, nil, "n:long") },
+		"writer version 8": func(l *lake) { l.define(txlog.Protocol{Reader: 1, Writer: 8}, nil, nil, "n:long") },
+		"invariants":       func(l *lake) { l.define(plain, nil, nil, `n:long "delta.invariants":"{}"`) },
+		"generatedColumns": func(l *lake) { l.define(plain, nil, nil, `n:long "delta.generationExpression":"rand()"`) },
+		"identityColumns":  func(l *lake) { l.define(plain, nil, nil, `n:long "delta.identity.start":1`) },
 		"checkConstraints": func(l *lake) {
-			l.define(plain, map[string]string{"delta.constraints.positive": "n > 0"}, nil, "n:long")
+			l.define(plain, map[string]string{"delta.constraints.positive": "abs(n) > 0"}, nil, "n:long")
 		},
 		"the type binary": func(l *lake) { l.define(plain, nil, []string{"b"}, "n:long", "b:binary") },
 	} {

@@ -14,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
@@ -112,15 +111,9 @@ func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
 	return t.sink.shared.Encoder.Layout(t.Columns(), shape)
 }
 
-// fit is Encoder.Fit, and also checks that the table's default values can be written.
+// fit is Encoder.Fit for this version.
 func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
-	fit, err := v.sink.shared.Encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
-	if err == nil && v.meta.FormatVersion >= 3 && !partial {
-		if _, err := datafile.DefaultsFor(fit.File, fit.Table); err != nil {
-			return fit, blocked("%v", err)
-		}
-	}
-	return fit, err
+	return v.sink.shared.Encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
 }
 
 // Evolve implements lakehouse.Table.

@@ -1,7 +1,7 @@
 """Readers and writers of a Delta table. A test calls one function, whose first argument is the table's location."""
-import base64, os, time, urllib.parse
+import base64, glob, os, time, urllib.parse
 import pyarrow as pa
-from deltalake import DeltaTable, QueryBuilder, write_deltalake
+from deltalake import DeltaTable, Field, QueryBuilder, Schema, write_deltalake
 from deltalake.exceptions import CommitFailedError
 
 
@@ -75,7 +75,35 @@ def create(location):
 
 
 def constrain(location):
-    table(location).alter.add_constraint({"positive": "id >= 0"})
+    table(location).alter.add_constraint({"positive": "abs(id) >= 0"})
+
+
+def create_with_rules(location):
+    """Creates a table that has generated columns, a default, a constraint, and typed statistics in its checkpoints."""
+    def generated(name, kind, sql):
+        return Field(name, kind, metadata={"delta.generationExpression": sql})
+    columns = [Field("id", "long"), Field("ts", "timestamp"), generated("day", "date", "CAST(ts AS DATE)"),
+               Field("state", "string", metadata={"CURRENT_DEFAULT": "'new'"})]
+    t = DeltaTable.create(place(location)[0], Schema(columns), partition_by=["day"],
+                          configuration={"delta.checkpoint.writeStatsAsStruct": "true", "delta.checkpointInterval": "2"})
+    t.alter.add_constraint({"valid": "id > 0 AND id <> 13"})
+
+
+def recheck(location):
+    """Fails unless all rows satisfy the rules of create_with_rules."""
+    table(location).alter.add_constraint({"again": "id > 0 AND id <> 13 AND (day IS NOT DISTINCT FROM CAST(ts AS DATE))"})
+
+
+def checkpoint_types(location):
+    """Returns the types of the parsed partition value and of two parsed bounds in the last checkpoint."""
+    import pyarrow.parquet
+    add = pyarrow.parquet.read_schema(max(glob.glob(place(location)[0] + "/_delta_log/*.checkpoint.parquet"))).field("add").type
+    least = add.field("stats_parsed").type.field("minValues").type
+    return [str(f.type) for f in (add.field("partitionValues_parsed").type.field("day"), least.field("id"), least.field("ts"))]
+
+
+def rows_written(location):
+    return sum(int(v["operationMetrics"]["numOutputRows"]) for v in table(location).history() if v["operation"] == "STREAMING UPDATE")
 
 
 def maintain(location, rounds):

@@ -164,6 +164,39 @@ func TestDeltaUsersTable_Long(t *testing.T) {
 	d.answers(map[string][]string{`select "ID", "Name", "Region", _extra from t order by "Name"`: {"-1 by deltalake asia None", "127 name-127. us east None", `None name-128. eu/west {"id":128}`}})
 }
 
+func TestDeltaWithConstraintsAndGeneratedColumns_Long(t *testing.T) {
+	t.Parallel()
+	d := newDeltaTable(t)
+	d.call(nil, "create_with_rules")
+	b := lay(t, 1, func(s *harness.Stream) {
+		s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": map[string]string{"id": "bigint", "ts": "timestamp", "name": "text"}}}
+		s.Sinks = d.sink(map[string]any{"compression": "none"})
+	})
+	b.node.Start()
+	b.sendValues(`{"id":1,"ts":"2026-03-01T00:30:00+01:00"}`, `{"id":2,"ts":"1969-12-31T23:59:59.999999Z","day":"1969-12-31"}`, `{"id":3}`,
+		`{"id":4,"ts":"2026-02-28T12:00:00Z","name":"Zebulon"}`, `{"id":5,"ts":"2026-01-01T00:00:00Z","day":"2026-01-02"}`, `{"id":13}`, `{"id":0}`, `{"name":"no id"}`)
+	b.committed()
+	var written int
+	if d.call(&written, "rows_written"); written != 4 {
+		t.Errorf("the history has %d rows", written)
+	}
+	b.exits(0, "4 rows compared with raw, 0 differences", "audit", "--values")
+	b.exits(0, "", "forget", "--where", "id=4", "--yes")
+	d.lacks("Zebulon")
+	b.exits(0, "", "sink", "rebuild", "s/lake")
+	b.exits(0, "3 rows compared with raw, 0 differences", "audit", "--values")
+	b.stop()
+	d.answers(map[string][]string{
+		`select id, "day", state from t order by id`:             {"1 2026-02-28 new", "2 1969-12-31 new", "3 None new"},
+		`select id from t where "day" < '1970-01-01' and id > 1`: {"2"},
+	})
+	var types []string
+	if d.call(&types, "checkpoint_types"); !slices.Equal(types, []string{"date32[day]", "int64", "timestamp[us, tz=UTC]"}) {
+		t.Errorf("the checkpoint has the types %q", types)
+	}
+	d.call(nil, "recheck")
+}
+
 func TestDeltaTypes_Long(t *testing.T) {
 	t.Parallel()
 	d := newDeltaTable(t)

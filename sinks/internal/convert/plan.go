@@ -85,6 +85,9 @@ type plan struct {
 	byName    map[string]int // the slots
 	taken     map[int]bool   // the ids of the columns that have a slot
 	vacant    bool           // some column of the user's has no slot
+
+	checks []mapping.Check
+	byID   map[int]int // the slots, by the ids of their columns
 }
 
 // slot is a top-level column of the converted rows.
@@ -96,7 +99,8 @@ type slot struct {
 	loose  bool   // it takes the member of column.Extra with its name
 	roomy  bool   // it could, since the column holds values that the field cannot
 
-	admits mapping.Limit // nil if the column holds every value of its type
+	admits   mapping.Limit     // nil if the column holds every value of its type
+	generate mapping.Generator // nil unless the column is generated
 }
 
 func (c *Converter) current() *plan {
@@ -149,6 +153,7 @@ func (c *Converter) newPlan(wanted []string, addsExtra bool) *plan {
 			p.vacant = true
 		}
 	}
+	c.connectChecks(p)
 	for i := range p.slots {
 		if s := &p.slots[i]; s.column != "" {
 			s.admits = c.table.LimitOf(p.shape.Fields[i])

@@ -7,6 +7,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // Result is a converted batch.
@@ -98,6 +99,10 @@ type run struct {
 	from, keys *column.Column   // the original column.Extra and column.Key; may be nil
 	lacksExtra bool             // a record was rejected because the rows have no column.Extra
 
+	current   int         // the row that is being checked
+	inputs    mapping.Row // its values
+	undecided bool        // a check has read a column that is unfit
+
 	loose  []member // of column.Extra in the current row
 	object []byte
 }
@@ -113,7 +118,7 @@ type member struct {
 
 func (c *Converter) newRun(p *plan, b *sinks.Batch) *run {
 	r := &run{plan: p, batch: b, Result: Result{Values: b.Values, Misfits: map[string]int64{}, Rejects: map[int64]string{}}}
-	if c.open {
+	if r.inputs = r.input; c.open {
 		r.from = b.Values.Column(p.extra)
 	}
 	if at := c.added(column.Key); at >= 0 {
@@ -139,7 +144,7 @@ func (c *Converter) newRun(p *plan, b *sinks.Batch) *run {
 }
 
 func (r *run) rows() {
-	if len(r.filled)+len(r.required) == 0 && r.from == nil {
+	if len(r.filled)+len(r.required)+len(r.checks) == 0 && r.from == nil {
 		return
 	}
 	original, root := r.batch.Values, column.NewBatch(&column.Shape{})
@@ -237,6 +242,9 @@ func (r *run) writeExtra() {
 
 // fault returns why a converted row must be rejected, or "".
 func (r *run) fault(row int, deleted bool) string {
+	if violation := r.check(row); violation != "" && !r.undecided {
+		return violation
+	}
 	for _, i := range r.required {
 		switch name := r.slots[i].column; {
 		case !r.columns[i].Value(row).Null():

@@ -49,6 +49,19 @@ func (r Rewriter) AddDefaults(ctx context.Context, f *parquetfile.File, d *Defau
 	})
 }
 
+// WithDefaults returns f, or a copy if it lacks defaults of a table. The caller must call done unless it is nil.
+func (r Rewriter) WithDefaults(ctx context.Context, f *parquetfile.File, table *iceberg.Schema) (_ *parquetfile.File, done func(), _ error) {
+	defaults, err := DefaultsFor(f.MetaData().Schema, table)
+	if defaults == nil {
+		return f, nil, err
+	}
+	spool, err := r.AddDefaults(ctx, f, defaults)
+	if err == nil {
+		f, err = spool.Open(ctx, f.Key())
+	}
+	return f, spool.Close, err
+}
+
 // levels is the definition level at which a node is present, and its repetition level.
 type levels struct{ def, rep int16 }
 
@@ -101,10 +114,11 @@ type constant struct {
 	parent  levels
 }
 
-// value parses the write default, which is in Iceberg's JSON form. It returns nil for null.
+// value parses the write default, which is in Iceberg's JSON form. It returns nil for null. A default
+// that is an error says why it is unknown.
 func (c constant) value() (any, error) {
-	if c.WriteDefault == nil {
-		return nil, nil
+	if err, unknown := c.WriteDefault.(error); unknown || c.WriteDefault == nil {
+		return nil, err
 	}
 	text := fmt.Sprint(c.WriteDefault)
 	switch t := c.Type.(type) {

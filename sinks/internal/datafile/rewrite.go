@@ -22,7 +22,7 @@ const Drop = -1
 const (
 	KeyHash   = "_twg_key_hash"
 	Version   = "_twg_version"
-	Unchanged = "_twg_unchanged"
+	Unchanged = mapping.Unchanged
 )
 
 // Input is a file to rewrite.
@@ -83,7 +83,9 @@ func (r Rewriter) Rewrite(ctx context.Context, inputs []Input, n int, emit func(
 	if len(inputs) == 0 {
 		return nil
 	}
-	narrowest := slices.MinFunc(inputs, func(a, b Input) int { return a.File.MetaData().Schema.NumColumns() - b.File.MetaData().Schema.NumColumns() })
+	narrowest := slices.MinFunc(inputs, func(a, b Input) int {
+		return a.File.MetaData().Schema.NumColumns() - b.File.MetaData().Schema.NumColumns()
+	})
 	l := unchanged(narrowest.File.MetaData().Schema)
 	if inputs[0].Lineage != nil {
 		if l, err = withLineage(l, inputs[0].Lineage.columns()); err != nil {

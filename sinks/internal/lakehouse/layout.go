@@ -130,7 +130,7 @@ func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedFiel
 	name := mapping.FieldOf(c)
 	ofKey := slices.ContainsFunc(l.keyColumns, func(key string) bool { return strings.EqualFold(key, name) })
 	implied := ofKey || metacol.Own(name) || slices.Contains(envelope, name) // the first rows add it again if they have it
-	l.managed[c.ID] = len(fields) > 0 || implied
+	l.managed[c.ID] = len(fields) > 0 || implied || have.GeneratorOf(c) != nil
 	switch {
 	case !alters || have.Predates(c) && !metacol.Own(c.Name):
 		return true, nil

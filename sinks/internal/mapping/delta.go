@@ -20,6 +20,9 @@ type Delta struct {
 	ByID     bool           // columns are found by their field ids nevertheless
 	// Limits has the scalar columns that hold only some values of their type, by field id.
 	Limits map[int]func(column.Value) bool
+	// Generated has the top-level columns that are computed from others, by field id.
+	Generated map[int]Generator
+	Checks    []Check
 }
 
 // OfDelta returns the Table for the columns of a Delta table. New columns get ids above lastID.

@@ -24,6 +24,7 @@ type File struct {
 	Least, Most int64  // bounds of its offsets
 	Format      string // empty for Parquet
 	Foreign     bool   // another engine may have written its rows
+	Loaded      bool   // twgd is known to have written them, even if the user's columns make the file Foreign
 	Shared      datafile.Shared
 	// Deleted returns the positions of the rows that readers do not see, in ascending order. It may be nil.
 	Deleted func(context.Context) ([]int64, error)

@@ -31,6 +31,11 @@ func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layou
 	case len(fit.Changes) > 0 && l.Metadata().Last:
 		fit.Table = columns.OwnLast(fit.Table)
 	}
+	if !partial {
+		if _, err := datafile.DefaultsFor(fit.File, fit.Table); err != nil {
+			return fit, Blocked("%v", err)
+		}
+	}
 	return fit, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -17,7 +18,7 @@ func (s *Scan) ReadRows(ctx context.Context, p record.Partition, offsets record.
 	r := &datafile.OffsetReader{Rewriter: s.Rewriter, Table: s.Columns, Stored: s.Store}
 	views := map[string]*rowView{}
 	for _, e := range s.Files {
-		views[e.Location] = &rowView{file: e, renamed: renamed}
+		views[e.Location] = &rowView{file: e, table: s.Columns, renamed: renamed}
 		runs := func() ([]datafile.Run, error) { return s.Visible(ctx, e, datafile.OriginOf(p), offsets) }
 		if err := r.Select(datafile.Selection{Location: e.Location, Size: e.Size, Runs: runs}); err != nil {
 			return err
@@ -42,7 +43,7 @@ func (s *Scan) RowGroups(ctx context.Context, offsets Spans, renamed [][2]string
 			}
 		}
 		for _, e := range s.Files {
-			groups, err := s.groupsOf(ctx, rowView{file: e, renamed: renamed}, offsets, shared)
+			groups, err := s.groupsOf(ctx, rowView{file: e, table: s.Columns, renamed: renamed}, offsets, shared)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -110,6 +111,7 @@ func (s *Scan) groupsOf(ctx context.Context, view rowView, offsets Spans, shared
 // rowView gives the rows of one file the form in which the table's readers see them.
 type rowView struct {
 	file    File
+	table   *mapping.Table
 	renamed [][2]string
 
 	own, shared *sinks.RowLayout // nil until the first row
@@ -152,6 +154,15 @@ func (v *rowView) describe(l sinks.RowLayout) {
 	}
 	if len(v.constants) > 0 {
 		v.values = make([]sinks.Value, len(l.Columns))
+	}
+	for _, c := range v.table.Schema().Fields() {
+		if !v.table.Supplies(c) {
+			continue
+		}
+		if i := slices.IndexFunc(l.Columns, func(s sinks.StoredColumn) bool { return s.Name == mapping.FieldOf(c) }); i >= 0 {
+			l.Columns = slices.Clone(l.Columns)
+			l.Columns[i].HasDefault = true
+		}
 	}
 	v.own, v.shared = new(l), new(l)
 	v.shared.Shared = true

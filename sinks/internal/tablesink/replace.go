@@ -130,7 +130,7 @@ func (v Finder) checkOwnColumns(ctx context.Context, files []*Encoded, e File, p
 	checked := map[string]bool{}
 	for leaf := range f.MetaData().Schema.NumColumns() {
 		c, ok := v.Columns.ColumnOf(f.MetaData().Schema.ColumnRoot(leaf))
-		if !ok || written[c.ID] || checked[c.Name] || c.Name == column.Extra {
+		if !ok || written[c.ID] || checked[c.Name] || c.Name == column.Extra || e.Loaded && v.Columns.Supplies(c) {
 			continue
 		}
 		checked[c.Name] = true

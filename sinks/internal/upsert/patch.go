@@ -102,6 +102,10 @@ func (w *writer) sources(ctx context.Context) (_ []needed, err error) {
 		slices.Sort(n.positions)
 		switch n.positions = slices.Compact(n.positions); {
 		case len(n.positions) == 0:
+		case i < len(w.files) && n.whole: // an older file may bring such columns into the patches
+			if n.file, n.done, err = w.rewriter.WithDefaults(ctx, w.files[i], w.table.Columns.Schema()); err != nil {
+				return all, err
+			}
 		case i < len(w.files):
 			n.file = w.files[i]
 		default:

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -61,7 +62,8 @@ func (c *Changes) recall(ctx context.Context, t Table, values map[sought]bool, s
 		return nil
 	}
 	// Its own Encoder keeps these shapes out of the sink's caches.
-	r.load = tablesink.NewEncoder(c.keeper.encoder.Options).Begin(func(string) tablesink.Table { return c.table }, false)
+	table := unchecked{c.table, c.table.Columns().Unchecked()}
+	r.load = tablesink.NewEncoder(c.keeper.encoder.Options).Begin(func(string) tablesink.Table { return table }, false)
 	c.recalled = append(c.recalled, r.load)
 	gone := map[log]record.SpanSet{}
 	for _, partition := range slices.Compact(slices.SortedFunc(slices.Values(t.Partitions), record.Partition.Compare)) {
@@ -85,6 +87,14 @@ func (c *Changes) recall(ctx context.Context, t Table, values map[sought]bool, s
 	})
 	return err
 }
+
+// unchecked is a table that takes single values of rows, which its constraints would reject.
+type unchecked struct {
+	tablesink.Table
+	columns *mapping.Table
+}
+
+func (t unchecked) Columns() *mapping.Table { return t.columns }
 
 // add encodes the sought fields of a batch. It leaves out the others, for which the table may have rejected a record.
 func (r *recall) add(b *sinks.Batch) error {

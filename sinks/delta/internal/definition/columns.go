@@ -1,7 +1,6 @@
 package definition
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -42,8 +41,9 @@ type Definition struct {
 	storage    mapping.Delta
 	mapped     bool // the table uses column mapping
 	lastID     int
-	nextID     int   // for a column without an id of its own
-	unwritable error // why no data file can be written
+	nextID     int      // for a column without an id of its own
+	ruleTexts  []string // of the expressions in storage
+	unwritable error    // why no data file can be written
 }
 
 const (
@@ -79,7 +79,7 @@ func Of(p *txlog.Protocol, m *txlog.Metadata) (d *Definition, err error) {
 		return nil, err
 	}
 	d = &Definition{Protocol: p, Metadata: m, fields: map[int]deltaschema.Field{}, nextID: firstOwnID,
-		storage: mapping.Delta{Physical: map[int]string{}, Limits: map[int]func(column.Value) bool{}}}
+		storage: mapping.Delta{Physical: map[int]string{}, Limits: map[int]func(column.Value) bool{}, Generated: map[int]mapping.Generator{}}}
 	switch mode := strings.ToLower(m.Properties[mappingMode]); {
 	case mode == "" || mode == "none":
 	case mode != "name" && mode != "id":
@@ -105,6 +105,7 @@ func Of(p *txlog.Protocol, m *txlog.Metadata) (d *Definition, err error) {
 		d.lastID = d.nextID
 	}
 	visible := slices.DeleteFunc(slices.Clone(columns), func(c iceberg.NestedField) bool { return d.period(c.Name) != "" })
+	d.unwritable = cmp.Or(d.readRules(visible), d.unwritable)
 	d.Columns = mapping.OfDelta(iceberg.NewSchema(0, visible...), d.lastID, d.storage)
 	return d, d.readPartitioning(columns)
 }
@@ -127,7 +128,8 @@ func (d *Definition) convert(parent deltaschema.Type) (columns []iceberg.NestedF
 		if c.Type, err = d.typeOf(c.ID, f.Type); err != nil {
 			return nil, err
 		}
-		if declared := f.Text("__CHAR_VARCHAR_TYPE_STRING"); declared != "" {
+		c.WriteDefault = writeDefault(f, c)
+		if declared := f.Text(lengthKey); declared != "" {
 			d.limitLength(c, declared)
 		}
 		if f.Type.Name == "void" && (parent.Name != "struct" || !slices.ContainsFunc(parent.Fields, func(f deltaschema.Field) bool { return f.Type.Name != "void" })) {
@@ -182,30 +184,19 @@ func (d *Definition) limitLength(c iceberg.NestedField, declared string) {
 		return
 	}
 	most, _ := strconv.Atoi(m[2]) // nine digits
-	d.limit(c.ID, func(v column.Value) bool { return utf8.RuneCount(textOf(v)) <= most })
-}
-
-// textOf returns what a string column stores for a value, or nil if it cannot take its type.
-func textOf(v column.Value) []byte {
-	switch v.Type().Kind {
-	case column.Text, column.JSON:
-		return v.Bytes()
-	case column.UUID:
-		return bytes.Trim(v.AppendJSON(nil), `"`)
-	}
-	return nil
+	d.limit(c.ID, func(v column.Value) bool { return utf8.RuneCount(mapping.TextOf(v)) <= most })
 }
 
 // Restrictions identifies the limits that only a conversion enforces. Rows must be converted again if it changes.
 func (d *Definition) Restrictions() string {
 	var all []string
 	for id, f := range d.fields {
-		if declared := f.Text("__CHAR_VARCHAR_TYPE_STRING"); narrow[f.Type.Name] > 0 || declared != "" {
+		if declared := f.Text(lengthKey); narrow[f.Type.Name] > 0 || declared != "" {
 			all = append(all, d.storage.Physical[id]+" "+f.Type.Name+declared)
 		}
 	}
 	slices.Sort(all)
-	return strings.Join(all, ",")
+	return strings.Join(all, ",") + d.Rules()
 }
 
 // Blank returns the definition of a table without columns, from which With makes a new table.

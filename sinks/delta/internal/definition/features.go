@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -85,26 +84,8 @@ func checkProtocol(p *txlog.Protocol, m *txlog.Metadata) error {
 	return nil
 }
 
-// expressions has the keys of a column's metadata that a writer must evaluate, with their features.
-var expressions = [][2]string{{"delta.invariants", "invariants"}, {"delta.generationExpression", "generatedColumns"},
-	{"delta.identity.start", "identityColumns"}, {"delta.identity.step", "identityColumns"}, {"CURRENT_DEFAULT", "allowColumnDefaults"}}
-
-// CheckAppend returns why the sink must not add rows. It evaluates no SQL, so it could violate the table's rules.
-func (d *Definition) CheckAppend() error {
-	for _, key := range slices.Sorted(maps.Keys(d.Metadata.Properties)) {
-		if name, ok := strings.CutPrefix(strings.ToLower(key), "delta.constraints."); ok {
-			return fmt.Errorf("it has the constraint %.100q (table feature checkConstraints), which twgd cannot enforce; drop it, and check the rows with the rules of a derived table", name)
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(d.fields)) {
-		for _, e := range expressions {
-			if f := d.fields[id]; f.Metadata[e[0]] != nil {
-				return fmt.Errorf("column %.100q has %s (table feature %s), which twgd cannot evaluate; remove it from the column", f.Name, e[0], e[1])
-			}
-		}
-	}
-	return d.unwritable
-}
+// CheckAppend returns why the sink must not add rows.
+func (d *Definition) CheckAppend() error { return d.unwritable }
 
 // CheckDelete returns why the sink must not remove rows.
 func (d *Definition) CheckDelete() error {

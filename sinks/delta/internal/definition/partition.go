@@ -155,7 +155,7 @@ func (d *Definition) limitPartition(c iceberg.NestedField) {
 		d.unwritable = fmt.Errorf("partition column %.100q has the type %s, which twgd does not support for partitions; use another column or table", c.Name, d.fields[c.ID].Type.Name)
 	case column.Text: // these two stand for null, in the log and in the folder names of other engines
 		d.limit(c.ID, func(v column.Value) bool {
-			return len(textOf(v)) > 0 && string(textOf(v)) != "__HIVE_DEFAULT_PARTITION__"
+			return len(mapping.TextOf(v)) > 0 && string(mapping.TextOf(v)) != "__HIVE_DEFAULT_PARTITION__"
 		})
 	case column.Date:
 		d.limit(c.ID, func(v column.Value) bool { return v.Type().Kind != t.Kind || printable(dayOf(v.Int())) })
@@ -283,9 +283,15 @@ func (d *Definition) Shared(a *txlog.Add) (s datafile.Shared) {
 	return s
 }
 
-// PartitionDefaults returns the table's columns, in which the needed partition columns have a file's values as their defaults.
+// PartitionDefaults returns the table's columns, in which only the needed partition columns have defaults: a file's values.
 func (d *Definition) PartitionDefaults(a *txlog.Add, needed func(field string) bool) *iceberg.Schema {
-	columns := d.Columns.Schema().Fields()
+	var columns []iceberg.NestedField
+	for _, c := range d.Columns.Schema().Fields() {
+		columns = append(columns, iceberg.NestedField{ID: c.ID, Name: c.Name, Doc: c.Doc, Required: c.Required, Type: c.Type})
+		if _, nested := c.Type.(iceberg.NestedType); nested { // whose members can have defaults too
+			columns[len(columns)-1].Type = opaque{}
+		}
+	}
 	for _, v := range d.Constants(a) {
 		if i := d.Columns.Match(columns, []string{v.Name})[0]; needed(v.Name) && v.Kind != datum.Null {
 			columns[i].WriteDefault = v.Plain()

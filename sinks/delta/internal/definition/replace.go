@@ -75,10 +75,10 @@ func (d *Definition) Adopting(staged *Definition) (*Definition, error) {
 	return Of(p, m)
 }
 
-// Identity changes with the table's id, its column mapping, and the columns that twgd has not added.
+// Identity changes with the table's id, its column mapping, its rules, and the columns that twgd has not added.
 func (d *Definition) Identity() string {
 	users := slices.DeleteFunc(slices.Clone(d.schema.Fields), func(f deltaschema.Field) bool { return f.Metadata[fieldKey] != nil })
-	return fmt.Sprint(d.Metadata.ID, d.Metadata.Properties[mappingMode], users)
+	return fmt.Sprint(d.Metadata.ID, d.Metadata.Properties[mappingMode], users) + d.Rules()
 }
 
 // ProtocolFor returns the protocol that a table with this metadata needs, if its own is lost. It knows only the
