@@ -21,7 +21,9 @@ type connector struct {
 	used     map[string]bool
 
 	stream, sink  *tree
-	sinkOptions   *tree // the section of the sink's kind
+	sinkOptions   *tree   // the section of the sink's kind
+	routes        []route // if there are any, each has a sink instead
+	tables        []*tree
 	ownRegistries []*tree
 	notes         []Note
 	err           error // the first one

@@ -173,8 +173,11 @@ func (c *connector) convert() {
 	c.convertValue()
 	c.sink.set("name", "")
 	c.sink.set("name", sinkConverters[strings.ToLower(class[1])](c))
-	c.writeTables()
-	c.stream.set("sinks", []*tree{c.sink})
+	sinks, from := []*tree{c.sink}, c.writeTables()
+	if len(c.routes) > 0 {
+		sinks = c.routeSinks(from)
+	}
+	c.stream.set("sinks", sinks)
 	c.convertErrors()
 	c.noteUnused()
 }

@@ -3,61 +3,81 @@ package fromconnect
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
 
 const catalog, cdcField = "iceberg.catalog.", "iceberg.tables.cdc-field"
 
-// icebergTable converts the choice of the table, and returns its name if there is only one.
-func (c *connector) icebergTable(iceberg *tree) string {
-	const route = "iceberg.tables.route-field"
+// icebergTables converts the choice of the tables. If there is only one for all records, its options are the sink's.
+func (c *connector) icebergTables(iceberg *tree) []route {
 	tables, dynamic := c.list("iceberg.tables"), c.flag("iceberg.tables.dynamic-enabled")
 	switch {
-	case !dynamic && len(tables) == 1:
+	case !dynamic && len(tables) == 1 && !c.has(routeField):
 		iceberg.set("table", literal(tables[0]))
-		return tables[0]
-	case dynamic && c.chain.cdcTarget != "" && c.get(route) == "_cdc.target":
-		n := c.fromSource(route, cmp.Or(c.get(c.chain.cdcTarget), "{db}.{table}"), "{db}", "{table}")
-		if c.setTable(iceberg, route, n); len(c.topics) == 0 && !strings.Contains(n.name, ".") {
-			c.fail(route, "with topics.regex, cdc.target.pattern must begin with a fixed namespace")
+		return []route{{table: tables[0], options: iceberg}}
+	case !dynamic && len(tables) > 0:
+		c.routes = c.fixedRoutes(tables)
+		return c.routes
+	case dynamic && c.chain.cdcTarget != "" && c.get(routeField) == "_cdc.target":
+		n := c.fromSource(routeField, cmp.Or(c.get(c.chain.cdcTarget), "{db}.{table}"), "{db}", "{table}")
+		if c.setTable(iceberg, routeField, n); len(c.topics) == 0 && !strings.Contains(n.name, ".") {
+			c.fail(routeField, "with topics.regex, cdc.target.pattern must begin with a fixed namespace")
 		}
 	default:
-		c.fail("iceberg.tables", `twgd does not route records by a field; name one table, and change it to "namespace.{topic}" afterwards for a table per topic`)
+		c.fail("iceberg.tables", `twgd does not take a table's name from a field; list the tables, each with a route-regex, `+
+			`or name one table and change it to "namespace.{topic}" afterwards for a table per topic`)
 	}
-	return ""
+	return []route{{options: iceberg}}
+}
+
+const autoCreate, evolveSchema = "iceberg.tables.auto-create-enabled", "iceberg.tables.evolve-schema-enabled"
+
+// keepsColumns reports whether the connector leaves the columns to the user, and its records have no schema.
+func (c *connector) keepsColumns() bool {
+	return !c.flag(autoCreate) && !c.flag(evolveSchema) && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
+}
+
+func (c *connector) upserts() bool {
+	return c.flag("iceberg.tables.upsert-mode-enabled") || c.has(cdcField)
+}
+
+// setting returns the name of a table's own setting if it has one, and otherwise that of the default.
+func (c *connector) setting(r route, name string) string {
+	return c.first("iceberg.table."+r.table+"."+name, "iceberg.tables.default-"+name)
 }
 
 func convertIceberg(c *connector) string {
 	iceberg := c.sinkOptions
 	c.sink.set("iceberg", iceberg)
 	c.convertCatalog(iceberg)
-	own := "iceberg.table." + c.icebergTable(iceberg) + "."
-	if terms := c.partitioning(c.first(own+"partition-by", "iceberg.tables.default-partition-by")); len(terms) > 0 {
-		iceberg.set("partition_by", terms)
+	routes := c.icebergTables(iceberg)
+	for _, r := range routes {
+		if terms := c.partitioning(c.setting(r, "partition-by")); len(terms) > 0 {
+			r.options.set("partition_by", terms)
+		}
 	}
 	c.note(Action, "iceberg.tables", "twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one")
-	creates, evolves := c.flag("iceberg.tables.auto-create-enabled"), c.flag("iceberg.tables.evolve-schema-enabled")
-	keepsColumns := !creates && !evolves && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
-	iceberg.set("create", creates || evolves || keepsColumns)
+	creates, evolves := c.flag(autoCreate), c.flag(evolveSchema)
+	iceberg.set("create", creates || evolves || c.keepsColumns())
 	switch {
-	case keepsColumns: // the sink then adds only its own columns
+	case c.keepsColumns(): // the sink then adds only its own columns
 		c.stream.set("decode.value.others", "extra")
 		c.note(Action, "iceberg.tables", "fields without a column are stored in the column _extra; create the table first, or twgd creates one without columns for fields")
 	case creates != evolves:
-		c.note(Unsupported, c.first("iceberg.tables.evolve-schema-enabled", "iceberg.tables.auto-create-enabled"), "create: true both creates the table and adds columns")
+		c.note(Unsupported, c.first(evolveSchema, autoCreate), "create: true both creates the table and adds columns")
 	}
-	idColumns := c.first(own+"id-columns", "iceberg.tables.default-id-columns")
-	upserts := c.flag("iceberg.tables.upsert-mode-enabled") || c.has(cdcField)
-	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && !c.has(idColumns)) { // a delete takes its key columns from it
+	upserts, lacksColumns := c.upserts(), slices.ContainsFunc(routes, func(r route) bool { return !c.has(c.setting(r, "id-columns")) })
+	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && lacksColumns) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
 	}
 	iceberg.set("roll.age", "5m") // the connector's default
 	c.setMillis(iceberg, "roll.age", "iceberg.control.commit.interval-ms", time.Second, 24*time.Hour)
-	if upserts {
-		c.convertUpserts(iceberg, idColumns)
+	for i := 0; upserts && i < len(routes); i++ {
+		c.convertUpserts(routes[i].options, c.setting(routes[i], "id-columns"))
 	}
 	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
 	return "table"

@@ -25,3 +25,36 @@ func TestIcebergDecodesTheKeysOfChangeEvents(t *testing.T) {
 		}
 	}
 }
+
+const twoTables = "name=a\nconnector.class=IcebergSink\ntopics=t\niceberg.tables=n.x,n.y\niceberg.catalog.type=rest\niceberg.catalog.uri=http://c\n" +
+	"value.converter=JsonConverter\n"
+
+const routed = twoTables + "iceberg.tables.route-field=a.b.c\niceberg.table.n.x.route-regex=it's\n"
+
+func TestIcebergTablesBecomeSinks(t *testing.T) {
+	const schemaless = "value.converter.schemas.enable=false\n"
+	for settings, want := range map[string]string{
+		routed:              `where (("a")."b")."c"::text ~ '^(?:it''s)$'`,
+		routed + schemaless: `where ("_extra" -> 'a' -> 'b' ->> 'c') ~`,
+		routed + schemaless + "iceberg.tables.auto-create-enabled=true":                        `where ("a" -> 'b' ->> 'c') ~`,
+		twoTables + "iceberg.tables.upsert-mode-enabled=true\niceberg.table.n.y.id-columns=id": "- name: r2_y iceberg: table: n.y keep: latest key: [id] key_from: value deletes: ignore catalog:",
+	} {
+		if got := convert(t, File{"f", []byte(settings)}, Options{}); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
+			t.Errorf("%s is missing:\n%s", want, got)
+		}
+	}
+}
+
+func TestIcebergRoutesWithoutAnEquivalentAreRefused(t *testing.T) {
+	for settings, want := range map[string]string{
+		routed + "iceberg.tables.upsert-mode-enabled=true": "would remove the row",
+		routed + "iceberg.tables.dynamic-enabled=true":     "each with a route-regex",
+		routed + "value.converter=ByteArrayConverter":      "yields fields",
+		routed + "iceberg.table.n.x.route-regex=(?!a)":     "not a valid RE2",
+		routed + "iceberg.table.n.x.route-regex=":          "no table has a route-regex",
+	} {
+		if _, err := Convert(File{"f", []byte(settings)}, Options{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

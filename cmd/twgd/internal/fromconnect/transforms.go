@@ -200,9 +200,9 @@ func quoteName(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) 
 var notInTableName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // writeTables gives the stream a table for each query, once the sink is known, and connects the sink to the last.
-func (c *connector) writeTables() {
-	var tables []*tree
-	from := quoteName(c.name)
+// It returns the name of that table, or else of the stream.
+func (c *connector) writeTables() (from string) {
+	from = quoteName(c.name)
 	for _, q := range c.chain.queries {
 		switch {
 		case q.dropsDeletes && c.chain.keepsLatest: // the sink has deletes: ignore if that is the effect
@@ -215,7 +215,7 @@ func (c *connector) writeTables() {
 		case !c.typed:
 			q.refuse("it needs a value converter that yields fields")
 		}
-		name := fmt.Sprintf("t%d_%.50s", len(tables)+1, notInTableName.ReplaceAllString(strings.ToLower(q.alias), "_"))
+		name := fmt.Sprintf("t%d_%.50s", len(c.tables)+1, tableName(q.alias))
 		text := "select " + q.columns + "\nfrom " + from
 		if strings.HasSuffix(q.columns, ".*") { // it refers to the whole row
 			text += " as t"
@@ -223,20 +223,30 @@ func (c *connector) writeTables() {
 		if q.where != "" {
 			text += "\nwhere " + q.where
 		}
-		table := &tree{}
-		table.set("name", name)
-		table.set("sql", block(literal(text)+"\n"))
-		tables, from = append(tables, table), name
+		c.addTable(name, text)
+		from = name
 	}
-	if len(tables) > 0 {
-		c.stream.set("tables", tables)
+	if len(c.tables) > 0 {
 		c.sink.keys, c.sink.values = slices.Insert(c.sink.keys, 1, "from"), slices.Insert(c.sink.values, 1, any(from))
 		if c.schemaless() { // as in Connect, a time in JSON is text
 			c.stream.set("decode.value.infer_times", "text")
 		}
 	}
 	// The key and the headers may hold what the transforms remove, and Connect's sinks do not store them.
-	if (len(tables) > 0 || c.chain.key.replaced()) && c.typed && !c.chain.keepsLatest {
+	if (len(c.tables) > 0 || c.chain.key.replaced()) && c.typed && !c.chain.keepsLatest {
 		c.sinkOptions.set("metadata", "key")
 	}
+	return from
+}
+
+func tableName(text string) string {
+	return notInTableName.ReplaceAllString(strings.ToLower(text), "_")
+}
+
+func (c *connector) addTable(name, sql string) {
+	table := &tree{}
+	table.set("name", name)
+	table.set("sql", block(literal(sql)+"\n"))
+	c.tables = append(c.tables, table)
+	c.stream.set("tables", c.tables)
 }
