@@ -137,6 +137,9 @@ func (m *merge) next(ctx context.Context, v *view, key string) (*catalog.Change,
 	if err != nil {
 		return nil, err
 	}
+	if change := v.identify(m.changes.Identifiers()); change != nil {
+		return change, nil
+	}
 	s, plan, err := m.decide(ctx, v, have)
 	if err != nil {
 		return nil, err

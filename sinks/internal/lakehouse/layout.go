@@ -69,6 +69,9 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 		if err != nil {
 			return l, err
 		}
+		if stays && l.Key == "" && l.ofKey(c) && !have.Predates(c) && slices.Contains(have.Schema().IdentifierFieldIDs, c.ID) {
+			c.Required = false // as it was before it identified the rows
+		}
 		if stays {
 			kept = append(kept, c)
 		}
@@ -123,12 +126,17 @@ func (r *repair) shapes(l *Layout) (shapes []*column.Shape) {
 // envelope has the columns that decoding adds, and that the shapes of a goal lack.
 var envelope = []string{column.Key, column.Operation, column.Unchanged, column.Before, column.RecordType}
 
+// ofKey reports whether a column is part of the key that the table has now.
+func (l *Layout) ofKey(c iceberg.NestedField) bool {
+	return slices.ContainsFunc(l.keyColumns, func(key string) bool { return strings.EqualFold(key, mapping.FieldOf(c)) })
+}
+
 // planColumn reports whether a column stays as it is, and otherwise adds the change to l.
 func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedField, shapes []*column.Shape, fresh *mapping.Table, removes bool) (stays bool, _ error) {
 	have, alters := r.survey.Columns, r.shared.Encoder.Alters
 	fields := fieldsFor(have, c, shapes)
 	name := mapping.FieldOf(c)
-	ofKey := slices.ContainsFunc(l.keyColumns, func(key string) bool { return strings.EqualFold(key, name) })
+	ofKey := l.ofKey(c)
 	implied := ofKey || metacol.Own(name) || slices.Contains(envelope, name) // the first rows add it again if they have it
 	l.managed[c.ID] = len(fields) > 0 || implied || have.GeneratorOf(c) != nil
 	switch {

@@ -12,11 +12,11 @@ import (
 func (t *Table) LastID() int { return t.meta.LastColumnID }
 
 // WithColumns returns the table with other columns. Further ones get ids above lastID. It has no identifier fields
-// unless all of them are left.
+// unless all of them are left, and required.
 func (t *Table) WithColumns(columns []iceberg.NestedField, lastID int) *Table {
 	next, meta := *t, *t.meta
 	next.schema, next.meta, meta.LastColumnID = iceberg.NewSchema(t.schema.ID, columns...), &meta, lastID
-	if !slices.ContainsFunc(t.schema.IdentifierFieldIDs, func(id int) bool { _, ok := next.schema.FindFieldByID(id); return !ok }) {
+	if !slices.ContainsFunc(t.schema.IdentifierFieldIDs, func(id int) bool { c, _ := next.schema.FindFieldByID(id); return !c.Required }) {
 		next.schema.IdentifierFieldIDs = t.schema.IdentifierFieldIDs
 	}
 	return &next

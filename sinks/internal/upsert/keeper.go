@@ -98,6 +98,7 @@ type form struct {
 	shape                         *column.Shape // of the table's rows
 	sources                       []source      // for each of its fields but tablesink.StateFields
 	operation, unchanged, refusal int           // fields of the decoded shape
+	carriesKey                    bool          // the value has a field for each key column, and no row has null in it
 }
 
 // source is a field of the decoded shape, or a member of the one that has the key. Without a field, it is the text of
@@ -135,7 +136,11 @@ func newForm(s *column.Shape, keys keyReader) *form {
 			f.shape.Fields, f.sources = append(f.shape.Fields, field), append(f.sources, source{i, keyed.NoField})
 		}
 	}
+	carried := 0
 	for n, name := range slices.Backward(keys.Columns) {
+		if keys.FromValue && keys.fields[n] != keyed.NoField {
+			carried++
+		}
 		from, t := source{keys.key, keys.fields[n]}, column.Type{Kind: column.Text}
 		if !keys.FromValue && from.member != keyed.NoField {
 			t = s.Fields[from.field].Type.Fields[from.member].Type
@@ -146,9 +151,10 @@ func newForm(s *column.Shape, keys keyReader) *form {
 		case i == keyed.NoField:
 			f.shape.Fields, f.sources = slices.Insert(f.shape.Fields, 0, column.Field{Name: name, Type: t}), slices.Insert(f.sources, 0, from)
 		case f.shape.Fields[i].Type.String() == t.String():
-			f.shape.Fields[i].Type, f.sources[i] = t, from
+			f.shape.Fields[i].Type, f.sources[i], carried = t, from, carried+1
 		}
 	}
+	f.carriesKey = carried == len(keys.Columns)
 	f.shape.Fields = append(f.shape.Fields, tablesink.StateFields()...)
 	return f
 }

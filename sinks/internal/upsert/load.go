@@ -39,6 +39,7 @@ type Changes struct {
 
 	key       Key
 	fitted    bool // some record has had that key
+	uncarried bool // the values of some rows have not had its fields
 	runs      map[record.Partition]keyRun
 	all       []change // those without a row; once read is true, all changes by key
 	read      bool
@@ -169,6 +170,14 @@ func (c *Changes) Key(stored Key) (Key, error) {
 	return stored, nil
 }
 
+// Identifiers returns the fields of the key if a table may require them, because the values have them too.
+func (c *Changes) Identifiers() []string {
+	if !c.fitted || c.uncarried {
+		return nil
+	}
+	return c.key.Columns
+}
+
 // add notes the deletes and truncates of b, and returns its other rows in the form of the table's.
 func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string)) *sinks.Batch {
 	if !c.fitted {
@@ -176,6 +185,7 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 	}
 	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key), batch: b, partition: keyed.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
 	state := stateColumns()
+	c.uncarried = c.uncarried || !a.form.carriesKey
 	var without []int
 	var hash keyed.KeyHash
 	for i := range b.Records {
