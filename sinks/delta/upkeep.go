@@ -45,7 +45,7 @@ func (t *table) maintain(ctx context.Context) error {
 		}
 		v, err := t.see(ctx)
 		if err == nil {
-			compact, checkpoint = len(v.compactable()) > 0, v.state.Version >= t.log.Checkpoint+v.CheckpointInterval()
+			compact, checkpoint = len(v.compactable()) > 0, v.checkpointDue()
 			vacuum = v.vacuumDue(checkpoint)
 		}
 		return err
@@ -131,9 +131,16 @@ func (v *view) retention() (time.Duration, error) {
 	return max(kept, time.Duration(v.sink.config.Vacuum)), err
 }
 
+// checkpointDue must be called in the table's turn.
+func (v *view) checkpointDue() bool {
+	return v.CheckpointDue(v.state, v.state.Version-v.log.Checkpoint, v.log.Backlog)
+}
+
 // checkpoint writes one, unless another writer has just done so.
 func (t *table) checkpoint(ctx context.Context) error {
 	var v *view
+	var previous int64
+	var backlog int
 	err := t.read(ctx, func(now *view) error {
 		if !now.exists() {
 			return nil
@@ -142,17 +149,20 @@ func (t *table) checkpoint(ctx context.Context) error {
 			now.state.Expire(func(r *txlog.Remove) bool { return time.Since(r.Time()) > kept })
 		}
 		now.state.DropRedundant()
-		v = now.pinned()
+		v, previous, backlog = now.pinned(), t.log.Checkpoint, t.log.Backlog
 		return nil
 	})
 	if v == nil || err != nil {
 		return err
 	}
-	last, err := t.store.WriteCheckpoint(ctx, v.state, v.state.Version-v.CheckpointInterval()+1)
+	last, err := t.store.WriteCheckpoint(ctx, v.state, max(previous+1, v.state.Version-v.CheckpointInterval()+1))
 	if err != nil {
 		return err
 	}
-	return t.inTurn(ctx, func() error { t.log.Checkpoint = max(t.log.Checkpoint, last); return nil })
+	return t.inTurn(ctx, func() error {
+		t.log.Checkpoint, t.log.Backlog = max(t.log.Checkpoint, last), max(t.log.Backlog-backlog, 0)
+		return nil
+	})
 }
 
 // vacuumDue is true at intervals, along with a checkpoint or if one of twgd's files has expired.

@@ -298,3 +298,25 @@ func TestErasureDeletesAllProtectedHistory(t *testing.T) {
 	}
 	l.has("name", "Ann")
 }
+
+func TestWideCommitsAreCompactedAndCheckpointedEarly(t *testing.T) {
+	const hours = 24
+	l := newLake(t)
+	l.config.Compact, l.config.PartitionBy = true, []string{"hour"}
+	s := l.sink()
+	var all []*sinks.Batch
+	for i := range int64(10) {
+		b := rows(p0, i*hours, (i+1)*hours)
+		for n := range b.Records {
+			b.Records[n].Timestamp = rows(p0, int64(n), int64(n)+1).Records[0].Timestamp
+		}
+		all = append(all, b)
+		if l.write(s, b); len(s.tableOf("").log.State.Files) != hours {
+			t.Fatalf("commit %d has left %d files", i, len(s.tableOf("").log.State.Files))
+		}
+	}
+	if got := l.stored(".checkpoint.parquet"); len(got) != 1 {
+		t.Errorf("the log has the checkpoints %q", got)
+	}
+	l.holds(all...)
+}

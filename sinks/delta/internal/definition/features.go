@@ -175,9 +175,21 @@ func (d *Definition) Interval(property string, unset time.Duration) (sum time.Du
 	return 0, fmt.Errorf("the property %s is not an interval such as \"interval 7 days\"", property)
 }
 
-// CheckpointInterval returns the number of versions between two checkpoints.
+// Wide commits bring a checkpoint forward once their entries have minBacklog actions, and one for every rowsPerAction
+// rows of the checkpoint. Readers parse an action far more slowly than a row.
+const minBacklog, rowsPerAction = 512, 32
+
+// CheckpointDue reports whether a version needs a checkpoint, given the versions and actions since the last one.
+func (d *Definition) CheckpointDue(s *txlog.State, versions int64, actions int) bool {
+	_, fixed := d.Metadata.Properties[checkpointInterval]
+	return versions >= d.CheckpointInterval() || !fixed && actions >= max(minBacklog, (len(s.Files)+len(s.Tombstones))/rowsPerAction)
+}
+
+const checkpointInterval = "delta.checkpointInterval"
+
+// CheckpointInterval returns the most versions between two checkpoints.
 func (d *Definition) CheckpointInterval() int64 {
-	if n, err := strconv.ParseInt(d.Metadata.Properties["delta.checkpointInterval"], 10, 32); err == nil && n > 0 {
+	if n, err := strconv.ParseInt(d.Metadata.Properties[checkpointInterval], 10, 32); err == nil && n > 0 {
 		return n
 	}
 	return 100

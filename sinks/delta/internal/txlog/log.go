@@ -114,6 +114,8 @@ type Log struct {
 	Since string
 	// Checkpoint is the version of the latest checkpoint that is known, or 0.
 	Checkpoint int64
+	// Backlog is the number of actions on files in the entries after it, which every reader must parse.
+	Backlog int
 	// Salvage, if set, makes Update skip missing and corrupt files, and note them in Damage. It must then give the
 	// state a protocol and metadata if it has none.
 	Salvage func(*State) error
@@ -159,6 +161,11 @@ func (l *Log) unchanged(ctx context.Context) (bool, error) {
 
 func (l *Log) advance(e entry) error {
 	err := l.State.advance(e.actions)
+	for _, a := range e.actions {
+		if a.Add != nil || a.Remove != nil {
+			l.Backlog++
+		}
+	}
 	if l.sum = e.sum; err != nil {
 		l.State = nil
 	}
@@ -200,7 +207,7 @@ func (l *Log) load(ctx context.Context, last int64) error {
 	if err != nil {
 		return err
 	}
-	l.State, l.sum, l.Checkpoint = newState(), [sha256.Size]byte{}, 0
+	l.State, l.sum, l.Checkpoint, l.Backlog = newState(), [sha256.Size]byte{}, 0, 0
 	if parts != nil {
 		l.Checkpoint = parts[0].version
 		if err := l.readCheckpoint(ctx, parts, l.State); err != nil {
