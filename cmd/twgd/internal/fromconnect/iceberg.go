@@ -69,7 +69,7 @@ func convertIceberg(c *connector) string {
 		c.note(Unsupported, c.first(evolveSchema, autoCreate), "create: true both creates the table and adds columns")
 	}
 	upserts, lacksColumns := c.upserts(), slices.ContainsFunc(routes, func(r route) bool { return !c.has(c.setting(r, "id-columns")) })
-	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && lacksColumns) { // a delete takes its key columns from it
+	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && lacksColumns || c.marksDeletes()) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
@@ -79,25 +79,43 @@ func convertIceberg(c *connector) string {
 	for i := 0; upserts && i < len(routes); i++ {
 		c.convertUpserts(routes[i].options, c.setting(routes[i], "id-columns"))
 	}
+	if c.marksDeletes() {
+		c.filterDeletes()
+	}
 	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
 	return "table"
+}
+
+// marksDeletes reports whether a field of the rows says that they are deleted, instead of a change event.
+func (c *connector) marksDeletes() bool {
+	return c.has(cdcField) && (c.chain.cdcTarget == "" || c.get(cdcField) != "_cdc.op")
+}
+
+// filterDeletes converts such a field to a filter, which removes the row with the record's key. The connector
+// deletes if the field starts with a D.
+func (c *connector) filterDeletes() {
+	if c.chain.key.replaced() || c.chain.cdcTarget != "" {
+		c.fail(cdcField, "a field can delete rows only by the record's own key, and with DebeziumTransform it must be _cdc.op")
+	}
+	step{connector: c, alias: "deletes"}.add(query{columns: "*", where: "coalesce(" + c.fieldText(cdcField) + `, '') !~* '^\s*d'`, removesRows: true})
+	c.note(Action, cdcField, "rows are identified by the record's key, not by the value; check that every record has a key with the id columns")
+	c.note(Unsupported, cdcField, "a tombstone also deletes its row")
 }
 
 // convertUpserts converts the modes in which the connector replaces rows. It takes the key from the value, and
 // ignores tombstones, so only cdc-field deletes.
 func (c *connector) convertUpserts(iceberg *tree, idColumns string) {
-	switch {
-	case c.has(cdcField) && (c.chain.cdcTarget == "" || c.get(cdcField) != "_cdc.op"):
-		c.fail(cdcField, "only _cdc.op of DebeziumTransform can be converted; twgd takes the operation from whole change events")
-	case !c.typed:
+	if !c.typed {
 		c.fail("value.converter", "upserts need a converter that yields fields")
 	}
 	c.chain.keepsLatest = true
 	iceberg.set("keep", "latest")
 	if c.has(idColumns) {
 		iceberg.set("key", literals(c.list(idColumns)))
-		iceberg.set("key_from", "value")
-	} else {
+		if !c.marksDeletes() {
+			iceberg.set("key_from", "value")
+		}
+	} else if !c.marksDeletes() {
 		c.note(Action, idColumns, "the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value")
 	}
 	if !c.has(cdcField) {

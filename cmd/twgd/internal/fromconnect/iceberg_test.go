@@ -58,3 +58,17 @@ func TestIcebergRoutesWithoutAnEquivalentAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestIcebergDeleteMarkerBecomesAFilter(t *testing.T) {
+	const marked = twoTables + "iceberg.tables=n.x\niceberg.tables.cdc-field=op\niceberg.tables.default-id-columns=id\nkey.converter=JsonConverter\n"
+	got := strings.Join(strings.Fields(convert(t, File{"f", []byte(marked)}, Options{})), " ")
+	for _, want := range []string{`where coalesce("op"::text, '') !~* '^\s*d' sinks: - name: table from: t1_deletes`, "key: format: json", "check that every record has a key"} {
+		if !strings.Contains(got, want) || !strings.HasSuffix(got, "keep: latest key: [id]") {
+			t.Errorf("%s is missing, or the sink has other options:\n%s", want, got)
+		}
+	}
+	_, err := Convert(File{"f", []byte(marked + "transforms=k\ntransforms.k.type=ValueToKey\ntransforms.k.fields=id")}, Options{})
+	if err == nil || !strings.Contains(err.Error(), "the record's own key") {
+		t.Errorf("with a key from the value, got %v", err)
+	}
+}

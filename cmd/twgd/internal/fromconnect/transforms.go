@@ -35,6 +35,7 @@ type query struct {
 	step
 	columns, where string
 	dropsDeletes   bool // it does nothing else
+	removesRows    bool // a record that it filters out is meant to delete its row
 }
 
 // step is one element of the setting transforms.
@@ -207,7 +208,7 @@ func (c *connector) writeTables() (from string) {
 		switch {
 		case q.dropsDeletes && c.chain.keepsLatest: // the sink has deletes: ignore if that is the effect
 			continue
-		case q.columns == "*" && c.chain.keepsLatest:
+		case q.columns == "*" && c.chain.keepsLatest && !q.removesRows:
 			q.refuse("with upserts, it leaves the row of a filtered record as it is, whereas twgd would remove it; leave the topic out, or filter in an earlier stream")
 		case !c.typed && q.dropsDeletes:
 			q.note(Unsupported, q.prefix+"type", "values are not decoded, so a tombstone becomes a row with __kafka_tombstone set")

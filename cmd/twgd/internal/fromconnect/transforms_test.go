@@ -66,7 +66,6 @@ func TestInexactTransformsAreRefusedByName(t *testing.T) {
 		"a.type=K.Cast$Value; a.spec=int8":                                                    "the whole value",
 		"a.type=K.Cast$Value; a.spec=x:int8; p.type=HasHeaderKey; p.name=h":                   "the same columns",
 		"a.type=ExtractNewDocumentState; a.flatten.struct=true":                               "remove flatten.struct",
-		icebergSink + "transforms=; iceberg.tables=n.t; iceberg.tables.cdc-field=op":          "only _cdc.op",
 		"a.type=K.Flatten$Value; value.converter.schemas.enable=false":                        "nested objects",
 		"a.type=K.TimestampConverter$Value; a.field=x; a.target.type=Date; a.format=yyyy zzz": `"zzz" in its format`,
 		"a.type=K.Filter; p.type=HasHeaderKey; p.name=h" + upsert:                             "twgd would remove it",
