@@ -17,7 +17,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// S3Faults is a proxy before an S3 server that plays a script of faults and counts requests.
+// S3Faults is a proxy before an S3 server that plays a script of faults, adds latency and counts
+// requests.
 //
 // Requests pass byte for byte, the Host header included, because it is part of their signature. The
 // script is a queue: a request takes the first fault that matches it and has turns left, and passes
@@ -34,6 +35,9 @@ type S3Faults struct {
 	mu       sync.Mutex
 	script   []*S3Fault
 	requests []S3Request
+	scale    float64 // of the latency
+	all      s3Meter
+	kinds    [s3Kinds]s3Meter
 }
 
 // S3Match says which requests are meant; empty fields match all.
@@ -135,7 +139,7 @@ func NewS3Faults(s *S3Server) (*S3Faults, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the S3 proxy: %w", err)
 	}
-	f := &S3Faults{s3: s, backend: backend, client: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64}, addr: l.Addr().String(),
+	f := &S3Faults{s3: s, backend: backend, client: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 256}, addr: l.Addr().String(),
 		closed: make(chan struct{}), done: make(chan struct{})}
 	f.server = &http.Server{Handler: f}
 	go func() {
@@ -215,8 +219,18 @@ func (f *S3Faults) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	seen := describeRequest(r)
 	action := f.next(seen)
 	seen.Fault = action.name
-	seen.Status = action.do(f, w, r)
+	kind := seen.kind()
 	f.mu.Lock()
+	paced := &pacedResponse{ResponseWriter: w, ctx: r.Context(), start: time.Now(), latency: kind.latency(), scale: f.scale, up: max(r.ContentLength, 0)}
+	f.all.begin()
+	f.kinds[kind].begin()
+	f.mu.Unlock()
+
+	seen.Status = action.do(f, paced, r)
+
+	f.mu.Lock()
+	f.all.end(paced.up, paced.down)
+	f.kinds[kind].end(paced.up, paced.down)
 	f.requests = append(f.requests, seen)
 	f.mu.Unlock()
 	if seen.Status == 0 {
