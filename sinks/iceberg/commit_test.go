@@ -34,6 +34,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"OtherWriter":                  testOtherWriter,
 	"RecreatedTopic":               testRecreatedTopic,
 	"TablePerTopic":                testTablePerTopic,
+	"ConcurrentTables":             testConcurrentTables,
 	"OpenWithoutCreating":          testOpenWithoutCreating,
 	"Partitioning":                 testPartitioning,
 	"ChangedPartitionBy":           testChangedPartitionBy,
@@ -302,6 +303,24 @@ func testTablePerTopic(t *testing.T, l *lake) {
 	err := l.try(l.begin(s, rows(p0, 5, 6), rows(dotted, 0, 1)))
 	if e, ok := errors.AsType[*sinks.TopicError](err); !ok || e.Partition != dotted {
 		t.Errorf("a missing table gave %v", err)
+	}
+}
+
+func testConcurrentTables(t *testing.T, l *lake) {
+	l.config.Table = l.name[0] + ".{topic}"
+	s := must(newSink(l.config, sinks.Deps{Stream: "orders", Name: "lake", SpoolDir: t.TempDir(), Queue: 64 << 20}))
+	defer s.Close()
+	must(0, s.Open(t.Context()))
+	var batches []*sinks.Batch
+	for _, topic := range []string{"a", "b", "c", "d"} {
+		p := p0
+		p.Topic = topic
+		batches = append(batches, rows(p, 0, 3))
+	}
+	must(0, l.try(l.begin(s, batches...))) // which also creates the namespace concurrently
+	for _, b := range batches {
+		l.name[1] = b.Partition.Topic
+		l.holds(b)
 	}
 }
 

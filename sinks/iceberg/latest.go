@@ -81,10 +81,12 @@ func (s *Sink) newUpserts(rebuilds bool) *upserts {
 
 // Commit implements sinks.Writer.
 func (l *upserts) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	return l.CommitWith(ctx, report, func(ctx context.Context, part *tablesink.Part) error {
+	for _, part := range l.Parts() {
 		if l.tables[part] == nil {
 			l.tables[part] = &merge{tableLoad: tableLoad{Part: part, table: part.Table.(*table)}, changes: l.Changes(part), rebuilds: l.rebuilds}
 		}
+	}
+	return l.CommitWith(ctx, report, func(ctx context.Context, part *tablesink.Part) error {
 		m := l.tables[part]
 		key, err := m.table.sink.coverageKey(ctx)
 		if err != nil {

@@ -25,12 +25,12 @@ func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, 
 }
 
 func (l *load) commit(ctx context.Context, report sinks.Report, commit func(context.Context, *tableLoad) error) (sinks.Receipt, error) {
-	return l.CommitWith(ctx, report, func(ctx context.Context, part *tablesink.Part) error {
+	for _, part := range l.Parts() {
 		if l.tables[part] == nil {
 			l.tables[part] = &tableLoad{Part: part, table: part.Table.(*table)}
 		}
-		return commit(ctx, l.tables[part])
-	})
+	}
+	return l.CommitWith(ctx, report, func(ctx context.Context, part *tablesink.Part) error { return commit(ctx, l.tables[part]) })
 }
 
 // Discard implements sinks.Writer.

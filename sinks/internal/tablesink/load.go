@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -30,6 +31,9 @@ type Table interface {
 // Load is a sinks.Writer without the commit protocol.
 type Load struct {
 	*Encoder
+	// Serial commits one table at a time. A rebuild needs that, because the stored files decide how much memory it takes.
+	Serial bool
+
 	tableOf  func(topic string) Table
 	perTopic bool
 
@@ -120,6 +124,9 @@ func (l *Load) PartFor(p record.Partition) *Part {
 	return l.parts[i]
 }
 
+// Parts returns the parts that exist so far. The caller must not change the slice.
+func (l *Load) Parts() []*Part { return l.parts }
+
 func (l *Load) fileFor(t *Part, b *sinks.Batch) (*Encoded, error) {
 	var shape *column.Shape
 	if l.Typed {
@@ -201,7 +208,8 @@ func (l *Load) Size() sinks.Size {
 // Spans implements sinks.Writer.
 func (l *Load) Spans() map[record.Partition]record.SpanSet { return maps.Clone(l.spans) }
 
-// CommitWith implements Commit of sinks.Writer. Each table is committed on its own, with its own coverage.
+// CommitWith implements Commit of sinks.Writer. Each table is committed on its own, with its own coverage, and
+// commit is called concurrently for different parts. After an error, any of the other tables may have their rows.
 func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *Part) error) (sinks.Receipt, error) {
 	l.sealed = true
 	if err := l.rejects.Report(ctx, report); err != nil {
@@ -209,18 +217,46 @@ func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(
 	}
 	receipt := sinks.Receipt{Spans: l.Spans(), Holds: Spans{}, Rejected: int64(len(l.rejects.List)), Misfits: l.conversions.misfitList()}
 	for _, t := range l.parts {
-		err := t.finish()
-		if err == nil {
-			err = commit(ctx, t)
+		if err := t.finish(); err != nil {
+			return sinks.Receipt{}, l.failure(t, err)
 		}
-		if err != nil {
-			return sinks.Receipt{}, l.failure(t, l.conversions.explain(t.Table, err))
+	}
+	// Only the caller's context interrupts a commit. If another table's failure did, its outcome would be unknown.
+	err := guard.InOrder(context.WithoutCancel(ctx), l.window(), l.parts, func(_ context.Context, t *Part) (Spans, error) {
+		if err := commit(ctx, t); err != nil {
+			return nil, l.failure(t, err)
 		}
-		maps.Copy(receipt.Holds, t.Holds)
+		return t.Holds, nil
+	}, func(_ *Part, holds Spans) error {
+		maps.Copy(receipt.Holds, holds)
+		return nil
+	})
+	if err != nil {
+		return sinks.Receipt{}, err
 	}
 	size := l.Size()
 	receipt.Rows, receipt.Bytes = size.Rows, size.Out
 	return receipt, nil
+}
+
+const (
+	tablesAtOnce = 16
+	commitMemory = 1 << 20 // estimated for the metadata and the buffers of any commit
+	splitMemory  = 8       // estimated per byte of a file, which may have to be decoded and encoded again
+)
+
+// window limits the concurrent commits to the memory of half the sink's queue.
+func (l *Load) window() guard.Window[*Part] {
+	if l.Serial {
+		return guard.Window[*Part]{Items: 1}
+	}
+	return guard.Window[*Part]{Items: tablesAtOnce, Bytes: l.Deps.Queue / 2, Size: func(t *Part) int64 {
+		size := int64(commitMemory)
+		for _, f := range t.Files {
+			size += splitMemory * f.writer.Size().Out
+		}
+		return size
+	}}
 }
 
 // Discard implements sinks.Writer.
@@ -245,7 +281,7 @@ func (l *Part) finish() error {
 
 // failure blocks only the topic if it has a table of its own.
 func (l *Load) failure(t *Part, err error) error {
-	failure := t.Table.Failure("commit to", err)
+	failure := t.Table.Failure("commit to", l.conversions.explain(t.Table, err))
 	if failure.Kind == sinks.Blocked && l.perTopic {
 		for p := range t.Spans {
 			return &sinks.TopicError{Partition: p, Err: failure}

@@ -39,6 +39,7 @@ type Keeper struct {
 	Reread sinks.Reread
 
 	needsEarlier atomic.Bool
+	largeTurn    chan struct{} // held while a plan is made for a table with large files
 
 	mu    sync.Mutex
 	forms map[formKey]*form
@@ -47,7 +48,7 @@ type Keeper struct {
 // NewKeeper returns the Keeper of a sink whose Encoder has the option Latest. keyOf returns the Key that was last
 // seen in a table's metadata.
 func NewKeeper(e *tablesink.Encoder, o keyed.Options, keyOf func(tablesink.Table) Key) *Keeper {
-	return &Keeper{encoder: e, options: o, keyOf: keyOf, forms: map[formKey]*form{}}
+	return &Keeper{encoder: e, options: o, keyOf: keyOf, largeTurn: make(chan struct{}, 1), forms: map[formKey]*form{}}
 }
 
 // RewriteAgain implements sinks.RepeatedRewriter.

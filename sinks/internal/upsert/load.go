@@ -27,6 +27,7 @@ type Load struct {
 // Begin returns a Load that encodes its rows with an empty tablesink.Load. again means that it is for a rebuild, so
 // that a record replaces the row that it already has.
 func (k *Keeper) Begin(l *tablesink.Load, again bool) *Load {
+	l.Serial = again
 	return &Load{Load: l, keeper: k, again: again, changes: map[*tablesink.Part]*Changes{}}
 }
 
@@ -142,8 +143,8 @@ func (l *Load) deletes() (n int64) {
 
 // CommitWith is that of tablesink.Load, after the keys were checked.
 func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *tablesink.Part) error) (sinks.Receipt, error) {
-	for _, c := range l.changes {
-		if err := c.checkKeys(ctx); err != nil {
+	for _, part := range l.Parts() { // the concurrent commits then only read l.changes
+		if err := l.Changes(part).checkKeys(ctx); err != nil {
 			return sinks.Receipt{}, err
 		}
 	}
