@@ -156,25 +156,37 @@ func (b *blobBucket) Read(ctx context.Context, key string) ([]byte, error) {
 }
 
 func (b *blobBucket) ReadRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
+	p, _, err := b.readVersion(ctx, key, off, n)
+	return p, err
+}
+
+// ReadVersion is Bucket.ReadRange that also describes the object from which the bytes were read. Its Time may be
+// less precise than in a listing, or zero if the response does not have it.
+func ReadVersion(ctx context.Context, bucket Bucket, key string, off, n int64) ([]byte, Entry, error) {
+	if b, ok := bucket.(*blobBucket); ok {
+		return b.readVersion(ctx, key, off, n)
+	}
+	p, err := bucket.ReadRange(ctx, key, off, n)
+	return p, Entry{}, err
+}
+
+func (b *blobBucket) readVersion(ctx context.Context, key string, off, n int64) ([]byte, Entry, error) {
 	if err := begin(ctx, "read", key); err != nil {
-		return nil, err
+		return nil, Entry{}, err
 	}
 	ctx, alive, cancel := idleLimit(ctx, b.timeout)
 	defer cancel()
-	p, err := b.read(ctx, key, off, n, alive)
+	p, e, err := b.read(ctx, key, off, n, alive)
 	if err != nil && beyondEnd(err) {
-		return nil, nil
+		return nil, Entry{}, nil
 	}
-	if err != nil {
-		return nil, b.wrap(ctx, "read", key, err)
-	}
-	return p, nil
+	return p, e, b.wrap(ctx, "read", key, err)
 }
 
-func (b *blobBucket) read(ctx context.Context, key string, off, n int64, alive func()) ([]byte, error) {
+func (b *blobBucket) read(ctx context.Context, key string, off, n int64, alive func()) ([]byte, Entry, error) {
 	r, err := b.b.NewRangeReader(ctx, b.prefix+key, off, n, nil)
 	if err != nil {
-		return nil, err
+		return nil, Entry{}, err
 	}
 	defer r.Close()
 	p := make([]byte, rangeLen(r.Size(), off, n))
@@ -183,10 +195,10 @@ func (b *blobBucket) read(ctx context.Context, key string, off, n int64, alive f
 		k, err := r.Read(p[got:])
 		got += k
 		if err != nil && got < len(p) {
-			return nil, shortBody(err)
+			return nil, Entry{}, shortBody(err)
 		}
 	}
-	return p, nil
+	return p, Entry{Key: key, Size: r.Size(), Time: r.ModTime()}, nil
 }
 
 // shortBody turns io.EOF into an error, because a closed connection is not the end of an object.

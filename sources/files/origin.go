@@ -250,7 +250,7 @@ func (o *origin) Open(ctx context.Context, log driver.Log, start driver.Start) (
 		return nil, err
 	}
 	o.noteStored(int(log.Number), at.part)
-	r := &reader{origin: o, life: ctx, shard: int(log.Number), cursor: at, tried: at.tried, schemas: filerows.Schemas{}}
+	r := &reader{origin: o, life: ctx, shard: int(log.Number), ahead: newReadAhead(o), cursor: at, tried: at.tried, schemas: filerows.Schemas{}}
 	if err := r.findUnparsed(ctx, start); err != nil {
 		return nil, err
 	}

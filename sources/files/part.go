@@ -46,7 +46,7 @@ func storedSize(p catalog.Part) int64 {
 }
 
 // openPart starts at a position, or at the start of the part if that is zero.
-func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Position) (*openPart, error) {
+func (o *origin) openPart(ctx context.Context, from folder.Opener, part catalog.Part, at text.Position) (*openPart, error) {
 	file := o.catalog.File(part.File)
 	switch {
 	case file == nil || file.Gone != 0:
@@ -54,7 +54,7 @@ func (o *origin) openPart(ctx context.Context, part catalog.Part, at text.Positi
 	case part.Lost || part.Refused && !file.Refused:
 		return nil, errReturned
 	}
-	data, err := o.folder.Open(ctx, file.Name, file.Stat)
+	data, err := from.Open(ctx, file.Name, file.Stat)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (o *origin) wasIncomplete(ctx context.Context, part catalog.Part, at text.P
 		return false
 	}
 	part.To = file.End
-	p, err := o.openPart(ctx, part, at)
+	p, err := o.openPart(ctx, o.folder, part, at)
 	if err != nil {
 		return false
 	}

@@ -32,6 +32,7 @@ type reader struct {
 	shard   int
 	cursor  cursor
 	open    *openPart // nil between parts
+	ahead   readAhead
 	schemas filerows.Schemas
 	ended   bool      // the last piece had End
 	tried   optionsID // for the cursors of the pieces
@@ -43,6 +44,7 @@ type reader struct {
 
 func (r *reader) Close() error {
 	r.closePart()
+	r.ahead.Close()
 	r.reparse.closeFile()
 	return nil
 }
@@ -97,9 +99,12 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 // returned, and the next call meets the error again.
 func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, error) {
 	b, before, start := filerows.NewBatch(r.origin.pieceRows, r.expected), r.cursor, time.Now()
-	for _, part := range v.Parts {
+	for i, part := range v.Parts {
 		if b.Full() || r.cursor != before && time.Since(start) > gatherFor {
 			break
+		}
+		if r.bytes > 0 { // a shard that is blocked by its first file fetches no others on each retry
+			r.ahead.expect(r.life, v.Parts[i:])
 		}
 		err := r.readPart(ctx, v.Catalog, part, b)
 		if err == nil {
@@ -131,9 +136,10 @@ func (r *reader) gather(ctx context.Context, v catalog.View) (driver.Piece, erro
 func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Part, b *filerows.Batch) (err error) {
 	opening := r.open == nil
 	if opening {
-		if r.open, err = r.origin.openPart(r.life, part, r.cursor.at); err != nil {
+		if r.open, err = r.origin.openPart(r.life, &r.ahead, part, r.cursor.at); err != nil {
 			return err
 		}
+		r.ahead.follow(r.open)
 		if r.open.schema, err = r.schemas.Header(ctx, r.origin.deps, r.open.decoder.Schema()); errors.Is(err, sources.ErrSchemaRefused) {
 			return contentError{err}
 		} else if err != nil {

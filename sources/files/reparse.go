@@ -143,7 +143,7 @@ func (r *reader) readAgain(ctx context.Context) (driver.Piece, error) {
 func (r *reader) parseAgain(ctx context.Context, t target, b *filerows.Batch) (err error) {
 	pass := r.reparse
 	if pass.open == nil {
-		if pass.open, err = r.origin.openPart(r.life, catalog.Part{File: t.file.ID, To: t.file.End, Whole: t.file.Whole}, text.Position{}); err != nil {
+		if pass.open, err = r.origin.openPart(r.life, r.origin.folder, catalog.Part{File: t.file.ID, To: t.file.End, Whole: t.file.Whole}, text.Position{}); err != nil {
 			return err
 		}
 		if err = r.origin.sampler.label(ctx, pass.open, nil); err != nil {

@@ -161,13 +161,17 @@ func (s *sampler) survey(ctx context.Context, current *catalog.File) (_ *infer.S
 		files = slices.Insert(files, 0, current)
 	}
 	sample, left, stored := new(infer.Sample), int64(sampleText), int64(0)
+	var entries []folder.Entry
 	for _, f := range files {
-		stored += f.End
+		stored, entries = stored+f.End, append(entries, entryOf(f))
 	}
+	ahead := folder.NewPrefetcher(o.folder)
+	defer ahead.Close()
+	ahead.Expect(ctx, entries)
 	for i, f := range files {
 		// A file gets a share by its size, and at least an equal one.
 		share := max(int64(float64(left)*float64(f.End)/float64(max(stored, 1))), left/int64(len(files)-i), format.SampleBytes)
-		read, err := s.read(ctx, sample, f, share)
+		read, err := s.read(ctx, ahead, sample, f, share)
 		// The reader of a file reports what is wrong with it.
 		if err != nil && !errors.Is(err, folder.ErrChanged) && !errors.As(err, new(contentError)) && !folder.NeedsOperator(err) {
 			return nil, 0, fmt.Errorf("sampling %s: %w", f.Name, err)
@@ -178,8 +182,8 @@ func (s *sampler) survey(ctx context.Context, current *catalog.File) (_ *infer.S
 }
 
 // read adds the rows in the first bytes of a file's text, and returns how many bytes that were.
-func (s *sampler) read(ctx context.Context, sample *infer.Sample, f *catalog.File, bytes int64) (int64, error) {
-	p, err := s.origin.openPart(ctx, catalog.Part{File: f.ID, To: f.End, Whole: f.Whole}, text.Position{})
+func (s *sampler) read(ctx context.Context, from folder.Opener, sample *infer.Sample, f *catalog.File, bytes int64) (int64, error) {
+	p, err := s.origin.openPart(ctx, from, catalog.Part{File: f.ID, To: f.End, Whole: f.Whole}, text.Position{})
 	if err != nil {
 		return 0, err
 	}

@@ -34,8 +34,11 @@ func openBucket(ctx context.Context, u *url.URL) (Folder, error) {
 	if err != nil {
 		return nil, describe(err)
 	}
-	return &bucket{store: store, key: key}, nil
+	return InBucket(store, key), nil
 }
+
+// InBucket returns the prefix or the object with a key. Closing it closes the store.
+func InBucket(store objstore.Bucket, key string) Folder { return &bucket{store: store, key: key} }
 
 // storeError is an error of the store without its secrets.
 type storeError struct{ error }
@@ -96,11 +99,15 @@ func (b *bucket) stat(ctx context.Context, key string) (Stat, error) {
 }
 
 func (b *bucket) Open(ctx context.Context, name string, listed Stat) (File, error) {
+	return b.object(ctx, name, listed), nil
+}
+
+func (b *bucket) object(ctx context.Context, name string, listed Stat) *object {
 	key := b.prefix() + name
 	if b.single.Load() {
 		key = b.key
 	}
-	return &object{ctx: ctx, bucket: b, key: key, listed: listed}, nil
+	return &object{ctx: ctx, bucket: b, key: key, listed: listed}
 }
 
 // object is one version of an object.
@@ -110,49 +117,95 @@ type object struct {
 	key    string
 	listed Stat
 
-	mu   sync.Mutex
-	head []byte // the first bucketBuffer bytes, which are read several times
+	mu         sync.Mutex
+	head       []byte  // the first bucketBuffer bytes, which are read several times
+	sequential bool    // see ReadAhead
+	ahead      *ranges // follows the last read; may be nil
 }
 
 func (o *object) Stat() (Stat, error) { return o.listed, nil }
 func (o *object) Buffer() int         { return bucketBuffer }
-func (o *object) Close() error        { return nil }
+
+func (o *object) Close() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stopAhead()
+	return nil
+}
+
+func (o *object) stopAhead() {
+	if o.ahead != nil {
+		o.ahead.stop()
+		o.ahead = nil
+	}
+}
 
 func (o *object) ReadAt(p []byte, off int64) (int, error) {
 	if off >= o.listed.Size {
 		return 0, io.EOF
 	}
-	data, err := o.read(off, min(int64(len(p)), o.listed.Size-off))
-	n := copy(p, data)
-	if err == nil && n < len(p) {
-		err = io.EOF
+	n := int(min(int64(len(p)), o.listed.Size-off))
+	if err := o.read(p[:n], off); err != nil {
+		return 0, err
 	}
-	return n, err
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
 }
 
-func (o *object) read(off, n int64) (_ []byte, err error) {
-	if off+n > bucketBuffer {
-		return o.fetch(off, n)
+func (o *object) read(p []byte, off int64) error {
+	if done, err := o.readBuffered(p, off); done {
+		return err
 	}
+	data, err := o.fetch(o.ctx, off, int64(len(p)))
+	copy(p, data)
+	return err
+}
+
+// readBuffered returns false if the bytes are neither in the head nor being read ahead.
+func (o *object) readBuffered(p []byte, off int64) (done bool, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.head == nil {
-		if o.head, err = o.fetch(0, min(o.listed.Size, bucketBuffer)); err != nil {
-			return nil, err
+	if off+int64(len(p)) <= bucketBuffer {
+		if err = o.loadHead(o.ctx); err == nil {
+			copy(p, o.head[off:])
 		}
+		return true, err
 	}
-	return o.head[off : off+n], nil
+	if o.sequential && (o.ahead == nil || o.ahead.offset != off) {
+		o.stopAhead()
+		o.ahead = o.rangesFrom(off)
+	}
+	if o.ahead == nil {
+		return false, nil
+	}
+	if err = o.ahead.read(p); err != nil {
+		o.stopAhead()
+	}
+	return true, err
 }
 
-// fetch checks the version after the request, so that bytes of two versions are never mixed.
-func (o *object) fetch(off, n int64) ([]byte, error) {
-	data, err := o.bucket.store.ReadRange(o.ctx, o.key, off, n)
+// loadHead needs the mutex, unless the object is not shared yet.
+func (o *object) loadHead(ctx context.Context) (err error) {
+	if o.head == nil {
+		o.head, err = o.fetch(ctx, 0, min(o.listed.Size, bucketBuffer))
+	}
+	return err
+}
+
+// fetch checks the version of each range, so that bytes of two versions are never mixed. Unless the response
+// shows the listed version, a listing after the request decides.
+func (o *object) fetch(ctx context.Context, off, n int64) ([]byte, error) {
+	data, version, err := objstore.ReadVersion(ctx, o.bucket.store, o.key, off, n)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, describe(err)
 	}
-	now, err := o.bucket.stat(o.ctx, o.key)
-	if err != nil {
-		return nil, err
+	now := statOfObject(version)
+	if version.Time.IsZero() || now != o.listed {
+		if now, err = o.bucket.stat(ctx, o.key); err != nil {
+			return nil, err
+		}
 	}
 	if now != o.listed || int64(len(data)) != n {
 		return nil, ErrChanged
