@@ -67,7 +67,7 @@ type RawConfig struct {
 type FlushConfig struct {
 	Bytes   config.Size     `yaml:"bytes" auto:"2MiB in a local directory, otherwise 16MiB" min:"1KiB" max:"1GiB" example:"#2MiB" doc:"Bytes before compression."`
 	Records int             `yaml:"records" default:"50000" min:"1" doc:"Records."`
-	Age     config.Duration `yaml:"age" auto:"100ms in a directory, 5s in a bucket; 2ms and 250ms if senders wait for acknowledgements" min:"1ms" max:"1d" example:"#100ms" doc:"Time since the first uncommitted record. Offset commits lag by this much."`
+	Age     config.Duration `yaml:"age" auto:"100ms in a directory, 5s in a bucket; 2ms and 250ms if senders wait for acknowledgements" min:"1ms" max:"1d" example:"#100ms" doc:"Time since the first uncommitted record. Offset commits lag by this much. A lone sender that waits for its acknowledgement skips it."`
 }
 
 // ContractConfig states what the producers guarantee.

@@ -97,6 +97,9 @@ func (c *ingest) admit(b *record.Batch, now time.Time) {
 	for b := range b.Pieces(limit.Bytes, limit.Records) {
 		p.admit(admitted{batch: b, ack: p.tracker.Begin(b.Span(), now), taken: b.Bytes})
 	}
+	if c.traits.Prompt && c.arrivals.note(now, c.opt.Flush.Age) {
+		p.early = true
+	}
 	c.plan(p)
 }
 

@@ -55,7 +55,8 @@ type ingest struct {
 
 	last []record.Partition // assigned when the loop ended
 
-	pace adaptiveAge
+	pace     adaptiveAge
+	arrivals arrivals
 
 	receivers []*lane.Lane    // lanes that are offered stored batches
 	moved     <-chan struct{} // of the gate; nil without one

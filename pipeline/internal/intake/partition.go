@@ -45,7 +45,7 @@ type partition struct {
 	retryAt time.Time // no retry before this time, after a failed commit
 	failed  string    // why the last commit failed, empty after a success
 	since   time.Time // when commits began to fail
-	early   bool      // store the open segment soon: the budget is nearly full
+	early   bool      // store the open segment soon: the budget is nearly full, or a lone sender waits
 	urgent  bool      // store the open segment now: the partition is revoked, or the process stops
 	closed  bool      // admit nothing until the next assignment
 
