@@ -136,12 +136,22 @@ func OfOptions(options sinks.Config) (can Options) {
 type Writer struct {
 	Replacement sinks.Replacement
 	RejectNoter sinks.RejectNoter
+	Spiller     Spiller
+}
+
+// Spiller is implemented by a sinks.Writer that can move its rows to the disk and stay open.
+type Spiller interface {
+	// Spillable returns the memory that Spill would free, or 0 if that is not worth it.
+	Spillable() int64
+	// Spill leaves any error to Commit.
+	Spill()
 }
 
 // OfWriter returns the abilities of a writer.
 func OfWriter(w sinks.Writer) (can Writer) {
 	can.Replacement, _ = w.(sinks.Replacement)
 	can.RejectNoter, _ = w.(sinks.RejectNoter)
+	can.Spiller, _ = w.(Spiller)
 	return can
 }
 

@@ -440,7 +440,7 @@ func (l *Lane) begin(ctx context.Context, now time.Time) {
 	l.openSink(ctx, now)
 	l.learnCoverage(ctx, now)
 	l.gather(ctx, now)
-	l.closeDue(now)
+	l.closeDue(ctx, now)
 	l.commitReady(ctx, now)
 	l.endFaultIfIdle()
 	l.noteDrained()

@@ -7,6 +7,9 @@ import "runtime"
 const (
 	workerQueue = 8 << 20 // of the queue per worker, whose encoder has buffers of its own
 	maxSlice    = 1 << 20
+
+	spillAbove = 6 // tenths of the queue that loads may take before they are spilled
+	tightAbove = 7 // and before they are closed early
 )
 
 // workers is how many partitions are decoded and encoded at a time.
@@ -81,7 +84,9 @@ func (l *Lane) room(bytes int64) bool {
 
 // loadsTight reports whether the loads alone nearly fill the lane, so that they are closed early. The
 // mutex is held.
-func (l *Lane) loadsTight() bool { return l.mu.bytes-l.mu.queued > l.limits.Load().Queue/10*7 }
+func (l *Lane) loadsTight() bool {
+	return l.mu.bytes-l.mu.queued > l.limits.Load().Queue/10*tightAbove
+}
 
 // overfull reports whether decoding has expanded the loads beyond the queue. The mutex is held.
 func (l *Lane) overfull() bool { return l.loadsTight() && l.mu.bytes > l.limits.Load().Queue }

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -135,15 +136,15 @@ func (l *Lane) reweigh(ld *load) {
 	ld.held = held
 }
 
-// closeDue closes the loads that are old enough, and the largest one if the lane is nearly full.
-func (l *Lane) closeDue(now time.Time) {
+// closeDue closes the loads that are old enough. If the lane is nearly full even after spilling, it closes the largest
+// ones too, whose reservations then share a commit of raw.
+func (l *Lane) closeDue(ctx context.Context, now time.Time) {
 	asked := l.askedToClose()
 	l.mu.Lock()
 	draining := l.mu.draining && len(l.mu.queue) == 0
-	tight := l.loadsTight()
 	caughtUp := len(l.mu.queue)+len(l.mu.reading)+len(l.mu.turns) == 0
 	l.mu.Unlock()
-	var largest *load
+	var young []*load
 	prompt := l.opt.Prompt && len(l.ready) == 0 && len(l.inflight) == 0
 	for _, ld := range l.loads {
 		switch {
@@ -152,17 +153,21 @@ func (l *Lane) closeDue(now time.Time) {
 		case ld.partial():
 		case prompt || !now.Before(ld.begun.Add(l.age())), caughtUp && ld.overdue(now, l.age()):
 			l.closeLoad(ld)
-		case largest == nil || ld.held > largest.held:
-			largest = ld
+		default:
+			young = append(young, ld)
 		}
 	}
-	if tight && largest != nil && len(l.ready) == 0 && len(l.inflight) == 0 {
-		l.closeLoad(largest)
+	l.spillWaiting(ctx)
+	l.spillLargest(ctx)
+	if excess := l.excess(tightAbove); excess > 0 && len(l.ready) == 0 && len(l.inflight) == 0 {
+		for _, ld := range largest(young, func(ld *load) int64 { return ld.held }, excess) {
+			l.closeLoad(ld)
+		}
 	}
 }
 
 // tight reports whether the lane is nearly full. The mutex is held.
-func (l *Lane) tight() bool { return l.mu.bytes > l.limits.Load().Queue/10*7 }
+func (l *Lane) tight() bool { return l.mu.bytes > l.limits.Load().Queue/10*tightAbove }
 
 // perRow is what a row of a commit may take. The rest of its time is what each commit takes.
 const perRow = 20 * time.Microsecond

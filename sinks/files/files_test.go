@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -143,6 +144,39 @@ func TestConformance(t *testing.T) {
 						}}
 				})
 			})
+		}
+	}
+}
+
+func TestSpillingFreesMemoryAndKeepsTheRows(t *testing.T) {
+	for _, format := range formats {
+		s, p := newStore(t).open(t, Config{Format: format}), record.Partition{Cluster: "c", Topic: "orders"}
+		w, err := s.Begin()
+		must(t, err)
+		defer w.Discard()
+		const size = 200 << 10
+		spiller := ability.OfWriter(w).Spiller
+		for offset := range int64(3) {
+			b := &sinks.Batch{Partition: p, Span: record.Span{From: offset, To: offset + 1}, Records: []record.Record{{Offset: offset, Value: make([]byte, size)}}}
+			b.IDs = record.NewHasher(p).IDs(nil, b.Records)
+			must(t, w.Add(b))
+			if got := spiller.Spillable(); got < size {
+				t.Fatalf("%s: %d bytes can be spilled", format, got)
+			}
+			if spiller.Spill(); w.Size().Held > size/4 || spiller.Spillable() != 0 {
+				t.Errorf("%s: %d bytes are held after spilling", format, w.Size().Held)
+			}
+		}
+		_, err = w.Commit(t.Context(), nil)
+		must(t, err)
+		rows := rowsOf(t, s, p)
+		if len(rows) != 3 {
+			t.Errorf("%s: the file has %d rows", format, len(rows))
+		}
+		for i, row := range rows {
+			if r := recordOf(row).Record; r.Offset != int64(i) || len(r.Value) != size {
+				t.Errorf("%s: row %d has offset %d and %d bytes", format, i, r.Offset, len(r.Value))
+			}
 		}
 	}
 }

@@ -53,6 +53,10 @@ type Encoder interface {
 	Rows() int64
 	// Size leaves out the memory of the spool.
 	Size() sinks.Size
+	// Buffered returns the bytes of the rows that are in memory, and the memory that is held for them.
+	Buffered() (used, held int64)
+	// Flush writes these rows to the spool, and frees their memory.
+	Flush()
 	Err() error
 	// Finish ends the file, even if it has no rows. It returns the same result when called again.
 	Finish(Footer) error

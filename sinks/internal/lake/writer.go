@@ -137,6 +137,27 @@ func (l *load) Size() (size sinks.Size) {
 	return size
 }
 
+// minSpill keeps spilling from making row groups that are hardly larger than their metadata.
+const minSpill = 96 << 10
+
+// Spillable implements ability.Spiller.
+func (l *load) Spillable() int64 {
+	if l.writer == nil || l.writer.Err() != nil {
+		return 0
+	}
+	used, held := l.writer.Buffered()
+	if used < minSpill {
+		return 0
+	}
+	return held + l.spool.Memory()
+}
+
+// Spill implements ability.Spiller.
+func (l *load) Spill() {
+	l.writer.Flush()
+	l.spool.Release()
+}
+
 func (l *load) rows() int64 {
 	if l.writer == nil {
 		return 0

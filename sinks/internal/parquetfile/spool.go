@@ -50,6 +50,13 @@ func (s *Spool) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Release writes all pending bytes, and frees the buffer if that succeeds.
+func (s *Spool) Release() {
+	if s.err = s.drain(context.Background()); s.err == nil {
+		s.pending = nil
+	}
+}
+
 // Err returns the error of the last attempt to write to the staged object.
 func (s *Spool) Err() error { return s.err }
 

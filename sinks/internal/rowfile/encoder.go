@@ -99,6 +99,13 @@ func (e *encoder) flush() {
 	}
 }
 
+func (e *encoder) Buffered() (used, held int64) { return e.chunk.size() }
+
+func (e *encoder) Flush() {
+	e.flush()
+	e.chunk = e.layout.newChunk()
+}
+
 func (e *encoder) Rows() int64 { return e.rows }
 
 func (e *encoder) Err() error { return e.fault }
