@@ -25,9 +25,10 @@ type logObject struct {
 	header  avrofile.Header
 	size    int64
 
-	ends []logEnd  // the same partitions with all that is known; nil in a cache
-	body []byte    // the whole object; nil if only its beginning was read, and in a cache
-	kept *keptBody // where the cache has the body; it guards this
+	ends []logEnd // the same partitions with all that is known; nil in a cache
+	body []byte   // the whole object; nil if only its beginning was read, and in a cache
+
+	keptPages // guarded by the cache
 }
 
 // memory is what an object takes in a cache.

@@ -318,10 +318,15 @@ func (r *logReader) commit(ctx context.Context, log string, o *logObject, b logB
 	at := o.header.Size + int64(b.at)
 	body := r.cache.read(o, at, int64(b.size))
 	if body == nil {
-		body, err = r.bucket.ReadRange(ctx, r.key(log, o.number), at, int64(b.size))
+		body, err = r.cache.fetchBlock(ctx, o, at, int64(b.size), func(ctx context.Context, at, size int64) ([]byte, error) {
+			return r.bucket.ReadRange(ctx, r.key(log, o.number), at, size)
+		})
 	}
 	if err == nil {
 		got, err = o.commit(body, b, of)
+	}
+	if errors.Is(err, avrofile.ErrDamaged) {
+		r.cache.forget(o) // the object may be restored
 	}
 	if err != nil {
 		return commit{}, named(r.key(log, o.number), err)
