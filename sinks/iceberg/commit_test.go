@@ -312,7 +312,7 @@ func testConcurrentTables(t *testing.T, l *lake) {
 	defer s.Close()
 	must(0, s.Open(t.Context()))
 	var batches []*sinks.Batch
-	for _, topic := range []string{"a", "b", "c", "d"} {
+	for _, topic := range strings.Split("abcdefghijklmnop", "") {
 		p := p0
 		p.Topic = topic
 		batches = append(batches, rows(p, 0, 3))

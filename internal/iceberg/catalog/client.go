@@ -172,12 +172,13 @@ func (c *Client) ensureNamespace(ctx context.Context, levels []string) error {
 	if err := c.ensureNamespace(ctx, levels[:len(levels)-1]); err != nil {
 		return err
 	}
-	path, _ = c.namespacePath(ctx, nil)
-	err = c.call(ctx, http.MethodPost, path, struct {
+	root, _ := c.namespacePath(ctx, nil)
+	err = c.call(ctx, http.MethodPost, root, struct {
 		Namespace  []string `json:"namespace"`
 		Properties struct{} `json:"properties"`
 	}{Namespace: levels}, nil)
-	if err != nil && !errors.Is(err, ErrConflict) {
+	// The JDBC catalog responds with a server error instead of a conflict if two requests race.
+	if err != nil && !errors.Is(err, ErrConflict) && c.call(ctx, http.MethodGet, path, nil, nil) != nil {
 		return fmt.Errorf("create namespace %s: %w", Name(levels), err)
 	}
 	return nil
