@@ -232,6 +232,15 @@ func (h *Header) ReadBlock(r io.ReaderAt, f Frame, dst, scratch []byte) (entries
 	return entries, scratch, nil
 }
 
+// DecodedSize estimates the size of a block's entries from its first bytes. It is exact for a valid block, unless the
+// codec does not state the size.
+func (h *Header) DecodedSize(r io.ReaderAt, f Frame) int64 {
+	var head [32]byte
+	packed := f.Size - f.body - syncSize
+	n, _ := readAt(r, head[:min(int64(len(head)), packed)], f.Offset+f.body) // ReadBlock reports errors
+	return min(decodedSize(h.Codec, head[:n], packed), MaxBlock)
+}
+
 // FindFrame searches after the invalid block at offset for a block that valid accepts: at the end
 // that the invalid block claims, and after every sync marker. That distinguishes damage from a torn
 // end, because no valid block follows a torn write.

@@ -537,3 +537,18 @@ func ExampleAppendHeader() {
 	fmt.Printf("%q\n", b)
 	// Output: "Obj\x01\x04\x16avro.schema\f\"long\"\x14avro.codec\bnull\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x04\x04\x02\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 }
+
+func TestDecodedSizeIsKnownBeforeABlockIsRead(t *testing.T) {
+	for _, name := range []string{"null", "snappy", "zstd"} {
+		h, want := Header{Sync: testSync, Codec: newCodec(t, name)}, 100_000
+		packed, err := h.Codec.Compress(nil, make([]byte, want))
+		if err != nil {
+			t.Fatal(err)
+		}
+		block := bytes.NewReader(h.AppendBlock(nil, 1, packed))
+		frame, err := h.NextFrame(block, 0, block.Size())
+		if got := h.DecodedSize(block, frame); err != nil || got != int64(want) {
+			t.Errorf("%s: %d, %v; want %d", name, got, err, want)
+		}
+	}
+}

@@ -52,6 +52,27 @@ func NewCodec(name string) (Codec, error) {
 	return nil, UnknownCodecError(name)
 }
 
+// assumedRatio is the compression ratio of a block that does not state its size.
+const assumedRatio = 32
+
+// decodedSize estimates the size that a block decompresses to, given its first bytes and its compressed size.
+func decodedSize(c Codec, head []byte, packed int64) int64 {
+	switch c.(type) {
+	case nullCodec:
+		return packed
+	case snappyCodec:
+		if n, err := snappy.DecodedLen(head); err == nil {
+			return int64(n)
+		}
+	case zstdCodec:
+		var h zstd.Header
+		if h.Decode(head) == nil && h.HasFCS {
+			return int64(min(h.FrameContentSize, MaxBlock))
+		}
+	}
+	return packed * assumedRatio
+}
+
 // The zstd encoder and decoder are shared by all files of the process, so their windows are needed
 // per concurrent block and not per file. The frame's own checksum is enabled, so other readers
 // detect flipped bits too.

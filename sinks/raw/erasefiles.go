@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -17,6 +18,9 @@ import (
 // is replaced as a whole, so a reader, or the next process, finds the old or the new one. Commits
 // of the partition wait while one file is replaced, which takes a second or two if it is full.
 func (s *Store) eraseFiles(ctx context.Context, m *files, p record.Partition, offsets record.SpanSet) (got Erased, err error) {
+	if err := guard.ClaimAll(ctx); err != nil { // a later claim would wait with the partition locked
+		return got, err
+	}
 	got.Ours = true
 	id := s.id(p)
 	if id.genesis, err = m.genesis(ctx, id); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -221,6 +222,9 @@ func (h *history) blocks(ctx context.Context, s *openHistory, of record.SpanSet,
 		if to <= int64(len(s.begin)) {
 			return answer{r, s.begin[from:to]}, nil
 		}
+		if err := guard.Claim(ctx, to-from); err != nil {
+			return answer{}, err
+		}
 		body, err := h.series.Bucket.ReadRange(ctx, s.Key, from, to-from)
 		if err != nil {
 			return answer{}, fmt.Errorf("reading a segment of %v: %w", h.c.partition, err)
@@ -231,6 +235,9 @@ func (h *history) blocks(ctx context.Context, s *openHistory, of record.SpanSet,
 	return objstore.Ahead(ctx, historyReaders, historyReaders*historyStride, ranges, size, get, func(a answer) error {
 		for i := a.from; i < a.to; i++ {
 			n := min(int64(len(a.body)), s.blocks[i+1].at-s.blocks[i].at) // less if the object was cut off
+			if err := claimDecoded(ctx, &s.Header, part{0, a.body}, 0, n); err != nil {
+				return err
+			}
 			if err := f(i, a.body[:n:n]); err != nil {
 				return err
 			}

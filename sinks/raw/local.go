@@ -296,6 +296,9 @@ func (m *files) readFile(ctx context.Context, c chainID, first, next int64, span
 		if first, ok := s.first(i); ok && first >= span.To {
 			return nil
 		}
+		if err := claimDecoded(ctx, &s.header, s.f, s.frames[i].Offset, s.size); err != nil {
+			return err
+		}
 		got, err := s.commit(i)
 		if err != nil {
 			return s.endsEarly(i, next, err)

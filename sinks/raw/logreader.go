@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -315,12 +316,18 @@ func (r *logReader) share(ctx context.Context, sh share, place int32, of []byte,
 
 // commit reads one block.
 func (r *logReader) commit(ctx context.Context, log string, o *logObject, b logBlock, of []byte) (got commit, err error) {
+	if err := guard.Claim(ctx, int64(b.size)); err != nil {
+		return commit{}, err
+	}
 	at := o.header.Size + int64(b.at)
 	body := r.cache.read(o, at, int64(b.size))
 	if body == nil {
 		body, err = r.cache.fetchBlock(ctx, o, at, int64(b.size), func(ctx context.Context, at, size int64) ([]byte, error) {
 			return r.bucket.ReadRange(ctx, r.key(log, o.number), at, size)
 		})
+	}
+	if err == nil {
+		err = claimDecoded(ctx, &o.header, part{0, body}, 0, int64(len(body)))
 	}
 	if err == nil {
 		got, err = o.commit(body, b, of)

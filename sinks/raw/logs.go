@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -28,9 +30,9 @@ type logs struct {
 	warn   func(text string, args ...any)
 	claims sync.Map // term → *seenClaim
 
-	upkeep  longLock   // held by Fold, Maintain and Retire; guards the fields below
-	cleaned time.Time  // when objects were last deleted
-	runs    *shortRuns // nil until it has been read
+	upkeep  guard.LongLock // held by Fold, Maintain and Retire; guards the fields below
+	cleaned time.Time      // when objects were last deleted
+	runs    *shortRuns     // nil until it has been read
 }
 
 // newLogs uses a fast codec for logs, whose objects live for a day or two. Segments have the
@@ -87,7 +89,7 @@ func (m *logs) reopen(_ context.Context, c chainID) (writer, sinks.Head, error) 
 func (m *logs) genesis(ctx context.Context, c chainID) (int64, error) {
 	place, ok := m.owners.find(c.partition)
 	if !ok {
-		if err := m.owners.refresh(ctx, time.Now()); err != nil {
+		if err := m.owners.refresh(ctx, time.Now().Add(-asof.Age(ctx, noteEvery))); err != nil {
 			return 0, err
 		}
 		if place, ok = m.owners.find(c.partition); !ok {
@@ -248,7 +250,7 @@ func (m *logs) read(ctx context.Context, c chainID, span *record.Span, f func(co
 			return err
 		}
 	}
-	e, err := m.extent(ctx, c, 0)
+	e, err := m.extent(ctx, c, asof.Age(ctx, noteEvery))
 	span.From = max(span.From, e.genesis())
 	s := record.Span{From: span.From, To: min(span.To, e.end.next)}
 	for err == nil && s.From < s.To {
@@ -347,7 +349,7 @@ func (m *logs) readLog(ctx context.Context, c chainID, e extent, s record.Span, 
 
 // written implements medium.
 func (m *logs) written(ctx context.Context, c chainID, offset int64) (at time.Time, ok bool, err error) {
-	e, err := m.extent(ctx, c, 0)
+	e, err := m.extent(ctx, c, asof.Age(ctx, noteEvery))
 	if err != nil || offset >= e.end.next {
 		return at, false, err
 	}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/bufpool"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -75,7 +76,7 @@ type Store struct {
 // openChain is a chain that this process writes or has written. Its mutex is held while the chain
 // is opened, appended to or closed, so a file never has two writers.
 type openChain struct {
-	longLock
+	guard.LongLock
 	writer writer // nil while the chain is not open
 
 	// head is nil while the chain is not open. Readers load it without waiting for an Append.
