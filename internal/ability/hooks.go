@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -27,6 +28,20 @@ func Tail(ctx context.Context, s sinks.Sink, p sinks.Partition, from int64) ([]s
 	}
 	covered, err := s.Coverage(ctx, p)
 	return covered.Within(sinks.Span{From: from, To: math.MaxInt64}).Spans(), err
+}
+
+// ParallelFiles is implemented by a file sink whose methods may be called concurrently for different partitions, and
+// RewriteFile also for different files. It claims the memory for the files that it reads; see guard.Claim.
+type ParallelFiles interface {
+	WorksInParallel()
+}
+
+// Parallel returns how many partitions or files of a sink a command may work on at once.
+func Parallel(sink any) int {
+	if _, ok := sink.(ParallelFiles); ok {
+		return guard.Requests
+	}
+	return 1
 }
 
 // TableNamer is implemented by a PerTopic sink in which several topics can get the same table.

@@ -36,6 +36,7 @@ type Goal struct {
 	// Rekeyed means that keep: latest takes its keys from elsewhere, even if their columns are the same.
 	Rekeyed bool
 	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.
+	// It is safe for concurrent use.
 	InRaw func(context.Context, sinks.Partition) (sinks.SpanSet, error)
 	// AllowLoss permits discarding what Condition.Losses lists.
 	AllowLoss bool

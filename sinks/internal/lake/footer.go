@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
@@ -40,6 +41,18 @@ func (f Footer) String() string {
 	return fmt.Sprintf("stream %s, cluster %s, topic id %x, %v %v, %d rows", f.Stream, f.Partition.Cluster, f.Partition.TopicID, f.Partition, f.Span, f.Rows)
 }
 
+// memoryPerByte estimates what reading a file takes, for each byte of it. A row may be little more than the
+// incompressible half of its id, and takes about 100 bytes once its offset and id are decoded.
+const memoryPerByte = 12
+
+// open opens any file of the format, once there is memory for it.
+func (s *Sink) open(ctx context.Context, e Entry) (File, error) {
+	if err := guard.Claim(ctx, memoryPerByte*e.Size); err != nil {
+		return nil, err
+	}
+	return s.format.Open(ctx, e)
+}
+
 // ownFile is a file that the sink wrote.
 type ownFile struct {
 	File
@@ -49,7 +62,7 @@ type ownFile struct {
 
 // openFile reads the footer of e, or derives one from its rows. If the file is damaged, the error is Blocked.
 func (s *Sink) openFile(ctx context.Context, e Entry) (*ownFile, error) {
-	f, err := s.format.Open(ctx, e)
+	f, err := s.open(ctx, e)
 	if err != nil {
 		return nil, err
 	}

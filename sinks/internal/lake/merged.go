@@ -59,7 +59,7 @@ func (s *Sink) readOffsets(ctx context.Context, p record.Partition, e Entry) (ou
 
 // eachGroup visits the groups of any file of the format. If visit fails, the file is unreadable.
 func (s *Sink) eachGroup(ctx context.Context, e Entry, visit func(Group) error) error {
-	f, err := s.format.Open(ctx, e)
+	f, err := s.open(ctx, e)
 	if err != nil {
 		return err
 	}

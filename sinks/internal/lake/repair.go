@@ -10,8 +10,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -103,12 +105,12 @@ func (s *Sink) unconvertible(ctx context.Context, g ability.Goal) (expired, fore
 	if err != nil {
 		return nil, nil, 0, err
 	}
-	for _, p := range g.Partitions {
-		inRaw, err := g.InRaw(ctx, p)
-		if err != nil {
-			return nil, nil, 0, err
-		}
+	err = guard.Metered(ctx, guard.Requests, g.Partitions, g.InRaw, func(p record.Partition, inRaw record.SpanSet) error {
 		byPartition[p.Path()] = slices.DeleteFunc(byPartition[p.Path()], func(e Entry) bool { return inRaw.Covers(e.Span) })
+		return nil
+	})
+	if err != nil {
+		return nil, nil, 0, err
 	}
 	for _, files := range byPartition {
 		for _, e := range files {
@@ -146,7 +148,7 @@ func (s *Sink) Mend(ctx context.Context, g ability.Goal) error {
 	if err := s.options.Bucket.Replace(ctx, s.conversionKey(), nil); err != nil {
 		return Classify("create "+s.conversionKey(), err)
 	}
-	s.conversion = map[record.Partition]map[record.Span][]Entry{}
+	s.conversion = new(sync.Map)
 	s.block()
 	// Manifests go before the marker that shows them to be outdated.
 	prefixes := []string{formatMarker + "-", TypesMarker, metacol.MarkerPrefix}
@@ -179,7 +181,7 @@ func (s *Sink) listForConversion(ctx context.Context, p record.Partition) ([]rec
 		}
 		return nil
 	})
-	s.conversion[p] = files
+	s.conversion.Store(p, files)
 	return slices.SortedFunc(maps.Keys(files), func(a, b record.Span) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) }), err
 }
 

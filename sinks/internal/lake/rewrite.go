@@ -72,7 +72,9 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 // remains returns the files that a range still has, and whether it has a manifest.
 func (s *Sink) remains(ctx context.Context, p record.Partition, span record.Span) (files []Entry, listed bool, err error) {
 	if s.conversion != nil {
-		return s.conversion[p][span], false, nil
+		listed, _ := s.conversion.Load(p)
+		bySpan, _ := listed.(map[record.Span][]Entry)
+		return bySpan[span], false, nil
 	}
 	whole, err := s.rangeFiles(ctx, p, span)
 	if s.by == 0 || len(whole) > 0 {
@@ -111,7 +113,7 @@ type oldRows struct {
 // read adds the rows of a file, and returns the number of its erased rows. Only the store can make it fail.
 func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ error) {
 	before := *o
-	f, err := s.format.Open(ctx, e)
+	f, err := s.open(ctx, e)
 	if err == nil {
 		if footer, _ := f.Footer(); footer != nil { // a program that rewrites the file drops it
 			erased = footer.Erased

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/removal"
@@ -76,7 +78,7 @@ type Sink struct {
 	policy  metacol.Policy
 
 	// conversion is nil unless this process converts the folder. It has the files of each range, in any form.
-	conversion map[record.Partition]map[record.Span][]Entry
+	conversion *sync.Map // record.Partition → map[record.Span][]Entry
 
 	listing atomic.Pointer[listing] // see Examine
 
@@ -102,6 +104,7 @@ type Store interface {
 	ability.Repairer
 	ability.Converter
 	ability.Examiner
+	ability.ParallelFiles
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory
@@ -121,6 +124,9 @@ func New(o Options, f Format) *Sink {
 func (s *Sink) Traits() sinks.Traits {
 	return sinks.Traits{Kind: s.options.Kind, Files: true, Target: s.options.Target}
 }
+
+// WorksInParallel implements ability.ParallelFiles.
+func (*Sink) WorksInParallel() {}
 
 // Open checks that the store refuses to overwrite, and that the files which are there have the form of
 // those to come. It does so once, and again after a commit was blocked. It also selects the column
@@ -492,10 +498,21 @@ func (s *Sink) Count(ctx context.Context, p record.Partition, spans []record.Spa
 	for i, span := range spans {
 		counts[i] += within(merged, span)
 	}
-	for _, f := range files {
-		if err := s.countFile(ctx, f, spans, counts); err != nil {
+	files = slices.DeleteFunc(files, func(f Entry) bool { return !slices.ContainsFunc(spans, f.Span.Overlaps) })
+	err = guard.Metered(ctx, guard.Requests, files, func(ctx context.Context, f Entry) ([]int64, error) {
+		rows := make([]int64, len(spans))
+		if err := s.countFile(ctx, f, spans, rows); err != nil {
 			return nil, Classify("count "+f.Key, err)
 		}
+		return rows, nil
+	}, func(_ Entry, rows []int64) error {
+		for i, n := range rows {
+			counts[i] += n
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, Classify("count the rows of "+p.String(), err)
 	}
 	return counts, nil
 }
