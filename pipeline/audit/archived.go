@@ -64,6 +64,11 @@ func (a *auditor) noteArchived(r ArchivedRange) {
 	a.facts.Archived = append(a.facts.Archived, r)
 }
 
+// sortArchived orders the entries from an index on, which partitions have added concurrently.
+func (a *auditor) sortArchived(from int) {
+	slices.SortStableFunc(a.facts.Archived[from:], func(a, b ArchivedRange) int { return a.Partition.Compare(b.Partition) })
+}
+
 // skipArchivedHeads removes the partitions whose end is unknown, because nothing can be compared with them.
 func (a *auditor) skipArchivedHeads() {
 	for _, r := range a.facts.Archived {

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -114,8 +114,11 @@ type auditor struct {
 	trail *rejects.Index
 	notes *raw.DuplicateLog
 	cores int
-	mu    sync.Mutex // guards Progress, facts.Archived and facts.Sinks while partitions are read at once
 	began time.Time
+
+	// While partitions are read at once, mu guards the facts that do not belong to one partition.
+	mu       sync.Mutex
+	counting guard.LongLock // held while a sink counts rows, which may scan a table
 
 	first       *firstLook         // nil unless this is the second look
 	checkpoints []proof.Checkpoint // in the order of Sinks
@@ -166,9 +169,7 @@ func newAuditor(o Options) *auditor {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Progress == nil {
-		o.Progress = func(string) {}
-	}
+	o.Progress = serialized(o.Progress)
 	if o.Window <= 0 {
 		o.Window = 100_000
 	}
@@ -186,6 +187,18 @@ func newAuditor(o Options) *auditor {
 	})
 	a.trail, a.notes = rejects.NewIndex(o.Bucket, o.Stream), o.Raw.Duplicates()
 	return a
+}
+
+// serialized returns a function for concurrent use that calls progress, which may be nil.
+func serialized(progress func(string)) func(string) {
+	var calling guard.LongLock
+	return func(what string) {
+		if progress != nil {
+			calling.Lock()
+			defer calling.Unlock()
+			progress(what)
+		}
+	}
 }
 
 func (a *auditor) gather(ctx context.Context) error {
@@ -211,10 +224,8 @@ func (a *auditor) gather(ctx context.Context) error {
 		a.useSource(ctx)
 	}
 	a.countNotes(ctx)
-	for i := range a.facts.Partitions {
-		if err := a.finish(ctx, &a.facts.Partitions[i]); err != nil {
-			return err
-		}
+	if err := a.finishAll(ctx); err != nil {
+		return err
 	}
 	a.findOrphans()
 	a.readDedupHistory(ctx)
@@ -262,7 +273,7 @@ func (a *auditor) listRaw(ctx context.Context) error {
 	for _, p := range partitions {
 		a.facts.Partitions = append(a.facts.Partitions, PartitionFacts{Partition: p})
 	}
-	return a.eachPartition(ctx, func(f *PartitionFacts) error {
+	return a.eachPartition(ctx, func(ctx context.Context, f *PartitionFacts) error {
 		head, err := a.Raw.Head(ctx, f.Partition)
 		f.Chain = &Chain{Genesis: head.Genesis, Next: head.Next, End: head.Next}
 		switch {
@@ -415,16 +426,16 @@ func reason(err error) string {
 
 // holdings reads what raw notes of the sinks, then their own coverage, which is never behind that, and then the ends of raw.
 func (a *auditor) holdings(ctx context.Context) error {
-	if err := a.eachPartition(ctx, func(f *PartitionFacts) error { return a.expect(ctx, f) }); err != nil {
+	if err := a.eachPartition(asof.Now(ctx), a.expect); err != nil {
 		return err
 	}
 	a.examine(ctx)
 	for i := range a.Sinks {
-		for n := range a.facts.Partitions {
-			a.readCoverage(ctx, i, &a.facts.Partitions[n])
+		if err := a.readCoverage(ctx, i); err != nil {
+			return err
 		}
 	}
-	return a.eachPartition(ctx, func(f *PartitionFacts) error {
+	return a.eachPartition(ctx, func(ctx context.Context, f *PartitionFacts) error {
 		if f.Chain == nil {
 			return nil
 		}
@@ -440,15 +451,17 @@ func (a *auditor) holdings(ctx context.Context) error {
 	})
 }
 
-// partitionsAtOnce limits the partitions whose metadata is read at the same time.
-const partitionsAtOnce = 16
+// eachPartition calls f for several partitions at once, and stops at an error.
+func (a *auditor) eachPartition(ctx context.Context, f func(context.Context, *PartitionFacts) error) error {
+	return guard.ForEach(ctx, guard.Requests, a.allPartitions(), f)
+}
 
-func (a *auditor) eachPartition(ctx context.Context, f func(*PartitionFacts) error) error {
+func (a *auditor) allPartitions() []*PartitionFacts {
 	all := make([]*PartitionFacts, len(a.facts.Partitions))
 	for i := range all {
 		all[i] = &a.facts.Partitions[i]
 	}
-	return cmp.Or(append(guard.Each(ctx, partitionsAtOnce, all, f), ctx.Err())...)
+	return all
 }
 
 // expect finds what each sink should have of a partition.
@@ -481,21 +494,44 @@ func (a *auditor) storedBefore(ctx context.Context, f *PartitionFacts, t time.Ti
 	return end, err
 }
 
-func (a *auditor) readCoverage(ctx context.Context, i int, f *PartitionFacts) {
-	s, h := &a.facts.Sinks[i], &f.Sinks[i]
-	if s.answers() && s.Fresh == "" {
-		set, err := a.Sinks[i].Sink.Coverage(ctx, f.Partition)
+// readCoverage reads the coverage of sink i, until the sink fails. A table answers for all partitions from the same
+// metadata, so only files are listed concurrently.
+func (a *auditor) readCoverage(ctx context.Context, i int) error {
+	type answer struct {
+		set record.SpanSet
+		err error
+	}
+	parallel := 1
+	if a.facts.Sinks[i].Files {
+		parallel = guard.Requests
+	}
+	return guard.Metered(ctx, parallel, a.allPartitions(), func(ctx context.Context, f *PartitionFacts) (got answer, _ error) {
+		if s := a.sinkFacts(i); s.answers() && s.Fresh == "" {
+			got.set, got.err = a.Sinks[i].Sink.Coverage(ctx, f.Partition)
+		}
+		return got, nil
+	}, func(f *PartitionFacts, got answer) error {
+		a.noteCoverage(ctx, i, f, got.set, got.err)
+		return nil
+	})
+}
+
+// noteCoverage records the answer of sink i for a partition, unless the sink has failed for an earlier one.
+func (a *auditor) noteCoverage(ctx context.Context, i int, f *PartitionFacts, set record.SpanSet, err error) {
+	h := &f.Sinks[i]
+	if s := a.sinkFacts(i); s.answers() && s.Fresh == "" {
 		if w := ability.Of(a.Sinks[i].Sink).Waiter; w != nil && err == nil {
 			h.waited, err = w.Waited(ctx, f.Partition)
 		}
 		h.Coverage = set
 		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
-			h.unusable, s.lacksTable = reason(err), true
+			h.unusable = reason(err)
+			a.updateSink(i, func(s *SinkFacts) { s.lacksTable = true })
 		} else {
-			s.fault(err)
+			a.sinkFault(i, err)
 		}
 	}
-	if !s.answers() || h.unusable != "" {
+	if !a.sinkFacts(i).answers() || h.unusable != "" {
 		h.Coverage = h.Noted
 	}
 }
@@ -545,10 +581,30 @@ func (a *auditor) trailFault(err error) {
 	if err == nil {
 		return
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.facts.Trail = err.Error()
 	if errors.Is(err, avrofile.ErrDamaged) && !slices.Contains(a.facts.Damage, err.Error()) {
 		a.facts.Damage = append(a.facts.Damage, err.Error())
 	}
+}
+
+// readers returns the number of partitions whose records are read at once. An audit in a node uses one core, and a
+// source is read again over one connection.
+func (a *auditor) readers() int {
+	if a.Budget > 0 || a.facts.Sole {
+		return 1
+	}
+	return guard.Requests
+}
+
+// finishAll compares the partitions.
+func (a *auditor) finishAll(ctx context.Context) error {
+	damage, archived := len(a.facts.Damage), len(a.facts.Archived)
+	err := guard.ForEach(asof.Now(ctx), a.readers(), a.allPartitions(), a.finish)
+	slices.Sort(a.facts.Damage[damage:])
+	a.sortArchived(archived)
+	return err
 }
 
 // finish calls compare. If that fails and retention has moved the beginning of the chain since the
@@ -587,7 +643,7 @@ func (a *auditor) compare(ctx context.Context, f *PartitionFacts) error {
 		if a.readsAll() || a.Sample != (Sample{}) || a.Rules.Strict { // it may scan a table, which a plain audit avoids
 			a.findRepaired(ctx, f, i)
 		}
-		if s := &a.facts.Sinks[i]; s.Files && s.Away == "" && s.Refuse == "" {
+		if s := a.sinkFacts(i); s.Files && s.Away == "" && s.Refuse == "" {
 			if err := a.addEmpty(ctx, f, i); err != nil {
 				return err
 			}

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -159,8 +161,10 @@ func (a *auditor) young(ctx context.Context, f *PartitionFacts, h *Holding, dead
 type originals struct {
 	of      []record.Partition
 	dropped []droppedRecord // sorted by original
-	there   map[[8]byte]bool
-	meant   map[record.Partition]*record.SpanSet // dropped records that were found in raw
+
+	mu    sync.Mutex // held by see
+	there map[[8]byte]bool
+	meant map[record.Partition]*record.SpanSet // dropped records that were found in raw
 }
 
 // droppedRecord is an entry of the duplicate log. originals.there has the originals that were found
@@ -175,6 +179,7 @@ type droppedRecord struct {
 // read, which is reported elsewhere.
 func gather(ctx context.Context, notes *raw.DuplicateLog, partitions []record.Partition) *originals {
 	s := &originals{of: partitions, there: map[[8]byte]bool{}, meant: map[record.Partition]*record.SpanSet{}}
+	ctx = asof.Now(ctx)
 	for i, p := range partitions {
 		err := notes.Each(ctx, p, record.Span{From: 0, To: Never}, func(d raw.Duplicate) {
 			s.dropped = append(s.dropped, droppedRecord{d.Original, d.ID.Tail(), int32(i), d.Offset})
@@ -193,6 +198,8 @@ func gather(ctx context.Context, notes *raw.DuplicateLog, partitions []record.Pa
 // see handles the records of a batch of raw. dropped has the offsets of its dropped records,
 // ascending.
 func (s *originals) see(p record.Partition, ids *record.Hasher, b *record.Batch, dropped []int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for i := range b.Records {
 		r := &b.Records[i]
 		tail := ids.ID(r).Tail()

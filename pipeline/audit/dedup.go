@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/asof"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/dedupspans"
@@ -22,11 +24,10 @@ func (a *auditor) readDedupHistory(ctx context.Context) {
 	if err != nil {
 		a.facts.dedupUnreadable = err.Error()
 	}
-	for i := range a.facts.Partitions {
-		f := &a.facts.Partitions[i]
+	_ = guard.ForEach(asof.Now(ctx), a.readers(), a.allPartitions(), func(ctx context.Context, f *PartitionFacts) error {
 		h := history[f.Partition.Path()]
 		if h == nil || f.Chain == nil {
-			continue
+			return nil
 		}
 		audited := record.Span{From: max(f.Chain.Genesis, h.Read.From), To: f.Chain.Next}
 		r := DedupReport{Unchecked: h.Unchecked.Within(audited).Spans()}
@@ -41,7 +42,8 @@ func (a *auditor) readDedupHistory(ctx context.Context) {
 		if len(r.Unchecked)+len(r.Unknown) > 0 {
 			f.dedup = &r
 		}
-	}
+		return nil
+	}) // it fails only if ctx ends, which gather reports
 }
 
 // awaitsOutcome reports whether a running node may still store the outcome of an offset's check.

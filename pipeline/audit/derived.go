@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -39,6 +40,9 @@ func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*d
 		return nil, err
 	} else if volatile {
 		return nil, errVolatile
+	}
+	if err := guard.ClaimAll(ctx); err != nil { // a query may need any amount of memory
+		return nil, err
 	}
 	values := t.Values
 	if sinks.KeepsLatest(a.Sinks[i].Sink) {

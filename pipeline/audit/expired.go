@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
@@ -25,20 +26,25 @@ type expiredFacts struct {
 }
 
 func (a *auditor) countExpired(ctx context.Context) {
-	for _, f := range a.chains() {
-		if f.Chain.Genesis == 0 || a.facts.Sole {
-			continue
-		}
-		counts, err := a.proofs().Counts(ctx, f.Partition)
+	type stored struct {
+		counts []proof.Count
+		err    error
+	}
+	trimmed := slices.DeleteFunc(a.chains(), func(f PartitionFacts) bool { return f.Chain.Genesis == 0 || a.facts.Sole })
+	_ = guard.Metered(ctx, guard.Requests, trimmed, func(ctx context.Context, f PartitionFacts) (got stored, _ error) {
+		got.counts, got.err = a.proofs().Counts(ctx, f.Partition)
+		return got, nil
+	}, func(f PartitionFacts, got stored) error {
 		for i, s := range a.facts.Sinks {
-			if h := &f.Sinks[i]; s.readable() && h.unusable == "" && (a.Retains || len(counts) > 0) {
+			if h := &f.Sinks[i]; s.readable() && h.unusable == "" && (a.Retains || len(got.counts) > 0) {
 				written := h.Coverage.Clone()
 				written.Union(h.Noted)
-				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: err}
-				a.compareCounts(ctx, &f, i, a.applicable(&f, i, counts))
+				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: got.err}
+				a.compareCounts(ctx, &f, i, a.applicable(&f, i, got.counts))
 			}
 		}
-	}
+		return nil
+	}) // it fails only if ctx ends, which gather reports
 }
 
 // applicable returns the counts of the rows that sink i should still have.

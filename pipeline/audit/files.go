@@ -24,16 +24,24 @@ func (a *auditor) readNoted(ctx context.Context, i int, f *PartitionFacts) {
 	}
 	set, err := a.Raw.NotedCoverage(ctx, f.Partition, s.Name)
 	if h.Noted = set; err != nil {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.facts.Sinks[i].Noted = err.Error()
+		a.updateSink(i, func(s *SinkFacts) { s.Noted = err.Error() })
 	}
 }
 
-func (a *auditor) sinkFault(i int, err error) {
+func (a *auditor) sinkFault(i int, err error) { a.updateSink(i, func(s *SinkFacts) { s.fault(err) }) }
+
+// updateSink changes the facts of sink i while partitions are read at once.
+func (a *auditor) updateSink(i int, change func(*SinkFacts)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.facts.Sinks[i].fault(err)
+	change(&a.facts.Sinks[i])
+}
+
+// sinkFacts returns a copy of them.
+func (a *auditor) sinkFacts(i int) *SinkFacts {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return new(a.facts.Sinks[i])
 }
 
 // readDeleted reads what a file sink has deleted. It comes after the listing of the files, which may lack

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
@@ -37,12 +38,17 @@ func (a *auditor) loadCheckpoints(ctx context.Context) {
 				c.Erasures = append(c.Erasures, e.ID)
 			}
 		}
-		for _, f := range a.chains() {
-			if c.Settings != s.Settings {
+		if c.Settings != s.Settings {
+			for _, f := range a.chains() {
 				c.Invalidate(f.Partition, record.NewSpanSet(record.Span{To: Never}))
-			} else if len(c.Partitions) > 0 {
-				c.Invalidate(f.Partition, a.erasedBlocks(ctx, unseen, f.Partition))
 			}
+		} else if len(c.Partitions) > 0 && len(unseen) > 0 {
+			_ = guard.Metered(ctx, guard.Requests, a.chains(), func(ctx context.Context, f PartitionFacts) (record.SpanSet, error) {
+				return a.erasedBlocks(ctx, unseen, f.Partition), nil
+			}, func(f PartitionFacts, erased record.SpanSet) error {
+				c.Invalidate(f.Partition, erased)
+				return nil
+			}) // it fails only if ctx ends, which gather reports
 		}
 		c.Settings = s.Settings
 		a.checkpoints = append(a.checkpoints, c)

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -20,18 +22,22 @@ func (a *auditor) countNotes(ctx context.Context) {
 	if total, err := a.notes.Total(ctx); total == 0 && err == nil {
 		return
 	}
-	for i := range a.facts.Partitions {
-		if f := &a.facts.Partitions[i]; f.Chain != nil {
-			var err error
-			f.Dropped, err = a.notes.Count(ctx, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next})
-			a.notesFault(err)
+	_ = guard.Metered(asof.Now(ctx), guard.Requests, a.allPartitions(), func(ctx context.Context, f *PartitionFacts) (fault, _ error) {
+		if f.Chain != nil {
+			f.Dropped, fault = a.notes.Count(ctx, f.Partition, record.Span{From: f.Chain.Genesis, To: f.Chain.Next})
 		}
-	}
+		return fault, nil
+	}, func(_ *PartitionFacts, fault error) error {
+		a.notesFault(fault)
+		return nil
+	}) // it fails only if ctx ends, which gather reports
 }
 
 // notesFault records an error of the duplicate log: as damage, or as the reason why dropped
 // duplicates are unknown.
 func (a *auditor) notesFault(err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	switch {
 	case err == nil:
 	case !errors.Is(err, avrofile.ErrDamaged):
@@ -112,7 +118,7 @@ func only(offset int64) record.Span { return record.Span{From: offset, To: offse
 // the record, and a later attempt may have written the original. Neither happens in a file. If the
 // sink does not answer, all are returned.
 func (a *auditor) lackingContent(ctx context.Context, p record.Partition, i int, pairs []pair) (dropped record.SpanSet) {
-	s := &a.facts.Sinks[i]
+	s := a.sinkFacts(i)
 	for _, of := range pairs {
 		dropped.Add(only(of.dropped))
 	}
@@ -148,11 +154,18 @@ func (a *auditor) lackingContent(ctx context.Context, p record.Partition, i int,
 
 // there returns the offsets of a set that sink i has; if it does not answer, those known by then.
 func (a *auditor) there(ctx context.Context, i int, p record.Partition, set record.SpanSet) record.SpanSet {
-	found, err := sinks.Rows(a.Sinks[i].Sink.Count).Present(ctx, p, set)
-	if err != nil {
-		a.facts.Sinks[i].fault(err)
-	}
+	found, err := a.rowsOf(i).Present(ctx, p, set)
+	a.sinkFault(i, err)
 	return found
+}
+
+// rowsOf returns the Count of sink i, for one partition at a time.
+func (a *auditor) rowsOf(i int) sinks.Rows {
+	return func(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
+		a.counting.Lock()
+		defer a.counting.Unlock()
+		return a.Sinks[i].Sink.Count(guard.Unmetered(ctx), p, spans)
+	}
 }
 
 // notesAhead is how many offsets of the duplicate log are read ahead.
@@ -289,7 +302,7 @@ func (c *counter) whole() []Rows {
 // countRows counts the rows of a sink by whole spans. If a count does not match raw, it counts the
 // span's windows to locate the difference.
 func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *counter) {
-	s, h := &a.facts.Sinks[i], &f.Sinks[i]
+	s, h := a.sinkFacts(i), &f.Sinks[i]
 	if c.table != nil && c.err == nil {
 		h.tables = c.table.tally
 	}
@@ -310,7 +323,7 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 	a.Progress("counting rows in sink " + s.Name)
 	rows := c.whole()
 	if err := a.count(ctx, f.Partition, i, rows); errors.Is(err, errors.ErrUnsupported) {
-		s.Uncountable = true
+		a.updateSink(i, func(s *SinkFacts) { s.Uncountable = true })
 		return
 	} else if err != nil && !s.Files && a.facts.hasTwin(f.Partition.Topic, f.Partition.Number) {
 		h.sharesOffsets = true
@@ -359,7 +372,7 @@ func (a *auditor) count(ctx context.Context, p record.Partition, i int, rows []R
 	for n := range rows {
 		spans[n] = rows[n].Span
 	}
-	counts, err := a.Sinks[i].Sink.Count(ctx, p, spans)
+	counts, err := a.rowsOf(i)(ctx, p, spans)
 	if err != nil {
 		return err
 	}

@@ -63,8 +63,8 @@ func (j *judge) repairable(f *Finding) bool {
 // count their rows separately.
 func (f *Facts) hasTwin(topic string, number int32) bool {
 	chains := 0
-	for _, p := range f.Partitions {
-		if p.Partition.Topic == topic && p.Partition.Number == number {
+	for i := range f.Partitions { // their other fields may be changing
+		if p := &f.Partitions[i].Partition; p.Topic == topic && p.Number == number {
 			chains++
 		}
 	}

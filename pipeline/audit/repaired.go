@@ -23,14 +23,14 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 			rejected.Union(set)
 		}
 	}
-	if a.facts.Sinks[i].hidesRows() && rejected.Len() > 0 {
+	if a.sinkFacts(i).hidesRows() && rejected.Len() > 0 {
 		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
 	}
-	if !a.facts.Sinks[i].readable() || h.unusable != "" {
+	if !a.sinkFacts(i).readable() || h.unusable != "" {
 		return
 	}
 	rejected = intersect(rejected, h.Coverage.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
-	repaired, err := withRows(ctx, a.Sinks[i].Sink, f.Partition, rejected, a.Sinks[i].Table == nil)
+	repaired, err := withRows(ctx, a.rowsOf(i), f.Partition, rejected, a.Sinks[i].Table == nil)
 	if err == nil { // a rebuild with an edited query may have filtered them out
 		var more record.SpanSet
 		more, err = a.derivedWhere(ctx, f.Partition, i, subtract(rejected, repaired), filtered)
@@ -65,10 +65,10 @@ func (f *SinkFacts) hidesRows() bool { return f.WriteOnly || f.Unreadable }
 
 // withRows returns the offsets of set that have a row. It asks for single offsets only in spans
 // that are partly written, or if a record may have several rows.
-func withRows(ctx context.Context, s sinks.Sink, p record.Partition, set record.SpanSet, oneEach bool) (found record.SpanSet, err error) {
+func withRows(ctx context.Context, count sinks.Rows, p record.Partition, set record.SpanSet, oneEach bool) (found record.SpanSet, err error) {
 	var partly record.SpanSet
 	for spans := range slices.Chunk(set.Spans(), spansPerCount) {
-		counts, err := s.Count(ctx, p, spans)
+		counts, err := count(ctx, p, spans)
 		if err != nil {
 			return found, err
 		}
@@ -80,7 +80,7 @@ func withRows(ctx context.Context, s sinks.Sink, p record.Partition, set record.
 			}
 		}
 	}
-	more, err := sinks.Rows(s.Count).Present(ctx, p, partly)
+	more, err := count.Present(ctx, p, partly)
 	found.Union(more)
 	return found, err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
@@ -55,6 +56,7 @@ const (
 // compareValues compares the rows of all sinks with raw, one sink at a time. Without Values, it only pairs rows
 // with records: a few of each table, or with Rows, all that the sink cannot count.
 func (a *auditor) compareValues(ctx context.Context) {
+	ctx = asof.Now(ctx)
 	for i := range a.Sinks {
 		switch s := &a.facts.Sinks[i]; {
 		case !a.Values && (s.Files || !s.readable() || ability.Of(a.Sinks[i].Sink).RowReader == nil), a.probes() && a.facts.Sole:
@@ -267,7 +269,7 @@ func (s *sinkValues) comparePart(ctx context.Context, all []*partitionValues, pa
 		})
 	}
 	wg.Wait()
-	slices.SortStableFunc(s.facts.Archived[archived:], func(a, b ArchivedRange) int { return a.Partition.Compare(b.Partition) })
+	s.sortArchived(archived)
 }
 
 func (s *sinkValues) compareRanges(ctx context.Context, p *partitionValues, team *compare.Team, ranges record.SpanSet, rows rowSource) (err error) {
@@ -322,9 +324,7 @@ func (a *auditor) join(ctx context.Context, j *rowJoin, ranges record.SpanSet, r
 	take := func(b *record.Batch) error {
 		if now := time.Now(); now.Sub(told) > time.Second {
 			told = now
-			a.mu.Lock()
 			a.Progress(fmt.Sprintf("comparing values of %v in sink %s: offset %d", j.partition, sink, b.First))
-			a.mu.Unlock()
 		}
 		j.reached = b.First
 		if j.batch(ctx, b); j.err != nil {
