@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
@@ -15,16 +17,23 @@ import (
 func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	var matched []int
 	rows, ends := map[record.Partition]sinks.Sought{}, map[record.Partition]int64{}
-	for p, is := range r.done {
-		var all record.SpanSet
+	err := guard.Metered(ctx, guard.Requests, slices.Collect(maps.Keys(r.done)), func(ctx context.Context, p record.Partition) (all record.SpanSet, _ error) {
+		is := r.done[p]
 		for n := range is.Batches {
-			offsets, _, _, err := w.batch(ctx, r, p, n+1)
+			offsets, _, _, err := w.batch(ctx, r, p, &is, n+1)
 			if err != nil {
-				return err
+				return all, err
 			}
 			all.Union(offsets)
 		}
+		return all, nil
+	}, func(p record.Partition, all record.SpanSet) error {
+		is := r.done[p]
 		rows[p], ends[p], matched = r.sought(all, &is), is.End, append(matched, is.Matched...)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := w.findCopies(ctx, r.matcher, rows, &sum); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -48,7 +49,9 @@ func (w *Worker) erasedOf(ctx context.Context, p record.Partition, records []fou
 		set.Add(record.Span{From: f.Offset, To: f.Offset + 1})
 	}
 	erased := erasedOffsets{Version: erasedVersion, Offsets: set.Spans()}
-	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	w.calling.Lock()
+	defer w.calling.Unlock()
+	ctx, cancel := context.WithTimeout(guard.Unmetered(ctx), identifyTimeout)
 	defer cancel()
 	for _, s := range w.opt.Sinks {
 		if len(records) > 0 && sinks.KeepsLatest(s.Eraser) && s.Covers(p, set) {

@@ -8,9 +8,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // Preview is what a request would do. Its rows are those that are older than raw.
@@ -34,6 +36,7 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 	ends := map[record.Partition]int64{}
 	all = slices.Compact(slices.SortedFunc(slices.Values(all), record.Partition.Compare))
 	progress, matches := map[record.Partition]Progress{}, map[record.Partition]record.SpanSet{}
+	ctx = asof.Now(ctx)
 	d.gathering.each(ctx, all, func(p record.Partition) {
 		if err == nil {
 			var is Progress
@@ -72,7 +75,18 @@ func (d *dryRun) count(ctx context.Context, p record.Partition, is *Progress) (o
 	if !d.selection.Includes(p) {
 		return offsets, nil
 	}
-	head, err := d.opt.Raw.Head(ctx, p)
+	err = d.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
+		offsets, err = d.countRaw(ctx, p, is)
+		return err
+	})
+	if err != nil || is.Records+is.Older == 0 {
+		return offsets, err
+	}
+	return offsets, d.countSinks(ctx, p, offsets.Clone(), is)
+}
+
+func (d *dryRun) countRaw(ctx context.Context, p record.Partition, is *Progress) (offsets record.SpanSet, _ error) {
+	head, err := d.head(ctx, p)
 	if err != nil {
 		return offsets, err
 	}
@@ -87,11 +101,17 @@ func (d *dryRun) count(ctx context.Context, p record.Partition, is *Progress) (o
 	if err != nil {
 		return offsets, err
 	}
-	head, err = d.opt.Raw.Head(ctx, p) // retention may have moved the beginning
-	if is.Records, is.Older = offsets.Len(), max(head.Genesis, ledger.OrphanedEnd()); err != nil || is.Records+is.Older == 0 {
-		return offsets, err
+	head, err = d.head(ctx, p) // retention may have moved the beginning
+	is.Records, is.Older = offsets.Len(), max(head.Genesis, ledger.OrphanedEnd())
+	return offsets, err
+}
+
+// head may be a second old, which lets all partitions share a listing. It is never older than what a search has seen.
+func (d *dryRun) head(ctx context.Context, p record.Partition) (sinks.Head, error) {
+	if store, ok := d.opt.Raw.(*raw.Store); ok {
+		return store.RecentHead(ctx, p)
 	}
-	return offsets, d.countSinks(ctx, p, offsets.Clone(), is)
+	return d.opt.Raw.Head(ctx, p)
 }
 
 func (d *dryRun) countSinks(ctx context.Context, p record.Partition, offsets record.SpanSet, is *Progress) error {
@@ -105,9 +125,9 @@ func (d *dryRun) countSinks(ctx context.Context, p record.Partition, offsets rec
 			continue
 		}
 		if err := s.searchOlder(ctx, p, d.matcher, is, false); err != nil {
-			d.failed[s.Name] = fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", s.Name, errors.Unwrap(err))
-		} else if err := s.findMissing(ctx, p, offsets, written[s.Name], &is.Totals); err != nil {
-			d.failed[s.Name] = err
+			d.failed[s.Name] = cmp.Or(d.failed[s.Name], fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", s.Name, errors.Unwrap(err)))
+		} else if err := s.findMissing(ctx, p, offsets, written[s.Name], is); err != nil {
+			d.failed[s.Name] = cmp.Or(d.failed[s.Name], err)
 		}
 	}
 	return d.findUnerasable(ctx, d.selection, p, is)

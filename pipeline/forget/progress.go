@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -145,6 +146,13 @@ func ProgressOf(ctx context.Context, bucket objstore.Bucket, stream, request str
 	return out, err
 }
 
+// eachProgress reads the progress of several partitions at once, and calls f with each in order.
+func eachProgress(ctx context.Context, bucket objstore.Bucket, stream, request string, partitions []record.Partition, f func(record.Partition, Progress) error) error {
+	return guard.InOrder(ctx, guard.Window[record.Partition]{Items: guard.Requests}, partitions, func(ctx context.Context, p record.Partition) (Progress, error) {
+		return ProgressOf(ctx, bucket, stream, request, p)
+	}, f)
+}
+
 // Status returns the totals of a request so far, and the partitions at each step. For an ended
 // request it reads nothing, and returns the totals of all partitions.
 func (r *Request) Status(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) (sum Totals, steps map[Step][]string, err error) {
@@ -152,13 +160,13 @@ func (r *Request) Status(ctx context.Context, bucket objstore.Bucket, stream str
 		return r.Totals, nil, nil
 	}
 	steps = map[Step][]string{}
-	for _, p := range slices.SortedFunc(slices.Values(partitions), record.Partition.Compare) {
-		is, err := ProgressOf(ctx, bucket, stream, r.ID, p)
-		if err != nil {
-			return sum, nil, err
-		}
+	err = eachProgress(ctx, bucket, stream, r.ID, slices.SortedFunc(slices.Values(partitions), record.Partition.Compare), func(p record.Partition, is Progress) error {
 		sum.add(is.Totals)
 		steps[is.Step] = append(steps[is.Step], p.String())
+		return nil
+	})
+	if err != nil {
+		return sum, nil, err
 	}
 	return sum, steps, nil
 }
@@ -169,12 +177,12 @@ func (r *Request) Unmatched(ctx context.Context, bucket objstore.Bucket, stream 
 		return nil, nil
 	}
 	var matched []int
-	for _, p := range partitions {
-		is, err := ProgressOf(ctx, bucket, stream, r.ID, p)
-		if err != nil {
-			return nil, err
-		}
+	err := eachProgress(ctx, bucket, stream, r.ID, partitions, func(_ record.Partition, is Progress) error {
 		matched = append(matched, is.Matched...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return r.Select.unmatched(matched), nil
 }

@@ -37,13 +37,16 @@ func (w *Worker) written(ctx context.Context, p record.Partition) (map[string][]
 }
 
 // findMissing reports the offsets that were written to a file which no longer exists.
-func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets record.SpanSet, written []record.Span, t *Totals) error {
+func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets record.SpanSet, written []record.Span, is *Progress) error {
 	missing := intersect(offsets, written)
 	if s.Files == nil || missing.Len() == 0 {
 		return nil
 	}
-	stored, err := s.Files.Stored(ctx, p)
-	if err != nil {
+	var stored record.SpanSet
+	if err := s.gathering.overlap(ctx, is.Records, func(ctx context.Context) (err error) {
+		stored, err = s.Files.Stored(ctx, p)
+		return err
+	}); err != nil {
 		return &sinkError{s.Name, err}
 	}
 	if missing = subtract(missing, stored); missing.Len() == 0 {
@@ -55,7 +58,7 @@ func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets recor
 		return &sinkError{s.Name, err}
 	}
 	if missing = subtract(intersect(missing, kept.Spans()), rowless); missing.Len() > 0 {
-		t.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: hull(missing), Cause: MissingFiles, Count: missing.Len()})
+		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: hull(missing), Cause: MissingFiles, Count: missing.Len()})
 	}
 	return nil
 }

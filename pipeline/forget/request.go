@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -135,19 +136,24 @@ func AddUpToEnds(ctx context.Context, bucket objstore.Bucket, store RawStore, st
 		return Request{}, err
 	}
 	ends := map[string]int64{}
-	for _, p := range partitions {
-		if !s.Includes(p) {
-			continue
-		}
+	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p record.Partition) bool { return !s.Includes(p) })
+	err = guard.Metered(ctx, guard.Requests, partitions, func(ctx context.Context, p record.Partition) (*sinks.Head, error) {
 		head, err := store.Head(ctx, p)
 		switch {
 		case err == nil:
-			ends[p.Path()] = head.Next
+			return &head, nil
 		case errors.Is(err, avrofile.ErrDamaged), errors.Is(err, objstore.ErrArchived):
-			// The partition's owner reports this, and the other partitions must not wait for it.
-		default:
-			return Request{}, fmt.Errorf("reading the end of %v in raw: %w", p, err)
+			return nil, nil // the partition's owner reports this, and the other partitions must not wait for it
 		}
+		return nil, fmt.Errorf("reading the end of %v in raw: %w", p, err)
+	}, func(p record.Partition, head *sinks.Head) error {
+		if head != nil {
+			ends[p.Path()] = head.Next
+		}
+		return nil
+	})
+	if err != nil {
+		return Request{}, err
 	}
 	return add(ctx, bucket, stream, reason, s, ends)
 }

@@ -135,6 +135,8 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 func (w *Worker) readAvailable(ctx context.Context, p record.Partition, is *Progress, f func(*record.Record) error) error {
 	for span := (record.Span{From: is.Next, To: is.End}); ; {
 		err := w.opt.Raw.Read(ctx, p, span, func(b *record.Batch) error {
+			w.calling.Lock()
+			defer w.calling.Unlock()
 			for i := range b.Records {
 				if err := f(&b.Records[i]); err != nil {
 					return err

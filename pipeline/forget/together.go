@@ -4,9 +4,9 @@ import (
 	"context"
 	"iter"
 	"maps"
-	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -14,16 +14,18 @@ import (
 // batchesAtOnce bounds the records that wait in a gathering, in batches of Options.Batch.
 const batchesAtOnce = 5
 
-// gathering lets partitions share their calls of a sinks.BulkEraser, which then reads and copies each file once.
-// The work of each partition is a coroutine, which pauses at such a call until the others have made theirs. Only
-// one runs at a time.
+// gathering lets partitions share their calls of a sinks.BulkEraser, which then reads and copies each file once, and
+// make their other requests at the same time. The work of each partition is a coroutine, which pauses at such a call
+// until the others have made theirs. Only one runs at a time, so only the calls need to be safe for concurrent use.
 type gathering struct {
 	maxRecords int
-	pause      func(*call) // of the coroutine that is running
+	pause      func(*call) // of the coroutine that is running; nil if none is
 }
 
-// call is a call of Erase, or of Search if query is set.
+// call is a call of Erase, or of Search if query is set, or of io if that is set.
 type call struct {
+	io func(context.Context) error
+
 	sink      Sink
 	partition record.Partition
 	records   []sinks.Erased
@@ -41,6 +43,7 @@ func (g *gathering) each(ctx context.Context, partitions []record.Partition, wor
 		resume, stop := iter.Pull(func(yield func(*call) bool) {
 			var pause func(*call)
 			pause = func(c *call) {
+				g.pause = nil
 				if !yield(c) {
 					c.err = context.Canceled
 				}
@@ -48,23 +51,64 @@ func (g *gathering) each(ctx context.Context, partitions []record.Partition, wor
 			}
 			g.pause = pause
 			work(p)
+			g.pause = nil
 		})
 		defer stop()
 		ready = append(ready, resume)
 	}
 	for len(ready) > 0 {
-		var waiting []*call
-		for records := 0; len(ready) > 0 && records < g.maxRecords; ready = ready[1:] {
-			if c, paused := ready[0](); paused {
-				c.resume = ready[0]
-				waiting, records = append(waiting, c), records+len(c.records)
+		var waiting, requests []*call
+		for records := 0; len(ready) > 0 && records < g.maxRecords || len(requests) > 0; {
+			if len(requests) == guard.Requests || len(ready) == 0 || records >= g.maxRecords {
+				makeRequests(ctx, requests)
+				ready, requests = resumeFirst(requests, ready), nil
+				continue
+			}
+			resume := ready[0]
+			ready = ready[1:]
+			if c, paused := resume(); paused && c.io != nil {
+				c.resume, requests = resume, append(requests, c)
+			} else if paused {
+				c.resume, waiting, records = resume, append(waiting, c), records+len(c.records)
 			}
 		}
 		answer(ctx, waiting)
-		for _, c := range slices.Backward(waiting) { // they go first, because they hold records
-			ready = slices.Insert(ready, 0, c.resume)
-		}
+		ready = resumeFirst(waiting, ready)
 	}
+}
+
+// resumeFirst puts the coroutines of some calls before the others, because they may hold records.
+func resumeFirst(calls []*call, others []func() (*call, bool)) (ready []func() (*call, bool)) {
+	for _, c := range calls {
+		ready = append(ready, c.resume)
+	}
+	return append(ready, others...)
+}
+
+// makeRequests calls the io of all calls concurrently. An error of one does not affect the others.
+func makeRequests(ctx context.Context, calls []*call) {
+	ended := 0
+	err := guard.Metered(ctx, len(calls), calls, func(ctx context.Context, c *call) (fault, _ error) {
+		return c.io(ctx), nil
+	}, func(c *call, fault error) error {
+		c.err = fault
+		ended++
+		return nil
+	})
+	for _, c := range calls[ended:] {
+		c.err = err
+	}
+}
+
+// overlap calls io concurrently with that of other partitions. The partition holds at most this many records
+// afterwards; if that is more than its share of a batch, it does not pause for the others.
+func (g *gathering) overlap(ctx context.Context, records int64, io func(context.Context) error) error {
+	if g.pause == nil || records > int64(g.maxRecords/batchesAtOnce/guard.Requests) {
+		return io(ctx)
+	}
+	c := &call{io: io}
+	g.pause(c)
+	return c.err
 }
 
 // answer makes the calls, those of the same kind together.
@@ -126,8 +170,18 @@ func (s Sink) call(ctx context.Context, c *call) (sinks.EraseResult, error) {
 		s.gathering.pause(c)
 		return c.result, c.err
 	}
-	if c.query != nil {
-		return s.Eraser.Search(ctx, c.partition, *c.query)
+	alone := func(ctx context.Context) (err error) {
+		if c.query != nil {
+			c.result, err = s.Eraser.Search(ctx, c.partition, *c.query)
+		} else {
+			c.result, err = s.Eraser.Erase(ctx, c.partition, c.records)
+		}
+		return err
 	}
-	return s.Eraser.Erase(ctx, c.partition, c.records)
+	if ability.Parallel(s.Eraser) == 1 {
+		c.err = alone(ctx)
+	} else {
+		c.err = s.gathering.overlap(ctx, int64(len(c.records)), alone)
+	}
+	return c.result, c.err
 }

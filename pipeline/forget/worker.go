@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -99,6 +100,8 @@ type Options struct {
 type Worker struct {
 	opt       Options
 	gathering *gathering
+	// calling is held by a search while it uses anything but raw, since several partitions are searched at once.
+	calling guard.LongLock
 
 	mu      sync.Mutex      // held during Work
 	open    map[string]*job // by id
@@ -224,6 +227,9 @@ func (w *Worker) Work(ctx context.Context) error {
 	return err
 }
 
+// errUnfinished means that another node has a partition, or that its step is not over.
+var errUnfinished = errors.New("a partition is not done")
+
 // request carries one out. Only the oldest open request may end, because it may have removed the
 // records of a later one from raw, and not yet from the sinks.
 func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, err error) {
@@ -244,12 +250,21 @@ func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, 
 		return false, err
 	}
 	var sum Totals
-	for _, p := range all {
-		is, err := w.progress(ctx, r, p)
-		if err != nil || is.Step != Done {
-			return false, err // another node has the partition, or the step is not over
+	unknown := slices.DeleteFunc(slices.Clone(all), func(p record.Partition) bool { return r.done[p].Step == Done })
+	err = eachProgress(ctx, w.opt.Bucket, w.opt.Stream, r.ID, unknown, func(p record.Partition, is Progress) error {
+		if is.Step != Done {
+			return errUnfinished
 		}
-		sum.add(is.Totals)
+		r.done[p] = is
+		return nil
+	})
+	if errors.Is(err, errUnfinished) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	for _, p := range all {
+		sum.add(r.done[p].Totals)
 	}
 	err = w.end(ctx, r, sum)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) { // another node may have ended it
@@ -276,10 +291,8 @@ func (w *Worker) end(ctx context.Context, r *job, sum Totals) error {
 	if err != nil {
 		return err
 	}
-	for _, b := range batches {
-		if err := bucket.Delete(ctx, b.Key); err != nil {
-			return err
-		}
+	if err := guard.ForEach(ctx, guard.Requests, batches, func(ctx context.Context, b objstore.Entry) error { return bucket.Delete(ctx, b.Key) }); err != nil {
+		return err
 	}
 	return bucket.Delete(ctx, openDir(stream)+r.ID+suffix)
 }
@@ -287,20 +300,34 @@ func (w *Worker) end(ctx context.Context, r *job, sum Totals) error {
 // partition takes one partition as many steps further as it can.
 func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) error {
 	is, err := w.progress(ctx, r, p)
-	for err == nil && is.Step != Done {
-		var next bool
-		if next, err = w.step(ctx, r, p, &is); !next || err != nil {
+	for next := true; next && err == nil && is.Step != Done; {
+		advance := func(ctx context.Context) (err error) {
+			if next, err = w.step(ctx, r, p, &is); next && err == nil {
+				next, err = w.storeProgress(ctx, r, p, &is)
+			}
 			return err
 		}
-		if w.opt.Owns != nil { // a step can be long, and a new owner's progress must stay
-			if ours, err := w.opt.Owns(ctx, p); !ours || err != nil {
+		if is.Step == Searching || is.Step == Found { // they change only raw's bucket, and hold no records afterwards
+			err = w.gathering.overlap(ctx, 0, advance)
+		} else {
+			err = advance(ctx)
+		}
+	}
+	return err
+}
+
+// storeProgress returns false if p has another owner now. A step can be long, and a new owner's progress must stay.
+func (w *Worker) storeProgress(ctx context.Context, r *job, p record.Partition, is *Progress) (ours bool, _ error) {
+	ours, is.Version = true, version
+	err := w.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
+		if w.opt.Owns != nil {
+			if ours, err = w.opt.Owns(ctx, p); !ours || err != nil {
 				return err
 			}
 		}
-		is.Version = version
-		err = put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), is)
-	}
-	return err
+		return put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), *is)
+	})
+	return ours, err
 }
 
 // progress returns how far a request is in a partition.
@@ -308,7 +335,11 @@ func (w *Worker) progress(ctx context.Context, r *job, p record.Partition) (is P
 	if is, ok := r.done[p]; ok {
 		return is, nil
 	}
-	if is, err = ProgressOf(ctx, w.opt.Bucket, w.opt.Stream, r.ID, p); err == nil && is.Step == Done {
+	err = w.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
+		is, err = ProgressOf(ctx, w.opt.Bucket, w.opt.Stream, r.ID, p)
+		return err
+	})
+	if err == nil && is.Step == Done {
 		r.done[p] = is
 	}
 	return is, err
@@ -342,10 +373,18 @@ func (is *Progress) leave(left raw.Leftovers) {
 	}
 }
 
+// bytesPerFound is the memory for a record of a batch that is being decoded.
+const bytesPerFound = 256
+
 // batch reads the records of batch n, counted from 1.
-func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, n int) (offsets record.SpanSet, out []sinks.Erased, written map[string][]record.Span, err error) {
+func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, is *Progress, n int) (offsets record.SpanSet, out []sinks.Erased, written map[string][]record.Span, err error) {
 	var b batch
-	if err := get(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, n), &b); err != nil {
+	if err := w.gathering.overlap(ctx, is.Records, func(ctx context.Context) error {
+		if err := guard.Claim(ctx, min(is.Records, int64(w.opt.Batch))*bytesPerFound); err != nil {
+			return err
+		}
+		return get(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, n), &b)
+	}); err != nil {
 		return offsets, nil, nil, err
 	}
 	for _, f := range b.Found {
@@ -423,7 +462,7 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 // eraseRaw removes the last batch from raw. It calls raw for an empty batch too, because logs may
 // still hold records that retention has removed from the chain.
 func (w *Worker) eraseRaw(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
-	offsets, _, _, err := w.batch(ctx, r, p, is.Batches)
+	offsets, _, _, err := w.batch(ctx, r, p, is, is.Batches)
 	if err != nil {
 		return false, err
 	}
@@ -439,7 +478,7 @@ func (w *Worker) eraseRaw(ctx context.Context, r *job, p record.Partition, is *P
 // eraseNext removes the last batch from the first sink that is ready and still has it, and after
 // all sinks from the quarantine. A sink that is behind or away does not hold up the others.
 func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
-	offsets, records, written, err := w.batch(ctx, r, p, is.Batches)
+	offsets, records, written, err := w.batch(ctx, r, p, is, is.Batches)
 	if err != nil {
 		return false, err
 	}
@@ -462,7 +501,7 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 			one = s.eraseOlder(ctx, p, r.matcher, is)
 		}
 		if one == nil {
-			one = s.findMissing(ctx, p, expected, written[s.Name], &is.Totals)
+			one = s.findMissing(ctx, p, expected, written[s.Name], is)
 		}
 		if one == nil {
 			is.Erased = append(is.Erased, s.Name)
@@ -492,7 +531,11 @@ const settle = 15 * time.Second
 // eraseLate waits until no log has the records. It then removes the rows once more, because a
 // process that held records while they were removed may have written them since.
 func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
-	if waits, err := w.opt.Raw.Erasing(ctx, is.Left); waits || err != nil {
+	var waits bool
+	if err := w.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
+		waits, err = w.opt.Raw.Erasing(ctx, is.Left)
+		return err
+	}); waits || err != nil {
 		return false, err
 	}
 	if at := is.At.Add(settle); time.Now().Before(at) {
@@ -502,7 +545,7 @@ func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *
 		return false, nil
 	}
 	for n := range is.Batches {
-		_, records, _, err := w.batch(ctx, r, p, n+1)
+		_, records, _, err := w.batch(ctx, r, p, is, n+1)
 		if err != nil {
 			return false, err
 		}
