@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -17,118 +17,94 @@ import (
 // errNewColumns restarts a file, because all of its rows must have the same columns.
 var errNewColumns = errors.New("the topic has new columns")
 
-// rewriteFiles replaces the planned files, and writes the missing ones.
-func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plans []plan) error {
-	r.hasCopies = sync.OnceValues(func() (bool, error) {
-		all := Offsets{}
-		for _, p := range plans {
-			all[p.partition] = record.NewSpanSet(Everything)
-		}
-		copies, err := r.copies(ctx, all)
-		return len(copies) > 0, err
-	})
-	for _, plan := range plans {
-		w, files := r.partitions[plan.partition], plan.spans
-		for _, together := range overlapping(files) {
-			n := slices.IndexFunc(files, func(f record.Span) bool { return !together.Overlaps(f) })
-			if n < 0 {
-				n = len(files)
-			}
-			if err := w.rewriteTogether(ctx, sink, together, files[:n]); err != nil {
-				return fmt.Errorf("%v: offsets %v: %w", w.p, together, err)
-			}
-			files = files[n:]
-		}
+// rewriteFile replaces the file with the span s, or records why it cannot. The last file of a group ends its turn.
+func (g *fileGroup) rewriteFile(ctx context.Context, sink sinks.FileRewriter, s record.Span, last bool) error {
+	endTurn := func() error { return nil }
+	if last {
+		endTurn = sync.OnceValue(func() error { return g.turn.end(ctx) })
 	}
-	return nil
-}
-
-// rewriteTogether replaces the files of a span, unless that is done. There is one, except if they overlap.
-func (w *partitionRun) rewriteTogether(ctx context.Context, sink sinks.FileRewriter, s record.Span, files []record.Span) error {
-	if w.state.done(w.p).Covers(s) {
-		w.done += s.Len()
-		return nil
-	}
-	problems := w.problems
-	for _, f := range files {
-		if err := w.rewriteFile(ctx, sink, f); err != nil {
-			return err
-		}
-	}
-	w.done += s.Len()
-	return w.advance(ctx, part{w.p: {s}}, w.problems == problems)
-}
-
-// rewriteFile replaces the file with the span s, or records why it cannot.
-func (w *partitionRun) rewriteFile(ctx context.Context, sink sinks.FileRewriter, s record.Span) error {
 	err := errNewColumns
 	for errors.Is(err, errNewColumns) {
-		err = w.tryFile(ctx, sink, s)
+		err = g.tryFile(ctx, sink, s, endTurn)
 	}
-	var why kept
-	if errors.As(err, &why) {
-		w.problem(fmt.Sprintf("%v: file for offsets %v: %s", w.p, s, why))
-		return nil
+	if why, ok := errors.AsType[kept](err); ok {
+		g.outcomes = append(g.outcomes, fileOutcome{text: fmt.Sprintf("%v: file for offsets %v: %s", g.p, s, why)})
+		return endTurn()
 	}
 	return err
 }
 
-func (w *partitionRun) tryFile(ctx context.Context, sink sinks.FileRewriter, s record.Span) error {
-	duplicates, _, err := w.duplicates(ctx, w.p, s)
+// tryFile calls decoded before it commits.
+func (g *fileGroup) tryFile(ctx context.Context, sink sinks.FileRewriter, s record.Span, decoded func() error) error {
+	duplicates, _, err := g.duplicates(ctx, g.p, s)
 	if err != nil {
 		return err
 	}
-	writer, had, err := sink.RewriteFile(ctx, w.p, s)
+	writer, had, err := sink.RewriteFile(ctx, g.p, s)
 	if err != nil {
 		return err
 	}
 	l := newLoad(writer)
 	defer l.Discard()
-	f := &fileLoad{partitionRun: w, span: s}
+	f := &fileLoad{fileGroup: g, span: s}
 	if err := f.checkOld(writer); err != nil {
 		return err
 	}
 	// Releases up to 0.3.0 wrote overlapping files after raw was restored. The first file with a row keeps it.
-	elsewhere := w.rewritten.Within(s)
+	elsewhere := g.rewritten.Within(s)
 	if err := f.checkRepeats(ctx, writer, elsewhere.Intersection(had)); err != nil {
 		return err
 	}
-	had = had.Difference(elsewhere).Difference(w.erased.Difference(w.orphaned))
+	had = had.Difference(elsewhere).Difference(g.erased.Difference(g.orphaned))
 	skip := duplicates.Difference(had)
 	skip.Union(elsewhere)
-	var checked *sinks.Batch
-	err = w.read(ctx, s, skip, func(part slice) error {
-		if !l.takes(part.Rows) {
-			return errNewColumns
-		}
-		if part.of != checked {
-			if err := f.checkIDs(writer, part.of); err != nil {
-				return err
-			}
-			checked = part.of
-		}
-		return w.add(l, part)
-	})
+	err = f.fill(ctx, l, skip)
+	if err == nil {
+		err = decoded()
+	}
 	if err == nil {
 		err = f.commitFile(ctx, l, had)
 	}
 	if err != nil {
 		return err
 	}
-	w.rewritten.Remove(record.Span{To: s.From})
-	w.rewritten.Union(l.settled())
+	g.rewritten.Remove(record.Span{To: s.From})
+	g.rewritten.Union(l.settled())
 	switch {
 	case l.rows.Difference(l.rejected).Len() == 0:
-		return w.Table.MarkEmpty(ctx, w.p, s)
-	case w.empty.Overlaps(s):
-		return w.Table.UnmarkEmpty(ctx, w.p, s)
+		return g.Table.MarkEmpty(ctx, g.p, s)
+	case g.empty.Overlaps(s):
+		return g.Table.UnmarkEmpty(ctx, g.p, s)
 	}
 	return nil
 }
 
+// fill adds the file's records to a load, and claims the memory that its writer holds.
+func (f *fileLoad) fill(ctx context.Context, l *load, skip record.SpanSet) error {
+	var checked *sinks.Batch
+	var claimed int64
+	return f.read(ctx, f.turn, f.span, skip, func(part slice) error {
+		if !l.takes(part.Rows) {
+			return errNewColumns
+		}
+		if part.of != checked {
+			if err := f.checkIDs(l.Writer, part.of); err != nil {
+				return err
+			}
+			checked = part.of
+		}
+		if err := f.add(l, part); err != nil {
+			return err
+		}
+		more := max(l.Size().Held-claimed, 0)
+		claimed += more
+		return guard.Claim(ctx, more)
+	})
+}
+
 // fileLoad decides whether one file may be replaced.
 type fileLoad struct {
-	*partitionRun
+	*fileGroup
 	span record.Span
 	loss string // the first one that was allowed
 }
@@ -220,17 +196,18 @@ func (f *fileLoad) commitFile(ctx context.Context, l *load, had record.SpanSet) 
 		}
 		return f.logRejects(ctx, fresh, record.SpanSet{})
 	}
-	if err := admit(ctx, nil); err != nil {
+	if err := cmp.Or(admit(ctx, nil), ctx.Err()); err != nil {
 		return err
 	}
-	if err := f.commit(ctx, l.Writer, admit, share{f.partitionRun, l}); err != nil {
+	receipt, err := f.commitToEnd(l.Writer, admit)
+	if err != nil {
 		return err
 	}
-	f.result.Rejected += l.rejected.Len()
-	f.result.Removed += l.rejected.Intersection(had).Len()
-	if f.loss != "" && len(f.result.Discarded) < maxProblems {
-		f.result.Discarded = append(f.result.Discarded, fmt.Sprintf("%v: file for offsets %v: %s", f.p, f.span, f.loss))
+	o := fileOutcome{load: l, receipt: receipt, removed: l.rejected.Intersection(had).Len()}
+	if f.loss != "" {
+		o.text = fmt.Sprintf("%v: file for offsets %v: %s", f.p, f.span, f.loss)
 	}
+	f.outcomes = append(f.outcomes, o)
 	return nil
 }
 

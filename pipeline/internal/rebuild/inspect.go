@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/asof"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
@@ -78,22 +81,20 @@ const Uncounted = "rows may have"
 
 // ExpiredRows returns the obstacles that Inspect has skipped, because a table has damage or changes.
 func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles []string, _ error) {
-	var plans []plan
-	for _, p := range j.Partitions {
+	plans, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
 		covered, err := j.noted(ctx, p)
 		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
+			return plan{}, err
 		}
 		inRaw, err := j.Reproducible(ctx, p)
-		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
-		}
 		expired := covered.Difference(inRaw)
 		expired.Union(found.Covered[p].Difference(inRaw))
-		if expired.Len() > 0 {
-			plans = append(plans, plan{partition: p, inRaw: inRaw, expired: expired})
-		}
+		return plan{partition: p, inRaw: inRaw, expired: expired}, err
+	})
+	if err != nil {
+		return nil, err
 	}
+	plans = slices.DeleteFunc(plans, func(p plan) bool { return p.expired.Len() == 0 })
 	counted := len(plans) > 0 && !found.Unsound && j.Sink.Open(ctx) == nil && j.findExpiredRows(ctx, plans) == nil
 	for _, p := range plans {
 		if !counted {
@@ -113,17 +114,20 @@ func sum(offsets Offsets) (n int64) {
 
 // written returns the offsets in raw that the stream remembers having written to the sink.
 func (j *Job) written(ctx context.Context) (Offsets, error) {
-	all := Offsets{}
-	for _, p := range j.Partitions {
+	sets, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 		noted, err := j.noted(ctx, p)
 		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
+			return noted, err
 		}
 		inRaw, err := j.Reproducible(ctx, p)
-		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
-		}
-		all[p] = noted.Intersection(inRaw)
+		return noted.Intersection(inRaw), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	all := Offsets{}
+	for i, p := range j.Partitions {
+		all[p] = sets[i]
 	}
 	return all, nil
 }
@@ -161,10 +165,24 @@ func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspectio
 		return err
 	}
 	found.Missing = Offsets{}
-	for _, p := range plans {
+	searched := func(p plan) bool { return j.Ranges != nil && !p.foreign } // merged files hide which offsets should have rows
+	stored, err := guard.Collect(ctx, ability.Parallel(j.Sink), plans, func(ctx context.Context, p plan) (set record.SpanSet, err error) {
+		if !searched(p) {
+			return set, nil
+		}
+		if set, err = j.Sink.Coverage(ctx, p.partition); err != nil {
+			return set, fmt.Errorf("%v: %w", p.partition, err)
+		}
+		return set, nil
+	})
+	if err != nil {
+		return err
+	}
+	ctx = asof.Now(ctx)
+	for i, p := range plans {
 		missing := p.lost
-		if j.Ranges != nil && !p.foreign { // merged files hide which offsets should have rows
-			if missing, err = j.missingFiles(ctx, p, written[p.partition]); err != nil {
+		if searched(p) {
+			if missing, err = j.missingFiles(ctx, p, written[p.partition].Difference(stored[i])); err != nil {
 				return fmt.Errorf("%v: %w", p.partition, err)
 			}
 		}
@@ -185,13 +203,12 @@ func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspectio
 	return err
 }
 
-// missingFiles returns the spans without a file that have a record which should have a row.
-func (j *Job) missingFiles(ctx context.Context, plan plan, written record.SpanSet) (missing record.SpanSet, err error) {
+// missingFiles returns those of the spans without a file that have a record which should have a row.
+func (j *Job) missingFiles(ctx context.Context, plan plan, fileless record.SpanSet) (missing record.SpanSet, err error) {
 	p := plan.partition
-	stored, err := j.Sink.Coverage(ctx, p)
-	gaps := written.Difference(stored).Difference(record.NewSpanSet(plan.empty...)).Difference(plan.hidden)
-	if err != nil || gaps.Len() == 0 {
-		return missing, err
+	gaps := fileless.Difference(record.NewSpanSet(plan.empty...)).Difference(plan.hidden)
+	if gaps.Len() == 0 {
+		return missing, nil
 	}
 	rejected, err := rejects.NewIndex(j.Bucket, j.Stream).OfSink(ctx, j.Name)
 	if err != nil {

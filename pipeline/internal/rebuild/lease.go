@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 )
@@ -30,12 +32,17 @@ var (
 // back. A rebuild stores the lease and then looks for requests. A node finds a request and then looks for
 // the lease. So at least one of them sees the other: the node waits, and the rebuild stops.
 type Lease struct {
-	bucket  objstore.Bucket
-	stream  string
-	holder  string
-	node    bool
-	known   []forget.Request // see Erasures
-	renewed time.Time        // wall clock, which also advances while the machine is suspended
+	bucket objstore.Bucket
+	stream string
+	holder string
+	node   bool
+	known  []forget.Request // see Erasures
+
+	renewed atomic.Int64 // Unix nanoseconds of the wall clock, which also advances while the machine is suspended
+
+	checking guard.LongLock
+	begun    atomic.Int64 // the number of checks
+	passed   int64        // the number of the last successful one; guarded by checking
 }
 
 type storedLease struct {
@@ -97,14 +104,15 @@ func acquire(ctx context.Context, l *Lease) (*Lease, error) {
 }
 
 func (l *Lease) store(ctx context.Context) error {
-	l.renewed = time.Now().UTC().Round(0)
-	body, err := json.Marshal(storedLease{1, l.holder, l.renewed.Add(leaseTime), l.node})
+	now := time.Now().UTC()
+	body, err := json.Marshal(storedLease{1, l.holder, now.Add(leaseTime), l.node})
 	if err == nil {
 		err = l.bucket.Replace(ctx, leaseKey(l.stream), append(body, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("store the rebuild lease: %w", err)
 	}
+	l.renewed.Store(now.UnixNano())
 	pending, err := forget.Pending(ctx, l.bucket, l.stream)
 	if !pending {
 		return err
@@ -116,13 +124,31 @@ func (l *Lease) store(ctx context.Context) error {
 	return err
 }
 
-// renew confirms that the lease has been held without a break, and extends it.
+func (l *Lease) age() time.Duration { return time.Since(time.Unix(0, l.renewed.Load())) }
+
+// renew confirms that the lease has been held without a break, and extends it. Concurrent calls share a check, but
+// only one that began after they did.
 func (l *Lease) renew(ctx context.Context) error {
+	earlier := l.begun.Load()
+	l.checking.Lock()
+	defer l.checking.Unlock()
+	if l.passed > earlier && l.age() < renewEvery { // otherwise the process has stalled since
+		return ctx.Err()
+	}
+	number := l.begun.Add(1)
+	err := l.check(ctx)
+	if err == nil {
+		l.passed = number
+	}
+	return err
+}
+
+func (l *Lease) check(ctx context.Context) error {
 	s, err := readLease(ctx, l.bucket, l.stream)
 	if err != nil {
 		return err
 	}
-	if s.Holder != l.holder || time.Since(l.renewed) > commitTime {
+	if s.Holder != l.holder || l.age() > commitTime {
 		return ErrLeaseLost
 	}
 	return l.store(ctx)
@@ -130,7 +156,7 @@ func (l *Lease) renew(ctx context.Context) error {
 
 // keep is renew for frequent calls.
 func (l *Lease) keep(ctx context.Context) error {
-	if time.Since(l.renewed) < renewEvery {
+	if l.age() < renewEvery {
 		return ctx.Err()
 	}
 	return l.renew(ctx)

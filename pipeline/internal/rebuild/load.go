@@ -27,7 +27,6 @@ type partitionRun struct {
 	hidden           record.SpanSet // records that are not for this sink
 	orphaned         record.SpanSet // rows that a restored raw lacks
 	erased           record.SpanSet
-	rewritten        record.SpanSet // rows of the files so far that later files may have too
 }
 
 // load is the rows of one partition in a file or transaction.
@@ -87,13 +86,14 @@ func (l *load) takes(rows *sinks.Batch) bool { return l.shape == nil || l.shape 
 
 var errNotInRaw = errors.New("raw no longer has these offsets; retention may have deleted them during the rebuild")
 
-// read calls f with the decoded batches of all of s, without the skipped, hidden and erased offsets.
-func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.SpanSet, f func(slice) error) error {
+// read calls f with the decoded batches of all of s, without the skipped, hidden and erased offsets. It calls f only
+// during the turn.
+func (w *partitionRun) read(ctx context.Context, t turn, s record.Span, skip record.SpanSet, f func(slice) error) error {
 	skip = skip.Clone()
 	skip.Union(w.hidden.Within(s))
 	skip.Union(w.erased.Within(s))
 	ids, at := record.NewHasher(w.p), s.From
-	err := w.Raw.Read(ctx, w.p, s, func(b *record.Batch) error {
+	err := t.read(ctx, w.Raw, w.p, s, func(b *record.Batch) error {
 		if b.First != at {
 			return errNotInRaw
 		}
@@ -103,7 +103,7 @@ func (w *partitionRun) read(ctx context.Context, s record.Span, skip record.Span
 			if err := w.lease.keep(ctx); err != nil {
 				return err
 			}
-			w.Progress(w.done+part.Rows.Span.To-s.From, w.total)
+			w.Progress(t.before+part.Rows.Span.To-s.From, w.total)
 			return f(slice{part, filteredOf(all, part), all})
 		})
 	})
@@ -163,17 +163,27 @@ type share struct {
 	*load
 }
 
-// commit commits a writer while the lease is valid, and counts its rows.
+// commit commits a writer, and counts its rows.
 func (r *run) commit(ctx context.Context, w sinks.Writer, report sinks.Report, shares ...share) error {
+	receipt, err := r.commitLeased(ctx, w, report)
+	if err == nil {
+		r.count(receipt, shares...)
+	}
+	return err
+}
+
+// commitLeased commits a writer while the lease is valid. It is safe for concurrent use.
+func (r *run) commitLeased(ctx context.Context, w sinks.Writer, report sinks.Report) (sinks.Receipt, error) {
 	if err := r.lease.renew(ctx); err != nil {
-		return err
+		return sinks.Receipt{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitTime)
 	defer cancel()
-	receipt, err := w.Commit(ctx, report)
-	if err != nil {
-		return err
-	}
+	return w.Commit(ctx, report)
+}
+
+// count adds a commit to the result.
+func (r *run) count(receipt sinks.Receipt, shares ...share) {
 	r.result.Rows += receipt.Rows
 	r.misfits.Add(r.Name, receipt.Misfits)
 	for _, s := range shares {
@@ -182,7 +192,6 @@ func (r *run) commit(ctx context.Context, w sinks.Writer, report sinks.Report, s
 		s.checked.Union(receipt.Spans[s.p])
 		s.written.Union(s.settled().Intersection(s.logged))
 	}
-	return nil
 }
 
 // kept is the reason why a file or table is left unchanged.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
@@ -34,6 +35,7 @@ type plan struct {
 	expired record.SpanSet // covered, and no longer in raw
 	lost    record.SpanSet // in raw, and no longer covered
 	fill    record.SpanSet // to be written, and not covered
+	loaded  int64          // offsets that a replacement already has
 }
 
 // Extent returns Spans, widened to whole files.
@@ -47,20 +49,48 @@ func (j *Job) Extent(ctx context.Context) (Offsets, error) {
 }
 
 func (j *Job) plan(ctx context.Context) ([]plan, error) {
-	plans := make([]plan, len(j.Partitions))
-	for i, p := range j.Partitions {
-		var err error
-		switch can := ability.Of(j.Sink); {
+	can, parallel := ability.Of(j.Sink), guard.Requests
+	if can.FileRewriter != nil {
+		parallel = ability.Parallel(j.Sink)
+	}
+	coverage := oneAtATime(j.Sink.Coverage)
+	plans, err := eachPartition(ctx, parallel, j.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
+		switch {
 		case can.FileRewriter != nil:
-			plans[i], err = j.planFiles(ctx, can.FileRewriter, p)
+			return j.planFiles(ctx, can.FileRewriter, p)
 		case can.TableRewriter != nil:
-			plans[i], err = j.planTable(ctx, p)
+			return j.planTable(ctx, coverage, p)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%v: %w", p, err)
-		}
+		return plan{}, nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return plans, j.findExpiredRows(ctx, plans)
+}
+
+// eachPartition calls f for several partitions at once, and returns the results in their order.
+func eachPartition[R any](ctx context.Context, parallel int, all []record.Partition, f func(context.Context, record.Partition) (R, error)) ([]R, error) {
+	return guard.Collect(ctx, parallel, all, func(ctx context.Context, p record.Partition) (R, error) {
+		result, err := f(ctx, p)
+		if err != nil {
+			return result, fmt.Errorf("%v: %w", p, err)
+		}
+		return result, nil
+	})
+}
+
+// coverageFunc is the Coverage of a table.
+type coverageFunc = func(context.Context, record.Partition) (record.SpanSet, error)
+
+// oneAtATime serializes the calls of f. Concurrent ones would each load the table's metadata or take a connection.
+func oneAtATime(f coverageFunc) coverageFunc {
+	var calling guard.LongLock
+	return func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+		calling.Lock()
+		defer calling.Unlock()
+		return f(guard.Unmetered(ctx), p)
+	}
 }
 
 // inRaw returns the offsets that raw has. It is called after the sink was read, which is never ahead.
@@ -190,12 +220,12 @@ func (j *Job) newFiles(ctx context.Context, p record.Partition, offsets record.S
 	return append(files, recovery.Windows(offsets.Spans(), j.Window)...), nil
 }
 
-func (j *Job) planTable(ctx context.Context, p record.Partition) (plan, error) {
+func (j *Job) planTable(ctx context.Context, coverage coverageFunc, p record.Partition) (plan, error) {
 	noted, err := j.noted(ctx, p)
 	if err != nil {
 		return plan{}, err
 	}
-	covered, err := j.Sink.Coverage(ctx, p)
+	covered, err := coverage(ctx, p)
 	if err != nil {
 		return plan{}, err
 	}

@@ -170,8 +170,8 @@ const (
 	checkpointEvery = 30 * time.Second
 )
 
-// advance notes that some spans are committed. Those with problems are tried again after an interruption.
-func (r *run) advance(ctx context.Context, spans part, clean bool) error {
+// noteDone notes that some spans are committed. Those with problems are tried again after an interruption.
+func (r *run) noteDone(spans part, clean bool) {
 	for p, list := range spans {
 		if clean {
 			done := r.state.done(p)
@@ -179,6 +179,9 @@ func (r *run) advance(ctx context.Context, spans part, clean bool) error {
 			r.state.Done[p.Path()] = done.Spans()
 		}
 	}
+}
+
+func (r *run) checkpointIfDue(ctx context.Context) error {
 	if !r.state.Staged && r.done-r.saved < r.total/checkpoints && time.Since(r.savedAt) < checkpointEvery {
 		return nil
 	}
@@ -186,10 +189,8 @@ func (r *run) advance(ctx context.Context, spans part, clean bool) error {
 }
 
 func (r *run) checkpoint(ctx context.Context) error {
-	for _, w := range r.partitions {
-		if err := w.recordRepairs(ctx); err != nil {
-			return fmt.Errorf("%v: %w", w.p, err)
-		}
+	if err := r.recordRepairs(ctx); err != nil {
+		return err
 	}
 	r.noteRepeat()
 	r.state.Result, r.state.Misfits = r.result, r.misfits.List(r.Name)

@@ -39,7 +39,7 @@ func TestInterruptedRebuildContinues(t *testing.T) {
 			for i := range int64(20) {
 				f.add(10+i, "a", "x")
 			}
-			f.Token = "first"
+			f.Sink, f.Token = serial{Sink: f.lake}, "first"
 			f.interruptAt(15)
 			c.meanwhile(f)
 			before, err := f.Inspect(t.Context())

@@ -10,9 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -90,6 +92,10 @@ type run struct {
 	problems   int                  // including those that are not listed
 	hasCopies  func() (bool, error) // other programs have files in the sink's folder
 
+	// commitToEnd is commitLeased for a file, and is not canceled if another file fails. A canceled upload
+	// could take effect after the lease has been released.
+	commitToEnd func(sinks.Writer, sinks.Report) (sinks.Receipt, error)
+
 	done, total, saved int64 // offsets
 	savedAt            time.Time
 }
@@ -165,35 +171,42 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 		return err
 	}
 	r.partitions = map[record.Partition]*partitionRun{}
-	for _, plan := range plans {
+	return guard.Metered(ctx, guard.Requests, plans, func(ctx context.Context, plan plan) (*partitionRun, error) {
 		p := plan.partition
+		repaired, err := r.repairs.Offsets(ctx, r.Name, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.lease.known, p)
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", p, err)
+		}
+		return &partitionRun{run: r, p: p, first: plan.first, reasons: rejected[p], logged: rejected[p].All(), repaired: repaired,
+			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased.Offsets}, nil
+	}, func(plan plan, w *partitionRun) error {
+		r.partitions[w.p] = w
 		r.total += record.NewSpanSet(plan.spans...).Len() + plan.fill.Len()
 		for _, text := range plan.obstacles {
 			r.problem(text)
 		}
-		repaired, err := r.repairs.Offsets(ctx, r.Name, p)
-		if err != nil {
-			return fmt.Errorf("%v: %w", p, err)
-		}
-		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.lease.known, p)
-		if err != nil {
-			return fmt.Errorf("%v: %w", p, err)
-		}
-		r.partitions[p] = &partitionRun{run: r, p: p, first: plan.first, reasons: rejected[p], logged: rejected[p].All(), repaired: repaired,
-			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased.Offsets}
-	}
-	return nil
+		return nil
+	})
 }
 
 // recordRepairs records which rejected records have got rows since its last call.
-func (w *partitionRun) recordRepairs(ctx context.Context) error {
-	if w.checked.Len() == 0 {
+func (r *run) recordRepairs(ctx context.Context) error {
+	changed := slices.DeleteFunc(slices.Collect(maps.Values(r.partitions)), func(w *partitionRun) bool { return w.checked.Len() == 0 })
+	return guard.Metered(ctx, guard.Requests, changed, func(ctx context.Context, w *partitionRun) (int64, error) {
+		n, err := r.repairs.Update(ctx, r.Name, w.p, w.reasons, w.checked, w.written)
+		if err != nil {
+			return 0, fmt.Errorf("%v: %w", w.p, err)
+		}
+		return n, nil
+	}, func(w *partitionRun, n int64) error {
+		r.result.Repaired += n
+		w.checked = record.SpanSet{}
 		return nil
-	}
-	n, err := w.repairs.Update(ctx, w.Name, w.p, w.reasons, w.checked, w.written)
-	w.result.Repaired += n
-	w.checked = record.SpanSet{}
-	return err
+	})
 }
 
 func (r *run) problem(text string) {

@@ -45,8 +45,9 @@ type fixture struct {
 	files objstore.Bucket
 }
 
-func newFixture(t *testing.T) *fixture {
-	bucket, files := newBucket(t), newBucket(t)
+func newFixture(t *testing.T) *fixture { return fixtureIn(t, newBucket(t), newBucket(t)) }
+
+func fixtureIn(t *testing.T, bucket, files objstore.Bucket) *fixture {
 	store, err := raw.Open(t.Context(), raw.Options{Bucket: bucket, Stream: "s", Codec: "null"})
 	must(t, err)
 	t.Cleanup(func() { store.Close() })
@@ -191,6 +192,7 @@ func TestStopsBetweenFiles(t *testing.T) {
 	for name, want := range map[string]error{"interrupt": context.Canceled, "forget": ErrForgetting, "second rebuild": ErrLeaseLost} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
+			f.Sink = serial{Sink: f.lake}
 			f.add(10, "a", "x")
 			f.add(11, "b", "y")
 			ctx, cancel := context.WithCancel(t.Context())

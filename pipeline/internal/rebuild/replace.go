@@ -3,9 +3,9 @@ package rebuild
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -20,15 +20,17 @@ func (r *run) stage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	live, staged := oneAtATime(r.Sink.Coverage), oneAtATime(r.staged.Coverage)
 	for round := range 2 {
-		var plans []plan
+		plans, err := eachPartition(ctx, guard.Requests, r.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
+			return r.planStage(ctx, live, staged, p)
+		})
+		if err != nil {
+			return err
+		}
 		var loaded int64
-		for _, p := range r.Partitions {
-			one, n, err := r.planStage(ctx, p)
-			if err != nil {
-				return fmt.Errorf("%v: %w", p, err)
-			}
-			plans, loaded = append(plans, one), loaded+n
+		for _, p := range plans {
+			loaded += p.loaded
 		}
 		if round == 0 && loaded == 0 {
 			r.startOver()
@@ -44,28 +46,28 @@ func (r *run) stage(ctx context.Context) error {
 	return nil
 }
 
-// planStage returns what the replacement lacks of a partition, and the number of offsets that it has.
-func (r *run) planStage(ctx context.Context, p record.Partition) (_ plan, loaded int64, _ error) {
+// planStage returns what the replacement lacks of a partition.
+func (r *run) planStage(ctx context.Context, ofLive, ofStaged coverageFunc, p record.Partition) (plan, error) {
 	written, err := r.noted(ctx, p)
 	if err != nil {
-		return plan{}, 0, err
+		return plan{}, err
 	}
 	written.Union(r.found.Covered[p])
 	written.Add(record.Span{To: r.Through[p]})
-	if live, err := r.Sink.Coverage(ctx, p); err == nil { // otherwise no node can write the table either
+	if live, err := ofLive(ctx, p); err == nil { // otherwise no node can write the table either
 		written.Union(live)
 	}
-	staged, err := r.staged.Coverage(ctx, p)
+	staged, err := ofStaged(ctx, p)
 	if err != nil {
-		return plan{}, 0, err
+		return plan{}, err
 	}
 	raw, err := r.inRaw(ctx, p)
 	if err != nil {
-		return plan{}, 0, err
+		return plan{}, err
 	}
 	ledger, err := restore.Load(ctx, r.Raw, p)
 	lacks := record.NewSpanSet(staged.Missing(raw.Intersect(upTo(written)))...)
-	return plan{partition: p, first: raw.From, hidden: ledger.Hidden(r.Name), fill: lacks}, staged.Within(raw).Len(), err
+	return plan{partition: p, first: raw.From, hidden: ledger.Hidden(r.Name), fill: lacks, loaded: staged.Within(raw).Len()}, err
 }
 
 // upTo returns all offsets before the end of a set.

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/asof"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -143,7 +145,8 @@ func (t *transactions) writeParts(ctx context.Context, parts []part) error {
 		if err := t.rewritePart(ctx, concerned, spans); err != nil {
 			return err
 		}
-		if err := t.advance(ctx, spans, t.problems == problems); err != nil {
+		t.noteDone(spans, t.problems == problems)
+		if err := t.checkpointIfDue(ctx); err != nil {
 			return err
 		}
 	}
@@ -151,10 +154,11 @@ func (t *transactions) writeParts(ctx context.Context, parts []part) error {
 }
 
 func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, spans part) error {
+	reading := asof.Now(ctx) // not for the sink, which may read later records
 	duplicates := make([][]sinks.Erased, len(runs))
 	for i, w := range runs {
 		for _, s := range spans[w.p] {
-			_, more, err := w.duplicates(ctx, w.p, s)
+			_, more, err := w.duplicates(reading, w.p, s)
 			if duplicates[i] = append(duplicates[i], more...); err != nil {
 				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
 			}
@@ -164,15 +168,29 @@ func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, sp
 	if err != nil {
 		return err
 	}
+	type spanRead struct {
+		*partitionRun
+		span record.Span
+		skip record.SpanSet
+		turn turn
+	}
+	var reads []spanRead
+	order := newTurns(t.done)
 	for i, w := range runs {
 		skip := offsetsOf(duplicates[i]).Difference(stored[i])
 		for _, s := range spans[w.p] {
-			if err := w.read(ctx, s, skip, func(s slice) error { return t.write(ctx, w, s) }); err != nil {
-				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
-			}
-			t.done += s.Len()
+			reads = append(reads, spanRead{w, s, skip, order.next(s)})
 		}
 	}
+	if err := guard.ForEach(reading, guard.Requests, reads, func(reading context.Context, r spanRead) error {
+		if err := r.read(reading, r.turn, r.span, r.skip, func(s slice) error { return t.write(ctx, r.partitionRun, s) }); err != nil {
+			return fmt.Errorf("%v: offsets %v: %w", r.p, r.span, err)
+		}
+		return r.turn.end(reading)
+	}); err != nil {
+		return err
+	}
+	t.done = order.offsets
 	if err := t.flush(ctx); err != nil && len(runs) == 1 {
 		return fmt.Errorf("%v: offsets %v: %w", runs[0].p, record.NewSpanSet(spans[runs[0].p]...), err)
 	} else if err != nil {
