@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -147,12 +148,11 @@ func (b dryBucket) ReadRange(ctx context.Context, key string, offset, length int
 func (s *RawReader) extents(ctx context.Context) (map[record.Partition]record.Span, error) {
 	partitions, err := s.Raw.Partitions(ctx)
 	all := map[record.Partition]record.Span{}
-	for _, p := range partitions {
-		head, err := s.Raw.Head(ctx, p)
-		if err != nil {
-			return nil, err
-		}
+	if err := guard.Metered(ctx, guard.Requests, partitions, s.Raw.Head, func(p record.Partition, head sinks.Head) error {
 		all[p] = record.Span{From: head.Genesis, To: head.Next}
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	return all, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -52,11 +53,30 @@ func (s *RawReader) refillSteps(ctx context.Context, o *change.Options) (steps [
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range chains {
+	type suspect struct {
+		*refill       // nil if the chain is sound
+		end     int64 // that it has had
+	}
+	suspects, err := guard.Collect(ctx, guard.Requests, chains, func(ctx context.Context, p record.Partition) (suspect, error) {
 		r := &refill{RawReader: s, source: source, chain: p}
-		reported := slices.ContainsFunc(o.Findings, func(f change.Finding) bool { return f.Kind == "damage" && f.Partition == nil || r.concerns(f) })
-		if err := r.examine(ctx, requests, reported); err != nil {
-			return nil, fmt.Errorf("examining %v in raw: %w", p, err)
+		reached, short, err := r.compareEnd(ctx, requests)
+		if err != nil {
+			return suspect{}, fmt.Errorf("examining %v in raw: %w", p, err)
+		}
+		if short || slices.ContainsFunc(o.Findings, func(f change.Finding) bool { return f.Kind == "damage" && f.Partition == nil || r.concerns(f) }) {
+			return suspect{r, reached}, nil
+		}
+		return suspect{}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range suspects {
+		if r.refill == nil {
+			continue
+		}
+		if err := r.examine(ctx, r.end); err != nil {
+			return nil, fmt.Errorf("examining %v in raw: %w", r.chain, err)
 		}
 		if !r.damage.None() {
 			steps = append(steps, r.step(o))
@@ -69,15 +89,21 @@ func (r *refill) concerns(f change.Finding) bool {
 	return f.Kind == "damage" && f.Topic == r.chain.Topic && f.Partition != nil && *f.Partition == r.chain.Number
 }
 
-func (r *refill) examine(ctx context.Context, requests []forget.Request, suspect bool) (err error) {
+// compareEnd returns an offset that the chain has had, and whether its end is corrupt or before that.
+func (r *refill) compareEnd(ctx context.Context, requests []forget.Request) (reached int64, short bool, err error) {
 	if r.erased, err = forget.ErasedIn(ctx, r.Bucket, r.Config.Name, requests, r.chain); err != nil {
-		return err
+		return 0, false, err
 	}
-	reached := r.reached(ctx) // before the head, which a running node advances
+	reached = r.reached(ctx) // before the head, which a running node advances
 	head, err := r.Raw.Head(ctx, r.chain)
-	if err != nil && !errors.Is(err, avrofile.ErrDamaged) || err == nil && !suspect && head.Next >= reached {
-		return err
+	if errors.Is(err, avrofile.ErrDamaged) {
+		return reached, true, nil
 	}
+	return reached, head.Next < reached, err
+}
+
+// examine reads the chain for damage, and finds what the source still has.
+func (r *refill) examine(ctx context.Context, reached int64) (err error) {
 	if r.damage, err = r.Raw.Damage(ctx, r.chain, reached); err != nil || r.damage.None() {
 		return err
 	}
@@ -137,8 +163,12 @@ func (r *refill) step(o *change.Options) change.Step {
 func (r *refill) run(ctx context.Context, o *change.Options) (string, error) {
 	err := r.withWritableRaw(ctx, o, func(store *raw.Store) error {
 		requests, err := forget.List(ctx, r.Bucket, r.Config.Name)
+		var reached int64
 		if err == nil {
-			err = r.examine(ctx, requests, true)
+			reached, _, err = r.compareEnd(ctx, requests)
+		}
+		if err == nil {
+			err = r.examine(ctx, reached)
 		}
 		if err != nil {
 			return err
