@@ -87,6 +87,7 @@ func (b *bed) startProxies(t *testing.T) {
 	b.store, err = servers.NewS3Faults(b.s3)
 	harness.Must(t, err)
 	closeLater(t, b.store, nil)
+	b.store.SetLatency(*latencyFlag)
 	b.endpoint = b.store.Endpoint()
 	b.database, err = servers.NewTCPFaults(b.postgres.Addr())
 	harness.Must(t, err)

@@ -24,10 +24,11 @@ import (
 )
 
 var (
-	faultsFlag = flag.Int("faults", 200, "number of faults")
-	seedFlag   = flag.Uint64("seed", 0, "seed of the faults and records; 0 chooses one")
-	onlyFlag   = flag.String("only", "", "kinds of faults to apply, separated by commas; empty means all")
-	holdFlag   = flag.Duration("hold", 0, "how long the nodes and servers of a failed run stay up for inspection")
+	faultsFlag  = flag.Int("faults", 200, "number of faults")
+	seedFlag    = flag.Uint64("seed", 0, "seed of the faults and records; 0 chooses one")
+	onlyFlag    = flag.String("only", "", "kinds of faults to apply, separated by commas; empty means all")
+	latencyFlag = flag.Float64("latency", 0.5, "latency of the object store, relative to a bucket in the same cloud region; 0 adds none")
+	holdFlag    = flag.Duration("hold", 0, "how long the nodes and servers of a failed run stay up for inspection")
 )
 
 func TestChaos(t *testing.T) {
