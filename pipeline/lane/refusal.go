@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -273,6 +274,17 @@ func (l *Lane) isBlocked(t topic) bool {
 	defer l.mu.Unlock()
 	r := l.mu.refusals[t]
 	return r != nil && !r.blocked.IsZero()
+}
+
+// caughtUp reports whether no more rows are on their way into the loads. A topic that is blocked, or that waits for a
+// migration, may have none for minutes. The mutex is held.
+func (l *Lane) caughtUp() bool {
+	now := time.Now()
+	return len(l.mu.queue)+len(l.mu.reading) == 0 && !slices.ContainsFunc(l.mu.turns, func(p record.Partition) bool {
+		r, g := l.mu.refusals[topicOf(p)], l.mu.progress[p]
+		refused := r != nil && !r.blocked.IsZero() && g != nil && !g.pause.over(now)
+		return !refused && !l.opt.Gate.Holds(p.Topic)
+	})
 }
 
 // blockedTopic returns the topic that has been blocked for the longest time, or nil. One that is not

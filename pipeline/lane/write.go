@@ -142,7 +142,7 @@ func (l *Lane) closeDue(ctx context.Context, now time.Time) {
 	asked := l.askedToClose()
 	l.mu.Lock()
 	draining := l.mu.draining && len(l.mu.queue) == 0
-	caughtUp := len(l.mu.queue)+len(l.mu.reading)+len(l.mu.turns) == 0
+	caughtUp := l.caughtUp()
 	l.mu.Unlock()
 	var young []*load
 	prompt := l.opt.Prompt && len(l.ready) == 0 && len(l.inflight) == 0
