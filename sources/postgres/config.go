@@ -38,7 +38,7 @@ type Config struct {
 	Discover        config.Duration `yaml:"discover" default:"30s" min:"100ms" max:"1h" doc:"How often to look for new and altered tables and for requests of twgd source copy, and to measure the retained WAL."`
 
 	ExcludeTables  []string `yaml:"exclude_tables" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.tmp_*]" doc:"Tables to leave out, as names or patterns."`
-	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly."`
+	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly, and if an excluded column is renamed so that no entry matches it."`
 	Deletes        string   `yaml:"deletes" default:"apply" enum:"apply|mark" example:"#mark" doc:"With mark, every table gets the column __deleted, and a delete becomes an update that sets it. Replicas then keep the row until its table is truncated or copied again."`
 }
 

@@ -16,6 +16,9 @@ type exclusions map[string]exclusion
 type exclusion struct {
 	Parts   []uint32 `json:"parts"`   // the tables that have had the name, and their partitions
 	Columns []string `json:"columns"` // excluded, and not published since
+	// Numbers has the last name under which each column of the table with this OID was excluded.
+	OID     uint32         `json:"oid,omitempty"`
+	Numbers map[int]string `json:"numbers,omitempty"`
 }
 
 // with returns the exclusions after an inspection of tables, or nil if there are none.
@@ -35,13 +38,56 @@ func (e exclusions) with(tables []catalog.Table) exclusions {
 			parts = append(parts, p.OID)
 		}
 		slices.Sort(parts)
-		next[t.Name] = exclusion{slices.Compact(parts), columns}
+		x := next[t.Name]
+		if x.OID != t.OID {
+			x.OID, x.Numbers = t.OID, nil
+		}
+		x.Parts, x.Columns = slices.Compact(parts), columns
+		next[t.Name] = x
+		next.renumber(&t)
+		if len(columns)+len(next[t.Name].Numbers) == 0 {
+			delete(next, t.Name)
+		}
 	}
-	maps.DeleteFunc(next, func(_ string, x exclusion) bool { return len(x.Columns) == 0 })
 	if len(next) == 0 {
 		return nil
 	}
 	return next
+}
+
+// renumber updates Numbers under each name of a table. It replaces the maps, which the previous mark shares.
+func (e exclusions) renumber(t *catalog.Table) {
+	for name, x := range e {
+		if x.OID != t.OID {
+			continue
+		}
+		numbers := map[int]string{}
+		for _, c := range t.Columns {
+			former, known := x.Numbers[c.Number]
+			switch {
+			case c.Excluded && name == t.Name:
+				numbers[c.Number] = c.Name
+			case known && !c.Excluded && (former != c.Name || name != t.Name):
+				numbers[c.Number] = former
+			}
+		}
+		x.Numbers = numbers
+		e[name] = x
+	}
+}
+
+// renamedColumn returns an error if a column is no longer excluded only because it has another name.
+func (p *publication) renamedColumn(t *catalog.Table) error {
+	for _, name := range p.excluded.namesOf(t) {
+		x := p.excluded[name]
+		for _, c := range t.Columns {
+			if former, ok := x.Numbers[c.Number]; ok && x.OID == t.OID && c.Published && former != c.Name && matchesAny(p.config.ExcludeColumns, name+"."+former) {
+				return fmt.Errorf("the excluded column %s of table %s was renamed to %s; add %[2]s.%[3]s to exclude_columns, "+
+					"and if the column may be read, remove that entry once the table has continued", former, t.Name, c.Name)
+			}
+		}
+	}
+	return nil
 }
 
 // namesOf returns the names under which rows of a table have had excluded columns.

@@ -96,7 +96,7 @@ func (p *publication) problems() map[string]error {
 	stray := p.strayEntries()
 	for i := range p.selected {
 		t := &p.selected[i]
-		switch err := cmp.Or(p.exposure(t, stray), p.problem(t)); {
+		switch err := cmp.Or(p.exposure(t, stray), p.problem(t), p.renamedColumn(t)); {
 		case exists[t.Name]:
 			all[t.Name] = fmt.Errorf("two tables have the name %s; rename one", t.Name)
 		case err != nil && !slices.Contains(p.config.Tables, t.Name):

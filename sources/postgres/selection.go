@@ -131,11 +131,13 @@ func (f *columnFilter) exclude(m *pgoutput.Message) {
 }
 
 // positions finds the excluded columns of a relation, which may be older or newer than t. An unknown column in the place
-// of one that is named exactly is that column under another name.
+// of an excluded one is that column under another name. In a newer relation, it may instead replace a dropped column,
+// which stops no table if a pattern has excluded it. Such a change waits for the next inspection.
 func (f *columnFilter) positions(t *catalog.Table, r *pgoutput.Relation) (omitted []int) {
 	sent := slices.DeleteFunc(slices.Clone(t.Columns), func(c catalog.Column) bool { return !c.Published && !c.Excluded })
 	for i, column := range r.Columns {
-		renamed := i < len(sent) && slices.Contains(f.entries, t.Name+"."+sent[i].Name) && !hasColumn(t, column.Name) &&
+		displaces := i < len(sent) && (slices.Contains(f.entries, t.Name+"."+sent[i].Name) || sent[i].Excluded && f.commit < f.began)
+		renamed := displaces && !hasColumn(t, column.Name) &&
 			!slices.ContainsFunc(r.Columns, func(c pgoutput.Column) bool { return c.Name == sent[i].Name })
 		remembered := f.commit < f.began && slices.Contains(f.excluded[t.Name].Columns, column.Name)
 		if renamed || remembered || matchesAny(f.entries, t.Name+"."+column.Name) {

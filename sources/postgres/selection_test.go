@@ -78,3 +78,43 @@ func TestADroppedColumnStaysExcludedOnlyFromEarlierChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestATableStopsIfAColumnIsRenamedOutOfAPattern(t *testing.T) {
+	var excluded exclusions
+	for i, step := range []struct {
+		table, columns, entry string // the columns have the numbers from 1 on, and - is a dropped one
+		stops                 bool
+	}{
+		{"s.t", "id password", "", false},
+		{"s.t", "id hash password", "", true},
+		{"s.t", "id hash password", "", true},
+		{"s.u", "id hash password", "", true},
+		{"s.u", "id hash password", "s.u.hash", false},
+		{"s.u", "id hash password", "", false},
+		{"s.u", "id hash password2", "", false},
+		{"s.u", "id hash - pin", "", false},
+	} {
+		config := &Config{ExcludeColumns: append(strings.Fields(step.entry), "*.*.password*")}
+		table := catalog.Table{OID: 1, Name: step.table, Parts: []catalog.Part{{OID: 1}}}
+		for n, name := range strings.Fields(step.columns) {
+			if hidden := matchesAny(config.ExcludeColumns, step.table+"."+name); name != "-" {
+				table.Columns = append(table.Columns, catalog.Column{Number: n + 1, Name: name, Published: !hidden, Excluded: hidden})
+			}
+		}
+		p := publication{config: config, excluded: excluded, selected: []catalog.Table{table}}
+		if err := p.problems()[step.table]; (err != nil) != step.stops {
+			t.Errorf("step %d: the problem is %v", i, err)
+		}
+		excluded = excluded.with(p.selected)
+	}
+}
+
+func TestAPatternExcludesAnotherNameOfItsColumnFromEarlierChanges(t *testing.T) {
+	table := catalog.Table{Name: "s.t", Columns: []catalog.Column{{Name: "id", Published: true}, {Name: "password", Excluded: true}}}
+	for commit, want := range map[pgoutput.LSN][]int{9: {1}, 10: nil} {
+		f := columnFilter{entries: []string{"*.*.password*"}, began: 10, commit: commit}
+		if got := f.positions(&table, &pgoutput.Relation{Columns: []pgoutput.Column{{Name: "id"}, {Name: "hash"}}}); !slices.Equal(got, want) {
+			t.Errorf("the commit at %d omits %v, want %v", commit, got, want)
+		}
+	}
+}
