@@ -220,7 +220,7 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 	return err
 }
 
-// extend gives a table its columns before any row does. What prevents that is reported when a row arrives.
+// extend gives a table its columns and key before any row does. What prevents that is reported when a row arrives.
 func (f *follower) extend(ctx context.Context, p record.Partition, t *tabledef.Table) error {
 	if slices.ContainsFunc(f.o.replicas.catalog.All(), func(other *tabledef.Table) bool {
 		return other.Topic != t.Topic && *f.tableOf(other) == *f.tableOf(t)
@@ -236,21 +236,21 @@ func (f *follower) extend(ctx context.Context, p record.Partition, t *tabledef.T
 	if err != nil || f.opt.Table.Derives() { // whose records may have other queries
 		return ignoreBlocked(err)
 	}
-	return f.extendTo(ctx, p, shape)
+	return f.extendTo(ctx, p, shape, t.Key())
 }
 
-func (f *follower) extendTo(ctx context.Context, p record.Partition, shape *column.Shape) error {
+func (f *follower) extendTo(ctx context.Context, p record.Partition, shape *column.Shape, key []string) error {
 	return f.opt.Gate.Between(func() error {
 		ctx, cancel := context.WithTimeout(ctx, max(f.lane.Deadline(), time.Minute))
 		defer cancel()
-		return ignoreBlocked(ability.Of(f.opt.Sink).Migrator.Extend(ctx, p, shape))
+		return ignoreBlocked(ability.Of(f.opt.Sink).Migrator.Extend(ctx, p, shape, key))
 	})
 }
 
 // admit lets the lane write a table, once it has forgotten what it knew of the earlier one.
 func (f *follower) admit(ctx context.Context, t *tabledef.Table, owned []record.Partition) error {
 	if f.opt.Gate.Holds(t.Topic) {
-		if err := f.extendTo(ctx, record.Partition{Topic: t.Topic}, nil); err != nil {
+		if err := f.extendTo(ctx, record.Partition{Topic: t.Topic}, nil, nil); err != nil {
 			return err
 		}
 		for _, p := range owned {

@@ -28,11 +28,10 @@ func cannotFollow(format string, args ...any) error {
 // migrator takes one table of a replica to the definition of its source.
 type migrator struct {
 	*rebuilder
-	states  migration.States
-	heads   map[record.Partition]sinks.Head
-	topics  map[string]*migratedTopic // all that the table stores
-	change  ability.Migration
-	rekeyed bool
+	states migration.States
+	heads  map[record.Partition]sinks.Head
+	topics map[string]*migratedTopic // all that the table stores
+	change ability.Migration
 }
 
 type migratedTopic struct {
@@ -119,8 +118,7 @@ func (m *migrator) describe(ctx context.Context) error {
 	if j.Goal.Reshaped && m.opt.InNode {
 		return cannotFollow("from or unnest was added or removed; run `twgd apply`")
 	}
-	m.change = ability.Migration{Topic: t.Topic, Shape: j.Goal.Columns[t.Topic], Table: t.withNewDefaults()}
-	m.rekeyed = t.Rekeyed > t.state.Revision
+	m.change = ability.Migration{Topic: t.Topic, Shape: j.Goal.Columns[t.Topic], Table: t.withNewDefaults(), Rekeyed: t.Rekeyed > t.state.Revision}
 	if j.Table.Derives() && t.onlyResized() {
 		m.change.Table = &tabledef.Table{}
 		return nil
@@ -168,7 +166,7 @@ func (m *migrator) checkShared() error {
 		}
 		for _, c := range other.Columns {
 			if slices.Contains(t.Obsolete(), c.Name) || slices.Contains(m.change.Retyped, c.Name) && c.SQL != t.Column(c.Name).SQL ||
-				m.rekeyed && c.Key != slices.Contains(t.Key(), c.Name) {
+				m.change.Rekeyed && c.Key != slices.Contains(t.Key(), c.Name) {
 				return cannotFollow("it also stores %s, whose column %s differs; migrate that table too", other.Topic, c.Name)
 			}
 		}
@@ -328,7 +326,7 @@ func (m *migrator) inspectReplacement(ctx context.Context) (found rebuild.Inspec
 			expired = append(expired, t.Table)
 		}
 	}
-	j.Goal.Migration, j.Goal.Retyped, j.Goal.Rekeyed = &m.change, m.change.Retyped, m.rekeyed
+	j.Goal.Migration, j.Goal.Retyped, j.Goal.Rekeyed = &m.change, m.change.Retyped, m.change.Rekeyed
 	j.Goal.InRaw = func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 		set, err := j.Reproducible(ctx, p)
 		set.Add(record.Span{To: superseded[p]})

@@ -12,8 +12,8 @@ import (
 // do not need Open, can be repeated, and are not called during a commit of the topic.
 type Migrator interface {
 	// Extend reads the table of a partition again. If the sink may, it creates the table and adds the columns that it
-	// lacks for a shape, unless that is nil.
-	Extend(context.Context, sinks.Partition, *column.Shape) error
+	// lacks for a shape, unless that is nil. key names the fields of the source's key.
+	Extend(ctx context.Context, p sinks.Partition, shape *column.Shape, key []string) error
 
 	// Migrate renames, drops, widens and fills columns in one commit. If the rows would have to be replaced instead, it
 	// changes nothing and returns false.
@@ -26,6 +26,8 @@ type Migration struct {
 	Shape *column.Shape // as in Goal.Columns
 	// Table has no columns for a derived table.
 	Table *tabledef.Table
+	// Rekeyed means that the source's key has changed.
+	Rekeyed bool
 	// Retyped names the fields whose types have changed.
 	Retyped []string
 	// Verify makes Migrate change nothing, and report whether the table has been given the columns and the key by hand.

@@ -261,6 +261,11 @@ func (s *Sink) ensureKey(ctx context.Context, l *load) error {
 	if err != nil || len(fields) == 0 {
 		return err
 	}
+	return s.addKey(ctx, t, fields)
+}
+
+// addKey makes some fields the primary key of an empty table.
+func (s *Sink) addKey(ctx context.Context, t *table, fields []column.Field) error {
 	var key []target
 	for _, f := range fields {
 		c := target{t.columnNames([]string{f.Name})[0], t.columnFor(f).sqlType}
@@ -269,7 +274,7 @@ func (s *Sink) ensureKey(ctx context.Context, l *load) error {
 		}
 		key = append(key, c)
 	}
-	err = s.session(ctx, "add the primary key of "+t.name.String(), func(ss *session) error {
+	err := s.session(ctx, "add the primary key of "+t.name.String(), func(ss *session) error {
 		_, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL lock_timeout = '200ms'"),
 			sql(addColumnsSQL(t, key)+", ADD PRIMARY KEY ("+columnList(key)+")"))...)
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42P16" { // another writer has added it

@@ -16,12 +16,37 @@ import (
 )
 
 // Extend implements ability.Migrator.
-func (r repairer) Extend(ctx context.Context, p record.Partition, shape *column.Shape) error {
+func (r repairer) Extend(ctx context.Context, p record.Partition, shape *column.Shape, key []string) error {
 	s := r(p.Topic)
 	s.setStale()
 	if shape == nil || !s.opts.Create {
 		return nil
 	}
+	if err := s.extendColumns(ctx, p, shape); err != nil {
+		return err
+	}
+	return s.extendKey(ctx, shape, key)
+}
+
+// extendKey gives an empty table the primary key that its first row would.
+func (s *Sink) extendKey(ctx context.Context, shape *column.Shape, key []string) error {
+	if err := s.Open(ctx); err != nil || len(s.table().key) > 0 {
+		return err
+	}
+	if declared := s.opts.Latest.Key; len(declared) > 0 {
+		key = declared
+	}
+	fields := slices.DeleteFunc(slices.Clone(shape.Fields), func(f column.Field) bool { return !slices.Contains(key, f.Name) || f.Type.Kind == column.List })
+	if len(key) == 0 || len(fields) != len(key) {
+		return nil
+	}
+	if len(s.opts.Latest.Key) > 0 {
+		slices.SortFunc(fields, func(a, b column.Field) int { return slices.Index(key, a.Name) - slices.Index(key, b.Name) })
+	}
+	return s.addKey(ctx, s.table(), fields)
+}
+
+func (s *Sink) extendColumns(ctx context.Context, p record.Partition, shape *column.Shape) error {
 	if err := s.Open(ctx); err != nil {
 		return err
 	}
@@ -97,6 +122,9 @@ func (s *Sink) newAlteration(ctx context.Context, ss *session, m *ability.Migrat
 }
 
 func (a *alteration) run(ctx context.Context) (done bool, _ error) {
+	if err := a.planKey(ctx); err != nil {
+		return false, err
+	}
 	a.planNames()
 	if !a.planDefaults() || a.preempted && !a.empty && !a.Verify && a.sink.opts.Create && a.table.owned {
 		return false, nil
@@ -113,6 +141,29 @@ func (a *alteration) run(ctx context.Context) (done bool, _ error) {
 		return true, err
 	}
 	return true, a.alterTypes(ctx, a.table.name, types, a.retyped...)
+}
+
+// planKey drops the former primary key of an empty table. Extend adds the new one.
+func (a *alteration) planKey(ctx context.Context) error {
+	if !a.Rekeyed || !a.empty || a.Verify || !a.sink.opts.Create || !a.table.owned {
+		return nil
+	}
+	if same, err := a.hasKey(ctx); same || err != nil {
+		return err
+	}
+	constraint, err := a.query(ctx, primaryNameSQL, a.table.name.sql())
+	if len(constraint) == 0 || err != nil {
+		return err
+	}
+	primary, _, err := uniqueIndexes(ctx, a.session, a.table)
+	if slices.ContainsFunc(primary, func(name string) bool { return a.table.others[name].filled }) { // it is the user's own
+		return nil
+	}
+	a.script += alterSQL(a.table.name, "DROP CONSTRAINT "+quote(string(constraint[0][0])))
+	for _, name := range primary {
+		a.script += alterSQL(a.table.name, "ALTER "+quote(name)+" DROP NOT NULL")
+	}
+	return err
 }
 
 // planNames renames and drops columns. A sink that may not alter the table leaves dropped columns in it.

@@ -16,7 +16,7 @@ import (
 )
 
 // Extend implements ability.Migrator.
-func (f *Front) Extend(ctx context.Context, p sinks.Partition, shape *column.Shape) error {
+func (f *Front) Extend(ctx context.Context, p sinks.Partition, shape *column.Shape, _ []string) error {
 	t := f.shared.tableOf(p.Topic)
 	_, err := t.Current(ctx)
 	if err == nil && shape != nil && f.shared.Encoder.Alters {
