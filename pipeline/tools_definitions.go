@@ -25,6 +25,13 @@ func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
 	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
 }
 
+// OtherTopics returns the further topics in which a renamed source table has records. Those in shared may also have
+// records of another table.
+func (s *RawReader) OtherTopics(ctx context.Context, topic string) (own, shared []string, _ error) {
+	l, err := s.Config.definitions(s.Bucket).LineageOf(ctx, topic)
+	return l.Topics, l.Shared, err
+}
+
 func (s *Config) migrationStates(raw objstore.Bucket, sink string) migration.States {
 	return migration.States{Bucket: raw, Stream: s.Name, Sink: sink}
 }

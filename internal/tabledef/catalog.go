@@ -67,14 +67,14 @@ type Catalog struct {
 
 	mu     sync.Mutex
 	tables map[string]*Table
-	names  map[string]bool // of the objects that were read
+	names  map[string]*Table // the objects that were read
 	loaded bool
 	listed time.Time
 }
 
 // NewCatalog returns a Catalog that has read nothing yet.
 func NewCatalog(store Store) *Catalog {
-	return &Catalog{store: store, tables: map[string]*Table{}, names: map[string]bool{}}
+	return &Catalog{store: store, tables: map[string]*Table{}, names: map[string]*Table{}}
 }
 
 // Of returns the definition of a topic, or nil.
@@ -156,7 +156,7 @@ func (c *Catalog) list(ctx context.Context) ([]string, error) {
 
 func (c *Catalog) read(ctx context.Context, name string) error {
 	c.mu.Lock()
-	known := c.names[name]
+	known := c.names[name] != nil
 	c.mu.Unlock()
 	if known {
 		return nil
@@ -175,7 +175,7 @@ func (c *Catalog) adopt(name string, body []byte) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.names[name] = true
+	c.names[name] = t
 	if old := c.tables[t.Topic]; old == nil || old.Sequence < t.Sequence {
 		c.tables[t.Topic] = t
 	}

@@ -70,7 +70,7 @@ type Unsearched struct {
 // Cause says why records or rows were not searched.
 type Cause string
 
-// Causes. With Archived and Undecodable, Unsearched.Sink is empty.
+// Causes. With Archived, Undecodable and SharedTopic, Unsearched.Sink is empty.
 const (
 	NoColumns    Cause = ""              // older than raw, and without identifying columns
 	NoEraser     Cause = "no_eraser"     // the sink cannot delete rows
@@ -79,6 +79,7 @@ const (
 	NoValues     Cause = "no_values"     // older than raw, so conditions cannot be evaluated
 	Archived     Cause = "archived"      // the raw segment must be restored
 	Undecodable  Cause = "undecodable"   // conditions cannot be evaluated for the value
+	SharedTopic  Cause = "shared_topic"  // Partition is a topic that has records of the selected table and of another
 )
 
 func (u Unsearched) String() string {

@@ -45,6 +45,11 @@ type Selection struct {
 	Where   []Condition `json:"where,omitempty"`   // all must hold for the decoded value
 	File    string      `json:"file,omitempty"`    // the name in record.HeaderOrigin
 
+	// OtherTopics are further names of Topic's table, and are included. SharedTopics are those that other tables have
+	// had too. They are only reported.
+	OtherTopics  []string `json:"other_topics,omitempty"`
+	SharedTopics []string `json:"shared_topics,omitempty"`
+
 	// Dropped names former sinks whose data the operator has deleted. They are not reported.
 	Dropped []string `json:"dropped_sinks,omitempty"`
 }
@@ -88,7 +93,7 @@ func readRequest(ctx context.Context, bucket objstore.Bucket, dir, id string) (R
 
 // Includes reports whether records of p may match.
 func (s *Selection) Includes(p record.Partition) bool {
-	return (s.Topic == "" || s.Topic == p.Topic) && (s.Partition == nil || *s.Partition == p.Number)
+	return (s.Topic == "" || s.Topic == p.Topic || slices.Contains(s.OtherTopics, p.Topic)) && (s.Partition == nil || *s.Partition == p.Number)
 }
 
 // Filter returns the filter for the records of included partitions. It does not apply Where or File.

@@ -24,19 +24,21 @@ type matcher struct {
 	where          []condition
 	file           string
 	ofKey, ofValue []condition      // where, divided for streams that decode keys
+	ofEither       []condition      // taken out of ofKey: only some records have their columns in the key
 	exact, framed  map[string][]int // the numbers of the keys with these bytes
 
 	times sinks.Filter // filter without its keys
 
 	conditions []Condition
 	byTopic    sync.Map // of *matcher, for Options.Definitions
+	shared     []string // see Selection.SharedTopics
 
 	// passedOver, if set, sees the records in raw that fail the filter.
 	passedOver func(*record.Record)
 }
 
 func newMatcher(s *Selection, synonyms ...[]string) *matcher {
-	m := &matcher{filter: s.Filter(), file: s.File, conditions: s.Where, exact: map[string][]int{}, framed: map[string][]int{}}
+	m := &matcher{filter: s.Filter(), file: s.File, conditions: s.Where, shared: s.SharedTopics, exact: map[string][]int{}, framed: map[string][]int{}}
 	m.times = (&Selection{From: s.From, To: s.To}).Filter()
 	for _, c := range s.Where {
 		if field, ok := strings.CutPrefix(c.Field, column.Key+"."); ok {
@@ -101,6 +103,9 @@ func (s *Selection) unmatched(matched []int) (out []int) {
 // scan calls f with the matching records in [is.Next, is.End). It adds their keys, and what it
 // cannot search, to is.
 func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *Progress, f func(*record.Record) error) error {
+	for _, topic := range m.shared {
+		is.skip(Unsearched{Partition: topic, Cause: SharedTopic})
+	}
 	seen := map[string]bool{}
 	defer func() { is.Matched = m.numbers(is.Matched, seen) }()
 	return w.readAvailable(ctx, p, is, func(r *record.Record) error {
@@ -198,26 +203,13 @@ func (w *Worker) valueMatches(ctx context.Context, m *matcher, p record.Partitio
 			return false, err
 		}
 	}
+	if ok, err = w.eitherMatches(ctx, m, p.Topic, r); !ok {
+		return false, err
+	}
 	if len(ofKey) > 0 {
 		return satisfies(ctx, ofKey, r.Key, w.opt.DecodeKey, p.Topic, r)
 	}
 	return true, nil
-}
-
-// withFormerNames returns a matcher whose conditions apply to each name that the columns of a topic have had.
-func (w *Worker) withFormerNames(ctx context.Context, m *matcher, topic string) (*matcher, error) {
-	if w.opt.Definitions == nil || len(m.conditions) == 0 {
-		return m, nil
-	}
-	if known, ok := m.byTopic.Load(topic); ok {
-		return known.(*matcher), nil
-	}
-	if err := w.opt.Definitions.Refresh(ctx, 0); err != nil {
-		return nil, err
-	}
-	renamed := newMatcher(&Selection{Where: m.conditions}, w.opt.Definitions.Of(topic).Synonyms()...)
-	m.byTopic.Store(topic, renamed)
-	return renamed, nil
 }
 
 // satisfies evaluates conditions for the key or value of r. decode may be nil.

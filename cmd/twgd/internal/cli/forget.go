@@ -91,7 +91,11 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		return followForgotten(cmd, r, f.request, nil)
 	case !asked:
 		return showForgotten(cmd, r, partitions)
-	case !f.yes:
+	}
+	if err := addOtherTopics(cmd, r, s); err != nil {
+		return err
+	}
+	if !f.yes {
 		return countForgotten(cmd, r, s, keys)
 	}
 	request, err := addRequest(cmd.Context(), r, f.reason, *s)
@@ -106,6 +110,18 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		_, err := fmt.Fprintf(to, "request %s is stored; for its result run `%s` with --request %[1]s\n", request.ID, cmd.CommandPath())
 		return err
 	})
+}
+
+// addOtherTopics extends the selection of a person in one table to the table's other names.
+func addOtherTopics(cmd *cobra.Command, r *pipeline.RawReader, s *forget.Selection) (err error) {
+	if s.Topic == "" || len(s.Encoded)+len(s.Where) == 0 {
+		return nil
+	}
+	s.OtherTopics, s.SharedTopics, err = r.OtherTopics(cmd.Context(), s.Topic)
+	for _, topic := range s.OtherTopics {
+		fmt.Fprintln(cmd.ErrOrStderr(), termtext.Line("the table was renamed, so topic "+topic+" is searched too"))
+	}
+	return err
 }
 
 // addRequest stores a request. Without raw there are no ends to record: it applies to all that the sink has.

@@ -134,6 +134,9 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
 	case forget.Archived:
 		return fmt.Sprintf("raw segment %s (%s) is archived, so its records and their rows were not searched; restore it and repeat the request", u.Object, place)
+	case forget.SharedTopic:
+		return fmt.Sprintf("the table has also been named %s, which was not searched because another table has had that name too; "+
+			"repeat the request with --topic %s, and use --from or --to to spare the other table's rows", u.Partition, termtext.ShellWord(u.Partition))
 	case forget.Undecodable:
 		return fmt.Sprintf("%s in %s could not be decoded or searched; see `twgd raw cat --decode` or `twgd quarantine cat`", plural.Count(u.Count, "record"), place)
 	}
