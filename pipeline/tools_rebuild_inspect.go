@@ -137,6 +137,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		}}
 	j.Goal = ability.Goal{Partitions: r.partitions, Retyped: slices.Clone(q.Retyped), Rekeyed: q.Rekeyed, InRaw: j.Reproducible, AllowLoss: q.AllowLoss, Verify: !readOnly,
 		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
+		Erased:  r.erasedOffsets,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	if c.Options.Typed() {
 		j.Values, j.Table = following(r.Config.valuesFor(r.Bucket, c), sink, r.Config.definitions(r.Bucket)), r.derived.tap(c.Name)
@@ -206,6 +207,12 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 		found.Obstacles, err = j.ExpiredRows(ctx, found)
 	}
 	return found, err
+}
+
+// erasedOffsets is the value of ability.Goal.Erased.
+func (r *rebuilder) erasedOffsets(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	erased, err := forget.ErasedIn(ctx, r.Bucket, r.Config.Name, r.erasures, p)
+	return erased.Offsets, err
 }
 
 // edits reports whether the rebuild also changes rows that are sound.

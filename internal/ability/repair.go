@@ -44,6 +44,9 @@ type Goal struct {
 	Whole bool
 	// Verify means that a rebuild follows, so Inspect may read rows.
 	Verify bool
+	// Erased returns the offsets whose records were erased. A replacement with keep: latest must not get the rows that
+	// those had replaced, although raw still has their records. It may be nil.
+	Erased func(context.Context, sinks.Partition) (sinks.SpanSet, error)
 	// Migration, if not nil, demands the replacement of the one table that has the partitions.
 	Migration *Migration
 

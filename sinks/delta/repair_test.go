@@ -29,7 +29,7 @@ func (l *lake) repairFixture() repairtest.Fixture {
 			c.Rows = "bytes"
 		}
 		if o.Key != nil {
-			c.Keep, c.KeyFrom = "latest", "value"
+			c.Keep, c.KeyFrom = "latest", o.KeyFrom()
 		}
 		if o.PerTopic {
 			c.To = "mem://lake/{topic}"

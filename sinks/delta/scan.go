@@ -197,6 +197,11 @@ func (t *table) Current(ctx context.Context) (lakehouse.Version, error) {
 func (s *scan) Rows() *tablesink.Scan { return s.Scan }
 func (s *scan) Keyed() upsert.Files   { return s.keyed }
 
+// AddDeleted implements lakehouse.Version.
+func (s *scan) AddDeleted(ctx context.Context, rows []upsert.Deletion) error {
+	return s.view.addDeletedKeys(ctx, rows)
+}
+
 // Renamed returns no names, since a version has only its own schema.
 func (*scan) Renamed() ([][2]string, error) { return nil, nil }
 

@@ -24,7 +24,7 @@ func (l *lake) repairFixture() repairtest.Fixture {
 			c.Rows = "bytes"
 		}
 		if o.Key != nil {
-			c.Keep, c.KeyFrom = "latest", "value"
+			c.Keep, c.KeyFrom = "latest", o.KeyFrom()
 		}
 		if o.PerTopic {
 			c.Table = l.name[0] + ".{topic}"

@@ -22,6 +22,11 @@ func (t *table) Current(ctx context.Context) (lakehouse.Version, error) {
 func (s *scan) Rows() *tablesink.Scan { return s.rows }
 func (s *scan) Keyed() upsert.Files   { return s.keyed(s.data) }
 
+// AddDeleted implements lakehouse.Version.
+func (s *scan) AddDeleted(ctx context.Context, rows []upsert.Deletion) error {
+	return s.addDeletedKeys(ctx, rows)
+}
+
 // Renamed pairs the names that a field id has in different versions of the schema.
 func (s *scan) Renamed() (pairs [][2]string, _ error) {
 	previous := map[int]string{}

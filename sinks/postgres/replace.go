@@ -105,7 +105,10 @@ func (d *diagnosis) openStage(ctx context.Context, id string) (*Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stage, stage.Open(ctx)
+	if err := stage.Open(ctx); err != nil {
+		return nil, err
+	}
+	return stage, d.inheritErased(ctx, stage)
 }
 
 // stageDDL copies the columns that fields fill, with their defaults and checks, so that the stage accepts the same rows.

@@ -20,7 +20,7 @@ type swap struct {
 }
 
 func (w *swap) run(ctx context.Context, ss *session) error {
-	for _, step := range []func(context.Context, *session) error{w.lock, w.followNames, w.examine, w.readStage, w.checkLosses, w.mergeRows, w.moveState} {
+	for _, step := range []func(context.Context, *session) error{w.lock, w.followNames, w.examine, w.readStage, w.removeReplaced, w.checkLosses, w.mergeRows, w.moveState} {
 		if err := step(ctx, ss); err != nil {
 			return err
 		}

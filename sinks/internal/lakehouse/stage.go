@@ -106,6 +106,9 @@ func (r *replacement) start(ctx context.Context, id string) error {
 	}
 	if !resumes && err == nil {
 		if err = r.survey.Seed(ctx, r.stage, r.layout); err == nil {
+			err = r.inheritErased(ctx)
+		}
+		if err == nil {
 			err = r.place.Bucket.Replace(ctx, r.place.Dir+seededKey, nil)
 		}
 	}
@@ -206,6 +209,9 @@ func (r *replacement) prepare(ctx context.Context) error {
 		return ErrStale
 	}
 	if err := r.checkLosses(ctx, true); err != nil {
+		return err
+	}
+	if err := r.removeReplaced(ctx); err != nil {
 		return err
 	}
 	return r.coverExpired(ctx)

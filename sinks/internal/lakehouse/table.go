@@ -54,6 +54,8 @@ type Version interface {
 	// AuditView returns the files, coverage, key and deleted keys of a table with one row per key.
 	AuditView(context.Context) (upsert.View, error)
 
+	// AddDeleted commits entries to the table of deleted keys. It hides no rows.
+	AddDeleted(context.Context, []upsert.Deletion) error
 	// CheckDelete returns an error if the table forbids removing rows.
 	CheckDelete() error
 	// Remove commits copies of files without their matching rows, or returns ErrReplaced. If plan is not nil, the

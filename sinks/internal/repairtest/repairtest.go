@@ -24,9 +24,17 @@ import (
 type Options struct {
 	Name        string
 	Bytes       bool
-	Key         []string // from the value; none for keep: all
+	Key         []string // from the value; nil for keep: all, and empty for the key of the record
 	PartitionBy []string
 	PerTopic    bool
+}
+
+// KeyFrom returns the option key_from for Key.
+func (o Options) KeyFrom() string {
+	if len(o.Key) == 0 {
+		return "key"
+	}
+	return "value"
 }
 
 // Fixture is a destination in a local folder, without tables.
@@ -44,7 +52,9 @@ type Table struct {
 	Raw    record.Span // of each partition
 	t      *testing.T
 
-	omitsFrom int64 // if not 0, the records from this offset on leave email unchanged
+	omitsFrom int64          // if not 0, the records from this offset on leave email unchanged
+	keyed     bool           // the records have their id as a key
+	erased    record.SpanSet // the offsets that have no record
 }
 
 func partition(topic string) record.Partition {
@@ -97,7 +107,14 @@ func (x *Table) batch(p record.Partition, s record.Span) *sinks.Batch {
 	}
 	b := &sinks.Batch{Partition: p, Span: s, Values: column.NewBatch(&column.Shape{Fields: fields})}
 	for n := max(s.From, x.Raw.From); n < s.To; n++ {
-		b.Records = append(b.Records, record.Record{Offset: n, Timestamp: 1_700_000_000_000 + n, Value: []byte("value")})
+		if x.erased.Overlaps(record.Span{From: n, To: n + 1}) {
+			continue
+		}
+		r := record.Record{Offset: n, Timestamp: 1_700_000_000_000 + n, Value: []byte("value")}
+		if x.keyed {
+			r.Key = fmt.Append(nil, n%4)
+		}
+		b.Records = append(b.Records, r)
 		for i, f := range x.Fields {
 			switch v := valueOf(f, n).(type) {
 			case int64:
@@ -162,6 +179,7 @@ func (x *Table) Load(to int64) {
 
 func (x *Table) goal() ability.Goal {
 	g := x.Goal
+	g.Erased = func(context.Context, record.Partition) (record.SpanSet, error) { return x.erased, nil }
 	g.Columns = map[string]*column.Shape{}
 	for _, p := range g.Partitions {
 		g.Columns[p.Topic] = &column.Shape{Fields: slices.Clone(x.Fields)}

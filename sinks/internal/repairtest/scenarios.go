@@ -25,7 +25,8 @@ func Run(t *testing.T, start func(*testing.T) Fixture) {
 			scenario(x)
 		})
 	}
-	for name, scenario := range map[string]func(*Table){"Forms": forms, "OtherStream": otherStream, "TablePerTopic": tablePerTopic, "LostUnchangedValues": lostUnchangedValues} {
+	for name, scenario := range map[string]func(*Table){"Forms": forms, "OtherStream": otherStream, "TablePerTopic": tablePerTopic, "LostUnchangedValues": lostUnchangedValues,
+		"ErasedKeysStayDeleted": erasedKeysStayDeleted, "ErasedKeysOutlastANewKey": erasedKeysOutlastANewKey} {
 		t.Run(name, func(t *testing.T) { scenario(New(t, start(t))) })
 	}
 }
