@@ -33,7 +33,7 @@ func repositoryFiles(t *testing.T, patterns ...string) map[string]string {
 
 func manualPages(t *testing.T) map[string]string {
 	t.Helper()
-	return repositoryFiles(t, "*.md", "docs/guide/*.md", "docs/connectors/*.md")
+	return repositoryFiles(t, "*.md", "docs/guide/*.md", "docs/how-to/*.md", "docs/connectors/*.md")
 }
 
 // validateExample loads a configuration with placeholders for its secrets.
