@@ -18,7 +18,7 @@ import (
 
 // abilities names the optional interfaces of a sink's parts.
 type abilities struct {
-	options, sink string
+	options, sink, writer string
 	// The remaining parts belong to sinks that write tables. These are also checked with a table for each topic,
 	// where the part for one topic must equal sink.
 	perTopic                     string
@@ -43,8 +43,8 @@ var builtInSinks = map[string]struct {
 	yaml string
 	want abilities
 }{
-	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink + "ColumnNamer AccessChecker"}},
-	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink}},
+	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink + "ColumnNamer AccessChecker", writer: "Spiller"}},
+	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink, writer: "Spiller"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
 	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities},
@@ -129,7 +129,7 @@ func (want abilities) check(t *testing.T, options sinks.Config, perTopic bool) {
 		}
 		implements(t, w, ability.OfWriter(w), names)
 	}
-	writer(sink.Begin, "")
+	writer(sink.Begin, want.writer)
 	if rewriter := ability.Of(sink).TableRewriter; rewriter != nil {
 		writer(rewriter.Rewrite, want.rewriter)
 	}
