@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/retry"
 )
 
-// Distant is a bucket whose reads, listings and uploads each take Latency before they are executed. It is meant for
+// Distant is a bucket whose requests each take Latency before they are executed. It is meant for
 // the virtual clock of testing/synctest.
 type Distant struct {
 	objstore.Bucket
@@ -70,4 +70,27 @@ func (s distantStage) Publish(ctx context.Context, key string) error {
 		return err
 	}
 	return s.Stage.Publish(ctx, key)
+}
+
+// Replace implements objstore.Bucket.
+func (b *Distant) Replace(ctx context.Context, key string, body []byte) error {
+	if err := b.wait(ctx); err != nil {
+		return err
+	}
+	return b.Bucket.Replace(ctx, key, body)
+}
+
+// Delete implements objstore.Bucket.
+func (b *Distant) Delete(ctx context.Context, key string) error {
+	if err := b.wait(ctx); err != nil {
+		return err
+	}
+	return b.Bucket.Delete(ctx, key)
+}
+
+func (s distantStage) Replace(ctx context.Context, key string) error {
+	if err := s.bucket.wait(ctx); err != nil {
+		return err
+	}
+	return s.Stage.Replace(ctx, key)
 }
