@@ -1,4 +1,4 @@
-# twgd: build, check and test. "make help" lists the targets; docs/guide/development.md says more.
+# twgd: build, check and test. "make help" lists the targets; docs/internals/development.md says more.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help

@@ -18,7 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A container is a head, a body and a foot; see docs/formats/backup.md. The head describes the
+// A container is a head, a body and a foot; see docs/internals/formats/backup.md. The head describes the
 // backup and can be read alone. The body is the snapshot as a zstd stream. If there are recipients,
 // that stream is inside an age file. The foot has the lengths and the SHA-256 of all bytes before
 // it, so a container can be checked without a key.

@@ -135,16 +135,16 @@ type failing struct{ err error }
 
 func (f failing) Write([]byte) (int, error) { return 0, f.err }
 
-// TestDrawing reads a container according to docs/formats/backup.md, without this package's code.
+// TestDrawing reads a container according to docs/internals/formats/backup.md, without this package's code.
 func TestDrawing(t *testing.T) {
-	page, err := os.ReadFile("../docs/formats/backup.md")
+	page, err := os.ReadFile("../docs/internals/formats/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, text, found := strings.Cut(string(page), "```hex\n")
 	text, _, closed := strings.Cut(text, "```")
 	if !found || !closed {
-		t.Fatal("docs/formats/backup.md has no container in hex")
+		t.Fatal("docs/internals/formats/backup.md has no container in hex")
 	}
 	b, err := hex.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {

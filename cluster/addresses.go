@@ -67,7 +67,7 @@ func openAddressBook(path string, log *slog.Logger) *addressBook {
 	return b
 }
 
-// addressBookFile is the file. docs/formats/node-files.md draws it.
+// addressBookFile is the file. docs/internals/formats/node-files.md draws it.
 type addressBookFile struct {
 	Version   int               `json:"version"`
 	Facts     factsFile         `json:"facts"`

@@ -113,7 +113,7 @@ func TestNodeRunsWithoutAVoteOnANewerSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.term()
-		const head = 60 // docs/formats/snapshot.md
+		const head = 60 // docs/internals/formats/snapshot.md
 		binary.BigEndian.PutUint16(data[8:], 9)
 		binary.BigEndian.PutUint32(data[head:], crc32.Checksum(data[:head], crc32.MakeTable(crc32.Castagnoli)))
 		newer(t, p.n.raftDir(), meta, data)

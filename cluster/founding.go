@@ -25,7 +25,7 @@ import (
 // everything.
 const planName = "begin.json"
 
-// startPlan is the content of that file. docs/formats/node-files.md draws it.
+// startPlan is the content of that file. docs/internals/formats/node-files.md draws it.
 type startPlan struct {
 	Version     int               `json:"version"`
 	ClusterID   members.ClusterID `json:"cluster_id,omitzero"` // zero: keep the tables' own

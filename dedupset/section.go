@@ -13,7 +13,7 @@ import (
 )
 
 // version is the version of the section that Snapshot writes and Restore reads; see
-// docs/formats/dedup.md.
+// docs/internals/formats/dedup.md.
 const version = 1
 
 // Version returns the version of the section.

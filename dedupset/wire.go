@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// docs/formats/dedup.md describes commands, replies and the answer to a query.
+// docs/internals/formats/dedup.md describes commands, replies and the answer to a query.
 
 // format is the first byte of every command.
 const format = 1

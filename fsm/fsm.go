@@ -301,7 +301,7 @@ var (
 )
 
 // Entry is a log entry that carries a command to the table of a route at a cluster time.
-// docs/formats/log-entry.md draws it.
+// docs/internals/formats/log-entry.md draws it.
 func Entry(route byte, at time.Duration, cmd []byte) ([]byte, error) {
 	if len(cmd) > MaxEntry-headSize {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(cmd), MaxEntry-headSize)

@@ -50,7 +50,7 @@ func (s *script) body(answer any) []byte {
 	return r.Body
 }
 
-// Commands of the lease table, as docs/formats/lease.md draws them.
+// Commands of the lease table, as docs/internals/formats/lease.md draws them.
 
 func acquire(name string, request byte, ttl time.Duration) []byte {
 	cmd := append([]byte{1, 2, 0}, bytes.Repeat([]byte{request}, 16)...)

@@ -29,7 +29,7 @@ type SectionInfo struct {
 	Bytes   int64 // of the table's own data
 }
 
-// docs/formats/snapshot.md draws what follows.
+// docs/internals/formats/snapshot.md draws what follows.
 const (
 	magic       = "TWGDSNAP"
 	snapshotV1  = 1

@@ -13,7 +13,7 @@ import (
 )
 
 // version is the version of the section that Snapshot writes and Restore reads; see
-// docs/formats/lease.md.
+// docs/internals/formats/lease.md.
 const version = 1
 
 // Version returns the version of the section.

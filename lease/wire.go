@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/binenc"
 )
 
-// docs/formats/lease.md describes commands, replies and queries.
+// docs/internals/formats/lease.md describes commands, replies and queries.
 
 // format is the first byte of every command and query.
 const format = 1

@@ -2,7 +2,7 @@
 // classifies its errors. twgd does the rest for all sinks alike: it decodes values, decides when to commit,
 // retries with backoff, replays from the raw store ("raw"), and quarantines rejected records.
 //
-// To receive records in a Go function, use [Func]. docs/guide/writing-connectors.md has an example,
+// To receive records in a Go function, use [Func]. docs/internals/writing-connectors.md has an example,
 // and package sinktest verifies the contracts below.
 //
 // # Life cycle

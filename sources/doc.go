@@ -2,7 +2,7 @@
 //
 // Most sources should not implement [Source] directly. Package driver builds one from a type that lists
 // logs and reads them from a cursor; only Kafka, which has its own offsets and consumer groups, does
-// without it. docs/guide/writing-connectors.md has a complete source, and package sourcetest verifies the
+// without it. docs/internals/writing-connectors.md has a complete source, and package sourcetest verifies the
 // contracts below.
 //
 // # Options

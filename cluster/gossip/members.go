@@ -219,7 +219,7 @@ const (
 
 var errMeta = errors.New("invalid member metadata")
 
-// encode gives the metadata of a member. docs/formats/wire.md draws it. It fails if it is too long
+// encode gives the metadata of a member. docs/internals/formats/wire.md draws it. It fails if it is too long
 // or if the id does not begin with the name.
 func encode(m members.Process) ([]byte, error) {
 	diskID, ok := strings.CutPrefix(m.ID, m.Name+"~")

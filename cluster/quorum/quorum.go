@@ -1,5 +1,5 @@
 // Package quorum runs Raft: one server that holds the replicated tables. It corrects defaults of
-// the library that could lose data or stop the cluster; docs/adr/0014-raft-as-we-use-it.md lists
+// the library that could lose data or stop the cluster; docs/internals/adr/0014-raft-as-we-use-it.md lists
 // them. Package cluster decides which server has a vote, and this package carries the change out.
 package quorum
 
@@ -117,7 +117,7 @@ const (
 	never     = 10 * 365 * 24 * time.Hour
 )
 
-// config is raft's configuration. docs/adr/0014-raft-as-we-use-it.md gives the reasons.
+// config is raft's configuration. docs/internals/adr/0014-raft-as-we-use-it.md gives the reasons.
 func config(id string, log hclog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(id)

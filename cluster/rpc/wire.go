@@ -7,7 +7,7 @@
 //	answer, err := port.Call(ctx, "n2:7481", "checkin", body)
 //	layer := port.Stream()                         // a raft.StreamLayer; its addresses are server ids
 //
-// All certificates and keys come from the cluster's one secret: see [Keys]. docs/formats/wire.md
+// All certificates and keys come from the cluster's one secret: see [Keys]. docs/internals/formats/wire.md
 // describes the protocol.
 //
 // # Errors

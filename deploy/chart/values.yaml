@@ -121,7 +121,7 @@ podSecurityContext: {}
 securityContext: {}
 
 # Runs "twgd restore" in a Job, after most voters have lost their volumes. Needs replicas: 0.
-# See docs/guide/install.md.
+# See docs/start/install.md.
 restore:
   node: ""                      # the pod whose volume the cluster continues on
   from: disk                    # or backup, if that volume is empty
@@ -149,7 +149,7 @@ podMonitor:
   labels: {}
   endpoint: {}                  # with node.http_password or node.http_tls: basicAuth, scheme, tlsConfig
 
-# The alerts of docs/guide/alerts.md, for the Prometheus operator.
+# The alerts of docs/production/alerts.md, for the Prometheus operator.
 prometheusRule:
   enabled: false
   labels: {}

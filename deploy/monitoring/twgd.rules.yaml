@@ -1,4 +1,4 @@
-# Prometheus alerting rules; docs/guide/alerts.md is the runbook. The name of the scrape job must
+# Prometheus alerting rules; docs/production/alerts.md is the runbook. The name of the scrape job must
 # contain twgd. Adjust the durations to the outages that you tolerate.
 groups:
   - name: twgd
@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: twgd on {{ $labels.instance }} is unreachable
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgddown
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgddown
 
       - alert: TwgdStreamStopped
         expr: max without (instance, pod) (twg_stream_state) >= 4
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Stream {{ $labels.stream }} is blocked or stopped
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdstreamstopped
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdstreamstopped
 
       - alert: TwgdSourceAway
         expr: max without (instance, pod) (twg_stream_state) == 3
@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Stream {{ $labels.stream }} cannot read from its source or one of its topics
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceaway
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsourceaway
 
       - alert: TwgdPartitionHeld
         expr: max without (instance, pod) (twg_source_held{partition!=""}) == 1
@@ -33,7 +33,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Partition {{ $labels.topic }}/{{ $labels.partition }} of stream {{ $labels.stream }} is not being read
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdpartitionheld
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdpartitionheld
 
       - alert: TwgdSourceLag
         expr: max without (instance, pod, partition) (twg_source_lag_seconds) > 300
@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Raw is {{ $value | humanizeDuration }} behind topic {{ $labels.topic }} of stream {{ $labels.stream }}
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourcelag
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsourcelag
 
       # A counter with a reason label appears at its first increment, which increase() misses.
       - alert: TwgdRecordsLost
@@ -51,7 +51,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The source deleted records of {{ $labels.topic }}/{{ $labels.partition }} before stream {{ $labels.stream }} read them
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrecordslost
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrecordslost
 
       # Senders retry the other statuses.
       - alert: TwgdRequestsRefused
@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Stream {{ $labels.stream }} is refusing requests with status {{ $labels.status }}
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrequestsrefused
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrequestsrefused
 
       - alert: TwgdRawFails
         expr: sum without (instance, pod) (rate(twg_raw_failures_total[5m])) > 0
@@ -71,7 +71,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Writes to the raw store of stream {{ $labels.stream }} are failing
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrawfails
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrawfails
 
       - alert: TwgdSinkBlocked
         expr: max without (instance, pod) (twg_sink_state) == 3
@@ -79,7 +79,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} is blocked
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsinkblocked
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkblocked
 
       - alert: TwgdSinkAway
         expr: max without (instance, pod) (twg_sink_state) == 2
@@ -87,7 +87,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} is unreachable
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsinkaway
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkaway
 
       - alert: TwgdSinkBehind
         expr: max without (instance, pod) (twg_sink_behind_seconds) > 1800
@@ -95,7 +95,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind raw
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsinkbehind
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkbehind
 
       - alert: TwgdRawHeldBack
         expr: sum without (instance, pod) (twg_raw_held_back_bytes) > 0
@@ -103,7 +103,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The raw store of stream {{ $labels.stream }} keeps {{ $value | humanize1024 }}B past retention for a lagging sink
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrawheldback
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrawheldback
 
       - alert: TwgdSourceRetainsWAL
         expr: max without (instance, pod) (twg_source_retained_bytes) > 5 * 2^30
@@ -111,7 +111,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: PostgreSQL retains {{ $value | humanize1024 }}B of WAL for stream {{ $labels.stream }}
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceretainswal
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsourceretainswal
 
       - alert: TwgdForgetOverdue
         expr: time() - min without (instance, pod) (twg_forget_oldest_request_timestamp_seconds != 0) > 5 * 86400
@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A forget request for stream {{ $labels.stream }} has been open for more than five days
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdforgetoverdue
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdforgetoverdue
 
       - alert: TwgdRejects
         expr: |
@@ -128,7 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} is rejecting records ({{ $labels.reason }})
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrejects
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrejects
 
       # Every node reports the totals of the whole stream.
       - alert: TwgdMisfits
@@ -137,7 +137,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} has {{ $value | printf "%.0f" }} values that did not fit a column
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdmisfits
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdmisfits
 
       - alert: TwgdAuditFailed
         expr: max without (instance, pod) (twg_audit_state) == 2
@@ -145,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The audit of {{ with $labels.sink }}sink {{ . }} of {{ end }}stream {{ $labels.stream }} has failed
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdauditfailed
 
       - alert: TwgdDuplicatesPass
         expr: |
@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Stream {{ $labels.stream }} is skipping deduplication
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdduplicatespass
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdduplicatespass
 
       - alert: TwgdNoQuorum
         expr: max without (instance, pod) (twg_cluster_has_leader) == 0
@@ -162,7 +162,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster has no leader
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdnoquorum
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdnoquorum
 
       - alert: TwgdNoTolerance
         expr: max without (instance, pod) (twg_cluster_failure_tolerance) == 0 and max without (instance, pod) (twg_cluster_voters) > 1
@@ -170,7 +170,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster will lose quorum if one more node fails
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdnotolerance
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdnotolerance
 
       - alert: TwgdAlarm
         expr: twg_cluster_alarms > 0
@@ -178,7 +178,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: twgd on {{ $labels.instance }} reports a cluster alarm
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdalarm
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdalarm
 
       - alert: TwgdBackupFails
         expr: sum without (instance, pod) (increase(twg_backup_failures_total[30m])) > 0
@@ -186,7 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Cluster state backups are failing
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdbackupfails
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdbackupfails
 
       - alert: TwgdConfigDiffers
         expr: max without (instance, pod) (twg_config_different_nodes) > 0
@@ -194,7 +194,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The nodes of the cluster run different streams
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfigdiffers
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdconfigdiffers
 
       - alert: TwgdConfigNotApplied
         expr: max without (instance, pod) (twg_config_unapplied) == 1
@@ -202,4 +202,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node has not applied its configuration files
-          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfignotapplied
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdconfignotapplied

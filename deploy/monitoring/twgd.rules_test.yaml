@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: critical, stream: s, topic: t, partition: "0", reason: retention}
             exp_annotations:
               summary: The source deleted records of t/0 before stream s read them
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrecordslost
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrecordslost
       - {eval_time: 80m, alertname: TwgdRecordsLost, exp_alerts: []}
       - {eval_time: 90m, alertname: TwgdRejects, exp_alerts: []}
       - eval_time: 103m
@@ -24,7 +24,7 @@ tests:
           - exp_labels: {severity: warning, stream: s, sink: db, reason: sink}
             exp_annotations:
               summary: Sink db of stream s is rejecting records (sink)
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrejects
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrejects
 
   - name: One alert for a sink that several nodes write
     interval: 1m
@@ -40,14 +40,14 @@ tests:
           - exp_labels: {severity: critical, stream: s, sink: db}
             exp_annotations:
               summary: Sink db of stream s is blocked
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsinkblocked
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkblocked
       - eval_time: 9m
         alertname: TwgdDown
         exp_alerts:
           - exp_labels: {severity: critical, job: default/twgd, instance: b}
             exp_annotations:
               summary: twgd on b is unreachable
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgddown
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgddown
 
   - name: A single node tolerates no loss, and is no cluster
     interval: 1m
@@ -62,7 +62,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: The cluster will lose quorum if one more node fails
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdnotolerance
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdnotolerance
 
   - name: A request to forget records may take five days
     interval: 5m
@@ -77,7 +77,7 @@ tests:
           - exp_labels: {severity: warning, stream: s}
             exp_annotations:
               summary: A forget request for stream s has been open for more than five days
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdforgetoverdue
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdforgetoverdue
 
   - name: Misfits raise one alert per sink, without field names, until a rebuild
     interval: 1m
@@ -93,7 +93,7 @@ tests:
           - exp_labels: {severity: warning, stream: s, sink: db}
             exp_annotations:
               summary: Sink db of stream s has 2606 values that did not fit a column
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdmisfits
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdmisfits
       - {eval_time: 98m, alertname: TwgdMisfits, exp_alerts: []}
 
   - name: A failed audit raises one alert for all nodes until it passes, and an unverified sink raises none
@@ -111,14 +111,14 @@ tests:
           - exp_labels: {severity: warning, stream: s, sink: db}
             exp_annotations:
               summary: The audit of sink db of stream s has failed
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdauditfailed
       - eval_time: 40m
         alertname: TwgdAuditFailed
         exp_alerts:
           - exp_labels: {severity: warning, stream: s}
             exp_annotations:
               summary: The audit of stream s has failed
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdauditfailed
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdauditfailed
 
   - name: Refusals that senders do not retry, from the first one on each node
     interval: 1m
@@ -134,7 +134,7 @@ tests:
           - exp_labels: {severity: warning, stream: s, status: "415"}
             exp_annotations:
               summary: Stream s is refusing requests with status 415
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdrequestsrefused
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdrequestsrefused
       - {eval_time: 80m, alertname: TwgdRequestsRefused, exp_alerts: []}
       - {eval_time: 102m, alertname: TwgdRequestsRefused, exp_alerts: *refused}
       - {eval_time: 200m, alertname: TwgdRequestsRefused, exp_alerts: []}
@@ -153,7 +153,7 @@ tests:
           - exp_labels: {severity: critical, stream: s}
             exp_annotations:
               summary: PostgreSQL retains 6GiB of WAL for stream s
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdsourceretainswal
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsourceretainswal
 
   - name: Nodes may differ while a change is delivered
     interval: 1m
@@ -168,4 +168,4 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: The nodes of the cluster run different streams
-              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/guide/alerts.md#twgdconfigdiffers
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdconfigdiffers

@@ -50,8 +50,8 @@ func (r *release) report() error {
 on a machine     apt install ./twgd_*_amd64.deb, or dnf install ./twgd-*.x86_64.rpm
 in a container   docker load < twgd_%[1]s_image.tar; docker run twgd:%[1]s version
 in Kubernetes    helm install twgd twgd-%[1]s.tgz -f values.yaml
-on AWS Lambda    docs/guide/lambda.md
-more             docs/guide/install.md
+on AWS Lambda    docs/production/lambda.md
+more             docs/start/install.md
 `, r.version)
 	return nil
 }

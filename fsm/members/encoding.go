@@ -46,7 +46,7 @@ const (
 	maxRemoved = 4096 // the oldest go first
 )
 
-// Encode gives the command as it is proposed. docs/formats/members.md draws it.
+// Encode gives the command as it is proposed. docs/internals/formats/members.md draws it.
 func (c Command) Encode() []byte {
 	b := []byte{version, byte(c.Op)}
 	switch c.Op {

@@ -1,7 +1,7 @@
 // Package change decides what makes the sinks of a stream follow its configuration, and stores what that decision needs.
 //
 // Package pipeline gathers the Facts, Decide turns them into steps without any I/O, and pipeline runs the steps.
-// docs/formats/changes.md describes the stored objects.
+// docs/internals/formats/changes.md describes the stored objects.
 package change
 
 import (

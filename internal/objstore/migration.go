@@ -20,7 +20,7 @@ const (
 // ErrMigration means that a folder is being migrated, or that its content was moved elsewhere.
 var ErrMigration = errors.New("migration")
 
-// Migration is the content of that object; docs/formats/migration.md describes it.
+// Migration is the content of that object; docs/internals/formats/migration.md describes it.
 type Migration struct {
 	Version int      `json:"version"`
 	State   string   `json:"state"`

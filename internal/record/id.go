@@ -10,7 +10,7 @@ import (
 // ID identifies a record in every sink. It is a UUID of version 8 (RFC 9562, section 5.8). The
 // first 48 bits are the record's timestamp, so that ids arrive almost in order and a unique index
 // on them stays cheap. Another 74 bits come from a SHA-256 over the partition, offset, key and
-// value. docs/formats/record-id.md describes the bytes, so that any language can compute them.
+// value. docs/internals/formats/record-id.md describes the bytes, so that any language can compute them.
 type ID [16]byte
 
 // String returns the canonical text form of a UUID.

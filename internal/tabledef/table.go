@@ -2,7 +2,7 @@
 //
 // The source stores a definition before the first record that needs it. A replica reads all records of a table as of
 // the newest one: it ignores those of earlier epochs, and projects the others to the current columns.
-// docs/formats/definitions.md describes the stored objects, and docs/adr/0090 has the reasons.
+// docs/internals/formats/definitions.md describes the stored objects, and docs/internals/adr/0090 has the reasons.
 package tabledef
 
 import (

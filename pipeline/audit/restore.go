@@ -145,7 +145,7 @@ func (j *judge) restores() {
 		}
 	}
 	if j.facts.restored > 0 {
-		j.note("raw went back to an earlier state before %s, and lost the forget requests between its backup and then; repeat those, unless you have. See docs/guide/backup.md",
+		j.note("raw went back to an earlier state before %s, and lost the forget requests between its backup and then; repeat those, unless you have. See docs/production/backup.md",
 			time.UnixMilli(j.facts.restored).UTC().Format(time.RFC3339))
 	}
 }
@@ -155,7 +155,7 @@ func (j *judge) mayBeErased(p record.Partition, from int64) bool {
 	return j.facts.restored > 0 && slices.ContainsFunc(j.facts.Partitions, func(f PartitionFacts) bool { return f.Partition == p && from < f.beforeRestore })
 }
 
-const erasedAfterBackup = "they may have been erased or rejected after the backup from which raw was restored: repeat those forget requests before any row is written again, and then see docs/guide/backup.md"
+const erasedAfterBackup = "they may have been erased or rejected after the backup from which raw was restored: repeat those forget requests before any row is written again, and then see docs/production/backup.md"
 
 // missingRowsAdvice ends a finding about rows that a sink lacks. A restore that has lost no record leaves no trace.
 func (j *judge) missingRowsAdvice(p record.Partition, sink string, s record.Span) string {

@@ -292,7 +292,7 @@ type Verdict struct {
 // subkey derives the key for the content hashes of one stream in one raw store. So streams do not
 // share hashes, nor does a new raw store with an older one, and the cluster's key itself is never
 // used for a hash. The declared fields are part of the key, so that a whole value never matches
-// fields, nor some fields others. See docs/formats/content-hash.md.
+// fields, nor some fields others. See docs/internals/formats/content-hash.md.
 func subkey(key *[32]byte, stream string, raw *[32]byte, paths []string) (sub [32]byte) {
 	h := hmac.New(sha256.New, key[:])
 	h.Write([]byte("twgd content hash v1\x00" + stream))

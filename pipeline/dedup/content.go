@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
-// content returns the bytes to hash for a record, or why there are none. docs/formats/content-hash.md defines them.
+// content returns the bytes to hash for a record, or why there are none. docs/internals/formats/content-hash.md defines them.
 func (w *work) content(topic string, r *record.Record) (bytes []byte, reason string) {
 	switch {
 	case r.Value == nil:

@@ -181,7 +181,7 @@ func TestOptionsThatContradict(t *testing.T) {
 	f(Options{On: OnFields, Fields: []string{"a.b", "a"}}, "already included")
 }
 
-// Test vectors of docs/formats/content-hash.md.
+// Test vectors of docs/internals/formats/content-hash.md.
 func TestVectors(t *testing.T) {
 	f := func(stream, value string, fields []string, want string) {
 		t.Helper()

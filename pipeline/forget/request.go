@@ -20,7 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// Request says which records of a stream are to be removed; see docs/formats/forget.md.
+// Request says which records of a stream are to be removed; see docs/internals/formats/forget.md.
 type Request struct {
 	ID      string     `json:"-"`
 	Version int        `json:"version"`

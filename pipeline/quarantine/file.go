@@ -101,7 +101,7 @@ const codec = "deflate"
 const preview = 64 << 10
 
 // schema of a row: the columns of every table, then the reason. New fields are only added at the
-// end, with a default. See docs/formats/quarantine.md.
+// end, with a default. See docs/internals/formats/quarantine.md.
 const schema = `{"type":"record","name":"Row","namespace":"twgd.quarantine.v1","fields":[` +
 	`{"name":"_twg_record_id","type":{"type":"string","logicalType":"uuid"}},` +
 	`{"name":"__kafka_topic","type":"string"},` +

@@ -18,7 +18,7 @@ import (
 )
 
 // Forwarder sends rejects to a write-only sink, such as a Kafka topic, as records with the reason in
-// their headers; see docs/formats/quarantine.md. It has its own budget and never blocks a lane.
+// their headers; see docs/internals/formats/quarantine.md. It has its own budget and never blocks a lane.
 // The Quarantine that has it as Options.Forward drives it; call Close after Quarantine.Flush.
 // A nil Forwarder does nothing.
 type Forwarder struct {

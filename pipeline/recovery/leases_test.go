@@ -92,7 +92,7 @@ func (c *client) set(f func()) {
 
 var errNoLeader = errors.New("no leader")
 
-// Kinds of commands, and the reply to a renewal, as in docs/formats/lease.md.
+// Kinds of commands, and the reply to a renewal, as in docs/internals/formats/lease.md.
 const (
 	acquire = 2
 	renew   = 3

@@ -33,7 +33,7 @@ type Entry struct {
 	At        time.Time // kept in milliseconds
 }
 
-// schema of a row. docs/formats/trail.md explains each field.
+// schema of a row. docs/internals/formats/trail.md explains each field.
 const schema = `{"type":"record","name":"Entry","namespace":"twgd.trail.v1","fields":[` +
 	`{"name":"cluster","type":"string"},` +
 	`{"name":"topic","type":"string"},` +

@@ -43,7 +43,7 @@ func (x *Index) OfSink(ctx context.Context, sink string) (map[record.Partition]B
 }
 
 // Repairs records which rejected records were written later, by a replay or a rebuild. The log itself
-// only grows. See docs/formats/rebuild.md.
+// only grows. See docs/internals/formats/rebuild.md.
 type Repairs struct {
 	Bucket objstore.Bucket // raw's
 	Stream string

@@ -33,7 +33,7 @@ func columnsIn(bucket objstore.Bucket, stream, folder string) columns {
 	return columns{bucket: bucket, dir: stream + "/_columns/" + topic, proposed: stream + "/_columns_proposed/" + topic, declared: stream + "/_declared/" + topic}
 }
 
-// keptShape is a version of the columns beside raw; docs/formats/columns.md draws it.
+// keptShape is a version of the columns beside raw; docs/internals/formats/columns.md draws it.
 type keptShape struct {
 	Version int         `json:"version"`
 	Shape   int         `json:"shape"`

@@ -19,7 +19,7 @@ type declarations struct {
 	columns  map[string]declaration
 }
 
-// keptDeclarations is their stored form; see docs/formats/columns.md.
+// keptDeclarations is their stored form; see docs/internals/formats/columns.md.
 type keptDeclarations struct {
 	Version  int                       `json:"version"`
 	Sequence int                       `json:"sequence"`

@@ -97,7 +97,7 @@ func TestDeclarationsAreStoredOnceAndAsDocumented(t *testing.T) {
 	if entries, err := b.List(t.Context(), "orders/_declared/", "", 0); len(entries) != 1 {
 		t.Fatalf("got %d objects (%v), want 1", len(entries), err)
 	}
-	if page, err := os.ReadFile("../../docs/formats/columns.md"); !strings.Contains(string(page), "\n"+string(b.Get(firstDeclarations))+"\n") {
+	if page, err := os.ReadFile("../../docs/internals/formats/columns.md"); !strings.Contains(string(page), "\n"+string(b.Get(firstDeclarations))+"\n") {
 		t.Errorf("the page (%v) lacks\n%s", err, b.Get(firstDeclarations))
 	}
 }

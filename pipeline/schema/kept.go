@@ -27,7 +27,7 @@ func NewKept(raw objstore.Bucket, stream, registry string, s Source) Source {
 	return keeping{&Kept{Bucket: raw, Stream: stream, Registry: registry, Source: s}}
 }
 
-// keptSchema is a schema beside raw; docs/formats/schemas.md draws it.
+// keptSchema is a schema beside raw; docs/internals/formats/schemas.md draws it.
 type keptSchema struct {
 	Version    int      `json:"version"`
 	Registry   string   `json:"registry"`

@@ -36,12 +36,12 @@ func TestKept(t *testing.T) {
 		t.Errorf("the registry was asked %d times", s.asked)
 	}
 	const key = "orders/_schemas/main/7.json"
-	page, err := os.ReadFile("../../docs/formats/schemas.md")
+	page, err := os.ReadFile("../../docs/internals/formats/schemas.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if body := string(b.Get(key)); !strings.Contains(string(page), "\n"+body+"\n") {
-		t.Errorf("docs/formats/schemas.md does not have\n%s", body)
+		t.Errorf("docs/internals/formats/schemas.md does not have\n%s", body)
 	}
 	k.Source = away
 	if got, err := k.Schema(t.Context(), Ref{ID: 7}); err != nil || got.Text != s.schemas[Ref{ID: 7}].Text || len(got.References) != 1 {

@@ -99,12 +99,12 @@ func TestBatches(t *testing.T) {
 		t.Errorf("the registry was asked %d times for schemas that are beside raw", s.asked-asked)
 	}
 
-	page, err := os.ReadFile("../../docs/formats/columns.md")
+	page, err := os.ReadFile("../../docs/internals/formats/columns.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if body := string(b.Get("orders/_columns/visits~00000000/00000002.json")); !strings.Contains(string(page), "\n"+body+"\n") {
-		t.Errorf("docs/formats/columns.md does not have\n%s", body)
+		t.Errorf("docs/internals/formats/columns.md does not have\n%s", body)
 	}
 }
 

@@ -4,7 +4,7 @@
 // partition, and is created only if its name is free. Rows therefore arrive exactly once, with any number of
 // writers and even if a response is lost.
 //
-// docs/formats/delta.md describes the tables.
+// docs/internals/formats/delta.md describes the tables.
 package delta
 
 import (

@@ -153,7 +153,7 @@ func (s state) missing() (all, shared []record.Span) {
 	return all, shared
 }
 
-// String returns the state as it is stored; see docs/formats/files.md.
+// String returns the state as it is stored; see docs/internals/formats/files.md.
 func (s state) String() string {
 	b := s.reserved.AppendText(nil)
 	for _, f := range s.open {

@@ -1,5 +1,5 @@
 // Package files is the sink that writes Arrow IPC, Avro or NDJSON files. It names, partitions, rolls, audits and
-// erases them as package parquet does. docs/formats/files-sink.md describes the files.
+// erases them as package parquet does. docs/internals/formats/files-sink.md describes the files.
 package files
 
 import (

@@ -9,7 +9,7 @@
 //
 // With keep: latest (latest.go, deletedkeys.go), a snapshot also hides the rows that its load replaces.
 //
-// docs/formats/iceberg.md describes the tables.
+// docs/internals/formats/iceberg.md describes the tables.
 package iceberg
 
 import (

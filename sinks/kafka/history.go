@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
-// Prefixes of the sink's notes. docs/formats/kafka-coverage.md describes them.
+// Prefixes of the sink's notes. docs/internals/formats/kafka-coverage.md describes them.
 const (
 	periodNote  = "kafka-period-"
 	createdNote = "kafka-created-"

@@ -19,7 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
-// ledger is what a sink has read of the coverage topic. docs/formats/kafka-coverage.md describes the records.
+// ledger is what a sink has read of the coverage topic. docs/internals/formats/kafka-coverage.md describes the records.
 //
 // It reads uncommitted records and applies the transaction markers itself. With read_committed, the open
 // transaction of any other partition or stream would hide all later coverage.

@@ -224,7 +224,7 @@ func encoderOf(t testing.TB, s *Sink, shape *column.Shape, out *lake.Spool) *enc
 	return l.NewEncoder(out).(*encoder)
 }
 
-// The following methods build keys as docs/formats/parquet.md describes them.
+// The following methods build keys as docs/internals/formats/parquet.md describes them.
 
 const dayMillis = 86_400_000
 

@@ -1,7 +1,7 @@
 // Package parquet is the sink that writes Parquet files. One commit stores one contiguous span of
 // one partition: as one file, or with partition_by as one file per day or hour. A file changes only if
 // records are erased or the sink is rebuilt.
-// docs/formats/parquet.md describes the files.
+// docs/internals/formats/parquet.md describes the files.
 package parquet
 
 import (

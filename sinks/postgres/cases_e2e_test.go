@@ -419,9 +419,9 @@ func sqlState(err error) string {
 	return err.Error()
 }
 
-// The SQL in docs/formats/postgres.md finds faults, and only faults.
+// The SQL in docs/internals/formats/postgres.md finds faults, and only faults.
 func TestDocumentedChecks(t *testing.T) {
-	page, err := os.ReadFile("../../docs/formats/postgres.md")
+	page, err := os.ReadFile("../../docs/internals/formats/postgres.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -453,7 +453,7 @@ func block(t *testing.T, page []byte, start string) string {
 	_, after, ok := strings.Cut(string(page), "```sql\n"+start)
 	body, _, closed := strings.Cut(after, "```")
 	if !ok || !closed {
-		t.Fatalf("docs/formats/postgres.md has no block that begins with %q", start)
+		t.Fatalf("docs/internals/formats/postgres.md has no block that begins with %q", start)
 	}
 	return start + body
 }

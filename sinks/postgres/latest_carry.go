@@ -18,7 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
 
-// docs/formats/postgres.md describes carriedTable.
+// docs/internals/formats/postgres.md describes carriedTable.
 const carriedColumns = "table_name text NOT NULL, key_hash uuid NOT NULL, id bigint GENERATED ALWAYS AS IDENTITY, " +
 	"kind text NOT NULL, version bytea NOT NULL, name text, value text, new_key_hash uuid, PRIMARY KEY (table_name, key_hash, id)"
 

@@ -10,7 +10,7 @@
 // With keep: latest (latest_*.go), rows are merged by key instead. A table name with {topic}
 // (topics*.go) gives each topic a Sink of its own.
 //
-// docs/formats/postgres.md describes both tables and how to check one against the other.
+// docs/internals/formats/postgres.md describes both tables and how to check one against the other.
 package postgres
 
 import (

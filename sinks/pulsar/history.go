@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/forward"
 )
 
-// The sink's notes beside raw. docs/formats/pulsar-notes.md describes them.
+// The sink's notes beside raw. docs/internals/formats/pulsar-notes.md describes them.
 const (
 	topicNote      = "pulsar-topic-"
 	resumedNote    = "pulsar-resumed-"

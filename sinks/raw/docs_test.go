@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestTheDocumentedFoundingsAreValid reads the examples of docs/formats/raw.md.
+// TestTheDocumentedFoundingsAreValid reads the examples of docs/internals/formats/raw.md.
 func TestTheDocumentedFoundingsAreValid(t *testing.T) {
-	page, err := os.ReadFile("../../docs/formats/raw.md")
+	page, err := os.ReadFile("../../docs/internals/formats/raw.md")
 	if err != nil {
 		t.Fatal(err)
 	}

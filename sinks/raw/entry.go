@@ -20,7 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// schema is the Avro schema of an entry; docs/formats/raw.md explains each field. New fields go to
+// schema is the Avro schema of an entry; docs/internals/formats/raw.md explains each field. New fields go to
 // the end, with a default.
 const schema = `{"type":"record","name":"Entry","namespace":"twgd.raw.v1","fields":[` +
 	`{"name":"kind","type":{"type":"enum","name":"Kind","symbols":["record","gap","cursor","duplicate"]}},` +

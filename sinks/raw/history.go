@@ -15,7 +15,7 @@ import (
 )
 
 // history has the segments of one partition. Each holds whole commits in a row, and begins where
-// the one before it ends. docs/formats/raw.md describes them.
+// the one before it ends. docs/internals/formats/raw.md describes them.
 type history struct {
 	series objstore.Series
 	stream string

@@ -20,7 +20,7 @@ const (
 	queryVersions  = 100 // in one request
 )
 
-// position is the last version whose files have been listed. docs/formats/table-plan.md describes
+// position is the last version whose files have been listed. docs/internals/formats/table-plan.md describes
 // it and origin.
 type position struct {
 	Format  int    `json:"delta_sharing"`

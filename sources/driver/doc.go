@@ -6,7 +6,7 @@
 //
 // Define an options struct that embeds [Defaults], and give it three methods: Describe states the
 // guarantees (see sources.Described), Probe tests the connection, and New calls [New] with the Origin. The
-// options struct can be the Origin itself. docs/guide/writing-connectors.md has a complete source, and
+// options struct can be the Origin itself. docs/internals/writing-connectors.md has a complete source, and
 // package sources lists the struct tags and the optional interfaces.
 //
 // # Delivery

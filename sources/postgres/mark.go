@@ -18,7 +18,7 @@ import (
 const markFolder = "mark/"
 
 // mark states that raw has every commit before LSN, of each table whose cursor continues the copy that the
-// mark names. docs/formats/postgres-source.md describes it.
+// mark names. docs/internals/formats/postgres-source.md describes it.
 type mark struct {
 	Version int `json:"v"`
 	// Reader is drawn at the first start, and identifies the stream's connections on the server.

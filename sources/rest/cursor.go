@@ -17,7 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/driver"
 )
 
-// The format is described in docs/formats/web-cursors.md.
+// The format is described in docs/internals/formats/web-cursors.md.
 const (
 	cursorVersion = 2
 	spillFolder   = "rest/"

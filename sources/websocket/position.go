@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/internal/jsonpath"
 )
 
-// The format is described in docs/formats/web-cursors.md. The limits keep it within driver.MaxCursor.
+// The format is described in docs/internals/formats/web-cursors.md. The limits keep it within driver.MaxCursor.
 const (
 	cursorVersion = 1
 	maxToken      = 400 // bytes of JSON

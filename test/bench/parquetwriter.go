@@ -182,7 +182,7 @@ func (c *columnWriter) levels(i int) []int16 {
 	return nil
 }
 
-// benchSchema has the columns that docs/formats/parquet.md draws, in that order.
+// benchSchema has the columns that docs/internals/formats/parquet.md draws, in that order.
 func benchSchema() (*schema.Schema, error) {
 	req, opt := parquet.Repetitions.Required, parquet.Repetitions.Optional
 	var first error
@@ -226,7 +226,7 @@ func benchSchema() (*schema.Schema, error) {
 	return schema.NewSchema(root), nil
 }
 
-// benchProperties are the encodings that docs/formats/parquet.md names.
+// benchProperties are the encodings that docs/internals/formats/parquet.md names.
 func benchProperties() *parquet.WriterProperties {
 	options := []parquet.WriterProperty{parquet.WithDataPageVersion(parquet.DataPageV1), parquet.WithDataPageSize(1 << 20),
 		parquet.WithCompression(compress.Codecs.Zstd), parquet.WithCompressionLevel(1), parquet.WithCompressionFor("_twg_record_id", compress.Codecs.Uncompressed)}

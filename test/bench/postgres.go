@@ -145,7 +145,7 @@ func encodeRows(w workload) (messages [][]byte) {
 	return messages
 }
 
-// appendRow writes the columns that docs/formats/postgres.md draws, in that order.
+// appendRow writes the columns that docs/internals/formats/postgres.md draws, in that order.
 func appendRow(b []byte, p int, id record.ID, r *record.Record) []byte {
 	sized := func(b, v []byte) []byte { return append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...) }
 	long := func(b []byte, v int64) []byte {

@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package compat checks the promise of docs/compatibility.md against each release in
+// Package compat checks the promise of docs/reference/compatibility.md against each release in
 // testdata/releases. A release's folder has these files, all written by -record:
 //
 //	state.zip       everything that the release stored while it ran testdata/twgd.yaml

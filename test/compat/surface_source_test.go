@@ -52,7 +52,7 @@ func (s surface) addSource(t *testing.T) {
 		}
 	}
 	// A test in cmd/twgd/internal/cli keeps this page equal to the metrics that a node registers.
-	for _, m := range metricRow.FindAllStringSubmatch(readFile(t, *source, "docs/metrics.md"), -1) {
+	for _, m := range metricRow.FindAllStringSubmatch(readFile(t, *source, "docs/reference/metrics.md"), -1) {
 		s.add("metric %s %s", m[1], m[2])
 		for _, label := range strings.Fields(strings.ReplaceAll(m[3], ",", "")) {
 			s.add("metric %s{%s}", m[1], label)

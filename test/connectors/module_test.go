@@ -1,4 +1,4 @@
-// Package connectors builds the code of docs/guide/writing-connectors.md in a module of its own, and runs it.
+// Package connectors builds the code of docs/internals/writing-connectors.md in a module of its own, and runs it.
 package connectors
 
 import (
@@ -44,7 +44,7 @@ type module struct {
 func newModule(t *testing.T) *module {
 	tree, err := filepath.Abs("../..")
 	must(t, err)
-	m := &module{dir: t.TempDir(), tree: tree, guide: read(t, "../../docs/guide/writing-connectors.md"), files: map[string]string{}}
+	m := &module{dir: t.TempDir(), tree: tree, guide: read(t, "../../docs/internals/writing-connectors.md"), files: map[string]string{}}
 	blocks := regexp.MustCompile("(?s)```go\n(// (\\S+\\.go)\n.*?)```").FindAllStringSubmatch(m.guide, -1)
 	if len(blocks) != strings.Count(m.guide, "```go") {
 		t.Fatal("a Go block of the guide does not start with its file name")

@@ -156,7 +156,7 @@ func TestQuarantineIsReadByOthers(t *testing.T) {
 	equal(t, headers[2].(map[string]any)["key_bytes"].(map[string]any), map[string]any{"bytes": "ff"})
 }
 
-// readDuplicates runs the query of docs/formats/duplicates.md.
+// readDuplicates runs the query of docs/internals/formats/duplicates.md.
 const readDuplicates = `
 import json, sys, duckdb
 db = duckdb.connect()
@@ -165,7 +165,7 @@ print(json.dumps([str(row) for row in db.execute(sys.argv[1]).fetchall()]))`
 
 func TestTheDuplicateLogIsReadByOthers(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/formats/duplicates.md")
+	page, err := os.ReadFile("../../docs/internals/formats/duplicates.md")
 	harness.Must(t, err)
 	_, query, _ := strings.Cut(string(page), "```sql")
 	query, _, _ = strings.Cut(query, "```")

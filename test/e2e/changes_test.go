@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-// TestChangesOfAStream does what docs/guide/operations.md says, while a node runs: a second
+// TestChangesOfAStream does what docs/production/operations.md says, while a node runs: a second
 // topic, another limit, another place.
 func TestChangesOfAStream(t *testing.T) {
 	t.Parallel()

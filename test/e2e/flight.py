@@ -69,7 +69,7 @@ def typed():
         "nanos": (pa.timestamp("ns"), 1_700_000_000_123_456_789), "took": (pa.duration("ms"), 1500),
     }
     columns = {name: pa.array([value.bytes if t == pa.uuid() else value, None], t) for name, (t, value) in same.items()}
-    portable = {"clock": 86_399_999_999, "uid": "80000000-0000-0000-0000-000000000001"}  # see docs/formats/parquet.md
+    portable = {"clock": 86_399_999_999, "uid": "80000000-0000-0000-0000-000000000001"}  # see docs/internals/formats/parquet.md
     return pa.table(columns), [{name: value for name, (_, value) in same.items()} | portable, dict.fromkeys(same)]
 
 

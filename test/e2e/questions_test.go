@@ -20,10 +20,10 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// blocks returns the blocks of a language in docs/guide/questions.md.
+// blocks returns the blocks of a language in docs/reference/questions.md.
 func blocks(t *testing.T, language string) (out []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/guide/questions.md")
+	page, err := os.ReadFile("../../docs/reference/questions.md")
 	harness.Must(t, err)
 	for i, part := range strings.Split(string(page), "```") {
 		if text, ok := strings.CutPrefix(part, language+"\n"); ok && i%2 == 1 {

@@ -25,7 +25,7 @@ import (
 )
 
 // readRaw reads segments with fastavro and, where DuckDB knows the codec, with DuckDB, and computes
-// the checksums of the header and of each block as docs/formats/raw.md says.
+// the checksums of the header and of each block as docs/internals/formats/raw.md says.
 const readRaw = `
 import json, sys, duckdb, fastavro
 def plain(v):
@@ -310,11 +310,11 @@ func download(t *testing.T, b objstore.Bucket, dir string) (paths []string) {
 	return paths
 }
 
-// TestRecipesOfTheGuide runs the queries of docs/guide/reading-raw.md over raw of both layouts. In one
+// TestRecipesOfTheGuide runs the queries of docs/reference/reading-raw.md over raw of both layouts. In one
 // of them half of the records lie in segments and in the log.
 func TestRecipesOfTheGuide(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/guide/reading-raw.md")
+	page, err := os.ReadFile("../../docs/reference/reading-raw.md")
 	if err != nil {
 		t.Fatal(err)
 	}

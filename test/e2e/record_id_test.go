@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// recordIDs computes ids as docs/formats/record-id.md says, with nothing but Python's own library.
+// recordIDs computes ids as docs/internals/formats/record-id.md says, with nothing but Python's own library.
 const recordIDs = `
 import hashlib, json, struct, sys, uuid
 def sized(b): return struct.pack(">I", len(b)) + b

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/avro/ocf"
 )
 
-// owners is the newest entry of <stream>/owners, as docs/formats/raw.md describes it.
+// owners is the newest entry of <stream>/owners, as docs/internals/formats/raw.md describes it.
 type owners struct {
 	Partitions []struct {
 		Topic      string `json:"topic"`

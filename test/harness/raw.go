@@ -41,7 +41,7 @@ type Stamp struct {
 	Transactional bool
 }
 
-// entry is an entry of a segment, as docs/formats/raw.md describes it.
+// entry is an entry of a segment, as docs/internals/formats/raw.md describes it.
 type entry struct {
 	Kind          string   `avro:"kind"`
 	Topic         string   `avro:"__kafka_topic"`

@@ -12,7 +12,7 @@ import (
 )
 
 // releaseList is the page whose table maps releases to commits.
-const releaseList = "docs/compatibility.md"
+const releaseList = "docs/reference/compatibility.md"
 
 // Release returns the path of a released twgd, such as 0.2.0. On first use it is built from the git
 // history of the checkout that contains the working directory.

@@ -10,17 +10,17 @@ import (
 )
 
 func TestArchitectureNamesWhatExists(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/ARCHITECTURE.md")
+	doc, err := os.ReadFile("../../docs/internals/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	places := regexp.MustCompile("`([\\w/.]+)`").FindAllStringSubmatch(string(doc), -1)
 	if len(places) == 0 {
-		t.Fatal("docs/ARCHITECTURE.md names no place")
+		t.Fatal("docs/internals/architecture.md names no place")
 	}
 	for _, m := range places {
 		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil {
-			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[1])
+			t.Errorf("docs/internals/architecture.md names %s, which does not exist", m[1])
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestInvariantsNameTestsThatExist(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/INVARIANTS.md")
+	doc, err := os.ReadFile("../../docs/internals/invariants.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,13 +20,13 @@ func TestInvariantsNameTestsThatExist(t *testing.T) {
 	exists, numbers := map[string]bool{}, map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^\| (\d+) \|`).FindAllStringSubmatch(string(doc), -1) {
 		if numbers[m[1]] {
-			t.Errorf("docs/INVARIANTS.md has number %s twice", m[1])
+			t.Errorf("docs/internals/invariants.md has number %s twice", m[1])
 		}
 		numbers[m[1]] = true
 	}
 	for _, m := range regexp.MustCompile("`([a-z0-9_/]+\\.go)`").FindAllStringSubmatch(string(doc), -1) {
 		if _, err := os.Stat("../../" + m[1]); err != nil {
-			t.Errorf("docs/INVARIANTS.md: %v", err)
+			t.Errorf("docs/internals/invariants.md: %v", err)
 		}
 	}
 	for line := range strings.Lines(string(out)) {
@@ -34,11 +34,11 @@ func TestInvariantsNameTestsThatExist(t *testing.T) {
 	}
 	named := regexp.MustCompile("`(Test[A-Za-z0-9_]+)`").FindAllStringSubmatch(string(doc), -1)
 	if len(named) == 0 {
-		t.Fatal("docs/INVARIANTS.md names no test")
+		t.Fatal("docs/internals/invariants.md names no test")
 	}
 	for _, m := range named {
 		if !exists[m[1]] {
-			t.Errorf("docs/INVARIANTS.md names %s, which does not exist", m[1])
+			t.Errorf("docs/internals/invariants.md names %s, which does not exist", m[1])
 		}
 	}
 }

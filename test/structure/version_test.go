@@ -47,10 +47,10 @@ func TestVersionAgreesWithChangelogAndChart(t *testing.T) {
 
 // The first heading is exempt, because a release cannot contain its own commit.
 func TestEveryEarlierReleaseIsRecorded(t *testing.T) {
-	listed := captures(t, "docs/compatibility.md", `\| (\S+) \| [0-9a-f]{7,40} \|`)
+	listed := captures(t, "docs/reference/compatibility.md", `\| (\S+) \| [0-9a-f]{7,40} \|`)
 	for _, release := range captures(t, "CHANGELOG.md", `## (.+)`)[1:] {
 		if _, err := os.Stat("../compat/testdata/releases/" + release); err != nil || !slices.Contains(listed, release) {
-			t.Errorf("release %s is not recorded; see docs/compatibility.md", release)
+			t.Errorf("release %s is not recorded; see docs/reference/compatibility.md", release)
 		}
 	}
 }

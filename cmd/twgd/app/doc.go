@@ -33,5 +33,5 @@
 //
 // # Compatibility
 //
-// This package is covered by the compatibility promise in docs/compatibility.md. The text of errors is not.
+// This package is covered by the compatibility promise in docs/reference/compatibility.md. The text of errors is not.
 package app

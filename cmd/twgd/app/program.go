@@ -104,7 +104,7 @@ func checkOptions(k config.Kind) (err error) {
 
 // Main runs the twgd command that the process's arguments name, and exits with its exit code. It takes over the
 // process: it handles SIGINT, SIGTERM and SIGHUP, and a node sets the Go memory limit. As the runtime of an
-// AWS Lambda function, it serves invocations instead; see docs/guide/lambda.md.
+// AWS Lambda function, it serves invocations instead; see docs/production/lambda.md.
 func (p *Program) Main() {
 	if p.err != nil {
 		fmt.Fprintln(os.Stderr, "twgd:", p.err)

@@ -1,5 +1,5 @@
 // Package dedupspans stores which offsets deduplication has checked, and which it has passed
-// unchecked. docs/formats/dedup-spans.md describes the objects.
+// unchecked. docs/internals/formats/dedup-spans.md describes the objects.
 package dedupspans
 
 import (

@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/tabledef"
 )
 
-// State describes the table of one topic in one sink. docs/formats/definitions.md has its JSON.
+// State describes the table of one topic in one sink. docs/internals/formats/definitions.md has its JSON.
 type State struct {
 	Version  int `json:"v"`
 	Revision int `json:"revision"` // that its rows have

@@ -2,7 +2,7 @@
 //
 // Each node stores its own counts beside raw, and a stream's total is the sum of all stored objects. A
 // rebuild never edits a node's object: it stores the difference between the old total and its recount.
-// See docs/formats/rebuild.md.
+// See docs/internals/formats/rebuild.md.
 package misfits
 
 import (

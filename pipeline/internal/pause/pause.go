@@ -1,7 +1,7 @@
 // Package pause stores the markers of paused sinks, and applies them to the lanes.
 //
 // A sink is paused while a marker exists beside raw, which every node can read without a quorum.
-// docs/formats/paused.md describes it.
+// docs/internals/formats/paused.md describes it.
 package pause
 
 import (

@@ -1,5 +1,5 @@
 // Package proof stores what outlasts an audit: the offsets that it has compared, and the row counts of offsets that
-// raw has deleted. See docs/formats/verified.md.
+// raw has deleted. See docs/internals/formats/verified.md.
 package proof
 
 import (

@@ -22,7 +22,7 @@ var Everything = record.Span{To: math.MaxInt64}
 
 const progressVersion = 1
 
-// progress is the stored state of an unfinished rebuild. See docs/formats/rebuild.md.
+// progress is the stored state of an unfinished rebuild. See docs/internals/formats/rebuild.md.
 type progress struct {
 	Version int                      `json:"version"`
 	Wanted  map[string][]record.Span `json:"wanted"` // by partition path

@@ -1,5 +1,5 @@
 // Package replicakey compares the key of a sink with keep: latest with the catalog of a source that has tables.
-// docs/adr/0077-replica-keys.md has the reasons for its rules.
+// docs/internals/adr/0077-replica-keys.md has the reasons for its rules.
 package replicakey
 
 import (

@@ -280,7 +280,7 @@ func (s *settlement) lose(ctx context.Context, offsets record.SpanSet) error {
 func (s *settlement) report(lost record.Span) {
 	s.opt.Gap(s.p, lost)
 	if s.opt.Source.Traits.Replayable {
-		s.opt.Log.Warn("the lost records were not recognized in the source; if it still has them, sinks get them again, which can double rows or set a replica's rows back. See docs/guide/backup.md",
+		s.opt.Log.Warn("the lost records were not recognized in the source; if it still has them, sinks get them again, which can double rows or set a replica's rows back. See docs/production/backup.md",
 			"partition", s.p.String(), "from", lost.From, "to", lost.To)
 	}
 }

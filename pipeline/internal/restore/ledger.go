@@ -15,7 +15,7 @@ const stateName = "raw.restore"
 
 const ledgerVersion = 1
 
-// Ledger is what raw knows about the restores of one partition. docs/formats/restore.md describes it.
+// Ledger is what raw knows about the restores of one partition. docs/internals/formats/restore.md describes it.
 type Ledger struct {
 	Version int `json:"version"`
 	// Noticed is when a sink was last found ahead of raw, in Unix milliseconds, and End is how far any has been.

@@ -1,4 +1,4 @@
-// Package sinknotes implements sinks.Notes with empty objects beside raw. docs/formats/arrow.md describes them.
+// Package sinknotes implements sinks.Notes with empty objects beside raw. docs/internals/formats/arrow.md describes them.
 package sinknotes
 
 import (

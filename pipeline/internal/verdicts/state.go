@@ -1,7 +1,7 @@
 // Package verdicts schedules the background audit of a stream, and stores its results beside raw.
 //
 // Every node runs a Worker for each stream. The one that gets the lease audits, and the others read its verdicts.
-// docs/formats/verdicts.md describes the stored objects.
+// docs/internals/formats/verdicts.md describes the stored objects.
 package verdicts
 
 import (

@@ -1,6 +1,6 @@
 // Package arrowput is the common part of the sinks that upload Arrow record batches with Flight's
 // DoPut. It encodes rows, splits them into messages, and gives a receipt once a Protocol has had every
-// message acknowledged. docs/formats/arrow.md describes the rows.
+// message acknowledged. docs/internals/formats/arrow.md describes the rows.
 package arrowput
 
 import (

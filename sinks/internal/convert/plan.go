@@ -1,7 +1,7 @@
 // Package convert gives decoded rows the types of an existing table's columns. It does no I/O.
 //
 // A value is converted only if it stays the same. Any other is a misfit: its column is null, or has the parts
-// that fit, and the whole value is in the column _extra. docs/adr/0056-iceberg-converts-in-the-sink.md has the reasons.
+// that fit, and the whole value is in the column _extra. docs/internals/adr/0056-iceberg-converts-in-the-sink.md has the reasons.
 package convert
 
 import (

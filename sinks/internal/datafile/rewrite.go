@@ -18,7 +18,7 @@ import (
 // Drop is the route of a row that is written nowhere.
 const Drop = -1
 
-// The columns of a table with one row per key. docs/formats/iceberg.md describes them.
+// The columns of a table with one row per key. docs/internals/formats/iceberg.md describes them.
 const (
 	KeyHash   = "_twg_key_hash"
 	Version   = "_twg_version"

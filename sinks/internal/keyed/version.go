@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// Version orders the records of one key. docs/formats/postgres.md describes its bytes.
+// Version orders the records of one key. docs/internals/formats/postgres.md describes its bytes.
 type Version [40]byte
 
 // The parts of a version begin at these bytes.

@@ -1,7 +1,7 @@
 // Package lake is the common part of the sinks that write files. One commit stores one contiguous span of
 // one partition: as one file, or with partition_by as one file per day or hour. A file changes only if
 // records are erased or the sink is rebuilt. A Format encodes and reads the files.
-// docs/formats/parquet.md describes their names.
+// docs/internals/formats/parquet.md describes their names.
 package lake
 
 import (

@@ -1,5 +1,5 @@
 // Package metacol decides which metadata columns typed rows have, and where. It does no I/O.
-// docs/adr/0051-configuration-versions.md explains the rules.
+// docs/internals/adr/0051-configuration-versions.md explains the rules.
 package metacol
 
 import (

@@ -88,7 +88,7 @@ func (o Options) base() (*Layout, error) {
 }
 
 // NewLayout returns the layout of files whose values are decoded into a shape, or are bytes if shape
-// is nil. docs/formats/parquet.md lists the columns.
+// is nil. docs/internals/formats/parquet.md lists the columns.
 func NewLayout(shape *column.Shape, o Options) (*Layout, error) {
 	l, err := o.base()
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package rowfile encodes and reads Arrow IPC, Avro and NDJSON files for package lake. Unlike Parquet files they
-// have no footer of twgd's and are always read from the start. docs/formats/files-sink.md describes them.
+// have no footer of twgd's and are always read from the start. docs/internals/formats/files-sink.md describes them.
 package rowfile
 
 import (

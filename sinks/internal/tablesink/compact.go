@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// docs/adr/0093-compaction-by-read-cost.md explains the policy.
+// docs/internals/adr/0093-compaction-by-read-cost.md explains the policy.
 const (
 	fileCost      = 128 << 10 // bytes that a reader scans in the time that it takes to open a file
 	SmallFile     = 16 << 20  // larger files are left alone

@@ -8,7 +8,7 @@
 // The second table also has notes on records without a row, whose values a commit reads from raw if a later record
 // leaves them unchanged.
 //
-// docs/adr/0066-upserts-by-position.md and 0074 have the reasons, and docs/formats/iceberg.md the columns.
+// docs/internals/adr/0066-upserts-by-position.md and 0074 have the reasons, and docs/internals/formats/iceberg.md the columns.
 package upsert
 
 import (

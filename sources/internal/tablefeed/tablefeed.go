@@ -1,6 +1,6 @@
 // Package tablefeed is a source for tables that grow by immutable files. It polls a [Table] for changes,
 // stores their file lists beside raw, and reads the files in shards. A file's number in its shard never
-// changes, so a cursor can name it. docs/formats/table-plan.md describes the stored objects.
+// changes, so a cursor can name it. docs/internals/formats/table-plan.md describes the stored objects.
 package tablefeed
 
 import (

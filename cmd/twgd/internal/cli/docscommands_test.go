@@ -41,7 +41,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		fmt.Fprintf(&page, "\n## %s\n", cmd.Name())
 		describeCommand(&page, cmd)
 	}
-	current(t, "../../../../docs/guide/commands.md", []byte(page.String()))
+	current(t, "../../../../docs/reference/commands.md", []byte(page.String()))
 }
 
 // flagUsage matches a line of help: the flag, its argument and its description.

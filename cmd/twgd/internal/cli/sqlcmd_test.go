@@ -64,7 +64,7 @@ func TestSQL(t *testing.T) {
 
 	const query = "select id, upper(country) as country, total from orders where id > 1"
 	out := l.wants(exit.Done, nil, "sql", "-c", file, "--last", "4", "--expect", "positive=total > 0", query)
-	if guide := manualPages(t)["../../../../docs/guide/sql-command.md"]; !strings.Contains(guide, `"`+query+"\"\n"+out+"```") {
+	if guide := manualPages(t)["../../../../docs/reference/sql-command.md"]; !strings.Contains(guide, `"`+query+"\"\n"+out+"```") {
 		t.Errorf("the guide does not have\n%s", out)
 	}
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/expect"
 )
 
-const testingGuide = "../../../../docs/guide/testing.md"
+const testingGuide = "../../../../docs/reference/testing.md"
 
 // TestGuideToTests runs the files that the guide shows, and compares the output and the table of keys.
 func TestGuideToTests(t *testing.T) {

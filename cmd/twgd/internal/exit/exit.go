@@ -1,7 +1,7 @@
 // Package exit defines the exit codes of twgd, and the error that carries one.
 package exit
 
-// Exit codes, as docs/guide/commands.md lists them.
+// Exit codes, as docs/reference/commands.md lists them.
 const (
 	Done       = 0
 	Failed     = 1 // failed while working

@@ -22,7 +22,7 @@ import (
 // Config is a whole configuration file, checked and with every default filled in. It does not
 // change after loading.
 type Config struct {
-	Version    int                     `yaml:"version" default:"1" min:"1" max:"2" example:"#2" doc:"Selects the defaults of options that the file does not set. New files should use 2; see docs/guide/version-2.md."`
+	Version    int                     `yaml:"version" default:"1" min:"1" max:"2" example:"#2" doc:"Selects the defaults of options that the file does not set. New files should use 2; see docs/reference/version-2.md."`
 	Node       Node                    `yaml:"node" doc:"Settings of this process."`
 	Cluster    cluster.Config          `yaml:"cluster" doc:"Cluster membership."`
 	Registries []schema.RegistryConfig `yaml:"registries" doc:"Schema registries for streams[].decode. Schemas in use are copied to raw."`

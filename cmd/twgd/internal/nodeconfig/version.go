@@ -16,7 +16,7 @@ type streamDefault struct {
 	applies func(*pipeline.Config) bool
 }
 
-// version2 holds every difference between versions 1 and 2. Each has a row in docs/guide/version-2.md.
+// version2 holds every difference between versions 1 and 2. Each has a row in docs/reference/version-2.md.
 var version2 = []streamDefault{
 	{option: "table_misfits", value: "reject", applies: hasTables},
 	{option: "sinks[].parquet.metadata", value: "source"},
@@ -74,5 +74,5 @@ func (c *Config) VersionNotes() []string {
 	if c.Version >= 2 || len(c.Streams) == 0 {
 		return nil
 	}
-	return []string{"this configuration uses the defaults of version 1; for better column types and fewer metadata columns, set version: 2 (see docs/guide/version-2.md)"}
+	return []string{"this configuration uses the defaults of version 1; for better column types and fewer metadata columns, set version: 2 (see docs/reference/version-2.md)"}
 }

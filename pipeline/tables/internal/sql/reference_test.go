@@ -11,7 +11,7 @@ import (
 
 func TestReferenceListsEveryFunction(t *testing.T) {
 	page, section := "", ""
-	for _, name := range must(filepath.Glob("../../../../docs/guide/sql*.md")) {
+	for _, name := range must(filepath.Glob("../../../../docs/reference/sql*.md")) {
 		text := string(must(os.ReadFile(name)))
 		page += text
 		_, text, _ = strings.Cut(text, "\n## Functions\n")

@@ -1,5 +1,5 @@
 // Package coverage encodes the offsets that a sink has committed to an Iceberg table.
-// docs/formats/iceberg.md describes the format.
+// docs/internals/formats/iceberg.md describes the format.
 package coverage
 
 import (

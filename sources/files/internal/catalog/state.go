@@ -1,5 +1,5 @@
 // Package catalog stores which files were discovered, and numbers their parts. A part's number
-// never changes, so a cursor can name it. docs/formats/discovery.md describes the objects.
+// never changes, so a cursor can name it. docs/internals/formats/discovery.md describes the objects.
 package catalog
 
 import (

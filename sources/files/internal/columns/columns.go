@@ -1,5 +1,5 @@
 // Package columns stores the column types that samples of a source's files have decided, so that all
-// nodes and all later runs use the same. docs/formats/discovery.md describes the objects.
+// nodes and all later runs use the same. docs/internals/formats/discovery.md describes the objects.
 package columns
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
 
-// Shape is a table as of its last inspection. docs/formats/postgres-source.md describes its JSON.
+// Shape is a table as of its last inspection. docs/internals/formats/postgres-source.md describes its JSON.
 type Shape struct {
 	Columns []Column `json:"columns,omitempty"`
 	// Width is the highest column number, including those of dropped columns.

@@ -26,7 +26,7 @@ func (s *stream) check(ctx context.Context, p *migrate.Progress) (err error) {
 		return err
 	}
 	if err := s.readAll(ctx, p); errors.Is(err, avrofile.ErrDamaged) {
-		return fmt.Errorf("%w; see \"Corrupt data\" in docs/guide/upgrading.md", err)
+		return fmt.Errorf("%w; see \"Corrupt data\" in docs/production/upgrading.md", err)
 	} else if err != nil || s.local {
 		return err
 	}

@@ -45,7 +45,7 @@ func (c cut) missing(written record.SpanSet) []record.Span {
 	return files.Spans()
 }
 
-// fileState builds the state of a file sink, as docs/formats/files.md describes it, from its cuts.
+// fileState builds the state of a file sink, as docs/internals/formats/files.md describes it, from its cuts.
 type fileState struct {
 	reserved record.Span
 	written  record.SpanSet

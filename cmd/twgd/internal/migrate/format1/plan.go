@@ -1,5 +1,5 @@
 // Package format1 converts data from storage format 1, which commit 4dd2360 wrote, to format 2.
-// docs/formats/versions.md lists the differences.
+// docs/internals/formats/versions.md lists the differences.
 //
 // It has its own readers for the old data, writes with the current writers, and verifies with the current
 // readers. A marker in raw keeps nodes out from the first change until the originals are removed. Each

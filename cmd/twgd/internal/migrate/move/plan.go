@@ -2,7 +2,7 @@
 // locations of a new configuration.
 //
 // One marker in the new raw store covers the whole move and keeps nodes out, and each old location gets a
-// marker that stays; see docs/formats/migration.md. Everything is copied, then everything is verified,
+// marker that stays; see docs/internals/formats/migration.md. Everything is copied, then everything is verified,
 // and only then is anything removed.
 package move
 

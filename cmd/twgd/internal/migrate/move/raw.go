@@ -28,7 +28,7 @@ const (
 // segment's worth of the spool directory.
 const parallelChains = 4
 
-// The objects that hold the chains of records and duplicates, see docs/formats/raw.md. _runs names owner entries
+// The objects that hold the chains of records and duplicates, see docs/internals/formats/raw.md. _runs names owner entries
 // by number, so a copy of it would have the entries of the new store deleted.
 var (
 	fileLayout = regexp.MustCompile(`^(_duplicates/)?[^_/][^/]*~[0-9a-f]{8}/[0-9.]+/(_genesis|_state|[0-9]{20}\.avro)$`)
