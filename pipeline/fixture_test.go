@@ -156,7 +156,10 @@ func (r *trail) at() []int64 {
 
 func (h *fixture) begin(opt pipeline.IntakeOptions) {
 	h.Helper()
-	opt.Stream, opt.Source, opt.Raw = "s", h.src, h.raw
+	opt.Stream, opt.Source = "s", h.src
+	if opt.Raw == nil {
+		opt.Raw = h.raw
+	}
 	if opt.Budget == 0 {
 		opt.Budget = 1 << 20
 	}

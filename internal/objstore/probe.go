@@ -106,7 +106,7 @@ func (p *prober) store(ctx context.Context, inParts creator) error {
 // createInParts uses the code that uploads large objects. A part may be small if it is the last one.
 func (u *s3Uploads) createInParts(ctx context.Context, key string, body []byte) error {
 	ctx, o := withOutcome(ctx)
-	return settled("create", key, o, u.putParts(ctx, o, key, newByteSource(body), partSize, createOnly))
+	return settled("create", key, o, u.putParts(ctx, key, newByteSource(body), createOnly))
 }
 
 type creator func(ctx context.Context, key string, body []byte) error

@@ -212,7 +212,7 @@ func (u *s3Uploads) put(ctx context.Context, op, key string, src source, m mode)
 	if src.size < partSize {
 		err = u.putOne(ctx, key, src, m)
 	} else {
-		err = u.putParts(ctx, o, key, src, partSize, m)
+		err = u.putParts(ctx, key, src, m)
 	}
 	return settled(op, key, o, err)
 }
@@ -272,23 +272,13 @@ func (u *s3Uploads) delete(ctx context.Context, key string) error {
 }
 
 // putParts uploads an object in parts. Nothing is visible before the completion. Only the
-// completion is create-only, and only its outcome can be unknown. A failed upload is aborted, so
-// that its parts cost no storage. Aborting after a completion whose answer was lost has no effect.
-func (u *s3Uploads) putParts(ctx context.Context, o *outcome, key string, src source, part int64, m mode) error {
-	id, err := u.begin(ctx, key)
+// completion is create-only, and only its outcome can be unknown.
+func (u *s3Uploads) putParts(ctx context.Context, key string, src source, m mode) error {
+	upload, err := u.sendParts(ctx, key, src)
 	if err != nil {
-		o.maybe = false
 		return err
 	}
-	parts, err := u.uploadParts(ctx, key, id, src, part)
-	o.maybe = false // nothing was visible until now
-	if err == nil {
-		err = u.complete(ctx, key, id, parts, m)
-	}
-	if err != nil {
-		u.abort(ctx, key, id)
-	}
-	return err
+	return upload.finish(ctx, m)
 }
 
 func (u *s3Uploads) begin(ctx context.Context, key string) (id *string, err error) {
@@ -308,13 +298,13 @@ func (u *s3Uploads) begin(ctx context.Context, key string) (id *string, err erro
 // they are sent, and need no buffers.
 const parallelParts = 4
 
-// uploadParts sends the parts, each with its own timeout. They do not affect the upload's outcome.
+// uploadParts sends the parts, each with its own timeout.
 func (u *s3Uploads) uploadParts(ctx context.Context, key string, id *string, src source, part int64) (parts []types.CompletedPart, err error) {
 	var offsets []int64
 	for off := int64(0); off < src.size; off += part {
 		offsets = append(offsets, off)
 	}
-	err = Ahead(context.WithValue(ctx, outcomeKey{}, nil), parallelParts, parallelParts, offsets, func(int64) int64 { return 1 },
+	err = Ahead(ctx, parallelParts, parallelParts, offsets, func(int64) int64 { return 1 },
 		func(ctx context.Context, off int64) (types.CompletedPart, error) {
 			return u.uploadPart(ctx, key, id, int32(off/part+1), io.NewSectionReader(src, off, min(part, src.size-off)))
 		}, func(p types.CompletedPart) error {

@@ -319,8 +319,7 @@ func (l *nodeLog) noteFolded(ctx context.Context, f *folding) error {
 			}
 		}
 		l.mu.Unlock()
-		l.try(nil)
-		return l.settle(ctx)
+		return l.writeObject(ctx, true)
 	})
 }
 
@@ -339,10 +338,7 @@ func (l *nodeLog) renew(ctx context.Context, before time.Time) error {
 
 // writeEnds writes an object without commits.
 func (l *nodeLog) writeEnds(ctx context.Context) error {
-	return l.settled(ctx, func() error {
-		l.try(nil)
-		return l.settle(ctx)
-	})
+	return l.settled(ctx, func() error { return l.writeObject(ctx, true) })
 }
 
 // foldedTo returns the end after a partition was folded.

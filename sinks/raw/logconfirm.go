@@ -9,17 +9,12 @@ import (
 // maxUnconfirmed is how many stored objects may wait for their ownership check.
 const maxUnconfirmed = 4
 
-// mayOverlap reports whether the next object may be uploaded while earlier ones wait for their
-// ownership check. The turn is held.
-//
-// Until a request fails, the writers of those objects are still waiting, so the next object has
-// commits of other partitions only. After a failure it may have the same commits again, and must
-// wait until the heads show what is stored.
+// mayOverlap reports whether the next object may be sealed before the earlier ones are confirmed. The
+// turn is held. After a failure it may not: nobody is sending or confirming those objects any more.
 func (l *nodeLog) mayOverlap() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.attempt == nil && len(l.unconfirmed) < maxUnconfirmed &&
-		!slices.ContainsFunc(l.unconfirmed, func(a *attempt) bool { return a.failed })
+	return len(l.unconfirmed) < maxUnconfirmed && !anyFailed(l.sealed) && !anyFailed(l.unconfirmed)
 }
 
 // confirm checks ownership and then acknowledges, in order, the objects up to number, which must

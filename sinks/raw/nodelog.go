@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"runtime"
@@ -24,13 +23,13 @@ import (
 // object a commit:
 //
 //  1. join        packs the commit of one partition and puts it into the open group
-//  2. store       makes one object of the group
-//  3. upload      creates the object, repeating it byte for byte until the store has answered
+//  2. seal        makes one object of the group, with the next number
+//  3. send        creates the object; after a failure, settle repeats it byte for byte
 //  4. confirm     asks if another process has claimed partitions meanwhile; only then the heads move,
 //     and the records count as stored
 //
-// Step 4 of an object overlaps steps 1 to 3 of the next ones. Objects are created strictly one after
-// the other, because the newest one vouches for all before it.
+// The steps of consecutive objects overlap, and under a backlog so does the transfer of their bytes.
+// Objects are still created strictly one after the other, because the newest one vouches for all before it.
 //
 // A process that has slept through the loss of a partition writes objects that do not count, and
 // learns it in step 4. Taking partitions over is in takeover.go.
@@ -45,10 +44,10 @@ type nodeLog struct {
 	notices *notice.Board // may be nil
 
 	wait     time.Duration // for the commits of other partitions
+	large    largeSizes
 	encoders chan struct{} // limits the commits that are encoded at once
-	turn     chan struct{} // capacity 1: held while an object is written. It guards number, attempt and ends
-	number   int64         // of the next object
-	attempt  *attempt      // the object that is not known to be stored
+	turn     chan struct{} // capacity 1: held while an object is sealed. It guards number and ends
+	number   int64         // of the next object to be sealed
 	ends     map[int32]logEnd
 
 	mu     sync.Mutex
@@ -60,9 +59,11 @@ type nodeLog struct {
 	full   time.Time            // when its last commit was written; zero if it has none
 	looked latest[struct{}]     // by recheck
 	coming int                  // commits that are being encoded
-	joined chan struct{}        // closed when coming becomes 0; nil unless a group waits for it
 
-	unconfirmed []*attempt // stored objects that wait for step 4, in order; guarded by mu
+	// These are also guarded by mu.
+	sealed      []*attempt // objects that are not known to be stored, in order
+	unconfirmed []*attempt // stored objects that wait for step 4, in order
+	changed     signal     // fires when a group may have to stop waiting
 
 	taking  *takeover
 	takes   chan struct{} // capacity 1: held while partitions are taken over
@@ -75,6 +76,8 @@ type held struct {
 	term      int32
 	partition record.Partition
 	end       logEnd // of what was acknowledged
+	sealed    int64  // the end of what is in sealed objects, stored or not
+	advanced  signal // fires when sealed changes
 	// written is when the last commit was, by this process's clock.
 	written time.Time
 	lost    bool // another process has claimed it; it can only be taken over again
@@ -84,7 +87,8 @@ type held struct {
 // group is what becomes one object.
 type group struct {
 	members []*member
-	size    int64
+	size    int64         // compressed
+	plain   int64         // before compression
 	closed  bool          // it is being stored, and its members cannot leave
 	begun   time.Time     // when the first commit came; zero if there are only edits
 	done    chan struct{} // closed when err and the members' results are set
@@ -97,16 +101,8 @@ type member struct {
 	edit    func(*logEnd) (changed bool) // nil for a commit
 	block   block
 	packed  []byte
+	plain   int64 // its size before compression
 	outcome stored
-}
-
-// attempt is an object that may be stored or not. No other process creates its name.
-type attempt struct {
-	number  int64
-	body    []byte
-	failed  bool // an ownership check has failed since it was stored; guarded by nodeLog.mu
-	object  *logObject
-	members []*member
 }
 
 // groupSize limits a group of several commits. It leaves room for the header below the size from
@@ -114,7 +110,7 @@ type attempt struct {
 const groupSize = 15 << 20
 
 func newNodeLog(opt Options, name string, codec avrofile.Codec, o *owners, r *logReader) *nodeLog {
-	return &nodeLog{Series: logSeries(opt.Bucket, opt.Stream, name), stream: opt.Stream, name: name, codec: codec, wait: opt.Gather, owners: o, reader: r, notices: opt.Notices,
+	return &nodeLog{Series: logSeries(opt.Bucket, opt.Stream, name), stream: opt.Stream, name: name, codec: codec, wait: opt.Gather, large: defaultLarge, owners: o, reader: r, notices: opt.Notices,
 		encoders: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), turn: make(chan struct{}, 1), takes: make(chan struct{}, 1),
 		ends: map[int32]logEnd{}, parts: map[int32]*held{}, last: map[lastNote]*member{}}
 }
@@ -153,17 +149,34 @@ func (l *nodeLog) carry(ctx context.Context, g *group, m *member, within time.Du
 		case <-ctx.Done():
 		}
 	}
-	select {
-	case <-g.done:
-	case l.turn <- struct{}{}:
+	if l.takeTurn(ctx, g) {
 		l.store(ctx, g)
-	case <-ctx.Done():
-		if l.leave(g, m) {
-			return stored{}, ctx.Err()
-		}
+	} else if l.leave(g, m) {
+		return stored{}, ctx.Err()
 	}
 	<-g.done // it is being written, and ends with the request
 	return m.outcome, g.err
+}
+
+// takeTurn waits for the turn, and until a group may be sealed. It returns false, without the turn,
+// if another member has stored the group or ctx has ended.
+func (l *nodeLog) takeTurn(ctx context.Context, g *group) bool {
+	select {
+	case l.turn <- struct{}{}:
+	case <-g.done:
+		return false
+	case <-ctx.Done():
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for !g.closed && !l.maySeal(g) && l.changed.wait(&l.mu, ctx.Done()) {
+	}
+	if g.closed || !l.maySeal(g) {
+		<-l.turn
+		return false
+	}
+	return true
 }
 
 // edit changes what the log says of a partition, and returns when that is stored. It returns false if the
@@ -189,18 +202,12 @@ func (l *nodeLog) join(ctx context.Context, m *member, encode func() (block, err
 	err := l.pack(ctx, m, encode)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.coming--; l.coming == 0 && l.joined != nil {
-		close(l.joined)
-		l.joined = nil
-	}
+	l.coming--
+	l.changed.fire()
 	if err != nil {
 		return nil, err
 	}
-	g := l.add(m)
-	if g.begun.IsZero() {
-		g.begun = time.Now()
-	}
-	return g, nil
+	return l.add(m), nil
 }
 
 // add puts a member into the open group. The mutex is held.
@@ -208,8 +215,13 @@ func (l *nodeLog) add(m *member) *group {
 	if l.open == nil || l.open.size > 0 && l.open.size+int64(len(m.packed)) > groupSize {
 		l.open = &group{done: make(chan struct{})}
 	}
-	l.open.members, l.open.size = append(l.open.members, m), l.open.size+int64(len(m.packed))
-	return l.open
+	g := l.open
+	g.members, g.size, g.plain = append(g.members, m), g.size+int64(len(m.packed)), g.plain+m.plain
+	if m.edit == nil && g.begun.IsZero() {
+		g.begun = time.Now()
+	}
+	l.changed.fire()
+	return g
 }
 
 // pack encodes and compresses a commit. Its large buffers are free for the next one when it returns,
@@ -227,6 +239,7 @@ func (l *nodeLog) pack(ctx context.Context, m *member, encode func() (block, err
 	}
 	buf := bufpool.Get(avrofile.BlockRoom(len(*b.entries)))
 	defer bufpool.Put(buf)
+	m.plain = int64(len(*b.entries))
 	packed, err := l.codec.Compress(*buf, *b.entries)
 	b.free()
 	if err != nil {
@@ -244,7 +257,7 @@ func (l *nodeLog) leave(g *group, m *member) bool {
 	if g.closed || i < 0 {
 		return false
 	}
-	g.members, g.size = slices.Delete(g.members, i, i+1), g.size-int64(len(m.packed))
+	g.members, g.size, g.plain = slices.Delete(g.members, i, i+1), g.size-int64(len(m.packed)), g.plain-m.plain
 	return true
 }
 
@@ -258,17 +271,7 @@ func (l *nodeLog) gather(ctx context.Context, g *group) {
 		_ = retry.Sleep(ctx, left)
 		l.mu.Lock()
 	}
-	for l.open == g && l.coming > 0 && g.size < groupSize && ctx.Err() == nil {
-		if l.joined == nil {
-			l.joined = make(chan struct{})
-		}
-		joined := l.joined
-		l.mu.Unlock()
-		select {
-		case <-joined:
-		case <-ctx.Done():
-		}
-		l.mu.Lock()
+	for l.open == g && l.coming > 0 && g.size < groupSize && l.changed.wait(&l.mu, ctx.Done()) {
 	}
 	if l.open == g {
 		l.open = nil
@@ -276,25 +279,25 @@ func (l *nodeLog) gather(ctx context.Context, g *group) {
 	g.closed = true
 }
 
-// store makes an object of a group, unless another member has done so. The turn is held, and store
-// releases it before the ownership check.
+// store makes an object of a group. The turn is held, and store releases it once the object is sealed.
 func (l *nodeLog) store(ctx context.Context, g *group) {
-	if g.closed {
-		<-l.turn
-		return
-	}
 	l.gather(ctx, g)
 	defer close(g.done)
-	var a *attempt
 	if !l.mayOverlap() {
-		g.err = l.settle(ctx)
+		if g.err = l.settle(ctx); g.err != nil {
+			<-l.turn
+			return
+		}
 	}
-	if g.err == nil {
-		a = l.try(g.members)
-		g.err = l.upload(ctx)
-	}
+	before := l.lastSealed()
+	a := l.seal(g.members, false)
 	newest := l.number - 1
 	<-l.turn
+	if a != nil {
+		g.err = l.send(ctx, a, before)
+	} else {
+		g.err = before.wait()
+	}
 	if g.err == nil {
 		g.err = l.confirm(ctx, newest)
 	}
@@ -303,7 +306,7 @@ func (l *nodeLog) store(ctx context.Context, g *group) {
 	}
 }
 
-// settled calls f with the turn held, when no attempt is open.
+// settled calls f with the turn held, when all sealed objects are stored and confirmed.
 func (l *nodeLog) settled(ctx context.Context, f func() error) error {
 	select {
 	case l.turn <- struct{}{}:
@@ -317,15 +320,14 @@ func (l *nodeLog) settled(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// try makes an attempt of the commits that begin at their heads, and of the ends of all partitions with
-// what was edited. The turn is held, and no attempt is open. Other commits need no object:
-// their partition is lost, or an earlier attempt has stored them. If members is nil, there is an
-// object in any case.
-func (l *nodeLog) try(members []*member) *attempt {
-	a := &attempt{number: l.number, object: &logObject{number: l.number}}
+// seal makes an object of the commits that continue the sealed ones, and of the ends of all partitions
+// with what was edited. The turn is held, and the caller sends the object. Other commits need none:
+// their partition is lost, or an earlier attempt has them. If nothing is left, seal returns nil,
+// unless always is set.
+func (l *nodeLog) seal(members []*member, always bool) *attempt {
+	a := &attempt{number: l.number, object: &logObject{number: l.number}, tried: make(chan struct{})}
 	var packed [][]byte
 	var counts []int
-	always := members == nil
 	l.mu.Lock()
 	members = slices.Concat(l.noted, slices.Collect(maps.Values(l.last)), members)
 	l.noted = nil
@@ -339,14 +341,15 @@ func (l *nodeLog) try(members []*member) *attempt {
 				a.members = append(a.members, m)
 			}
 		}
-		if m.edit != nil || h.lost || h.end.next != b.first {
+		if m.edit != nil || h.lost || h.sealed != b.first {
 			continue
 		}
 		a.members = append(a.members, m)
 		a.object.blocks = append(a.object.blocks, logBlock{place: h.place, term: h.term, first: b.first, next: b.next, written: b.written.UnixMilli()})
 		packed, counts = append(packed, m.packed), append(counts, b.count)
 		l.ends[h.place] = l.ends[h.place].grown(b, int64(len(m.packed)))
-		m.packed = nil
+		m.packed, h.sealed = nil, b.next
+		h.advanced.fire()
 	}
 	l.mu.Unlock()
 	if !always && len(a.members) == 0 {
@@ -357,41 +360,12 @@ func (l *nodeLog) try(members []*member) *attempt {
 	}
 	slices.SortFunc(a.object.ends, func(a, b logEnd) int { return cmp.Compare(a.place, b.place) })
 	a.body = a.object.seal(l.stream, l.name, l.codec, packed, counts)
-	l.attempt = a
-	return a
-}
-
-// settle stores the open attempt, if there is one, and confirms all stored objects. The turn is held.
-func (l *nodeLog) settle(ctx context.Context) error {
-	if err := l.upload(ctx); err != nil {
-		return err
-	}
-	return l.confirm(ctx, l.number-1)
-}
-
-// upload stores the open attempt, if there is one. The turn is held. After an error the attempt
-// stays, and the next call repeats it: the store may have it already.
-func (l *nodeLog) upload(ctx context.Context) error {
-	a := l.attempt
-	if a == nil {
-		return nil
-	}
-	err := l.Bucket.Create(ctx, l.Key(a.number, ""), a.body)
-	if errors.Is(err, objstore.ErrUnknown) { // only the answer may be lost: ask at once
-		err = l.Bucket.Create(ctx, l.Key(a.number, ""), a.body)
-	}
-	if len(a.members) > 0 { // a heartbeat moves no end
-		l.notices.Post(l.Dir)
-	}
-	if err != nil && !errors.Is(err, objstore.ErrExists) {
-		return err
-	}
-	l.reader.wrote(l.name, a.number, a.body)
-	l.attempt, l.number, a.body = nil, a.number+1, nil
+	l.number++
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unconfirmed = append(l.unconfirmed, a)
-	return nil
+	a.ahead = l.large.worthSendingAhead(len(a.body), l.sealed)
+	l.sealed = append(l.sealed, a)
+	return a
 }
 
 // check notes which partitions other processes have claimed.
@@ -420,8 +394,8 @@ func (l *nodeLog) recheck(ctx context.Context) error {
 	return err
 }
 
-// report sets the outcome of each commit from the heads. a is the attempt that was made of them, or
-// nil.
+// report sets the outcome of each commit. a is the attempt that was made of them, or nil. A commit
+// that is not in it gets the head, which an earlier attempt has moved.
 func (l *nodeLog) report(members []*member, a *attempt) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -437,13 +411,18 @@ func (l *nodeLog) report(members []*member, a *attempt) error {
 			return fmt.Errorf("raw: the log has %v up to offset %d, but the commit starts at %d", h.partition, h.end.next, b.first)
 		}
 	}
-	if a != nil {
-		blocks := a.object.blocks
-		for _, m := range a.members {
-			if m.edit == nil {
-				m.outcome.size, blocks = int64(blocks[0].size), blocks[1:]
-			}
+	if a == nil {
+		return nil
+	}
+	blocks := a.object.blocks
+	for _, m := range a.members {
+		if m.edit != nil {
+			continue
 		}
+		if b := &m.block; !m.held.lost { // the head may include later commits
+			m.outcome = stored{first: b.first, next: b.next, epoch: b.epoch, written: b.written, size: int64(blocks[0].size)}
+		}
+		blocks = blocks[1:]
 	}
 	return nil
 }

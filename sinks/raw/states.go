@@ -173,10 +173,7 @@ type lastNote struct {
 
 // flush implements medium.
 func (m *logs) flush(ctx context.Context) error {
-	return m.log.settled(ctx, func() error {
-		m.log.try([]*member{})
-		return m.log.settle(ctx)
-	})
+	return m.log.settled(ctx, func() error { return m.log.writeObject(ctx, false) })
 }
 
 // chainStates has what a directory that one process owns says of its chains beside their files: one

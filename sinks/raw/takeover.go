@@ -226,8 +226,7 @@ func (l *nodeLog) adopt(ctx context.Context, ends map[int32]logEnd) error {
 		for place, end := range ends {
 			l.ends[place] = end
 		}
-		l.try(nil)
-		return l.settle(ctx)
+		return l.writeObject(ctx, true)
 	})
 }
 
@@ -241,7 +240,7 @@ func (l *nodeLog) hold(t *takeover, claimed []wanted, term int32, ends map[int32
 			t.results[w.partition] = taken{err: err}
 			continue
 		}
-		h := &held{place: place, term: term, partition: w.partition, end: ends[place], taken: time.Now()}
+		h := &held{place: place, term: term, partition: w.partition, end: ends[place], sealed: ends[place].next, taken: time.Now()}
 		l.parts[place] = h
 		t.results[w.partition] = taken{held: h}
 	}

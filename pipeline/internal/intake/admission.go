@@ -272,10 +272,10 @@ func (c *ingest) drop(p *partition) {
 // segmentDone calls endChain again. If the partition is assigned again meanwhile, the next write
 // reopens the chain. Closing runs in its own goroutine, because raw may be busy with the chain.
 func (c *ingest) endChain(p *partition) {
-	if c.parts[p.id] != nil || c.busy[p.id] {
+	if c.parts[p.id] != nil || c.busy[p.id] > 0 {
 		return
 	}
-	c.busy[p.id] = true
+	c.busy[p.id]++
 	c.tasks.begin("closing raw partition "+p.id.String(), func() {
 		c.opt.Raw.End(p.id)
 		c.report(written{part: p, ended: true})

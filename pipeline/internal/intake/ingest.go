@@ -34,16 +34,17 @@ type ingest struct {
 	records int64        // stored by this process
 	gaps    atomic.Int64 // likewise; safe for concurrent use
 
-	schedule  commitSchedule            // partitions with an open segment and no commit in progress
-	busy      map[record.Partition]bool // chains with a commit in progress, perhaps of an old assignment
-	releasing map[*partition]bool       // revoked partitions that the source waits for
-	releaseBy time.Time                 // when the first of them has to be dropped, if it is not settled before
+	schedule  commitSchedule           // partitions whose next commit can begin
+	busy      map[record.Partition]int // the commits in progress of each chain, perhaps of an old assignment
+	releasing map[*partition]bool      // revoked partitions that the source waits for
+	releaseBy time.Time                // when the first of them has to be dropped, if it is not settled before
 	waiting   waitingForBudget
 
 	events     chan sources.Event
 	handled    chan struct{} // capacity 1: run has handled the last event
 	written    chan written
-	slots      chan struct{} // limits concurrent commits
+	slots      semaphore   // limits the partitions that commit at once
+	overlap    overlapping // nil unless a partition may have several commits in progress
 	committed  chan committed
 	committing bool
 	commitAt   time.Time
@@ -81,12 +82,15 @@ func newIngest(opt Options, tasks *taskGroup) *ingest {
 		opt: opt, configured: opt, tasks: tasks, budget: byteBudget{Cap: opt.Budget},
 		points: newPositions(),
 		parts:  map[record.Partition]*partition{}, held: map[record.Partition]Hold{}, ends: map[record.Partition]int64{},
-		busy: map[record.Partition]bool{}, releasing: map[*partition]bool{}, waiting: newWaitingForBudget(),
+		busy: map[record.Partition]int{}, releasing: map[*partition]bool{}, waiting: newWaitingForBudget(),
 		events: make(chan sources.Event), handled: make(chan struct{}, 1), written: make(chan written), committed: make(chan committed, 1),
-		slots: make(chan struct{}, opt.Writers), gone: make(chan struct{}), begins: make(semaphore, max(begins, opt.Writers)),
+		slots: make(semaphore, opt.Writers), gone: make(chan struct{}), begins: make(semaphore, max(begins, opt.Writers)),
 	}
 	if opt.Source != nil {
 		c.traits = opt.Source.Traits()
+	}
+	if opt.Together {
+		c.overlap, _ = opt.Raw.(overlapping)
 	}
 	c.traits.Prompt = c.traits.Prompt || opt.Prompt
 	if c.receivers = opt.Lanes; opt.Gate != nil {
@@ -318,7 +322,7 @@ func (c *ingest) writeDue(work context.Context, now time.Time) {
 // partition.
 func (c *ingest) plan(p *partition) {
 	at, ok := p.due(c.flush())
-	c.schedule.put(p, at, ok && c.parts[p.id] == p && !c.busy[p.id])
+	c.schedule.put(p, at, ok && c.parts[p.id] == p && c.busy[p.id] == p.commits)
 	if c.opt.Gate != nil && p.urgent && p.idle() {
 		c.opt.Gate.Flush(p.id)
 	}
@@ -331,8 +335,13 @@ func (c *ingest) flushAhead() {
 	if !c.opt.Together || c.budget.InFlight() < enough {
 		return
 	}
-	open := int64(0)
-	for _, p := range c.schedule {
+	ready, open := slices.Clone(c.schedule), int64(0)
+	for id := range c.busy {
+		if p := c.parts[id]; p != nil && p.place < 0 && p.mayOverlap() {
+			ready = append(ready, p)
+		}
+	}
+	for _, p := range ready {
 		if p.failed == "" {
 			open += p.bytes
 		}
@@ -340,8 +349,8 @@ func (c *ingest) flushAhead() {
 	if open < enough {
 		return
 	}
-	for _, p := range slices.Clone(c.schedule) {
-		p.early = true
+	for _, p := range ready {
+		p.ahead = true
 		c.plan(p)
 	}
 }

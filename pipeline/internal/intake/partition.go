@@ -2,6 +2,7 @@ package intake
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -24,10 +25,10 @@ func (f Flush) full(bytes int64, records int) bool {
 }
 
 // partition is the state of one assigned partition: the batches of its open segment, and those of
-// the commit in progress. It makes decisions and never waits; ingest owns it and passes the time.
+// the commits in progress. It makes decisions and never waits; ingest owns it and passes the time.
 //
-// Invariants: flying and open together are contiguous, flying first. At most one commit is in
-// progress.
+// Invariants: flying and open together are contiguous, flying first. Several commits are in
+// progress only while steady is true.
 type partition struct {
 	id      record.Partition
 	epoch   uint64
@@ -40,6 +41,11 @@ type partition struct {
 	records int   // of open
 	gaps    int   // lost ranges in open
 	flying  []admitted
+
+	commits  int             // in progress
+	returned <-chan struct{} // closed when the newest of them has returned
+	steady   bool            // raw accepts overlapping commits, and has stored the last one exactly as it was sent
+	ahead    bool            // store the open segment now, even if a commit is in progress
 
 	backoff retry.Backoff
 	retryAt time.Time // no retry before this time, after a failed commit
@@ -92,10 +98,13 @@ const inheritedAge = 500 * time.Millisecond
 // only an event can start one. A gap is stored without waiting for more, and a failed commit waits
 // only for its backoff.
 func (p *partition) due(f Flush) (at time.Time, ok bool) {
-	if len(p.open) == 0 || len(p.flying) > 0 {
+	if p.commits > 0 {
+		return time.Time{}, p.mayOverlap() && (p.ahead || f.full(p.bytes, p.records))
+	}
+	if len(p.open) == 0 {
 		return time.Time{}, false
 	}
-	if !p.urgent && !p.early && p.failed == "" && p.gaps == 0 && !f.full(p.bytes, p.records) {
+	if !p.urgent && !p.early && !p.ahead && p.failed == "" && p.gaps == 0 && !f.full(p.bytes, p.records) {
 		if p.inherited {
 			f.Age = min(f.Age, inheritedAge)
 		}
@@ -105,6 +114,14 @@ func (p *partition) due(f Flush) (at time.Time, ok bool) {
 		at = p.retryAt
 	}
 	return at, true
+}
+
+// maxCommits limits the commits of one partition that are in progress.
+const maxCommits = 8
+
+// mayOverlap reports whether the open segment could be stored while commits are in progress.
+func (p *partition) mayOverlap() bool {
+	return p.steady && p.commits > 0 && p.commits < maxCommits && len(p.open) > 0 && p.gaps == 0
 }
 
 // take moves the batches of the next commit from open to flying: at least one, more until a limit
@@ -121,21 +138,26 @@ func (p *partition) take(f Flush) []*record.Batch {
 		records += len(b.Records)
 		n++
 	}
-	p.flying = append([]admitted(nil), p.open[:n]...)
+	p.flying = append(p.flying, p.open[:n]...)
+	p.commits++
 	batches := make([]*record.Batch, n)
-	for i, a := range p.flying {
+	for i, a := range p.open[:n] {
 		p.weigh(a.batch, -1)
 		batches[i] = a.batch
 	}
 	p.open = append([]admitted(nil), p.open[n:]...) // a copy: a slice would keep the stored batches in memory
-	p.early, p.inherited = false, false
+	p.early, p.ahead, p.inherited = false, false, false
 	return batches
 }
 
-// reopen makes all the open segment.
-func (p *partition) reopen(all []admitted) {
-	p.open, p.flying, p.bytes, p.records, p.gaps = all, nil, 0, 0, 0
-	for _, a := range all {
+// reopen keeps the given batches, of which the first flying were sent to raw. Once no commit is in
+// progress, these return to the open segment.
+func (p *partition) reopen(all []admitted, flying int) {
+	if p.commits == 0 {
+		flying = 0
+	}
+	p.flying, p.open, p.bytes, p.records, p.gaps = slices.Clone(all[:flying]), slices.Clone(all[flying:]), 0, 0, 0
+	for _, a := range p.open {
 		p.weigh(a.batch, 1)
 	}
 }
@@ -149,29 +171,27 @@ func (p *partition) stored(next int64) (done []admitted) {
 	for n < len(all) && all[n].batch.Next <= next {
 		n++
 	}
-	done, rest := all[:n:n], append([]admitted(nil), all[n:]...)
+	done, rest := all[:n:n], all[n:]
 	if len(rest) > 0 && rest[0].batch.First < next {
 		a := rest[0]
 		a.ack.Split(1)
 		done = append(done, admitted{batch: a.batch.Retain().Slice(a.batch.First, next), ack: a.ack})
 		rest[0] = admitted{batch: a.batch.From(next), ack: a.ack, taken: a.taken}
 	}
-	p.reopen(rest)
+	p.reopen(rest, max(0, len(p.flying)-n))
 	p.failed, p.since, p.retryAt = "", time.Time{}, time.Time{}
 	p.backoff.Reset()
 	return done
 }
 
-// unstored returns the batches of a failed commit to the front of open, for a retry at retryAt.
-func (p *partition) unstored(reason string, retryAt time.Time) {
-	p.reopen(append(p.flying, p.open...))
-	p.failed, p.retryAt = reason, retryAt
-}
+// unstored keeps the batches of a commit that has not stored them, for a retry.
+func (p *partition) unstored() { p.reopen(append(p.flying, p.open...), len(p.flying)) }
 
 // abandon removes and returns all batches.
 func (p *partition) abandon() (all []admitted) {
 	all = append(p.flying, p.open...)
-	p.reopen(nil)
+	p.reopen(nil, 0)
+	p.steady = false
 	return all
 }
 

@@ -22,31 +22,52 @@ type written struct {
 	err     error
 	took    time.Duration
 	at      time.Time
+	follows bool // it began while an earlier commit of the partition was in progress
 	ended   bool // the chain was closed; there was no commit
+}
+
+// overlapping is implemented by a raw store that accepts a commit while the one before it is in progress.
+type overlapping interface {
+	AppendAfter(ctx context.Context, p record.Partition, batches []*record.Batch, previous <-chan struct{}) (sinks.Stored, error)
 }
 
 // writeSegment stores the open segment of a partition. It retains the batches: if the partition is
 // revoked meanwhile, ingest releases them while the store still reads them.
 func (c *ingest) writeSegment(ctx context.Context, p *partition) {
-	w := written{part: p, batches: p.take(c.opt.Flush)}
+	w := written{part: p, follows: p.commits > 0}
+	w.batches = p.take(c.opt.Flush)
 	for _, b := range w.batches {
 		b.Retain()
 	}
-	c.busy[p.id] = true
+	previous, returned := p.returned, make(chan struct{})
+	p.returned = returned
+	c.busy[p.id]++
 	c.plan(p)
 	c.tasks.begin("storing "+p.id.String(), func() {
-		select {
-		case c.slots <- struct{}{}:
-			begin := time.Now()
+		defer close(returned) // after the report, so that the outcomes of a partition arrive in order
+		begin := time.Now()
+		if w.follows {
+			w.stored, w.err = c.overlap.AppendAfter(ctx, p.id, w.batches, previous)
+		} else if w.err = c.slots.take(ctx); w.err == nil {
+			begin = time.Now()
 			w.stored, w.err = c.opt.Raw.Append(ctx, p.id, w.batches)
 			<-c.slots
-			w.at = time.Now()
-			w.took = w.at.Sub(begin)
-		case <-ctx.Done():
-			w.err = ctx.Err()
 		}
+		w.at = time.Now()
+		w.took = w.at.Sub(begin)
 		c.report(w)
 	})
+}
+
+// exact reports whether raw has stored the batches of the commit, and nothing after them.
+func (w written) exact() bool {
+	return w.err == nil && w.stored.Ours && w.stored.Head.Next == w.batches[len(w.batches)-1].Next
+}
+
+// changesNothing reports, for a commit that followed another, that an earlier outcome has already
+// stored or dropped its batches, or that only the next Append can tell what became of them.
+func (w written) changesNothing() bool {
+	return len(w.part.flying) == 0 || !w.stored.Ours && (w.err == nil || w.part.failed != "")
 }
 
 // report sends an outcome to the ingest loop, or releases its batches if the loop has ended.
@@ -64,7 +85,13 @@ func (c *ingest) report(w written) {
 // effect: the next owner finds in raw what was stored.
 func (c *ingest) segmentDone(w written, now time.Time) {
 	p := w.part
-	delete(c.busy, p.id)
+	if c.busy[p.id]--; c.busy[p.id] == 0 {
+		delete(c.busy, p.id)
+	}
+	if !w.ended {
+		p.commits--
+		p.steady = c.overlap != nil && w.exact() && (p.steady || p.commits == 0)
+	}
 	if w.err == nil {
 		c.pace.observe(w.took)
 	}
@@ -75,6 +102,8 @@ func (c *ingest) segmentDone(w written, now time.Time) {
 			c.endChain(p)
 		}
 	case w.ended:
+	case w.follows && w.changesNothing():
+		p.unstored()
 	case w.err != nil:
 		c.segmentFailed(p, w.err, now)
 	case w.stored.Lost:
@@ -173,7 +202,8 @@ func (c *ingest) segmentFailed(p *partition, err error, now time.Time) {
 		c.opt.Log.Error("write to raw failed; retrying. Offsets are committed only after it succeeds", "partition", p.id.String(), "error", err)
 	}
 	c.opt.Metrics.gateFailed(c.opt.Stream)
-	p.unstored(objstore.Describe(err), now.Add(p.backoff.Next(jitter())))
+	p.failed, p.retryAt = objstore.Describe(err), now.Add(p.backoff.Next(jitter()))
+	p.unstored()
 }
 
 // segmentLost drops the batches of a partition that another process has taken over. That process
@@ -353,8 +383,8 @@ func (p *adaptiveAge) shouldLog(want, age time.Duration, now time.Time) bool {
 	return true
 }
 
-// commitSchedule orders the partitions that have an open segment and no commit in progress by when
-// they are due. So an event costs the same with thousands of idle partitions.
+// commitSchedule orders the partitions whose next commit can begin by when
+// it is due. So an event costs the same with thousands of idle partitions.
 type commitSchedule []*partition
 
 // put schedules p, or removes it if ok is false.
