@@ -8,13 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
 // flinkScript copies the flat orders to a new Iceberg table. The source is unbounded, because a bounded job
 // may miss its last commit.
-const flinkScript = `CREATE CATALOG lake WITH ('type' = 'iceberg', 'catalog-type' = 'rest', 'uri' = '%[1]s', 'io-impl' = 'org.apache.iceberg.hadoop.HadoopFileIO');
+const flinkScript = `CREATE CATALOG lake WITH ('type' = 'iceberg', 'catalog-type' = 'rest', 'uri' = '%[1]s', 'io-impl' = '%[6]s');
 CREATE TABLE lake.bench.%[2]s (%[5]s, __kafka_topic STRING, __kafka_partition INT, __kafka_offset BIGINT)
 	WITH ('write.parquet.compression-codec' = 'zstd', 'write.parquet.compression-level' = '1');
 CREATE TABLE orders (%[5]s, t STRING METADATA FROM 'topic', p INT METADATA FROM 'partition', o BIGINT METADATA FROM 'offset')
@@ -26,6 +27,7 @@ INSERT INTO lake.bench.%[2]s SELECT * FROM orders`
 type flinkPeer struct {
 	*node
 	dir, catalog, broker string
+	fileIO               string // the Java class that writes the files
 	jobs                 int
 }
 
@@ -52,12 +54,8 @@ func measureFlink(ctx context.Context, b *bench, f flow, want digest) (err error
 		return err
 	}
 	return b.inScratch(func(dir string) error {
-		args, err := servers.FlinkArguments(ctx, dir)
+		flink, err := b.startFlink(ctx, dir, catalog.URL, "org.apache.iceberg.hadoop.HadoopFileIO")
 		if err != nil {
-			return err
-		}
-		flink := flinkPeer{dir: dir, catalog: catalog.URL, broker: b.kafka.Brokers()[0]}
-		if flink.node, err = execute(filepath.Join(dir, "flink.log"), nil, "java", args...); err != nil {
 			return err
 		}
 		defer flink.kill()
@@ -87,13 +85,24 @@ func measureFlink(ctx context.Context, b *bench, f flow, want digest) (err error
 	})
 }
 
+// startFlink starts a JVM without a job. The caller kills it.
+func (b *bench) startFlink(ctx context.Context, dir, catalog, fileIO string) (*flinkPeer, error) {
+	args, err := servers.FlinkArguments(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	flink := &flinkPeer{dir: dir, catalog: catalog, broker: b.kafka.Brokers()[0], fileIO: fileIO}
+	flink.node, err = execute(filepath.Join(dir, "flink.log"), nil, "java", args...)
+	return flink, err
+}
+
 // copy measures one job, from its submission until the table has all rows.
 func (k *flinkPeer) copy(ctx context.Context, f flow) (p pass, table string, err error) {
 	table, script := fmt.Sprint("flink", k.jobs), fmt.Sprint(k.jobs, ".sql")
 	k.jobs++
 	columns := strings.NewReplacer("{", "", "}", "", ":", "", "text", "STRING", "timestamp", "TIMESTAMP_LTZ(6)").Replace(flatOrderColumns)
 	staged := filepath.Join(k.dir, "next")
-	err = os.WriteFile(staged, fmt.Appendf(nil, flinkScript, k.catalog, table, k.broker, f.topic, columns), 0o644)
+	err = os.WriteFile(staged, fmt.Appendf(nil, flinkScript, k.catalog, table, k.broker, f.topic, columns, k.fileIO), 0o644)
 	if err := errors.Join(err, os.Rename(staged, filepath.Join(k.dir, script))); err != nil {
 		return p, table, err
 	}
@@ -106,7 +115,7 @@ func (k *flinkPeer) copy(ctx context.Context, f flow) (p pass, table string, err
 		return p, table, err
 	}
 	pid := k.cmd.Process.Pid
-	before := cpuOf(procFile(pid, "stat"))
+	began, before := time.Now(), cpuOf(procFile(pid, "stat"))
 	_, err = k.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, k.catalog, table, f.n) })
-	return pass{cost: cost{cpu: cpuOf(procFile(pid, "stat")) - before}, peak: field(procFile(pid, "status"), "VmHWM") << 10}, table, err
+	return pass{cost: cost{cpu: cpuOf(procFile(pid, "stat")) - before, wall: time.Since(began)}, peak: field(procFile(pid, "status"), "VmHWM") << 10}, table, err
 }

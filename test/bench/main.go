@@ -57,7 +57,7 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"background", measureBackground}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"audit", measureAudit}, {"background", measureBackground}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
@@ -178,7 +178,7 @@ func (o *options) check(f *flag.FlagSet) error {
 
 // wants reports whether a section is to be run.
 func (o *options) wants(name string) bool {
-	return len(o.only) == 0 && name != peers && name != deltaSpark || slices.Contains(o.only, name)
+	return len(o.only) == 0 && name != peers && name != deltaSpark && name != flinkInBucket || slices.Contains(o.only, name)
 }
 
 // run measures. If a section fails, it still runs the others.

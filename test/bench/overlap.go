@@ -29,20 +29,25 @@ func measureOverlap(ctx context.Context, b *bench) error {
 	for _, measure := range []func(*bucketRun, context.Context) error{
 		(*bucketRun).commitTables, (*bucketRun).readSmallFiles, (*bucketRun).readLargeFile, (*bucketRun).answerRequests, (*bucketRun).writePartitions,
 	} {
-		err = errors.Join(err, b.inScratch(func(dir string) (err error) {
-			r := &bucketRun{bench: b, dir: dir, server: server}
-			if r.bucket, err = server.NewBucket(ctx); err != nil {
-				return err
-			}
-			if r.proxy, err = servers.NewS3Faults(server); err != nil {
-				return err
-			}
-			defer r.proxy.Close()
-			r.proxy.SetLatency(1)
-			return measure(r, ctx)
-		}))
+		err = errors.Join(err, b.inBucket(ctx, server, func(r *bucketRun) error { return measure(r, ctx) }))
 	}
 	return err
+}
+
+// inBucket calls f with a new folder, and a new bucket behind a proxy with latency.
+func (b *bench) inBucket(ctx context.Context, server *servers.S3Server, f func(*bucketRun) error) error {
+	return b.inScratch(func(dir string) (err error) {
+		r := &bucketRun{bench: b, dir: dir, server: server}
+		if r.bucket, err = server.NewBucket(ctx); err != nil {
+			return err
+		}
+		if r.proxy, err = servers.NewS3Faults(server); err != nil {
+			return err
+		}
+		defer r.proxy.Close()
+		r.proxy.SetLatency(1)
+		return f(r)
+	})
 }
 
 // bucketRun is one measurement with its own folder, bucket and proxy.

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed"
@@ -30,6 +31,8 @@ type IcebergOptions struct {
 	// S3, if set, stores the tables in a new bucket. The catalog then sends the endpoint and the
 	// credentials with each table. Otherwise the tables are stored in a directory.
 	S3 *S3Server
+	// Endpoint, if set, replaces the endpoint of S3 for the catalog and its clients, for example with a proxy's.
+	Endpoint string
 }
 
 // IcebergServer is a REST catalog from [Iceberg] or [Nessie]. It needs no authentication.
@@ -69,7 +72,7 @@ func Iceberg(ctx context.Context, options IcebergOptions) (_ *IcebergServer, err
 			return nil, err
 		}
 		s.Warehouse = "s3://" + bucket + "/warehouse"
-		storage = []string{"s3.endpoint=" + s3.Endpoint(), "s3.path-style-access=true", "s3.region=" + s3Region, "client.region=" + s3Region,
+		storage = []string{"s3.endpoint=" + cmp.Or(options.Endpoint, s3.Endpoint()), "s3.path-style-access=true", "s3.region=" + s3Region, "client.region=" + s3Region,
 			"s3.access-key-id=" + s3.AccessKey(), "s3.secret-access-key=" + s3.SecretKey()}
 	}
 	args := append([]string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Daws.disableEc2Metadata=true", "-Dorg.sqlite.tmpdir=" + s.dir,
