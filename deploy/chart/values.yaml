@@ -121,7 +121,7 @@ podSecurityContext: {}
 securityContext: {}
 
 # Runs "twgd restore" in a Job, after most voters have lost their volumes. Needs replicas: 0.
-# See docs/start/install.md.
+# See docs/production/kubernetes.md.
 restore:
   node: ""                      # the pod whose volume the cluster continues on
   from: disk                    # or backup, if that volume is empty

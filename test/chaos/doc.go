@@ -1,4 +1,4 @@
-// Package chaos is a seeded soak of five real nodes under overlapping faults. docs/production/failover.md
+// Package chaos is a seeded soak of five real nodes under overlapping faults. docs/internals/development.md
 // describes the method.
 //
 // Producers record what they send and what is acknowledged in a journal. A checker in Python, which

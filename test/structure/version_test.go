@@ -50,7 +50,7 @@ func TestEveryEarlierReleaseIsRecorded(t *testing.T) {
 	listed := captures(t, "docs/reference/compatibility.md", `\| (\S+) \| [0-9a-f]{7,40} \|`)
 	for _, release := range captures(t, "CHANGELOG.md", `## (.+)`)[1:] {
 		if _, err := os.Stat("../compat/testdata/releases/" + release); err != nil || !slices.Contains(listed, release) {
-			t.Errorf("release %s is not recorded; see docs/reference/compatibility.md", release)
+			t.Errorf("release %s is not recorded; see docs/internals/compatibility.md", release)
 		}
 	}
 }
