@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,7 +17,7 @@ func (f Format) Reference() []byte {
 // Keys returns the tables of the keys, in Markdown. The first has the title.
 func (f Format) Keys(title string) []byte {
 	var b strings.Builder
-	referrer{&b}.section(f.spec(), "", title)
+	(&referrer{b: &b}).section(f.spec(), "", title)
 	return []byte(b.String())
 }
 
@@ -43,33 +44,97 @@ JSON Schema for editors.
   an instance role, never from a location.
 `, "'", "`")
 
-type referrer struct{ b *strings.Builder }
+// referrer writes the reference. Keys that several sections share are described in the first of them.
+type referrer struct {
+	b       *strings.Builder
+	written []keyTable
+}
+
+// keyTable is the table of one section.
+type keyTable struct {
+	title string
+	rows  []keyRow
+}
+
+type keyRow struct{ key, text string }
+
+// fewestShared is the number of rows from which a link is shorter than repeating them.
+const fewestShared = 2
 
 // section writes a mapping as a table, followed by its nested mappings.
-func (r referrer) section(f *field, path, title string) {
-	fmt.Fprintf(r.b, "\n## %s\n\n", title)
+func (r *referrer) section(f *field, path, title string) {
+	fmt.Fprintf(r.b, "\n## %s\n", title)
 	if f.doc != "" {
-		fmt.Fprintf(r.b, "%s\n\n", f.doc)
+		fmt.Fprintf(r.b, "\n%s\n", f.doc)
 	}
-	r.b.WriteString("| key | type | default | description |\n|---|---|---|---|\n")
-	for _, c := range f.fields {
-		if c.shape != mapping || c.required != "" { // it has a section of its own
-			r.row(c)
+	own, shared := f.rows(), []string{}
+	for {
+		earlier, rest, keys := closestTable(r.written, own)
+		if len(keys) < fewestShared {
+			break
 		}
+		own = rest
+		shared = append(shared, fmt.Sprintf("As in [%s](#%s): `%s`.", earlier, anchor(earlier), strings.Join(keys, "`, `")))
 	}
-	if f.choice != nil {
-		absent := "one kind is required"
-		if f.choice.optional {
-			absent = "none"
-		}
-		for _, k := range f.choice.kinds {
-			fmt.Fprintf(r.b, "| `%s` | a mapping | %s | %s |\n", k.name, absent, cell(k.doc))
-		}
+	if len(own) > 0 {
+		r.b.WriteString("\n| key | type | default | description |\n|---|---|---|---|\n")
 	}
+	for _, row := range own {
+		r.b.WriteString(row.text)
+	}
+	if len(shared) > 0 {
+		fmt.Fprintf(r.b, "\n%s\n", strings.Join(shared, "\n"))
+	}
+	r.written = append(r.written, keyTable{title, own})
 	r.below(f, path)
 }
 
-func (r referrer) below(f *field, path string) {
+// closestTable finds the table that has the most of the rows. It returns its title, the other rows,
+// and the keys of those that it has.
+func closestTable(tables []keyTable, rows []keyRow) (title string, rest []keyRow, keys []string) {
+	for _, t := range tables {
+		var others []keyRow
+		var same []string
+		for _, row := range rows {
+			if slices.Contains(t.rows, row) {
+				same = append(same, row.key)
+			} else {
+				others = append(others, row)
+			}
+		}
+		if len(same) > len(keys) {
+			title, rest, keys = t.title, others, same
+		}
+	}
+	return title, rest, keys
+}
+
+// anchor returns the name that GitHub gives to the heading of a section.
+func anchor(title string) string {
+	return strings.NewReplacer("`", "", "[]", "", ".", "", " ", "-").Replace(strings.ToLower(title))
+}
+
+// rows returns a row for each key of a mapping. A nested mapping has a section instead, unless it is required.
+func (f *field) rows() (rows []keyRow) {
+	for _, c := range f.fields {
+		if c.shape != mapping || c.required != "" {
+			rows = append(rows, c.row())
+		}
+	}
+	if f.choice == nil {
+		return rows
+	}
+	absent := "one kind is required"
+	if f.choice.optional {
+		absent = "none"
+	}
+	for _, k := range f.choice.kinds {
+		rows = append(rows, keyRow{k.name, fmt.Sprintf("| `%s` | a mapping | %s | %s |\n", k.name, absent, cell(k.doc))})
+	}
+	return rows
+}
+
+func (r *referrer) below(f *field, path string) {
 	for _, c := range f.fields {
 		switch {
 		case c.shape == mapping:
@@ -91,7 +156,7 @@ func (r referrer) below(f *field, path string) {
 	}
 }
 
-func (r referrer) row(f *field) {
+func (f *field) row() keyRow {
 	doc := f.doc
 	if f.formerly != "" {
 		doc += " Deprecated name: `" + f.formerly + "`."
@@ -99,7 +164,7 @@ func (r referrer) row(f *field) {
 	if f.secret {
 		doc += " *Secret.*"
 	}
-	fmt.Fprintf(r.b, "| `%s` | %s | %s | %s |\n", f.name, cell(f.takes()), cell(f.defaultText()), cell(doc))
+	return keyRow{f.name, fmt.Sprintf("| `%s` | %s | %s | %s |\n", f.name, cell(f.takes()), cell(f.defaultText()), cell(doc))}
 }
 
 func (f *field) takes() string {
@@ -131,140 +196,3 @@ func (f *field) defaultText() string {
 
 // cell escapes a text for a table cell.
 func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
-
-// Example returns a valid file with every key, its default and its description. A line after a
-// leading # is an alternative to the line above, or a key whose default depends on other keys.
-func (f Format) Example() []byte {
-	w := &exampler{}
-	w.b.WriteString("# Write sizes as 16MiB or 64KB, durations as 250ms, 5m or 30d. ${NAME} and ${NAME:-default} expand to environment variables,\n" +
-		"# ${file:/path} to a file's content; a literal ${ is written $${.\n")
-	for _, c := range f.spec().fields {
-		w.b.WriteString("\n")
-		w.field(c, "", "")
-	}
-	return []byte(w.b.String())
-}
-
-type exampler struct{ b strings.Builder }
-
-// line writes text and, in a fixed column, its description.
-func (w *exampler) line(text, comment string) {
-	if comment == "" {
-		w.b.WriteString(text + "\n")
-		return
-	}
-	fmt.Fprintf(&w.b, "%-52s # %s\n", text, comment)
-}
-
-// field writes a key. first is the prefix of its first line: the indent, or the dash of a list
-// item. The lines below it have indent.
-func (w *exampler) field(f *field, first, indent string) {
-	switch {
-	case f.replaces != "":
-		w.line(indent+"# "+f.name+": …", f.doc)
-	case f.shape == mapping:
-		w.line(first+f.name+":", f.doc)
-		w.keys(f, indent+"  ", indent+"  ")
-	case f.shape == list && f.elem.shape == mapping && f.example == "#":
-		w.line(indent+"# "+f.name+":", f.doc)
-		w.items(f.elem, indent+"#   ")
-	case f.shape == list && f.elem.shape == mapping:
-		w.line(first+f.name+":", f.doc)
-		w.items(f.elem, indent+"  ")
-	case strings.HasPrefix(f.example, "#"):
-		w.line(indent+"# "+f.name+": "+f.example[1:], f.comment())
-	default:
-		w.line(first+f.name+": "+f.value(), f.comment())
-	}
-}
-
-// keys writes the keys of a mapping.
-func (w *exampler) keys(f *field, first, indent string) {
-	for _, c := range f.fields {
-		w.field(c, first, indent)
-		first = indent
-	}
-	if f.choice != nil && (f.choice.what == "source" || f.choice.optional) {
-		for i, k := range f.choice.kinds {
-			w.kind(k, indent, i > 0 || f.choice.optional)
-		}
-	}
-}
-
-// kind writes the options of one kind. All kinds but the first are commented out, because a mapping
-// has one.
-func (w *exampler) kind(k kind, indent string, comment bool) {
-	if comment {
-		w.line(indent+"# "+k.name+": …", k.doc)
-		return
-	}
-	w.line(indent+k.name+":", k.doc)
-	w.keys(k.spec, indent+"  ", indent+"  ")
-}
-
-// items writes one item of a list, or for a choice one item of each kind.
-func (w *exampler) items(f *field, indent string) {
-	if f.choice == nil {
-		w.keys(f, indent+"- ", indent+"  ")
-		return
-	}
-	for _, k := range f.choice.kinds {
-		named := *f
-		named.fields = append([]*field(nil), f.fields...)
-		name := *named.fields[0]
-		name.example = k.name
-		named.fields[0] = &name
-		w.keys(&named, indent+"- ", indent+"  ")
-		w.kind(k, indent+"  ", false)
-	}
-}
-
-// value returns the value for the example.
-func (f *field) value() string {
-	value := f.example
-	switch {
-	case f.shape == list || f.shape == table:
-		if value == "" {
-			return "[]"
-		}
-		return value
-	case value == "" && f.def != nil:
-		value = *f.def
-	}
-	n := scalarNode(value, "!!str")
-	if f.shape == boolean || f.shape == whole || f.shape == number {
-		n = scalarNode(value, "")
-	}
-	n.Value = value // not escaped, because an example may contain ${NAME}
-	return strings.TrimSuffix(string(encode(n)), "\n")
-}
-
-// comment returns the description of a key, the allowed values, and its default if the value does
-// not show it.
-func (f *field) comment() string {
-	c := f.doc
-	if f.enum != nil {
-		c += " " + strings.Join(quotedAll(f.enum), " | ") + "."
-	}
-	if f.auto != "" {
-		c += " Default: " + f.auto + "."
-	} else if f.def != nil && *f.def != "" && f.example != "" {
-		c += " Default: " + quoted(*f.def) + "."
-	}
-	return c
-}
-
-// quoted returns a value in YAML. Texts that are empty or would be parsed as null get quotes.
-func quoted(s string) string {
-	if m := look(s); m == isNull {
-		return `"` + s + `"`
-	}
-	return s
-}
-
-func quotedAll(list []string) (out []string) {
-	for _, s := range list {
-		out = append(out, quoted(s))
-	}
-	return out
-}
