@@ -30,7 +30,7 @@ func (d *BatchDecoder) advise(name string) {
 		d.Log.Info("another type would hold the misfits of a column; declare it in decode.value.columns, and run `twgd apply`",
 			"topic", d.lacks.topic.Topic, "column", name, "type", TypeName(holding(f.Type, extraValues(d.batch, name))))
 	case !d.mayMisfit(f):
-		d.Log.Info("a declared struct lacks members of its values; add them to decode.value.columns, reload, and run `twgd sink rebuild`",
+		d.Log.Info("a declared struct lacks members of its values; add them to decode.value.columns, and run `twgd apply`",
 			"topic", d.lacks.topic.Topic, "column", name)
 	case !d.declares(name):
 		d.Log.Info("another type would hold the misfits of a column; declare it, and run `twgd apply`",

@@ -25,7 +25,7 @@ func (v *Values) ForReplica(valueKey []string) *Values {
 
 var refusalField = column.Field{ID: column.FirstAddedID + 3, Name: column.Refusal, Type: column.Type{Kind: column.Text}}
 
-const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and rebuild the sink"
+const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and run `twgd apply`"
 
 const forwardedEndRefusal = sinks.ReasonContract + ": a copy has ended in another stream; to remove the rows that it lacks, set copy_mode: truncate there and copy again"
 

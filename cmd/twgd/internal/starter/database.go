@@ -103,7 +103,7 @@ func (d *draft) surveyDatabase(ctx context.Context) (err error) {
 		return fmt.Errorf("--from: %w", err)
 	}
 	d.warnings = append(d.warnings, fmt.Sprintf("The first run creates the replication slot %s, for which the server retains WAL. "+
-		"If you remove the stream, run SELECT pg_drop_replication_slot('%[1]s') and DROP PUBLICATION %[1]s.", d.slot()))
+		"When you no longer need the stream, `%s remove` drops it.", d.slot(), d.Program))
 	return nil
 }
 
