@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/test/servers"
@@ -14,8 +15,6 @@ const (
 	bucketSlowdown = 10
 	// connectionRate is what one request transfers, in bytes per second, before the slowdown.
 	connectionRate = 80e6
-
-	defaultBudget = "64MiB"
 )
 
 // measureIngest reads a backlog of JSON into raw in a slow bucket, and compares the rate with that of one connection.
@@ -31,8 +30,8 @@ func measureIngest(ctx context.Context, b *bench) error {
 		if err := b.fillTopic(ctx, topic, w); err != nil {
 			return err
 		}
-		for _, budget := range []string{defaultBudget, "256MiB"} {
-			if err := b.inBucket(ctx, server, func(r *bucketRun) error { return r.ingest(ctx, topic, w, budget) }); err != nil {
+		for _, raised := range []bool{false, true} {
+			if err := b.inBucket(ctx, server, func(r *bucketRun) error { return r.ingest(ctx, topic, w, raised) }); err != nil {
 				return err
 			}
 		}
@@ -53,10 +52,16 @@ func (n *node) awaitRaw(ctx context.Context, records float64) (have float64, err
 }
 
 // ingest measures the middle of a backlog. Its beginning includes the start, and its end waits for raw.flush.age.
-func (r *bucketRun) ingest(ctx context.Context, topic string, w workload, budget string) error {
+// If raised is set, the stream has the limits that the manual advises for high rates.
+func (r *bucketRun) ingest(ctx context.Context, topic string, w workload, raised bool) error {
 	const from, to = 0.2, 0.9
 	records, size := float64(w.count()), float64(len(w[0][0].Key)+len(w[0][0].Value))
-	stream := r.stream(topic, r.url("raw"), "") + "    budget: " + budget + "\n"
+	stream, name := r.stream(topic, r.url("raw"), ""), fmt.Sprintf("%d partitions, defaults: ", len(w))
+	var aims []aim
+	if raised {
+		stream = strings.Replace(stream, "raw: {", "budget: 256MiB\n    raw: {flush: {bytes: 32MiB, records: 100000}, ", 1)
+		name, aims = fmt.Sprintf("%d partitions, raised limits: ", len(w)), []aim{{AtLeast: 2.5}}
+	}
 	return r.during(ctx, stream, func(n *node) error {
 		r.proxy.SetLatency(bucketSlowdown)
 		defer r.proxy.SetLatency(0)
@@ -72,11 +77,6 @@ func (r *bucketRun) ingest(ctx context.Context, topic string, w workload, budget
 			return errors.Join(err, errors.New("the backlog is too short"))
 		}
 		bytes := (last - first) * size
-		name := fmt.Sprintf("%d partitions, budget %s: ", len(w), budget)
-		var aims []aim
-		if budget != defaultBudget {
-			aims = append(aims, aim{AtLeast: 2.5})
-		}
 		r.add(name+"ingest / one connection", "ratio", bytes/took.Seconds()*bucketSlowdown/connectionRate, aims...)
 		r.add(name+"requests per GB", "requests", float64(traffic.All.Requests)/bytes*1e9)
 		return nil
