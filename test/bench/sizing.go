@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/test/servers"
@@ -18,24 +17,25 @@ func measureSizing(ctx context.Context, b *bench) error {
 		return err
 	}
 	defer server.Close()
-	for _, megabytes := range []int{1, 10} {
-		if err := b.inBucket(ctx, server, func(r *bucketRun) error { return r.size(ctx, megabytes) }); err != nil {
+	// The longer run stores over a GiB, so that it includes a compaction of raw.
+	for _, load := range []struct{ megabytes, seconds int }{{1, 6 * b.slow}, {10, 18 * b.slow}} {
+		if err := b.inBucket(ctx, server, func(r *bucketRun) error { return r.size(ctx, load.megabytes, load.seconds) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// size watches a node at so many MB/s. Raw is folded every minute, so that the short run includes that work.
-func (r *bucketRun) size(ctx context.Context, megabytes int) error {
+// size watches a node at so many MB/s.
+func (r *bucketRun) size(ctx context.Context, megabytes, seconds int) error {
 	const recordSize, warmUp = 250, 10
-	topic, seconds := fmt.Sprint("sizing_", megabytes), 6*r.slow
+	topic := fmt.Sprint("sizing_", megabytes)
 	if _, err := r.kafka.CreateTopic(ctx, topic, int32(r.partitions), nil); err != nil {
 		return err
 	}
 	second, _ := newFlatOrdersOf(topic, megabytes*1e6/recordSize, r.partitions, time.Now())
 	stream := r.stream(topic, r.url("raw"), fmt.Sprintf("{name: lake, delta: {to: %q, rows: typed}}", r.url("lake")))
-	stream = strings.Replace(stream, "raw: {", "raw: {fold: 1m, ", 1) + "    decode: {value: {format: json, columns: " + flatOrderColumns + "}}\n"
+	stream += "    decode: {value: {format: json, columns: " + flatOrderColumns + "}}\n"
 	records := (warmUp + seconds) * second.count()
 	err := r.during(ctx, stream, func(n *node) error {
 		if _, err := r.produceSteadily(ctx, n, topic, second, warmUp); err != nil {
@@ -52,6 +52,7 @@ func (r *bucketRun) size(ctx context.Context, megabytes int) error {
 		r.add(name+"peak memory", "MB", float64(field(procFile(pid, "status"), "VmHWM")<<10)/1e6)
 		r.add(name+"writes and listings", "per minute", float64(traffic.Put.Requests+traffic.List.Requests)/took.Minutes())
 		r.add(name+"reads", "per minute", float64(traffic.Get.Requests)/took.Minutes())
+		r.add(name+"written to the bucket / input", "ratio", float64(traffic.Put.Up)/float64(seconds*megabytes)/1e6)
 		_, _, err := n.await(ctx, "twg_sink_rows_total", float64(records))
 		return err
 	})
