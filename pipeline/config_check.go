@@ -219,9 +219,9 @@ func (s *Config) checkLatest(d *config.File, path string) {
 		if c, ok := k.Options.(interface{ NeedsDefinitions() bool }); ok && c.NeedsDefinitions() && s.definitions(nil) == nil {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.columns", path, i, k.Kind), config.Problem{Text: "source needs a postgres source; remove this key"})
 		}
-		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots {
+		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots && !s.mayFilter(&k) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
-				Text: "value needs deletes: ignore, because a tombstone has no value; only with unwrap: debezium does a delete have the row"})
+				Text: "value needs deletes: ignore, because a tombstone has no value; to delete rows, set unwrap: debezium, or take a table whose query filters out the deletes"})
 		}
 	}
 	for _, k := range s.Sinks {
@@ -281,6 +281,15 @@ func (s *Config) checkTables(d *config.File, path string) {
 			}
 		}
 	}
+}
+
+// mayFilter reports whether a sink takes a table that filters records, or one with a mistake.
+func (s *Config) mayFilter(k *SinkConfig) bool {
+	if s.TableOf(k) == "" {
+		return false
+	}
+	traits, err := s.Definitions().TraitsOf(k.From)
+	return err != nil || traits.Filters
 }
 
 // refuseTable returns why a sink cannot take its table, or "".

@@ -167,9 +167,19 @@ func (s *Config) typers(open []sinks.Sink) (out []sinks.Typer) {
 func (s *Config) valuesFor(raw objstore.Bucket, c *SinkConfig) *schema.Values {
 	v := s.Decode.Values(raw, s.Name)
 	if sinks.KeepsLatest(c.Options) {
-		return v.ForReplica(sinks.DeletesBy(c.Options))
+		return v.ForReplica(s.deletesBy(c))
 	}
 	return v
+}
+
+// deletesBy is sinks.DeletesBy with the names of the stream's fields, which a query may change.
+func (s *Config) deletesBy(c *SinkConfig) []string {
+	columns := sinks.DeletesBy(c.Options)
+	if len(columns) == 0 || s.TableOf(c) == "" {
+		return columns
+	}
+	traits, _ := s.Definitions().TraitsOf(c.From) // Check has reported any error
+	return traits.Sources(columns)
 }
 
 // acceptRejects returns what looks up the topics of `twgd sink accept-rejects`, and gives it to a sink

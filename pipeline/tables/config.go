@@ -181,12 +181,16 @@ type Traits struct {
 	Volatile bool
 	// Filters means that a record may have no row.
 	Filters bool
+
+	queries *[]*sql.Query // from the stream on; a pointer keeps Traits comparable
 }
 
 // TraitsOf returns the traits of a table, or an error if there is no such table or it has a mistake.
 func (d Definitions) TraitsOf(table string) (t Traits, err error) {
 	steps, err := d.chainTo(table)
+	t.queries = new([]*sql.Query)
 	for _, s := range steps {
+		*t.queries = append(*t.queries, s.query)
 		t.Indexed, t.Filters = t.Indexed || s.query.Unnests(), t.Filters || s.query.Filters()
 		t.Volatile = t.Volatile || slices.ContainsFunc(d.Functions, func(f FunctionConfig) bool { return f.remote() && s.query.Calls(f.Name) })
 	}

@@ -23,20 +23,18 @@ func (t *Tap) KeepLatest(options sinks.Config) {
 
 // RefuseLatest returns why a sink with these options cannot keep the latest rows of a table, or "".
 func (t Traits) RefuseLatest(options sinks.Config) string {
-	switch k, ok := sinks.KeyingOf(options); {
+	k, ok := sinks.KeyingOf(options)
+	switch {
 	case !sinks.KeepsLatest(options):
+		return ""
 	case !ok:
 		return "this sink cannot keep the latest rows of a derived table; use keep: all"
 	case t.Indexed:
 		return "keep: latest has one row per key, and cannot take a table with unnest; use keep: all"
-	case t.Filters && k.FromValue:
-		return "an update that the query filters out must remove its row, and has no columns for key_from: value; use the record's key, or remove the filter"
 	case t.Filters && k.IgnoreDeletes:
 		return "an update that the query filters out must remove its row, which deletes: ignore prevents; remove that option or the filter"
-	case k.FromValue && !k.IgnoreDeletes:
-		return "a query is not evaluated for deletes, so key_from: value needs deletes: ignore; otherwise use the record's key"
 	}
-	return ""
+	return t.refuseValueKey(k)
 }
 
 // addedColumn returns a column that the decoder has added, or nil.
@@ -104,6 +102,7 @@ type changeLayout struct {
 	shape   *column.Shape // of the changes: values, and then the decoder's columns
 	results []int         // for each of values, its place in the result
 	sources []string      // for each of values, the stream's column that it selects, or ""
+	key     *valueKey     // nil unless deletes have their keys in column.Before
 }
 
 // layOut returns the layout for a plan that has just run on the stream's columns.
@@ -123,13 +122,14 @@ func (w *Worker) layOut(p *plan, stream *column.Shape) (changeLayout, error) {
 	if i := slices.IndexFunc(added, func(f column.Field) bool { return f.Name == column.Key }); i >= 0 && !t.latest.FromValue {
 		key = added[i].Type.Fields
 	}
+	last := p.nodes[len(p.nodes)-1]
 	for n, f := range result.Fields {
 		source := f.Name
 		for _, program := range slices.Backward(programs) {
 			source = program.Source(source)
 		}
 		isKey := func(k column.Field) bool { return strings.EqualFold(k.Name, f.Name) && k.Name != column.Extra }
-		switch last := p.nodes[len(p.nodes)-1]; {
+		switch {
 		case slices.ContainsFunc(added, func(a column.Field) bool { return a.Name == f.Name }):
 			continue
 		case slices.ContainsFunc(key, isKey) && !strings.EqualFold(source, f.Name):
@@ -137,6 +137,16 @@ func (w *Worker) layOut(p *plan, stream *column.Shape) (changeLayout, error) {
 				"keep: latest fills the column %s from the record's key, so the query cannot compute it; give it another name", f.Name))}
 		}
 		fields, l.results, l.sources = append(fields, f), append(l.results, n), append(l.sources, source)
+	}
+	added = slices.DeleteFunc(added, func(f column.Field) bool { return f.Name == column.Before })
+	if names := deletesBy(*t.latest); len(names) > 0 {
+		located, computed := locateKey(names, fields, l.sources, stream)
+		if computed != "" {
+			return l, &TableError{last.Name, last.query.FromError(unknownKey(computed))}
+		}
+		if l.key = &located; len(fields) > 0 {
+			added = append(added, beforeField(fields))
+		}
 	}
 	l.values, l.shape = t.graph.shapeOf(fields, result.Version), t.graph.shapeOf(slices.Concat(fields, added), result.Version)
 	w.layouts[programKey{p.hash, stream}] = l
@@ -157,8 +167,9 @@ func (w *Worker) changes(p *plan, s Slice, r derived) (Slice, error) {
 	o := r.outcomes(&rows, w.tap.latest.Rereads && addedColumn(in, column.Unchanged) != nil)
 	rows.Values = l.fill(in, r.Values, o).Extend(l.shape, l.describe(in, o)...)
 	var keyless []int // no row can exist for these
+	before := addedColumn(rows.Values, column.Before)
 	for i := range o {
-		if o[i].filtered && rows.Records[i].Key == nil {
+		if o[i].filtered && (l.key == nil && rows.Records[i].Key == nil || l.key != nil && (before == nil || before.Value(i).Null())) {
 			keyless = append(keyless, i)
 		}
 	}
@@ -238,6 +249,10 @@ func (l changeLayout) describe(stream *column.Batch, outcomes []outcome) (added 
 		from := addedColumn(stream, f.Name)
 		if f.Name == column.Key {
 			added = append(added, from)
+			continue
+		}
+		if f.Name == column.Before {
+			added = append(added, l.key.before(f.Type, stream, outcomes))
 			continue
 		}
 		to := column.New(f.Type)

@@ -20,7 +20,9 @@ func (keyed) KeepsLatest() bool      { return true }
 func (k keyed) Keying() sinks.Keying { return k.keying }
 
 func TestLatestRefusesWhatCannotBeRight(t *testing.T) {
-	byValue := sinks.Keying{FromValue: true, IgnoreDeletes: true}
+	const hidden = "does not select the key column id"
+	byID := sinks.Keying{Columns: []string{"id"}, FromValue: true}
+	byValue := sinks.Keying{Columns: []string{"id"}, FromValue: true, IgnoreDeletes: true}
 	for _, c := range []struct {
 		query  string
 		keying sinks.Keying
@@ -29,9 +31,20 @@ func TestLatestRefusesWhatCannotBeRight(t *testing.T) {
 		{"select * from s where n > 0", sinks.Keying{}, ""},
 		{"select id from s", byValue, ""},
 		{"select e from s, unnest(list) as e", sinks.Keying{}, "unnest"},
-		{"select id from (select * from s where n > 0) as r", byValue, "has no columns for key_from: value"},
+		{"select id from (select * from s where n > 0) as r", byValue, "deletes: ignore prevents"},
 		{"select * from s where n > 0", sinks.Keying{IgnoreDeletes: true}, "deletes: ignore prevents"},
-		{"select * from s", sinks.Keying{FromValue: true}, "needs deletes: ignore"},
+		{"select id + 1 as id from s", byValue, ""},
+		{"select * from s where op <> 'D'", byID, ""},
+		{"select r.k as ID from (select n as k from s where op <> 'D') as r", byID, ""},
+		{"select * rename (n as id) from s where op <> 'D'", byID, ""},
+		{"select * exclude (id), n as id from s where op <> 'D'", byID, ""},
+		{"select n from s where op <> 'D'", byID, hidden},
+		{"select id::text from s where op <> 'D'", byID, hidden},
+		{"select * from (select lower(id) as id from s) as r", byID, hidden},
+		{"select (data).id from s where op <> 'D'", byID, hidden},
+		{"select __kafka_offset as id from s where op <> 'D'", byID, hidden},
+		{"select * replace (id + 1 as id) from s where op <> 'D'", byID, hidden},
+		{"select * rename (id as n) from s where op <> 'D'", byID, hidden},
 	} {
 		traits, err := Definitions{Stream: "s", Tables: []Config{{Name: "t", SQL: c.query}}}.TraitsOf("t")
 		if got := traits.RefuseLatest(keyed{keying: c.keying}); err != nil || (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

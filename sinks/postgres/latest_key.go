@@ -187,7 +187,7 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 		if moved { // even if it is rejected, because no later record has the old key
 			vacating = append(vacating, i)
 		}
-		tombstone := deleted && x.operation() == 0
+		tombstone := deleted && x.operation() == 0 && !x.hasBefore()
 		if l.isRefused(i) || deleted && x.table.latest.IgnoreDeletes || tombstone && x.table.latest.FromValue {
 			continue
 		}
@@ -235,6 +235,15 @@ func (x *identifier) operation() byte {
 		}
 	}
 	return 0
+}
+
+// hasBefore reports whether the placer's row names the row that it deletes or updates.
+func (x *identifier) hasBefore() bool {
+	if x.placer == nil {
+		return false
+	}
+	_, ok := x.placer.envelopeValue(x.placer.at.envelope.before)
+	return ok
 }
 
 // vacates reports whether the placer's row, which is row i, is an update that changes the key in its value.

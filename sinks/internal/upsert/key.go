@@ -213,6 +213,11 @@ func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int)
 	return f
 }
 
+// hasBefore reports whether row i of b names the row that it deletes or updates.
+func (r *keyReader) hasBefore(b *sinks.Batch, i int) bool {
+	return r.before != keyed.NoField && !b.Values.Column(r.before).Value(i).Null()
+}
+
 // readBefore returns the key of the row that the change event in row i deletes or updates.
 func (r *keyReader) readBefore(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 	if r.before != keyed.NoField {

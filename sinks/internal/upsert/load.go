@@ -246,7 +246,7 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	}
 	truncate := string(operation) == "t"
 	deleted := truncate || a.batch.Values.Row(i).Null() && (refusal == nil || string(operation) == "d")
-	tombstone := deleted && operation == nil
+	tombstone := deleted && operation == nil && !a.form.hasBefore(a.batch, i)
 	if deleted && o.IgnoreDeletes || tombstone && o.FromValue {
 		return key{}, false
 	}

@@ -66,6 +66,7 @@ type Derivation struct {
 	Misread  []string // the fields whose misfits they have read as null
 
 	fields    []field
+	before    []field // the key that the record deletes or vacates, if that is in the value
 	unchanged []string
 	filtered  bool // as in Change
 }
@@ -76,6 +77,9 @@ func DerivationOf(row column.Value) (d Derivation) {
 	for i, f := range row.Type().Fields {
 		if f.Name == column.Refusal && f.ID >= column.FirstAddedID {
 			d.filtered = ofColumn(row.At(i)).Text == sinks.FilteredOut
+		}
+		if f.Name == column.Before && f.ID >= column.FirstAddedID && !row.At(i).Null() {
+			d.before = derivedFields(row.At(i))
 		}
 		if f.Name == column.Unchanged && f.ID >= column.FirstAddedID {
 			for _, name := range ofColumn(row.At(i)).Items {
@@ -90,7 +94,7 @@ func DerivationOf(row column.Value) (d Derivation) {
 // unless that is nil.
 func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field, Change, error) {
 	fields, change, err := c.decoder.row(ctx, r.Partition.Topic, r.Record)
-	if c.Derive == nil || err != nil || change.Deleted || change.Op == "t" || change.Op == string(tablecopy.End) {
+	if c.Derive == nil || err != nil || change.Deleted && change.before == nil || change.Op == "t" || change.Op == string(tablecopy.End) {
 		return fields, change, err
 	}
 	d, err := c.Derive(ctx, r)
@@ -100,7 +104,7 @@ func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field
 	for i := 0; result != nil && i < len(d.Misread); i++ {
 		result.Add(ReadAsNull, d.Misread[i], r.Offset)
 	}
-	change.Deleted, change.Filtered, change.Unchanged = d.Deleted, d.filtered, d.unchanged
+	change.Deleted, change.Filtered, change.Unchanged, change.before = d.Deleted, d.filtered, d.unchanged, d.before
 	return slices.DeleteFunc(d.fields, func(f field) bool { return slices.Contains(d.unchanged, f.Name) }), change, err
 }
 
