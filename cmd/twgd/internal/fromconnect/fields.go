@@ -25,6 +25,7 @@ func (t step) change(q query, touched func(field string) bool) {
 	if slices.ContainsFunc(t.chain.key.fields, touched) {
 		t.chain.key.changedBy = t.prefix + "type"
 	}
+	q.touches = touched
 	t.add(q)
 }
 

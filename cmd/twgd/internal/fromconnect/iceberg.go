@@ -69,7 +69,8 @@ func convertIceberg(c *connector) string {
 		c.note(Unsupported, c.first(evolveSchema, autoCreate), "create: true both creates the table and adds columns")
 	}
 	upserts, lacksColumns := c.upserts(), slices.ContainsFunc(routes, func(r route) bool { return !c.has(c.setting(r, "id-columns")) })
-	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && lacksColumns || c.marksDeletes()) { // a delete takes its key columns from it
+	byRecordKey := lacksColumns || c.marksDeletes() && slices.ContainsFunc(routes, func(r route) bool { return !c.chain.passesOn(c.list(c.setting(r, "id-columns"))) })
+	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && byRecordKey) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
@@ -77,10 +78,10 @@ func convertIceberg(c *connector) string {
 	iceberg.set("roll.age", "5m") // the connector's default
 	c.setMillis(iceberg, "roll.age", "iceberg.control.commit.interval-ms", time.Second, 24*time.Hour)
 	for i := 0; upserts && i < len(routes); i++ {
-		c.convertUpserts(routes[i].options, c.setting(routes[i], "id-columns"))
+		c.convertUpserts(routes[i].options, c.setting(routes[i], "id-columns"), byRecordKey)
 	}
 	if c.marksDeletes() {
-		c.filterDeletes()
+		c.filterDeletes(byRecordKey)
 	}
 	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
 	return "table"
@@ -91,20 +92,26 @@ func (c *connector) marksDeletes() bool {
 	return c.has(cdcField) && (c.chain.cdcTarget == "" || c.get(cdcField) != "_cdc.op")
 }
 
-// filterDeletes converts such a field to a filter, which removes the row with the record's key. The connector
-// deletes if the field starts with a D.
-func (c *connector) filterDeletes() {
-	if c.chain.key.replaced() || c.chain.cdcTarget != "" {
-		c.fail(cdcField, "a field can delete rows only by the record's own key, and with DebeziumTransform it must be _cdc.op")
+// filterDeletes converts such a field to a filter, which removes the record's row. The connector deletes if the
+// field starts with a D. byRecordKey means that the id columns are unknown, or that a transform computes them.
+func (c *connector) filterDeletes(byRecordKey bool) {
+	if c.chain.cdcTarget != "" {
+		c.fail(cdcField, "with DebeziumTransform it must be _cdc.op")
+	}
+	if byRecordKey && c.chain.key.replaced() {
+		c.fail(cdcField, "a field can delete rows only by id-columns that no transform changes, or by the record's own key; set id-columns, or remove the transform")
 	}
 	step{connector: c, alias: "deletes"}.add(query{columns: "*", where: "coalesce(" + c.fieldText(cdcField) + `, '') !~* '^\s*d'`, removesRows: true})
-	c.note(Action, cdcField, "rows are identified by the record's key, not by the value; check that every record has a key with the id columns")
-	c.note(Unsupported, cdcField, "a tombstone also deletes its row")
+	if byRecordKey {
+		c.note(Action, cdcField, "rows are identified by the record's key, because the value needs id-columns that no transform changes; "+
+			"check that every record has a key with the id columns")
+		c.note(Unsupported, cdcField, "a tombstone also deletes its row")
+	}
 }
 
 // convertUpserts converts the modes in which the connector replaces rows. It takes the key from the value, and
 // ignores tombstones, so only cdc-field deletes.
-func (c *connector) convertUpserts(iceberg *tree, idColumns string) {
+func (c *connector) convertUpserts(iceberg *tree, idColumns string, byRecordKey bool) {
 	if !c.typed {
 		c.fail("value.converter", "upserts need a converter that yields fields")
 	}
@@ -112,8 +119,11 @@ func (c *connector) convertUpserts(iceberg *tree, idColumns string) {
 	iceberg.set("keep", "latest")
 	if c.has(idColumns) {
 		iceberg.set("key", literals(c.list(idColumns)))
-		if !c.marksDeletes() {
+		if !c.marksDeletes() || !byRecordKey {
 			iceberg.set("key_from", "value")
+		}
+		if c.marksDeletes() && !byRecordKey && c.keepsColumns() {
+			c.declareAsText(c.list(idColumns))
 		}
 	} else if !c.marksDeletes() {
 		c.note(Action, idColumns, "the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value")
@@ -121,6 +131,12 @@ func (c *connector) convertUpserts(iceberg *tree, idColumns string) {
 	if !c.has(cdcField) {
 		iceberg.set("deletes", "ignore")
 	}
+}
+
+// declareAsText gives columns to fields that a query would otherwise leave in _extra. The sink converts them to the
+// types of its table.
+func (c *connector) declareAsText(fields []string) {
+	c.stream.set("decode.value.columns", &tree{literals(fields), slices.Repeat([]any{"text"}, len(fields))})
 }
 
 var (

@@ -61,14 +61,22 @@ func TestIcebergRoutesWithoutAnEquivalentAreRefused(t *testing.T) {
 
 func TestIcebergDeleteMarkerBecomesAFilter(t *testing.T) {
 	const marked = twoTables + "iceberg.tables=n.x\niceberg.tables.cdc-field=op\niceberg.tables.default-id-columns=id\nkey.converter=JsonConverter\n"
-	got := strings.Join(strings.Fields(convert(t, File{"f", []byte(marked)}, Options{})), " ")
-	for _, want := range []string{`where coalesce("op"::text, '') !~* '^\s*d' sinks: - name: table from: t1_deletes`, "key: format: json", "check that every record has a key"} {
-		if !strings.Contains(got, want) || !strings.HasSuffix(got, "keep: latest key: [id]") {
-			t.Errorf("%s is missing, or the sink has other options:\n%s", want, got)
+	const newKey, castID = "transforms.k.type=ValueToKey\ntransforms.k.fields=id\n", "transforms.c.type=Cast$Value\ntransforms.c.spec=id:string\n"
+	const byValue, byRecordKey = "keep: latest key: [id] key_from: value", "keep: latest key: [id]"
+	for _, c := range []struct{ more, has, ends string }{
+		{"", `where coalesce("op"::text, '') !~* '^\s*d' sinks: - name: table from: t1_deletes`, byValue},
+		{"transforms=k\n" + newKey, "from: t1_deletes", byValue},
+		{"transforms=c\ntransforms.c.type=Cast$Value\ntransforms.c.spec=n:string", "from: t2_deletes", byValue},
+		{"iceberg.tables.auto-create-enabled=false\niceberg.tables.evolve-schema-enabled=false\nvalue.converter.schemas.enable=false", "columns: id: text", byValue},
+		{"transforms=c\n" + castID, "key: format: json", byRecordKey},
+	} {
+		got := strings.Join(strings.Fields(convert(t, File{"f", []byte(marked + c.more)}, Options{})), " ")
+		if !strings.Contains(got, c.has) || !strings.HasSuffix(got, c.ends) || strings.Contains(got, "every record has a key") != (c.ends == byRecordKey) {
+			t.Errorf("with %q, want %s and %s:\n%s", c.more, c.has, c.ends, got)
 		}
 	}
-	_, err := Convert(File{"f", []byte(marked + "transforms=k\ntransforms.k.type=ValueToKey\ntransforms.k.fields=id")}, Options{})
-	if err == nil || !strings.Contains(err.Error(), "the record's own key") {
-		t.Errorf("with a key from the value, got %v", err)
+	_, err := Convert(File{"f", []byte(marked + "transforms=c,k\n" + castID + newKey)}, Options{})
+	if err == nil || !strings.Contains(err.Error(), "id-columns that no transform changes") {
+		t.Errorf("with a computed key, got %v", err)
 	}
 }

@@ -30,12 +30,21 @@ func (c *chain) changesFields() bool {
 	return c.key.fields != nil || slices.ContainsFunc(c.queries, func(q query) bool { return q.columns != "*" })
 }
 
+// passesOn reports whether all queries select these fields as they are.
+func (c *chain) passesOn(fields []string) bool {
+	return !slices.ContainsFunc(c.queries, func(q query) bool {
+		return strings.HasSuffix(q.columns, ".*") || q.touches != nil && slices.ContainsFunc(fields, q.touches)
+	})
+}
+
 // query is a derived table that reads the one before it.
 type query struct {
 	step
 	columns, where string
 	dropsDeletes   bool // it does nothing else
 	removesRows    bool // a record that it filters out is meant to delete its row
+
+	touches func(field string) bool // nil if it alters no field
 }
 
 // step is one element of the setting transforms.
