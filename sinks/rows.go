@@ -19,7 +19,8 @@ type RowReader interface {
 // StoredRow is a row that was read back from a destination. The audit finds its columns by name:
 // _twg_record_id, __kafka_topic, __kafka_partition and __kafka_offset are required. If the layout is not
 // Typed, so are all other columns of RecordRow. A typed row has __kafka_tombstone and one column per field
-// instead of __kafka_value. It may omit the other metadata, and then also __kafka_tombstone unless it is true.
+// instead of __kafka_value. It may omit the other metadata, and then also __kafka_tombstone unless it is true,
+// and _twg_record_id.
 type StoredRow struct {
 	Offset int64
 	Layout *RowLayout

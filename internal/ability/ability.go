@@ -28,6 +28,7 @@ type Sink struct {
 	RowChecker    sinks.RowChecker
 	ColumnNamer   sinks.ColumnNamer
 	PartlyProbed  sinks.PartlyProbed
+	IDOmitter     IDOmitter
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -80,6 +81,7 @@ func Of(sink any) (can Sink) {
 	can.RowChecker, _ = sink.(sinks.RowChecker)
 	can.ColumnNamer, _ = sink.(sinks.ColumnNamer)
 	can.PartlyProbed, _ = sink.(sinks.PartlyProbed)
+	can.IDOmitter, _ = sink.(IDOmitter)
 	can.RowReader, _ = sink.(sinks.RowReader)
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)

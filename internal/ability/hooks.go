@@ -30,6 +30,19 @@ func Tail(ctx context.Context, s sinks.Sink, p sinks.Partition, from int64) ([]s
 	return covered.Within(sinks.Span{From: from, To: math.MaxInt64}).Spans(), err
 }
 
+// IDOmitter is implemented by sinks whose rows may lack the column _twg_record_id.
+type IDOmitter interface {
+	// OmitsIDs reports whether they do. The sink then finds rows by partition and offset, and ignores Erased.ID.
+	// Batch.IDs may be zero, and TableRewriter.WithRows, which is given no partition, must not be called.
+	OmitsIDs() bool
+}
+
+// OmitsIDs returns the result of IDOmitter.OmitsIDs, or false.
+func OmitsIDs(s sinks.Sink) bool {
+	o, ok := s.(IDOmitter)
+	return ok && o.OmitsIDs()
+}
+
 // ParallelFiles is implemented by a file sink whose methods may be called concurrently for different partitions, and
 // RewriteFile also for different files. It claims the memory for the files that it reads; see guard.Claim.
 type ParallelFiles interface {

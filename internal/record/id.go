@@ -29,6 +29,14 @@ func (id ID) String() string {
 // bytes are too many.
 func (id ID) Tail() [8]byte { return [8]byte(id[8:]) }
 
+// EnsureID returns id, unless it is zero because it has not been computed. It then returns the id of r.
+func EnsureID(id ID, p Partition, r *Record) ID {
+	if id != (ID{}) {
+		return id
+	}
+	return NewHasher(p).ID(r)
+}
+
 // maxMillis is the greatest timestamp that fits into 48 bits.
 const maxMillis = 1<<48 - 1
 

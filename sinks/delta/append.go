@@ -111,6 +111,9 @@ func nextAppend(ctx context.Context, l *tableLoad, v *view) (*change, error) {
 	if len(txns)+len(wanted) == 0 || err != nil {
 		return nil, err
 	}
+	if err := v.sink.shared.Encoder.CheckPositions(ctx, l.Spans, v.offsets.hasTwin); err != nil {
+		return nil, err
+	}
 	if len(wanted) > 0 {
 		if c, err := l.prepare(v); c != nil || err != nil {
 			return c, err

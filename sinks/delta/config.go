@@ -34,7 +34,7 @@ type Config struct {
 	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
-	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone."`
+	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|offset|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete."`
 	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own until twgd apply."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A version is committed when any of them is reached."`
@@ -105,8 +105,8 @@ func (c *Config) Check(report config.Report) {
 		}
 		own := slices.ContainsFunc(parquetfile.Columns(c.Typed()), func(f column.Field) bool { return f.Name == term.Column })
 		name := strings.ToLower(cmp.Or(definition.PeriodColumn(term), term.Column))
-		if own && !c.metadata().New().Has(metacol.PartOf(term.Column)) || !own && (!c.Typed() || metacol.Own(term.Column)) {
-			report(key, text, "the rows have no such column; the fields of values need rows: typed, and the timestamp is not part of metadata: key")
+		if own && !c.metadata().New().HasColumn(term.Column) || !own && (!c.Typed() || metacol.Own(term.Column)) {
+			report(key, text, "the rows have no such column; the fields of values need rows: typed, and the timestamp is not part of metadata: key or offset")
 		} else if columns[name] {
 			report(key, text, "an earlier item has the same partition column, "+name)
 		}
@@ -155,7 +155,7 @@ func (c *Config) Apart() bool { return c.To.Scheme() == "file" && !c.Shared }
 func (c *Config) RollAge() time.Duration { return time.Duration(c.Roll.Age) }
 
 func (c *Config) metadata() metacol.Policy {
-	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Stream: c.stream}
+	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Latest: c.KeepsLatest(), Stream: c.stream}
 }
 
 // Typed implements sinks.Config.

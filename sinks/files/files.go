@@ -28,7 +28,7 @@ type Config struct {
 	Compression      string          `yaml:"compression" default:"" enum:"|none|zstd|lz4|deflate|snappy|gzip" doc:"Compression codec. arrow: none (default), zstd or lz4. avro: deflate (default), snappy, zstd or none. ndjson: none (default), gzip or zstd; after an edit of that, twgd apply converts the files."`
 	Rows             string          `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. The default is typed if the stream decodes its values, and with from."`
 	Retain           config.Duration `yaml:"retain" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
-	Metadata         string          `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows, as for parquet. The default in version 2 is source."`
+	Metadata         string          `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows, as for parquet. The default in version 2 is source."`
 	MetadataPosition string          `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	PartitionBy      string          `yaml:"partition_by" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
 

@@ -52,6 +52,9 @@ func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Cha
 	if err := v.checkOtherWriters(ctx, key, missing); err != nil {
 		return nil, err
 	}
+	if err := v.sink.shared.Encoder.CheckPositions(ctx, missing, v.twinFinder()); err != nil {
+		return nil, err
+	}
 	if change, err := v.evolve(l.Files); change != nil || err != nil {
 		return change, err
 	}

@@ -28,7 +28,7 @@ type Config struct {
 	FormatVersion    int              `yaml:"format_version" default:"2" min:"2" max:"3" doc:"Iceberg format version of a table that the sink creates. Version 3 has row lineage and default values, and fewer engines read it. To upgrade an existing table, set its property format-version."`
 	Types            string           `yaml:"types" auto:"portable on Unity Catalog, otherwise native" enum:"native|portable" example:"#portable" doc:"Types of the metadata columns that the sink creates. portable: those that every major catalog accepts, with _twg_record_id as binary and no required nested fields. native: _twg_record_id is a uuid. Existing columns keep their types. The default in version 2 is portable."`
 	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
-	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete. The default in version 2 is source."`
 	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it. It needs typed rows."`
 	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has, or its identifier fields; for a new table, all fields of decode.key, or else the bytes of the key."`
@@ -115,7 +115,7 @@ func (c *Config) Check(report config.Report) {
 		key := fmt.Sprintf("partition_by[%d]", i)
 		term, err := mapping.ParseTerm(text)
 		known := slices.ContainsFunc(parquetfile.Columns(c.Typed()), func(f column.Field) bool { return f.Name == term.Column }) &&
-			c.metadata().New().Has(metacol.PartOf(term.Column))
+			c.metadata().New().HasColumn(term.Column)
 		switch {
 		case err != nil:
 			report(key, text, err.Error()+`; in a [list], put an item with a comma in quotes`)
@@ -164,7 +164,7 @@ func (c *Config) Apart() bool { return false }
 func (c *Config) RollAge() time.Duration { return time.Duration(c.Roll.Age) }
 
 func (c *Config) metadata() metacol.Policy {
-	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Stream: c.stream}
+	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Latest: c.KeepsLatest(), Stream: c.stream}
 }
 
 // Typed implements sinks.Config.

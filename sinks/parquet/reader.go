@@ -87,6 +87,9 @@ func (g group) Offsets() ([]int64, error) {
 }
 
 func (g group) IDs() ([]record.ID, error) {
+	if g.MetaData().Schema.ColumnIndexByName("_twg_record_id") < 0 {
+		return nil, nil
+	}
 	c, err := parquetfile.ReadNamed[parquet.FixedLenByteArray](g.RowGroupReader, "_twg_record_id")
 	ids := make([]record.ID, len(c.Values))
 	for i, id := range c.Values {

@@ -189,6 +189,9 @@ func (w *writer) commit(ctx context.Context, report sinks.Report) error {
 	if err := w.checkColumns(ctx); err != nil {
 		return err
 	}
+	if err := w.checkPositions(ctx); err != nil {
+		return err
+	}
 	if err := w.load.report(ctx, report); err != nil {
 		return err
 	}
@@ -473,10 +476,10 @@ func (w *writer) mergeSQL() string {
 		insert = w.load.rewrite(w) + insert
 	}
 	if w.table.keyed {
-		insert += columns + " FROM " + staging + " ON CONFLICT " + sinks.RowKey(w.table.indexed) + " DO NOTHING"
+		insert += columns + " FROM " + staging + " ON CONFLICT " + keyText(w.table.rowColumns()) + " DO NOTHING"
 	} else {
-		insert += "DISTINCT ON (_twg_record_id) " + columns + " FROM " + staging + " l WHERE NOT EXISTS (SELECT FROM " +
-			w.table.name.sql() + " t WHERE t._twg_record_id = l._twg_record_id)"
+		insert += "DISTINCT ON " + keyText(w.table.rowColumns()) + " " + columns + " FROM " + staging + " l WHERE NOT EXISTS (SELECT FROM " +
+			w.table.name.sql() + " t WHERE " + sameSQL(w.table.rowColumns()) + ")"
 	}
 	return insert + "; TRUNCATE " + staging
 }

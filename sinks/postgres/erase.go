@@ -24,17 +24,22 @@ const erasedAtOnce = 10_000
 // many. If the table has no index that begins with the id, each of them reads the whole table, so
 // only ctx limits their time.
 func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Erased) (out sinks.EraseResult, err error) {
+	t := s.table()
+	if t == nil {
+		return out, s.notOpen()
+	}
 	ids := make([]string, len(records))
 	for i, r := range records {
-		ids[i] = r.ID.String()
+		ids[i] = t.handleOf(p, r)
 	}
-	if out.Rows, err = s.eraseIDs(ctx, ids); err == nil && s.KeepsLatest() && s.opts.ValueAs == Typed {
+	if out.Rows, err = s.eraseIDs(ctx, p, ids); err == nil && s.KeepsLatest() && s.opts.ValueAs == Typed {
 		err = s.eraseSupplied(ctx, s.table(), p, records)
 	}
 	return out, err
 }
 
-func (s *Sink) eraseIDs(ctx context.Context, ids []string) (rows int64, err error) {
+// eraseIDs deletes the rows of p with these values of handleSQL.
+func (s *Sink) eraseIDs(ctx context.Context, p record.Partition, ids []string) (rows int64, err error) {
 	t := s.table()
 	if t == nil {
 		return 0, s.notOpen()
@@ -47,7 +52,7 @@ func (s *Sink) eraseIDs(ctx context.Context, ids []string) (rows int64, err erro
 	for some := range slices.Chunk(ids, erasedAtOnce) {
 		var n int64
 		if err := s.sessionFor(ctx, maintenance, "delete rows of "+t.name.String(), func(ss *session) (err error) {
-			n, err = ss.erase(ctx, t, array(some))
+			n, err = ss.erase(ctx, t, p, array(some))
 			return err
 		}); err != nil {
 			return rows, err
@@ -57,27 +62,21 @@ func (s *Sink) eraseIDs(ctx context.Context, ids []string) (rows int64, err erro
 	return rows, nil
 }
 
-// The ids are joined, since older servers compare each row with all elements of an array.
-const (
-	eraseSQL = "WITH gone AS (DELETE FROM %s r USING unnest($1::uuid[]) e (id) WHERE r._twg_record_id = e.id RETURNING 1) SELECT count(*) FROM gone"
-	leftSQL  = "SELECT count(*) FROM %s r JOIN unnest($1::uuid[]) e (id) ON r._twg_record_id = e.id"
-)
-
 // erase deletes the rows with these ids in one transaction. It looks for them once more before it
 // commits, because a trigger or a rule may keep rows and report no error. With row_security on,
 // rows that a policy hides would seem to be gone.
-func (s *session) erase(ctx context.Context, t *table, ids string) (int64, error) {
+func (s *session) erase(ctx context.Context, t *table, p record.Partition, ids string) (int64, error) {
 	if _, err := s.batch(ctx, beginErase(s.timeout)...); err != nil {
 		return 0, err
 	}
 	if _, err := s.dropStages(ctx, t.name, ""); err != nil { // of an interrupted rebuild
 		return 0, err
 	}
-	n, err := s.deleteRows(ctx, t, ids)
+	n, err := s.deleteRows(ctx, t, p, ids)
 	if err != nil {
 		return 0, refusal(t, err)
 	}
-	left, err := s.number(ctx, sql(fmt.Sprintf(leftSQL, t.name.sql()), ids))
+	left, err := s.number(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" r, "+t.handledSQL(p), ids))
 	if err != nil {
 		return 0, err
 	}
@@ -99,11 +98,11 @@ func beginErase(timeout time.Duration) []statement {
 	return append(begin(timeout), sql("SET LOCAL statement_timeout = 0"), sql("SET LOCAL row_security = off"))
 }
 
-func (s *session) deleteRows(ctx context.Context, t *table, ids string) (int64, error) {
+func (s *session) deleteRows(ctx context.Context, t *table, p record.Partition, ids string) (int64, error) {
 	if t.latest != nil {
 		return s.eraseLatest(ctx, t, ids)
 	}
-	return s.number(ctx, sql(fmt.Sprintf(eraseSQL, t.name.sql()), ids))
+	return s.number(ctx, sql("WITH gone AS (DELETE FROM "+t.name.sql()+" r USING "+t.handledSQL(p)+" RETURNING 1) SELECT count(*) FROM gone", ids))
 }
 
 // number runs a statement that returns one number.

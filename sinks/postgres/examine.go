@@ -46,7 +46,7 @@ func (s *Sink) Lookup(ctx context.Context, _ string) (how ability.Lookup, err er
 		switch {
 		case small || indexed:
 			how = ability.ByOffset
-		case t.keyed && t.latest == nil:
+		case t.keyed && t.latest == nil && !t.metadata.NoID:
 			how = ability.ByID
 		default:
 			how = ability.ByScan

@@ -9,42 +9,34 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/hunt"
 )
 
 // A table of unnested rows has several rows for a record. They are adjacent in a load, and are written
 // or rejected together.
 
-// keyedIndexSQL is keyedSQL for unnested rows. The columns may be in either order.
-const keyedIndexSQL = `SELECT 1 FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a ON a.attrelid = i.indrelid AND a.attnum IN (i.indkey[0], i.indkey[1])
-WHERE i.indrelid = $1::oid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indnkeyatts = 2
-  AND i.indpred IS NULL AND i.indexprs IS NULL AND a.attname IN ('_twg_record_id', '` + column.RowIndex + `')
-GROUP BY i.indexrelid HAVING count(*) = 2`
-
-// checkRowKey refuses a table whose key is not that of the sink's rows. t.keyed must describe the index
-// on the record id alone.
-func (s *Sink) checkRowKey(ctx context.Context, ss *session, t *table, oid string) error {
+// checkRowKey refuses a table whose key is not that of the sink's rows. unique is a result of uniqueIndexes.
+func (s *Sink) checkRowKey(t *table, unique [][]string) error {
+	ofRecord, key := recordColumns(t.metadata.NoID), keyText(t.rowColumns())
 	index, has := t.others[column.RowIndex]
 	switch {
 	case !t.indexed && has:
 		return s.blocks("table %s has the column %s of unnested rows, but the sink has one row per record; %s", t.name, column.RowIndex, convertAdvice)
 	case !t.indexed:
 		return nil
-	case t.keyed:
-		return s.blocks("table %s is unique on _twg_record_id, but unnested rows have the key %s; %s", t.name, sinks.RowKey(true), convertAdvice)
+	case hasIndexOn(unique, ofRecord):
+		return s.blocks("table %s is unique on %s, but unnested rows have the key %s; %s", t.name, strings.Join(ofRecord, ", "), key, convertAdvice)
 	case !has:
-		return s.blocks("table %s: column missing: %s integer NOT NULL; unnested rows need it, and a unique index on %s", t.name, column.RowIndex, sinks.RowKey(true))
+		return s.blocks("table %s: column missing: %s integer NOT NULL; unnested rows need it, and a unique index on %s", t.name, column.RowIndex, key)
 	}
 	want := ownColumn{column.RowIndex, "integer", true, []format{formatInt4, formatInt8}}
 	if problem := unfit(want, index, receivers[index.receive], colID); problem != "" {
 		return s.blocks("table %s: %s", t.name, problem)
 	}
-	rows, err := ss.query(ctx, keyedIndexSQL, oid)
-	if t.keyed = len(rows) > 0; t.keyed || err != nil {
-		return err
+	if t.keyed {
+		return nil
 	}
-	return s.blocks("table %s has no unique index on exactly %s, which unnested rows need; run: CREATE UNIQUE INDEX ON %s %[2]s;", t.name, sinks.RowKey(true), t.name.sql())
+	return s.blocks("table %s has no unique index on exactly %s, which unnested rows need; run: CREATE UNIQUE INDEX ON %s %[2]s;", t.name, key, t.name.sql())
 }
 
 // sibling returns what a further row of r has to keep. The value is only for a reject, which is made
@@ -135,15 +127,30 @@ func (w *writer) blameRecord(h *hunt.Hunt, s hunt.Stretch, line int, f fault) {
 
 // surplusSQL deletes the stored rows that the records in [from, to) no longer have.
 func (w *writer) surplusSQL(from, to int) string {
-	var ids, indices []string
+	l, kept := w.load, map[string][]string{}
 	for i := from; i < to; i++ {
-		if l := w.load; !l.isRefused(i) {
-			cells, values := fields(l.row(i)[2:]), l.values[l.rows[i].shape]
-			index := values.Column(len(values.Shape().Fields) - 1).Int32s()[l.rows[i].at]
-			ids, indices = append(ids, record.ID(cells.bytes()).String()), append(indices, strconv.Itoa(int(index)))
+		if l.isRefused(i) {
+			continue
+		}
+		add := func(name, text string) { kept[name] = append(kept[name], text) }
+		if p := l.parts[l.rows[i].part]; w.table.metadata.NoID {
+			add(names[colTopic], p.Topic)
+			add(names[colPartition], number(p))
+			add(names[colOffset], offset(decodeInt(l.metadata(i, colOffset))))
+		} else {
+			add(names[colID], record.ID(l.metadata(i, colID)).String())
+		}
+		values := l.values[l.rows[i].shape]
+		add(column.RowIndex, strconv.Itoa(int(values.Column(len(values.Shape().Fields) - 1).Int32s()[l.rows[i].at])))
+	}
+	var arrays []string
+	for _, c := range columnsFor(Typed) {
+		if slices.Contains(w.table.rowColumns(), c.name) {
+			arrays = append(arrays, literal(array(kept[c.name]))+"::"+c.sqlType+"[]")
 		}
 	}
-	return fmt.Sprintf("SET LOCAL row_security = off; WITH kept (id, n) AS (SELECT * FROM unnest('{%s}'::uuid[], '{%s}'::integer[])) "+
-		"DELETE FROM %s t WHERE t._twg_record_id IN (SELECT id FROM kept) AND NOT EXISTS (SELECT FROM kept WHERE kept.id = t._twg_record_id AND kept.n = t.%s); ",
-		strings.Join(ids, ","), strings.Join(indices, ","), w.table.name.sql(), column.RowIndex)
+	return fmt.Sprintf("SET LOCAL row_security = off; WITH kept %s AS (SELECT * FROM unnest(%s, %s::integer[])) "+
+		"DELETE FROM %s t WHERE EXISTS (SELECT FROM kept l WHERE %s) AND NOT EXISTS (SELECT FROM kept l WHERE %s); ",
+		keyText(w.table.rowColumns()), strings.Join(arrays, ", "), literal(array(kept[column.RowIndex])),
+		w.table.name.sql(), sameSQL(recordColumns(w.table.metadata.NoID)), sameSQL(w.table.rowColumns()))
 }

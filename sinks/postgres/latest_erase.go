@@ -23,7 +23,7 @@ func (s *session) eraseLatest(ctx context.Context, t *table, ids string) (int64,
 		returned = append(returned, "r."+quote(c.name))
 	}
 	const binaryFormat = 1
-	gone := s.conn.ExecParams(ctx, "DELETE FROM "+t.name.sql()+" r USING unnest($1::uuid[]) e (id) WHERE r._twg_record_id = e.id RETURNING "+strings.Join(returned, ", "),
+	gone := s.conn.ExecParams(ctx, "DELETE FROM "+t.name.sql()+" r USING "+t.handledSQL(record.Partition{})+" RETURNING "+strings.Join(returned, ", "),
 		[][]byte{[]byte(ids)}, nil, nil, []int16{binaryFormat}).Read()
 	if gone.Err != nil {
 		return 0, gone.Err

@@ -190,7 +190,7 @@ func (s *Sink) findKey(ctx context.Context, ss *session, t *table) error {
 		slices.Sort(key)
 	}
 	switch {
-	case slices.Contains(primary, names[colID]):
+	case identifiesRecords(primary):
 		return s.blocks("table %s has a row for each record, unlike keep: latest; %s", t.name, convertAdvice)
 	case slices.ContainsFunc(all, func(index []string) bool { return slices.Equal(index, key) }):
 		return s.useKey(t, key)

@@ -255,7 +255,7 @@ type Config struct {
 	Create           bool             `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
 	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
 	Columns          string           `yaml:"columns" default:"decoded" enum:"decoded|source" doc:"Names and types of the columns that the sink adds. decoded: lower-case names and wide types, with arrays as jsonb. source: those of the table in a Postgres source; it requires keep: latest."`
-	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete. The default in version 2 is source."`
 	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	ValueAs          string           `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
 	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
@@ -336,7 +336,7 @@ func (c *Config) Apart() bool { return false }
 func (c *Config) RollAge() time.Duration { return 0 }
 
 func (c *Config) metadata() metacol.Policy {
-	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Stream: c.stream}
+	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Latest: c.KeepsLatest(), Stream: c.stream}
 }
 
 // Typed implements sinks.Config.

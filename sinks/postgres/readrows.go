@@ -70,6 +70,7 @@ type rowScan struct {
 	partition record.Partition
 	spans     []record.Span
 	ids       string // an array that limits the rows further, or empty
+	byVersion bool   // rows without ids are told from those of another topic by their versions
 
 	layout sinks.RowLayout
 	types  []storedType // of layout.Columns
@@ -104,6 +105,9 @@ func (r *rowScan) read(ctx context.Context, ss *session, yield func(sinks.Stored
 	r.describe(catalog)
 	if r.layout.Shared, err = r.sink.hasTwin(ctx, ss, r.table, r.partition, bounds(r.spans)); err != nil {
 		return err
+	}
+	if r.byVersion = r.layout.Shared && r.table.metadata.NoID && r.table.latest != nil; r.byVersion {
+		r.layout.Shared = false
 	}
 	return r.stream(ctx, ss, yield)
 }
@@ -142,7 +146,11 @@ func (r *rowScan) query() statement {
 		order += ", r._twg_index"
 	}
 	where, params := "__kafka_topic = $1 AND __kafka_partition = $2 AND ("+strings.Join(within, " OR ")+")", []string{r.partition.Topic, number(r.partition)}
-	if r.ids != "" {
+	if r.byVersion {
+		handle, _ := r.table.handleSQL()
+		where += " AND starts_with(" + handle + ", '" + strings.TrimSuffix(versionPosition(r.partition, 0), "0000000000000000") + "')"
+	}
+	if r.ids != "" && !r.table.metadata.NoID {
 		where, params = where+" AND _twg_record_id = ANY ($3::uuid[])", append(params, r.ids)
 	}
 	return sql("SELECT "+strings.Join(selected, ", ")+" FROM "+r.table.name.sql()+" r WHERE "+where+" ORDER BY "+order, params...)

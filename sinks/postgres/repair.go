@@ -180,7 +180,12 @@ func (s *Sink) coverageOfTable(ctx context.Context, ss *session, t *table, locki
 func (d *diagnosis) has(column string) bool { return d.table.others[column].name != "" }
 
 func (d *diagnosis) isUnique(columns ...string) bool {
-	return slices.ContainsFunc(d.unique, func(index []string) bool { return slices.Equal(index, slices.Sorted(slices.Values(columns))) })
+	return hasIndexOn(d.unique, columns)
+}
+
+// storedRecordColumns returns the columns that identify a record in the table as it is.
+func (d *diagnosis) storedRecordColumns() []string {
+	return recordColumns(!d.has(names[colID]))
 }
 
 // shapes returns the fields of the table's topics.
@@ -229,10 +234,12 @@ func (d *diagnosis) otherForm() string {
 		return "rows"
 	case o.ValueAs != Typed && value.name != "" && !slices.Contains(columnsFor(o.ValueAs)[colValue].takes, receivers[value.receive]):
 		return "value_as"
-	case o.Latest == nil && d.has(versionColumn), o.Latest != nil && slices.Contains(d.primary, names[colID]):
+	case o.Latest == nil && d.has(versionColumn), o.Latest != nil && identifiesRecords(d.primary):
 		return "keep"
 	case o.Indexed != d.has(column.RowIndex):
 		return "unnest"
+	case d.sink.OmitsIDs() && d.has(names[colID]), !d.sink.OmitsIDs() && !d.has(names[colID]) && identifiesRecords(d.primary):
+		return "metadata"
 	case o.Latest == nil || d.primary == nil && !d.hasRows: // the first row brings the key
 		return ""
 	case d.goal.Rekeyed, len(o.Latest.Key) == 0 && d.primary == nil, len(o.Latest.Key) > 0 && !d.isUnique(d.table.columnNames(o.Latest.Key)...),
@@ -257,7 +264,7 @@ func (d *diagnosis) compare() {
 		return
 	}
 	if d.findDropped(); len(d.lacks) > 0 {
-		d.Replace, d.Damage = !d.has(names[colID]), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(d.lacks))}
+		d.Replace, d.Damage = !d.has(names[colID]) && !t.metadata.NoID || t.metadata.NoID && !d.hasOffsets(), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(d.lacks))}
 		if !o.Create || !t.owned {
 			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
 		}

@@ -150,7 +150,7 @@ func alterSQL(table name, steps ...string) string {
 // ownsPrimary reports whether the primary key is the former key of the sink's rows, and not one of the user's.
 func (d *diagnosis) ownsPrimary() bool {
 	return !slices.ContainsFunc(d.primary, func(name string) bool {
-		return name != names[colID] && name != column.RowIndex && (!d.has(versionColumn) || d.table.others[name].filled)
+		return !slices.Contains(d.storedRecordColumns(), name) && name != column.RowIndex && (!d.has(versionColumn) || d.table.others[name].filled)
 	})
 }
 

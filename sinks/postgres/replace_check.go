@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
-	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -32,8 +32,8 @@ func (d *diagnosis) checkReplaceable(ctx context.Context, ss *session) (err erro
 		why = fmt.Sprintf("sink %s/%s has written to it too; undo the edit", writers[0][0], writers[0][1])
 	case len(references) > 0:
 		why = fmt.Sprintf("drop the foreign key %s of table %s first", references[0][0], references[0][1])
-	case o.Indexed && d.isUnique(names[colID]) && !slices.Equal(d.primary, []string{names[colID]}):
-		why = "drop its unique index on _twg_record_id first"
+	case o.Indexed && d.isUnique(d.storedRecordColumns()...) && !hasIndexOn([][]string{d.primary}, d.storedRecordColumns()):
+		why = "drop its unique index on " + strings.Join(d.storedRecordColumns(), ", ") + " first"
 	default:
 		d.Losses, err = d.losses(ctx, ss)
 		return err
@@ -144,7 +144,7 @@ func (w *swap) checkLosses(ctx context.Context, ss *session) error {
 			valuable += " OR num_nonnulls(t." + quote(c.name) + ") > 0" // IS NOT NULL would miss a composite value with a null
 		}
 	}
-	if w.has(names[colID]) && w.hasOffsets() && w.sink.opts.Latest == nil { // a copy of a row under another id
+	if w.has(names[colID]) && w.hasOffsets() && w.sink.opts.Latest == nil && !w.sink.OmitsIDs() { // a copy of a row under another id
 		valuable += " OR t._twg_record_id IN (SELECT o._twg_record_id FROM " + w.table.name.sql() + " o JOIN " + w.stage.name.sql() +
 			" s USING (__kafka_topic, __kafka_partition, __kafka_offset) GROUP BY 1 HAVING bool_and(o._twg_record_id <> s._twg_record_id))"
 	}

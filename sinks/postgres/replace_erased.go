@@ -61,12 +61,13 @@ func (w *swap) removeReplaced(ctx context.Context, ss *session) error {
 	precedes := func(row string) string {
 		return "substr(" + row + "._twg_version, 33) = substr(e.version, 33) AND " + afterSQL("e.version", ">", row+"._twg_version")
 	}
+	handle, _ := w.stage.table().handleSQL()
 	// The rows get the erased versions, so that eraseLatest remembers those for the next replacement.
 	rows, err := ss.scan(ctx, sql("WITH e AS (SELECT version FROM "+t.side(deletedTable)+" WHERE table_name = $2 AND "+isErasedSQL("version")+
 		" UNION SELECT _twg_version FROM "+t.name.sql()+" WHERE "+isErasedSQL(versionColumn)+")"+
-		" UPDATE "+w.stage.name.sql()+" s SET _twg_version = e.version FROM e WHERE "+precedes("s")+
+		" UPDATE "+w.stage.name.sql()+" r SET _twg_version = e.version FROM e WHERE "+precedes("r")+
 		" AND substr(e.version, 33) <> substr(sha256(''), 1, 8) AND NOT EXISTS (SELECT FROM "+t.name.sql()+" t WHERE "+precedes("t")+")"+
-		" RETURNING s._twg_record_id", array(bounds), t.name.table))
+		" RETURNING "+handle, array(bounds), t.name.table))
 	if len(rows) == 0 || err != nil {
 		return err
 	}

@@ -51,8 +51,8 @@ func (w *swap) readStage(ctx context.Context, ss *session) error {
 	if w.key, _, err = uniqueIndexes(ctx, ss, w.stage.table()); err != nil {
 		return err
 	}
-	if w.sink.opts.Indexed {
-		w.key = []string{names[colID], column.RowIndex}
+	if w.sink.opts.Latest == nil {
+		w.key = w.stage.table().rowColumns()
 	}
 	return ss.execLong(ctx, "ANALYZE "+w.stage.name.sql())
 }
@@ -70,12 +70,20 @@ func (w *swap) isUsers(c found) bool {
 	return !w.isStaged(c) && !reservedColumn(c.name) && !w.isStale(c)
 }
 
+// matched returns the columns in which the stored and the staged rows of a record are equal.
+func (w *swap) matched() []string {
+	if w.sink.OmitsIDs() && w.sink.opts.Latest != nil && w.has(versionColumn) {
+		return []string{versionColumn}
+	}
+	return recordColumns(w.sink.OmitsIDs())
+}
+
 // leaving returns the FROM and WHERE clauses of the rows t that the stage lacks. A row without an index is the first
 // of its record.
 func (w *swap) leaving() string {
-	same := "t._twg_record_id = l._twg_record_id"
+	same := sameSQL(w.matched())
 	switch was, is := w.has(column.RowIndex), w.sink.opts.Indexed; {
-	case !w.has(names[colID]):
+	case slices.ContainsFunc(w.matched(), func(name string) bool { return !w.has(name) }):
 		same = "false"
 	case was && is:
 		same += " AND t._twg_index = l._twg_index"
@@ -84,7 +92,7 @@ func (w *swap) leaving() string {
 	case is:
 		same += " AND l._twg_index = 0"
 	}
-	if w.sink.opts.Indexed && !w.has(column.RowIndex) && !w.isUnique(names[colID]) && !w.has(versionColumn) { // the index was dropped
+	if w.sink.opts.Indexed && !w.has(column.RowIndex) && !w.isUnique(w.storedRecordColumns()...) && !w.has(versionColumn) { // the index was dropped
 		same = "false"
 	}
 	return w.table.name.sql() + " t WHERE NOT EXISTS (SELECT FROM " + w.stage.name.sql() + " l WHERE " + same + ")"
@@ -182,7 +190,7 @@ func (w *swap) copySQL() (script string) {
 			set = append(set, quote(name)+" = NULL")
 		}
 	}
-	same, columns := "t._twg_record_id = l._twg_record_id", columnList(copied)
+	same, columns := sameSQL(w.matched()), columnList(copied)
 	if w.sink.opts.Indexed {
 		same += " AND coalesce(t._twg_index, 0) = l._twg_index"
 	}

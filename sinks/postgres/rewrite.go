@@ -40,13 +40,9 @@ func (w *writer) updateSQL() string {
 	for _, name := range w.obsoleteColumns() {
 		set, stored, staged = append(set, quote(name)+" = NULL"), append(stored, "t."+quote(name)), append(staged, "NULL::text")
 	}
-	sameRow := "t._twg_record_id = l._twg_record_id"
-	if w.table.indexed {
-		sameRow += " AND t._twg_index = l._twg_index"
-	}
 	return fmt.Sprintf("SET LOCAL row_security = off; SET LOCAL extra_float_digits = 3; "+
 		"UPDATE %s t SET %s FROM %s l WHERE %s AND ROW(%s)::text <> ROW(%s)::text; ",
-		w.table.name.sql(), strings.Join(set, ", "), staging, sameRow, strings.Join(stored, ", "), strings.Join(staged, ", "))
+		w.table.name.sql(), strings.Join(set, ", "), staging, sameSQL(w.table.rowColumns()), strings.Join(stored, ", "), strings.Join(staged, ", "))
 }
 
 const withRowsSQL = "SELECT DISTINCT e.at FROM unnest($1::uuid[], $2::bigint[]) e (id, at) JOIN %s r ON r._twg_record_id = e.id ORDER BY 1"

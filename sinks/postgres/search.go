@@ -21,10 +21,10 @@ framed AS (SELECT unnest($10::bytea[]) AS payload),
 times AS (SELECT $7::bigint AS first, $8::bigint AS last),
 covered AS (SELECT (topic_id, generation) = ($4::uuid, $5::integer) AS own, unnest(spans) AS span
   FROM %[2]s WHERE table_name = $9 AND topic = $1::text AND partition = $2::integer),
-candidates AS (SELECT _twg_record_id AS id, __kafka_offset AS at, %[5]s AS key, %[3]s AS bare,
+candidates AS (SELECT %[6]s AS id, __kafka_offset AS at, %[5]s AS key, %[3]s AS bare,
     __kafka_offset::bigint <@ ANY (ARRAY(SELECT span FROM covered WHERE own)) AS own,
     __kafka_offset::bigint <@ ANY (ARRAY(SELECT span FROM covered WHERE NOT own)) AS twin
-  FROM %[1]s WHERE __kafka_topic = $1::text AND __kafka_partition = $2::integer
+  FROM %[1]s r WHERE __kafka_topic = $1::text AND __kafka_partition = $2::integer
     AND __kafka_offset < $3::bigint AND (%[3]s OR %[4]s)),
 found AS (SELECT id, at, key, bare OR twin AS unsure FROM candidates WHERE own OR NOT twin) `
 
@@ -78,7 +78,7 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 		for i, row := range rows {
 			ids[i] = string(row[0])
 		}
-		deleted, err := s.eraseIDs(ctx, ids)
+		deleted, err := s.eraseIDs(ctx, p, ids)
 		if out.Rows += deleted; err != nil {
 			return out, err
 		}
@@ -119,7 +119,8 @@ func (s *Sink) search(ctx context.Context, p record.Partition, q sinks.Query, se
 		key = "NULL::bytea"
 	}
 	bare, matches := filterSQL(t, q.Filter)
-	st := sql(fmt.Sprintf(searchSQL, t.name.sql(), t.coverage.sql(), bare, matches, key)+selectSQL,
+	handle, _ := t.handleSQL()
+	st := sql(fmt.Sprintf(searchSQL, t.name.sql(), t.coverage.sql(), bare, matches, key, handle)+selectSQL,
 		p.Topic, number(p), offset(q.Below), topicID(p), generation(p),
 		keyArray(q.Keys), fmt.Sprint(q.First), fmt.Sprint(q.Last), t.name.table, keyArray(q.Framed))
 	err = s.sessionFor(ctx, maintenance, "search the rows of "+p.String(), func(ss *session) (err error) {

@@ -24,9 +24,9 @@ type table struct {
 	metadata metacol.Layout
 	columns  []target         // those that every row has; a typed sink has more
 	others   map[string]found // by name
-	// keyed is true if there is a unique index on exactly _twg_record_id, which ON CONFLICT needs.
+	// keyed is true if there is a unique index on exactly rowColumns, which ON CONFLICT needs.
 	keyed bool
-	// indexed is true for unnested rows. Then keyed refers to _twg_record_id and _twg_index.
+	// indexed is true for unnested rows.
 	indexed bool
 	owned   bool // the user may alter the table
 	source  sourceColumns
@@ -80,7 +80,7 @@ func (s *Sink) reopen(ctx context.Context, readOnly bool) error {
 			"grant CREATE on the schema, or SELECT, INSERT, UPDATE and DELETE on that table", "table", t.name.String())
 	}
 	if !t.keyed && t.latest == nil {
-		s.opts.Log.Warn("no unique index on exactly _twg_record_id: merges are slow, because they read the whole table; create one if you can", "table", t.name.String())
+		s.opts.Log.Warn("no unique index on exactly "+strings.Join(t.rowColumns(), ", ")+": merges are slow, because they read the whole table; create one if you can", "table", t.name.String())
 	}
 	return nil
 }
@@ -245,7 +245,10 @@ func (o Options) definitions(m metacol.Layout) (lines []string) {
 		lines = append(lines, column.Extra+" jsonb")
 	}
 	if o.Indexed {
-		lines = append(lines, column.RowIndex+" integer NOT NULL", "PRIMARY KEY "+sinks.RowKey(true))
+		lines = append(lines, column.RowIndex+" integer NOT NULL")
+	}
+	if o.Indexed || m.NoID && o.Latest == nil {
+		lines = append(lines, "PRIMARY KEY "+keyText(rowColumns(m.NoID, o.Indexed)))
 	}
 	return lines
 }
@@ -272,10 +275,6 @@ const columnsSQL = `SELECT a.attname, pg_catalog.format_type(a.atttypid, a.attty
 FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid LEFT JOIN pg_catalog.pg_type b ON b.oid = t.typbasetype
 WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped`
 
-const keyedSQL = `SELECT 1 FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[0]
-WHERE i.indrelid = $1::oid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indnkeyatts = 1
-  AND i.indpred IS NULL AND i.indexprs IS NULL AND a.attname = '_twg_record_id'`
-
 // inspect checks that our rows fit into the table.
 func (s *Sink) inspect(ctx context.Context, ss *session, t *table) error {
 	rows, err := ss.query(ctx, existsSQL, t.name.schema, t.name.table)
@@ -296,12 +295,16 @@ func (s *Sink) inspect(ctx context.Context, ss *session, t *table) error {
 	if err := s.fit(t, columns); err != nil {
 		return err
 	}
-	results, err := ss.batch(ctx, sql(keyedSQL, oid), sql(ownerSQL, oid))
+	owners, err := ss.query(ctx, ownerSQL, oid)
 	if err != nil {
 		return err
 	}
-	t.keyed, t.owned = len(results[0].Rows) > 0, len(results[1].Rows) > 0
-	if err := s.checkRowKey(ctx, ss, t, oid); err != nil {
+	_, unique, err := uniqueIndexes(ctx, ss, t)
+	if err != nil {
+		return err
+	}
+	t.keyed, t.owned = hasIndexOn(unique, t.rowColumns()), len(owners) > 0
+	if err := s.checkRowKey(t, unique); err != nil {
 		return err
 	}
 	return ss.describe(ctx, t, columns)
@@ -323,8 +326,8 @@ func (s *Sink) knowRows(ctx context.Context, ss *session, t *table) error {
 	if err != nil || string(rows[0][0]) != "t" {
 		return err
 	}
-	return s.blocks("table %s holds rows, but %s has no coverage for stream %s and sink %s; without a unique index on _twg_record_id they could be duplicated: "+
-		"add that index, empty the table, or restore the sink's former name", t.name, coverageTable, s.opts.Stream, s.opts.Sink)
+	return s.blocks("table %s holds rows, but %s has no coverage for stream %s and sink %s; without a unique index on %s they could be duplicated: "+
+		"add that index, empty the table, or restore the sink's former name", t.name, coverageTable, s.opts.Stream, s.opts.Sink, strings.Join(t.rowColumns(), ", "))
 }
 
 // columnsIn parses the result of columnsSQL.
@@ -343,6 +346,9 @@ const convertAdvice = "if this sink wrote the table, undo the edit, or run `twgd
 
 func (s *Sink) fit(t *table, rows [][][]byte) error {
 	columns := columnsIn(rows)
+	if err := s.checkIDColumn(t, columns); err != nil {
+		return err
+	}
 	var problems []string
 	if s.opts.ValueAs == Typed {
 		t.metadata = s.opts.policy().ForTable(func(name string) bool { return columns[name].name != "" })
@@ -458,7 +464,7 @@ func columnsFor(v ValueAs) [columnCount]ownColumn {
 func (o Options) columns(m metacol.Layout) iter.Seq2[int, ownColumn] {
 	return func(yield func(int, ownColumn) bool) {
 		for i, c := range columnsFor(o.ValueAs) {
-			if !m.Has(metacol.PartOf(c.name)) {
+			if !m.HasColumn(c.name) {
 				continue
 			}
 			if !yield(i, c) {
@@ -526,7 +532,7 @@ func (o Options) fit(m metacol.Layout, columns map[string]found) (l layout, prob
 	}
 	switch {
 	case own == 0:
-		return l, []string{"all metadata columns, such as _twg_record_id, are missing; add them, choose a new table name for twgd to create, or set keep: latest to take over a table with a primary key"}
+		return l, []string{"all metadata columns, such as " + recordColumns(m.NoID)[0] + ", are missing; add them, choose a new table name for twgd to create, or set keep: latest to take over a table with a primary key"}
 	case may == 0:
 		return l, []string{"permission denied: the user lacks the INSERT privilege"}
 	}

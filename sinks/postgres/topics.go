@@ -76,6 +76,7 @@ func newTopicTables(root *Sink) *topicTables {
 
 func (m *topicTables) Traits() sinks.Traits { return m.root.Traits() }
 func (m *topicTables) Connections() int64   { return m.root.Connections() }
+func (m *topicTables) OmitsIDs() bool       { return m.root.OmitsIDs() }
 func (m *topicTables) KeepsLatest() bool    { return m.root.KeepsLatest() }
 func (m *topicTables) Close() error         { return m.root.Close() }
 

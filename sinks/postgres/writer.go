@@ -76,7 +76,7 @@ func (l *load) Add(b *sinks.Batch) error {
 	e := newEncoder(l.layout, b.Partition)
 	topic, first := pgtext.TextFault([]byte(b.Partition.Topic)), len(l.rows)
 	for i := range b.Records {
-		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i], indexed && i > 0 && b.IDs[i] == b.IDs[i-1])
+		l.addRow(&e, part, topic, b.IDs[i], &b.Records[i], indexed && i > 0 && b.Records[i].Offset == b.Records[i-1].Offset)
 	}
 	if l.sink != nil && l.sink.KeepsLatest() {
 		partition := keyed.VersionOf(b.Partition)
@@ -242,7 +242,7 @@ func (l *load) row(i int) []byte {
 func (l *load) reject(i int, f fault) sinks.Reject {
 	p := l.rows[i]
 	r, id := decode(l.layout, l.row(i), p.wild)
-	r.Transactional = p.transactional
+	r.Transactional, id = p.transactional, record.EnsureID(id, l.parts[p.part], &r)
 	return sinks.Reject{Partition: l.parts[p.part], Offset: r.Offset, ID: id, Reason: cmp.Or(f.reason, sinks.ReasonSink), Detail: f.String(), Record: &r}
 }
 

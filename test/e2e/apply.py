@@ -52,6 +52,13 @@ def compare(sinks, erased):
             yield f"{sink['name']} has {got.total()} rows for {want.total()}; extra: {list(got - want)[:2]}; missing: {list(want - got)[:2]}"
 
 
+def contents(kind, place):
+    """Yields the metadata columns, and then each row's id and person."""
+    rows = read(kind, place)[0]
+    yield " ".join(sorted({name for row in rows for name in row if name.startswith(("_twg_", "__kafka_"))}))
+    yield from sorted(f"{row['id']} {row['person']}" for row in rows)
+
+
 def data_files(kind, place):
     if kind == "iceberg":
         return [task.file.file_path.removeprefix("file://") for task in catalog().load_table(place).scan().plan_files()]

@@ -52,6 +52,7 @@ type editedSink struct {
 	from        string
 	key         int // the number of its columns; 0 keeps all rows
 	partitioned bool
+	metadata    string // empty for the default
 }
 
 // editWalk is a loaded stream that random edits and accidents are applied to.
@@ -129,6 +130,9 @@ func (w *editWalk) options(load string, k editedSink) map[string]any {
 		partitioning = "day"
 	}
 	o["rows"] = "typed"
+	if k.metadata != "" {
+		o["metadata"] = k.metadata
+	}
 	if k.partitioned && partitioning != nil {
 		o["partition_by"] = partitioning
 	}

@@ -112,6 +112,7 @@ type Parquet struct {
 	Shared bool   `yaml:"shared,omitempty"`
 	Roll   Roll   `yaml:"roll,omitempty,flow"`
 
+	Metadata    string         `yaml:"metadata,omitempty"`
 	PartitionBy string         `yaml:"partition_by,omitempty"`
 	Retain      string         `yaml:"retain,omitempty"`
 	Glue        map[string]any `yaml:"glue,omitempty"`

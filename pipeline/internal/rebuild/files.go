@@ -142,7 +142,7 @@ func (f *fileLoad) checkOld(w sinks.Writer) error {
 	case foreign:
 		return f.lose("it has rows that twgd did not write")
 	case unreadable && f.orphaned.Overlaps(f.span):
-		return f.lose("it is unreadable, and may have rows that raw lost when it was restored")
+		return f.lose("it is unreadable or has no record ids, and may have rows that raw lost when it was restored")
 	}
 	return nil
 }

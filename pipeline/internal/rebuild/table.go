@@ -155,8 +155,9 @@ func (t *transactions) writeParts(ctx context.Context, parts []part) error {
 
 func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, spans part) error {
 	reading := asof.Now(ctx) // not for the sink, which may read later records
-	duplicates := make([][]sinks.Erased, len(runs))
+	partitions, duplicates := make([]record.Partition, len(runs)), make([][]sinks.Erased, len(runs))
 	for i, w := range runs {
+		partitions[i] = w.p
 		for _, s := range spans[w.p] {
 			_, more, err := w.duplicates(reading, w.p, s)
 			if duplicates[i] = append(duplicates[i], more...); err != nil {
@@ -164,7 +165,7 @@ func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, sp
 			}
 		}
 	}
-	stored, err := t.withRows(ctx, duplicates)
+	stored, err := t.withRows(ctx, partitions, duplicates)
 	if err != nil {
 		return err
 	}
@@ -208,9 +209,12 @@ func offsetsOf(records []sinks.Erased) (offsets record.SpanSet) {
 
 // withRows is WithRows for the records of several partitions. Few have rows, so one search for all of them
 // usually suffices.
-func (t *transactions) withRows(ctx context.Context, records [][]sinks.Erased) ([]record.SpanSet, error) {
+func (t *transactions) withRows(ctx context.Context, partitions []record.Partition, records [][]sinks.Erased) ([]record.SpanSet, error) {
 	if t.appends {
 		return make([]record.SpanSet, len(records)), nil
+	}
+	if ability.OmitsIDs(t.Sink) {
+		return t.withRowsAtOffsets(ctx, partitions, records)
 	}
 	some, err := t.sink.WithRows(ctx, slices.Concat(records...))
 	if len(records) == 1 || err != nil {
@@ -221,6 +225,28 @@ func (t *transactions) withRows(ctx context.Context, records [][]sinks.Erased) (
 		if of = slices.DeleteFunc(slices.Clone(of), func(r sinks.Erased) bool { return !some.Overlaps(only(r.Offset)) }); len(of) > 0 && err == nil {
 			stored[i], err = t.sink.WithRows(ctx, of)
 		}
+	}
+	return stored, err
+}
+
+// withRowsAtOffsets is withRows for a table without record ids.
+func (t *transactions) withRowsAtOffsets(ctx context.Context, partitions []record.Partition, records [][]sinks.Erased) (stored []record.SpanSet, err error) {
+	wanted, found := Offsets{}, Offsets{}
+	for i, p := range partitions {
+		if set := offsetsOf(records[i]); set.Len() > 0 {
+			set.Union(wanted[p])
+			wanted[p] = set
+		}
+	}
+	if len(wanted) > 0 {
+		err = t.eachRow(ctx, wanted, func(p record.Partition, row sinks.StoredRow) {
+			set := found[p]
+			set.Add(only(row.Offset))
+			found[p] = set
+		})
+	}
+	for i, p := range partitions {
+		stored = append(stored, found[p].Intersection(offsetsOf(records[i])))
 	}
 	return stored, err
 }
@@ -372,13 +398,14 @@ func (t *transactions) expects(s share) bool {
 // settleRejects logs the rejects of a committed transaction. Rows that these records already have are removed
 // if that is allowed, and otherwise reported.
 func (t *transactions) settleRejects(ctx context.Context) error {
-	records := make([][]sinks.Erased, len(t.shares))
+	partitions, records := make([]record.Partition, len(t.shares)), make([][]sinks.Erased, len(t.shares))
 	for i, s := range t.shares {
+		partitions[i] = s.p
 		for _, e := range s.entries {
 			records[i] = append(records[i], sinks.Erased{Offset: e.Span.From, ID: e.ID})
 		}
 	}
-	stale, err := t.withRows(ctx, records)
+	stale, err := t.withRows(ctx, partitions, records)
 	if err != nil {
 		return err
 	}

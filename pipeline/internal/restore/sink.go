@@ -96,7 +96,7 @@ func (s *Sink) ask(ctx context.Context, p record.Partition, from int64) ([]recor
 
 // showsRecords reports whether the sink's rows tell which records it has taken.
 func (s *Sink) showsRecords() bool {
-	return ability.Of(s.Sink).RowReader != nil && s.Sink.Traits().Readable() && !sinks.KeepsLatest(s.Sink)
+	return ability.Of(s.Sink).RowReader != nil && s.Sink.Traits().Readable() && !sinks.KeepsLatest(s.Sink) && !ability.OmitsIDs(s.Sink)
 }
 
 func (s *Sink) paused() bool {
@@ -136,7 +136,10 @@ func (s *Sink) readIDs(ctx context.Context, p record.Partition, span record.Span
 			return err
 		}
 		column := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == "_twg_record_id" })
-		if column >= 0 && span.From <= row.Offset && row.Offset < span.To {
+		if column < 0 {
+			return fmt.Errorf("the row at offset %d has no record id", row.Offset)
+		}
+		if span.From <= row.Offset && row.Offset < span.To {
 			copy(ids[row.Offset-span.From][:], row.Values[column].Text)
 		}
 	}

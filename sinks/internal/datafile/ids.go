@@ -40,6 +40,9 @@ func idEncodingOf(c *schema.Column) idEncoding {
 // and the encoding of record ids. That encoding differs only if the table was created after the rows were encoded.
 func (r Rewriter) Conform(ctx context.Context, s *Spool, encoded, to *schema.Schema) error {
 	leaf := encoded.ColumnIndexByName(mapping.RecordID)
+	if leaf < 0 {
+		return s.Relabel(to)
+	}
 	in, err := s.Open(ctx, "the temporary file")
 	if err != nil {
 		return err

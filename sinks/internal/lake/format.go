@@ -87,7 +87,7 @@ type Group interface {
 	Len() int
 	// Offsets returns the values of __kafka_offset that are not null.
 	Offsets() ([]int64, error)
-	// IDs returns the value of _twg_record_id for each row.
+	// IDs returns the value of _twg_record_id for each row, or nil and no error if no row has that column.
 	IDs() ([]record.ID, error)
 	// Places returns the values of __kafka_topic and __kafka_partition that are readable and not null.
 	Places() (topics [][]byte, numbers []int32)

@@ -13,6 +13,9 @@ import (
 // UsePolicy sets the options for metadata columns. Call it before Open.
 func (s *Sink) UsePolicy(p metacol.Policy) { s.policy, s.layouts.metadata = p, p.New() }
 
+// OmitsIDs implements ability.IDOmitter.
+func (s *Sink) OmitsIDs() bool { return s.policy.OmitsIDs() }
+
 // Adopt is the part of Format.Prepare that all formats share. used says whether the folder has files or the
 // format's marker, which is created after Adopt has succeeded.
 func (s *Sink) Adopt(ctx context.Context, used bool) error {

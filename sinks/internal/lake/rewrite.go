@@ -103,9 +103,11 @@ type storedID struct {
 	id     record.ID
 }
 
+func (s storedID) unknown() bool { return s.id == record.ID{} }
+
 // oldRows is what can be read of the files that a rewrite replaces.
 type oldRows struct {
-	ids                 []storedID // by offset
+	ids                 []storedID // by offset; the id is zero in a file without ids
 	unreadable, foreign bool
 	formerKeys          []string // of files with another format or partitioning
 }
@@ -119,6 +121,9 @@ func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ e
 			erased = footer.Erased
 		}
 		err = f.Groups(func(g Group) error { o.add(g); return nil })
+		if added := o.ids[len(before.ids):]; slices.ContainsFunc(added, storedID.unknown) { // twgd gives ids to all rows of a file, or to none
+			o.foreign = o.foreign || slices.ContainsFunc(added, func(row storedID) bool { return !row.unknown() })
+		}
 	}
 	if Unreadable(err) { // a checksum at the end may have disproved the rows
 		o.ids, o.unreadable, o.foreign, err = before.ids, true, before.foreign, nil
@@ -132,7 +137,12 @@ func (o *oldRows) add(g Group) {
 	lacks := func(values int, err error) bool {
 		return values != g.Len() && (err == nil || errors.Is(err, ErrNoColumn))
 	}
-	foreign := lacks(len(offsets), noOffsets) || lacks(len(ids), noIDs) || noIDs == nil && slices.Contains(ids, record.ID{})
+	foreign := lacks(len(offsets), noOffsets)
+	if ids == nil && noIDs == nil {
+		ids = make([]record.ID, g.Len())
+	} else {
+		foreign = foreign || lacks(len(ids), noIDs) || noIDs == nil && slices.Contains(ids, record.ID{})
+	}
 	if noOffsets != nil || noIDs != nil || foreign {
 		o.unreadable, o.foreign = true, o.foreign || foreign
 		return
@@ -152,14 +162,17 @@ type rewrite struct {
 // ReplacedID returns the id of the row that it overwrites at an offset.
 func (r *rewrite) ReplacedID(offset int64) (record.ID, bool) {
 	i, found := slices.BinarySearchFunc(r.old.ids, offset, func(row storedID, offset int64) int { return cmp.Compare(row.offset, offset) })
-	if !found {
+	if !found || r.old.ids[i].unknown() {
 		return record.ID{}, false
 	}
 	return r.old.ids[i].id, true
 }
 
-// Replaced reports whether it overwrites unreadable rows, and readable ones without an id or an offset.
-func (r *rewrite) Replaced() (unreadable, foreign bool) { return r.old.unreadable, r.old.foreign }
+// Replaced reports whether it overwrites rows whose ids cannot be read, and rows that lack an offset, or an id that
+// other rows of their file have.
+func (r *rewrite) Replaced() (unreadable, foreign bool) {
+	return r.old.unreadable || slices.ContainsFunc(r.old.ids, storedID.unknown), r.old.foreign
+}
 
 // Commit implements sinks.Writer.
 func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {

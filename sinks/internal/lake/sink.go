@@ -105,6 +105,7 @@ type Store interface {
 	ability.Converter
 	ability.Examiner
 	ability.ParallelFiles
+	ability.IDOmitter
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory

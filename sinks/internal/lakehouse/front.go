@@ -47,6 +47,9 @@ type Front struct{ shared *Shared }
 // KeepsLatest implements sinks.Folder.
 func (f *Front) KeepsLatest() bool { return f.shared.Keeper != nil }
 
+// OmitsIDs implements ability.IDOmitter.
+func (f *Front) OmitsIDs() bool { return f.shared.Encoder.Metadata.OmitsIDs() }
+
 // AcceptRejects implements sinks.TopicBlocker.
 func (f *Front) AcceptRejects(accepts sinks.Accepts) {
 	if f.KeepsLatest() {

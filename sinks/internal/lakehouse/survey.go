@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -145,7 +146,7 @@ var identifying = []string{mapping.RecordID, "__kafka_topic", "__kafka_partition
 // twgd does not know, which is no damage.
 func (v *Survey) decode(ctx context.Context, in tablesink.File, rewritten *reach) error {
 	f, err := v.Rows.Open(ctx, in)
-	if err != nil || rewritten == nil || in.Foreign || v.Columns.Has(mapping.RecordID) && !rewritten.touches(in) {
+	if err != nil || rewritten == nil || in.Foreign || v.Columns.Has(metacol.Offset) && !rewritten.touches(in) {
 		return err
 	}
 	return f.Groups(func(g *file.RowGroupReader) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
 var kinds = map[string]column.Kind{
@@ -46,14 +47,19 @@ func (t *Table) ColumnIn(fitted *iceberg.Schema, field string) (c iceberg.Nested
 }
 
 // Predates reports whether the table had a column before twgd wrote to it, so that twgd cannot have added it.
-// twgd creates a table with only its metadata columns, and adds RecordID no later than any other column.
+// twgd creates a table with only its metadata columns, and adds RecordID no later than any other column. In a table
+// without ids, the same holds for the offset.
 func (t *Table) Predates(c iceberg.NestedField) bool {
 	if t.delta != nil {
 		return !strings.HasPrefix(c.Doc, docPrefix)
 	}
+	first := RecordID
+	if !t.Has(RecordID) {
+		first = metacol.Offset
+	}
 	return slices.ContainsFunc(t.meta.Schemas, func(s *iceberg.Schema) bool {
 		_, has := s.FindFieldByID(c.ID)
-		return has && (s.ID == 0 || t.match(s.Fields(), []string{RecordID})[0] < 0)
+		return has && (s.ID == 0 || t.match(s.Fields(), []string{first})[0] < 0)
 	})
 }
 

@@ -11,10 +11,12 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 	"github.com/apache/iceberg-go"
+
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
 // RecordID is the name of the column of record ids.
-const RecordID = "_twg_record_id"
+const RecordID = metacol.RecordID
 
 // Fit is how a file goes into a table.
 type Fit struct {

@@ -12,11 +12,15 @@ import (
 )
 
 // Layout describes the metadata columns of a table or file. The zero value has all of them, before the fields.
-// The columns that identify a row are never omitted.
+// The topic, the partition and the offset are never omitted.
 type Layout struct {
 	Omit record.Parts
+	NoID bool // RecordID is omitted too
 	Last bool // they come after the fields
 }
+
+// RecordID is the column of record ids, and Offset that of offsets.
+const RecordID, Offset = "_twg_record_id", "__kafka_offset"
 
 // KeyOnly is what metadata: key omits.
 const KeyOnly = record.AllParts &^ record.PartTombstone
@@ -37,6 +41,11 @@ func PartOf(name string) record.Parts { return partOfColumn[name] }
 
 // Has reports whether the layout has the columns of a part.
 func (l Layout) Has(part record.Parts) bool { return l.Omit&part == 0 }
+
+// HasColumn reports whether the layout has a metadata column.
+func (l Layout) HasColumn(name string) bool {
+	return l.Has(PartOf(name)) && !(l.NoID && name == RecordID)
+}
 
 // reduced reports whether only metadata: source can have produced the layout.
 func (l Layout) reduced() bool { return !l.Has(record.PartKafka) && l.Omit != KeyOnly }
@@ -82,14 +91,15 @@ func Complete(stream sinks.StreamInfo, given func(key string) bool, typed bool, 
 
 // Policy holds the options of a sink that choose its layouts.
 type Policy struct {
-	Metadata string // all (default), key or source
+	Metadata string // all (default), key, offset or source
 	Position string // first (default) or last
+	Latest   bool   // the table has one row per key
 	Stream   Stream
 }
 
 // Check reports options that rows of bytes cannot follow.
 func (p Policy) Check(typed bool, report config.Report) {
-	if !typed && (p.Metadata == "key" || p.Metadata == "source") {
+	if !typed && (p.Metadata == "key" || p.Metadata == "source" || p.OmitsIDs()) {
 		report("metadata", "", p.Metadata+" needs rows: typed; rows: bytes always includes all metadata columns")
 	}
 	if !typed && p.Position == "last" {
@@ -102,16 +112,24 @@ func (p Policy) absent() record.Parts {
 	return p.Stream.Absent &^ record.PartKey.If(p.Stream.Absent == KeyOnly)
 }
 
+// OmitsIDs reports whether rows are identified by their topic, partition and offset alone.
+func (p Policy) OmitsIDs() bool { return p.Metadata == "offset" }
+
 // New returns the layout of a new destination.
 func (p Policy) New() Layout {
+	if p.OmitsIDs() { // a replica has no rows for deletes
+		return Layout{Omit: KeyOnly | p.Stream.Absent | record.PartTombstone.If(p.Latest), NoID: true, Last: p.Position == "last"}
+	}
 	return Layout{Omit: KeyOnly.If(p.Metadata == "key") | p.absent().If(p.Metadata == "source"), Last: p.Position == "last"}
 }
 
 // Continue returns the layout of further rows in a destination that has the stored one. The position never changes,
-// and only metadata: key stops filling a column.
+// and only metadata: key and offset stop filling a column.
 func (p Policy) Continue(stored Layout) Layout {
 	l := Layout{Last: stored.Last}
 	switch kept := stored.Omit & p.absent(); {
+	case p.OmitsIDs():
+		l.Omit, l.NoID = KeyOnly|stored.Omit&p.Stream.Absent|record.PartTombstone.If(p.Latest), true
 	case p.Metadata == "key":
 		l.Omit = KeyOnly | kept.If(stored.reduced())
 	case p.Metadata == "source", p.Stream.unset && stored.reduced():
@@ -123,7 +141,7 @@ func (p Policy) Continue(stored Layout) Layout {
 // ForTable returns the layout of rows for a table. has reports whether it has a column. Last is the configured
 // position, since a table orders its columns itself.
 func (p Policy) ForTable(has func(name string) bool) Layout {
-	if !has("_twg_record_id") {
+	if has(RecordID) == p.OmitsIDs() || p.OmitsIDs() && !has(Offset) { // it gets new metadata columns, or is replaced
 		return p.New()
 	}
 	stored := Layout{Omit: record.AllParts, Last: p.Position == "last"}

@@ -79,3 +79,43 @@ func TestDefaultsForTypedRowsDoNotApplyToBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetKeepsOnlyPositionsAndTheFlagOfDeletes(t *testing.T) {
+	replica := policy("offset", "last", record.AllParts)
+	replica.Latest = true
+	for name, c := range map[string]struct {
+		policy  Policy
+		columns []string
+		want    record.Parts
+	}{
+		"for Kafka":                 {policy("offset", "last", record.AllParts), nil, record.PartTombstone},
+		"for files":                 {policy("offset", "last", 0), nil, 0},
+		"for a replica":             {replica, []string{Offset, "__kafka_tombstone"}, 0},
+		"for a table with the flag": {policy("offset", "last", 0), []string{Offset, "__kafka_tombstone"}, record.PartTombstone},
+		"for a table with ids":      {policy("offset", "last", 0), []string{RecordID, "__kafka_key"}, 0},
+	} {
+		got := c.policy.ForTable(func(name string) bool { return slices.Contains(c.columns, name) })
+		if record.AllParts&^got.Omit != c.want || got.HasColumn(RecordID) || !got.HasColumn(Offset) {
+			t.Errorf("%s: got %+v, want the parts %05b", name, got, c.want)
+		}
+	}
+}
+
+func TestPositionsBelongToOnePartition(t *testing.T) {
+	old, recreated, other := record.Partition{Topic: "t"}, record.Partition{Topic: "t", Generation: 1}, record.Partition{Topic: "t", Number: 1}
+	span := func(from, to int64) record.SpanSet { return record.NewSpanSet(record.Span{From: from, To: to}) }
+	for name, c := range map[string]struct {
+		added           map[record.Partition]record.SpanSet
+		stored, blocked bool
+	}{
+		"other numbers":  {map[record.Partition]record.SpanSet{old: span(0, 5), other: span(0, 5)}, false, false},
+		"other offsets":  {map[record.Partition]record.SpanSet{old: span(0, 5), recreated: span(5, 9)}, false, false},
+		"in one load":    {map[record.Partition]record.SpanSet{old: span(0, 5), recreated: span(4, 9)}, false, true},
+		"already stored": {map[record.Partition]record.SpanSet{recreated: span(0, 5)}, true, true},
+	} {
+		err := CheckPositions(c.added, func(record.Partition, record.Span) (bool, error) { return c.stored, nil })
+		if (err != nil) != c.blocked || c.blocked && sinks.KindOf(err) != sinks.Blocked {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

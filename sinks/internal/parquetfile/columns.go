@@ -51,7 +51,7 @@ func newGroup(p *pools, l *Layout) *group {
 		pools:        p,
 		own:          l.own,
 		micros:       l.types == Iceberg,
-		textIDs:      l.ids == column.Text,
+		textIDs:      l.ids == column.Text && !l.own.NoID,
 		ids:          bytesColumn{pools: p, prefixed: l.ids != 0},
 		headerKeys:   bytesColumn{pools: p, prefixed: true},
 		headerValues: bytesColumn{pools: p, prefixed: true},
@@ -65,7 +65,7 @@ func (g *group) add(id *record.ID, r *record.Record) {
 	g.addNumbers(r)
 	if g.textIDs {
 		g.ids.put([]byte(id.String()), 0, true)
-	} else {
+	} else if !g.own.NoID {
 		g.ids.put(id[:], 0, true)
 	}
 	if g.own.Has(record.PartKey) {

@@ -19,11 +19,11 @@ type Rejects struct {
 
 // Add sets aside the record of row i of b, once for all of its rows.
 func (r *Rejects) Add(b *sinks.Batch, i int, reason, detail string) {
-	if n := len(r.List); n > 0 && r.List[n-1].ID == b.IDs[i] && r.List[n-1].Offset == b.Records[i].Offset {
+	if n := len(r.List); n > 0 && r.List[n-1].Partition == b.Partition && r.List[n-1].Offset == b.Records[i].Offset {
 		return
 	}
 	c := clone(&b.Records[i])
-	r.List = append(r.List, sinks.Reject{Partition: b.Partition, Offset: c.Offset, ID: b.IDs[i], Reason: reason, Detail: detail, Record: c})
+	r.List = append(r.List, sinks.Reject{Partition: b.Partition, Offset: c.Offset, ID: record.EnsureID(b.IDs[i], b.Partition, c), Reason: reason, Detail: detail, Record: c})
 	r.memory += c.Size()
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
 // Leaf columns in the order of the schema. Typed files have a column of tombstones instead of the
@@ -124,7 +123,7 @@ func (b *builder) build(l *Layout) error {
 	value := len(columns) - 1
 	for i, f := range columns {
 		t := Target{Omit: true}
-		if l.own.Has(metacol.PartOf(f.Name)) {
+		if l.own.HasColumn(f.Name) {
 			t = b.fixed(f.Name)
 		}
 		switch {

@@ -174,6 +174,7 @@ type identity struct {
 	recordID                                             record.ID
 	topic                                                string
 	number                                               int32
+	hasID                                                bool
 	hasOffset, hasTopic, hasNumber, hasKey, hasTimestamp bool
 }
 
@@ -186,6 +187,7 @@ func (x *identityIndex) of(values []datum.Value) (id identity) {
 	}
 	offset, topic, partition, key, timestamp := v[0], v[1], v[2], v[3], v[4]
 	copy(id.recordID[:], v[5].Text)
+	id.hasID = x.at[5] >= 0
 	id.record.Offset, id.hasOffset = integer(offset)
 	id.topic, id.hasTopic = topic.Text, topic.Kind == datum.Text
 	number, ok := integer(partition)
@@ -223,6 +225,9 @@ func (g group) Offsets() ([]int64, error) {
 }
 
 func (g group) IDs() ([]record.ID, error) {
+	if !slices.ContainsFunc(g, func(id identity) bool { return id.hasID }) {
+		return nil, nil
+	}
 	ids := make([]record.ID, len(g))
 	for i := range g {
 		ids[i] = g[i].recordID

@@ -64,7 +64,7 @@ func (f *Format) NewLayout(shape *column.Shape, own metacol.Layout) (lake.Layout
 		case timestampColumn:
 			field.Type.Kind = column.Int64
 		}
-		if own.Has(metacol.PartOf(field.Name)) {
+		if own.HasColumn(field.Name) {
 			metadata, l.metadata.Fields = append(metadata, fileColumn{field, true, len(metadata)}), append(l.metadata.Fields, field)
 		}
 	}
@@ -138,7 +138,9 @@ func rangeBytes(c *column.Column, from, to int) int64 {
 func (l *layout) appendMetadata(to *column.Batch, b *sinks.Batch, i int) error {
 	r, at := &b.Records[i], -1
 	next := func() *column.Column { at++; return to.Column(at) }
-	next().AppendUUID(b.IDs[i])
+	if !l.own.NoID {
+		next().AppendUUID(b.IDs[i])
+	}
 	next().AppendBytes([]byte(b.Partition.Topic))
 	next().AppendInt32(b.Partition.Number)
 	next().AppendInt64(r.Offset)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -41,19 +40,18 @@ func newSelection(f sinks.Filter, rows map[record.Partition]sinks.Sought) *Selec
 
 // SelectRecords selects the rows of known records, in at least one partition.
 func SelectRecords(records map[record.Partition][]sinks.Erased) *Selection {
-	rows, ids := map[record.Partition]sinks.Sought{}, map[record.ID]bool{}
+	rows := map[record.Partition]sinks.Sought{}
 	for p, of := range records {
-		offsets, more := Identify(of)
+		offsets, _ := Identify(of)
 		rows[p] = sinks.Sought{Offsets: offsets}
-		maps.Copy(ids, more)
 	}
-	e := newSelection(sinks.Filter{}, rows)
+	e, erased := newSelection(sinks.Filter{}, rows), identitiesOf(records)
 	e.Find = func(ctx context.Context, v Finder, in File, _ bool) ([]int64, error) {
 		found, err := v.locate(ctx, in, e.offsets)
 		if len(found) == 0 {
 			return nil, err
 		}
-		return v.Filter(ctx, in, found.all(), v.HasID(ids))
+		return v.Filter(ctx, in, found.all(), v.isOf(erased))
 	}
 	return e
 }

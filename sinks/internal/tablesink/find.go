@@ -8,11 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -195,6 +197,45 @@ func (v Finder) HasID(ids map[record.ID]bool) RowTest {
 	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
 		stored, err := v.recordIDs(g)
 		return func(row parquetfile.RowAt) bool { return ids[stored[row.Index]] }, err
+	}
+}
+
+// identities has what tells the rows of some records from others at their offsets.
+type identities struct {
+	ids       map[record.ID]bool
+	positions map[string]bool // as in their versions
+}
+
+func positionIn(version []byte) []byte { return version[keyed.VersionLog:keyed.VersionKey] }
+
+func identitiesOf(records map[record.Partition][]sinks.Erased) identities {
+	out := identities{map[record.ID]bool{}, map[string]bool{}}
+	for p, of := range records {
+		partition := keyed.VersionOf(p)
+		for _, r := range of {
+			version := partition.At(r.Offset)
+			out.ids[r.ID], out.positions[string(positionIn(version[:]))] = true, true
+		}
+	}
+	return out
+}
+
+// isOf selects the rows of some records, among the rows at their offsets. A file with neither ids nor versions has no
+// others there; see metacol.CheckPositions.
+func (v Finder) isOf(records identities) RowTest {
+	return func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		leaf := v.Columns.Leaf(g.MetaData().Schema, datafile.Version)
+		switch {
+		case v.Columns.Leaf(g.MetaData().Schema, mapping.RecordID) >= 0:
+			return v.HasID(records.ids)(g)
+		case leaf < 0:
+			return func(parquetfile.RowAt) bool { return true }, nil
+		}
+		versions, err := datafile.Cells[parquet.ByteArray](g, leaf)
+		return func(row parquetfile.RowAt) bool {
+			version := parquetfile.Own(versions[row.Index])
+			return len(version) == len(keyed.Version{}) && records.positions[string(positionIn(version))]
+		}, err
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -42,7 +43,8 @@ func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layou
 // Conflicts describes how the form of a table's rows differs from the sink's options. written is as in Fit.
 func (e *Encoder) Conflicts(columns *mapping.Table, written bool) (conflicts []string) {
 	bytes := columns.Has("__kafka_value")
-	typed := columns.Has(parquetfile.Tombstone) || !bytes && columns.Has(mapping.RecordID) && written
+	ids, offsets := columns.Has(mapping.RecordID), columns.Has(metacol.Offset)
+	typed := columns.Has(parquetfile.Tombstone) || !bytes && (ids || offsets) && written
 	if typed != bytes && typed != e.Typed {
 		conflicts = append(conflicts, "it was written with rows: "+map[bool]string{false: "bytes", true: "typed"}[typed])
 	}
@@ -52,12 +54,17 @@ func (e *Encoder) Conflicts(columns *mapping.Table, written bool) (conflicts []s
 	if keyed := columns.Has(datafile.KeyHash); keyed != e.Latest && (keyed || written) {
 		conflicts = append(conflicts, "it was written with keep: "+map[bool]string{false: "all", true: "latest"}[keyed])
 	}
+	if ids && e.Metadata.OmitsIDs() {
+		conflicts = append(conflicts, "it has the column "+mapping.RecordID+", which metadata: offset omits")
+	} else if !ids && !e.Metadata.OmitsIDs() && offsets && written {
+		conflicts = append(conflicts, "its rows have no "+mapping.RecordID+", which only metadata: offset omits")
+	}
 	return conflicts
 }
 
 // ShowsForm reports whether only some forms of rows have the column with this name.
 func ShowsForm(name string) bool {
-	return slices.Contains([]string{"__kafka_value", parquetfile.Tombstone, column.RowIndex, datafile.KeyHash, datafile.Version, datafile.Unchanged}, name)
+	return slices.Contains([]string{mapping.RecordID, "__kafka_value", parquetfile.Tombstone, column.RowIndex, datafile.KeyHash, datafile.Version, datafile.Unchanged}, name)
 }
 
 // Brief joins the first changes of a Fit.

@@ -80,6 +80,9 @@ func (r *Replacement) find(ctx context.Context, s *Scan, part *Part, e File) ([]
 		return nil, err
 	}
 	found, err := s.Filter(ctx, e, append(replaced.all(), gone.all()...), func(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+		if r.load.Metadata.OmitsIDs() {
+			return func(parquetfile.RowAt) bool { return true }, nil
+		}
 		stored, err := s.recordIDs(g)
 		return func(row parquetfile.RowAt) bool { _, ours := r.ids[stored[row.Index].Tail()]; return ours }, err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -20,6 +21,14 @@ type Scan struct {
 	Files []File
 	// HasTwin reports whether the table may have rows of another partition with the topic name and number of p.
 	HasTwin func(ctx context.Context, p record.Partition, within record.Span) (bool, error)
+}
+
+// CheckPositions is metacol.CheckPositions for a table that needs it. hasTwin is as in Scan.
+func (e *Encoder) CheckPositions(ctx context.Context, added Spans, hasTwin func(context.Context, record.Partition, record.Span) (bool, error)) error {
+	if !e.Metadata.NeedsUniquePositions() {
+		return nil
+	}
+	return metacol.CheckPositions(added, func(p record.Partition, within record.Span) (bool, error) { return hasTwin(ctx, p, within) })
 }
 
 // Offsets returns those of the offsets that have a row.

@@ -20,7 +20,7 @@ func keyNotes(s *pipeline.Config, checked []checkedTable) (notes []string) {
 		k := &s.Sinks[i]
 		table := s.TableOf(k)
 		metadata := nodeconfig.MetadataOf(k.Options)
-		if table != "" && metadata != "key" && (metadata != "source" || s.Parts()&(sources.PartKey|sources.PartHeaders) != 0) {
+		if table != "" && metadata != "key" && metadata != "offset" && (metadata != "source" || s.Parts()&(sources.PartKey|sources.PartHeaders) != 0) {
 			if key, _ := nodeconfig.RouteColumns(k.Options); key != "" {
 				headersOnly = append(headersOnly, k.Name)
 			} else {

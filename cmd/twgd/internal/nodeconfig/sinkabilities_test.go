@@ -29,8 +29,8 @@ type abilities struct {
 const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed "
-	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover "
-	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover "
+	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover IDOmitter "
+	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "

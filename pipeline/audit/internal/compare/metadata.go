@@ -73,7 +73,9 @@ func (p *pair) expectInt(m meta, n int64) {
 
 func (p *pair) metadata() {
 	r := &p.record
-	p.expectID()
+	if !p.mayLackID() {
+		p.expectID()
+	}
 	p.expect(topicColumn, datum.OfText(r.Partition.Topic))
 	p.expectInt(partitionColumn, int64(r.Partition.Number))
 	p.expectInt(offsetColumn, r.Offset)
@@ -88,6 +90,15 @@ func (p *pair) metadata() {
 	if unfilled {
 		p.result.Add(NoMetadata, "__kafka_*", r.Offset)
 	}
+}
+
+// mayLackID reports whether the row can have been written with metadata: offset, which fills no optional column.
+func (p *pair) mayLackID() bool {
+	lacks := p.layout.Typed && !p.has(idColumn)
+	for m := timestampColumn; lacks && m <= keyColumn; m++ {
+		lacks = !p.filled(m)
+	}
+	return lacks
 }
 
 func (p *pair) expectID() {
