@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -105,7 +106,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
 		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
 		Values:       values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
-		Gate: gate, Metrics: s.opt.Metrics.Lanes, Log: s.log,
+		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
 		return err
@@ -161,6 +162,13 @@ func (s *Config) typers(open []sinks.Sink) (out []sinks.Typer) {
 		}
 	}
 	return out
+}
+
+// skipsIDs returns lane.Options.SkipsIDs. If one sink needs ids, the others share its rows. Unwrapping and the
+// queries of replicas make tombstones.
+func skipsIDs(all []sinks.Sink, values *schema.Values) bool {
+	needed := slices.ContainsFunc(all, func(s sinks.Sink) bool { return !ability.OmitsIDs(s) || sinks.KeepsLatest(s) })
+	return !needed && !values.Unwrap.Debezium && !values.Unwrap.Connect
 }
 
 // valuesFor returns how values are decoded for a typed sink.

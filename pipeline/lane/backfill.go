@@ -90,7 +90,7 @@ func (c *carrier) add(ctx context.Context, b *record.Batch) error {
 	size := c.l.sliceSize()
 	c.l.charge(b.Bytes + size)
 	defer c.l.charge(-b.Bytes - size)
-	return siftAll(ctx, c.decoder, o.Rows(), c.l.limits.Load().MaxRecord, size, func(s sifted) error { return c.addSlice(ctx, s) })
+	return siftAll(ctx, c.decoder, o.rowsFor(c.l), c.l.limits.Load().MaxRecord, size, func(s sifted) error { return c.addSlice(ctx, s) })
 }
 
 func (c *carrier) addSlice(ctx context.Context, s sifted) error {

@@ -91,7 +91,7 @@ func (r *round) start(ctx context.Context) {
 		r.run(ctx, j, func() {
 			ctx, release := l.interruptible(ctx)
 			defer release()
-			j.sifted, j.decoded = j.decoder.sift(ctx, e.remaining(), l.limits.Load().MaxRecord, l.sliceSize())
+			j.sifted, j.decoded = j.decoder.sift(ctx, e.remaining(l), l.limits.Load().MaxRecord, l.sliceSize())
 			j.interrupted = !j.decoded && context.Cause(ctx) == errInterrupted
 		})
 	}

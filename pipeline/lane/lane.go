@@ -72,6 +72,10 @@ type Options struct {
 	// Moved is nil unless the stream has no raw. It is called after the known coverage may have changed.
 	Moved func()
 
+	// SkipsIDs reports whether the ids of rows may stay zero. Those of rejects are then computed from their records,
+	// which decoding must not have turned into tombstones. It may be nil.
+	SkipsIDs func() bool
+
 	// NotDurable means that a crash of the destination can lose committed rows.
 	NotDurable bool
 

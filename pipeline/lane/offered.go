@@ -19,9 +19,9 @@ type Offered struct {
 	maker   *IDs
 	Dropped []int // records that no lane is given, ascending; set before the batch is offered
 
-	identify, fill sync.Once
-	ids            []record.ID
-	rows           *sinks.Batch
+	identify, fill, fillBare sync.Once
+	ids                      []record.ID
+	rows, bare               *sinks.Batch
 }
 
 func NewOffered(b *record.Batch, stored time.Time, maker *IDs) *Offered {
@@ -38,6 +38,17 @@ func (o *Offered) IDs() []record.ID {
 func (o *Offered) Rows() *sinks.Batch {
 	o.fill.Do(func() { o.rows = sinks.FromRecords(o.Batch, o.IDs()).Without(o.Dropped) })
 	return o.rows
+}
+
+// rowsFor is Rows for a lane. The ids are zero if Options.SkipsIDs says so.
+func (o *Offered) rowsFor(l *Lane) *sinks.Batch {
+	if l.opt.SkipsIDs == nil || !l.opt.SkipsIDs() {
+		return o.Rows()
+	}
+	o.fillBare.Do(func() {
+		o.bare = sinks.FromRecords(o.Batch, make([]record.ID, len(o.Batch.Records))).Without(o.Dropped)
+	})
+	return o.bare
 }
 
 // leaveOut drops the records that leave names; nil names none.

@@ -27,11 +27,11 @@ type entry struct {
 func (e *entry) span() record.Span { return record.Span{From: e.from, To: e.Batch.Next} }
 
 // remaining returns the rows of span.
-func (e *entry) remaining() *sinks.Batch {
+func (e *entry) remaining(l *Lane) *sinks.Batch {
 	if e.rest != nil {
 		return e.rest
 	}
-	return e.Rows()
+	return e.rowsFor(l)
 }
 
 func (e *entry) longestValue() int {

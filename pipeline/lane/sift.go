@@ -195,7 +195,7 @@ const preview = 4 << 10
 
 func newReject(rows *sinks.Batch, i int, reason, detail string) sinks.Reject {
 	r := rows.Records[i]
-	return sinks.Reject{Partition: rows.Partition, Offset: r.Offset, ID: rows.IDs[i], Reason: reason, Detail: detail,
+	return sinks.Reject{Partition: rows.Partition, Offset: r.Offset, ID: record.EnsureID(rows.IDs[i], rows.Partition, &r), Reason: reason, Detail: detail,
 		Record: cut(r), Whole: sinks.Whole{Key: len(r.Key), Value: len(r.Value), Headers: len(r.Headers)},
 		Unparsed: reason == sinks.ReasonDecode && r.Header(record.HeaderInvalid) != nil}
 }
