@@ -40,3 +40,16 @@ func TestStatusOfSeveralNodes(t *testing.T) {
 		t.Errorf("%d records failed in the query, want 5", got)
 	}
 }
+
+func TestStatusCountsTheTableOfAReplica(t *testing.T) {
+	g := New(Definitions{Stream: "orders", Tables: []Config{{Name: "open", SQL: "select * from orders where n > 0"}}}, nil, true)
+	tap, err := g.Tap("current", "open", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tap.KeepLatest(keyed{})
+	tap.Committed(Tally{"open": {Written: 3, Filtered: 2}})
+	if got := g.Status()[0]; len(got.Sinks) != 1 || got.Written != 3 || got.BySink["current"].Filtered != 2 {
+		t.Errorf("the status is %+v", got)
+	}
+}

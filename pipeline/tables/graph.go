@@ -23,6 +23,7 @@ type Graph struct {
 	bucket   objstore.Bucket
 	readOnly bool
 	taps     []*Tap
+	sharers  int // the taps that can share rows: all but those of replicas
 	outline  func() []Status
 
 	plans       sync.Map // hash → *plan

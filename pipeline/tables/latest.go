@@ -18,7 +18,7 @@ import (
 func (t *Tap) KeepLatest(options sinks.Config) {
 	k, _ := sinks.KeyingOf(options)
 	t.latest = &k
-	t.graph.taps = slices.DeleteFunc(t.graph.taps, func(other *Tap) bool { return other == t })
+	t.graph.sharers--
 }
 
 // RefuseLatest returns why a sink with these options cannot keep the latest rows of a table, or "".

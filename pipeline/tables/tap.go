@@ -31,7 +31,7 @@ type Tap struct {
 // has ever written a partition. All taps are made before any is used.
 func (g *Graph) Tap(sink, table string, written func(context.Context, record.Partition) (bool, error)) (*Tap, error) {
 	t := &Tap{graph: g, sink: sink, written: written, schedules: map[record.Partition]*schedule{}, totals: Tally{}}
-	g.taps = append(g.taps, t)
+	g.taps, g.sharers = append(g.taps, t), g.sharers+1
 	if table == "" {
 		return t, nil
 	}

@@ -130,7 +130,7 @@ func (w *Worker) Derive(ctx context.Context, all *sinks.Batch, d Decoding) (s Sl
 	return s, err == nil
 }
 
-func (w *Worker) shares() bool { return w.live && w.tap.latest == nil && len(w.tap.graph.taps) > 1 }
+func (w *Worker) shares() bool { return w.live && w.tap.latest == nil && w.tap.graph.sharers > 1 }
 
 // Prepare fetches what the last Derive lacked, or returns why that failed. needed is false if it lacked nothing.
 func (w *Worker) Prepare(ctx context.Context) (needed bool, err error) {
@@ -296,7 +296,7 @@ func (w *Worker) derive(ctx context.Context, p *plan, b *sinks.Batch, d Decoding
 	g := w.tap.graph
 	var e *shared
 	if w.held = 0; share && len(b.IDs) > 0 {
-		e = g.shared.entry(b, d.Variant, len(g.taps))
+		e = g.shared.entry(b, d.Variant, g.sharers)
 		defer func() { g.shared.leave(e, w.held, err == nil) }()
 		s, err = e.decoded.get(func() (Slice, error) { return w.decode(b, d, true) })
 	} else {
