@@ -326,8 +326,11 @@ func (f *forgotten) write(to io.Writer) error {
 	case f.Empty():
 		fmt.Fprintln(to, "no records matched in raw or the sinks")
 	default:
-		fmt.Fprintf(to, "%s removed from raw, and their rows from the sinks: %s (including rows older than raw)\n",
-			plural.Phrase(f.Records, "record was", "records were"), rowsBySink(f.Rows))
+		older := " (including rows older than raw)"
+		if f.Incomplete() { // the following lines say which rows are left
+			older = ""
+		}
+		fmt.Fprintf(to, "%s removed from raw, and their rows from the sinks: %s%s\n", plural.Phrase(f.Records, "record was", "records were"), rowsBySink(f.Rows), older)
 	}
 	writeUnmatched(to, "", f.Totals, f.Absent)
 	writeRemaining(to, "", f.Totals, f.sole)
