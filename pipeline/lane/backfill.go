@@ -129,7 +129,7 @@ func (c *carrier) addSlice(ctx context.Context, s sifted) error {
 // window may hold anything, and the lane beside needs its share.
 func (c *carrier) enough(last sifted) bool {
 	limits := c.l.limits.Load()
-	return last.fills(c.open, limits.Roll) || c.open.held >= max(limits.Queue/2, 1<<20)
+	return c.open.full(limits.Roll, last.rest == nil) || c.open.held >= max(limits.Queue/2, 1<<20)
 }
 
 func (c *carrier) commit(ctx context.Context) error {

@@ -6,17 +6,19 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/record"
 )
 
 // round moves queued batches into loads, slice by slice. Workers decode slices and add them to files;
-// every decision stays with the lane's goroutine. A partition has one job at a time, which keeps its
-// order, and no job outlives the round, so the rest of the lane never sees a load that is in use.
+// every decision stays with the lane's goroutine. Workers that find no idle partition decode ahead, but a
+// slice is only used when all before it are in a load, which keeps the partition's order. No job outlives
+// the round, so the rest of the lane never sees a load that is in use.
 type round struct {
 	l   *Lane
 	now time.Time
 
 	workers int
-	jobs    []*job    // under way
+	jobs    []*job    // under way, or waiting for their turn
 	done    chan *job // has room for all of them
 	started int
 	ready   int  // closed loads at the start
@@ -28,8 +30,10 @@ type round struct {
 // job takes one slice of a queued batch through two steps: decoding, then adding to a load.
 type job struct {
 	entry   *entry
+	span    record.Span // the slice begins with it, and may end earlier
 	decoder *decoder
 	inline  bool // a goroutine would gain nothing
+	running bool
 
 	sifted
 	decoded     bool
@@ -52,12 +56,15 @@ const roundTime = time.Second
 func (l *Lane) gather(ctx context.Context, now time.Time) {
 	r := round{l: l, now: now, workers: l.workers(), ready: len(l.ready)}
 	r.done = make(chan *job, r.workers)
-	for r.start(ctx); len(r.jobs) > 0; r.start(ctx) {
+	for r.start(ctx); r.busy(); r.start(ctx) {
 		select {
 		case j := <-r.done:
-			r.advance(ctx, j)
+			r.ended(ctx, j)
 		case <-l.wake: // perhaps a batch for an idle worker
 		}
+	}
+	for len(r.jobs) > 0 { // their turn has not come, so they are decoded again later
+		r.remove(r.jobs[0])
 	}
 	if r.started == 0 {
 		return
@@ -71,27 +78,38 @@ func (l *Lane) gather(ctx context.Context, now time.Time) {
 	l.trimDecoders()
 }
 
+func (r *round) busy() bool {
+	return slices.ContainsFunc(r.jobs, func(j *job) bool { return j.running })
+}
+
 // start gives work to the idle workers.
 func (r *round) start(ctx context.Context) {
 	for l := r.l; len(r.jobs) < r.workers && r.continues(); {
-		e, only := r.next()
+		e, from, only := r.next()
 		if e == nil {
 			return
 		}
 		if l.opt.Gate.Holds(e.Batch.Partition.Topic) {
+			if r.hasJob(e.Batch.Partition) {
+				return
+			}
 			l.drop(e, false, r.now)
 			continue
 		}
 		if r.ending = r.isLarge(e); r.ending && len(r.jobs) > 0 {
 			return
 		}
-		j := &job{entry: e, decoder: l.values.borrow(), inline: r.workers == 1 || only && e.Batch.Bytes < smallBatch}
+		j := &job{entry: e, span: record.Span{From: from, To: e.Batch.Next}, decoder: l.values.borrow(), inline: r.workers == 1 || only && e.Batch.Bytes < smallBatch}
+		if j.decoder != nil {
+			j.span.To = portionEnd(e.Batch, from)
+		}
+		e.Batch.Retain() // the failure of an earlier slice takes the entry out of the queue
 		r.jobs = append(r.jobs, j)
 		r.started++
 		r.run(ctx, j, func() {
 			ctx, release := l.interruptible(ctx)
 			defer release()
-			j.sifted, j.decoded = j.decoder.sift(ctx, e.remaining(l), l.limits.Load().MaxRecord, l.sliceSize())
+			j.sifted, j.decoded = j.decoder.sift(ctx, e.rowsIn(l, j.span), l.limits.Load().MaxRecord, l.sliceSize())
 			j.interrupted = !j.decoded && context.Cause(ctx) == errInterrupted
 		})
 	}
@@ -108,22 +126,44 @@ func (r *round) continues() bool {
 
 func (r *round) writable() bool { return r.l.opened && r.l.beginning.over(r.now) }
 
-// next returns the first entry of a partition without a job, and whether it is the only one queued. It
-// returns nil if a commit has to free memory first.
-func (r *round) next() (e *entry, only bool) {
+// next returns where the next job begins, and whether its entry is the only one queued. It prefers a
+// partition without a job. It returns nil if a commit has to free memory first.
+func (r *round) next() (next *entry, from int64, only bool) {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// Without a commit, each round takes one slice: a reserved file cannot be closed early.
 	if l.overfull() && (r.started > 0 || len(l.ready)+len(l.inflight) > 0) {
-		return nil, false
+		return nil, 0, false
 	}
+	only = len(l.mu.queue) == 1
 	for _, e := range l.mu.queue[:min(len(l.mu.queue), lookAhead)] {
-		if !slices.ContainsFunc(r.jobs, func(j *job) bool { return j.entry.Batch.Partition == e.Batch.Partition }) {
-			return e, len(l.mu.queue) == 1
+		if !r.hasJob(e.Batch.Partition) {
+			return e, e.from, only
+		}
+		if next != nil || l.values.lacked {
+			continue
+		}
+		if at := r.untaken(e); at < e.Batch.Next {
+			next, from = e, at
 		}
 	}
-	return nil, false
+	return next, from, only
+}
+
+func (r *round) hasJob(p record.Partition) bool {
+	return slices.ContainsFunc(r.jobs, func(j *job) bool { return j.entry.Batch.Partition == p })
+}
+
+// untaken returns the first offset of an entry that is neither in a load nor in a job.
+func (r *round) untaken(e *entry) int64 {
+	for at := e.from; ; {
+		i := slices.IndexFunc(r.jobs, func(j *job) bool { return j.entry == e && j.span.From == at })
+		if i < 0 || at == e.Batch.Next {
+			return at
+		}
+		at = r.jobs[i].span.To
+	}
 }
 
 // isLarge reports whether an entry has a value that must not be decoded beside others.
@@ -144,21 +184,46 @@ func (r *round) run(ctx context.Context, j *job, step func()) {
 		step()
 		j.panicked = false
 	}
-	if j.inline {
+	if j.running = true; j.inline {
 		work()
 	} else {
 		go work()
 	}
 }
 
-// advance takes a job whose step has ended.
-func (r *round) advance(ctx context.Context, j *job) {
-	switch {
-	case j.panicked: // reported already; its load must never be committed
-		for range len(r.jobs) - 1 {
-			<-r.done
+// ended takes a job whose step has ended, and advances all jobs whose turn has come.
+func (r *round) ended(ctx context.Context, j *job) {
+	if j.running = false; j.panicked { // reported already; its load must never be committed
+		for r.busy() {
+			(<-r.done).running = false
 		}
 		panic(errFault)
+	}
+	for j := r.due(); j != nil; j = r.due() {
+		r.advance(ctx, j)
+	}
+}
+
+// due returns a waiting job that has the first queued offset of its partition, or nil.
+func (r *round) due() *job {
+	l := r.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, j := range r.jobs {
+		if j.running || j.span.From != j.entry.from {
+			continue
+		}
+		i := slices.IndexFunc(l.mu.queue, func(e *entry) bool { return e.Batch.Partition == j.entry.Batch.Partition })
+		if i >= 0 && l.mu.queue[i] == j.entry {
+			return j
+		}
+	}
+	return nil
+}
+
+// advance takes a job that is due.
+func (r *round) advance(ctx context.Context, j *job) {
+	switch {
 	case j.load != nil:
 		r.added(j)
 	case j.interrupted:
@@ -175,6 +240,11 @@ func (r *round) advance(ctx context.Context, j *job) {
 		r.add(j)
 		r.added(j)
 	}
+	r.remove(j)
+}
+
+func (r *round) remove(j *job) {
+	j.entry.Batch.Release()
 	r.l.values.giveBack(j.decoder)
 	r.jobs = slices.DeleteFunc(r.jobs, func(other *job) bool { return other == j })
 }
@@ -222,14 +292,15 @@ func (r *round) added(j *job) {
 	}
 	l.noteDecoded(ld, j.sifted, j.decoder)
 	l.decoded(e.Batch.Partition, r.now)
-	ld.next, e.from, e.rest = j.rows.Span.To, j.rows.Span.To, j.rest
+	ld.next, e.from = j.rows.Span.To, j.rows.Span.To
 	l.reweigh(ld)
-	if j.rest == nil {
+	last := e.span().Empty()
+	if last {
 		l.mu.Lock()
 		l.dequeue(e)
 		l.mu.Unlock()
 	}
-	if ld.file.Empty() && j.fills(ld, l.limits.Load().Roll) || !ld.file.Empty() && !ld.partial() {
+	if ld.file.Empty() && ld.full(l.limits.Load().Roll, last) || !ld.file.Empty() && !ld.partial() {
 		l.closeLoad(ld)
 	}
 }

@@ -193,6 +193,15 @@ func (s *sparse) offerTwo(l *Lane) (first *Offered) {
 	return first
 }
 
+// block makes the worker of a portion wait for its ids, until the returned function is called.
+func block(o *Offered, portion int) (release func()) {
+	o.identify(0, 0)
+	blocked, released := make(chan struct{}), make(chan struct{})
+	go o.identified[portion].Do(func() { close(blocked); <-released })
+	<-blocked
+	return sync.OnceFunc(func() { close(released) })
+}
+
 // The worker of the first partition is blocked until the second partition has been decoded.
 func TestPartitionsAreDecodedInParallel(t *testing.T) {
 	s := &sparse{}
@@ -202,8 +211,7 @@ func TestPartitionsAreDecodedInParallel(t *testing.T) {
 	if err := siftAll(t.Context(), l.values.first, warmUp, 0, maxSlice, func(sifted) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	first.maker.mu.Lock()
-	s.onAdd = sync.OnceFunc(first.maker.mu.Unlock)
+	s.onAdd = block(first, 0)
 	l.opened = true
 	l.gather(t.Context(), time.Now())
 	if got := l.loads[record.Partition{}].sink.(*sparseWriter).numbers; !slices.Equal(got, []int64{0, 1, 0, 1}) {

@@ -46,7 +46,7 @@ type Options struct {
 	Deadline time.Duration
 	Shared   func(context.Context) bool
 
-	// Workers is how many partitions are decoded and encoded at a time. 0 derives it from Queue and
+	// Workers is how many slices are decoded and encoded at a time. 0 derives it from Queue and
 	// GOMAXPROCS.
 	Workers int
 
@@ -106,8 +106,7 @@ type Raw interface {
 
 // Lane writes into one sink what raw has of the partitions that it fills. It has two goroutines: Run
 // gathers queued batches into loads and commits these, and the reader (reader.go) fetches from raw
-// what was not taken from memory. Both start workers, at most one per partition. A lane delays nothing
-// but itself.
+// what was not taken from memory. Both start workers. A lane delays nothing but itself.
 //
 // An offset of raw is in the sink (coverage), in the lane's hands (holding), or waits in raw. There
 // is no other record of what is missing, so a start, an outage, a new sink and a table that has lost

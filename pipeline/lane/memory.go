@@ -12,7 +12,7 @@ const (
 	tightAbove = 7 // and before they are closed early
 )
 
-// workers is how many partitions are decoded and encoded at a time.
+// workers is how many slices are decoded and encoded at a time.
 func (l *Lane) workers() int {
 	if l.opt.Workers > 0 {
 		return l.opt.Workers

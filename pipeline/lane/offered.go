@@ -19,7 +19,8 @@ type Offered struct {
 	maker   *IDs
 	Dropped []int // records that no lane is given, ascending; set before the batch is offered
 
-	identify, fill, fillBare sync.Once
+	allocate, fill, fillBare sync.Once
+	identified               []sync.Once // by portion
 	ids                      []record.ID
 	rows, bare               *sinks.Batch
 }
@@ -29,8 +30,18 @@ func NewOffered(b *record.Batch, stored time.Time, maker *IDs) *Offered {
 }
 
 // IDs are the ids of all records of the batch.
-func (o *Offered) IDs() []record.ID {
-	o.identify.Do(func() { o.ids = o.maker.ids(o.Batch.Records) })
+func (o *Offered) IDs() []record.ID { return o.identify(0, len(o.Batch.Records)) }
+
+// identify returns the ids of all records, of which at least those from index i up to j are computed.
+func (o *Offered) identify(i, j int) []record.ID {
+	records, step := o.Batch.Records, portionRecords(o.Batch)
+	o.allocate.Do(func() {
+		o.ids, o.identified = make([]record.ID, len(records)), make([]sync.Once, (len(records)+step-1)/step)
+	})
+	for p := i / step; p*step < j; p++ {
+		from, to := p*step, min((p+1)*step, len(records))
+		o.identified[p].Do(func() { o.maker.ids(o.ids[from:from], records[from:to]) })
+	}
 	return o.ids
 }
 
@@ -42,13 +53,24 @@ func (o *Offered) Rows() *sinks.Batch {
 
 // rowsFor is Rows for a lane. The ids are zero if Options.SkipsIDs says so.
 func (o *Offered) rowsFor(l *Lane) *sinks.Batch {
-	if l.opt.SkipsIDs == nil || !l.opt.SkipsIDs() {
+	if !l.skipsIDs() {
 		return o.Rows()
 	}
 	o.fillBare.Do(func() {
 		o.bare = sinks.FromRecords(o.Batch, make([]record.ID, len(o.Batch.Records))).Without(o.Dropped)
 	})
 	return o.bare
+}
+
+func (l *Lane) skipsIDs() bool { return l.opt.SkipsIDs != nil && l.opt.SkipsIDs() }
+
+// rowsIn returns the part of rowsFor that is in s. It does not wait for the ids of other portions.
+func (o *Offered) rowsIn(l *Lane, s record.Span) *sinks.Batch {
+	if len(o.Dropped) > 0 || l.skipsIDs() {
+		return within(o.rowsFor(l), s)
+	}
+	ids := o.identify(firstAt(o.Batch.Records, s.From), firstAt(o.Batch.Records, s.To))
+	return within(sinks.FromRecords(o.Batch, ids), s)
 }
 
 // leaveOut drops the records that leave names; nil names none.
@@ -66,14 +88,20 @@ func (o *Offered) leaveOut(leave func(offset int64, id record.ID) bool) {
 
 // IDs computes the ids of one partition's records. It is safe for concurrent use.
 type IDs struct {
+	partition record.Partition
+
 	mu sync.Mutex
 	h  *record.Hasher
 }
 
-func NewIDs(p record.Partition) *IDs { return &IDs{h: record.NewHasher(p)} }
+func NewIDs(p record.Partition) *IDs { return &IDs{partition: p, h: record.NewHasher(p)} }
 
-func (m *IDs) ids(records []record.Record) []record.ID {
-	m.mu.Lock()
+// ids appends the ids of records to dst, which has room for them.
+func (m *IDs) ids(dst []record.ID, records []record.Record) {
+	if !m.mu.TryLock() {
+		record.NewHasher(m.partition).IDs(dst, records)
+		return
+	}
 	defer m.mu.Unlock()
-	return m.h.IDs(make([]record.ID, 0, len(records)), records)
+	m.h.IDs(dst, records)
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // entry is a batch in the queue of one lane. It stays there until its last slice is in a load.
@@ -18,21 +17,12 @@ type entry struct {
 	progress *progress // of its partition when it was queued
 	era      int       // of progress
 
-	from    int64        // offsets below are in loads
-	rest    *sinks.Batch // the rows from there on; nil before the first slice
-	longest int          // length of the longest value; 0 until it is needed
+	from    int64 // offsets below are in loads
+	longest int   // length of the longest value; 0 until it is needed
 }
 
 // span returns the offsets that are in no load yet.
 func (e *entry) span() record.Span { return record.Span{From: e.from, To: e.Batch.Next} }
-
-// remaining returns the rows of span.
-func (e *entry) remaining(l *Lane) *sinks.Batch {
-	if e.rest != nil {
-		return e.rest
-	}
-	return e.rowsFor(l)
-}
 
 func (e *entry) longestValue() int {
 	if e.longest == 0 {

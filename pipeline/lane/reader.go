@@ -349,7 +349,6 @@ func (l *Lane) queueBlock(ctx context.Context, g *progress, s section, b *record
 		o := NewOffered(piece, time.Time{}, g.ids)
 		o.file, o.since = s.file, s.stored
 		o.leaveOut(leave)
-		o.rowsFor(l) // here, beside the lane's goroutine
 		err := l.await(ctx, b.Partition, g, s.era, func() bool { return l.pull(g, o) })
 		size := piece.Bytes
 		piece.Release()

@@ -20,6 +20,7 @@ type decoding struct {
 	first     *decoder         // the others are its forks
 	held      int64            // memory of the decoders, counted against the queue
 	preparing bool             // then nothing else uses the decoders
+	lacked    bool             // no slice was added since the last preparation, so decoding ahead may be in vain
 	failed    bool             // the last preparation
 	failedAt  record.Partition // of the batch that was last prepared for
 	again     pause
@@ -63,7 +64,7 @@ const prepareTime = 10 * time.Second
 // prepare gets what the decoder needs for the batch that it has seen last.
 func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 	v := &l.values
-	v.preparing, v.failedAt = true, p
+	v.preparing, v.lacked, v.failedAt = true, true, p
 	o := &prepareOutcome{errFault}
 	l.beside(ctx, o, func() {
 		ctx, cancel := context.WithTimeout(ctx, prepareTime)
@@ -78,7 +79,7 @@ func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 
 // decoded ends a fault that no successful preparation will: that of a sidecar, which the next attempt calls again.
 func (l *Lane) decoded(p record.Partition, now time.Time) {
-	if l.values.failed && p == l.values.failedAt {
+	if l.values.lacked = false; l.values.failed && p == l.values.failedAt {
 		prepareOutcome{}.apply(l, now)
 	}
 }

@@ -117,11 +117,11 @@ func (l *Lane) loadFor(o *entry, rows *sinks.Batch, now time.Time) (*load, error
 	return ld, nil
 }
 
-// fills reports whether a load has reached a limit of size with this slice. Rejects count only at the
+// full reports whether a load has reached a limit of size. Rejects count only at the
 // end of a batch: a load of nothing else would block a topic whose next slice has valid records.
-func (s sifted) fills(ld *load, roll sinks.Roll) bool {
+func (ld *load) full(roll sinks.Roll, endOfBatch bool) bool {
 	size := ld.sink.Size()
-	return roll.Rows > 0 && size.Rows >= roll.Rows || roll.Bytes > 0 && size.Out >= roll.Bytes || s.rest == nil && len(ld.rejects) >= manyRejects
+	return roll.Rows > 0 && size.Rows >= roll.Rows || roll.Bytes > 0 && size.Out >= roll.Bytes || endOfBatch && len(ld.rejects) >= manyRejects
 }
 
 // manyRejects bounds what a load keeps of records that it does not write.
