@@ -6,11 +6,8 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/compress"
-	"github.com/apache/arrow-go/v18/parquet/file"
-	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -22,105 +19,44 @@ import (
 //
 // There is a method or a function for each type of values, which writes the whole column.
 type chunkWriter struct {
-	*fileWriter
+	*encoder
+	*encodedChunk
 	at         levels
-	meta       *metadata.ColumnChunkMetaDataBuilder
+	descr      *schema.Column
 	compressed bool
-	stats      metadata.EncodedStatistics
-	pages      int32
 }
 
-// pager is arrow-go's page writer with the sums of what it wrote.
-type pager interface {
-	file.PageWriter
-	NumValues() int64
-	DictionaryPageOffset() int64
-	DataPageoffset() int64
-	TotalCompressedSize() int64
-	TotalUncompressedSize() int64
-}
-
-// chunk begins the next column of the row group.
-func (w *fileWriter) chunk(l levels) (*chunkWriter, error) {
-	meta := w.rowGroup.NextColumnChunk()
-	codec := w.props.CompressionFor(meta.Descr().Path())
-	c := &chunkWriter{fileWriter: w, at: l, meta: meta, compressed: codec != compress.Codecs.Uncompressed}
+// chunk begins the next column.
+func (w *encoder) chunk(l levels) *chunkWriter {
+	descr := w.schema.Column(w.first + len(w.chunks))
+	c := &chunkWriter{encoder: w, encodedChunk: new(encodedChunk), at: l, descr: descr,
+		compressed: w.props.CompressionFor(descr.Path()) != compress.Codecs.Uncompressed}
 	c.stats.SetNullCount(int64(l.size - l.values(0, l.size)))
-	// The numbers of row group and column matter only for encryption.
-	if w.pager != nil {
-		return c, w.pager.Reset(w.out, codec, zstdFastest, meta, 0, 0, nil, nil)
-	}
-	p, err := file.NewPageWriter(w.out, codec, zstdFastest, meta, 0, 0, memory.DefaultAllocator, false, nil, nil)
-	if err == nil {
-		w.pager = p.(pager)
-	}
-	return c, err
+	w.chunks = append(w.chunks, c.encodedChunk)
+	return c
 }
 
 // write cuts the column into pages and finishes it. size is about what all values have before
-// compression. values appends those from one place up to another.
+// compression. values appends those from one place up to another, and is called concurrently.
 func (c *chunkWriter) write(encoding parquet.Encoding, size int, values func(dst []byte, from, to int) []byte) error {
 	pages := 1 + size/c.pageSize
 	step := (c.at.size + pages - 1) / pages
-	value := 0
-	for from := 0; from < c.at.size; {
-		to := c.at.row(from + step)
-		next := value + c.at.values(from, to)
-		c.page = values(c.at.append(c.page[:0], from, to), value, next)
-		if err := c.flush(to-from, encoding); err != nil {
-			return err
-		}
-		from, value = to, next
+	var ranges []pageRange
+	for r := (pageRange{}); r.to < c.at.size; {
+		r.from, r.first = r.to, r.next
+		r.to = c.at.row(r.from + step)
+		r.next += c.at.values(r.from, r.to)
+		ranges = append(ranges, r)
 	}
-	return c.finish(encoding)
+	c.encoding = encoding
+	return c.encodePages(ranges, size, values)
 }
-
-// flush writes the scratch memory as a page with so many entries.
-func (c *chunkWriter) flush(entries int, encoding parquet.Encoding) (err error) {
-	data := c.page
-	if c.compressed {
-		if c.packed, err = c.compress(c.packed, data); err != nil {
-			return err
-		}
-		data = c.packed
-	}
-	page := file.NewDataPageV1WithConfig(memory.NewBufferBytes(data), parquet.Encodings.RLE, parquet.Encodings.RLE, file.DataPageConfig{
-		Num: int32(entries), Encoding: encoding, UncompressedSize: int32(len(c.page))})
-	defer page.Release()
-	c.pages++
-	_, err = c.pager.WriteDataPage(page)
-	return err
-}
-
-// finish completes the column's metadata. Close of the page writer would write them into the file a
-// second time, and with the encoding of the properties instead of the one that was chosen.
-func (c *chunkWriter) finish(encoding parquet.Encoding) error {
-	c.meta.SetStats(c.stats)
-	info := metadata.ChunkMetaInfo{NumValues: c.pager.NumValues(), IndexPageOffset: -1,
-		DictPageOffset: c.pager.DictionaryPageOffset(), DataPageOffset: c.pager.DataPageoffset(),
-		CompressedSize: c.pager.TotalCompressedSize(), UncompressedSize: c.pager.TotalUncompressedSize()}
-	pages := metadata.EncodingStats{DataEncodingStats: map[parquet.Encoding]int32{encoding: c.pages}}
-	indexed := encoding == parquet.Encodings.RLEDict
-	if indexed {
-		pages.DictEncodingStats = map[parquet.Encoding]int32{parquet.Encodings.Plain: 1}
-	}
-	if err := c.meta.Finish(info, indexed, false, pages); err != nil {
-		return err
-	}
-	if !indexed {
-		assign(&c.meta.Contents().MetaData.Encodings[0], int32(encoding))
-	}
-	return nil
-}
-
-// assign sets a number whose type arrow-go keeps to itself.
-func assign[T ~int32 | ~int64](to *T, v int32) { *to = T(v) }
 
 // bounds sets minimum and maximum, which must not change any more.
 func (c *chunkWriter) bounds(least, most []byte) {
 	c.stats.SetMin(least)
 	c.stats.SetMax(most)
-	c.stats.Signed = c.meta.Descr().SortOrder() == schema.SortSIGNED
+	c.stats.Signed = c.descr.SortOrder() == schema.SortSIGNED
 }
 
 // numberBounds sets minimum and maximum of numbers. There are none if a value is NaN: the format
@@ -205,20 +141,16 @@ func (c *chunkWriter) strings(values byteValues) error {
 	if c.types != Native { // support for DELTA_LENGTH_BYTE_ARRAY varies among JVM readers
 		return c.write(parquet.Encodings.Plain, values.size()+4*values.len(), values.appendPlain)
 	}
+	c.lengths = values.appendLengths(c.lengths[:0])
 	return c.write(parquet.Encodings.DeltaLengthByteArray, values.size()+values.len(), func(dst []byte, from, to int) []byte {
-		return values.appendDeltaLength(dst, from, to, &c.lengths)
+		return values.appendDeltaLength(dst, from, to, c.lengths)
 	})
 }
 
 // indexed writes the values by their indices in the dictionary.
 func (c *chunkWriter) indexed() error {
 	d := &c.dictionary
-	plain := d.entries.appendPlain(nil, 0, d.count)
-	page := file.NewDictionaryPage(memory.NewBufferBytes(plain), int32(d.count), parquet.Encodings.Plain)
-	defer page.Release()
-	if _, err := c.pager.WriteDictionaryPage(page); err != nil {
-		return err
-	}
+	c.entries, c.cardinality = d.entries.appendPlain(nil, 0, d.count), d.count
 	return c.write(parquet.Encodings.RLEDict, len(d.indices)*d.width()/8, d.appendIndices)
 }
 
@@ -240,7 +172,7 @@ func (c *chunkWriter) bools(values []uint8) error {
 
 // decimals writes whole numbers of up to 128 bits, the highest byte first.
 func (c *chunkWriter) decimals(values []column.Int128) error {
-	width := c.meta.Descr().TypeLength()
+	width := c.descr.TypeLength()
 	if len(values) > 0 {
 		least, most := values[0], values[0]
 		for _, v := range values {
@@ -276,7 +208,7 @@ func lessInt128(a, b column.Int128) bool {
 
 // collected writes byte strings that are in plain encoding already. A page ends with a chunk. most is
 // the definition level of a value, or 0 if every row has one.
-func (w *fileWriter) collected(b *bytesColumn, reps []uint8, most uint8) error {
+func (w *encoder) collected(b *bytesColumn, reps []uint8, most uint8) error {
 	l := levels{size: len(b.defs), defs: b.defs, reps: reps, most: most}
 	if most == 0 {
 		l.defs = nil
@@ -284,23 +216,20 @@ func (w *fileWriter) collected(b *bytesColumn, reps []uint8, most uint8) error {
 	if reps != nil {
 		l.deep = 1
 	}
-	c, err := w.chunk(l)
-	if err != nil {
-		return err
+	var ranges []pageRange
+	for r := (pageRange{}); r.next < len(b.chunks); {
+		n, entries := w.nextPage(b.chunks[r.next:])
+		r = pageRange{from: r.to, to: r.to + entries, first: r.next, next: r.next + n}
+		ranges = append(ranges, r)
 	}
-	from := 0
-	for rest := b.chunks; len(rest) > 0; {
-		n, entries := w.nextPage(rest)
-		c.page = l.append(c.page[:0], from, from+entries)
-		for _, part := range rest[:n] {
-			c.page = append(c.page, part.data...)
+	c := w.chunk(l)
+	c.encoding = parquet.Encodings.Plain
+	return c.encodePages(ranges, int(b.raw), func(dst []byte, from, to int) []byte {
+		for _, part := range b.chunks[from:to] {
+			dst = append(dst, part.data...)
 		}
-		if err := c.flush(entries, parquet.Encodings.Plain); err != nil {
-			return err
-		}
-		from, rest = from+entries, rest[n:]
-	}
-	return c.finish(parquet.Encodings.Plain)
+		return dst
+	})
 }
 
 // nextPage returns how many chunks the next page takes, and how many entries they have: at least one

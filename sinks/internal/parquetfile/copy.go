@@ -57,9 +57,13 @@ func (r *File) copyGroup(w *fileWriter, p *pools, i int, drop []bool) (err error
 	if rows == 0 {
 		return nil
 	}
-	return w.appendGroup(p, int64(rows), func() error {
+	return w.appendGroup(int64(rows), func() error {
 		for at := range w.schema.NumColumns() {
-			if err := w.copyColumn(p, r.RowGroup(i), at, drop); err != nil {
+			chunks, err := w.encode(p, at, 1, func(e *encoder) error { return e.copyColumn(p, r.RowGroup(i), at, drop) })
+			if err == nil {
+				err = w.store(chunks)
+			}
+			if err != nil {
 				return fmt.Errorf("copy column %s: %w", w.schema.Column(at).Path(), err)
 			}
 		}
@@ -69,7 +73,7 @@ func (r *File) copyGroup(w *fileWriter, p *pools, i int, drop []bool) (err error
 
 // copyColumn chooses the way to write a column by its type and, where a type has several, by the
 // encoding that it has.
-func (w *fileWriter) copyColumn(p *pools, from *file.RowGroupReader, at int, drop []bool) error {
+func (w *encoder) copyColumn(p *pools, from *file.RowGroupReader, at int, drop []bool) error {
 	in, err := from.Column(at)
 	if err != nil {
 		return fmt.Errorf("open the column chunk: %w", err)
@@ -131,20 +135,17 @@ func (w *fileWriter) copyColumn(p *pools, from *file.RowGroupReader, at int, dro
 type readBatch[T any] func(n int64, values []T, defs, reps []int16) (int64, int, error)
 
 // copyValues writes the values that stay, and their levels.
-func copyValues[T any](w *fileWriter, in file.ColumnChunkReader, n int64, drop []bool, read readBatch[T], write func(*chunkWriter, []T) error) error {
+func copyValues[T any](w *encoder, in file.ColumnChunkReader, n int64, drop []bool, read readBatch[T], write func(*chunkWriter, []T) error) error {
 	values, l, err := remaining(in, n, drop, read)
 	if err != nil {
 		return err
 	}
-	c, err := w.chunk(l)
-	if err != nil {
-		return err
-	}
+	c := w.chunk(l)
 	return write(c, values)
 }
 
 // copyPlain is copyValues for columns that a load collects in plain encoding.
-func copyPlain[T ~[]byte](w *fileWriter, p *pools, in file.ColumnChunkReader, n int64, drop []bool, read readBatch[T]) error {
+func copyPlain[T ~[]byte](w *encoder, p *pools, in file.ColumnChunkReader, n int64, drop []bool, read readBatch[T]) error {
 	values, l, err := remaining(in, n, drop, read)
 	if err != nil {
 		return err
@@ -233,7 +234,7 @@ func (c *chunkWriter) texts(values []parquet.ByteArray) error {
 }
 
 func (c *chunkWriter) uuids(values []parquet.FixedLenByteArray) error {
-	return c.strings(byteValues{data: slices.Concat(values...), width: c.meta.Descr().TypeLength()})
+	return c.strings(byteValues{data: slices.Concat(values...), width: c.descr.TypeLength()})
 }
 
 func (c *chunkWriter) wideDecimals(values []parquet.FixedLenByteArray) error {

@@ -62,7 +62,7 @@ func (d *decodedRows) reset(l *Layout) {
 }
 
 // tombstones writes the column that typed files have instead of __kafka_value.
-func (w *fileWriter) tombstones(d *decodedRows) error {
+func (w *encoder) tombstones(d *decodedRows) error {
 	var tombstones []uint8
 	for _, p := range d.pieces {
 		n := len(tombstones)
@@ -71,38 +71,23 @@ func (w *fileWriter) tombstones(d *decodedRows) error {
 			tombstones[n+i] = 1 - v
 		}
 	}
-	c, err := w.chunk(levels{size: len(tombstones)})
-	if err != nil {
-		return err
-	}
+	c := w.chunk(levels{size: len(tombstones)})
 	return c.bools(tombstones)
 }
 
-// fieldColumns writes the columns of the decoded values, if there are any.
-func (w *fileWriter) fieldColumns(g *group) error {
-	if w.shape == nil {
-		return nil
+// field writes the leaves of decoded field i. own is memory for it.
+func (w *encoder) field(g *group, i int, own *column.Column) error {
+	name, parts := w.shape.Fields[i].Name, make([]*column.Column, len(g.decoded.pieces))
+	for k, p := range g.decoded.pieces {
+		parts[k] = p.Column(i)
 	}
-	d := &g.decoded
-	joined := w.joined.Get().(*column.Batch)
-	defer w.joined.Put(joined)
-	parts := make([]*column.Column, len(d.pieces))
-	for _, i := range w.order {
-		f := &w.shape.Fields[i]
-		if w.fields[i].omit {
-			continue
-		}
-		for k, p := range d.pieces {
-			parts[k] = p.Column(i)
-		}
-		w.levels.reset()
-		whole, err := w.joinParts(parts, joined.Column(i))
-		if err != nil {
-			return fmt.Errorf("join column %s: %w", f.Name, err)
-		}
-		if err := w.nullable(whole, &w.fields[i], levels{size: int(g.rows)}); err != nil {
-			return fmt.Errorf("write column %s: %w", f.Name, err)
-		}
+	w.levels.reset()
+	whole, err := w.joinParts(parts, own)
+	if err != nil {
+		return fmt.Errorf("join column %s: %w", name, err)
+	}
+	if err := w.nullable(whole, &w.fields[i], levels{size: int(g.rows)}); err != nil {
+		return fmt.Errorf("write column %s: %w", name, err)
 	}
 	return nil
 }
@@ -132,7 +117,7 @@ func (s *scratch) joinParts(parts []*column.Column, own *column.Column) (*column
 }
 
 // nullable writes a column whose values may be null, and all below it. l is where it stands.
-func (w *fileWriter) nullable(c *column.Column, p *plan, l levels) error {
+func (w *encoder) nullable(c *column.Column, p *plan, l levels) error {
 	if p.omit {
 		return nil
 	}
@@ -163,20 +148,14 @@ func (w *fileWriter) nullable(c *column.Column, p *plan, l levels) error {
 }
 
 // present writes the presence column of a struct without fields.
-func (w *fileWriter) present(l levels) error {
-	out, err := w.chunk(l)
-	if err != nil {
-		return err
-	}
+func (w *encoder) present(l levels) error {
+	out := w.chunk(l)
 	return out.bools(slices.Repeat([]uint8{1}, l.values(0, l.size)))
 }
 
 // leaf writes a column that has no others below it.
-func (w *fileWriter) leaf(c *column.Column, stored column.Type, l levels) error {
-	out, err := w.chunk(l)
-	if err != nil {
-		return err
-	}
+func (w *encoder) leaf(c *column.Column, stored column.Type, l levels) error {
+	out := w.chunk(l)
 	slots := l.slots(&w.slots)
 	switch c.Type().Kind {
 	case column.Bool:
@@ -225,7 +204,7 @@ func (w *fileWriter) leaf(c *column.Column, stored column.Type, l levels) error 
 
 // anyDecimals writes decimals in the physical type of their column.
 func (c *chunkWriter) anyDecimals(values []column.Int128) error {
-	switch c.meta.Descr().PhysicalType() {
+	switch c.descr.PhysicalType() {
 	case parquet.Types.Int32:
 		return integers(c, narrow(&c.int32s, values))
 	case parquet.Types.Int64:

@@ -207,12 +207,16 @@ func (v *byteValues) appendPlain(dst []byte, from, to int) []byte {
 	return dst[:at]
 }
 
-// appendDeltaLength appends values as DELTA_LENGTH_BYTE_ARRAY: all lengths, then all bytes as they
-// lie in the column. lengths is scratch memory.
-func (v *byteValues) appendDeltaLength(dst []byte, from, to int, lengths *[]int32) []byte {
-	*lengths = (*lengths)[:0]
-	for i := from; i < to; i++ {
-		*lengths = append(*lengths, v.offsets[i+1]-v.offsets[i])
+// appendLengths appends the length of each value.
+func (v *byteValues) appendLengths(dst []int32) []int32 {
+	for i := range v.len() {
+		dst = append(dst, v.offsets[i+1]-v.offsets[i])
 	}
-	return append(appendDelta(dst, *lengths), v.data[v.offsets[from]:v.offsets[to]]...)
+	return dst
+}
+
+// appendDeltaLength appends values as DELTA_LENGTH_BYTE_ARRAY: all lengths, then all bytes as they
+// lie in the column. lengths are those of the whole column.
+func (v *byteValues) appendDeltaLength(dst []byte, from, to int, lengths []int32) []byte {
+	return append(appendDelta(dst, lengths[from:to]), v.data[v.offsets[from]:v.offsets[to]]...)
 }

@@ -22,17 +22,24 @@ type fileWriter struct {
 	pager     pager
 	rowGroups int16
 	rows      int64
-	*scratch  // only while a row group is written
+}
+
+// encoder encodes consecutive leaf columns of a row group.
+type encoder struct {
+	*Layout
+	*scratch
+	workers int // for the pages of a column
+	first   int // index of the first leaf in the schema
+	chunks  []*encodedChunk
 }
 
 // scratch is memory to encode one column.
 type scratch struct {
-	page, packed []byte // a page, uncompressed and compressed
-	levels       arena
-	slots        []int32
-	dictionary   dictionary
-	lengths      []int32
-	scalars      map[scalarType]*column.Column // for joining pieces
+	levels     arena
+	slots      []int32
+	dictionary dictionary
+	lengths    []int32
+	scalars    map[scalarType]*column.Column // for joining pieces
 
 	// Values without nulls.
 	bytes    []byte
@@ -45,19 +52,12 @@ type scratch struct {
 
 func newScratch() *scratch { return &scratch{scalars: map[scalarType]*column.Column{}} }
 
-// maxScratch is the largest page buffer that goes back to the pool. A page with a large value may
-// need more.
-const maxScratch = 4 * pageSize
-
-// borrow takes scratch memory from the pool. The caller calls giveBack when it is done.
-func (w *fileWriter) borrow(p *pools) (giveBack func()) {
-	w.scratch = p.scratch.Get().(*scratch)
-	return func() {
-		if cap(w.page)+cap(w.packed) <= maxScratch {
-			p.scratch.Put(w.scratch)
-		}
-		w.scratch = nil
-	}
+// encode returns the leaves that f encodes, beginning with the one at index first.
+func (l *Layout) encode(p *pools, first, workers int, f func(*encoder) error) ([]*encodedChunk, error) {
+	e := &encoder{Layout: l, scratch: p.scratch.Get().(*scratch), workers: workers, first: first}
+	err := f(e)
+	p.scratch.Put(e.scratch)
+	return e.chunks, err
 }
 
 func newFileWriter(l *Layout, out Output) *fileWriter {
@@ -76,18 +76,24 @@ func (w *fileWriter) memory() int64 {
 
 // write appends g as a row group. It fails only through a bug, since the output never returns an
 // error.
-func (w *fileWriter) write(g *group) error {
-	return w.appendGroup(g.pools, g.rows, func() error { return w.columns(g) })
+func (w *fileWriter) write(g *group, workers int) error {
+	used, _ := g.size()
+	workers = workersFor(int(min(int64(workers), g.rows)), used)
+	var joined *column.Batch
+	if w.shape != nil {
+		joined = w.joined.Get().(*column.Batch)
+		defer w.joined.Put(joined)
+	}
+	return w.appendGroup(g.rows, func() error {
+		return encodeInOrder(workers, w.parts, func(p part) ([]*encodedChunk, error) {
+			return w.encode(g.pools, p.leaf, workers, func(e *encoder) error { return e.part(g, p, joined) })
+		}, func(_ part, chunks []*encodedChunk) error { return w.store(chunks) })
+	})
 }
 
 // appendGroup appends a row group whose columns are written by a function.
-func (w *fileWriter) appendGroup(p *pools, rows int64, columns func() error) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("write a row group: %v", r)
-		}
-	}()
-	defer w.borrow(p)()
+func (w *fileWriter) appendGroup(rows int64, columns func() error) (err error) {
+	defer recoverAs(&err)
 	if w.rowGroups < 0 {
 		return errors.New("write a row group: limit of 32768 row groups per file reached")
 	}
@@ -104,39 +110,26 @@ func (w *fileWriter) appendGroup(p *pools, rows int64, columns func() error) (er
 	return nil
 }
 
-func (w *fileWriter) columns(g *group) error {
-	first, second := w.metadataColumns, w.fieldColumns
-	if w.own.Last {
-		first, second = second, first
-	}
-	if err := first(g); err != nil {
-		return err
-	}
-	return second(g)
-}
-
-// metadataColumns writes the columns up to ColValue.
-func (w *fileWriter) metadataColumns(g *group) (err error) {
-	for _, i := range w.metadata {
-		if err := w.column(g, i); err != nil {
-			return fmt.Errorf("write metadata column %d: %w", i, err)
-		}
-	}
+// part writes one part of g. joined is memory for nested columns.
+func (w *encoder) part(g *group, p part, joined *column.Batch) (err error) {
 	switch {
-	case w.omitsValue:
+	case p.decoded:
+		return w.field(g, p.index, joined.Column(p.index))
+	case p.index != ColValue:
+		err = w.column(g, p.index)
 	case w.shape != nil:
 		err = w.tombstones(&g.decoded)
 	default:
 		err = w.collected(&g.values, nil, 1)
 	}
 	if err != nil {
-		return fmt.Errorf("write the values: %w", err)
+		return fmt.Errorf("write metadata column %d: %w", p.index, err)
 	}
 	return nil
 }
 
 // column writes a column of metadata.
-func (w *fileWriter) column(g *group, i int) error {
+func (w *encoder) column(g *group, i int) error {
 	switch i {
 	case ColID:
 		return w.collected(&g.ids, nil, 0)
@@ -151,10 +144,7 @@ func (w *fileWriter) column(g *group, i int) error {
 	if i == ColTimestamp {
 		l.most, l.defs = 1, join(&w.bytes, g.blocks, func(b *block) []uint8 { return b.timestampDef[:b.rows] })
 	}
-	c, err := w.chunk(l)
-	if err != nil {
-		return err
-	}
+	c := w.chunk(l)
 	switch i {
 	case ColTopic:
 		return c.topics(g.origins)

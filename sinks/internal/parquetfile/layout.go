@@ -50,17 +50,22 @@ type Layout struct {
 	zstd     bool
 	pageSize int
 
-	metadata   []int // the leaves before ColValue that are written
-	omitsValue bool  // the column at ColValue is not
+	parts []part // in the order of the file
 
 	// If the values are decoded:
 	shape  *column.Shape
 	fields []plan
-	order  []int      // of the fields in the file
 	pieces *sync.Pool // of batches for decodedRows
 	joined *sync.Pool // of batches whose columns have room for a row group
 
 	fieldNames [][2]string // footer entries for renamed columns
+}
+
+// part is what one worker encodes of a row group: a leaf of metadata, or a decoded field with all its leaves.
+type part struct {
+	decoded bool
+	index   int // up to ColValue, or of the field in the shape
+	leaf    int // index of its first leaf in the schema
 }
 
 // plan is how a decoded field is written.

@@ -127,15 +127,15 @@ func (b *builder) build(l *Layout) error {
 			t = b.fixed(f.Name)
 		}
 		switch {
-		case i == value:
-			l.omitsValue = t.Omit
 		case t.Omit:
+		case i == value:
+			l.parts = append(l.parts, part{index: ColValue})
 		case i == ColHeaderKey:
-			l.metadata = append(l.metadata, ColHeaderKey, ColHeaderValue)
+			l.parts = append(l.parts, part{index: ColHeaderKey}, part{index: ColHeaderValue})
 		case i > ColHeaderKey:
-			l.metadata = append(l.metadata, ColKey)
+			l.parts = append(l.parts, part{index: ColKey})
 		default:
-			l.metadata = append(l.metadata, i)
+			l.parts = append(l.parts, part{index: i})
 		}
 		if !t.Omit {
 			nodes = append(nodes, b.metadata(f, t))
@@ -143,22 +143,50 @@ func (b *builder) build(l *Layout) error {
 	}
 	if l.shape != nil {
 		var fields []schema.Node
-		l.order, l.fields = l.own.Order(l.shape.Fields), make([]plan, len(l.shape.Fields))
-		for _, i := range l.order {
+		var parts []part
+		l.fields = make([]plan, len(l.shape.Fields))
+		for _, i := range l.own.Order(l.shape.Fields) {
 			node, plans := b.fields(nil, l.shape.Fields[i:i+1])
 			fields, l.fields[i] = append(fields, node...), plans[0]
+			if !plans[0].omit {
+				parts = append(parts, part{decoded: true, index: i})
+			}
 		}
 		if l.own.Last {
-			nodes, fields = fields, nodes
+			nodes, fields, l.parts, parts = fields, nodes, parts, l.parts
 		}
-		nodes = append(nodes, fields...)
+		nodes, l.parts = append(nodes, fields...), append(l.parts, parts...)
 	}
+	l.numberLeaves()
 	root := b.group("schema", required, nil, noID, nodes...)
 	if b.err != nil {
 		return fmt.Errorf("build the schema: %w", b.err)
 	}
 	l.schema = schema.NewSchema(root)
 	return nil
+}
+
+// numberLeaves sets where each part begins.
+func (l *Layout) numberLeaves() {
+	leaf := 0
+	for i, p := range l.parts {
+		if l.parts[i].leaf = leaf; p.decoded {
+			leaf += l.fields[p.index].leaves()
+		} else {
+			leaf++
+		}
+	}
+}
+
+// leaves returns how many leaves a field has in the file.
+func (p *plan) leaves() (n int) {
+	if p.omit {
+		return 0
+	}
+	for i := range p.children {
+		n += p.children[i].leaves()
+	}
+	return max(n, 1)
 }
 
 // fields returns the nodes of decoded fields. All but column.RowIndex may be null.

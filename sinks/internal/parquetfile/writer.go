@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"runtime"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/parquet/metadata"
@@ -24,6 +25,7 @@ type Writer struct {
 	layout   *Layout
 	out      Output
 	rowGroup int64
+	workers  int // that may encode a row group
 	ratio    *Ratio
 	group    *group
 	file     *fileWriter // nil until the first row group is written
@@ -37,7 +39,7 @@ const MaxRowGroup = 1 << 30
 // NewWriter returns a writer that writes a row group when its rows take rowGroup bytes of memory.
 // Writers of similar files share a ratio.
 func NewWriter(l *Layout, out Output, rowGroup int64, ratio *Ratio) *Writer {
-	return &Writer{layout: l, out: out, rowGroup: min(rowGroup, MaxRowGroup), ratio: ratio, group: newGroup(sharedPools, l)}
+	return &Writer{layout: l, out: out, rowGroup: min(rowGroup, MaxRowGroup), workers: runtime.GOMAXPROCS(0), ratio: ratio, group: newGroup(sharedPools, l)}
 }
 
 // Add copies the rows of b from one index up to another. Batches may come from any partitions, and
@@ -117,7 +119,7 @@ func (w *Writer) Flush() {
 	}
 	w.start()
 	raw, before := w.group.raw(), w.out.Tell()
-	w.fault = w.file.write(w.group)
+	w.fault = w.file.write(w.group, w.workers)
 	w.ratio.observe(raw, w.out.Tell()-before)
 	w.group.reset(w.layout)
 }
