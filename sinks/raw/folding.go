@@ -1,16 +1,22 @@
 package raw
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/bufpool"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 )
 
 // foldLimit is how many bytes of a process's commits may wait in logs. If there are more, they are
@@ -192,8 +198,15 @@ func (f *folding) readObjects(ctx context.Context, log string, parts []*folded) 
 	for n := first; n <= last; n++ {
 		numbers = append(numbers, n)
 	}
-	var size atomic.Int64 // of the last object, as an estimate for the next ones
-	return objstore.Ahead(ctx, parallelReads, aheadBytes, numbers, func(int64) int64 { return size.Load() }, func(ctx context.Context, n int64) (*logObject, error) {
+	var size atomic.Int64   // of the last object, as an estimate for the next ones
+	var waiting []foldBlock // an object may have only one, so those of several objects are taken together
+	var held int64          // size of their objects
+	takeWaiting := func() error {
+		blocks := waiting
+		waiting, held = nil, 0
+		return f.takeAll(ctx, log, blocks)
+	}
+	err := objstore.Ahead(ctx, parallelReads, aheadBytes, numbers, func(int64) int64 { return size.Load() }, func(ctx context.Context, n int64) (*logObject, error) {
 		o, err := f.m.reader.whole(ctx, log, n)
 		if errors.Is(err, avrofile.ErrDamaged) {
 			return new(logObject), nil // the partitions that it has stop in front of it
@@ -203,43 +216,136 @@ func (f *folding) readObjects(ctx context.Context, log string, parts []*folded) 
 		}
 		return o, err
 	}, func(o *logObject) error {
-		for _, b := range o.blocks {
-			if err := f.take(ctx, log, o, b); err != nil {
-				return err
-			}
+		waiting = append(waiting, f.blocksOf(log, o)...)
+		if held += o.size; held < aheadBytes {
+			return nil
 		}
-		return nil
+		return takeWaiting()
+	})
+	return cmp.Or(takeWaiting(), err)
+}
+
+// foldBlock is a block of a log that its partition may need.
+type foldBlock struct {
+	logBlock
+	object *logObject
+	part   *folded
+	alone  int64 // size of entries from which on it is expected to become a block of the segment by itself
+}
+
+// blocksOf returns the blocks of an object that count, and that are not taken yet.
+func (f *folding) blocksOf(log string, o *logObject) (out []foldBlock) {
+	for _, b := range o.blocks {
+		p := f.parts[b.place]
+		if p == nil || p.whole || b.first < p.at || b.next > p.extent.end.next {
+			continue
+		}
+		if sh, _, _ := p.extent.owned.holding(b.first); sh.Log != log || sh.Term != b.term {
+			continue
+		}
+		alone := int64(blockTarget)
+		if p.writer != nil {
+			alone = max(alone, p.writer.sum.bytes/blockShare)
+		}
+		out = append(out, foldBlock{b, o, p, alone})
+	}
+	return out
+}
+
+// takeAll recompresses blocks concurrently, and takes them in order.
+func (f *folding) takeAll(ctx context.Context, log string, blocks []foldBlock) error {
+	return guard.Metered(ctx, runtime.GOMAXPROCS(0), blocks, f.recompress, func(b foldBlock, r recompressed) error {
+		defer r.release()
+		return f.take(ctx, log, b, r)
 	})
 }
 
+// recompressed is a block that was decoded, and compressed again if it is large enough.
+type recompressed struct {
+	commit
+	late   bool // it stays in the log, so it was not decoded
+	damage error
+	packed *[]byte // of bufpool, or nil
+}
+
+func (r *recompressed) release() {
+	r.commit.release()
+	bufpool.Put(r.packed)
+}
+
+// recompress is called concurrently with take, so it uses nothing that take changes.
+func (f *folding) recompress(ctx context.Context, b foldBlock) (r recompressed, err error) {
+	if r.late = !time.UnixMilli(b.written).Before(f.before); r.late {
+		return r, nil
+	}
+	o := b.object
+	body := o.body[o.header.Size+int64(b.at):][:b.size]
+	if err := guard.Claim(ctx, recompressMemory(&o.header, body)); err != nil {
+		return r, err
+	}
+	if r.commit, r.damage = o.commit(body, b.logBlock, b.part.c.of); r.damage != nil || int64(len(r.memory.entries)) < b.alone {
+		return r, nil
+	}
+	r.packed = bufpool.Get(len(body))
+	if *r.packed, err = f.codec.Compress(*r.packed, r.memory.entries); err != nil {
+		return r, fmt.Errorf("compressing: %w", err)
+	}
+	return r, nil
+}
+
+// recompressMemory estimates the memory of a block's entries, its records, and two compressed copies.
+func recompressMemory(h *avrofile.Header, block []byte) int64 {
+	r, size := bytes.NewReader(block), int64(len(block))
+	frame, err := h.NextFrame(r, 0, size)
+	if err != nil { // it is not decoded
+		return 0
+	}
+	return h.DecodedSize(r, frame) + min(frame.Count, avrofile.MaxBlock)*new(record.Record).Size() + 2*size
+}
+
+// packedAhead is a codec that has the result for some entries already.
+type packedAhead struct {
+	avrofile.Codec
+	entries, packed []byte
+}
+
+func (c packedAhead) Compress(dst, src []byte) ([]byte, error) {
+	if bytes.Equal(src, c.entries) {
+		return append(dst, c.packed...), nil
+	}
+	return c.Codec.Compress(dst, src)
+}
+
+// addTo adds the commit to a segment. The writer decides where blocks end, so a wrong expectation only costs time.
+func (r *recompressed) addTo(w *segmentWriter) (full bool, err error) {
+	if codec := w.header.Codec; r.packed != nil {
+		w.header.Codec = packedAhead{codec, r.memory.entries, *r.packed}
+		defer func() { w.header.Codec = codec }()
+	}
+	return w.add(r.memory.entries, r.entries(), r.commit)
+}
+
 // take takes a block if it is the next one of its partition.
-func (f *folding) take(ctx context.Context, log string, o *logObject, b logBlock) error {
-	p := f.parts[b.place]
-	if p == nil || p.whole || b.first != p.at || b.next > p.extent.end.next {
+func (f *folding) take(ctx context.Context, log string, b foldBlock, r recompressed) error {
+	p := b.part
+	switch {
+	case p.whole || b.first != p.at:
 		return nil
-	}
-	if sh, _, _ := p.extent.owned.holding(b.first); sh.Log != log || sh.Term != b.term {
-		return nil
-	}
-	if written := time.UnixMilli(b.written); !written.Before(f.before) {
+	case r.late:
 		p.whole = true
 		return nil
-	}
-	at := o.header.Size + int64(b.at)
-	c, err := o.commit(o.body[at:at+int64(b.size)], b, p.c.of)
-	if err != nil {
+	case r.damage != nil:
 		if !f.m.refilled(ctx, p.c, p.at) { // otherwise readLog continues after that segment
-			f.stop(p, fmt.Errorf("object %d of log %s: %w", o.number, log, err))
+			f.stop(p, fmt.Errorf("object %d of log %s: %w", b.object.number, log, r.damage))
 		}
 		return nil
 	}
-	defer c.release()
 	for {
 		if p.writer == nil {
 			p.writer = newSegmentWriter(f.spool, f.m.reader.stream, p.c, f.codec, p.at)
 			p.writer.period = f.period
 		}
-		full, err := p.writer.add(c.memory.entries, c.entries(), c)
+		full, err := r.addTo(p.writer)
 		if err != nil {
 			return err
 		}
