@@ -1,9 +1,6 @@
 package json
 
-import (
-	"encoding/binary"
-	"time"
-)
+import "encoding/binary"
 
 // parseTime reads the forms of RFC 3339 into microseconds: of a day, of the local calendar, or since
 // 1970 in UTC, as dated and zoned say. What is finer than microseconds does not fit.
@@ -50,7 +47,15 @@ func parseDate(s []byte) (int64, bool) {
 }
 
 func daysIn(year, month int) int {
-	return time.Date(year, time.Month(month)+1, 0, 0, 0, 0, 0, time.UTC).Day()
+	switch {
+	case month == 4 || month == 6 || month == 9 || month == 11:
+		return 30
+	case month != 2:
+		return 31
+	case year%4 == 0 && (year%100 != 0 || year%400 == 0):
+		return 29
+	}
+	return 28
 }
 
 // clock reads 15:04:05 with or without a fraction, and returns what follows.
