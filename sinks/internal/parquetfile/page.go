@@ -1,6 +1,7 @@
 package parquetfile
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/bufpool"
@@ -32,16 +33,17 @@ const maxScratch = 4 * pageSize
 // one place up to another, and is called concurrently.
 func (c *chunkWriter) encodePages(ranges []pageRange, size int, values func(dst []byte, from, to int) []byte) error {
 	return encodeInOrder(workersFor(c.workers, int64(size)), ranges, func(r pageRange) (page, error) {
-		return c.encodePage(r, values)
+		return c.encodePage(r, size/len(ranges), values)
 	}, func(_ pageRange, p page) error {
 		c.pages = append(c.pages, p)
 		return nil
 	})
 }
 
-func (c *chunkWriter) encodePage(r pageRange, values func(dst []byte, from, to int) []byte) (_ page, err error) {
+func (c *chunkWriter) encodePage(r pageRange, size int, values func(dst []byte, from, to int) []byte) (_ page, err error) {
 	s := pageScratches.Get().(*pageScratch)
-	s.plain = values(c.at.append(s.plain[:0], r.from, r.to), r.first, r.next)
+	s.plain = slices.Grow(s.plain[:0], min(size+size/8, pageSize)) // appending would copy it several times
+	s.plain = values(c.at.append(s.plain, r.from, r.to), r.first, r.next)
 	data := s.plain
 	if c.compressed {
 		if s.packed, err = c.compress(s.packed, data); err != nil {
