@@ -1,8 +1,6 @@
 package parquetfile
 
 import (
-	"bytes"
-	"errors"
 	"slices"
 	"sync"
 
@@ -12,30 +10,21 @@ import (
 
 // zstdEncoder compresses pages. Each page is a frame with its own checksum, which DuckDB and pyarrow
 // verify; they do not verify the CRC of a Parquet page.
-type zstdEncoder struct {
-	stream *zstd.Encoder
-	out    bytes.Buffer
-}
+type zstdEncoder struct{ *zstd.Encoder }
 
 // zstdEncoders is shared by all sinks, so that an idle sink holds no encoder.
 var zstdEncoders = sync.Pool{New: func() any { return new(zstdEncoder) }}
 
 func (e *zstdEncoder) encode(dst, src []byte) (_ []byte, err error) {
-	if e.stream == nil {
+	if e.Encoder == nil {
 		// Literals are entropy-coded even where nothing repeats, as in a column of hexadecimal ids.
-		e.stream, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(true),
+		e.Encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(true),
 			zstd.WithAllLitEntropyCompression(true), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(pageSize/2))
 		if err != nil {
 			return nil, err
 		}
 	}
-	e.out = *bytes.NewBuffer(slices.Grow(dst[:0], e.stream.MaxEncodedSize(len(src))))
-	e.stream.ResetContentSize(&e.out, int64(len(src)))
-	_, err = e.stream.Write(src)
-	err = errors.Join(err, e.stream.Close())
-	dst = e.out.Bytes()
-	e.out = bytes.Buffer{}
-	return dst, err
+	return e.EncodeAll(src, slices.Grow(dst[:0], e.MaxEncodedSize(len(src)))), nil
 }
 
 // compress compresses src with the layout's codec, reusing the memory of dst. It is not called if the
