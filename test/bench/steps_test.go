@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -84,7 +85,11 @@ func TestStepsNameWhatExists(t *testing.T) {
 		}
 	}
 	functions := map[string][]string{}
-	for _, s := range steps {
+	named := slices.Clone(steps)
+	for _, s := range stages {
+		named = append(named, s.step)
+	}
+	for _, s := range named {
 		for _, f := range s.functions {
 			slash := strings.LastIndexByte(f, '/') + 1
 			dot := slash + strings.IndexByte(f[slash:], '.')
@@ -97,7 +102,7 @@ func TestStepsNameWhatExists(t *testing.T) {
 				found = found || strings.HasPrefix(d, name)
 			}
 			if !found {
-				t.Errorf("step %q names %s, which the program does not have: steps.go must follow", s.name, f)
+				t.Errorf("step %q names %s, which the program does not have: its table must follow", s.name, f)
 			}
 		}
 	}
