@@ -217,13 +217,16 @@ func (f *folding) readObjects(ctx context.Context, log string, parts []*folded) 
 		return o, err
 	}, func(o *logObject) error {
 		waiting = append(waiting, f.blocksOf(log, o)...)
-		if held += o.size; held < aheadBytes {
+		if held += o.size; held < aheadBytes && len(waiting) < blocksPerWorker*runtime.GOMAXPROCS(0) {
 			return nil
 		}
 		return takeWaiting()
 	})
 	return cmp.Or(takeWaiting(), err)
 }
+
+// blocksPerWorker limits the blocks that wait. Small objects take much more memory than their size.
+const blocksPerWorker = 8
 
 // foldBlock is a block of a log that its partition may need.
 type foldBlock struct {
