@@ -31,7 +31,7 @@ func (a *applier) blockDuringErasure(ctx context.Context) error {
 	if !slices.ContainsFunc(a.steps, rewrites) {
 		return nil
 	}
-	_, err := rebuild.Erasures(ctx, a.Bucket, a.Config.Name, slices.Collect(maps.Keys(a.facts.Raw)))
+	_, err := rebuild.ErasuresBeside(ctx, a.Bucket, a.Config.Name, slices.Collect(maps.Keys(a.facts.Raw)))
 	if !errors.Is(err, rebuild.ErrForgetting) {
 		return err
 	}

@@ -126,7 +126,7 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 		return r.opt.yielded(err)
 	}
 	defer func() { err = errors.Join(r.opt.yielded(err), lease.Release(ctx)) }()
-	if now, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
+	if now, err := rebuild.ErasuresBeside(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return err
 	} else if len(now) != len(r.erasures) { // the reader's caches may hold erased records
 		return rebuild.ErrForgetting

@@ -93,7 +93,7 @@ func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequ
 	}
 	all, selected, err := s.partitionsOfTopic(ctx, q.Topic)
 	if r.partitions = all; err == nil && !readOnly {
-		r.erasures, err = rebuild.Erasures(ctx, s.Bucket, s.Config.Name, all)
+		r.erasures, err = rebuild.ErasuresBeside(ctx, s.Bucket, s.Config.Name, all)
 	}
 	if err == nil {
 		r.derived, err = s.Config.openTables(s.Bucket, s.Raw, readOnly)

@@ -135,7 +135,7 @@ func (r *retyper) tryType(ctx context.Context) error {
 
 // check inspects the typed sinks as if the type were stored.
 func (r *retyper) check(ctx context.Context) (refusal error) {
-	if _, err := rebuild.Erasures(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
+	if _, err := rebuild.ErasuresBeside(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return yielded(err)
 	}
 	r.trial = r.dryRun()

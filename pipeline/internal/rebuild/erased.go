@@ -1,7 +1,9 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -31,6 +33,20 @@ func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partit
 		}
 	}
 	return all, nil
+}
+
+// ErasuresBeside is Erasures for a rebuild that is about to take the lease. While an earlier holder's lease is in
+// effect, no node starts on a request, so the rebuild does not wait for that: the holder may have been killed. The
+// request starts when this rebuild has released the lease.
+func ErasuresBeside(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
+	all, err := Erasures(ctx, bucket, stream, partitions)
+	if !errors.Is(err, ErrForgetting) {
+		return all, err
+	}
+	if held, err := Running(ctx, bucket, stream); err != nil || !held {
+		return nil, cmp.Or(err, ErrForgetting)
+	}
+	return forget.List(ctx, bucket, stream)
 }
 
 // removeErased deletes the rows of erased records, which a restored backup of a table brings back.
