@@ -182,6 +182,7 @@ class Stream:
         """
         table, written, changes, before_copies = {}, {}, [0], set()
         offsets = {0: -1}  # of the changes
+        last_ids, deleted_again = {}, []
         for row in sorted(rows, key=lambda row: row.place):
             event, key = row.values, row.key and row.key.decode()
             if key in forgotten:
@@ -194,9 +195,9 @@ class Stream:
                 before_copies.add(max(id for id in changes if offsets[id] < event["keep_from"]))
             elif event["op"] == "d":
                 if table.pop(key, None) is None and key not in self.forget and key in written:  # or the first copy has not reached it
-                    yield "doubled", f"{key} is deleted at {row.place}, but has no row"
+                    deleted_again.append((key, row.place, last_ids[key], len(changes)))
             elif r := self.records.get(event["after"]["id"]):
-                table[key], written[key] = r.id, row.place[1]
+                table[key], written[key], last_ids[key] = r.id, row.place[1], r.id
                 if key != r.key or journaled(event["after"]) != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
                     yield "changed", f"{r} has {event['after']} and the key {key} at {row.place}"
                 if event["op"] == "r":
@@ -208,6 +209,11 @@ class Stream:
                     offsets[r.id] = row.place[1]
             else:
                 yield "invented", f"no record was sent for {row}"
+        for key, place, last_id, seen in deleted_again:
+            # A copy may have replaced the key's insert, and then found no row.
+            next_change = changes[seen] if seen < len(changes) else math.inf
+            if not any(r.key == key and r.value and last_id < r.id < next_change and r.id not in changes for r in self.records.values()):
+                yield "doubled", f"{key} is deleted at {place}, but has no row"
         for r in due:
             previous = max(id for id in changes if id <= r.id)
             if r.value and previous != r.id and previous not in before_copies:

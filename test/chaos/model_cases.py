@@ -102,6 +102,8 @@ case("a missing update", "lost", history, log(copied, create, last, delete), eve
 case("a missing delete", "lost", history, log(copied, create, update, last), events=True)
 case("an update twice", "doubled", history, log(copied, create, update, update, last, delete), events=True)
 case("a delete twice", "doubled", history, log(copied, create, update, last, delete, delete), events=True)
+case("a delete whose insert a copy has replaced", "", history + sent(6, "ann") + sent(7, "ann", tombstone=True),
+     log(copied, create, update, last, delete, ("r", "bob", 4), delete, ("e", None, 5)), events=True)
 case("swapped events", "out of order", history, log(copied, update, create, last, delete), events=True)
 case("an event with another value", "changed", history, log(copied, create, ("u", "bob", 3, {"items": []}), last, delete), events=True)
 case("an event after its erasure", "erased row", history + [forget, forgotten], log(copied, create, update, last), events=True)

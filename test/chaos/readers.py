@@ -1,5 +1,5 @@
 # Readers of the sinks. Each takes a stream's name and a sink, and returns a list of Row.
-import functools, io, json, os, sys, uuid
+import base64, functools, io, json, os, sys, uuid
 
 setup = json.loads(sys.argv[1])
 sys.path += [setup["pulsar_client"], setup["deltalake"]]
@@ -138,7 +138,8 @@ class TopicReader:
                 raise OSError(f"cannot read offset {self.next}: {message and message.error()}")
             self.next = message.offset()
             if not message.error():
-                self.rows.append(Row(dict(message.headers())["_twg_record_id"].hex(), None, message.key(), message.value()))
+                headers = dict(message.headers())
+                self.rows.append((Row(headers["_twg_record_id"].hex(), None, message.key(), message.value()), headers))
                 self.next += 1
         return self.rows
 
@@ -147,7 +148,7 @@ topic_reader = functools.cache(TopicReader)
 
 
 def read_kafka(stream, sink):
-    return decoded(topic_reader(sink["place"]).read())
+    return decoded(stream, sink, topic_reader(sink["place"]).read())
 
 
 @functools.cache
@@ -162,8 +163,10 @@ def read_pulsar(stream, sink):
     _, reader, rows = pulsar_reader(sink["place"])
     while reader.has_message_available():
         message = reader.read_next(120_000)
-        rows.append(Row(message.properties()["_twg_record_id"], None, message.partition_key().encode(), message.data()))
-    return decoded(rows)
+        properties = message.properties()
+        headers = {name.removesuffix(".base64"): base64.b64decode(text) if name.endswith(".base64") else text.encode() for name, text in properties.items()}
+        rows.append((Row(properties["_twg_record_id"], None, message.partition_key().encode(), message.data()), headers))
+    return decoded(stream, sink, rows)
 
 
 def read_raw(stream, sink):
@@ -177,25 +180,29 @@ def read_raw(stream, sink):
                     place = e["__kafka_partition"], e["__kafka_offset"]
                     rows.add(Row(place, None, e["__kafka_key"], e["__kafka_value"]))
                     headers[place] = e["__kafka_headers"]
+    return decoded(stream, sink, [(row, {h["key"]: h["value"] for h in headers[row.place] or []}) for row in rows])
+
+
+def decoded(stream, sink, records):
+    """Decodes the values of pairs of a row and its headers."""
     if sink["table"]:
-        return [row._replace(values=change_event(stream, row.values, {h["key"]: h["value"] for h in headers[row.place]})) for row in rows]
-    return decoded(rows)
-
-
-def decoded(rows):
-    return [row._replace(values=row.values and row.values.decode()) for row in rows]
+        return [row._replace(values=row.values and change_event(stream, row.values, headers)) for row, headers in records]
+    return [row._replace(values=row.values and row.values.decode()) for row, _ in records]
 
 
 @functools.cache
 def event_schema(stream, guid):
+    """Without a guid, which the Pulsar sink does not pass on, the stream must have only one schema of events."""
     import fastavro
-    stored, = objects(f"raw/{stream}/_schemas", f"{guid}.json")
-    return fastavro.parse_schema(json.loads(json.load(download(stored.path))["schema"]["schema"]))
+    stored = (json.loads(json.load(download(info.path))["schema"]["schema"]) for info in objects(f"raw/{stream}/_schemas", f"{guid}.json"))
+    envelope, = (schema for schema in stored if schema["name"] == "Envelope")
+    return fastavro.parse_schema(envelope)
 
 
 def change_event(stream, value, headers):
     import fastavro
-    event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream, uuid.UUID(bytes=headers["__value_schema_id"][1:])))
+    guid = uuid.UUID(bytes=headers["__value_schema_id"][1:]) if "__value_schema_id" in headers else ""
+    event = fastavro.schemaless_reader(io.BytesIO(value), event_schema(stream, guid))
     if event["after"]:
         event["after"]["items"] = json.loads(event["after"]["items"])
     return dict(event, time=event["source"]["ts_us"], keep_from=int(headers.get("__twg_keep_from", 0)))
