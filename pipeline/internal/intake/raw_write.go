@@ -383,8 +383,8 @@ func (p *adaptiveAge) shouldLog(want, age time.Duration, now time.Time) bool {
 	return true
 }
 
-// commitSchedule orders the partitions whose next commit can begin by when
-// it is due. So an event costs the same with thousands of idle partitions.
+// commitSchedule orders the partitions whose next commit can begin by when it is due. So an event
+// costs the same with thousands of idle partitions.
 type commitSchedule []*partition
 
 // put schedules p, or removes it if ok is false.
