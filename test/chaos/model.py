@@ -201,7 +201,7 @@ class Stream:
                 if key != r.key or journaled(event["after"]) != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
                     yield "changed", f"{r} has {event['after']} and the key {key} at {row.place}"
                 if event["op"] == "r":
-                    before_copies.add(changes[-1])
+                    before_copies |= {0, changes[-1]}  # the first copy begins before all changes, and has no end event
                 else:
                     if r.id <= changes[-1]:
                         yield "doubled" if r.id in changes else "out of order", f"{r} follows record {changes[-1]}"

@@ -93,6 +93,7 @@ def log(*events):
 history = sent(1, "ann") + sent(2, "bob") + sent(3, "bob") + sent(4, "bob") + sent(5, "ann", tombstone=True)
 copied, create, update, last, delete = ("r", "ann", 1), ("c", "bob", 2), ("u", "bob", 3), ("u", "bob", 4), ("d", "ann")
 case("all events", "", history, log(copied, create, update, last, delete), events=True)
+case("a first copy that follows a change", "", history, log(create, copied, update, last, delete), events=True)
 case("a copy that is repeated", "", history, log(copied, ("t", None), copied, ("r", "bob", 2), update, last, delete), events=True)
 case("an update that a copy has replaced", "", history, log(copied, create, ("t", None), copied, ("r", "bob", 4), delete), events=True)
 case("an update that a copy beside later changes has replaced", "", history, log(copied, create, last, copied, ("e", None, 2), delete), events=True)
