@@ -127,8 +127,8 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		c, k := &s.Config.Sinks[i], &stored.Sinks[i]
 		var table *audit.Table
 		if tap := derived.tap(c.Name); tap.Derives() {
-			table = &audit.Table{Tap: tap, Values: s.Config.Decode.Values(objstore.Overlay(s.Bucket), s.Config.Name), // it stores no columns
-				DeletesBy: s.Config.deletesBy(c), MaxRecord: int64(c.MaxRecord)}
+			table = &audit.Table{Tap: tap, Values: s.Config.valuesFor(objstore.Overlay(s.Bucket), c), // it stores no columns
+				MaxRecord: int64(c.MaxRecord)}
 		}
 		sink, err := s.NewSink(ctx, i)
 		if err != nil {

@@ -18,7 +18,6 @@ import (
 type Table struct {
 	Tap       *tables.Tap
 	Values    *schema.Values
-	DeletesBy []string // the fields of the stream that identify the row to delete; see sinks.ValueKeyed
 	MaxRecord int64
 }
 
@@ -47,7 +46,10 @@ func (a *auditor) derivation(ctx context.Context, p record.Partition, i int) (*d
 	}
 	values := t.Values
 	if sinks.KeepsLatest(a.Sinks[i].Sink) {
-		values = values.ForReplica(t.DeletesBy).Following(a.definitionsFor(i))
+		if !values.Unwrap.Replica { // otherwise they also know the fields that identify a deleted row
+			values = values.ForReplica(nil)
+		}
+		values = values.Following(a.definitionsFor(i))
 	}
 	return &derivation{deriver: lane.NewDeriver(values, t.Tap, t.MaxRecord), ids: record.NewHasher(p), tally: tables.Tally{}}, nil
 }
