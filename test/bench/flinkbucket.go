@@ -16,6 +16,9 @@ import (
 // flinkInBucket is a section that only -only selects, because Flink takes minutes to install.
 const flinkInBucket = "flinkbucket"
 
+// inBucketFlow names the section's profile, and its column in the table of steps.
+const inBucketFlow = "JSON + Iceberg in a bucket"
+
 // measureFlinkInBucket writes a JSON backlog to Iceberg with twgd and Flink SQL in turn. The tables,
 // the catalog's files and raw are in a bucket with latency.
 func measureFlinkInBucket(ctx context.Context, b *bench) error {
@@ -77,6 +80,8 @@ func (r *bucketRun) raceFlink(ctx context.Context, catalog *servers.IcebergServe
 	r.report.add("records/s of twgd / of "+name, "ratio", ratios(ours.costs().perSecond(f.n), theirs.costs().perSecond(f.n)), aim{AtLeast: 2})
 	r.report.add("records/CPU-s of twgd / of "+name, "ratio", ratios(sum(theirs.costs()), sum(ours.costs())))
 	r.report.add("twgd, requests", "per million records", requests)
+	r.report.add("twgd", "cores", ours.each(func(p pass) float64 { return p.cpu.Seconds() / p.wall.Seconds() }))
+	r.report.addSteps(ofBacklog, inBucketFlow, ours, f.n)
 	return nil
 }
 
@@ -91,13 +96,22 @@ func (r *bucketRun) loadIceberg(ctx context.Context, catalog string, f flow) (p 
 		return p, table, err
 	}
 	err = own.during(ctx, stream, func(n *node) error {
+		profile, err := beginProfile(own.dir)
+		if err != nil {
+			return err
+		}
 		end, err := n.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, catalog, table, f.n) })
 		if err != nil {
 			return errors.Join(err, n.logTail())
 		}
+		found, err := profile.end()
+		if err != nil {
+			return err
+		}
 		began, err := n.reading()
 		p.cpu, p.wall = cpuOf(procFile(n.cmd.Process.Pid, "stat")), end.Sub(began)
-		return err
+		p.steps = stepTimes(found, p.cpu)
+		return errors.Join(err, r.keepProfile(inBucketFlow, found))
 	})
 	return p, table, err
 }
