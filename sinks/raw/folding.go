@@ -233,7 +233,7 @@ type foldBlock struct {
 	logBlock
 	object *logObject
 	part   *folded
-	alone  int64 // size of entries from which on it is expected to become a block of the segment by itself
+	alone  int64 // minimum size of entries that are expected to become a separate block of the segment
 }
 
 // blocksOf returns the blocks of an object that count, and that are not taken yet.

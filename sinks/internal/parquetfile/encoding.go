@@ -216,7 +216,7 @@ func (v *byteValues) appendLengths(dst []int32) []int32 {
 }
 
 // appendDeltaLength appends values as DELTA_LENGTH_BYTE_ARRAY: all lengths, then all bytes as they
-// lie in the column. lengths are those of the whole column.
+// are in the column. lengths are those of the whole column.
 func (v *byteValues) appendDeltaLength(dst []byte, from, to int, lengths []int32) []byte {
 	return append(appendDelta(dst, lengths[from:to]), v.data[v.offsets[from]:v.offsets[to]]...)
 }
