@@ -56,7 +56,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 	if decode != nil {
 		decode = decode.ForReplica(nil).Following(a.definitionsFor(i))
 	}
-	comparers := a.comparers(decode)
+	comparers := a.comparers(i, decode)
 	for _, c := range comparers {
 		if a.Sinks[i].Table != nil {
 			c.Derive = a.deriveLatest(i)

@@ -85,11 +85,12 @@ func (a *auditor) joinResults(i int) {
 	}
 }
 
-// comparers returns one comparer for each core.
-func (a *auditor) comparers(decode *schema.Values) []*compare.Comparer {
+// comparers returns one comparer for each core, for the rows of a sink.
+func (a *auditor) comparers(sink int, decode *schema.Values) []*compare.Comparer {
 	all := make([]*compare.Comparer, a.cores)
 	for n := range all {
 		all[n] = compare.New(decode, a.HideValues)
+		all[n].RequireIDs = !ability.OmitsIDs(a.Sinks[sink].Sink)
 	}
 	return all
 }
@@ -116,7 +117,7 @@ type partitionValues struct {
 type rowSource func(context.Context, record.Partition, record.SpanSet) iter.Seq2[sinks.StoredRow, error]
 
 func (a *auditor) compareSink(ctx context.Context, i int) {
-	s := &sinkValues{auditor: a, sink: i, comparers: a.comparers(a.Decode)}
+	s := &sinkValues{auditor: a, sink: i, comparers: a.comparers(i, a.Decode)}
 	s.reader = ability.Of(a.Sinks[i].Sink).RowReader
 	var all []*partitionValues
 	for _, f := range s.partitions(ctx) {

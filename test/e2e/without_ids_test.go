@@ -87,6 +87,9 @@ func TestTablesWithoutRecordIDsAreAuditedErasedAndRebuilt_Long(t *testing.T) {
 	convert := func(metadata string) {
 		w.setMetadata(metadata)
 		w.Log(w.twgd(0, "apply", "--yes"))
+		if metadata != "offset" { // the earlier files lack the ids that the sinks now promise
+			w.twgd(3, "audit", "--values")
+		}
 		w.twgd(0, "sink", "rebuild", "s/parquet")
 		w.twgd(0, "sink", "rebuild", "s/files")
 		w.send()

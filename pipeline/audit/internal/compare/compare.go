@@ -26,6 +26,9 @@ type Comparer struct {
 	// Derive is set for a sink that keeps the latest rows of a derived table.
 	Derive func(context.Context, Record) (Derivation, error)
 
+	// RequireIDs makes a row without a record id a difference, even if it looks like one of metadata: offset.
+	RequireIDs bool
+
 	config      *schema.Values
 	hide        bool
 	decoder     *decoder        // nil until the first typed row

@@ -73,7 +73,7 @@ func (p *pair) expectInt(m meta, n int64) {
 
 func (p *pair) metadata() {
 	r := &p.record
-	if !p.mayLackID() {
+	if p.RequireIDs || !p.mayLackID() {
 		p.expectID()
 	}
 	p.expect(topicColumn, datum.OfText(r.Partition.Topic))
