@@ -36,6 +36,8 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 	}
 	opt.Quarantine = func(ctx context.Context, gone func(*quarantine.Row) bool) error {
 		_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
+		o.rejects.notices.Post(o.rejects.topic) // the request may have closed rejects
+		_ = o.rejects.loadRepairs(ctx)          // follow tries again, and logs the error
 		return errors.Join(err, s.cfg.eraseFormerQuarantine(ctx, gone))
 	}
 	opt.Oldest = func(created time.Time) { s.opt.Metrics.oldestRequest(s.cfg.Name, created) }

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -344,7 +345,22 @@ func (r *rejectLog) noteRepairs(ctx context.Context, sink string, of sinks.Sink,
 		return 0, err
 	}
 	defer r.notices.Post(r.topic)
+	if len(rejected) == 0 {
+		return 0, r.loadRepairs(ctx)
+	}
+	erasures, err := forget.List(ctx, r.repairs.Bucket, r.repairs.Stream)
+	if err != nil {
+		return 0, err
+	}
 	for p, checked := range replayed {
+		if len(rejected[p]) == 0 {
+			continue
+		}
+		erased, err := forget.ErasedIn(ctx, r.repairs.Bucket, r.repairs.Stream, erasures, p)
+		if err != nil {
+			return total, fmt.Errorf("%v: %w", p, err)
+		}
+		checked = checked.Difference(erased.Offsets) // they stay closed without a row
 		written := checked.Difference(refused[p])
 		if of.Traits().Readable() {
 			written, err = sinks.Rows(of.Count).Present(ctx, p, rejected[p].All().Intersection(checked))

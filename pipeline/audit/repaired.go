@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -17,12 +18,10 @@ const spansPerCount = 1000
 // so only the sink knows that a later attempt succeeded. If it cannot be read back, its acknowledgements count.
 func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	h := &f.Sinks[i]
-	var rejected record.SpanSet
-	for why, set := range h.Trail {
-		if isReject(why) {
-			rejected.Union(set)
-		}
+	if h.rejected().Len() > 0 && !a.facts.inNode { // it reads all requests, which is too much for a background audit
+		h.noteErased(forget.ErasedIn(ctx, a.Bucket, a.Stream, a.erasures, f.Partition))
 	}
+	rejected := h.rejected()
 	if a.sinkFacts(i).hidesRows() && rejected.Len() > 0 {
 		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
 	}
@@ -39,21 +38,48 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	h.noteRepaired(repaired, err)
 }
 
+// rejected returns the offsets that still count as rejected.
+func (h *Holding) rejected() (all record.SpanSet) {
+	for why, set := range h.Trail {
+		if isReject(why) {
+			all.Union(set)
+		}
+	}
+	return all
+}
+
+// forgotten is the reason of rejected records that were erased later. They are no longer rejects.
+const forgotten = "erased"
+
+func (h *Holding) noteErased(erased forget.Erased, err error) {
+	if err != nil {
+		h.RepairsUnknown = reason(err)
+		return
+	}
+	gone := intersect(h.rejected(), erased.Offsets)
+	h.closeRejects(gone)
+	h.misses(map[string]record.SpanSet{forgotten: gone})
+}
+
 func (h *Holding) noteRepaired(repaired record.SpanSet, err error) {
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		h.RepairsUnknown = reason(err)
 	}
-	h.Repaired.Union(repaired)
+	h.Repaired.Union(subtract(repaired, h.Trail[forgotten]))
+	h.closeRejects(repaired)
+}
+
+func (h *Holding) closeRejects(offsets record.SpanSet) {
 	for why, set := range h.Trail {
 		if isReject(why) {
-			h.Trail[why] = subtract(set, repaired)
+			h.Trail[why] = subtract(set, offsets)
 		}
 	}
 }
 
 // isReject reports whether records that are left out for this reason were rejected.
 func isReject(reason string) bool {
-	return reason != duplicate && reason != deleted && reason != restored && reason != rejects.Expired && reason != rejects.Gap
+	return reason != duplicate && reason != deleted && reason != forgotten && reason != restored && reason != rejects.Expired && reason != rejects.Gap
 }
 
 // answers reports whether the sink can be asked for its coverage, and readable whether for its rows too.

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -38,6 +40,9 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err := w.findCopies(ctx, r.matcher, rows, &sum); err != nil {
 		return err
 	}
+	if err := w.resolveRejects(ctx, rows); err != nil {
+		return err
+	}
 	seen, err := w.searchQuarantine(ctx, r, rows, &sum)
 	if err != nil {
 		return err
@@ -63,6 +68,29 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 func (t *Totals) countMatches(s *Selection, matched []int, nothing bool) {
 	t.Keys, t.Unmatched = len(s.Keys)+len(s.Encoded), s.unmatched(matched)
 	t.NoMatch = len(t.Unmatched) > 0 || nothing && (len(s.Where) > 0 || s.File != "")
+}
+
+// resolveRejects closes the rejects of erased records, since no retry could.
+func (w *Worker) resolveRejects(ctx context.Context, erased map[record.Partition]sinks.Sought) error {
+	index, repairs := rejects.NewIndex(w.opt.Bucket, w.opt.Stream), rejects.Repairs{Bucket: w.opt.Bucket, Stream: w.opt.Stream}
+	for _, s := range w.opt.Sinks {
+		rejected, err := index.OfSink(ctx, s.Name)
+		if errors.Is(err, avrofile.ErrDamaged) { // audits report it, and it must not hold up an erasure
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for p, reasons := range rejected {
+			gone := reasons.All().Intersection(erased[p].Offsets)
+			if gone.Len() == 0 {
+				continue
+			}
+			if _, err := repairs.Update(ctx, s.Name, p, reasons, gone, gone); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // searchQuarantine removes the matching rows and returns their keys.

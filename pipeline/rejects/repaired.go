@@ -42,7 +42,7 @@ func (x *Index) OfSink(ctx context.Context, sink string) (map[record.Partition]B
 	return out, err
 }
 
-// Repairs records which rejected records were written later, by a replay or a rebuild. The log itself
+// Repairs records which rejected records were erased, or written later by a replay or a rebuild. The log itself
 // only grows. See docs/internals/formats/rebuild.md.
 type Repairs struct {
 	Bucket objstore.Bucket // raw's

@@ -197,7 +197,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 func (r *run) recordRepairs(ctx context.Context) error {
 	changed := slices.DeleteFunc(slices.Collect(maps.Values(r.partitions)), func(w *partitionRun) bool { return w.checked.Len() == 0 })
 	return guard.Metered(ctx, guard.Requests, changed, func(ctx context.Context, w *partitionRun) (int64, error) {
-		n, err := r.repairs.Update(ctx, r.Name, w.p, w.reasons, w.checked, w.written)
+		n, err := r.repairs.Update(ctx, r.Name, w.p, w.reasons, w.checked.Difference(w.erased), w.written)
 		if err != nil {
 			return 0, fmt.Errorf("%v: %w", w.p, err)
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
 // withRejects runs a node whose four sinks have each rejected offsets 1 and 2 for a rule, and 3 as malformed.
@@ -110,6 +112,30 @@ func TestApplyRetriesRejectsInAllSinks(t *testing.T) {
 	l.twgd("forget", "--from", "2026-01-04", "--yes", "--no-wait", "-c", file)
 	if _, out, _ := l.twgd("plan", "-c", file); !strings.Contains(out, "not retried until an erasure") || strings.Contains(out, "retry 1") {
 		t.Errorf("with an open erasure request:\n%s", out)
+	}
+}
+
+func TestErasedRecordsAreNoLongerRejects(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, stop := l.withRejects()
+	l.edited(file, "n < 10", "n < 20") // offset 1 is fixed before it is erased
+	l.wants(exit.Done, nil, "apply", "--yes", "-c", file)
+	l.wants(exit.Audit, []string{"sink copy does not support deletion"}, "forget", "--from", "2026-01-02", "--yes", "-c", file)
+	l.until("the node counts no reject", func() bool { return l.status().Quarantine.Records == 0 })
+	l.wantsCauses(file, "0")
+
+	l.wants(exit.Done, nil, "recover", "orders/delta", "--from", "0", "-c", file)
+	l.wants(exit.Done, nil, "sink", "rebuild", "orders/lake", "-c", file)
+	stop()
+	l.wantsCauses(file, "0")
+	for _, flag := range []string{"--rows", "--values"} {
+		_, out, _ := l.twgd("audit", "--strict", flag, "-o", "json", "-c", file)
+		var reports []audit.Report
+		l.must(json.Unmarshal([]byte(out), &reports))
+		if lake := reports[0].Partitions[0].Sinks[0]; len(reports[0].Findings) > 0 || lake.LeftOut["erased"] != 3 || lake.Rejected() != 0 {
+			t.Errorf("%s:\n%s", flag, out)
+		}
 	}
 }
 
