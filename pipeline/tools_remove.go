@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -104,7 +105,7 @@ func (r *remover) list(ctx context.Context) error {
 			return err
 		}
 	}
-	r.items = append(r.items, removal.Item{What: "the " + r.Config.storeKey() + " store " + r.Config.Raw.To.Below(r.Config.Name).Place(), Delete: r.deleteRaw})
+	r.items = append(r.items, removal.Item{What: "the " + r.Config.storeKey() + " store " + r.folderIn(r.Config.Raw.To), Delete: r.deleteRaw})
 	return nil
 }
 
@@ -173,7 +174,7 @@ func (r *remover) listQuarantine(ctx context.Context, at config.Location) error 
 	for _, f := range files {
 		ours[f.Key] = true
 	}
-	r.items = append(r.items, removal.Item{What: "the quarantine " + at.Below(r.Config.Name).Place(), Delete: func(ctx context.Context) error {
+	r.items = append(r.items, removal.Item{What: "the quarantine " + r.folderIn(at), Delete: func(ctx context.Context) error {
 		return removal.DeleteObjects(ctx, bucket, prefix, func(name string) bool { return ours[prefix+name] })
 	}})
 	return nil
@@ -203,4 +204,9 @@ func (r *remover) warnings(ctx context.Context) (out []string) {
 		out = append(out, "the stream has "+plural.Count(int64(len(requests)), "erasure request")+"; if it starts over, it loads the erased records that the source still has")
 	}
 	return out
+}
+
+// folderIn describes the stream's folder in a store, without the parameters of its URL.
+func (r *remover) folderIn(store config.Location) string {
+	return strings.Replace(store.Below(r.Config.Name).Place(), "?", " at ", 1)
 }
