@@ -44,9 +44,9 @@ func (d *File) Noted(path string) bool { return d.bad[path] }
 // Line returns the line of the path, or of its nearest parent in the file.
 func (d *File) Line(path string) int { return d.place(path).line }
 
-// Order compares the positions of two paths in the file.
-func (d *File) Order(a, b string) int {
-	p, q := d.place(a), d.place(b)
+// Order compares the positions in the file of two keys of the mapping at a path.
+func (d *File) Order(path, a, b string) int {
+	p, q := d.place(join(path, word(a))), d.place(join(path, word(b)))
 	if p.line != q.line {
 		return p.line - q.line
 	}

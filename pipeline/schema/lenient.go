@@ -25,7 +25,7 @@ func (v *ValueConfig) completeLenient(d *config.File, path string) {
 		d.Problem(path+".lenient", config.Problem{Text: "new fields get the types that twgd init would declare; remove infer_numbers and infer_times"})
 	}
 	v.InferNumbers, v.InferTimes = "double", "timestamp"
-	slices.SortStableFunc(v.declared, func(a, b column.Field) int { return d.Order(path+".columns."+a.Name, path+".columns."+b.Name) })
+	slices.SortStableFunc(v.declared, func(a, b column.Field) int { return d.Order(path+".columns", a.Name, b.Name) })
 }
 
 // WithGained returns a declared type with the members that its structs have gained in a stored type. They

@@ -29,6 +29,11 @@ func TestLenientColumnsRejectNoValue(t *testing.T) {
 	}
 }
 
+func TestLenientColumnsKeepTheOrderOfTheirDeclarations(t *testing.T) {
+	d := valuesOf(t, lenient(`title: text, "US Gross": bigint, größe: bigint, "A B": bigint`)).Decoder(false)
+	same(t, cells(t, d, batchOf(`{"A B":3,"US Gross":1,"größe":2,"title":"t"}`)), `title="t" US Gross=1 größe=2 A B=3`)
+}
+
 func TestLenientStructsGainMembers(t *testing.T) {
 	v := valuesOf(t, lenient(`to: "struct<city: text, stops: list<struct<n: bigint>>>"`))
 	cells(t, v.Decoder(false), batchOf(`{"to":{"city":"A"}}`))
