@@ -44,6 +44,8 @@ type follower struct {
 	lane *lane.Lane
 	opt  lane.Options
 
+	rewritten atomic.Int64 // rows that replacements have written, without the lane
+
 	mu       sync.Mutex
 	followed map[string]*tabledef.Table
 	attempts map[string]attempt
@@ -68,6 +70,16 @@ func (s *Stream) addFollower(o *openStream, l *lane.Lane, opt lane.Options) {
 
 func (r *replicas) has(l *lane.Lane) bool {
 	return slices.ContainsFunc(r.followers, func(f *follower) bool { return f.lane == l })
+}
+
+// rewritten returns the number of rows that replacements have written to a lane's sink.
+func (r *replicas) rewritten(l *lane.Lane) int64 {
+	for _, f := range r.followers {
+		if f.lane == l {
+			return f.rewritten.Load()
+		}
+	}
+	return 0
 }
 
 // run returns when ctx has ended.
@@ -302,7 +314,13 @@ func (f *follower) replace(ctx context.Context, t *tabledef.Table) error {
 			if err := m.checkCopied(ctx); err != nil { // the definition may be a newer one
 				return err
 			}
-			return m.replace(ctx)
+			if err := m.replace(ctx); err != nil {
+				return err
+			}
+			for _, written := range m.result.Sinks {
+				f.rewritten.Add(written.Rows)
+			}
+			return nil
 		})
 	})
 }

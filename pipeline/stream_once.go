@@ -124,7 +124,7 @@ func (s *Stream) Recount(p *LoadProgress) {
 		}
 		for i := range p.Sinks {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
-			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
+			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
 			if absent := o.tables.tap(k.Name).NeverArrived(); absent != nil {
 				k.Absent = absent[0].String()
 			}

@@ -20,6 +20,7 @@ func TestReplicasOfAPostgresSource_Long(t *testing.T) {
 		"forget beside a truncate":         forgetsBesideATruncate,
 		"waiting rows in a cluster":        waitsInACluster,
 		"init with unusual names":          initNamesReplicas,
+		"single runs after edits":          singleRunsReportWhatEditsCause,
 		"audit of Delta":                   auditComparesEveryTypeInDelta,
 		"audit of a derived table's sinks": auditCoversDerivedSinks,
 	} {
@@ -36,6 +37,17 @@ func (b *pgBed) caughtUp(records int64) {
 	b.node.WaitUntil("the sinks", sourcePatience, func(s harness.StreamStatus) bool {
 		return s.Sink("db").Covers(records) && s.Sink("events").Covers(records)
 	})
+}
+
+func singleRunsReportWhatEditsCause(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, `CREATE TABLE items (id int PRIMARY KEY, n text); INSERT INTO items VALUES (1, '1'), (2, '2')`, "public.items")
+	b.twgd(0, "run --once", "sink db: 2 rows written")
+	b.twgd(0, "plan", "Nothing to do", "Edits of the source's options are not planned")
+	b.exec("ALTER TABLE items ALTER n TYPE int USING n::int; INSERT INTO items VALUES (3, 3)")
+	if printed := b.twgd(0, "run --once"); strings.Contains(printed, "sink db: 0 rows written") {
+		t.Errorf("the rows of the replacement are not counted:\n%s", printed)
+	}
+	awaitRows(t, b.replica, `SELECT sum(n)::text FROM "public.items"`, "6")
 }
 
 func forgetsBesideATruncate(t *testing.T, server *servers.PostgresServer) {
