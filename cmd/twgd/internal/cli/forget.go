@@ -230,7 +230,7 @@ func (f *forgotten) state() string {
 	of := func(s forget.Step) string {
 		some := waits[s]
 		if len(some) > 3 {
-			return fmt.Sprintf("%s and %d others", strings.Join(some[:3], ", "), len(some)-3)
+			return fmt.Sprintf("%s and %d more", strings.Join(some[:3], ", "), len(some)-3)
 		}
 		return strings.Join(some, ", ")
 	}
@@ -242,7 +242,7 @@ func (f *forgotten) state() string {
 	case len(waits) == 0:
 		return "waiting for a node; raw has no records yet"
 	case len(waits[forget.Searching]) > 0:
-		return "waiting for a node (`twgd run`) to search " + of(forget.Searching)
+		return "waiting for a node to search " + of(forget.Searching) + "; if none is running, start `twgd run` or `twgd run --once`"
 	case f.sole && len(waits[forget.Found]) > 0:
 		return "waiting for a node to erase " + of(forget.Found)
 	case f.sole && len(waits[forget.Raw]) > 0:

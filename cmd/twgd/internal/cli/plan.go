@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -146,6 +147,9 @@ func (c *planning) plan(ctx context.Context, cfg *nodeconfig.Config, r *planRepo
 	c.options.Log = slog.New(slog.NewTextHandler(c.cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r.Reload, r.NodeProblems = c.nodes.survey(ctx, cfg, streams, c.prog.Version)
 	for _, s := range streams {
+		if _, ok := s.Source.Options.(tabledef.Source); ok {
+			r.sourceTables = true
+		}
 		var unreached error
 		c.options.Nodes, unreached = c.nodes.of(ctx, s)
 		p, err := s.Plan(ctx, c.options)

@@ -23,6 +23,7 @@ type planReport struct {
 	Notes        []string       `json:"notes,omitempty"`
 
 	lossy, optional int
+	sourceTables    bool // a stream reads database tables, which a plan does not inspect
 }
 
 func (r *planReport) count() {
@@ -91,6 +92,9 @@ func (r *planReport) write(to io.Writer, next string) error {
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
 	default:
 		lines("", "Nothing to do. The rows were not read; `twgd audit --values` compares them with raw.")
+		if r.sourceTables {
+			lines("", "Edits of the source's options are not planned. The next run or reload follows them, and may copy tables.")
+		}
 	}
 	_, err := io.WriteString(to, text.String())
 	return err
