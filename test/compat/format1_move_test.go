@@ -36,7 +36,7 @@ func TestFormat1BecomesShared_Long(t *testing.T) {
 	if out := d.twgd("migrate"); !strings.Contains(string(out), "once more") {
 		t.Fatalf("the first run does not ask for a second one: %s", out)
 	}
-	d.refuses("run")
+	d.refuses("run --once") // without --once, the node would run its other stream
 	d.migrate("")
 	d.continues()
 }

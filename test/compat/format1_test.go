@@ -42,7 +42,7 @@ func (d *deployment) refuses(commands ...string) {
 	d.Helper()
 	for _, command := range commands {
 		code, stdout, stderr := d.try(command)
-		if code == 0 || command == "run" && code != 5 || !strings.Contains(string(stdout)+stderr, "twgd migrate -c") {
+		if code == 0 || strings.HasPrefix(command, "run") && code != 5 || !strings.Contains(string(stdout)+stderr, "twgd migrate -c") {
 			d.Errorf("twgd %s: exit code %d\n%s%s", command, code, stdout, stderr)
 		}
 	}
