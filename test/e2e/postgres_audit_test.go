@@ -39,7 +39,7 @@ func TestAuditOfSourceTables_Long(t *testing.T) {
 				"finds an erased row that is back":     auditFindsAnErasedRowThatIsBack,
 				"knows keys that a replica never had":  auditKnowsErasedKeysThatAReplicaNeverHad,
 				"does not trust a replaced replica":    auditDoesNotTrustAReplacedReplica,
-				"finds values that no longer fit":      auditFindsRetypedColumns,
+				"agrees after a change of types":       auditAgreesAfterAChangeOfTypes,
 				"uses the key of a replica":            auditUsesTheReplicasKey,
 				"compares every type in Iceberg":       auditComparesEveryTypeInIceberg,
 				"compares Iceberg during writes":       auditBridgesWritesInIceberg,
@@ -332,7 +332,13 @@ func auditReportsABlockedReplica(t *testing.T, server *servers.PostgresServer) {
 	b.replicateToIceberg()
 	b.node.Streams[0].Sinks[0].Deadline = "1h"
 	b.twgd(1, "run --once", "the records have no key")
-	b.twgd(6, "audit --end-to-end", "1 row; 1 with later changes from raw; INCOMPLETE", "sink lake has not applied any of its records")
+	b.twgd(6, "audit --end-to-end", "table public.log was not compared with sink lake: the table has no primary key")
+
+	b = layPostgres(t, server, items, "public.items")
+	b.node.Streams[0].Sinks[0].Deadline = "1h"
+	harness.Exec(t, b.replica, `CREATE TABLE "public.items" (id int PRIMARY KEY, name text, required int NOT NULL)`)
+	b.twgd(1, "run --once")
+	b.twgd(6, "audit --end-to-end", "INCOMPLETE", "sink db has not applied any of its records")
 
 	b = layPostgres(t, server, items, "public.items")
 	b.node.Streams[0].Sinks[0].Deadline = "1s"
@@ -427,12 +433,16 @@ func auditFindsAnErasedRowThatIsBack(t *testing.T, server *servers.PostgresServe
 	b.audit(0)
 }
 
-func auditFindsRetypedColumns(t *testing.T, server *servers.PostgresServer) {
+func auditAgreesAfterAChangeOfTypes(t *testing.T, server *servers.PostgresServer) {
 	b := layPostgres(t, server, "CREATE TABLE prices (id int PRIMARY KEY, price numeric(6, 2), at timestamp); INSERT INTO prices VALUES (1, 1.25, '2024-01-01')", "public.prices")
 	b.addLakes()
 	b.twgd(0, "run --once")
 	b.exec("ALTER TABLE prices ALTER price TYPE numeric(14, 4), ALTER at TYPE timestamptz; UPDATE prices SET price = 1.2345")
 	b.twgd(0, "run --once")
-	// The lakes store the time in UTC, and the column in Postgres widens to the new scale.
-	b.audit(3, "db prices id=1 at changed", "iceberg prices id=1 price changed", "delta prices id=1 price changed")
+	awaitRows(t, b.replica, `SELECT price || ' ' || pg_typeof(at) FROM "public.prices"`, "1.2345 timestamp with time zone")
+	b.audit(0)
+	b.options["recopy"] = false
+	b.silently("UPDATE prices SET price = 1.2346") // only the new scale shows it
+	b.twgd(0, "run --once")
+	b.audit(3, "db prices id=1 price changed", "iceberg prices id=1 price changed", "delta prices id=1 price changed")
 }
