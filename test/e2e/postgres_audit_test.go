@@ -338,7 +338,7 @@ func auditReportsABlockedReplica(t *testing.T, server *servers.PostgresServer) {
 	b.node.Streams[0].Sinks[0].Deadline = "1h"
 	harness.Exec(t, b.replica, `CREATE TABLE "public.items" (id int PRIMARY KEY, name text, required int NOT NULL)`)
 	b.twgd(1, "run --once")
-	b.twgd(6, "audit --end-to-end", "INCOMPLETE", "sink db has not applied any of its records")
+	b.twgd(6, "audit --end-to-end", "2 rows; 2 with later changes from raw; INCOMPLETE", "sink db has not applied any of its records")
 
 	b = layPostgres(t, server, items, "public.items")
 	b.node.Streams[0].Sinks[0].Deadline = "1s"

@@ -44,9 +44,7 @@ func singleRunsReportWhatEditsCause(t *testing.T, server *servers.PostgresServer
 	b.twgd(0, "run --once", "sink db: 2 rows written")
 	b.twgd(0, "plan", "Nothing to do", "Edits of the source's options are not planned")
 	b.exec("ALTER TABLE items ALTER n TYPE int USING n::int; INSERT INTO items VALUES (3, 3)")
-	if printed := b.twgd(0, "run --once"); strings.Contains(printed, "sink db: 0 rows written") {
-		t.Errorf("the rows of the replacement are not counted:\n%s", printed)
-	}
+	b.twgd(0, "run --once", "sink db: 4 rows written") // the replacement applies the insert and three copied rows
 	awaitRows(t, b.replica, `SELECT sum(n)::text FROM "public.items"`, "6")
 }
 
