@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -20,10 +21,19 @@ type root struct {
 	dir string
 }
 
+// hidden are the folders that twgd may have left on this machine. A copy starts without them.
+var hidden = []string{"/etc/twgd", "/var/lib/twgd"}
+
 func newRoot(t *testing.T) root {
 	r := root{t, t.TempDir()}
-	for _, name := range []string{"changed", "work", "root"} {
-		if err := os.Mkdir(filepath.Join(r.dir, name), 0o755); err != nil {
+	for _, name := range []string{"changed/etc", "changed/var/lib", "work", "root"} {
+		if err := os.MkdirAll(filepath.Join(r.dir, name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range hidden {
+		// In an overlay, the character device 0/0 marks a name as removed.
+		if err := syscall.Mknod(filepath.Join(r.dir, "changed", name), syscall.S_IFCHR, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -73,6 +83,9 @@ func (r root) left() (names []string) {
 			return nil
 		}
 		before, err := os.Lstat("/" + name)
+		if slices.Contains(hidden, name) {
+			err = fs.ErrNotExist
+		}
 		switch {
 		case err != nil && d.Type()&fs.ModeDevice != 0: // what never was there is marked as removed
 		case err != nil || before.IsDir() != d.IsDir():
