@@ -76,6 +76,22 @@ func checkUnit(t *testing.T, r root) {
 	}
 }
 
+// TestPackagesTakeOverTheStateThatRootLeft installs a package after root has run twgd with the default data directory.
+func TestPackagesTakeOverTheStateThatRootLeft(t *testing.T) {
+	for _, m := range managers {
+		t.Run(m.name, func(t *testing.T) {
+			r := newRoot(t)
+			r.inside("sh", "-c", "mkdir -p /var/lib/twgd/spool && touch /var/lib/twgd/lock && ln -s /etc/passwd /var/lib/twgd/link")
+			r.must(m.install(r.path(), file(t, m.file))...)
+			checkInstalled(t, r)
+			r.inside("setpriv", "--reuid=twgd", "--regid=twgd", "--clear-groups", "touch", "/var/lib/twgd/lock", "/var/lib/twgd/spool/new")
+			if got := r.inside("stat", "--format=%U", "/etc/passwd"); got != "root\n" {
+				t.Errorf("the target of a link belongs to %s", got)
+			}
+		})
+	}
+}
+
 // TestPackagesKeepWhatIsYours installs a package again, as an upgrade does, and removes it: a changed
 // configuration stays, and so does the state, with the user that owns it.
 func TestPackagesKeepWhatIsYours(t *testing.T) {
