@@ -37,7 +37,7 @@ JSON Schema for editors.
   final newline. They are expanded after parsing and only in values, so a secret cannot change the structure.
   Write '$${' for a literal '${'.
 - A reference that leaves a secret empty or blank is an error if authentication would be turned off. For a credential
-  that twgd sends, '${NAME:-}' says that it is optional. A listener's 'token' and 'node.http_password' must be omitted instead.
+  that twgd sends, '${NAME:-}' says that it is optional. The 'token' of a listener and 'node.http_password' must be omitted instead.
 - 'yes', 'no', 'on' and 'off' are strings, and '0777' is 777. Merge keys ('<<'), unknown or duplicate keys, wrong
   types and multiple documents are errors.
 - Values from files and keys marked *Secret* are never printed. Storage credentials come from the environment or
