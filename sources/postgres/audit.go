@@ -166,6 +166,10 @@ func (c *Config) readTable(ctx context.Context, db *catalog.DB, t *catalog.Table
 	if err := c.exclusionProblem(t); err != nil {
 		return err
 	}
+	t, err := db.WithFilter(ctx, t)
+	if err != nil {
+		return err
+	}
 	if err := db.Exec(ctx, t.Select()+" LIMIT 0"); err != nil { // takes the locks
 		return err
 	}

@@ -59,9 +59,7 @@ func (r *receiver) survey(ctx context.Context) error {
 }
 
 // locked reports whether the last attempt has failed because of another session.
-func (c *tableCopy) locked() bool {
-	return code(c.failure) == lockNotAvailable || errors.As(c.failure, new(yieldError))
-}
+func (c *tableCopy) locked() bool { return isLockConflict(c.failure) }
 
 func (c *tableCopy) describeWait(writers []catalog.Writer, awaited []uint32) string {
 	for _, w := range writers {

@@ -135,8 +135,11 @@ func (s *session) replan(ctx context.Context, states map[string]tableState, curs
 		return nil, 0, err
 	}
 	witness := db.Witness(ctx, since)
-	p := planner{definitions: s.definitions, cursors: cursors, recopy: s.config.Recopy, witness: witness}
+	p := planner{definitions: s.definitions, cursors: cursors, recopy: s.config.Recopy, witness: witness, patient: true}
 	states = p.plan(states, published.tables)
+	if p.postponed {
+		horizon = since
+	}
 	return states, horizon, witness.Err()
 }
 

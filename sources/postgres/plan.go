@@ -63,8 +63,13 @@ type planner struct {
 	requested []string
 	token     string // names the new copies
 	recopy    bool   // see Config
-	witness   shape.Witness
+	witness   *catalog.Witness
 	sighted   sighting
+
+	// patient lets the review of a locked table wait for a later inspection, instead of assuming that its rows have changed.
+	patient bool
+	// postponed is set if that has happened. The horizon must then stay, since it belongs to the table's old shape.
+	postponed bool
 
 	definitions *tabledef.Catalog
 }
@@ -119,7 +124,13 @@ func (p *planner) review(state *tableState, t *catalog.Table) {
 		seen = p.sighted.Sighting
 	}
 	if state.Stale == "" {
-		state.Shape, state.Stale = state.Shape.Next(t, p.witness, seen)
+		locked := p.witness.Locked()
+		next, change := state.Shape.Next(t, p.witness, seen)
+		if p.witness.Locked() > locked && p.patient && p.sighted.table != t.OID {
+			p.postponed = true
+			return
+		}
+		state.Shape, state.Stale = next, change
 	}
 	if state.Stale != "" {
 		p.copyAgain(state, t)

@@ -183,6 +183,9 @@ func (s *setup) caveats() (all []string) {
 	if s.server.UnlimitedWAL {
 		all = append(all, "max_slot_wal_keep_size is not set, so the slot can fill the server's disk while twgd is stopped")
 	}
+	if s.server.InsertsApart {
+		all = append(all, "pg_current_wal_insert_lsn() is far from pg_current_wal_lsn() on this server, so twgd uses the latter; keep synchronous_commit on while tables are copied")
+	}
 	if text := s.omission(); text != "" {
 		all = append(all, text)
 	}

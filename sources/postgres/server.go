@@ -96,12 +96,15 @@ func (s server) sql(ctx context.Context) (*catalog.DB, error) {
 	return db, nil
 }
 
-// replication opens a connection for replication commands.
+// replication opens a connection for replication commands. Callers have opened an ordinary one before.
 func (s server) replication(ctx context.Context) (*pgconn.PgConn, error) {
 	conn, err := s.replicating.Dial(ctx)
 	if code(err) == insufficientPrivilege {
 		user := catalog.Identifier(s.replicating.Config.User)
 		return nil, fmt.Errorf("%w; run ALTER ROLE %s REPLICATION, or on RDS GRANT rds_replication TO %[2]s", err, user)
+	}
+	if strings.HasPrefix(code(err), classAuthorization) {
+		return nil, fmt.Errorf("the login for replication was refused: %w; with IAM tokens on RDS or Aurora, set the parameter rds.iam_auth_for_replication to 1", err)
 	}
 	return conn, err
 }
@@ -117,7 +120,8 @@ const (
 	insufficientPrivilege = "42501"
 	noSuchDatabase        = "3D000"
 	noFreeSlot            = "53400"
-	lockNotAvailable      = "55P03"
+	lockNotAvailable      = catalog.LockNotAvailable
+	cannotConnectNow      = "57P03"
 	dataCorrupted         = "XX001"
 	classData             = "22"
 	classAuthorization    = "28"

@@ -97,7 +97,8 @@ func (s *session) prepare(ctx context.Context) error {
 		next.Horizon = 0 // a promoted server may reuse transaction ids
 	}
 	witness := s.db.Witness(ctx, next.Horizon)
-	if next.Horizon, err = s.db.Horizon(ctx); err != nil {
+	horizon, err := s.db.Horizon(ctx)
+	if err != nil {
 		return err
 	}
 	if s.began, err = s.db.Position(ctx); err != nil {
@@ -125,9 +126,12 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.define(ctx, next.Tables); err != nil {
 		return err
 	}
-	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: token, recopy: s.config.Recopy, witness: witness, sighted: s.sighted}
+	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: token, recopy: s.config.Recopy, witness: witness, sighted: s.sighted, patient: !s.deps.Once}
 	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
 		return witness.Err()
+	}
+	if !p.postponed {
+		next.Horizon = horizon
 	}
 	for name, t := range next.Tables {
 		if uncopied {

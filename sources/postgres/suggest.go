@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -54,7 +55,7 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 				s.Notes = append(s.Notes, fmt.Sprintf("Left out: the generated column %s.%s. Only PostgreSQL 18 and later publish one, and only if it is stored.", t.Name, column.Name))
 			}
 		}
-		if err := s.add(ctx, db, t, rows); err != nil {
+		if err := s.add(ctx, server, db, t, rows); err != nil {
 			return s, fmt.Errorf("sampling %s: %w", t.Name, err)
 		}
 	}
@@ -76,32 +77,75 @@ func (p *publication) unsuitable(t *catalog.Table, keyed bool) error {
 	return fmt.Errorf("table %s has no primary key, which a replica needs", t.Name)
 }
 
-// add adds a table, and its columns with values that their types cannot hold.
-func (s *Suggestion) add(ctx context.Context, db *catalog.DB, t *catalog.Table, rows int64) error {
+// sampleBytes limits the values that are read from one table.
+const sampleBytes = 16 << 20
+
+var errSampled = errors.New("the sample is complete")
+
+// add adds a table, and its columns with values that their types cannot hold. It reads only columns that can have such
+// values, and gives way to other sessions as a copy does.
+func (s *Suggestion) add(ctx context.Context, server server, db *catalog.DB, t *catalog.Table, rows int64) error {
 	s.Tables = append(s.Tables, t.Name)
 	columns := t.Relation().Columns
 	types, err := db.Types(ctx, columns)
 	if err != nil {
 		return err
 	}
-	fits := make([]func([]byte) bool, len(types)) // nil once a value has not
-	for i := range types {
-		fits[i] = types[i].Checker()
+	checked := *t
+	checked.Columns = nil
+	var fits []func([]byte) bool
+	for i, column := range columns {
+		if types[i].HasUnfitValues() {
+			checked.Columns = append(checked.Columns, catalog.Column{Name: column.Name, Published: true})
+			fits = append(fits, types[i].Checker())
+		}
 	}
-	err = copyRows(ctx, db, fmt.Sprintf("%s LIMIT %d", t.Select(), rows), len(columns), func(row []pgoutput.Value) error {
+	if fits == nil {
+		return nil
+	}
+	reader, err := server.sql(ctx) // of its own, because a read that ends early closes it
+	if err != nil {
+		return err
+	}
+	defer hangUp(reader.Conn)
+	err = server.yielding(ctx, reader.Conn.PID(), func(ctx context.Context) error { return s.sample(ctx, reader, &checked, fits, rows) })
+	switch {
+	case isLockConflict(err):
+		s.Notes = append(s.Notes, fmt.Sprintf("Table %s was not checked for values that need text_columns, because another session needed its lock.", t.Name))
+	case code(err) == insufficientPrivilege: // Probe names the grant
+	case !errors.Is(err, errSampled):
+		return err
+	}
+	return nil
+}
+
+// sample checks the first rows of a table. fits has a function for each column, which it clears once a value has failed.
+func (s *Suggestion) sample(ctx context.Context, db *catalog.DB, t *catalog.Table, fits []func([]byte) bool, rows int64) error {
+	if err := db.Exec(ctx, beginRead); err != nil {
+		return err
+	}
+	t, err := db.WithFilter(ctx, t)
+	if err != nil {
+		return err
+	}
+	size := 0
+	return copyRows(ctx, db, fmt.Sprintf("%s LIMIT %d", t.Select(), rows), len(fits), func(row []pgoutput.Value) error {
 		for i, v := range row {
-			if fits[i] != nil && v.Kind == pgoutput.Text && !fits[i](v.Text) {
-				s.TextColumns, fits[i] = append(s.TextColumns, t.Name+"."+columns[i].Name), nil
-				if slices.Contains(t.Key, columns[i].Name) {
-					s.TextKeys = append(s.TextKeys, t.Name+"."+columns[i].Name)
-				}
+			size += len(v.Text)
+			if fits[i] == nil || v.Kind != pgoutput.Text || fits[i](v.Text) {
+				continue
+			}
+			fits[i] = nil
+			name := t.Columns[i].Name
+			s.TextColumns = append(s.TextColumns, t.Name+"."+name)
+			if slices.Contains(t.Key, name) {
+				s.TextKeys = append(s.TextKeys, t.Name+"."+name)
 			}
 		}
 		s.Rows++
+		if size > sampleBytes {
+			return errSampled
+		}
 		return nil
 	})
-	if code(err) == insufficientPrivilege { // Probe names the grant
-		return nil
-	}
-	return err
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -22,6 +23,11 @@ type yieldError int
 
 func (e yieldError) Error() string {
 	return fmt.Sprintf("the read gave way to process %d, which was waiting for it", int(e))
+}
+
+// isLockConflict reports whether a read has failed because another session held or wanted a lock.
+func isLockConflict(err error) bool {
+	return code(err) == lockNotAvailable || errors.As(err, new(yieldError))
 }
 
 // yielding calls read, and ends the server process with the given id if another session waits for its locks or its snapshot.

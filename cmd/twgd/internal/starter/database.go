@@ -127,6 +127,9 @@ func sameDatabase(ctx context.Context, a, b string) bool {
 }
 
 func (db *database) summary() string {
+	if db.Rows == 0 {
+		return fmt.Sprintf("Chose %s.", plural.Count(len(db.Tables), "table"))
+	}
 	return fmt.Sprintf("Chose %s, and checked the values of %s.", plural.Count(len(db.Tables), "table"), plural.Count(db.Rows, "row"))
 }
 

@@ -74,14 +74,27 @@ func (db *DB) since(version int, expression, earlier string) string {
 	return earlier
 }
 
+const (
+	// insertsApart is the condition that the insert position is further from the written one than the server's buffers
+	// explain. It then belongs to another sequence, as Aurora has, and the replication stream would never reach it.
+	insertsApart = `abs(pg_current_wal_insert_lsn() - pg_current_wal_lsn()) >
+		pg_size_bytes(current_setting('wal_buffers')) + pg_size_bytes(current_setting('wal_segment_size')) + pg_size_bytes('128MB')`
+	// currentPosition is a position in the replication stream after all visible commits.
+	currentPosition = `CASE WHEN ` + insertsApart + ` THEN pg_current_wal_lsn() ELSE greatest(pg_current_wal_insert_lsn(), pg_current_wal_lsn()) END`
+	// commitLocally keeps the transaction of a query from waiting for a synchronous standby.
+	commitLocally = `set_config('synchronous_commit', 'local', true)`
+)
+
 // Server has the settings and privileges that replication depends on.
 type Server struct {
 	User         string // quoted
 	DatabaseOID  uint32
 	WALLevel     string
 	FreeSlots    int
-	UnlimitedWAL bool // max_slot_wal_keep_size is -1
-	MayCreate    bool // a publication
+	UnlimitedWAL bool   // max_slot_wal_keep_size is -1
+	MayCreate    bool   // a publication
+	InsertsApart bool   // pg_current_wal_insert_lsn returns no position of the replication stream
+	StandbyNames string // synchronous_standby_names
 
 	SenderTimeout time.Duration // wal_sender_timeout
 }
@@ -90,7 +103,8 @@ type Server struct {
 func (db *DB) Server(ctx context.Context) (*Server, error) {
 	return first[Server](ctx, db, `SELECT quote_ident(session_user) AS user,
 		(SELECT oid::int8 FROM pg_database WHERE datname = current_database()) AS databaseoid,
-		current_setting('wal_level') AS wallevel,
+		current_setting('wal_level') AS wallevel, current_setting('synchronous_standby_names') AS standbynames,
+		`+insertsApart+` AS insertsapart,
 		current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots) AS freeslots,
 		current_setting('max_slot_wal_keep_size') = '-1' AS unlimitedwal,
 		(SELECT setting::int8 * 1000000 FROM pg_settings WHERE name = 'wal_sender_timeout') AS sendertimeout,
@@ -100,7 +114,7 @@ func (db *DB) Server(ctx context.Context) (*Server, error) {
 // Position returns a position after all commits so far. It assigns a transaction id, whose commit makes the
 // server flush its log beyond that position.
 func (db *DB) Position(ctx context.Context) (pgoutput.LSN, error) {
-	row, err := first[struct{ LSN pgoutput.LSN }](ctx, db, `SELECT pg_current_wal_insert_lsn() AS lsn, pg_current_xact_id() AS xid`)
+	row, err := first[struct{ LSN pgoutput.LSN }](ctx, db, `SELECT `+currentPosition+` AS lsn, pg_current_xact_id() AS xid, `+commitLocally)
 	if err != nil {
 		return 0, err
 	}

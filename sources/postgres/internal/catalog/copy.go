@@ -74,7 +74,11 @@ func (db *DB) Unaltered(ctx context.Context, a *Access, leaves []Leaf) (bool, er
 
 // Select returns the query for the published rows and columns of a read.
 func (db *DB) Select(ctx context.Context, a *Access, r *interleave.Read) (string, error) {
-	t, condition := *a.Table, a.matching(r.Keys)
+	t, err := db.WithFilter(ctx, a.Table)
+	if err != nil {
+		return "", err
+	}
+	condition := a.matching(r.Keys)
 	if r.Range != nil {
 		condition = fmt.Sprintf("ctid >= '%s' AND ctid < '%s'", r.Range.From, r.Range.To)
 		if leaf := a.Leaves[r.Range.Part]; leaf.Direct {
@@ -87,10 +91,10 @@ func (db *DB) Select(ctx context.Context, a *Access, r *interleave.Read) (string
 			condition += fmt.Sprintf(" AND tableoid = %d::oid AND %s", leaf.OID, bounds.SQL)
 		}
 	}
-	if t.Filter != "" && condition != "" {
-		t.Filter = "(" + t.Filter + ") AND "
+	if t.filter != "" && condition != "" {
+		t.filter = "(" + t.filter + ") AND "
 	}
-	t.Filter += condition
+	t.filter += condition
 	return t.Select(), nil
 }
 
@@ -112,7 +116,7 @@ func (a *Access) matching(keys []interleave.Row) string {
 // Snapshot returns that of the transaction, with a later position. If part is not 0, the result has its size.
 func (db *DB) Snapshot(ctx context.Context, part uint32) (*interleave.Result, error) {
 	return first[interleave.Result](ctx, db, fmt.Sprintf(`SELECT json_build_object('next', pg_snapshot_xmax(s)::text::int8 %% 4294967296,
-		'running', ARRAY(SELECT pg_snapshot_xip(s)::text::int8 %% 4294967296)) AS snapshot, pg_current_wal_insert_lsn() AS position,
+		'running', ARRAY(SELECT pg_snapshot_xip(s)::text::int8 %% 4294967296)) AS snapshot, `+currentPosition+` AS position,
 		pg_relation_size(nullif(%d, 0)::oid) / current_setting('block_size')::int AS pages FROM pg_current_snapshot() s`, part))
 }
 

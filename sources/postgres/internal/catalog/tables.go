@@ -25,7 +25,9 @@ type Table struct {
 
 	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
 	Member string
-	Filter string // the publication's row filter
+	// FilterEntry is the OID of the publication's entry with a row filter for the table, or 0. See DB.WithFilter.
+	FilterEntry uint32
+	filter      string
 	// Implicit means that the publication does not name it, as with FOR ALL TABLES. Only then can it be made unlogged.
 	Implicit bool
 
@@ -123,7 +125,7 @@ func (t *Table) Only() string {
 	return "ONLY " + t.SQL
 }
 
-// Select returns the query for the published rows and columns.
+// Select returns the query for the published rows and columns of a table from DB.WithFilter.
 func (t *Table) Select() string {
 	var names []string
 	for _, c := range t.Columns {
@@ -134,8 +136,8 @@ func (t *Table) Select() string {
 		}
 	}
 	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + t.Only()
-	if t.Filter != "" {
-		sql += " WHERE " + t.Filter
+	if t.filter != "" {
+		sql += " WHERE " + t.filter
 	}
 	return sql
 }
@@ -148,10 +150,10 @@ const userTable = `NOT c.relispartition AND n.nspname !~ '^(pg_|information_sche
 var likePattern = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`, "*", "%")
 
 // Tables returns the tables with the given names, and the user's tables that match a pattern with *, whether they are
-// published or not. Without either, it returns those of the publication.
+// published or not. Without either, it returns those of the publication. It locks none of them.
 func (db *DB) Tables(ctx context.Context, publication string, names, patterns []string) ([]Table, error) {
 	if len(names)+len(patterns) == 0 {
-		return db.tables(ctx, publication, "t.pubname IS NOT NULL")
+		return db.tables(ctx, publication, "p.oid IS NOT NULL")
 	}
 	var exact, like []string
 	for _, name := range names {
@@ -172,8 +174,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	// SET SCHEMA updates the row in pg_depend that links a table to its schema.
 	const inSchema = `(SELECT s.oid || '@' || d.xmin::text FROM pg_publication_namespace s, pg_depend d WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid
 		AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid LIMIT 1)`
-	return query[Table](ctx, db, `WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = `+literal(publication)+`)
-	SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
+	return query[Table](ctx, db, `SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
 		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full, c.relnatts AS width,
 		concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END, CASE WHEN pubdelete THEN 'delete' END,
 			CASE WHEN pubtruncate THEN 'truncate' END) AS operations,
@@ -182,14 +183,14 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 			(SELECT string_agg(r.oid::text, ',' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid
 				AND (r.prrelid = c.oid OR r.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))),
 			`+db.since(15, inSchema, "NULL")+`) END AS member,
-		`+db.since(15, "t.rowfilter", "NULL")+` AS filter,
+		`+db.since(15, "CASE WHEN entry.prqual IS NOT NULL THEN entry.oid::int8 END", "NULL")+` AS filterentry,
 		NOT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) AS implicit,
 		(SELECT json_agg(s.nspname || '.' || a.relname ORDER BY a.oid) FROM pg_partition_ancestors(c.oid) JOIN pg_class a ON a.oid = relid
 			JOIN pg_namespace s ON s.oid = a.relnamespace WHERE c.relispartition AND a.oid <> c.oid) AS ancestors,
 		(SELECT json_agg(json_build_object('number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'version', a.xmin::text,
 			'labels', (SELECT json_agg(e.oid || '=' || enumlabel ORDER BY e.oid) FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid),
 			'generated', a.attgenerated, 'readable', has_column_privilege(c.oid, a.attnum, 'SELECT'),
-			'published', coalesce(`+db.since(15, "a.attname = ANY (t.attnames)", "NULL")+`, true) AND `+db.since(18, "a.attgenerated <> 'v'", "a.attgenerated = ''")+`) ORDER BY a.attnum)
+			'published', `+db.publishesColumn()+`) ORDER BY a.attnum)
 			FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) AS columns,
 		(SELECT json_agg(a.attname ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum = ANY (
 			(SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND (i.indisreplident OR i.indisprimary)
@@ -197,7 +198,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 		EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate) AS deferrablekey,
 		tree.*, leaves.*, pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable, row_security_active(c.oid) AS rowsecurity
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-	LEFT JOIN published t ON t.schemaname = n.nspname AND t.tablename = c.relname LEFT JOIN pg_publication p ON p.pubname = t.pubname,
+	`+db.joinPublication(publication)+`,
 	LATERAL (SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.relname, 'parent', i.inhparent::int8, 'link', i.xmin::text, 'file', l.relfilenode::int8,
 			'toast', l.reltoastrelid::int8, 'born', `+born+`) ORDER BY l.oid) AS parts,
 		(SELECT json_agg(DISTINCT attname) FROM pg_attribute WHERE attrelid IN (`+treeOf("c.oid")+`) AND atthasmissing) AS filled

@@ -12,11 +12,16 @@ import (
 )
 
 const (
-	// witnessTimeout bounds a query that reads a table, and may wait for its lock.
+	// witnessTimeout bounds a query that reads a table.
 	witnessTimeout = "10s"
+	// witnessLockTimeout bounds its wait for the table's lock, during which the other tables may be waiting too.
+	witnessLockTimeout = "100ms"
 	// witnessRows is how many rows of a table are examined. A rewrite usually keeps the old ones first.
 	witnessRows = 10_000
 )
+
+// LockNotAvailable is the SQLSTATE of an expired lock_timeout.
+const LockNotAvailable = "55P03"
 
 // Horizon returns the oldest running transaction. The catalog, if it is read afterwards, shows all earlier ones.
 func (db *DB) Horizon(ctx context.Context) (uint32, error) {
@@ -46,6 +51,7 @@ type Witness struct {
 	ctx     context.Context
 	db      *DB
 	horizon uint32
+	locked  int
 	err     error
 }
 
@@ -57,19 +63,27 @@ func (db *DB) Witness(ctx context.Context, horizon uint32) *Witness {
 // Err returns the first failure of the connection.
 func (w *Witness) Err() error { return w.err }
 
+// Locked returns the number of questions so far that were answered with no because a table was locked.
+func (w *Witness) Locked() int { return w.locked }
+
 // ask runs queries that the server may refuse, for lack of time or privileges or because a table is gone.
 func (w *Witness) ask(queries func() error) {
 	if w.err == nil {
-		w.err = w.db.Exec(w.ctx, "SET statement_timeout = "+literal(witnessTimeout))
+		w.err = w.db.Exec(w.ctx, "SET statement_timeout = "+literal(witnessTimeout)+"; SET lock_timeout = "+literal(witnessLockTimeout))
 	}
 	if w.err != nil {
 		return
 	}
-	if err := queries(); err != nil && !errors.As(err, new(*pgconn.PgError)) {
+	err := queries()
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	if err != nil && !refused {
 		w.err = err
 		return
 	}
-	w.err = w.db.Exec(w.ctx, "RESET statement_timeout")
+	if refused && refusal.Code == LockNotAvailable {
+		w.locked++
+	}
+	w.err = w.db.Exec(w.ctx, "RESET statement_timeout; RESET lock_timeout")
 }
 
 // Empty implements shape.Witness.
@@ -109,7 +123,7 @@ func (w *Witness) Position() pgoutput.LSN {
 		return 0
 	}
 	var row *struct{ LSN pgoutput.LSN }
-	if row, w.err = first[struct{ LSN pgoutput.LSN }](w.ctx, w.db, `SELECT pg_current_wal_insert_lsn() AS lsn`); w.err != nil {
+	if row, w.err = first[struct{ LSN pgoutput.LSN }](w.ctx, w.db, `SELECT `+currentPosition+` AS lsn`); w.err != nil {
 		return 0
 	}
 	return row.LSN
