@@ -48,6 +48,9 @@ type Status struct {
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
 
+	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.
+	SourceWarnings []string `json:"source_warnings,omitempty"`
+
 	// Unchecked is true if raw could not be checked for partitions that no reachable node accounts for.
 	Unchecked bool `json:"unchecked,omitempty"`
 

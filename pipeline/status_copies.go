@@ -7,12 +7,15 @@ import (
 	"github.com/stream-arrow/twgd/internal/tablecopy"
 )
 
-// addCopies adds the progress of the tables that the source is copying.
+// addCopies adds the condition of a source that copies tables, and the progress of its copies.
 func (st *Status) addCopies(o *openStream) {
 	source, ok := o.source.(tablecopy.Reporter)
 	if !ok {
 		return
 	}
+	condition := source.Condition()
+	st.SourceWarnings = condition.Warnings
+	st.hinder(cause{state: "waiting", reason: condition.Waiting}, time.Now())
 	copies := source.Copies()
 	for i := range st.Partitions {
 		p := &st.Partitions[i]

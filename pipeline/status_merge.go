@@ -49,6 +49,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		for j := range n.Sinks {
 			out.joinSink(&n.Sinks[j], n, len(all) > 1)
 		}
+		out.SourceWarnings = union(out.SourceWarnings, n.SourceWarnings)
 		if len(n.Pending) > len(out.Pending) {
 			out.Pending = n.Pending
 		}
@@ -176,7 +177,6 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 		to.State, to.LastError, to.For, to.Backoff = k.State, k.LastError, k.For, k.Backoff
 		to.name(n, several)
 	}
-	union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
 	to.LeftOut, to.Warnings = union(to.LeftOut, k.LeftOut), union(to.Warnings, k.Warnings)
 }
 
@@ -281,4 +281,9 @@ func (g *SinkGaps) plus(other *SinkGaps) *SinkGaps {
 		return nil
 	}
 	return &SinkGaps{add(g.GapRecords, other.GapRecords), max(g.BacklogWindows, other.BacklogWindows)}
+}
+
+// union returns the distinct texts of both lists, sorted.
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

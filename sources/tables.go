@@ -33,6 +33,10 @@ type Table struct {
 
 	// Uncopied means that the stream started without the rows that the table had then.
 	Uncopied bool
+	// KeepsExpired means that replicas keep the rows of partitions that the table no longer has.
+	KeepsExpired bool
+	// Generated names the generated columns that Columns lacks, because the server does not publish them.
+	Generated []string
 }
 
 // TableColumn is one column of a Table.

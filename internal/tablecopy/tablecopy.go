@@ -82,6 +82,20 @@ func (p *Progress) String() string {
 type Reporter interface {
 	// Copies returns the unfinished copies by topic. The caller must not modify the result.
 	Copies() map[string]Progress
+	// Condition describes the source as a whole. The caller must not modify the result.
+	Condition() Condition
+}
+
+// Condition is what the status shows of a source besides its copies.
+type Condition struct {
+	Waiting  string   // why no changes arrive at the moment, if that is not an error
+	Warnings []string // what an operator should know, although it stops no table
+}
+
+// Relister is implemented by an origin that can learn of a change of its logs between two listings.
+type Relister interface {
+	// Relist returns a channel that receives a value whenever the logs should be listed at once.
+	Relist() <-chan struct{}
 }
 
 // Cursors is implemented by the sources.TablePosition of such a source.

@@ -64,14 +64,17 @@ type Default struct {
 // EpochHeader has the Epoch of a record in decimal, unless that is 0.
 const EpochHeader = "__twg_epoch"
 
-// Supersedes reports whether a record is from an earlier epoch. t may be nil.
+// NoEpoch is that of a record that fits no definition, because its table was gone before the source could inspect it again.
+const NoEpoch = -1
+
+// Supersedes reports whether a record is from an earlier epoch, or from none. t may be nil.
 func (t *Table) Supersedes(r *record.Record) bool {
-	if t == nil || t.Epoch == 0 {
+	if t == nil {
 		return false
 	}
 	header := r.Header(EpochHeader)
 	if header == nil {
-		return true
+		return t.Epoch != 0
 	}
 	epoch, _ := strconv.Atoi(string(header))
 	return epoch < t.Epoch

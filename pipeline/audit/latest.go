@@ -251,7 +251,7 @@ func hull(set record.SpanSet) (all record.Span) {
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
 	records := b.Records
-	if d := p.table.definitionsFor(p.table.sink).Of(p.Partition.Topic); d.Revised() != 0 && p.table.keying.Typed {
+	if d := p.table.definitionsFor(p.table.sink).Of(p.Partition.Topic); d != nil && p.table.keying.Typed {
 		records = slices.DeleteFunc(slices.Clone(records), func(r record.Record) bool { return d.Supersedes(&r) })
 	}
 	return p.table.team.Identify(ctx, p.Partition, records, p.table.keying, func(r *record.Record, id compare.Identity, err error) error {

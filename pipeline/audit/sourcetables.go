@@ -29,6 +29,8 @@ type SourceTableReport struct {
 	Differences int64  `json:"differences"` // keys
 	// Behind means that the sink lacks records of the table that are no longer pending. Findings name them.
 	Behind bool `json:"behind,omitempty"`
+	// Generated names the generated columns that were not compared, because the source does not publish them.
+	Generated []string `json:"unpublished_generated_columns,omitempty"`
 }
 
 // compareTables compares the source's tables with each replica. For all other sinks it compares them with
@@ -96,7 +98,7 @@ func (j *judge) sourceTables(s *sourceFacts) {
 	sum, aboutCoverage := j.report.Source, len(j.report.Findings)
 	var differing []string
 	for _, r := range s.tables {
-		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged}
+		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged, Generated: r.Generated}
 		report.Behind = slices.ContainsFunc(j.report.Findings[:aboutCoverage], func(f Finding) bool {
 			return f.Topic == r.Table && f.Sink == r.Sink && (f.Kind == "missing" || f.Kind == "lost" || f.Kind == "waiting")
 		})
@@ -140,6 +142,10 @@ func (j *judge) tableDiffers(r *sourcetable.Result, erasing bool) bool {
 	at, table, target := Finding{Kind: "source", Topic: r.Table, Sink: r.Sink}, termtext.Quote(r.Table), targetOf(r)
 	if r.Kept > 0 {
 		j.note("%s has kept %s of table %s that the source has deleted, because of deletes: ignore", target, plural.Count(r.Kept, "row"), table)
+	}
+	if r.Outlived > 0 {
+		j.note("%s has kept %s that table %s no longer has, because of keep_expired; the source cannot confirm their values, or that they were in expired partitions",
+			target, plural.Count(r.Outlived, "row"), table)
 	}
 	for _, name := range r.Omitted {
 		text := fmt.Sprintf("column %s of table %s was not compared: %s has no such column and no _extra", termtext.Quote(name), table, target)
@@ -245,6 +251,9 @@ func (s *SourceReport) tablesSummary(tables []SourceTableReport) string {
 		}
 		if t.Bridged > 0 {
 			text += fmt.Sprintf("; %d with later changes from raw", t.Bridged)
+		}
+		for _, name := range t.Generated {
+			text += "; lacks the generated column " + termtext.Quote(name)
 		}
 		if t.Behind {
 			text += "; the sink is BEHIND"

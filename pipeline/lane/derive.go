@@ -36,7 +36,7 @@ func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size in
 		return sift(nil, all, maxRecord, size)
 	}
 	definition := d.Definitions().Of(all.Partition.Topic)
-	if definition.Revised() != 0 {
+	if definition != nil {
 		all, _ = all.Filter(definition.Supersedes)
 	}
 	s, ok := d.derive(ctx, all, maxRecord, size)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	mathrand "math/rand/v2"
 	"slices"
 	"sync"
@@ -101,7 +102,10 @@ func (s *source) discover(ctx context.Context) {
 			hold.clear()
 			s.follow(ctx, logs, topicID)
 		}
-		if err == nil && s.deps.Once || retry.Sleep(ctx, pause) != nil {
+		if err == nil && s.deps.Once {
+			pause = math.MaxInt64 // a single pass lists its logs again only on request
+		}
+		if sleepOr(ctx, pause, s.relistRequests()) != nil {
 			return
 		}
 	}
@@ -266,7 +270,7 @@ func (h *holder) clear() {
 	}
 }
 
-// sleepOr waits for d, or until wake is closed. It returns the error of ctx.
+// sleepOr waits for d, or until wake receives or is closed. It returns the error of ctx.
 func sleepOr(ctx context.Context, d time.Duration, wake <-chan struct{}) error {
 	if d <= 0 {
 		return ctx.Err()

@@ -58,6 +58,8 @@ func (c *Config) CapturedTables(ctx context.Context, store sources.Store) (out [
 				return err
 			}
 			scan.Uncopied = m.Tables[scan.Topic].Uncopied
+			scan.KeepsExpired = tables[i].KeepsExpired
+			scan.Generated = (&publication{config: c}).unsent(&tables[i])
 			if scan.Unique, err = db.UniqueKeys(ctx, &tables[i]); err != nil {
 				return err
 			}

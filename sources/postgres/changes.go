@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/tabledef"
@@ -22,6 +23,13 @@ type followed struct {
 
 	// muted means that its changes are skipped, because a copy replaces them or must precede them.
 	muted, skipped bool
+	from           pgoutput.LSN // earlier commits are in the log of its former name
+
+	departed     bool // no inspection can explain its changes any more
+	keepsExpired bool // see catalog.Table
+
+	filter  columnFilter
+	omitted omissions // from relation
 
 	relation *pgoutput.Relation
 	encoder  *envelope.Encoder // for relation; nil until a change needs it
@@ -33,7 +41,9 @@ type followed struct {
 // translator adds the changes in pgoutput's messages to an outbox, unless their logs have them.
 type translator struct {
 	tables     map[uint32]*followed
-	filter     columnFilter
+	marks      bool         // it adds the marker of deleted rows
+	began      pgoutput.LSN // the inspection has seen all commits before it
+	log        *slog.Logger
 	outbox     *outbox
 	newEncoder func(context.Context, *followed) (*envelope.Encoder, error)
 
@@ -49,7 +59,7 @@ var errUnexpected = errors.New("the server sent a change that does not match its
 
 // apply handles t.message.
 func (t *translator) apply(ctx context.Context) error {
-	t.filter.apply(&t.message)
+	t.selectColumns()
 	described := t.described
 	t.described = 0
 	switch m := &t.message; m.Kind {
@@ -70,7 +80,7 @@ func (t *translator) apply(ctx context.Context) error {
 		}
 	case pgoutput.Insert, pgoutput.Update, pgoutput.Delete:
 		// The first change of a partition follows the descriptions of its table and of the partition itself.
-		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil {
+		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil && !f.keepsExpired {
 			if part, known := f.shape.Parts[described]; part.Unused || !known && t.commit.LSN >= f.cursor.LSN {
 				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}, nil}
 			}
@@ -78,6 +88,53 @@ func (t *translator) apply(ctx context.Context) error {
 		return t.addNew(ctx, m.Table)
 	}
 	return nil
+}
+
+// selectColumns removes the excluded columns from t.message, and adds the marker.
+func (t *translator) selectColumns() {
+	m := &t.message
+	switch m.Kind {
+	case pgoutput.Describe:
+		f := t.tables[m.Relation.OID]
+		if f != nil {
+			f.omitted = f.filter.omit(m.Relation)
+			m.Relation.Columns = without(m.Relation.Columns, f.omitted.positions)
+		}
+	case pgoutput.Insert, pgoutput.Update, pgoutput.Delete:
+		f := t.tables[m.Table]
+		if f != nil {
+			m.Old = without(m.Old, f.omitted.positions)
+			m.New = without(m.New, f.omitted.positions)
+		}
+	}
+	if t.marks {
+		addMarker(m)
+	}
+}
+
+// checkOmissions returns a sighting if the columns to remove from a change cannot be decided without an inspection, or if
+// replicas may need the values of a removed one.
+func (t *translator) checkOmissions(f *followed, oid uint32) error {
+	if f.omitted.altered && f.commit >= t.began && !f.departed {
+		return sighting{table: oid}
+	}
+	for _, name := range f.omitted.unidentified {
+		if f.shape != nil && !f.shape.Expects(name) {
+			return sighting{oid, shape.Sighting{Commit: f.commit, Column: name}, nil}
+		}
+	}
+	if f.omitted.unidentified != nil {
+		t.log.Warn("changes are stored without columns that their table no longer has, because those may have held excluded values",
+			"table", f.name, "columns", f.omitted.unidentified)
+		f.omitted.unidentified = nil
+	}
+	return nil
+}
+
+// advance moves the cursor past the table's latest change.
+func (f *followed) advance(oid uint32) {
+	f.cursor.OID, f.cursor.Copy = oid, f.copy
+	f.cursor.LSN, f.cursor.Changes = f.commit, f.changes
 }
 
 // sighting is a change of a table that its shape does not expect. As an error, it ends the session before that change.
@@ -103,7 +160,8 @@ func (t *translator) count(oid uint32) *followed {
 	if f.commit != t.commit.LSN {
 		f.commit, f.changes = t.commit.LSN, 0
 	}
-	if f.changes++; f.cursor.covers(f.commit, f.changes) {
+	f.changes++
+	if f.commit < f.from || f.cursor.covers(f.commit, f.changes) {
 		return nil
 	}
 	if f.muted {
@@ -142,6 +200,9 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 	if err := t.inspect(f); err != nil || t.count(oid) == nil {
 		return err
 	}
+	if err := t.checkOmissions(f, oid); err != nil {
+		return err
+	}
 	if f.encoder == nil {
 		for _, c := range f.relation.Columns {
 			if f.shape != nil && !f.shape.Expects(c.Name) {
@@ -155,14 +216,14 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 	if columns := f.encoder.Undefined(f.commit); columns != nil {
 		return sighting{table: oid, columns: columns}
 	}
-	f.cursor.OID, f.cursor.Copy, f.cursor.LSN, f.cursor.Changes = oid, f.copy, f.commit, f.changes
+	f.advance(oid)
 	m := &t.message
 	switch {
 	case m.Kind == pgoutput.Truncate:
 		return t.add(ctx, f, envelope.Change{Op: 't'})
 	case m.Kind == pgoutput.Insert:
 		return t.add(ctx, f, envelope.Change{Op: 'c', After: m.New})
-	case m.Kind == pgoutput.Delete && t.filter.marks:
+	case m.Kind == pgoutput.Delete && t.marks:
 		return t.add(ctx, f, f.markDeleted(m.Old))
 	case m.Kind == pgoutput.Delete:
 		return t.add(ctx, f, envelope.Change{Op: 'd', Before: m.Old})

@@ -39,6 +39,8 @@ type Config struct {
 
 	ExcludeTables  []string `yaml:"exclude_tables" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.tmp_*]" doc:"Tables to leave out, as names or patterns."`
 	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly, and if an excluded column is renamed so that no entry matches it."`
+	IncludeColumns []string `yaml:"include_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.id, public.orders.total]" doc:"The only columns to read from the tables that these names or patterns cover, so that a new column stays out of raw until you list it. The list of a table must include its key. Other tables are read whole."`
+	KeepExpired    []string `yaml:"keep_expired" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.orders]" doc:"Partitioned tables, as names or patterns, whose replicas keep the rows of a partition that is dropped, detached or truncated. Any other table is then copied again, which removes those rows."`
 	Deletes        string   `yaml:"deletes" default:"apply" enum:"apply|mark" example:"#mark" doc:"With mark, every table gets the column __deleted, and a delete becomes an update that sets it. Replicas then keep the row until its table is truncated or copied again."`
 }
 
@@ -60,6 +62,17 @@ func (c *Config) Check(report sources.Report) {
 	for i, name := range c.ExcludeColumns {
 		if !isPattern(name) && !c.selectsTableOf(name) {
 			report("exclude_columns["+strconv.Itoa(i)+"]", name, "must name a column of one of the tables")
+		}
+	}
+	for i, name := range c.IncludeColumns {
+		table, _ := splitColumn(name)
+		if !isPattern(table) && !c.selectsTableOf(name) {
+			report("include_columns["+strconv.Itoa(i)+"]", name, "must name a column of one of the tables")
+		}
+	}
+	for i, name := range c.KeepExpired {
+		if !isPattern(name) && !c.selects(name) {
+			report("keep_expired["+strconv.Itoa(i)+"]", name, "must name one of the tables")
 		}
 	}
 	for i, name := range c.TextColumns {

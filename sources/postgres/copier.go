@@ -13,7 +13,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/retry"
-	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/interleave"
@@ -85,11 +84,18 @@ func (r *receiver) prepareCopies(ctx context.Context, group *sync.WaitGroup) (er
 	return nil
 }
 
-// reachInspection starts the copies once the changes have passed the statements that have caused them. Call it between
-// transactions.
+// reachInspection starts the copies once the changes have passed the statements that have caused them, or ends a
+// drain there. Call it between transactions.
 func (r *receiver) reachInspection(ctx context.Context) (err error) {
 	if r.reached || r.translator.complete < r.inspected {
 		return nil
+	}
+	if len(r.departed) > 0 {
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+		r.drained = &drain{tables: r.departed, timeline: r.mark.Timeline, end: r.translator.complete, ledger: &r.outbox.ledger}
+		return driver.ErrReopen
 	}
 	r.reached, r.active = true, time.Now()
 	for _, c := range r.copies {
@@ -261,7 +267,7 @@ func (r *receiver) nextWhole(ctx context.Context, c *tableCopy) (next *chunk, er
 	case next.err == nil:
 		return next, nil
 	case isUnreadable(next.err): // another attempt would repeat the earlier rows
-		r.hopeless[c.name] = fmt.Errorf("%w (run `twgd source copy %s %s -c FILE` to try again)", next.err, r.deps.Stream, termtext.ShellWord(c.name))
+		r.hopeless[c.name] = fmt.Errorf("%w (run `%s` to try again)", next.err, r.copyCommand(c.name))
 	default:
 		r.hopeless[c.name] = interrupted(next.err, r.hopeless[c.name])
 	}

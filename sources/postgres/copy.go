@@ -111,7 +111,8 @@ func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
 	if !c.whole {
 		progress.Since = at
 	}
-	if c.cursor.Copy != "" {
+	// A copy cannot tell expired rows from deleted ones, so it removes none. The log has the deletes.
+	if c.cursor != (cursor{}) && !c.keepsExpired {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
@@ -131,6 +132,9 @@ func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
 	c.cursor.LSN, c.cursor.Changes = at, 0
 	if c.gap == "" {
 		c.sent = c.cursor // which is not worth an offset until a record follows
+	}
+	if c.gap != "" && c.keepsExpired {
+		r.deps.Log.Warn("rows that were deleted during a gap stay in the replicas, because keep_expired lists the table", "table", c.name)
 	}
 	r.deps.Log.Info("copying a table", "table", c.name, "resumable", !c.whole)
 	return nil
@@ -170,7 +174,7 @@ func (r *receiver) endCopy(ctx context.Context, c *tableCopy) error {
 	if !c.skipped {
 		c.cursor.LSN, c.cursor.Changes = r.translator.complete, 0
 	}
-	if progress.Replaces {
+	if progress.Replaces && !c.keepsExpired {
 		if err := r.addCopied(ctx, c, &envelope.Change{Op: tablecopy.End, Began: progress.From.Offset}, c.cursor.LSN); err != nil {
 			return err
 		}

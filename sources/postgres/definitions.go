@@ -184,8 +184,13 @@ func (s *session) encoder(ctx context.Context, f *followed) (*envelope.Encoder, 
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
 	e, err := s.config.encoder(ctx, s.db, f.name, f.relation, f.key, s.embed)
-	if err == nil {
-		e.Follow(s.definitions.Of(f.name))
+	definition := s.definitions.Of(f.name)
+	if err != nil || definition == nil { // a departed table may have none
+		return e, err
 	}
-	return e, err
+	e.Follow(definition)
+	if f.departed {
+		e.WithholdUndefined()
+	}
+	return e, nil
 }

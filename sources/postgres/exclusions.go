@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 )
 
-// exclusions remembers, by table name, what exclude_columns has applied to. Its entries are names, which a
+// exclusions remembers, by table name, what exclude_columns and include_columns have applied to. Their entries are names, which a
 // migration can separate from the values.
 type exclusions map[string]exclusion
 
@@ -45,7 +45,7 @@ func (e exclusions) with(tables []catalog.Table) exclusions {
 		x.Parts, x.Columns = slices.Compact(parts), columns
 		next[t.Name] = x
 		next.renumber(&t)
-		if len(columns)+len(next[t.Name].Numbers) == 0 {
+		if len(columns)+len(next[t.Name].Numbers) == 0 && !t.Listed {
 			delete(next, t.Name)
 		}
 	}
@@ -108,9 +108,14 @@ func (p *publication) strayEntries() []string {
 	})
 }
 
-// exposure returns an error if a table may have values that exclude_columns names under another table.
+// exposure returns an error if a table may have values that are excluded under another table.
 func (p *publication) exposure(t *catalog.Table, stray []string) error {
 	former := p.excluded.namesOf(t)
+	for _, name := range slices.Concat(former, t.Ancestors) {
+		if !t.Listed && p.config.listsColumnsOf(name) {
+			return fmt.Errorf("table %s has rows of %s, of which only some columns are read; list those of %[1]s in include_columns", t.Name, name)
+		}
+	}
 	for _, entry := range stray {
 		for _, name := range former {
 			if column, ok := strings.CutPrefix(entry, name+"."); ok && !hasColumn(t, column) {
@@ -132,6 +137,31 @@ func (p *publication) exposure(t *catalog.Table, stray []string) error {
 			if name, ok := strings.CutSuffix(entry, "."+c.Name); ok && !slices.Contains(p.excluded[name].Columns, c.Name) && !matchesAny(p.config.ExcludeTables, name) {
 				return fmt.Errorf("table %s has a column %s, and %s names no selected table; correct or remove the entry in exclude_columns", t.Name, c.Name, entry)
 			}
+		}
+	}
+	return nil
+}
+
+// strayLists returns the tables of include_columns, as names or patterns, that have never matched a selected table.
+func (p *publication) strayLists() (stray []string) {
+	known := slices.AppendSeq(slices.Collect(maps.Keys(p.names)), maps.Keys(p.excluded))
+	for _, entry := range p.config.IncludeColumns {
+		tables, _ := splitColumn(entry)
+		if !slices.ContainsFunc(known, func(name string) bool { return matches(tables, name) }) && !matchesAny(p.config.ExcludeTables, tables) {
+			stray = append(stray, tables)
+		}
+	}
+	return stray
+}
+
+// strayList returns an error if a table would be read whole although it has all columns of a list that may be misspelled.
+func (p *publication) strayList(t *catalog.Table, stray []string) error {
+	lacks := func(entry string) bool {
+		return !slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return matches(entry, c.Name) })
+	}
+	for _, name := range stray {
+		if !t.Listed && !slices.ContainsFunc(p.config.listedColumns(name), lacks) {
+			return fmt.Errorf("table %s has the columns that include_columns lists for %s, which is no selected table; correct or remove those entries", t.Name, name)
 		}
 	}
 	return nil

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,21 +33,22 @@ func (s *session) follow(ctx context.Context) error {
 	if err := s.conn.Exec(ctx, "SET application_name = "+catalog.Identifier(s.mark.client())).Close(); err != nil {
 		return err
 	}
-	limit, err := silenceLimit(ctx, s.db)
+	settings, err := s.db.Server(ctx)
 	if err != nil {
 		return err
 	}
+	s.feedback.abstains.Store(parseStandbyList(settings.StandbyNames).matchesStream())
 	stream, err := wal.Start(ctx, s.conn, s.config.Slot, s.config.Publication, s.mark.LSN)
 	if err != nil {
 		return err
 	}
-	defer stream.Close()
 	// The server starts at the slot's position without a word if that is later.
 	if slot, err := s.db.Slot(ctx, s.config.Slot); err != nil || slot == nil || slot.Confirmed > s.mark.LSN {
+		stream.Close()
 		return cmp.Or(err, driver.ErrReopen)
 	}
 	k := newKeeper(s, stream)
-	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), silenceLimit: limit}
+	r := receiver{session: s, stream: stream, keeper: k, translator: s.translator(), silenceLimit: silenceLimit(settings)}
 	cursors, states := s.cursors(), s.mark.Tables
 
 	ctx, end := context.WithCancelCause(ctx)
@@ -57,13 +58,13 @@ func (s *session) follow(ctx context.Context) error {
 	defer end(nil)
 	guard.Go(ctx, &helpers, func() { end(k.report(ctx)) })
 	guard.Go(ctx, &helpers, func() { end(k.advance(ctx)) })
-	if !s.deps.Once {
+	if !s.deps.Once && len(s.departed) == 0 {
 		guard.Go(ctx, &helpers, func() { end(s.watch(ctx, states, cursors, &k.horizon)) })
 	}
 	if err := r.prepareCopies(ctx, &helpers); err != nil {
 		return err
 	}
-	if s.deps.Once && s.until == 0 && len(r.copies) == 0 {
+	if s.deps.Once && s.until == 0 && r.onlyFollows() {
 		s.until = s.inspected
 	}
 	end(r.run(ctx))
@@ -71,19 +72,35 @@ func (s *session) follow(ctx context.Context) error {
 }
 
 func (s *session) translator() translator {
-	t := translator{tables: map[uint32]*followed{}, filter: s.columnFilter(), outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
+	t := translator{tables: map[uint32]*followed{}, marks: s.config.marksDeletes(), began: s.began, log: s.deps.Log,
+		outbox: &s.outbox, complete: s.mark.LSN, newEncoder: s.encoder}
 	for _, table := range s.tables {
-		state, l := s.mark.Tables[table.Name], s.logs[table.Name]
-		f := &followed{tableLog: l, name: table.Name, key: table.Key, copy: state.Copy, shape: state.expected(), muted: !state.followed(l.cursor)}
-		if state.startsCopy(l.cursor) {
-			f.copy, f.shape = l.cursor.Copy, nil
-		}
-		if state.Uncopied && l.cursor.LSN < state.Resumed { // no copy will record the gap
-			l.gap, l.cursor = state.Gap, cursor{OID: state.OID, Copy: state.Copy, LSN: state.Resumed}
-		}
+		t.tables[table.OID] = s.followTable(table)
+	}
+	for name, renamed := range s.departed {
+		table := s.config.lastSeen(name, renamed, s.mark.Tables[name])
+		f := s.followTable(table)
+		f.departed, f.shape = true, nil
+		f.filter.remembered = slices.Concat(f.filter.remembered, s.mark.Excluded[renamed].Columns)
 		t.tables[table.OID] = f
 	}
 	return t
+}
+
+func (s *session) followTable(t catalog.Table) *followed {
+	state, l := s.mark.Tables[t.Name], s.logs[t.Name]
+	f := &followed{tableLog: l, name: t.Name, key: t.Key, copy: state.Copy, shape: state.expected(), muted: !state.followed(l.cursor), keepsExpired: t.KeepsExpired}
+	f.filter = columnFilter{table: t, definition: s.definitions.Of(t.Name), entries: s.config.ExcludeColumns, remembered: s.mark.Excluded[t.Name].Columns}
+	if state.startsCopy(l.cursor) {
+		f.copy, f.shape = l.cursor.Copy, nil
+		if state.From <= s.inspected { // otherwise a promotion has undone that position
+			f.from = state.From
+		}
+	}
+	if state.Uncopied && l.cursor.LSN < state.Resumed { // no copy will record the gap
+		l.gap, l.cursor = state.Gap, cursor{OID: state.OID, Copy: state.Copy, LSN: state.Resumed}
+	}
+	return f
 }
 
 // watch returns driver.ErrReopen once a new session would store other table states. Until then, it advances horizon.
@@ -165,13 +182,14 @@ func (r *receiver) run(ctx context.Context) (err error) {
 		r.sighted = seen
 		return cmp.Or(r.flush(ctx), driver.ErrReopen)
 	}
-	if !isUnreadable(err) {
-		return err
+	if isUnreadable(err) {
+		return r.stopAt(ctx, err)
 	}
-	flushing := r.flush(ctx)
-	r.stuck = r.translator.complete
-	return cmp.Or(flushing, driver.Permanent(fmt.Errorf("a change cannot be read: %w; once the row is corrected, `twgd source copy %s -c FILE` copies all tables and continues after it", err, r.deps.Stream)))
+	return err
 }
+
+// onlyFollows reports whether the session has neither copies to make nor tables to drain.
+func (r *receiver) onlyFollows() bool { return len(r.copies)+len(r.departed) == 0 }
 
 // step handles the events that have arrived, and waits for more.
 func (r *receiver) step(ctx context.Context) error {
@@ -182,7 +200,7 @@ func (r *receiver) step(ctx context.Context) error {
 				return err
 			}
 		}
-		if r.deps.Once && len(r.copies) == 0 && r.translator.complete >= r.until {
+		if r.deps.Once && r.onlyFollows() && r.translator.complete >= r.until {
 			if err := r.outbox.flush(ctx, r.translator.complete, true); err != nil {
 				return err
 			}
@@ -208,7 +226,7 @@ func (r *receiver) flush(ctx context.Context) error {
 	if r.flushed = time.Now(); r.translator.complete <= r.stuck && len(r.outbox.entries) == 0 {
 		return nil // any piece would clear the error from the status
 	}
-	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind)
+	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind && len(r.departed) == 0)
 }
 
 // await sends the records that have lingered, and reads from the server once.
@@ -249,17 +267,7 @@ func (r *receiver) handle(ctx context.Context, e *wal.Event) error {
 		}
 		return r.reachInspection(ctx)
 	case e.Cut:
-		oid, ok := pgoutput.ChangedTable(e.Data)
-		if !ok {
-			return errUnexpected
-		}
-		if f := t.count(oid); f != nil {
-			return fmt.Errorf("%s: %w", f.name, errTooLarge)
-		}
-		if f := t.tables[oid]; f != nil && f.copying != nil {
-			f.copying.order.Miss()
-		}
-		return nil
+		return r.skipOversized(ctx, e.Data)
 	}
 	if err := t.message.Parse(e.Data); err != nil {
 		return err

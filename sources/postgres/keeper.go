@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/sources/driver"
+	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/wal"
 )
@@ -19,32 +20,37 @@ const (
 	idleBytes  = 16 << 20
 	// finishWithin bounds the last mark of a session.
 	finishWithin = 3 * time.Second
+	// advanceWithin bounds moving the slot after the stream is closed, for which the server reads its log again.
+	advanceWithin = 15 * time.Second
 )
 
 // keeper advances the mark to what raw has, and the slot to the mark.
 type keeper struct {
 	*session
 	stream  *wal.Stream
-	marked  atomic.Uint64 // the position of the last stored mark
 	horizon atomic.Uint32 // for the next mark
 	urgent  atomic.Bool   // the server waits for it to advance
+
+	// The last status has confirmed the position reported, and has made the stream eligible as a synchronous standby or not.
+	reported pgoutput.LSN
+	eligible bool
 }
 
 func newKeeper(s *session, stream *wal.Stream) *keeper {
 	k := &keeper{session: s, stream: stream}
-	k.marked.Store(uint64(s.mark.LSN))
+	k.feedback.marked.Store(uint64(s.mark.LSN))
 	k.horizon.Store(s.mark.Horizon)
 	return k
 }
 
-func (k *keeper) confirmed() pgoutput.LSN { return pgoutput.LSN(k.marked.Load()) }
+func (k *keeper) confirmed() pgoutput.LSN { return pgoutput.LSN(k.feedback.marked.Load()) }
 
 // report sends status updates, which keep the connection open while raw is slow or unavailable.
 func (k *keeper) report(ctx context.Context) error {
 	ticker := time.NewTicker(statusEvery)
 	defer ticker.Stop()
 	for {
-		if k.stream.Status(k.confirmed()) != nil {
+		if k.status() != nil {
 			<-ctx.Done() // reading fails too, and may have the server's reason
 		}
 		select {
@@ -53,6 +59,25 @@ func (k *keeper) report(ctx context.Context) error {
 		case <-ticker.C:
 		}
 	}
+}
+
+// status sends one status update.
+func (k *keeper) status() error {
+	if !k.feedback.abstains.Load() {
+		k.reported, k.eligible = k.confirmed(), true
+		return k.stream.Status(k.reported)
+	}
+	var news pgoutput.LSN
+	settled := pgoutput.LSN(k.feedback.settled.Load())
+	if settled > k.reported {
+		news, k.reported = settled, settled
+	}
+	err := k.stream.Abstain(k.confirmed(), news)
+	if k.eligible || news != 0 {
+		k.feedback.counted.Store(true)
+	}
+	k.eligible = false
+	return err
 }
 
 // advance stores marks until ctx ends or another node stores one.
@@ -90,17 +115,29 @@ func (k *keeper) store(ctx context.Context, durable pgoutput.LSN) error {
 	k.mark.LSN, k.mark.Horizon = durable, k.horizon.Load()
 	err := k.mark.store(ctx, k.deps.Store)
 	if err == nil {
-		k.marked.Store(uint64(durable))
+		k.feedback.marked.Store(uint64(durable))
 	}
 	return err
 }
 
-// finish confirms what raw has at the end of a stream, so that short runs also release WAL.
+// finish confirms what raw has, so that short runs also release WAL, and closes the stream.
 func (k *keeper) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
+	ctx = context.WithoutCancel(ctx)
+	storing, cancel := context.WithTimeout(ctx, finishWithin)
 	defer cancel()
 	if durable, _ := k.outbox.ledger.state(); durable > k.confirmed() {
-		_ = k.store(ctx, durable) // the previous mark stays valid
+		_ = k.store(storing, durable) // the previous mark stays valid
 	}
-	_ = k.stream.Status(k.confirmed()) // otherwise the next session skips more
+	_ = k.status() // otherwise the next session skips more
+	k.stream.Close()
+	if !k.deps.Once || k.reported >= k.confirmed() {
+		return
+	}
+	// A short run may never see its mark settle. An ordinary connection moves the slot without releasing a commit.
+	advancing, cancel := context.WithTimeout(ctx, advanceWithin)
+	defer cancel()
+	err := k.config.withDB(advancing, func(db *catalog.DB) error { return db.AdvanceSlot(advancing, k.config.Slot, k.confirmed()) })
+	if err != nil {
+		k.deps.Log.Warn("the replication slot cannot advance", "error", err)
+	}
 }

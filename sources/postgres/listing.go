@@ -5,40 +5,89 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 )
 
-// Every selected table is a log. A stopped table belongs to no session, and opening its log fails with the reason, which
-// the status and `run --once` then report.
+// Every selected table is a log, and so is a departed one until it is drained. A stopped table belongs to no session, and
+// opening its log fails with the reason, which the status and `run --once` then report.
+
+// recallWithin bounds the wait of a listing for raw, once it has an earlier mark to work with.
+const recallWithin = 5 * time.Second
 
 func (o *origin) Logs(ctx context.Context) (logs []driver.Log, err error) {
 	p, err := o.list(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if code(err) == cannotConnectNow && o.end != nil { // a smart shutdown waits until all connections are closed
+		o.end(err)
+	}
 	if err != nil {
 		return nil, classify(err)
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	var names []string
+	o.warn(&p, o.listedBy)
+	names, stopped := slices.Sorted(maps.Keys(p.departed)), p.stoppedLogs()
 	for _, t := range p.tables {
-		if t.Member == "" && isUnpublished(o.stopped[t.Name]) {
-			p.stopped[t.Name] = o.stopped[t.Name]
-		} else {
+		switch {
+		case p.departed.has(t.Name):
+		case t.Member == "" && isUnpublished(o.stopped[t.Name]):
+			stopped[t.Name] = o.stopped[t.Name]
+		default:
 			names = append(names, t.Name)
 		}
 	}
 	for _, name := range o.listed {
-		if p.stopped[name] == nil && !slices.Contains(names, name) {
-			o.deps.Log.Warn("a table was dropped, renamed or unpublished, and is no longer read; its rows stay in the sinks", "table", name)
+		// A single pass keeps its logs, so that it waits until the sinks have their records.
+		if o.deps.Once && stopped[name] == nil && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
-	o.stopped = p.stopped
+	o.stopped = stopped
 	o.relist(names)
-	for _, name := range slices.Concat(names, slices.Sorted(maps.Keys(p.stopped))) {
+	for _, name := range slices.Concat(names, slices.Sorted(maps.Keys(stopped))) {
 		logs = append(logs, driver.Log{Topic: name})
 	}
 	return logs, nil
+}
+
+// Relist implements tablecopy.Relister.
+func (o *origin) Relist() <-chan struct{} { return o.relisting }
+
+// listAgain asks for a listing, and lets the next session wait for the logs of some tables.
+func (o *origin) listAgain(awaited ...string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range awaited {
+		delete(o.stopped, name)
+		if !slices.Contains(o.listed, name) {
+			o.listed = append(o.listed, name)
+		}
+	}
+	select {
+	case o.relisting <- struct{}{}:
+	default:
+	}
+}
+
+// recall reads the mark and the definitions for a listing. While raw is unavailable, the earlier ones will do, because a
+// session checks that it has the logs that it needs.
+func (o *origin) recall(ctx context.Context) error {
+	if o.listedBy != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, recallWithin)
+		defer cancel()
+	}
+	m, err := readMark(ctx, o.deps.Store)
+	if err == nil {
+		o.listedBy = m
+		err = o.definitions.Load(ctx)
+	}
+	if o.listedBy != nil {
+		return nil
+	}
+	return err
 }
 
 // list reads the selected tables. It also measures the slot, which must continue while no session can start.
@@ -60,19 +109,17 @@ func (o *origin) list(ctx context.Context) (p publication, err error) {
 	}
 	o.deps.Measure(sources.GaugeRetainedBytes, float64(retained))
 	o.hasSlot.Store(slot != nil)
+	if err := o.recall(ctx); err != nil {
+		return p, err
+	}
 	var excluded exclusions
-	if len(o.config.ExcludeColumns) > 0 {
-		m, err := readMark(ctx, o.deps.Store)
-		if err != nil {
-			return p, err
-		}
-		if m != nil {
-			excluded = m.Excluded
-		}
+	if o.listedBy != nil {
+		excluded = o.listedBy.Excluded
 	}
 	if p, err = o.config.readPublication(ctx, db, excluded); err != nil {
 		return p, err
 	}
+	p.findDepartures(o.listedBy)
 	return p, p.empty()
 }
 

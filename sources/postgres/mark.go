@@ -47,8 +47,11 @@ type tableState struct {
 	Copy string `json:"copy"`
 	// Uncopied means that the log starts without the table's rows.
 	Uncopied bool `json:"uncopied,omitempty"`
-	// Automatic means that the copy was not requested. It then replaces none of the table's changes.
+	// Automatic means that the copy was caused by Stale, and not requested.
 	Automatic bool `json:"automatic,omitempty"`
+	// From is where the log takes the table's changes while a copy that is not Automatic has yet to start. If it is 0, the log
+	// begins with that copy, or continues with it after Gap.
+	From pgoutput.LSN `json:"from,omitzero"`
 	// Gap is recorded before the copy.
 	Gap string `json:"gap,omitempty"`
 	// Resumed is where the log of an uncopied table continues after Gap.
@@ -70,7 +73,7 @@ func (t *tableState) resumes(c cursor) bool { return c.Copy == t.Copy && c.Progr
 func (t *tableState) startsCopy(c cursor) bool { return t.needsCopy(c) && !t.resumes(c) }
 
 // followed reports whether a log takes the table's changes.
-func (t *tableState) followed(c cursor) bool { return t.Automatic || !t.startsCopy(c) }
+func (t *tableState) followed(c cursor) bool { return t.Automatic || t.From != 0 || !t.startsCopy(c) }
 
 // expected returns the shape that changes must match, or nil if rows are known to have changed without events.
 func (t *tableState) expected() *shape.Shape {

@@ -31,8 +31,9 @@ type origin struct {
 	server  server
 	running sync.WaitGroup
 
-	pinned   atomic.Bool // a table is being copied in one snapshot
-	hasSlot  atomic.Bool // at the last listing
+	pinned   atomic.Bool  // a table is being copied in one snapshot
+	hasSlot  atomic.Bool  // at the last listing
+	blocker  atomic.Int64 // see catalog.Activity
 	progress atomic.Pointer[map[string]tablecopy.Progress]
 
 	// Only the current session uses these.
@@ -41,12 +42,21 @@ type origin struct {
 	stuck    pgoutput.LSN     // where the last session met a change that cannot be read
 	sighted  sighting         // what has ended the last session, until a mark accounts for it
 	hopeless map[string]error // of copies that would fail again after repeating their rows
+	drained  *drain           // the result of the last session, if it has drained departed tables
+	// requestedAt has the position of the last request for a copy, by table or allTables. Earlier changes may be skipped if they
+	// cannot be read. abandoned is set if that takes a new slot.
+	requestedAt map[string]pgoutput.LSN
+	abandoned   bool
 
-	mu      sync.Mutex
-	listed  []string         // the tables that can be read
-	stopped map[string]error // why the others cannot
-	waiting map[string]*reader
-	end     context.CancelCauseFunc // of the current session; nil if there is none
+	relisting chan struct{} // see tablecopy.Relister
+	listedBy  *mark         // the last one that Logs has read; nil before the first start
+
+	mu       sync.Mutex
+	listed   []string         // the tables that can be read
+	stopped  map[string]error // why the others cannot
+	warnings []string
+	waiting  map[string]*reader
+	end      context.CancelCauseFunc // of the current session; nil if there is none
 }
 
 func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
@@ -54,7 +64,8 @@ func newOrigin(c *Config, deps sources.Deps) (*origin, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	server, err := c.server()
-	return &origin{definitions: tabledef.NewCatalog(deps.Store), config: c, deps: deps, server: server, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
+	return &origin{definitions: tabledef.NewCatalog(deps.Store), config: c, deps: deps, server: server, relisting: make(chan struct{}, 1),
+		requestedAt: map[string]pgoutput.LSN{}, hopeless: map[string]error{}, schemas: map[string]sources.Header{}, waiting: map[string]*reader{}}, err
 }
 
 // Pinned implements driver.Pinner: a copy in one snapshot would start again.
@@ -129,9 +140,7 @@ func (o *origin) embed(ctx context.Context, schema string) (h sources.Header, er
 	return h, err
 }
 
-// lost returns the error for a stream that cannot continue where raw ends.
-func (o *origin) lost(cause string) error { return positionLost(o.deps.Stream, cause) }
-
+// positionLost returns the error for a stream that cannot continue where raw ends.
 func positionLost(stream, cause string) error {
 	return driver.Permanent(fmt.Errorf("%s, so changes may be missing; `twgd source copy %s -c FILE` records a gap and copies all tables again", cause, stream))
 }

@@ -152,3 +152,10 @@ func (l *ledger) state() (durable pgoutput.LSN, stored int64) {
 	defer l.mu.Unlock()
 	return l.durable, l.stored
 }
+
+// settled reports whether raw has all pieces so far.
+func (l *ledger) settled() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending) == 0
+}

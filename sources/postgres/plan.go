@@ -61,8 +61,9 @@ func (m *mark) resume(f found, cursors map[string]cursor) (from pgoutput.LSN, lo
 type planner struct {
 	cursors   map[string]cursor
 	requested []string
-	token     string // names the new copies
-	recopy    bool   // see Config
+	from      pgoutput.LSN // the position of the mark, or 0 if the slot is new
+	token     string       // names the new copies
+	recopy    bool         // see Config
 	witness   *catalog.Witness
 	sighted   sighting
 
@@ -86,7 +87,7 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 		}
 		state := before[t.Name]
 		if state.OID != t.OID || state.Member != t.Member || slices.Contains(p.requested, t.Name) || slices.Contains(p.requested, allTables) {
-			state = tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: state.pendingGap(c)}
+			state = p.renew(state, t, c)
 		}
 		if !state.startsCopy(c) {
 			cause := state.Stale
@@ -104,6 +105,18 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 		after[t.Name] = state
 	}
 	return after
+}
+
+// renew returns the state of a table that gets a new copy. A log that has taken its changes so far continues to do so.
+func (p *planner) renew(old tableState, t *catalog.Table, c cursor) tableState {
+	state := tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: old.pendingGap(c)}
+	if old.OID == t.OID && old.followed(c) && p.from != 0 {
+		state.From = p.from
+		if old.startsCopy(c) {
+			state.From = max(p.from, old.From)
+		}
+	}
+	return state
 }
 
 // empty returns the partitions of a table that have no rows.

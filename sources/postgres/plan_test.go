@@ -61,7 +61,7 @@ func TestASilentChangeMakesATableStaleUntilItIsCopied(t *testing.T) {
 	} {
 		states := map[string]tableState{"t": {OID: 1, Copy: "x", Uncopied: c.uncopied, Gap: "recorded", Shape: shape.Of(&table("a", "id")[0], nil)}}
 		plan := func(at cursor, token string, requested ...string) *tableState {
-			p := planner{cursors: map[string]cursor{"t": at}, requested: requested, token: token, recopy: c.recopy, witness: new(catalog.Witness)}
+			p := planner{cursors: map[string]cursor{"t": at}, requested: requested, token: token, from: 5, recopy: c.recopy, witness: new(catalog.Witness)}
 			states = p.plan(states, table("b", c.key))
 			state := states["t"]
 			return &state
@@ -73,7 +73,7 @@ func TestASilentChangeMakesATableStaleUntilItIsCopied(t *testing.T) {
 			}
 		}
 		if !c.automatic {
-			if s := plan(at, "y", "t"); !s.needsCopy(at) || s.followed(at) {
+			if s := plan(at, "y", "t"); !s.needsCopy(at) || !s.followed(at) {
 				t.Errorf("%s: after a request, the state is %+v", name, s)
 			}
 		}

@@ -15,7 +15,8 @@ import (
 // setup is all that Probe and Caveats judge.
 type setup struct {
 	publication
-	slot *catalog.Slot // nil if there is none
+	slot     *catalog.Slot // nil if there is none
+	standbys []string      // see catalog.DB.Standbys
 }
 
 func (c *Config) readSetup(ctx context.Context, server server) (s setup, err error) {
@@ -26,6 +27,9 @@ func (c *Config) readSetup(ctx context.Context, server server) (s setup, err err
 	defer hangUp(db.Conn)
 	if s.slot, err = db.Slot(ctx, c.Slot); err == nil {
 		s.publication, err = c.readPublication(ctx, db, nil)
+	}
+	if err == nil {
+		s.standbys, err = db.Standbys(ctx)
 	}
 	return s, err
 }
@@ -101,6 +105,9 @@ func (s *setup) missingSettings() (all []error) {
 	if s.server.WALLevel != "logical" {
 		all = append(all, walLevelError(s.server))
 	}
+	if err := standbyProblem(s.server.StandbyNames, s.standbys); err != nil {
+		all = append(all, err)
+	}
 	switch {
 	case s.slot == nil && s.server.FreeSlots < 1:
 		all = append(all, errors.New("no replication slot is free; raise max_replication_slots"))
@@ -129,6 +136,11 @@ func (s *setup) selectsColumn(entry string) bool {
 	return slices.ContainsFunc(s.selected, func(t catalog.Table) bool {
 		return slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return matches(entry, t.Name+"."+c.Name) })
 	})
+}
+
+// selectsPartitioned reports whether a selected table is partitioned and matches an entry.
+func (s *setup) selectsPartitioned(entry string) bool {
+	return slices.ContainsFunc(s.selected, func(t catalog.Table) bool { return t.Partitioned && matches(entry, t.Name) })
 }
 
 func (s *setup) missingGrants() (all []error) {
@@ -183,6 +195,9 @@ func (s *setup) caveats() (all []string) {
 	if s.server.UnlimitedWAL {
 		all = append(all, "max_slot_wal_keep_size is not set, so the slot can fill the server's disk while twgd is stopped")
 	}
+	if parseStandbyList(s.server.StandbyNames).matchesStream() {
+		all = append(all, wildcardWarning)
+	}
 	if s.server.InsertsApart {
 		all = append(all, "pg_current_wal_insert_lsn() is far from pg_current_wal_lsn() on this server, so twgd uses the latter; keep synchronous_commit on while tables are copied")
 	}
@@ -198,10 +213,8 @@ func (s *setup) caveats() (all []string) {
 		if len(t.Key) == 0 {
 			keyless = append(keyless, t.Name)
 		}
-		for _, c := range t.Columns {
-			if c.Generated != "" && !s.sends(t, c) {
-				omitted = append(omitted, t.Name+"."+c.Name)
-			}
+		for _, name := range s.unsent(t) {
+			omitted = append(omitted, t.Name+"."+name)
 		}
 		if t.Toasted && !t.Full {
 			partial = append(partial, t.Name)
@@ -213,6 +226,8 @@ func (s *setup) caveats() (all []string) {
 		}
 	}
 	note(slices.DeleteFunc(slices.Clone(s.config.ExcludeColumns), s.selectsColumn), "these entries of exclude_columns match no column")
+	note(slices.DeleteFunc(slices.Clone(s.config.IncludeColumns), s.selectsColumn), "these entries of include_columns match no column")
+	note(slices.DeleteFunc(slices.Clone(s.config.KeepExpired), s.selectsPartitioned), "these entries of keep_expired match no partitioned table")
 	note(keyless, "records of tables without a primary key have no key, so keep: latest needs key and key_from: value")
 	note(omitted, "the server does not publish these generated columns")
 	note(partial, "without REPLICA IDENTITY FULL, updates omit large values that they do not change, also if they change the key; "+

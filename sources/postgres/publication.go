@@ -24,6 +24,11 @@ type publication struct {
 	selected []catalog.Table  // those that exist
 	tables   []catalog.Table  // those that can be read
 	stopped  map[string]error // why the others cannot, including named tables that do not exist
+	departed departures       // set by findDepartures
+
+	// The selected tables by name and by OID.
+	names map[string]*catalog.Table
+	oids  map[uint32]*catalog.Table
 }
 
 func (c *Config) readPublication(ctx context.Context, db *catalog.DB, excluded exclusions) (publication, error) {
@@ -39,6 +44,11 @@ func (c *Config) readPublication(ctx context.Context, db *catalog.DB, excluded e
 // review divides the selected tables into readable and stopped ones.
 func (c *Config) review(ctx context.Context, db *catalog.DB, selected []catalog.Table, excluded exclusions) (p publication, err error) {
 	p = publication{config: c, version: db.Version, excluded: excluded, selected: selected, stopped: map[string]error{}}
+	p.names, p.oids = map[string]*catalog.Table{}, map[uint32]*catalog.Table{}
+	for i := range selected {
+		p.names[selected[i].Name] = &selected[i]
+		p.oids[selected[i].OID] = &selected[i]
+	}
 	if p.options, err = db.Publication(ctx, c.Publication); err != nil {
 		return p, err
 	}
@@ -74,7 +84,7 @@ func (p *publication) ownerError(tables ...catalog.Table) error {
 // empty returns an error if the configuration selects nothing.
 func (p *publication) empty() error {
 	switch {
-	case len(p.tables)+len(p.stopped) > 0:
+	case len(p.tables)+len(p.stopped)+len(p.departed) > 0:
 		return nil
 	case len(p.config.Tables)+len(p.config.ExcludeTables) > 0:
 		return driver.Permanent(errors.New("no table is selected; create one, or correct tables and exclude_tables"))
@@ -94,9 +104,10 @@ func walLevelError(s *catalog.Server) error {
 func (p *publication) problems() map[string]error {
 	all, exists := map[string]error{}, map[string]bool{}
 	stray := p.strayEntries()
+	strayLists := p.strayLists()
 	for i := range p.selected {
 		t := &p.selected[i]
-		switch err := cmp.Or(p.exposure(t, stray), p.problem(t), p.renamedColumn(t)); {
+		switch err := cmp.Or(p.exposure(t, stray), p.strayList(t, strayLists), p.problem(t), p.renamedColumn(t)); {
 		case exists[t.Name]:
 			all[t.Name] = fmt.Errorf("two tables have the name %s; rename one", t.Name)
 		case err != nil && !slices.Contains(p.config.Tables, t.Name):
@@ -132,6 +143,8 @@ func (p *publication) problem(t *catalog.Table) error {
 	case t.Partition && slices.ContainsFunc(p.selected, func(root catalog.Table) bool { return len(root.Path(t.OID)) > 0 }):
 		return fmt.Errorf("table %s is a partition of another listed table; remove it from tables", t.Name)
 	case p.options != nil && !p.options.Updates:
+	case t.Unidentified != "" && t.UniqueIndex != "":
+		return fmt.Errorf("table %s has no replica identity, so publishing it would make its updates and deletes fail; run %s", t.Name, useIndex(t))
 	case t.Unidentified != "":
 		return fmt.Errorf("table %s has no replica identity, so publishing it would make its updates and deletes fail; "+
 			"add a %s or, if no sink has keep: latest, run ALTER TABLE %[1]s REPLICA IDENTITY FULL", t.Unidentified, missingKey(t))
@@ -140,6 +153,11 @@ func (p *publication) problem(t *catalog.Table) error {
 			"and deletes fail; run ALTER TABLE %s REPLICA IDENTITY DEFAULT", t.Name, t.SQL)
 	}
 	return nil
+}
+
+// useIndex returns the statement that makes a table's unique index its key.
+func useIndex(t *catalog.Table) string {
+	return fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s", t.SQL, t.UniqueIndex)
 }
 
 // missingKey names what a table without a key needs.

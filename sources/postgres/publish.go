@@ -21,17 +21,19 @@ func isUnpublished(err error) bool { return errors.As(err, new(unpublishedError)
 
 // publish adds the session's tables to the publication, and returns it. If one of the
 // session's tables cannot be read, it stops that table and ends the session.
-func (s *session) publish(ctx context.Context, excluded exclusions) (*publication, error) {
-	missing := func(t catalog.Table) bool { return t.Member == "" && s.logs[t.Name] != nil }
+// continued is the mark whose departed tables must be drained, or nil.
+func (s *session) publish(ctx context.Context, excluded exclusions, continued *mark) (*publication, error) {
 	for {
 		p, err := s.config.readPublication(ctx, s.db, excluded)
+		missing := func(t catalog.Table) bool { return t.Member == "" && s.logs[t.Name] != nil && !p.departed.has(t.Name) }
 		if err == nil {
+			p.findDepartures(continued)
 			err = p.empty()
 		}
 		if err != nil {
 			return nil, err
 		}
-		if s.stopTables(p.stopped) {
+		if s.stopTables(p.stoppedLogs()) {
 			return nil, driver.ErrReopen
 		}
 		if p.options == nil {

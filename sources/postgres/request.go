@@ -16,7 +16,7 @@ import (
 // requestFolder has one object for each request of `twgd source copy`. It holds the table's name, or allTables.
 const requestFolder = "copy/"
 
-// allTables also replaces the slot.
+// allTables also replaces the slot if the stream cannot continue with it.
 const allTables = "*"
 
 // RequestCopy implements sources.Copier.

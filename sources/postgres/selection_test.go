@@ -1,12 +1,13 @@
 package postgres
 
 import (
+	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
 )
@@ -25,16 +26,43 @@ func FuzzPatternsMatchLikeRegularExpressions(f *testing.F) {
 	})
 }
 
-func TestExcludedColumnsAreFoundInOlderAndNewerChanges(t *testing.T) {
-	f := columnFilter{entries: []string{"s.t.card", "*.*.*_token"}}
-	table := catalog.Table{Name: "s.t", Columns: []catalog.Column{{Name: "id", Published: true}, {Name: "generated"}, {Name: "card", Excluded: true}, {Name: "note", Published: true}}}
-	for columns, want := range map[string][]int{"id card note a_token new": {1, 3}, "id renamed note": {1}, "id note": nil, "id dropped card": {2}} {
+func TestOnlyIdentifiedColumnsPassInATableWithExclusions(t *testing.T) {
+	f := columnFilter{
+		entries:    []string{"*.*.*_token"},
+		remembered: []string{"card", "pan"},
+		table:      catalog.Table{Name: "s.t", Columns: []catalog.Column{{Name: "id", Published: true}, {Name: "generated"}, {Name: "card", Excluded: true}, {Name: "note", Published: true}}},
+		definition: &tabledef.Table{Columns: []tabledef.Column{{Name: "note", Former: []string{"remark"}}, {Name: "kept", Kept: true}}},
+	}
+	for columns, want := range map[string]omissions{
+		"id card note":           {positions: []int{1}},
+		"id note card":           {positions: []int{2}, altered: true},
+		"id pan remark a_token":  {positions: []int{1, 3}, altered: true},
+		"id card_old note card":  {positions: []int{1, 3}, unidentified: []string{"card_old"}, altered: true},
+		"id card note card_new":  {positions: []int{1, 3}, unidentified: []string{"card_new"}, altered: true},
+		"former_key kept remark": {positions: []int{1}, unidentified: []string{"kept"}, altered: true},
+	} {
 		var r pgoutput.Relation
-		for name := range strings.FieldsSeq(columns) {
-			r.Columns = append(r.Columns, pgoutput.Column{Name: name})
+		for i, name := range strings.Fields(columns) {
+			r.Columns = append(r.Columns, pgoutput.Column{Name: name, Key: i == 0})
 		}
-		if got := f.positions(&table, &r); !slices.Equal(got, want) {
-			t.Errorf("%s: omits %v, want %v", columns, got, want)
+		if got := f.omit(&r); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: omits %+v, want %+v", columns, got, want)
+		}
+	}
+}
+
+func TestATableWithoutExclusionsKeepsUnknownColumns(t *testing.T) {
+	f := columnFilter{entries: []string{"*.*.*_token"}, table: catalog.Table{Name: "s.t"}}
+	if got := f.omit(&pgoutput.Relation{Columns: []pgoutput.Column{{Name: "dropped"}}}); got.positions != nil || got.altered {
+		t.Errorf("omits %+v", got)
+	}
+}
+
+func TestAListOfColumnsAppliesOnlyToItsTables(t *testing.T) {
+	c := Config{IncludeColumns: []string{"*.users.id", "s.users.*_at"}, ExcludeColumns: []string{"*.*.born_at"}}
+	for entry, want := range map[string]bool{"s.users.id": false, "s.users.seen_at": false, "s.users.born_at": true, "s.users.ssn": true, "x.users.seen_at": true, "s.orders.total": false} {
+		if c.excludes(splitColumn(entry)) != want {
+			t.Errorf("the exclusion of %s is not %v", entry, want)
 		}
 	}
 }
@@ -67,18 +95,6 @@ func TestATableStopsIfItsValuesAreExcludedUnderAnotherName(t *testing.T) {
 	}
 }
 
-func TestADroppedColumnStaysExcludedOnlyFromEarlierChanges(t *testing.T) {
-	f := columnFilter{tables: []catalog.Table{{OID: 1, Name: "s.t"}}, omitted: map[uint32][]int{}, excluded: exclusions{"s.t": {Columns: []string{"card"}}}, began: 10}
-	for commit, want := range map[pgoutput.LSN]int{9: 1, 10: 2} {
-		r := &pgoutput.Relation{OID: 1, Columns: []pgoutput.Column{{Name: "id"}, {Name: "card"}}}
-		f.apply(&pgoutput.Message{Kind: pgoutput.Begin, LSN: commit})
-		f.apply(&pgoutput.Message{Kind: pgoutput.Describe, Relation: r})
-		if len(r.Columns) != want {
-			t.Errorf("the commit at %d has %v", commit, r.Columns)
-		}
-	}
-}
-
 func TestATableStopsIfAColumnIsRenamedOutOfAPattern(t *testing.T) {
 	var excluded exclusions
 	for i, step := range []struct {
@@ -106,15 +122,5 @@ func TestATableStopsIfAColumnIsRenamedOutOfAPattern(t *testing.T) {
 			t.Errorf("step %d: the problem is %v", i, err)
 		}
 		excluded = excluded.with(p.selected)
-	}
-}
-
-func TestAPatternExcludesAnotherNameOfItsColumnFromEarlierChanges(t *testing.T) {
-	table := catalog.Table{Name: "s.t", Columns: []catalog.Column{{Name: "id", Published: true}, {Name: "password", Excluded: true}}}
-	for commit, want := range map[pgoutput.LSN][]int{9: {1}, 10: nil} {
-		f := columnFilter{entries: []string{"*.*.password*"}, began: 10, commit: commit}
-		if got := f.positions(&table, &pgoutput.Relation{Columns: []pgoutput.Column{{Name: "id"}, {Name: "hash"}}}); !slices.Equal(got, want) {
-			t.Errorf("the commit at %d omits %v, want %v", commit, got, want)
-		}
 	}
 }

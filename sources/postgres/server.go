@@ -74,12 +74,11 @@ func disableTransactionTimeout(ctx context.Context, conn *pgconn.PgConn) error {
 }
 
 // silenceLimit returns how long a replication connection may go unanswered. A busy server answers within senderTimeout.
-func silenceLimit(ctx context.Context, db *catalog.DB) (time.Duration, error) {
-	s, err := db.Server(ctx)
-	if err != nil || s.SenderTimeout == 0 {
-		return math.MaxInt64, err
+func silenceLimit(s *catalog.Server) time.Duration {
+	if s.SenderTimeout == 0 {
+		return math.MaxInt64
 	}
-	return max(s.SenderTimeout, time.Minute) * 3 / 2, nil
+	return max(s.SenderTimeout, time.Minute) * 3 / 2
 }
 
 // sql opens an ordinary connection.

@@ -2,14 +2,12 @@ package postgres
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"reflect"
-	"slices"
+	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/stream-arrow/twgd/internal/termtext"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
@@ -20,15 +18,17 @@ import (
 // session reads all tables, from the cursors of their readers until the first error.
 type session struct {
 	*origin
-	logs   map[string]*tableLog
-	outbox outbox
+	logs     map[string]*tableLog
+	outbox   outbox
+	feedback feedback
 
 	// These are set by connect and prepare.
-	db     *catalog.DB
-	conn   *pgconn.PgConn // for replication
-	mark   *mark
-	tables []catalog.Table // those in the mark
-	began  pgoutput.LSN    // a position before tables was read
+	db       *catalog.DB
+	conn     *pgconn.PgConn // for replication
+	mark     *mark
+	tables   []catalog.Table // those in the mark, except for the departed ones
+	departed departures      // if there are any, the session only drains them
+	began    pgoutput.LSN    // a position before tables was read
 	// inspected is a position after the statements that tables shows, and before the planner has looked for empty partitions.
 	inspected pgoutput.LSN
 }
@@ -52,10 +52,22 @@ func (s *session) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer hangUp(s.conn)
-	if err := s.prepare(ctx); err != nil {
+	watcher := sentinel{session: s, inspector: s.db.Conn.PID(), sender: s.conn.PID()}
+	if watcher.db, err = s.server.sql(ctx); err != nil {
 		return err
 	}
-	return s.follow(ctx)
+	defer hangUp(watcher.db.Conn)
+	ctx, end := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer end(nil)
+	guard.Go(ctx, &watching, func() { end(watcher.run(ctx)) })
+	err = s.prepare(ctx)
+	if err == nil {
+		err = s.follow(ctx)
+	}
+	end(err)
+	return context.Cause(ctx)
 }
 
 func (s *session) cursors() map[string]cursor {
@@ -64,91 +76,6 @@ func (s *session) cursors() map[string]cursor {
 		cursors[name] = l.cursor
 	}
 	return cursors
-}
-
-// prepare verifies that the server continues raw, creates the publication and the slot if the stream starts or
-// restarts, and stores the mark that the session works by.
-func (s *session) prepare(ctx context.Context) error {
-	f, err := s.inspect(ctx)
-	if err != nil {
-		return err
-	}
-	requests, requested, err := readRequests(ctx, s.deps.Store)
-	if err != nil {
-		return err
-	}
-	cursors := s.cursors()
-	first := s.mark == nil && !slices.ContainsFunc(s.outbox.logs, func(l *tableLog) bool { return l.cursor != cursor{} })
-	restart := slices.Contains(requested, allTables)
-	next, lost := mark{Reader: rand.Text()[:12]}, ""
-	switch {
-	case s.mark != nil:
-		next = *s.mark
-		next.LSN, lost = s.mark.resume(f, cursors)
-	case !first:
-		lost = "raw has records, but its folder _source has lost the source's position"
-	case f.slot != nil && !restart && (f.slot.Invalid || f.publication == 0):
-		return s.lost("the replication slot is invalid, or older than the publication")
-	}
-	if lost != "" && !restart {
-		return s.lost(lost)
-	}
-	if next.Timeline != f.system.Timeline {
-		next.Horizon = 0 // a promoted server may reuse transaction ids
-	}
-	witness := s.db.Witness(ctx, next.Horizon)
-	horizon, err := s.db.Horizon(ctx)
-	if err != nil {
-		return err
-	}
-	if s.began, err = s.db.Position(ctx); err != nil {
-		return err
-	}
-	published, err := s.publish(ctx, next.Excluded)
-	if err != nil {
-		return err
-	}
-	s.tables, next.Publication, next.Excluded = published.tables, published.options.OID, next.Excluded.with(published.selected)
-	if first || restart {
-		if next.LSN, err = s.createSlot(ctx, f.slot, restart); err != nil {
-			return err
-		}
-	}
-	if s.inspected, err = s.db.Position(ctx); err != nil {
-		return err
-	}
-	next.System, next.Database, next.Timeline = f.system.ID, f.database, f.system.Timeline
-	token, uncopied := rand.Text()[:12], first && !restart && !s.config.Copy
-	if uncopied {
-		next.declineCopies(published, token)
-	}
-	next.trackStopped(published, cursors, token, restart)
-	if err := s.define(ctx, next.Tables); err != nil {
-		return err
-	}
-	p := planner{definitions: s.definitions, cursors: cursors, requested: requested, token: token, recopy: s.config.Recopy, witness: witness, sighted: s.sighted, patient: !s.deps.Once}
-	if next.Tables = p.plan(next.Tables, s.tables); witness.Err() != nil {
-		return witness.Err()
-	}
-	if !p.postponed {
-		next.Horizon = horizon
-	}
-	for name, t := range next.Tables {
-		if uncopied {
-			t.Uncopied = true
-		}
-		if lost != "" {
-			t.Gap = lost
-		}
-		if next.Tables[name] = t; t.Stale != "" && t.Automatic && t.startsCopy(cursors[name]) {
-			s.deps.Log.Info("a table is copied again, because its rows may have changed without events", "table", name, "cause", t.Stale)
-		} else if t.Stale != "" && !t.Automatic {
-			s.deps.Log.Warn("rows of a table may have changed without events", "table", name, "cause", t.Stale,
-				"remedy", fmt.Sprintf("twgd source copy %s %s -c FILE", s.deps.Stream, termtext.ShellWord(name)))
-		}
-	}
-	s.tables = slices.DeleteFunc(s.tables, func(t catalog.Table) bool { return s.logs[t.Name] == nil })
-	return s.adopt(ctx, &next, requests)
 }
 
 // inspect reads the state of the server and the mark, and checks that the session can have the slot.
@@ -226,21 +153,4 @@ func (s *session) createSlot(ctx context.Context, existing *catalog.Slot, replac
 		return 0, err
 	}
 	return wal.CreateSlot(ctx, s.conn, s.config.Slot, s.db.Version >= 17)
-}
-
-// adopt makes next the session's mark, and deletes the requests that it includes.
-func (s *session) adopt(ctx context.Context, next *mark, requests []string) error {
-	if s.mark == nil || !reflect.DeepEqual(s.mark, next) {
-		if err := next.store(ctx, s.deps.Store); err != nil {
-			return err
-		}
-	}
-	s.mark, s.sighted = next, sighting{}
-	for _, name := range requests {
-		if err := s.deps.Store.Delete(ctx, name); err != nil {
-			return err
-		}
-		clear(s.hopeless)
-	}
-	return nil
 }

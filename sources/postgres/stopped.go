@@ -42,7 +42,7 @@ func (m *mark) trackStopped(p *publication, cursors map[string]cursor, token str
 		case state.Uncopied:
 			state.Member, state.Gap, state.Stale, state.Resumed = p.tables[i].Member, skippedChanges, skippedChanges, m.LSN
 			read[name] = state
-		case c.Copy != "":
+		case c.Copy != "" || state.From != 0:
 			read[name] = tableState{OID: state.OID, Member: p.tables[i].Member, Copy: token, Gap: skippedChanges, Shape: state.Shape}
 		}
 	}

@@ -50,14 +50,15 @@ func (c *Config) Suggest(ctx context.Context, rows int64, keyed bool) (s Suggest
 			s.ExcludeTables, s.Notes = append(s.ExcludeTables, t.Name), append(s.Notes, fmt.Sprintf("Left out: %v.", why))
 			continue
 		}
-		for _, column := range t.Columns {
-			if column.Generated != "" && !p.sends(t, column) {
-				s.Notes = append(s.Notes, fmt.Sprintf("Left out: the generated column %s.%s. Only PostgreSQL 18 and later publish one, and only if it is stored.", t.Name, column.Name))
-			}
+		for _, name := range p.unsent(t) {
+			s.Notes = append(s.Notes, fmt.Sprintf("Left out: the generated column %s.%s. Only PostgreSQL 18 and later publish one, and only if it is stored.", t.Name, name))
 		}
 		if err := s.add(ctx, server, db, t, rows); err != nil {
 			return s, fmt.Errorf("sampling %s: %w", t.Name, err)
 		}
+	}
+	if parseStandbyList(p.server.StandbyNames).matchesStream() {
+		s.Notes = append(s.Notes, "The setting "+wildcardWarning+".")
 	}
 	slot, err := db.Slot(ctx, c.Slot)
 	if slot != nil {
@@ -71,6 +72,8 @@ func (p *publication) unsuitable(t *catalog.Table, keyed bool) error {
 	switch err := p.problem(t); {
 	case err != nil || !keyed || len(t.Key) > 0:
 		return err
+	case t.UniqueIndex != "":
+		return fmt.Errorf("table %s has no key, which a replica needs; run %s", t.Name, useIndex(t))
 	case t.DeferrableKey:
 		return fmt.Errorf("the primary key of table %s is DEFERRABLE, so it cannot identify the rows of a replica", t.Name)
 	}

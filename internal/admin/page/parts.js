@@ -76,6 +76,7 @@ function partitions(s) {
   const rows = all.filter(p => p.held || p.lag > 0).slice(0, 6);
   const part = element("div", undefined, undefined, element("h2", title), cells);
   if (s.unread) part.append(element("p", `Not assigned to a reachable node: ${s.unread.slice(0, 10).map(u => `${u.topic}/${u.partition}`).join(", ")}${s.unread.length > 10 ? ` and ${s.unread.length - 10} more` : ""}`, "warn"));
+  for (const text of s.source_warnings || []) part.append(element("p", text, "warn"));
   for (const p of all.filter(p => p.held).slice(0, 5)) part.append(element("p", `${p.topic}/${p.partition}: ${p.held}`, "bad"));
   if (rows.length > 0) part.append(table("Partitions of " + s.name + " with the highest lag", ["partition", "behind", "delay", ...(rows[0].node ? ["node"] : [])],
     rows.map(p => [`${p.topic}/${p.partition}`, count(p.lag), duration(p.lag_s), ...(p.node ? [p.node] : [])])));

@@ -24,8 +24,8 @@ func (prog *Program) sourceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "copy -c FILE STREAM [TABLE]", Short: "Copy the tables of a Postgres source again",
 		Long: "Stores a request that the stream fulfills within source.postgres.discover, or when it next runs. Without copy_mode: replace,\n" +
-			"replicas of the table are incomplete until the copy ends. Without TABLE, the stream also replaces its replication slot,\n" +
-			"and records a gap if it had lost its position.",
+			"replicas of the table are incomplete until the copy ends. Unread changes are stored first. Without TABLE, a stream\n" +
+			"that cannot continue with its replication slot replaces it, and records a gap.",
 		Example: example, Args: usage(cobra.RangeArgs(1, 2)),
 	}
 	file := configFlag(cmd)

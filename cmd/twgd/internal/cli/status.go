@@ -280,6 +280,9 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 	for _, line := range auditLines(s) {
 		fmt.Fprintln(to, " ", line.Text)
 	}
+	for _, line := range s.SourceWarnings {
+		fmt.Fprintln(to, "  source:", termtext.Line(line))
+	}
 	for _, line := range s.Pending {
 		fmt.Fprintln(to, "  pending:", termtext.Line(line))
 	}

@@ -16,7 +16,8 @@ const schemaDots, tableDots, columnDots = 0, 1, 2
 // maxPatterns limits the patterns for one expression.
 const maxPatterns = 1000
 
-func (c *connector) convertTableLists(source *tree) {
+// convertTableLists returns the selected tables, or nil for those of the publication.
+func (c *connector) convertTableLists(source *tree) []string {
 	tableKey := c.first("table.whitelist", "table.include.list")
 	tables, schemas := c.patterns(tableKey, tableDots), c.patterns(c.first("schema.whitelist", "schema.include.list"), schemaDots)
 	const modeKey = "publication.autocreate.mode"
@@ -41,14 +42,17 @@ func (c *connector) convertTableLists(source *tree) {
 	if excluded != nil {
 		source.set("exclude_tables", literals(excluded))
 	}
+	return tables
+}
+
+// covers reports whether a pattern matches all names that another one does.
+func covers(pattern, other string) bool {
+	ok, _ := path.Match(pattern, other)
+	return ok || pattern == other
 }
 
 // withinSchemas returns patterns for the tables that both lists select.
 func (c *connector) withinSchemas(key string, tables, schemas []string) (both []string) {
-	covers := func(pattern, other string) bool {
-		ok, _ := path.Match(pattern, other)
-		return ok || pattern == other
-	}
 	for _, table := range tables {
 		own, name, _ := strings.Cut(table, ".")
 		for _, schema := range schemas {
@@ -69,10 +73,8 @@ func (c *connector) withinSchemas(key string, tables, schemas []string) (both []
 }
 
 // convertColumnLists excludes every column whose values the connector keeps out of Kafka.
-func (c *connector) convertColumnLists(source *tree) {
-	if key := c.first("column.whitelist", "column.include.list"); c.has(key) {
-		c.fail(key, "twgd would store all other columns too; replace it with column.exclude.list, or with column lists in the publication")
-	}
+func (c *connector) convertColumnLists(source *tree, tables []string) {
+	c.convertIncludedColumns(source, tables)
 	excluded := c.patterns(c.first("column.blacklist", "column.exclude.list"), columnDots)
 	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
 		if !strings.HasPrefix(key, "column.mask.") && !strings.HasPrefix(key, "column.truncate.") {
@@ -86,6 +88,23 @@ func (c *connector) convertColumnLists(source *tree) {
 	if excluded != nil {
 		source.set("exclude_columns", literals(distinct(excluded)))
 	}
+}
+
+// convertIncludedColumns requires an entry for each table, because Debezium omits the columns of any other and twgd does not.
+func (c *connector) convertIncludedColumns(source *tree, tables []string) {
+	key := c.first("column.whitelist", "column.include.list")
+	included := c.patterns(key, columnDots)
+	if included == nil {
+		return
+	}
+	unlisted := func(table string) bool {
+		return !slices.ContainsFunc(included, func(entry string) bool { return covers(entry[:strings.LastIndex(entry, ".")], table) })
+	}
+	if tables == nil && unlisted("*.*") || slices.ContainsFunc(tables, unlisted) {
+		c.fail(key, "twgd would store all columns of the tables that it does not mention; limit table.include.list to those that it does")
+	}
+	c.note(Action, key, "add any key columns that it lacks; twgd stops a table whose key is not included")
+	source.set("include_columns", literals(included))
 }
 
 func distinct(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }

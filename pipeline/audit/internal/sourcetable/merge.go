@@ -196,6 +196,8 @@ func (m *merger) compareKey(ctx context.Context, want *sourceRow, got *state) er
 	case want.count == 0 && got.count > 0 && t.marked(&got.row):
 	case got.count > want.count && m.keying.IgnoreDeletes:
 		m.Kept++
+	case got.count > want.count && t.KeepsExpired:
+		m.Outlived += got.count - want.count
 	case got.count != want.count:
 		m.report(Difference{Kind: Extra}, got.values)
 	case want.count > 0:

@@ -50,6 +50,8 @@ type Result struct {
 	Uncopied    int64    // rows of the source that are missing from a table that was never copied
 	Foreign     int64    // rows of the replica that no record has written
 	Kept        int64    // rows that the replica has kept because of deletes: ignore
+	Outlived    int64    // rows that only the target has, of a table with keep_expired
+	Generated   []string // see sources.Table
 	Unknown     int64    // rows with a value that could not be determined
 	Omitted     []string // columns for which a user's table has no place
 }

@@ -235,7 +235,7 @@ func (t *table) mergeTargets(ctx context.Context, at sources.TablePosition) {
 	for _, target := range t.targets {
 		if target.usable() {
 			t.Progress("comparing table " + t.Topic)
-			target.Result = Result{Table: t.Topic, Sink: target.Sink, Position: at.String(), Foreign: target.foreign}
+			target.Result = Result{Table: t.Topic, Sink: target.Sink, Position: at.String(), Foreign: target.foreign, Generated: t.Generated}
 			target.Err = target.compare(ctx)
 			target.Unapplied = target.unapplied()
 			if b := &t.bridge; target.differs() && b.truncated <= target.from && target.from < b.copyEnd { // its older rows are unknown

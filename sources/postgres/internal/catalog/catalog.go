@@ -141,6 +141,11 @@ func (db *DB) Slot(ctx context.Context, name string) (*Slot, error) {
 		FROM pg_replication_slots WHERE slot_name = `+literal(name))
 }
 
+// AdvanceSlot confirms the commits before a position to a slot that is not in use.
+func (db *DB) AdvanceSlot(ctx context.Context, name string, to pgoutput.LSN) error {
+	return db.Exec(ctx, fmt.Sprintf("SELECT pg_replication_slot_advance(%s, '%s')", literal(name), to))
+}
+
 // Publication has the options of a publication.
 type Publication struct {
 	OID        uint32

@@ -41,10 +41,16 @@ type Table struct {
 	Filled []string
 	// Projected means that replicas get these defaults, and the names of columns, without a copy.
 	Projected bool
-	Full      bool // REPLICA IDENTITY FULL
+	// Listed means that the configuration reads only the columns that it lists.
+	Listed bool
+	// KeepsExpired means that replicas keep the rows of partitions that are dropped, detached or truncated.
+	KeepsExpired bool
+	Full         bool // REPLICA IDENTITY FULL
 	// Key has the columns of the replica identity's index, or else of the primary key.
 	Key           []string
 	DeferrableKey bool // it has a deferrable primary key, which cannot identify rows in the log
+	// UniqueIndex is the quoted name of an index that could be the replica identity of a table without partitions, or empty.
+	UniqueIndex string
 
 	Parts []Part // the table itself and its partitions at all levels, by OID
 
@@ -196,6 +202,9 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 			(SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND (i.indisreplident OR i.indisprimary)
 			ORDER BY i.indisreplident DESC LIMIT 1)::int2[])) AS key,
 		EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate) AS deferrablekey,
+		(SELECT min(quote_ident(x.relname)) FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid WHERE i.indrelid = c.oid AND c.relkind = 'r'
+			AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL AND NOT EXISTS (
+				SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) AND NOT attnotnull)) AS uniqueindex,
 		tree.*, leaves.*, pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable, row_security_active(c.oid) AS rowsecurity
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	`+db.joinPublication(publication)+`,

@@ -34,8 +34,7 @@ func (e *epoch) includes(commit pgoutput.LSN) bool { return commit+1 >= e.since 
 func (e *Encoder) Follow(t *tabledef.Table) {
 	e.epoch = epoch{since: pgoutput.LSN(t.Since)}
 	if t.Epoch != 0 {
-		e.epoch.header = []sources.Header{{Key: tabledef.EpochHeader, Value: []byte(strconv.Itoa(t.Epoch))}}
-		e.epoch.usual = slices.Clip(slices.Concat(e.headers, e.epoch.header))
+		e.setEpoch(t.Epoch)
 	}
 	columns := make([]tabledef.Column, len(e.columns))
 	for i, c := range e.columns {
@@ -43,6 +42,19 @@ func (e *Encoder) Follow(t *tabledef.Table) {
 	}
 	if !t.Accepts(columns) {
 		e.epoch.undefined = &columns
+	}
+}
+
+func (e *Encoder) setEpoch(number int) {
+	e.epoch.header = []sources.Header{{Key: tabledef.EpochHeader, Value: []byte(strconv.Itoa(number))}}
+	e.epoch.usual = slices.Clip(slices.Concat(e.headers, e.epoch.header))
+}
+
+// WithholdUndefined is for a table that will get no further definition. If the events would need one, replicas ignore them.
+func (e *Encoder) WithholdUndefined() {
+	if e.epoch.undefined != nil {
+		e.epoch.undefined = nil
+		e.setEpoch(tabledef.NoEpoch)
 	}
 }
 

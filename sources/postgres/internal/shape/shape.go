@@ -181,11 +181,18 @@ func (s *Shape) columnChange(t *catalog.Table, w Witness) string {
 	return ""
 }
 
+const partitionGone = "a partition was detached or dropped, and keep_expired does not list the table"
+
 // partitionChange also marks the unused partitions in next.
 func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Part) string {
 	for _, oid := range slices.Sorted(maps.Keys(s.Parts)) {
-		if old := s.Parts[oid]; oid != t.OID && !old.Unused && old.File != 0 && !s.linked(t, oid) {
-			return "a partition was detached or dropped"
+		old := s.Parts[oid]
+		switch {
+		case oid == t.OID || old.Unused || old.File == 0 || s.linked(t, oid):
+		case len(t.Path(oid)) > 0:
+			return "a partition was detached and attached again"
+		case !t.KeepsExpired:
+			return partitionGone
 		}
 	}
 	var unused []catalog.Part
@@ -195,7 +202,10 @@ func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Par
 		case p.File == 0, p.OID == t.OID && onlyTruncated(t, old, p):
 		case !known || old.Unused:
 			unused, oids = append(unused, p), append(oids, p.OID)
-		case old.File != p.File && !w.KeptRows(t, p.OID):
+		case old.File == p.File, t.KeepsExpired && truncated(w, old, p), w.KeptRows(t, p.OID):
+		case t.Partitioned && !t.KeepsExpired:
+			return p.Name + " was truncated or rewritten, and keep_expired does not list the table"
+		default:
 			return p.Name + " was truncated or rewritten"
 		}
 	}
@@ -218,6 +228,11 @@ func (s *Shape) partitionChange(t *catalog.Table, w Witness, next map[uint32]Par
 		next[p.OID] = Part{Link: p.Link, File: p.File, Toast: p.Toast, Unused: !hasRows || old.Replaced != 0, Replaced: old.Replaced}
 	}
 	return ""
+}
+
+// truncated reports whether the new file of a partition has no rows that the log lacks, as it can after SET LOGGED.
+func truncated(w Witness, old Part, now catalog.Part) bool {
+	return old.Toast != 0 && old.Toast == now.Toast || len(w.Empty([]uint32{now.OID})) > 0
 }
 
 // onlyTruncated reports whether a new file of the table itself can be left to the log, which has its truncates. SET
@@ -245,7 +260,7 @@ func (s *Shape) explain(seen Sighting) string {
 		return fmt.Sprintf("column %s was added, and then renamed or dropped", seen.Column)
 	case seen.Part == 0:
 	case !exists:
-		return "a partition was detached or dropped"
+		return partitionGone
 	case seen.Commit < part.Replaced:
 		return "a partition was truncated or rewritten"
 	default:

@@ -44,7 +44,7 @@ type Event struct {
 	Urgent   bool         // the server waits for a status, as it does before a shutdown
 }
 
-// Stream receives the changes of a slot. One goroutine calls Fill and Next, and another may call Status.
+// Stream receives the changes of a slot. One goroutine calls Fill and Next, and another may call Status and Abstain.
 type Stream struct {
 	conn       net.Conn
 	buffer     []byte
@@ -82,8 +82,12 @@ func Start(ctx context.Context, c *pgconn.PgConn, slot, publication string, from
 	return s, nil
 }
 
-func (s *Stream) send(m pgproto3.FrontendMessage) error {
-	b, err := m.Encode(nil)
+// send writes messages at once.
+func (s *Stream) send(messages ...pgproto3.FrontendMessage) (err error) {
+	var b []byte
+	for i := 0; i < len(messages) && err == nil; i++ {
+		b, err = messages[i].Encode(b)
+	}
 	if err == nil {
 		err = s.conn.SetWriteDeadline(time.Now().Add(writeWithin))
 	}
@@ -94,13 +98,24 @@ func (s *Stream) send(m pgproto3.FrontendMessage) error {
 }
 
 // Status confirms that the commits before a position are no longer needed, and asks for a keepalive.
-func (s *Stream) Status(confirmed pgoutput.LSN) error {
+func (s *Stream) Status(confirmed pgoutput.LSN) error { return s.send(status(confirmed, confirmed)) }
+
+// Abstain is like Status, but leaves the connection without a flushed position. The server never chooses such a connection
+// as a synchronous standby. If confirmed is 0, the slot stays where it is. A shutdown waits for stored instead.
+func (s *Stream) Abstain(stored, confirmed pgoutput.LSN) error {
+	if confirmed == 0 {
+		return s.send(status(stored, 0))
+	}
+	return s.send(status(confirmed, confirmed), status(stored, 0))
+}
+
+func status(written, flushed pgoutput.LSN) *pgproto3.CopyData {
 	b := []byte{'r'}
-	for range 3 { // written, flushed and applied
-		b = binary.BigEndian.AppendUint64(b, uint64(confirmed))
+	for _, position := range []pgoutput.LSN{written, flushed, flushed} { // the last one is the applied position
+		b = binary.BigEndian.AppendUint64(b, uint64(position))
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(time.Now().UnixMicro()-pgoutput.Epoch))
-	return s.send(&pgproto3.CopyData{Data: append(b, 1)})
+	return &pgproto3.CopyData{Data: append(b, 1)}
 }
 
 // size returns that of the next frame, as far as it is known.
