@@ -82,7 +82,7 @@ func (t *translator) apply(ctx context.Context) error {
 		// The first change of a partition follows the descriptions of its table and of the partition itself.
 		if f := t.tables[m.Table]; described != 0 && described != m.Table && f != nil && f.shape != nil && !f.keepsExpired {
 			if part, known := f.shape.Parts[described]; part.Unused || !known && t.commit.LSN >= f.cursor.LSN {
-				return sighting{m.Table, shape.Sighting{Commit: t.commit.LSN, Part: described}, nil}
+				return sighting{table: m.Table, Sighting: shape.Sighting{Commit: t.commit.LSN, Part: described}}
 			}
 		}
 		return t.addNew(ctx, m.Table)
@@ -120,7 +120,7 @@ func (t *translator) checkOmissions(f *followed, oid uint32) error {
 	}
 	for _, name := range f.omitted.unidentified {
 		if f.shape != nil && !f.shape.Expects(name) {
-			return sighting{oid, shape.Sighting{Commit: f.commit, Column: name}, nil}
+			return sighting{table: oid, Sighting: shape.Sighting{Commit: f.commit, Column: name}}
 		}
 	}
 	if f.omitted.unidentified != nil {
@@ -142,6 +142,7 @@ type sighting struct {
 	table uint32
 	shape.Sighting
 	columns *[]tabledef.Column // of the change, if its table's definition does not accept them
+	stale   string             // why replicas may differ from the table, if no inspection can show that
 }
 
 func (sighting) Error() string { return "a table must be inspected" }
@@ -206,7 +207,7 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 	if f.encoder == nil {
 		for _, c := range f.relation.Columns {
 			if f.shape != nil && !f.shape.Expects(c.Name) {
-				return sighting{oid, shape.Sighting{Commit: f.commit, Column: c.Name}, nil}
+				return sighting{table: oid, Sighting: shape.Sighting{Commit: f.commit, Column: c.Name}}
 			}
 		}
 		if f.encoder, err = t.newEncoder(ctx, f); err != nil {

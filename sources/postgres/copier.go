@@ -26,6 +26,7 @@ const waitingLimit = 16 << 20
 // fetchers read their rows.
 type copier struct {
 	copies   []*tableCopy
+	lookups  []*tableCopy
 	finished map[*interleave.Read]*chunk
 	surveyed time.Time
 	active   time.Time    // when a read last started
@@ -68,14 +69,22 @@ func (p *fetcherPool) receive() *chunk {
 func (r *receiver) prepareCopies(ctx context.Context, group *sync.WaitGroup) (err error) {
 	for i := range r.tables {
 		t := &r.tables[i]
-		if f, state := r.translator.tables[t.OID], r.mark.Tables[t.Name]; state.needsCopy(f.cursor) {
+		f, state := r.translator.tables[t.OID], r.mark.Tables[t.Name]
+		switch {
+		case state.needsCopy(f.cursor):
 			if f.copying, err = r.newCopy(ctx, t, f); err != nil {
 				return err
 			}
 			r.copies = append(r.copies, f.copying)
+		case state.Uncopied:
+			f.copying = r.newLookups(t, f)
+			if f.copying != nil {
+				r.lookups = append(r.lookups, f.copying)
+			}
 		}
 	}
-	if r.reportCopies(); len(r.copies) > 0 {
+	r.reportCopies()
+	if len(r.copies)+len(r.lookups) > 0 {
 		slices.SortStableFunc(r.copies, func(a, b *tableCopy) int { return cmp.Compare(a.access.Rows, b.access.Rows) })
 		r.finished = map[*interleave.Read]*chunk{}
 		r.ranges.start(ctx, group, r.server, max(r.config.CopyConnections, 1))
@@ -86,7 +95,7 @@ func (r *receiver) prepareCopies(ctx context.Context, group *sync.WaitGroup) (er
 
 // reachInspection starts the copies once the changes have passed the statements that have caused them, or ends a
 // drain there. Call it between transactions.
-func (r *receiver) reachInspection(ctx context.Context) (err error) {
+func (r *receiver) reachInspection(ctx context.Context) error {
 	if r.reached || r.translator.complete < r.inspected {
 		return nil
 	}
@@ -101,7 +110,7 @@ func (r *receiver) reachInspection(ctx context.Context) (err error) {
 	for _, c := range r.copies {
 		state := r.mark.Tables[c.name]
 		c.shape = state.expected()
-		if c.rows, err = r.translator.newEncoder(ctx, &followed{tableLog: c.tableLog, name: c.name, key: c.key, relation: c.access.Table.Relation()}); err != nil {
+		if err := r.prepareRows(ctx, c); err != nil {
 			return err
 		}
 		if !c.started && !c.whole {
@@ -116,6 +125,9 @@ func (r *receiver) reachInspection(ctx context.Context) (err error) {
 // advanceCopies adds the rows that are due, and starts further reads. After the last copy it returns driver.ErrReopen, so
 // that the tables are inspected again.
 func (r *receiver) advanceCopies(ctx context.Context) error {
+	if err := r.reviewLookups(ctx); err != nil {
+		return err
+	}
 	if err := r.survey(ctx); err != nil {
 		return err
 	}
@@ -126,13 +138,13 @@ func (r *receiver) advanceCopies(ctx context.Context) error {
 	}
 	maps.DeleteFunc(r.finished, func(read *interleave.Read, c *chunk) bool { return !c.of.order.Wants(read) })
 	r.startReads()
-	for _, c := range slices.Clone(r.copies) {
+	for _, c := range r.reading() {
 		advance := r.advanceRanges
 		if c.whole {
 			advance = r.advanceWhole
 		}
 		done, err := advance(ctx, c)
-		if done && err == nil {
+		if done && err == nil && !c.looksUp {
 			err = r.retire(ctx, c)
 		}
 		if err != nil {
@@ -159,7 +171,7 @@ func (r *receiver) startReads() {
 	for _, c := range r.finished {
 		waiting += len(c.lines)
 	}
-	for _, c := range r.copies {
+	for _, c := range r.reading() {
 		pool, room := &r.ranges, cap(r.ranges.jobs)
 		if c.whole {
 			pool, room = &r.wholes, 1
@@ -206,7 +218,7 @@ func (r *receiver) take(c *tableCopy) (*chunk, *interleave.Overlay) {
 	read, overlay := c.order.Take(r.translator.complete)
 	next := r.finished[read]
 	delete(r.finished, read)
-	if read != nil && read.Keys == nil {
+	if read != nil && (read.Keys == nil || c.looksUp) {
 		c.failure = nil
 	}
 	return next, overlay

@@ -25,6 +25,7 @@ type tableCopy struct {
 	order   *interleave.Copy
 	rows    *envelope.Encoder // nil until the changes have reached the session's inspection
 	started bool
+	looksUp bool // it reads only single rows, and never ends; see lookups.go
 
 	// whole means that the table is read in one snapshot. Its changes are then skipped from the first row on, and read
 	// again afterwards.
@@ -48,7 +49,7 @@ func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*
 		c.retryAt = last.retryAt
 	}
 	key := c.keyIn(c.columns)
-	limits := interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20, Inserted: 32 << 20 / len(s.tables)}
+	limits := s.copyLimits()
 	// Ranges rely on an event for each row that moves to another page.
 	c.whole = key == nil || len(key) != len(access.Key) || !access.Addresses || t.Unlogged || !strings.HasPrefix(t.Operations, "insert, update")
 	if c.whole {
@@ -65,6 +66,16 @@ func (s *session) newCopy(ctx context.Context, t *catalog.Table, f *followed) (*
 	}
 	c.order = interleave.InRanges(key, parts, from, limits)
 	return c, nil
+}
+
+func (s *session) copyLimits() interleave.Limits {
+	return interleave.Limits{Read: chunkSize, Journal: 16 << 20, Incomplete: 32 << 20, Inserted: 32 << 20 / len(s.tables)}
+}
+
+// prepareRows gives a copy the encoder of its rows.
+func (s *session) prepareRows(ctx context.Context, c *tableCopy) (err error) {
+	c.rows, err = s.encoder(ctx, &followed{name: c.name, key: c.key, relation: c.access.Table.Relation()})
+	return err
 }
 
 // keyIn returns the indexes of the key's columns, or nil if there is no key or a column is missing.
@@ -163,7 +174,9 @@ func (r *receiver) addChunk(ctx context.Context, c *tableCopy, lines []byte, ove
 		if err := r.outbox.add(ctx, c.tableLog, c.rows, commit, &change); err != nil {
 			return err
 		}
-		c.cursor.Progress.Rows++
+		if !c.looksUp {
+			c.cursor.Progress.Rows++
+		}
 	}
 	return nil
 }

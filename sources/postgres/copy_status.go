@@ -24,20 +24,21 @@ const (
 
 // survey tells the copies which transactions are running, and notes what they wait for.
 func (r *receiver) survey(ctx context.Context) error {
-	if time.Since(r.surveyed) < min(max(surveyEvery, time.Since(r.active)/10), idleSurveyEvery) {
+	copies := r.reading()
+	if len(copies) == 0 || time.Since(r.surveyed) < min(max(surveyEvery, time.Since(r.active)/10), idleSurveyEvery) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogWithin)
 	defer cancel()
 	now, err := r.db.Snapshot(ctx, 0)
 	var writers []catalog.Writer
-	if err == nil && slices.ContainsFunc(r.copies, func(c *tableCopy) bool { return c.order.NeedsWriters() || c.locked() }) {
+	if err == nil && slices.ContainsFunc(copies, func(c *tableCopy) bool { return c.order.NeedsWriters() || c.locked() }) {
 		writers, err = r.db.Writers(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	for _, c := range r.copies {
+	for _, c := range copies {
 		own := slices.DeleteFunc(slices.Clone(writers), func(w catalog.Writer) bool {
 			return !slices.ContainsFunc(c.access.Table.Parts, func(p catalog.Part) bool { return p.OID == w.Table })
 		})
@@ -95,6 +96,9 @@ func (c *tableCopy) problem() error {
 
 // failOnce ends a single pass if all remaining copies need an operator.
 func (r *receiver) failOnce(ctx context.Context) error {
+	if len(r.copies) == 0 {
+		return nil
+	}
 	var problems []error
 	for _, c := range r.copies {
 		if !r.deps.Once || c.problem() == nil {

@@ -193,14 +193,14 @@ func (r *receiver) onlyFollows() bool { return len(r.copies)+len(r.departed) == 
 
 // step handles the events that have arrived, and waits for more.
 func (r *receiver) step(ctx context.Context) error {
-	for copying := len(r.copies) > 0; ; {
+	for copying := len(r.copies)+len(r.lookups) > 0; ; {
 		if copying && r.reached && !r.translator.open {
 			copying = false
 			if err := r.advanceCopies(ctx); err != nil {
 				return err
 			}
 		}
-		if r.deps.Once && r.onlyFollows() && r.translator.complete >= r.until {
+		if r.deps.Once && r.onlyFollows() && r.translator.complete >= r.until && r.lookedUp() >= r.until {
 			if err := r.outbox.flush(ctx, r.translator.complete, true); err != nil {
 				return err
 			}

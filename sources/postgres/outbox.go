@@ -86,7 +86,7 @@ func (o *outbox) assemble() {
 func (o *outbox) flush(ctx context.Context, complete pgoutput.LSN, end bool) error {
 	o.assemble()
 	for _, l := range o.logs {
-		end := end && l.copying == nil
+		end := end && (l.copying == nil || l.copying.looksUp)
 		if l.copying != nil {
 			complete = l.copying.hold(complete)
 		}

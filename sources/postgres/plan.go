@@ -135,6 +135,7 @@ func (p *planner) review(state *tableState, t *catalog.Table) {
 	var seen shape.Sighting
 	if p.sighted.table == t.OID {
 		seen = p.sighted.Sighting
+		state.Stale = cmp.Or(state.Stale, p.sighted.stale)
 	}
 	if state.Stale == "" {
 		locked := p.witness.Locked()

@@ -78,6 +78,9 @@ func (db *DB) Select(ctx context.Context, a *Access, r *interleave.Read) (string
 	if err != nil {
 		return "", err
 	}
+	if len(r.Keys) > 0 && len(r.Keys[0]) != len(a.Key) {
+		return "", fmt.Errorf("the key of table %s has just changed", t.Name)
+	}
 	condition := a.matching(r.Keys)
 	if r.Range != nil {
 		condition = fmt.Sprintf("ctid >= '%s' AND ctid < '%s'", r.Range.From, r.Range.To)

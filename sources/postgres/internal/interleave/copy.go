@@ -49,6 +49,9 @@ type Copy struct {
 	lookup     int // keys in the next one
 	reads      []*Read
 
+	known   *known // nil unless it is from Lookups
+	overrun bool
+
 	surveyed bool
 	writers  []uint32 // whose changes may be missing from both the journal and a snapshot
 	latest   Snapshot
@@ -95,11 +98,14 @@ func (c *Copy) floor() *Snapshot {
 // Observe takes each change since the copy began; after a restart, at least those from Hold on. key has the indexes of
 // the key's columns in its rows, or is nil if they lack one. From the first Survey on, the rows must have the copy's columns.
 func (c *Copy) Observe(ch Change, key []int) {
-	if c.scan != nil && (!c.incomplete.observe(&ch, key, !c.scan.done()) || c.incomplete.size > c.limits.Incomplete) {
-		c.Miss()
-		c.incomplete, c.scan = incomplete{}, newScan(c.scan.parts, Place{})
-	}
-	if c.scan != nil {
+	switch {
+	case c.overrun:
+	case c.known != nil:
+		c.overrun = !c.track(&ch, key, c.known.observe(&ch, key))
+	case c.scan != nil:
+		if !c.track(&ch, key, !c.scan.done()) {
+			c.scan = newScan(c.scan.parts, Place{})
+		}
 		c.inserted.observe(&ch, key, c.limits.Inserted)
 	}
 	if !c.surveyed || c.floor().Sees(ch.XID) {
@@ -111,6 +117,16 @@ func (c *Copy) Observe(ch Change, key []int) {
 	}
 	ch.Old, ch.New = clone(ch.Old), clone(ch.New)
 	c.journal = append(c.journal, ch)
+}
+
+// track passes a change to the incomplete rows. If they cannot follow it, it drops them and returns false.
+func (c *Copy) track(ch *Change, key []int, lacking bool) bool {
+	if c.incomplete.observe(ch, key, lacking) && c.incomplete.size <= c.limits.Incomplete {
+		return true
+	}
+	c.Miss()
+	c.incomplete = incomplete{}
+	return false
 }
 
 // Miss notes a change that the journal cannot keep. It drops all reads.
@@ -184,6 +200,7 @@ func (c *Copy) Take(complete pgoutput.LSN) (*Read, *Overlay) {
 	r := c.reads[0]
 	c.reads = slices.Delete(c.reads, 0, 1)
 	o := newOverlay(c.key, &c.incomplete)
+	o.known = c.known
 	for i := range c.journal {
 		if !r.result.Snapshot.Sees(c.journal[i].XID) {
 			o.apply(&c.journal[i])
@@ -205,7 +222,12 @@ func (c *Copy) Take(complete pgoutput.LSN) (*Read, *Overlay) {
 }
 
 // Hold returns the position from which a restart must observe the changes again, which is at most complete.
-func (c *Copy) Hold(complete pgoutput.LSN) pgoutput.LSN { return c.incomplete.oldest(complete) }
+func (c *Copy) Hold(complete pgoutput.LSN) pgoutput.LSN {
+	if c.overrun {
+		return 0
+	}
+	return c.incomplete.oldest(complete)
+}
 
 // Place returns where a copy in ranges continues after a restart. Observe and Take change it.
 func (c *Copy) Place() Place { return c.scan.place }

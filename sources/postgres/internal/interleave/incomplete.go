@@ -21,8 +21,8 @@ type incompleteRow struct {
 	requested bool
 }
 
-// observe follows a change, and reports whether it could. Once the scan has ended, no further row becomes incomplete.
-func (in *incomplete) observe(c *Change, key []int, scanning bool) bool {
+// observe follows a change, and reports whether it could. Its row becomes incomplete only if the log may be lacking it.
+func (in *incomplete) observe(c *Change, key []int, lacking bool) bool {
 	partial := IsPartial(c.New)
 	switch {
 	case c.Kind == pgoutput.Truncate:
@@ -45,7 +45,7 @@ func (in *incomplete) observe(c *Change, key []int, scanning bool) bool {
 		delete(in.rows, string(in.id))
 		in.size -= sizeOf(e.Value.(*incompleteRow).key)
 		in.index(e, c.New, key)
-	case e == nil && partial && scanning:
+	case e == nil && partial && lacking:
 		in.index(in.order.PushBack(&incompleteRow{since: c.Commit}), c.New, key)
 	}
 	return true

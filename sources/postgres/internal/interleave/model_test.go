@@ -191,9 +191,10 @@ func (d *database) at(position pgoutput.LSN) map[tuple]int {
 // stream copies a database into a replica, which has only the rows that the end of the copy keeps.
 type stream struct {
 	*database
-	whole   bool
-	limits  Limits
-	replica map[string]tuple
+	whole    bool
+	uncopied bool // it only looks rows up
+	limits   Limits
+	replica  map[string]tuple
 	// These outlast a restart.
 	mark, cursor pgoutput.LSN
 	place        Place
@@ -215,6 +216,9 @@ func (s *stream) key() []int {
 func (s *stream) restart() {
 	if s.copy = AtOnce(s.key(), s.limits); !s.whole {
 		s.copy = InRanges(s.key(), s.parts, s.place, s.limits)
+	}
+	if s.uncopied {
+		s.copy = Lookups(s.key(), s.limits)
 	}
 	s.complete, s.inspected, s.file, s.started, s.rows = s.mark, pgoutput.LSN(len(s.log)), s.parts[0].File, nil, map[*Read][]tuple{}
 }
@@ -266,6 +270,9 @@ func (s *stream) store() (done bool, err error) {
 			}
 			s.replica[t[0]] = t
 		}
+	}
+	if s.uncopied {
+		return false, nil
 	}
 	if done = r != nil; !s.whole {
 		s.place, done, got = s.copy.Place(), s.copy.Done(), map[tuple]int{}

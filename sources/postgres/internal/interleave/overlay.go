@@ -10,6 +10,7 @@ import (
 type Overlay struct {
 	key        []int
 	incomplete *incomplete
+	known      *known          // may be nil
 	logged     map[string]bool // the keys of rows that need no copy
 	truncated  bool
 	// The changed rows, by their identity in the snapshot and by their present one. Only rows without a key can share one.
@@ -95,6 +96,9 @@ func (o *Overlay) Update(row Row) (_ Row, exists bool) {
 	}
 	if len(o.incomplete.rows) > 0 {
 		o.incomplete.remove(o.identity(row))
+	}
+	if o.known != nil {
+		o.known.add(o.identity(row))
 	}
 	return row, true
 }
