@@ -193,12 +193,7 @@ func TestPostgresSourceAfterAPromotion_Long(t *testing.T) {
 func TestPostgresSourceKeepsItsSlotWhileRawFails_Long(t *testing.T) {
 	t.Parallel()
 	b := layPostgres(t, logicalServer(t, false, nil), items, "public.items")
-	faults, err := servers.NewS3Faults(suite.S3)
-	harness.Must(t, err)
-	t.Cleanup(func() { faults.Close() })
-	bucket, err := suite.S3.NewBucket(t.Context())
-	harness.Must(t, err)
-	b.node.Streams[0].Raw = harness.Raw{To: faults.URL(bucket, "raw"), Flush: harness.Flush{Age: "100ms"}}
+	faults := b.faultyRaw()
 	b.node.Start()
 	b.converges("public.items")
 	b.await("the stream", "SELECT active FROM pg_replication_slots")

@@ -138,6 +138,9 @@ func (p *PostgresServer) Start(ctx context.Context) error {
 // written.
 func (p *PostgresServer) Stop() error { return p.end(syscall.SIGINT) }
 
+// StopWhenIdle is PostgreSQL's smart shutdown, which waits until all clients have disconnected.
+func (p *PostgresServer) StopWhenIdle() error { return p.end(syscall.SIGTERM) }
+
 // Crash is PostgreSQL's immediate shutdown: everything ends at once, the next start recovers from
 // the log.
 func (p *PostgresServer) Crash() error { return p.end(syscall.SIGQUIT) }
