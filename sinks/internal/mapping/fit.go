@@ -37,7 +37,8 @@ type NotNull struct {
 // Fit maps the columns of a file that twgd has encoded. Columns are added and widened, but never
 // dropped or renamed. The error says which column cannot take its field.
 func (t *Table) Fit(file *schema.Schema) (Fit, error) {
-	f := fitter{Table: t, lastID: t.meta.LastColumnID}
+	f := fitter{Table: t, lastID: t.meta.LastColumnID, paths: paths{}}
+	f.paths.add("", t.schema.Fields())
 	columns, nodes := f.members(file.Root(), t.schema.Fields(), position{fresh: t.schema.NumFields() == 0})
 	root := f.group(file.Root(), file.Root().Name(), -1, nodes...)
 	if f.err != nil {
@@ -55,7 +56,8 @@ type fitter struct {
 	*Table
 	out    Fit
 	lastID int
-	leaves int // visited so far
+	paths  paths // includes the columns added so far
+	leaves int   // visited so far
 	err    error
 }
 
@@ -98,7 +100,9 @@ func (f *fitter) members(g *schema.GroupNode, columns []iceberg.NestedField, at 
 	columns, nodes := slices.Clone(columns), make([]schema.Node, len(names))
 	for i, j := range matched {
 		if j < 0 {
-			j, columns = len(columns), append(columns, f.newColumn(columns, names[i]))
+			collides := func(name string) bool { return f.delta == nil && f.paths.collides(at.path+name, g.Field(i)) }
+			j = len(columns)
+			columns = append(columns, f.newColumn(columns, names[i], collides))
 		}
 		columns[j], nodes[i] = f.column(g.Field(i), columns[j], at)
 	}
@@ -115,6 +119,7 @@ func (f *fitter) column(n schema.Node, c iceberg.NestedField, parent position) (
 	at := position{path + ".", parent.level, added || untyped}
 	optional := n.RepetitionType() == parquet.Repetitions.Optional
 	if added {
+		f.paths[strings.ToLower(path)] = true
 		f.lastID++
 		c.ID, c.Required = f.lastID, parent.fresh && !optional && (parent.path == "" || !f.rules.Portable)
 	}

@@ -73,8 +73,8 @@ func (t *Table) match(columns []iceberg.NestedField, names []string) []int {
 	return out
 }
 
-// newColumn returns a column for a field, with a name that differs from its siblings' by more than case.
-func (t *Table) newColumn(siblings []iceberg.NestedField, field string) iceberg.NestedField {
+// newColumn returns a column for a field. Its name differs from its siblings' by more than case, and is not one that collides.
+func (t *Table) newColumn(siblings []iceberg.NestedField, field string, collides func(name string) bool) iceberg.NestedField {
 	c := iceberg.NestedField{Name: field}
 	if lower := strings.ToLower(field); t.rules.LowerCase && lower != field {
 		c.Name, c.Doc = lower, docPrefix+field
@@ -84,7 +84,7 @@ func (t *Table) newColumn(siblings []iceberg.NestedField, field string) iceberg.
 	}
 	base := c.Name
 	taken := func(s iceberg.NestedField) bool { return strings.EqualFold(s.Name, c.Name) }
-	for n := 2; c.Name == "" || slices.ContainsFunc(siblings, taken); n++ {
+	for n := 2; c.Name == "" || slices.ContainsFunc(siblings, taken) || collides(c.Name); n++ {
 		c.Name, c.Doc = base+"__"+strconv.Itoa(n), docPrefix+field
 	}
 	return c
