@@ -60,7 +60,8 @@ func (s *survey) define(l lakehouse.Layout) (*definition.Definition, error) {
 			return nil, err
 		}
 	}
-	return d, cmp.Or(d.CheckAppend(), d.CheckDelete())
+	_, err = s.Reclustered(s.state, d)
+	return d, cmp.Or(err, d.CheckAppend(), d.CheckDelete())
 }
 
 // Check implements lakehouse.Surveyed.
@@ -147,6 +148,10 @@ func (s *survey) replaceBy(staged *view) (*change, error) {
 		return nil, lakehouse.ErrStale
 	}
 	c := &change{operation: "CREATE OR REPLACE TABLE AS SELECT", txns: map[string]int64{}, upload: s.newUpload(), remove: slices.DeleteFunc(s.adds, staged.state.Has)}
+	c.domain, err = s.Reclustered(s.state, d)
+	if err != nil {
+		return nil, blocked("%v", err)
+	}
 	if len(s.result.Damage) > 0 || !reflect.DeepEqual(d.Metadata, s.Metadata) || d.Protocol != s.Protocol {
 		c.definition = d
 	}

@@ -160,6 +160,7 @@ func (v *view) pinned() *view { return &view{v.table, v.description, v.state.Clo
 type change struct {
 	operation  string
 	definition *definition.Definition // if it changes
+	domain     *txlog.Domain          // if the new definition changes one
 	txns       map[string]int64
 	upload     *upload // whose files are added
 	rearranges bool    // the rows stay the same
@@ -234,6 +235,9 @@ func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
 		d = v.Definition
 	} else if actions = append(actions, txlog.Action{Metadata: d.Metadata}); !reflect.DeepEqual(d.Protocol, v.state.Protocol) {
 		actions = append(actions, txlog.Action{Protocol: d.Protocol})
+	}
+	if c.domain != nil {
+		actions = append(actions, txlog.Action{Domain: c.domain})
 	}
 	info.Metrics = c.metrics(d)
 	txns := v.corrections()

@@ -53,7 +53,8 @@ func (d *Definition) Without(key string) (*Definition, error) {
 }
 
 // Adopting returns the definition with the columns, partitioning and twgd's properties of a replacement. It keeps
-// the other properties and features, which may have changed since the replacement began.
+// the other properties and features, which may have changed since the replacement began. The list of columns with
+// statistics follows the new schema.
 func (d *Definition) Adopting(staged *Definition) (*Definition, error) {
 	p, m := d.Protocol, d.metadata()
 	m.Schema, m.PartitionColumns = staged.Metadata.Schema, staged.Metadata.PartitionColumns
@@ -63,6 +64,9 @@ func (d *Definition) Adopting(staged *Definition) (*Definition, error) {
 		if own(key, value) || key == EnableVectors && staged.Enabled(key) {
 			m.Properties[key] = value
 		}
+	}
+	if m.Properties[statsColumnsKey] != "" {
+		m.Properties[statsColumnsKey] = d.statsColumnsFor(staged)
 	}
 	if d.mapped {
 		m.Properties[lastIDKey] = strconv.Itoa(max(d.lastID, staged.lastID))

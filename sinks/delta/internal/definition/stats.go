@@ -127,10 +127,10 @@ func (d *Definition) indexed() map[int]bool {
 		left = 32
 	}
 	named, ids := map[string]bool{offsetColumn: true}, map[int]bool{}
-	if list, ok := d.Metadata.Properties["delta.dataSkippingStatsColumns"]; ok {
+	if list, ok := d.Metadata.Properties[statsColumnsKey]; ok {
 		left = 0
-		for name := range strings.SplitSeq(list, ",") {
-			named[strings.ToLower(strings.ReplaceAll(strings.TrimSpace(name), "`", ""))] = true
+		for _, entry := range statsEntry.FindAllString(list, -1) {
+			named[strings.ToLower(strings.Join(statsNames(entry), "."))] = true
 		}
 	}
 	var visit func(columns []iceberg.NestedField, parent string, all bool)
