@@ -273,7 +273,11 @@ func (r *rebuilder) alterInPlace(ctx context.Context) error {
 func (r *rebuilder) alterColumns(ctx context.Context) error {
 	return r.eachRetyped(ctx, func(c retypedColumn) error {
 		r.opt.Progress("altering the table of sink " + r.sink.Name)
-		statement, err := c.table.Retype(ctx, c.Field)
+		convert, err := r.converterFor(c.Field)
+		if err != nil {
+			return err
+		}
+		statement, err := c.table.Retype(ability.WithConverter(ctx, convert), c.Field)
 		if statement != "" {
 			r.result.Statements = append(r.result.Statements, statement)
 		}

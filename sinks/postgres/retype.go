@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -23,7 +24,7 @@ func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
 }
 
 // Retype implements sinks.TableRewriter. PostgreSQL locks and rewrites the table, so only ctx limits the
-// time. Values are converted if none of them changes; otherwise all are moved to the column _extra.
+// time. One transaction converts the values, and moves those that the type cannot hold to the column _extra.
 func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, err error) {
 	if a := s.PlanRetype(f); a.Statement == "" || a.Manual {
 		return "", nil
@@ -31,16 +32,18 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 	change, _ := s.table().retyping(f)
 	err = s.sessionFor(ctx, maintenance, "alter "+change.table.name.String(), func(ss *session) (err error) {
 		if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL statement_timeout = 0"), sql("SET LOCAL row_security = off"),
+			sql("SET LOCAL extra_float_digits = 3"), sql("SET LOCAL TimeZone = 'UTC'"), sql("SET LOCAL DateStyle = 'ISO'"),
 			sql("SET LOCAL lock_timeout = '5s'"), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
 			return err
 		}
-		if statement, err = s.losslessSQL(ctx, ss, change); err != nil {
+		statement, err = s.prepareRetype(ctx, ss, change, f)
+		if err != nil {
 			return err
 		}
 		if err := ss.alterTypes(ctx, change.table.name, statement, change.column.name); err != nil {
 			return err
 		}
-		return ss.exec(ctx, "COMMIT")
+		return ss.exec(ctx, "DROP FUNCTION IF EXISTS "+convertedFunc+"(jsonb); COMMIT")
 	})
 	if err != nil {
 		return "", fmt.Errorf("%w; alter the column yourself and try again, for example with: %s", err, change.castSQL())
@@ -48,30 +51,57 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 	return statement, s.Open(ctx)
 }
 
-// losslessSQL returns a statement that changes the type and keeps all stored values.
-func (s *Sink) losslessSQL(ctx context.Context, ss *session, c retyping) (string, error) {
+// prepareRetype returns the statement that changes the type, after it has saved the values that would be lost.
+func (s *Sink) prepareRetype(ctx context.Context, ss *session, c retyping, f column.Field) (string, error) {
+	exact, err := ss.castsExactly(ctx, c)
+	if err != nil || exact {
+		return c.castSQL(), err
+	}
+	convert := ability.ConverterOf(ctx)
+	if convert == nil {
+		return "", s.blocks("column %q has values that a cast to %s would change, and only `twgd apply` converts those", c.column.name, c.to)
+	}
+	complete, err := ss.convertValues(ctx, c, f.Type.Kind, convert)
+	if err == nil && !complete {
+		err = s.keepUnconverted(ctx, ss, c)
+	}
+	return fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE %s USING %s(%s)", c.table.name.sql(), quote(c.column.name), c.to, convertedFunc, c.jsonSQL()), err
+}
+
+// castsExactly reports whether castSQL keeps the text of every value. It is much faster than convertValues.
+func (s *session) castsExactly(ctx context.Context, c retyping) (bool, error) {
+	name := quote(c.column.name)
+	changes := fmt.Sprintf("%[1]s::text::%[2]s::text <> %[1]s::text", name, c.to)
+	switch c.column.sqlType {
+	case "bytea": // its text is PostgreSQL's own notation
+		return false, nil
+	case "jsonb": // a string would keep its quotes
+		changes += " OR jsonb_typeof(" + name + ") = 'string'"
+	}
+	changed, err := s.scan(ctx, sql("SELECT 1 FROM "+c.table.name.sql()+" WHERE "+changes+" LIMIT 1"))
+	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && class(e) == "22" { // a value cannot be cast
+		return false, s.exec(ctx, "ROLLBACK TO SAVEPOINT _twg")
+	}
+	return len(changed) == 0, err
+}
+
+// keepUnconverted copies the values that convertedTable lacks to the column _extra.
+func (s *Sink) keepUnconverted(ctx context.Context, ss *session, c retyping) error {
 	t := c.table
-	changed, err := ss.scan(ctx, sql(fmt.Sprintf("SELECT 1 FROM %s WHERE %[2]s::text::%[3]s::text <> %[2]s::text LIMIT 1", t.name.sql(), quote(c.column.name), c.to)))
-	if err == nil && len(changed) == 0 {
-		return c.castSQL(), nil
-	}
-	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && class(e) == "22" { // a value cannot be converted
-		err = ss.exec(ctx, "ROLLBACK TO SAVEPOINT _twg")
-	}
-	if err != nil {
-		return "", err
-	}
 	shared, err := ss.query(ctx, "SELECT 1 FROM "+t.coverage.sql()+" WHERE table_name = $1 AND (stream, sink, stream_id) <> ($2, $3, $4::uuid) LIMIT 1",
 		t.name.table, s.opts.Stream, s.opts.Sink, t.stream)
 	switch {
 	case err != nil:
-		return "", err
+		return err
 	case len(shared) > 0:
-		return "", s.blocks("column %q has values that %s cannot hold, and the table has rows of another sink", c.column.name, c.to)
+		return s.blocks("column %q has values that %s cannot hold, and the table has rows of another sink", c.column.name, c.to)
 	case t.others[column.Extra].sqlType != "jsonb":
-		return "", s.blocks("column %q has values that %s cannot hold, and there is no jsonb column %s to keep them", c.column.name, c.to, column.Extra)
+		return s.blocks("column %q has values that %s cannot hold, and there is no jsonb column %s to keep them", c.column.name, c.to, column.Extra)
 	}
-	return c.moveSQL(), nil
+	// If _extra already has the field, that is the whole value, of which a struct column has only a part.
+	return ss.execLong(ctx, fmt.Sprintf("UPDATE %[1]s SET _extra = jsonb_build_object(%[2]s, %[3]s) || coalesce(_extra, '{}') "+
+		"WHERE %[3]s IS NOT NULL AND NOT EXISTS (SELECT FROM %[4]s WHERE _twg_stored = %[3]s::text)",
+		t.name.sql(), literal(c.field), c.jsonSQL(), convertedTable))
 }
 
 // retyping is the change of one column's type.
@@ -114,10 +144,4 @@ func (c retyping) managed() bool {
 // castSQL converts through text, which fails where a direct cast would round.
 func (c retyping) castSQL() string {
 	return fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %[2]s TYPE %[3]s USING %[2]s::text::%[3]s", c.table.name.sql(), quote(c.column.name), c.to)
-}
-
-func (c retyping) moveSQL() string {
-	return fmt.Sprintf("ALTER TABLE %s ALTER COLUMN _extra TYPE jsonb USING CASE WHEN %[2]s IS NULL THEN _extra "+
-		"ELSE coalesce(_extra, '{}') || jsonb_build_object(%[3]s, %[2]s) END, ALTER COLUMN %[2]s TYPE %[4]s USING NULL",
-		c.table.name.sql(), quote(c.column.name), literal(c.field), c.to)
 }

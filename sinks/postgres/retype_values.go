@@ -1,0 +1,73 @@
+package postgres
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+// PostgreSQL's casts guess time zones and the order of dates, read "now" as a time, and know no column options.
+// The decoder therefore converts the distinct values of a column, and ALTER TABLE looks up the results.
+const (
+	// convertedTable has a row for each stored value that the new type can hold.
+	convertedTable = "pg_temp._twg_conversions"
+	// convertedFunc reads that table, because a USING clause cannot have a subquery.
+	convertedFunc = "pg_temp._twg_converted"
+)
+
+// jsonSQL is the column's value as a JSON record would have it.
+func (c retyping) jsonSQL() string {
+	if c.column.sqlType == "bytea" {
+		return `to_jsonb(replace(encode(` + quote(c.column.name) + `, 'base64'), E'\n', ''))`
+	}
+	return "to_jsonb(" + quote(c.column.name) + ")"
+}
+
+// convertValues creates convertedTable and convertedFunc, and reports whether every value was converted. The caller
+// has locked the table, and drops the function before it commits.
+func (s *session) convertValues(ctx context.Context, c retyping, kind column.Kind, convert ability.ValueConverter) (complete bool, _ error) {
+	err := s.exec(ctx, "CREATE TABLE "+convertedTable+" (_twg_stored text, _twg_new "+homes[kind].sqlType+") ON COMMIT DROP; "+
+		"DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+quote(c.column.name)+" IS NOT NULL")
+	if err != nil {
+		return false, err
+	}
+	complete = true
+	for {
+		rows, err := s.scan(ctx, sql("FETCH 1000 FROM _twg_values"))
+		if err != nil {
+			return false, err
+		}
+		if len(rows) == 0 {
+			break
+		}
+		data := convertedRows(rows, kind, convert)
+		converted, err := s.copyIn(ctx, "COPY "+convertedTable+" FROM STDIN (FORMAT binary)", bytes.NewReader(data), int64(len(data)))
+		if err != nil {
+			return false, err
+		}
+		complete = complete && converted == int64(len(rows))
+	}
+	// Unlike a B-tree, a hash index takes values of any length.
+	return complete, s.execLong(ctx, fmt.Sprintf("CLOSE _twg_values; CREATE INDEX ON %[1]s USING hash (_twg_stored); ANALYZE %[1]s; "+
+		"CREATE FUNCTION %[2]s(jsonb) RETURNS %[3]s LANGUAGE sql STABLE STRICT AS 'SELECT _twg_new::%[3]s FROM %[1]s WHERE _twg_stored = $1::text'",
+		convertedTable, convertedFunc, c.to))
+}
+
+// convertedRows returns the rows of convertedTable for some stored values, in the binary format of COPY.
+func convertedRows(stored [][][]byte, kind column.Kind, convert ability.ValueConverter) []byte {
+	data := bytes.Clone(copyHeader)
+	for _, row := range stored {
+		value, fits := convert(row[0])
+		if !fits {
+			continue
+		}
+		data = binary.BigEndian.AppendUint16(data, 2)
+		data = appendBytes(data, row[0])
+		data = appendTyped(data, homes[kind].takes[0], value, &document{kind: kind})
+	}
+	return append(data, copyTrailer...)
+}
