@@ -24,4 +24,8 @@ type Tally struct {
 	// FirstIgnored and FirstSkipped name one such file and the reason, as in "a.txt: unknown extension".
 	FirstIgnored string `json:"first_ignored,omitempty"`
 	FirstSkipped string `json:"first_skipped,omitempty"`
+
+	// Unfilled is a warning that names the declared columns that some file has only in another letter case.
+	// It is also set by a source that keeps no counts.
+	Unfilled string `json:"unfilled_columns,omitempty"`
 }

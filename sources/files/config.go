@@ -139,7 +139,7 @@ func (c *Config) discovery(once bool) discover.Options {
 	o := discover.Options{
 		Selection: discover.Selection{Format: c.format(), Include: c.Include, Exclude: c.Exclude},
 		Shards:    c.Shards, Skip: c.OnError == "skip", Once: once, Markers: c.SampleTypes, Snapshots: c.Snapshot,
-		Text: format.Options{Key: c.Key, CodePage: c.Encoding, MaxLine: int(c.MaxLine), CSV: c.CSV.Declaring(c.declaredText()), JSON: c.JSON, XML: c.XML, FolderColumns: c.FolderColumns},
+		Text: format.Options{Key: c.Key, CodePage: c.Encoding, MaxLine: int(c.MaxLine), CSV: c.csvOptions(), JSON: c.JSON, XML: c.XML, FolderColumns: c.FolderColumns},
 	}
 	settle, lastLine := time.Duration(c.Settle), time.Duration(c.LastLine)
 	switch {

@@ -42,6 +42,7 @@ type origin struct {
 	finder    *discover.Finder
 	options   optionsID
 	warnings  warnings
+	unfilled  *unfilled
 	sharing   sharing
 	sampler   *sampler // nil without Config.SampleTypes
 	tally     *tally   // nil without Deps.Once
@@ -73,6 +74,8 @@ func newOrigin(c *Config, f folder.Folder, deps sources.Deps) *origin {
 	o := &origin{deps: deps, topic: cmp.Or(c.Topic, deps.Stream), opt: c.discovery(deps.Once), poll: c.poll(f), pieceRows: filerows.PieceRows(c.RateLimit),
 		folder: f, catalog: catalog.New(deps.Store), stop: func() {}, rescan: make(chan struct{}, 1),
 		marked: map[int]uint64{}, suspects: map[uint64]bool{}, stored: map[int]uint64{}}
+	o.opt.Admit = admission{deps.Store, o.opt.Text, c.declared}.admit
+	o.unfilled = newUnfilled(c.declared)
 	o.finder, o.status.changed = discover.New(f, o.catalog, o.opt, deps.Log), make(chan struct{})
 	o.options, o.warnings.log = idOf(c.Format, o.opt.Text), deps.Log
 	if c.SampleTypes {
@@ -228,12 +231,14 @@ func (o *origin) problem(s scanStatus, shard int) error {
 	if len(names) > 1 {
 		others = fmt.Sprintf(" (and %d more)", len(names)-1)
 	}
-	remedy := "this one is retried until it is fixed, removed or listed in exclude"
-	if o.deps.Once {
-		remedy = "fix or remove this one, or list it in exclude"
+	remedy := "Other files are still read; this one is retried until it is fixed, removed or listed in exclude"
+	if o.opt.Snapshots {
+		remedy = "The stream continues with the next complete version of the file"
+	} else if o.deps.Once {
+		remedy = "Other files are still read; fix or remove this one, or list it in exclude"
 	}
 	cause := s.unreadable[names[0]]
-	err := fmt.Errorf("cannot read %s%s: %w. Other files are still read; %s", names[0], others, cause, remedy)
+	err := fmt.Errorf("cannot read %s%s: %w. %s", names[0], others, cause, remedy)
 	if errors.As(cause, new(*fs.PathError)) && !folder.NeedsOperator(cause) { // an I/O error may pass
 		return driver.Blocked(err)
 	}

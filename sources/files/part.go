@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/readmem"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
+	"github.com/stream-arrow/twgd/sources/files/internal/csv"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
 	"github.com/stream-arrow/twgd/sources/files/internal/format"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
@@ -32,9 +34,9 @@ type openPart struct {
 	checked  folder.Stat // when the content was last compared with file
 	decoder  format.Decoder
 	schema   sources.Header
-	sampled  int    // how many of the sampler's text columns the decoder knows
-	kept     []byte // the value of headerKept, or nil
-	numbered bool   // rows get their rowKey
+	sampled  int              // how many of the sampler's text columns the decoder knows
+	kept     []sources.Header // see keptHeaders
+	numbered bool             // rows get their rowKey
 }
 
 // storedSize is how much of a file belongs to a part.
@@ -45,8 +47,9 @@ func storedSize(p catalog.Part) int64 {
 	return p.To - p.From.Offset
 }
 
-// openPart starts at a position, or at the start of the part if that is zero.
-func (o *origin) openPart(ctx context.Context, from folder.Opener, part catalog.Part, at text.Position) (*openPart, error) {
+// openPart starts at a position, or at the start of the part if that is zero. further has the columns of a sampling
+// that is in progress.
+func (o *origin) openPart(ctx context.Context, from folder.Opener, part catalog.Part, at text.Position, further ...string) (*openPart, error) {
 	file := o.catalog.File(part.File)
 	switch {
 	case file == nil || file.Gone != 0:
@@ -64,7 +67,8 @@ func (o *origin) openPart(ctx context.Context, from folder.Opener, part catalog.
 	}
 	if err = p.verify(); err == nil {
 		opt, sampled := o.opt.Text, o.sampler.textColumns(file)
-		opt.CSV, p.sampled = opt.CSV.Keeping(sampled), len(sampled)
+		opt.CSV = o.sampler.knowing(opt.CSV).Knowing(further).Keeping(sampled)
+		p.sampled = len(sampled)
 		err = p.start(ctx, at, cmp.Or(o.opt.Format, file.Format), opt)
 	}
 	if err != nil {
@@ -98,7 +102,8 @@ func (p *openPart) start(ctx context.Context, at text.Position, formatName strin
 	}
 	decoder, err := format.Open(content, at, opt)
 	if err == nil {
-		p.decoder, p.kept = decoder, keptHeader(p.file.ID, format.Kept(decoder))
+		p.decoder = decoder
+		p.kept = keptHeaders(p.file.ID, decoder)
 	}
 	return p.explain(err)
 }
@@ -168,12 +173,20 @@ func (p *openPart) add(b *filerows.Batch, name string, row *format.Row) {
 	}
 	if b.Add(name, row, p.schema); p.kept != nil && row.Invalid == "" {
 		r := &b.Records[len(b.Records)-1]
-		r.Headers = append(r.Headers, sources.Header{Key: headerKept, Value: p.kept})
+		r.Headers = append(r.Headers, p.kept...)
 	}
 }
 
-// outdated reports whether further columns have become text since a part was opened.
-func (o *origin) outdated(p *openPart) bool { return len(o.sampler.textColumns(p.file)) > p.sampled }
+// outdated reports whether, since a part was opened, further columns have become text or have got another spelling.
+func (o *origin) outdated(p *openPart) bool {
+	return len(o.sampler.textColumns(p.file)) > p.sampled || p.misspelled(o.sampler.knowing(o.opt.Text.CSV))
+}
+
+// misspelled reports whether these options would give the part's columns other names.
+func (p *openPart) misspelled(opt csv.Options) bool {
+	header := format.Header(p.decoder)
+	return !slices.Equal(opt.Respell(header), header)
+}
 
 // explain returns what went wrong with the file itself, or else the decoder's result.
 func (p *openPart) explain(err error) error {

@@ -163,6 +163,7 @@ func (r *reader) readPart(ctx context.Context, catalogID uint64, part catalog.Pa
 		r.origin.tally.noteRead(part.File)
 	}
 	if opening {
+		r.origin.unfilled.inspect(r.open, b.Records[had:])
 		r.origin.warnings.inspect(r.open, r.origin.opt.Text.Key, b.Records[had:])
 	}
 	r.origin.warnings.relay(r.open)

@@ -27,10 +27,11 @@ const discoveryMargin = time.Minute
 // how far the stream has read each of them.
 type review struct {
 	sources.Review
-	folder  folder.Folder
-	opt     discover.Options
-	schemas filerows.Schemas
-	kept    map[uint64]keptLines // by file; nil until it is needed
+	folder    folder.Folder
+	opt       discover.Options
+	admission admission
+	schemas   filerows.Schemas
+	kept      map[uint64]keptLines // by file; nil until it is needed
 
 	intact  map[string]*catalog.File // by the name of the entry that begins with its content
 	byName  map[string]*catalog.File // the others
@@ -49,6 +50,7 @@ func (c *Config) Review(ctx context.Context, r sources.Review) error {
 	}
 	defer f.Close()
 	v := &review{Review: r, folder: f, opt: c.discovery(false), schemas: filerows.Schemas{}}
+	v.admission = admission{r.Store, v.opt.Text, c.declared}
 	if err := v.learnProgress(ctx, v.opt.Settle+v.opt.LastLine+c.poll(f)+discoveryMargin); err != nil {
 		return fmt.Errorf("reading the list of discovered files: %w", err)
 	}
@@ -211,7 +213,12 @@ func (v *review) awaited(ctx context.Context, e folder.Entry) error {
 		return err
 	}
 	defer data.Close()
-	err = format.Probe(format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: v.opt.FormatOf(e.Name)}, v.opt.Text)
+	content := format.File{Name: e.Name, Data: data, Size: e.Size, Buffer: data.Buffer(), Format: v.opt.FormatOf(e.Name), Markers: v.opt.Markers}
+	err = format.Probe(content, v.opt.Text)
+	if err == nil && v.opt.Snapshots {
+		_, refusal, failure := v.admission.examine(ctx, content, data)
+		err = cmp.Or(failure, refusal)
+	}
 	if err == nil {
 		v.pending = append(v.pending, e.Name)
 	}

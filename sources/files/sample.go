@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/columns"
+	"github.com/stream-arrow/twgd/sources/files/internal/csv"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
 	"github.com/stream-arrow/twgd/sources/files/internal/format"
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
@@ -35,6 +36,7 @@ type sampler struct {
 	origin   *origin
 	declared map[string]string
 	text     atomic.Pointer[[]string] // the undeclared text columns of table
+	names    atomic.Pointer[[]string] // all columns of table
 	turn     chan struct{}            // a lock for the fields below that a context can abandon
 	table    columns.Table
 	loaded   bool
@@ -53,15 +55,28 @@ func (s *sampler) textColumns(f *catalog.File) []string {
 	return *s.text.Load()
 }
 
-// noteText updates textColumns from the table.
-func (s *sampler) noteText() {
-	var names []string
-	for _, c := range s.table.Columns {
-		if c.Type == infer.Text && s.declared[c.Name] == "" {
+// knowing adds the columns that samples have found so far to the options.
+func (s *sampler) knowing(opt csv.Options) csv.Options {
+	if s == nil || s.names.Load() == nil {
+		return opt
+	}
+	return opt.Knowing(*s.names.Load())
+}
+
+// publish updates textColumns and knowing from the table.
+func (s *sampler) publish() {
+	s.text.Store(new(undeclaredText(s.table, s.declared)))
+	s.names.Store(new(s.table.Names()))
+}
+
+// undeclaredText returns the columns that only a sample has made text.
+func undeclaredText(t columns.Table, declared map[string]string) (names []string) {
+	for _, c := range t.Columns {
+		if c.Type == infer.Text && declared[c.Name] == "" {
 			names = append(names, c.Name)
 		}
 	}
-	s.text.Store(&names)
+	return names
 }
 
 // label gives a part, and the first records that were read from it, the header that names the types
@@ -78,7 +93,7 @@ func (s *sampler) label(ctx context.Context, p *openPart, first []sources.Record
 	}
 	err := s.decide(ctx, p, first[:min(len(first), noticeRows)])
 	if err == nil && s.header.Key == "" && len(s.table.Columns) > 0 {
-		s.noteText()
+		s.publish()
 		if s.header, err = s.origin.deps.Schema(ctx, s.table.Avro()); err == nil {
 			s.header.Key = record.HeaderColumns
 		}
@@ -110,6 +125,9 @@ func (s *sampler) decide(ctx context.Context, p *openPart, first []sources.Recor
 	var head infer.Sample
 	addFirst(&head)
 	needed := func() bool {
+		if p.misspelled(s.origin.opt.Text.CSV.Knowing(s.table.Names())) {
+			return false // it is outdated, and will be opened again
+		}
 		isNew := p.file.ID >= s.table.NextFile
 		// A field that a growing file gains is left to the decoder, so that the file is not read again each time.
 		return isNew && len(s.table.Columns) == 0 || (isNew || p.part.From.Offset == 0) && len(s.table.Missing(head.Columns())) > 0
@@ -126,7 +144,9 @@ func (s *sampler) decide(ctx context.Context, p *openPart, first []sources.Recor
 		if err != nil {
 			return err
 		}
-		addFirst(sample)
+		if !p.misspelled(s.origin.opt.Text.CSV.Knowing(s.spellings(sample))) {
+			addFirst(sample)
+		}
 		added := table.Missing(s.columnsOf(sample))
 		next := table.Next(added, nextFile)
 		if err := next.Store(ctx, s.origin.deps.Store); errors.Is(err, fs.ErrExist) {
@@ -183,7 +203,7 @@ func (s *sampler) survey(ctx context.Context, current *catalog.File) (_ *infer.S
 
 // read adds the rows in the first bytes of a file's text, and returns how many bytes that were.
 func (s *sampler) read(ctx context.Context, from folder.Opener, sample *infer.Sample, f *catalog.File, bytes int64) (int64, error) {
-	p, err := s.origin.openPart(ctx, from, catalog.Part{File: f.ID, To: f.End, Whole: f.Whole}, text.Position{})
+	p, err := s.origin.openPart(ctx, from, catalog.Part{File: f.ID, To: f.End, Whole: f.Whole}, text.Position{}, s.spellings(sample)...)
 	if err != nil {
 		return 0, err
 	}
@@ -194,6 +214,14 @@ func (s *sampler) read(ctx context.Context, from folder.Opener, sample *infer.Sa
 		}
 	}
 	return p.decoder.Position().Offset, cmp.Or(ctx.Err(), p.data.failure())
+}
+
+// spellings returns the names that headers take during a sampling, in which the first file with a column decides.
+func (s *sampler) spellings(sample *infer.Sample) []string {
+	if !s.origin.opt.Text.CSV.IgnoreCase {
+		return nil
+	}
+	return s.table.Next(s.table.Missing(sample.Columns()), 0).Names()
 }
 
 func (s *sampler) add(sample *infer.Sample, f *catalog.File, row []byte) {

@@ -36,15 +36,15 @@ func (t *tally) noteSkipped(file uint64, why string) {
 	}
 }
 
-// Tally implements sources.Tallied for a single pass.
+// Tally implements sources.Tallied. Only a single pass counts files.
 func (o *origin) Tally() (sources.Tally, bool) {
 	t := o.tally
 	if t == nil {
-		return sources.Tally{}, false
+		return sources.Tally{Unfilled: o.unfilled.warning()}, false
 	}
 	census := o.current().census
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return sources.Tally{Selected: int64(census.Selected), Ignored: int64(census.Ignored), FirstIgnored: census.Example,
-		Read: int64(len(t.read)), Skipped: int64(len(t.skipped)), FirstSkipped: t.firstSkipped, Replaced: o.finder.Repeats()}, true
+		Read: int64(len(t.read)), Skipped: int64(len(t.skipped)), FirstSkipped: t.firstSkipped, Replaced: o.finder.Repeats(), Unfilled: o.unfilled.warning()}, true
 }

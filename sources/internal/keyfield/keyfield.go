@@ -41,6 +41,14 @@ func Has(object []byte, name string) bool {
 	return false
 }
 
+// Names returns the fields of a JSON object, as far as it is well-formed.
+func Names(object []byte) (names []string) {
+	for field := range members(object) {
+		names = append(names, string(field))
+	}
+	return names
+}
+
 // members yields the names and values of an object, as far as it is well-formed.
 func members(object []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {

@@ -29,7 +29,7 @@ func TestInitGuessesTheOptionsOfFiles(t *testing.T) {
 		"export.txt":   {"id\tcity\n1\tK\xf6ln\n", "format: csv", "encoding: windows-1252", "id: bigint"},
 		"banner.log":   {"starting\n{\"a\":1,\"b\":2}\n{\"a\":1,\"b\":2}\n{\"a\":1,\"b\":2}\n", "format: ndjson"},
 		"notes.txt":    {"id,note\n1,\"a\nb\nc\"\n", "format: csv", "1 record"},
-		"years.csv":    {"country,2024,2025\nFR,1.5,2\n", "csv: {header_line: 1}", `"2024": double`},
+		"years.csv":    {"country,2024,2025\nFR,1.5,2\n", "csv: {ignore_case: true, header_line: 1}", `"2024": double`},
 		"bare.csv":     {"FR,2024\nDE,2025\n", "columns: [column_1, column_2]", "2 records"},
 		"trail.json":   {`{"Records":[{"n":1},{"n":2}]}`, "json: {records: Records}", "2 records"},
 		"order.json":   {`{"id":1,"items":[{"sku":"aaaaaaaaaa"},{"sku":"bbbbbbbbbb"}]}`, "1 record", "id: bigint"},
@@ -39,7 +39,7 @@ func TestInitGuessesTheOptionsOfFiles(t *testing.T) {
 	}
 	l.exported("logs/README", "Logs of the app.\n", 1)
 	l.initialized(exit.Done, []string{`include: ["*.log*"]`, "2 records"}, l.dir+"/logs")
-	l.initialized(exit.Done, []string{"encoding: windows-1250\n", "csv: {delimiter: tab, text_columns: [id]}", "id: text"}, l.dir+"/export.txt",
+	l.initialized(exit.Done, []string{"encoding: windows-1250\n", "csv: {ignore_case: true, delimiter: tab, text_columns: [id]}", "id: text"}, l.dir+"/export.txt",
 		"--set", "encoding=windows-1250", "--set", "csv.delimiter=tab", "--set", "csv.text_columns=[id]")
 	l.initialized(exit.Usage, []string{"delimiter"}, l.dir+"/export.txt", "--set", "csv.delimter=tab")
 	l.initialized(exit.Usage, []string{"would be printed"}, l.topicURL(), "--set", "sasl.password=x")

@@ -30,6 +30,7 @@ type draft struct {
 	guesses    settings // options of files
 	records    int64
 	whole      bool
+	withoutCSV bool // it has records, and none is a row of a CSV file
 	key, value encoding
 	contentIDs bool
 	unwrap     string
@@ -43,6 +44,7 @@ type draft struct {
 // adopt takes the guesses from a survey.
 func (d *draft) adopt(s *survey) {
 	d.records, d.key, d.value, d.contentIDs = s.records, commonest(s.keys), commonest(s.values), s.contentIDs
+	d.withoutCSV = s.records > 0 && !s.hasCSV
 	switch {
 	case d.files != nil && d.value != jsonObject: // the source knows the format
 		d.value = absent

@@ -129,6 +129,9 @@ func (d *draft) fileSettings() settings {
 	if len(d.files.include) > 0 {
 		all = append(all, setting{key: "include", value: list(d.files.include...)})
 	}
+	if !d.withoutCSV {
+		all = append(all, setting{key: "csv.ignore_case", value: "true"})
+	}
 	all = all.with(d.guesses...).with(d.overrides...)
 	if len(d.files.exclude) > 0 { // the destination stays excluded
 		exclude := list(d.files.exclude...)

@@ -43,6 +43,7 @@ type survey struct {
 	records      int64
 	keys, values [encodings]int64
 	untyped      bool     // all records are rows of CSV files
+	hasCSV       bool     // some are
 	textColumns  []string // as the user has set them
 	contentIDs   bool     // Apicurio's headers have content ids
 
@@ -63,7 +64,9 @@ func (s *survey) add(r *record.Record) {
 	e := encodingOf(r, "value", r.Value)
 	if s.values[e]++; e == jsonObject {
 		object, _ := json.Check(r.Value)
-		s.addObject(object, s.untyped || untypedFile.Match(r.Header(record.HeaderOrigin)))
+		isCSV := s.untyped || untypedFile.Match(r.Header(record.HeaderOrigin))
+		s.hasCSV = s.hasCSV || isCSV
+		s.addObject(object, isCSV)
 	}
 }
 

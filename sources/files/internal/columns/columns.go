@@ -79,6 +79,14 @@ func (t Table) Store(ctx context.Context, store sources.Store) error {
 	return store.Create(ctx, t.name(), body)
 }
 
+// Names returns the names of the columns.
+func (t Table) Names() (names []string) {
+	for _, c := range t.Columns {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
 // Missing returns the sampled columns that the table lacks and has room for.
 func (t Table) Missing(sampled []infer.Column) []infer.Column {
 	known := map[string]bool{"": true} // no table can have this name

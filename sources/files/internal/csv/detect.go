@@ -19,6 +19,8 @@ type Layout struct {
 	Warnings []string
 	// Kept names the columns that are read differently because of Options.Keeping. Keeping only these gives the same rows.
 	Kept []string
+	// Respelled has the names that replace those of the header because of Options.Knowing. Knowing only these gives the same rows.
+	Respelled []string
 
 	syntax
 	multiline bool // see Options
@@ -108,6 +110,7 @@ func Detect(head []byte, whole, tabs bool, encoding text.Encoding, o Options) (*
 			return nil, err
 		}
 	}
+	l.respell(o)
 	l.detectShortRows(rows, o.ShortRows)
 	rows = slices.DeleteFunc(rows, func(r row) bool { return len(r.cells) < l.fewest || slices.Equal(r.cells, l.header) })
 	if whole && len(rows) > 1 {

@@ -134,7 +134,7 @@ func (l *Layout) name(names []string) {
 			unique = fmt.Sprint(base, "_", n)
 		}
 		used[unique] = true
-		l.columns = append(l.columns, column{name: unique, unnamed: name == "", label: append(appendString(nil, []byte(unique)), ':')})
+		l.columns = append(l.columns, column{name: unique, unnamed: name == "", label: labelOf(unique)})
 		if name != "" {
 			l.required = i + 1
 		}

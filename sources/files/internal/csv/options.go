@@ -12,6 +12,7 @@ type Options struct {
 	EmptyRows   string   `yaml:"empty_rows" default:"skip" enum:"skip|keep" doc:"What to do with a row whose fields are all empty, in files that are discovered from now on. keep: it is a row of nulls. An empty line is such a row only in a file with one column."`
 	HeaderLine  int      `yaml:"header_line" default:"0" min:"0" max:"1000" doc:"Number of the line with the column names; earlier lines are skipped. 0 detects it."`
 	Columns     []string `yaml:"columns" example:"#[id, name]" doc:"Column names for files without a header. With header_line, they replace the header's names."`
+	IgnoreCase  bool     `yaml:"ignore_case" default:"false" doc:"A name in the header fills the declared or sampled column that differs from it only in letter case, unless the header has both spellings. twgd init sets it."`
 	Decimal     string   `yaml:"decimal" default:"auto" enum:"auto|point|comma" doc:"Decimal separator: point reads 1,234.5, and comma reads 1.234,5."`
 	TextColumns []string `yaml:"text_columns" example:"#[zip]" doc:"Columns that stay text even if they look like numbers or booleans."`
 	NullValues  []string `yaml:"null_values" example:"#[NA]" doc:"Values that mean null, in addition to an empty field."`
@@ -19,6 +20,7 @@ type Options struct {
 	sampled  bool
 	kept     []string
 	declared []string // a part of kept
+	known    []string // see Knowing
 }
 
 // Sampled returns the options for a source that decides the types of columns from its rows, and whose
@@ -41,8 +43,9 @@ func (o Options) Declaring(names []string) Options {
 	return o.Keeping(names)
 }
 
-// Undeclared undoes Keeping and Declaring.
+// Undeclared undoes Keeping, Declaring and Knowing.
 func (o Options) Undeclared() Options {
 	o.kept, o.declared = nil, nil
+	o.known = nil
 	return o
 }

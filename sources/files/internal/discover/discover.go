@@ -27,6 +27,9 @@ type Options struct {
 	Once   bool // a single pass, which waits only for files that may be incomplete
 	// Snapshots means that one file is selected, which is read as a whole whenever it changes.
 	Snapshots bool
+	// Admit is required with Snapshots. It returns why the content of a file with this id must not replace the earlier
+	// rows, or an error if it could not be examined.
+	Admit func(ctx context.Context, id uint64, content format.File, data folder.File) (refusal, err error)
 	// Markers is catalog.File.Markers for new files.
 	Markers bool
 	// Settle is how long a file must be unchanged before it counts as completely written, and
@@ -45,6 +48,7 @@ type Finder struct {
 	watched map[string]observation // files that are not completely assigned to parts
 	checks  map[uint64]check       // files that have changed since this process started
 	refused map[uint64]bool        // files that this process could not read from their start
+	unfit   unfitVersion
 	warned  bool
 	repeats atomic.Int64
 }
@@ -94,7 +98,7 @@ func (f *Finder) Scan(ctx context.Context, suspects map[uint64]bool, committed f
 		maps.Copy(s.watched, f.watched)
 		f.watched = s.watched
 		if !errors.Is(err, catalog.ErrConflict) {
-			return Result{}, fmt.Errorf("storing the list of discovered files: %w", err)
+			return Result{}, err
 		}
 	}
 }

@@ -66,6 +66,11 @@ func (s *scan) extendWhole(f catalog.File, e folder.Entry, data folder.File) err
 		}
 		d.Close()
 	}
+	if s.opt.Snapshots {
+		if err := s.admit(&f, e); err != nil {
+			return err
+		}
+	}
 	return s.record(f, e, data, e.Size, &catalog.Part{To: e.Size, After: f.End, Whole: true})
 }
 

@@ -3,6 +3,7 @@ package discover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"path"
 	"time"
@@ -112,7 +113,9 @@ func (s *scan) commit() {
 		s.err = s.ctx.Err()
 	}
 	if s.err == nil && len(s.change.Files) > 0 {
-		if s.err = s.catalog.Commit(s.ctx, s.change); s.err == nil {
+		if err := s.catalog.Commit(s.ctx, s.change); err != nil {
+			s.err = fmt.Errorf("storing the list of discovered files: %w", err)
+		} else {
 			s.reportRepeats()
 		}
 		s.committed()

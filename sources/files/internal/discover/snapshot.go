@@ -1,9 +1,11 @@
 package discover
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/sources/files/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/files/internal/folder"
 )
 
@@ -35,4 +37,41 @@ func (s *scan) runSnapshot() error {
 	s.pass(rest, s.addNew)
 	s.commit()
 	return s.err
+}
+
+// unfitVersion is the last version of a snapshot that was refused. It is remembered so that it is read only once.
+type unfitVersion struct {
+	name    string
+	stat    folder.Stat
+	refusal error
+}
+
+// admit returns why a version of the snapshot gets no part. Without a part, it leaves neither records nor a gap, and
+// does not hold up the next version.
+func (s *scan) admit(f *catalog.File, e folder.Entry) error {
+	if s.unfit.name == e.Name && s.unfit.stat == e.Stat {
+		return s.unfit.refusal
+	}
+	var refusal error
+	err := s.read(e, func(data folder.File) (err error) {
+		refusal, err = s.opt.Admit(s.ctx, f.ID, s.content(f, e, data), data)
+		if err != nil {
+			return err
+		}
+		now, err := data.Stat()
+		if err == nil && now != e.Stat {
+			return folder.ErrChanged
+		}
+		return err
+	})
+	if err != nil {
+		if !errors.Is(err, folder.ErrChanged) { // the file is not at fault, so the scan is retried
+			s.err = fmt.Errorf("examining %s: %w", e.Name, err)
+		}
+		return err
+	}
+	if refusal != nil {
+		s.unfit = unfitVersion{e.Name, e.Stat, refusal}
+	}
+	return refusal
 }

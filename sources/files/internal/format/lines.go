@@ -138,14 +138,20 @@ func (f *csvFile) Warnings() []string {
 }
 
 // Kept returns csv.Layout.Kept for a CSV file, and otherwise nothing.
-func Kept(d Decoder) []string {
+func Kept(d Decoder) []string { return layoutOf(d).Kept }
+
+// Respelled returns csv.Layout.Respelled for a CSV file, and otherwise nothing.
+func Respelled(d Decoder) []string { return layoutOf(d).Respelled }
+
+// layoutOf returns an empty layout unless d reads CSV.
+func layoutOf(d Decoder) *csv.Layout {
 	switch d := d.(type) {
 	case *partitioned:
-		return Kept(d.Decoder)
+		return layoutOf(d.Decoder)
 	case *csvFile:
-		return d.layout.Kept
+		return d.layout
 	}
-	return nil
+	return new(csv.Layout)
 }
 
 func (f *csvFile) Next(row *Row) (err error) {
