@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/sources"
 )
 
 // Status is the state of a stream, as /status and `twgd status` show it.
@@ -264,6 +265,12 @@ func (s *Stream) reading(o *openStream, why cause) Status {
 		st = s.ask(o)
 		s.lags.add(&st, time.Now())
 		st.addCopies(o)
+		if tallied, ok := o.source.(sources.Tallied); ok {
+			files, _ := tallied.Tally()
+			if files.Unfilled != "" {
+				st.SourceWarnings = append(st.SourceWarnings, files.Unfilled)
+			}
+		}
 	}
 	st.hinder(why, time.Now())
 	return st

@@ -51,9 +51,10 @@ type SinkProgress struct {
 
 	// What this process has committed.
 	Rows     int64 `json:"rows"`
-	Rejected int64 `json:"rejected"`              // records
-	Misfits  int64 `json:"misfits"`               // values that did not reach a column of their own
-	Merged   int64 `json:"merged_rows,omitempty"` // as in SinkStatus
+	Rejected int64 `json:"rejected"`               // records
+	Misfits  int64 `json:"misfits"`                // values that did not reach a column of their own
+	Merged   int64 `json:"merged_rows,omitempty"`  // as in SinkStatus
+	Removed  int64 `json:"removed_rows,omitempty"` // by truncates and new snapshots
 	// Absent describes a field that the sink's queries name, and that no record has had.
 	Absent string `json:"absent,omitempty"`
 }
@@ -125,6 +126,7 @@ func (s *Stream) Recount(p *LoadProgress) {
 		for i := range p.Sinks {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
 			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
+			k.Removed = totals.Removed
 			if absent := o.tables.tap(k.Name).NeverArrived(); absent != nil {
 				k.Absent = absent[0].String()
 			}

@@ -216,6 +216,8 @@ type Receipt struct {
 	// Merged counts the rows that a Folder has replaced or deleted with a record of another source row. It is 0
 	// with Keying.AllowMerges, and in replays and rebuilds.
 	Merged int64
+	// Removed counts the stored rows that a Folder has removed because of truncates, such as the one that begins a snapshot.
+	Removed int64
 
 	// Holds is the complete coverage of these partitions, including Spans, as read during the commit. It is
 	// nil if that would take another request.

@@ -11,6 +11,7 @@ type Totals struct {
 	Rejected int64 // records
 	Misfits  int64 // values
 	Merged   int64 // rows, as in sinks.Receipt
+	Removed  int64 // likewise
 }
 
 // Totals includes every load that Holding no longer returns.
@@ -29,6 +30,7 @@ func (l *Lane) addTotals(ld *load, r sinks.Receipt) {
 		l.opt.Log.Warn("the sink's key does not identify a row", "sink", l.opt.Name, "detail", merged.Describe(r.Merged), "event", true)
 	}
 	t.Merged += r.Merged
+	t.Removed += r.Removed
 	for _, n := range ld.misfits {
 		t.Misfits += n
 	}

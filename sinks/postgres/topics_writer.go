@@ -74,6 +74,7 @@ func (w *topicLoads) Commit(ctx context.Context, report sinks.Report) (sinks.Rec
 		}
 		sum.Rows, sum.Bytes, sum.Rejected = sum.Rows+r.Rows, sum.Bytes+r.Bytes, sum.Rejected+r.Rejected
 		sum.Merged += r.Merged
+		sum.Removed += r.Removed
 		sum.Misfits = append(sum.Misfits, r.Misfits...)
 		maps.Copy(sum.Holds, r.Holds)
 		maps.Copy(sum.Spans, r.Spans)

@@ -72,6 +72,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 		if f.FirstSkipped != "" {
 			lines = append(lines, "first skipped: "+f.FirstSkipped)
 		}
+		if f.Unfilled != "" {
+			lines = append(lines, "warning: "+f.Unfilled)
+		}
 		if f.Replaced > 0 {
 			lines = append(lines, plural.Phrase(f.Replaced, "file was", "files were")+" read again from the start, in addition to the earlier rows; the log has the names")
 		}
@@ -96,6 +99,9 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 		line := fmt.Sprintf("sink %s: %s written, %s rejected, %s", k.Name, plural.Count(k.Rows, "row"), plural.Count(k.Rejected, "record"), plural.Count(k.Misfits, "misfit"))
 		if k.Misfits > 0 {
 			line += " (values without a matching column; see `twgd audit --values`)"
+		}
+		if k.Removed > 0 {
+			line += "; " + plural.Count(k.Removed, "earlier row") + " removed"
 		}
 		if lines = append(lines, line); k.Absent != "" {
 			lines = append(lines, "warning: "+k.Absent)
