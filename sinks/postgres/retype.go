@@ -57,11 +57,7 @@ func (s *Sink) prepareRetype(ctx context.Context, ss *session, c retyping, f col
 	if err != nil || exact {
 		return c.castSQL(), err
 	}
-	convert := ability.ConverterOf(ctx)
-	if convert == nil {
-		return "", s.blocks("column %q has values that a cast to %s would change, and only `twgd apply` converts those", c.column.name, c.to)
-	}
-	complete, err := ss.convertValues(ctx, c, f.Type.Kind, convert)
+	complete, err := ss.convertValues(ctx, c, f.Type.Kind, ability.ConverterOf(ctx))
 	if err == nil && !complete {
 		err = s.keepUnconverted(ctx, ss, c)
 	}

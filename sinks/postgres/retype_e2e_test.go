@@ -54,3 +54,14 @@ func TestRetypeConvertsEachValueThatFits(t *testing.T) {
 		d.ask("SELECT DISTINCT pg_typeof(a)::text FROM report", sqlTypeFor(c.to))
 	}
 }
+
+func TestRetypeWithoutAConverterCastsTheValuesThatStayEqual(t *testing.T) {
+	d := newDatabase(t, server)
+	null := func(b *column.Batch) { b.Column(0).AppendNull() }
+	commits(t, typedLoad(t, d.opened(typedSink), typedBatch(t, 0, grown(t, &column.Shape{}, field("a", column.Int64)), null, null, null)))
+	d.exec("ALTER TABLE orders ALTER a TYPE numeric USING (ARRAY[12.50, 9007199254740993, 1e400])[__kafka_offset + 1]")
+	if _, err := d.opened(typedSink).Retype(t.Context(), field("a", column.Float64)); err != nil {
+		t.Fatal(err)
+	}
+	d.ask("SELECT left(concat_ws(' ', a, _extra), 10) FROM orders ORDER BY __kafka_offset", "12.5", `{"a": 9007`, `{"a": 1000`)
+}

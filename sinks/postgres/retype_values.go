@@ -27,11 +27,39 @@ func (c retyping) jsonSQL() string {
 	return "to_jsonb(" + quote(c.column.name) + ")"
 }
 
-// convertValues creates convertedTable and convertedFunc, and reports whether every value was converted. The caller
+// convertValues creates convertedTable and convertedFunc, and reports whether it knows that every value was converted. The caller
 // has locked the table, and drops the function before it commits.
+// If convert is nil, as for a caller other than the pipeline, it uses PostgreSQL's casts.
 func (s *session) convertValues(ctx context.Context, c retyping, kind column.Kind, convert ability.ValueConverter) (complete bool, _ error) {
-	err := s.exec(ctx, "CREATE TABLE "+convertedTable+" (_twg_stored text, _twg_new "+homes[kind].sqlType+") ON COMMIT DROP; "+
-		"DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+quote(c.column.name)+" IS NOT NULL")
+	err := s.exec(ctx, "CREATE TABLE "+convertedTable+" (_twg_stored text, _twg_new "+homes[kind].sqlType+") ON COMMIT DROP")
+	switch {
+	case err != nil:
+	case convert == nil:
+		err = s.castValues(ctx, c)
+	default:
+		complete, err = s.decodeValues(ctx, c, kind, convert)
+	}
+	if err != nil {
+		return false, err
+	}
+	// Unlike a B-tree, a hash index takes values of any length.
+	return complete, s.execLong(ctx, fmt.Sprintf("CREATE INDEX ON %[1]s USING hash (_twg_stored); ANALYZE %[1]s; "+
+		"CREATE FUNCTION %[2]s(jsonb) RETURNS %[3]s LANGUAGE sql STABLE STRICT AS 'SELECT _twg_new::%[3]s FROM %[1]s WHERE _twg_stored = $1::text'",
+		convertedTable, convertedFunc, c.to))
+}
+
+// castValues fills convertedTable with the values that a cast to the new type and back leaves equal.
+func (s *session) castValues(ctx context.Context, c retyping) error {
+	return s.execLong(ctx, "DO "+literal(fmt.Sprintf(`DECLARE _twg record; BEGIN
+		FOR _twg IN SELECT DISTINCT %[1]s::text AS stored, %[2]s AS v FROM %[3]s LOOP BEGIN
+			INSERT INTO %[4]s SELECT _twg.stored, _twg.v::text::%[5]s WHERE _twg.v::text::%[5]s::text::%[6]s = _twg.v;
+		EXCEPTION WHEN data_exception THEN NULL; END; END LOOP; END`,
+		c.jsonSQL(), quote(c.column.name), c.table.name.sql(), convertedTable, c.to, c.column.sqlType)))
+}
+
+// decodeValues fills convertedTable with the results of convert, and reports whether it has accepted every value.
+func (s *session) decodeValues(ctx context.Context, c retyping, kind column.Kind, convert ability.ValueConverter) (complete bool, _ error) {
+	err := s.exec(ctx, "DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+quote(c.column.name)+" IS NOT NULL")
 	if err != nil {
 		return false, err
 	}
@@ -51,10 +79,7 @@ func (s *session) convertValues(ctx context.Context, c retyping, kind column.Kin
 		}
 		complete = complete && converted == int64(len(rows))
 	}
-	// Unlike a B-tree, a hash index takes values of any length.
-	return complete, s.execLong(ctx, fmt.Sprintf("CLOSE _twg_values; CREATE INDEX ON %[1]s USING hash (_twg_stored); ANALYZE %[1]s; "+
-		"CREATE FUNCTION %[2]s(jsonb) RETURNS %[3]s LANGUAGE sql STABLE STRICT AS 'SELECT _twg_new::%[3]s FROM %[1]s WHERE _twg_stored = $1::text'",
-		convertedTable, convertedFunc, c.to))
+	return complete, s.exec(ctx, "CLOSE _twg_values")
 }
 
 // convertedRows returns the rows of convertedTable for some stored values, in the binary format of COPY.
