@@ -306,7 +306,11 @@ func (m *migrator) alteredByHand(ctx context.Context) bool {
 	return done
 }
 
+// keepsDeleted reports whether the table can have rows that a new copy would lack.
 func (m *migrator) keepsDeleted() bool {
+	if source, ok := m.Config.Source.Options.(interface{ KeepsExpired(table string) bool }); ok && source.KeepsExpired(m.opt.Topic) {
+		return true
+	}
 	k, _ := sinks.KeyingOf(m.sink.Options)
 	source, ok := m.Config.Source.Options.(interface{ DeleteMarker() string })
 	return k.IgnoreDeletes || ok && source.DeleteMarker() != ""
