@@ -126,7 +126,7 @@ func readsGiveWay(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(0, "source copy s public.slow")
 	b.node.Start()
 	migrate("TRUNCATE slow; INSERT INTO slow VALUES (1)")
-	awaitRows(t, b.replica, `SELECT n::text FROM events."public.slow"`, "1")
+	awaitRows(t, b.replica, `SELECT concat(_op, n) FROM events."public.slow" ORDER BY __kafka_offset`, "t", "c1", "t", "r1")
 }
 
 func copyStopsRepeating(t *testing.T, server *servers.PostgresServer) {
