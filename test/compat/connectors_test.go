@@ -29,12 +29,31 @@ var (
 		"flight_upload", "flight_download", "rabbitmq", "amqp"}, fileStreams...)
 )
 
-// TestConnectors covers what testdata/connectors.yaml and testdata/replicas.yaml configure.
+// TestConnectors covers what connectors.yaml, replicas.yaml and unfinished.yaml in testdata configure.
 func TestConnectors(t *testing.T) {
 	parallelUnlessRecording(t)
 	s := startServices(t)
-	t.Run("connectors", func(t *testing.T) { eachRelease(t, recordConnectors, s.withBrokers(t).continueConnectors, onlyKafka) })
+	t.Run("connectors", func(t *testing.T) {
+		except := []string{onlyKafka}
+		if *recordAs == "" {
+			except = append(except, intermediate...)
+		}
+		eachRelease(t, recordConnectors, s.withBrokers(t).continueConnectors, except...)
+	})
 	t.Run("replicas", func(t *testing.T) { eachRelease(t, recordReplicas, s.continueReplicas, onlyKafka, "0.2.0") })
+	t.Run("unfinished", func(t *testing.T) {
+		eachRelease(t, recordUnfinished, s.continueUnfinished, onlyKafka, "0.2.0", "0.3.0")
+	})
+}
+
+// intermediate lists the releases between the first and the last that have connectors.zip, whose check is the slowest.
+var intermediate = []string{"0.3.0"}
+
+func TestConnectorsOfIntermediateReleases_Long(t *testing.T) {
+	s := startServices(t).withBrokers(t)
+	for _, release := range intermediate {
+		t.Run(release, func(t *testing.T) { s.continueConnectors(t, filepath.Join(releases, release)) })
+	}
 }
 
 // recordConnectors generates connectors.zip.

@@ -6,6 +6,7 @@
 //	state.zip       everything that the release stored while it ran testdata/twgd.yaml
 //	connectors.zip  the same for testdata/connectors.yaml, from 0.2.0 on
 //	replicas.zip    the same for testdata/replicas.yaml, from 0.3.0 on
+//	unfinished.zip  the same for testdata/unfinished.yaml, from 0.4.0 on
 //	surface.txt     its config keys, commands, flags, exit codes, routes, JSON fields and metrics
 //	api.zip.zst     the export data of its public Go packages
 //

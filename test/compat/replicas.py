@@ -1,4 +1,4 @@
-"""Reads the sinks of testdata/replicas.yaml. It follows the prelude of servers.IcebergServer.Python.
+"""Reads the sinks of testdata/replicas.yaml and unfinished.yaml. It follows the prelude of servers.IcebergServer.Python.
 The input maps "reader place" to the columns to return."""
 import glob, gzip, json, sys
 import pyarrow as pa, pyarrow.parquet as pq

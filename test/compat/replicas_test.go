@@ -118,23 +118,41 @@ func (r *replicas) compare(end int, added ...string) {
 	for i := range end {
 		all, labeled = append(all, line(i)+" "+quantity(i, "None")+" north"), append(labeled, line(i)+" "+planAt(i))
 	}
-	columns, want := map[string]string{}, map[string][]string{}
-	expect := func(names string, rows []string, sinks ...string) {
-		for _, sink := range sinks {
-			columns[sink], want[sink] = names, slices.Sorted(slices.Values(rows))
+	r.compareSinks(
+		expect("key id name", r.shop.latest(), append(added, "postgres replica", "delta replica", "iceberg sales.replica")...),
+		expect("_op key id name", r.shop.events, "delta history"), // a repeated copy or change would show here
+		expect("id name qty region", all, "parquet lake", "arrow arrow", "avro avro", "ndjson ndjson", "delta files"),
+		expect("id name", labeled, "delta labeled", "kafka labeled"),
+		expect("topic period", []string{"labeled 1"}, "compacted _twgd_coverage"), // the sink keeps its key and period
+	)
+}
+
+// expectation is the content of some sinks, each of which is named by a reader of replicas.py and a place.
+type expectation struct {
+	columns string
+	rows    []string // sorted
+	sinks   []string
+}
+
+func expect(columns string, rows []string, sinks ...string) expectation {
+	return expectation{columns, slices.Sorted(slices.Values(rows)), sinks}
+}
+
+func (w *warehouse) compareSinks(expectations ...expectation) {
+	w.Helper()
+	columns := map[string]string{}
+	for _, e := range expectations {
+		for _, sink := range e.sinks {
+			columns[sink] = e.columns
 		}
 	}
-	expect("key id name", r.shop.latest(), append(added, "postgres replica", "delta replica", "iceberg sales.replica")...)
-	expect("_op key id name", r.shop.events, "delta history") // a repeated copy or change would show here
-	expect("id name qty region", all, "parquet lake", "arrow arrow", "avro avro", "ndjson ndjson", "delta files")
-	expect("id name", labeled, "delta labeled", "kafka labeled")
-	expect("topic period", []string{"labeled 1"}, "compacted _twgd_coverage") // the sink keeps its key and period
-
-	deltalake, err := servers.DeltaPythonPath(r.Context())
-	harness.Must(r, err)
+	deltalake, err := servers.DeltaPythonPath(w.Context())
+	harness.Must(w, err)
 	var got map[string][]string
-	harness.Must(r, r.catalog.Python(r.Context(), replicasScript, columns, &got, r.state, r.env["DSN"], r.env["BROKER"], deltalake))
-	for sink := range want {
-		r.compareLines(sink, got[sink], want[sink])
+	harness.Must(w, w.catalog.Python(w.Context(), replicasScript, columns, &got, w.state, w.env["DSN"], w.env["BROKER"], deltalake))
+	for _, e := range expectations {
+		for _, sink := range e.sinks {
+			w.compareLines(sink, got[sink], e.rows)
+		}
 	}
 }

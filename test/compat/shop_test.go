@@ -34,21 +34,33 @@ type shop struct {
 
 // startShop returns a database with a slot, and with the changes below filteredTo as the rows to copy.
 func startShop(d *deployment) *shop {
-	server, err := servers.Postgres(d.Context(), servers.PostgresOptions{Settings: map[string]string{"wal_level": "logical", "autovacuum": "off", "fsync": "off"}})
+	dsn, err := startLogicalServer(d).NewDatabase(d.Context())
 	harness.Must(d, err)
-	d.Cleanup(func() { harness.Must(d, server.Close()) })
-	s := &shop{d: d, rows: map[string]string{}}
-	s.dsn, err = server.NewDatabase(d.Context())
-	harness.Must(d, err)
-	harness.Exec(d, s.dsn, fmt.Sprintf("do $$ begin while txid_current() < %d loop commit; end loop; end $$", schemaXID))
-	harness.Exec(d, s.dsn, shopSchema)
+	s := &shop{d: d, dsn: dsn, rows: map[string]string{}}
+	s.createSchema(shopSchema)
 	s.apply(0, filteredTo)
 	s.events = nil
 	for _, row := range s.rows {
 		s.events = append(s.events, "r "+row)
 	}
-	harness.Exec(d, s.dsn, "select pg_create_logical_replication_slot('twgd', 'pgoutput')")
+	s.createSlot()
 	return s
+}
+
+func startLogicalServer(d *deployment) *servers.PostgresServer {
+	server, err := servers.Postgres(d.Context(), servers.PostgresOptions{Settings: map[string]string{"wal_level": "logical", "autovacuum": "off", "fsync": "off"}})
+	harness.Must(d, closeLater(d.T, server, err))
+	return server
+}
+
+// createSchema runs statements in the transaction after schemaXID.
+func (s *shop) createSchema(sql string) {
+	harness.Exec(s.d, s.dsn, fmt.Sprintf("do $$ begin while txid_current() < %d loop commit; end loop; end $$", schemaXID))
+	harness.Exec(s.d, s.dsn, sql)
+}
+
+func (s *shop) createSlot() {
+	harness.Exec(s.d, s.dsn, "select pg_create_logical_replication_slot('twgd', 'pgoutput')")
 }
 
 // apply commits the changes [from, to).
