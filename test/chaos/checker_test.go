@@ -17,6 +17,8 @@ import (
 var (
 	//go:embed model.py
 	modelScript string
+	//go:embed tables.py
+	tablesScript string
 	//go:embed restored.py
 	restoredScript string
 	//go:embed readers.py
@@ -69,7 +71,7 @@ func (s *soak) startChecker() *checker {
 	setup, err := json.Marshal(object{"pulsar": s.bed.pulsar.URL, "pulsar_client": client, "journal": s.journal.records.Name(), "streams": s.streams, "dsn": s.bed.dsn,
 		"brokers": s.bed.kafka.Brokers(), "endpoint": s.bed.s3.Endpoint(), "bucket": s.bed.bucket, "source_dsn": s.bed.sourceDSN, "deltalake": deltalake})
 	harness.Must(s.t, err)
-	cmd, err := s.bed.iceberg.PythonCommand(s.t.Context(), modelScript+restoredScript+readersScript+serveScript, string(setup))
+	cmd, err := s.bed.iceberg.PythonCommand(s.t.Context(), modelScript+tablesScript+restoredScript+readersScript+serveScript, string(setup))
 	harness.Must(s.t, err)
 	log, err := os.Create(filepath.Join(s.dir, "checker.log"))
 	harness.Must(s.t, err)

@@ -31,10 +31,19 @@ type streamStatus struct {
 	Verdict struct{ Level, Text string }
 	Behind  *int64 `json:"behind_records"`
 	Sinks   []harness.SinkStatus
+
+	Partitions []partitionStatus
 }
 
-func (n *node) overview() (o overview, err error) {
-	if _, o.body, err = n.GetWithin(10*time.Second, "/overview"); err != nil {
+type partitionStatus struct {
+	Topic string
+	Copy  *struct{} // nil unless a copy is unfinished
+}
+
+func (n *node) overview() (overview, error) { return n.statusAt("/overview") }
+
+func (n *node) statusAt(path string) (o overview, err error) {
+	if _, o.body, err = n.GetWithin(10*time.Second, path); err != nil {
 		return o, err
 	}
 	return o, json.Unmarshal(o.body, &o)

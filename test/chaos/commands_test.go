@@ -126,10 +126,10 @@ func (f *fault) apply() {
 	}
 }
 
-// beginCopy returns the stream of the Postgres source, or nil if its table must not be copied now. A copy repairs
+// beginCopy returns the stream ledger, or nil if its table must not be copied now. A copy repairs
 // mistakes as a rebuild does, and brings erased keys back.
 func (f *fault) beginCopy() *stream {
-	st := f.streams[slices.IndexFunc(f.streams, func(st *stream) bool { return st.Table })]
+	st := f.streams[slices.IndexFunc(f.streams, func(st *stream) bool { return st.Name == ledger })]
 	if f.inLastThird() || !f.take(maintenance+st.Name) {
 		return nil
 	}
@@ -146,28 +146,33 @@ func (f *fault) beginCopy() *stream {
 // endCopy waits until raw has a copy that the source has finished.
 func (f *fault) endCopy(st *stream, kind string) {
 	if f.awaitSlot(st.Name) {
-		f.journal.add(entry{Event: "copied", Stream: st.Name})
 		f.finished.add(kind)
 	}
 }
 
-// copyTable has the Postgres source copy its table again.
+// copies counts the finished copies of a table in the nodes' logs.
+func (s *soak) copies(table string) (n int) {
+	for _, node := range s.nodes {
+		n += strings.Count(node.Log(), `"table":"public.`+table+`","rows"`)
+	}
+	return n
+}
+
+// copyTable has the Postgres source copy its table again, by its name or as one of all tables.
 func (f *fault) copyTable() {
 	st := f.beginCopy()
 	if st == nil {
 		return
 	}
-	copies := func() (n int) {
-		for _, node := range f.nodes {
-			n += strings.Count(node.Log(), `"table":"public.`+st.Name+`","rows"`)
-		}
-		return n
+	before := f.copies(st.Name)
+	args := []string{"source", "copy", st.Name}
+	if f.dice.IntN(2) == 0 {
+		args = append(args, "public."+st.Name)
 	}
-	before := copies()
-	if f.insist(nil, "source", "copy", st.Name, "public."+st.Name) != 0 {
+	if f.insist(nil, args...) != 0 {
 		return
 	}
-	for copies() == before && sleep(f.ctx, time.Second) {
+	for f.copies(st.Name) == before && sleep(f.ctx, time.Second) {
 	}
 	f.endCopy(st, "copies")
 }

@@ -47,6 +47,11 @@ var faultKinds = []faultKind{
 	{"forget", 4, (*fault).forget},
 	{"table copy", 3, (*fault).copyTable},
 	{"migration", 4, (*fault).migrate},
+	{"table rename", 6, (*fault).renameTable},
+	{"table drop", 4, (*fault).dropTable},
+	{"partition expiry", 5, (*fault).expirePartition},
+	{"table lock", 3, (*fault).lockTable},
+	{"database restart", 8, (*fault).databaseRestart},
 }
 
 // Resources that only one fault at a time may disturb. Nodes, clocks, streams and sinks are others.
@@ -58,7 +63,7 @@ const (
 	broker   = "broker"
 	editing  = "configuration"
 
-	maintenance = "maintenance of " // a stream, by an erasure, a rebuild, an apply or a copy
+	maintenance = "maintenance of " // a stream, by an erasure, a rebuild, an apply or a copy; or a table of the source
 )
 
 // fault is one draw from faultKinds. Its dice depend only on the seed and the number of the draw.
@@ -121,6 +126,12 @@ func (f *fault) take(resources ...string) bool {
 		f.held = append(f.held, name)
 	}
 	return true
+}
+
+// release frees a resource before the fault ends.
+func (f *fault) release(resource string) {
+	f.held = slices.DeleteFunc(f.held, func(name string) bool { return name == resource })
+	f.busy.Delete(resource)
 }
 
 // taken lists the resources that faults have reserved.
@@ -201,7 +212,8 @@ func (f *fault) scale() {
 }
 
 func (f *fault) suspend() {
-	if n := f.takeNode(f.nodes); n != nil {
+	if n := f.takeNode(f.nodes); n != nil && f.suspensions.TryRLock() {
+		defer f.suspensions.RUnlock()
 		f.begin("%s", n.Name)
 		defer f.hidden.begin(anyServer)()
 		n.suspend(true)

@@ -23,14 +23,16 @@ type journal struct {
 // entry is a line of journal.jsonl.
 type entry struct {
 	At     float64 `json:"at"`    // Unix time in seconds
-	Event  string  `json:"event"` // one of those below, or copy and copied, which enclose a repeated copy of a table
+	Event  string  `json:"event"` // one of those below, or copy or dropped, which precede that for a table
 	Stream string  `json:"stream"`
+	Table  string  `json:"table,omitempty"` // its first name, if the stream has several tables
 
 	Record *record `json:"record,omitempty"` // sent: written before any attempt to send it
-	IDs    []int64 `json:"ids,omitempty"`    // acknowledged, posted; gap: neither raw nor the source can deliver them
+	IDs    []int64 `json:"ids,omitempty"`    // acknowledged, posted; gap: they precede the slot, or a restore has lost them
 	Place  []int64 `json:"place,omitempty"`  // acknowledged: partition and offset, if the source has them
 	Node   string  `json:"node,omitempty"`   // posted: the node that may have received the records
-	Key    string  `json:"key,omitempty"`    // forget: written before the request; forgotten: after its end
+	Key    string  `json:"key,omitempty"`    // forget: written before the request; forgotten: after its end; kept: its row has expired, but stays in replicas
+	Name   string  `json:"name,omitempty"`   // named: the name of the table for the records that follow
 }
 
 func newJournal(t *testing.T, dir string) *journal {

@@ -49,15 +49,15 @@ func (f *fault) migrate() {
 }
 
 // returnsRows runs a statement, and logs its error.
-func (f *fault) returnsRows(dsn, sql string) bool {
-	conn, err := pgx.Connect(f.ctx, dsn)
+func (s *soak) returnsRows(dsn, sql string) bool {
+	conn, err := pgx.Connect(s.ctx, dsn)
 	if err != nil {
 		return false
 	}
-	defer conn.Close(f.ctx)
-	result, err := conn.Exec(f.ctx, sql)
+	defer conn.Close(s.ctx)
+	result, err := conn.Exec(s.ctx, sql)
 	if err != nil {
-		f.journal.logf("a statement of a migration failed: %v", err)
+		s.journal.logf("a statement failed: %v", err)
 	}
 	return result.RowsAffected() > 0
 }

@@ -3,6 +3,13 @@ import collections, dataclasses, datetime, decimal, json, math
 
 # place is (partition, offset), or whatever else identifies a stored record. index is None unless the sink is unnested.
 Row = collections.namedtuple("Row", "place index key values")
+# The operations of a table's changes. The other events, "r" and "e", belong to copies.
+CHANGES = ("c", "u", "d", "t")
+
+
+def text_key(row):
+    """A truncate has the empty key, as in the journal."""
+    return (row.key or b"").decode()
 
 
 def decode(value):
@@ -16,6 +23,7 @@ class Record:
     id: int
     key: str
     value: str  # None for a tombstone
+    op: str = None  # in a table: the operation of its change event, or "truncated" or "expired" for a tombstone without one
     sends: int = 0
     acknowledged: float = None  # first time
     places: list = dataclasses.field(default_factory=list)  # if the source has offsets
@@ -27,7 +35,7 @@ class Record:
 
     def __str__(self):
         when = self.acknowledged and datetime.datetime.fromtimestamp(self.acknowledged).time()
-        return f"record {self.id} of {self.key} ({self.places or self.posts or 'in a file'}, acknowledged at {when})"
+        return f"record {self.id} of {self.key} ({self.places or self.posts or self.op or 'in a file'}, acknowledged at {when})"
 
     def most_copies(self):
         """A node recognizes the retries that it gets, but not those of other nodes."""
@@ -53,21 +61,18 @@ class Stream:
     def __init__(self, setup):
         self.setup, self.records, self.at_place = setup, {}, {}
         self.forget, self.forgotten = set(), set()  # keys whose erasure was requested, and has ended
-        self.copied = 0  # when the last repeated copy of the source table ended
-        self.gap = set()  # ids that neither raw nor the source can deliver
+        self.shown = collections.defaultdict(set)  # by replica of a table, the ids that earlier checks have found
+        self.gap = set()  # ids that precede the slot, or that neither raw nor the source can deliver after a restore
 
     def note(self, entry):
         event = entry["event"]
         if event == "sent":
             r = entry["record"]
-            self.records.setdefault(r["id"], Record(r["id"], r["key"], r["value"])).sends += 1
+            self.records.setdefault(r["id"], Record(r["id"], r["key"], r["value"], r.get("op"))).sends += 1
         elif event in ("forget", "forgotten"):
             getattr(self, event).add(entry["key"])
         elif event == "copy":
-            self.copied = math.inf
             self.forgotten.clear()  # the source still has them
-        elif event == "copied":
-            self.copied = entry["at"]
         elif event == "gap":
             self.gap.update(entry.get("ids", []))
             return
@@ -82,7 +87,8 @@ class Stream:
                 self.at_place[r.places[-1]] = r
 
     def due(self, time):
-        return [r for r in self.records.values() if r.acknowledged and r.acknowledged < time]
+        """The removal of an expired row is not in the slot, and so is due only at the end, when time is infinite."""
+        return [r for r in self.records.values() if r.acknowledged and r.acknowledged < time and (r.op != "expired" or time == math.inf)]
 
     def identify(self, row):
         """Returns the record that a row claims to come from."""
@@ -120,7 +126,11 @@ class Stream:
         if sink.get("ordered"):
             findings += self.compare_order(rows)
         if self.setup["latest"] and sink["kind"] != "raw":
-            findings += self.compare_latest(due, copies, copying=time <= self.copied)
+            if self.setup["table"]:  # a replica never goes back, not even during a copy
+                shown = self.shown[sink["name"]]
+                due += [self.records[id] for id in shown if self.records[id].key not in self.forget]
+                shown.update(copies)
+            findings += self.compare_latest(sorted(due, key=lambda r: r.id), copies)
         else:
             findings += [("lost", f"{r} is missing") for r in due if r.rows(sink) and not self.has(sink, r, copies[r.id])]
         return findings, copies
@@ -155,8 +165,8 @@ class Stream:
                     yield "out of order", f"{r} follows offset {last[partition]}"
                 last[partition] = offset
 
-    def compare_latest(self, due, copies, copying=False):
-        """Each key must show its last due record or a later one. Ids grow with a key's offsets. A copy starts with a truncate."""
+    def compare_latest(self, due, copies):
+        """Each key must show its last due record or a later one. Ids grow with a key's offsets."""
         last, shown = {r.key: r for r in due}, collections.defaultdict(list)
         deleted = {r.key: r.id for r in self.records.values() if r.value is None}
         for id in copies:
@@ -167,7 +177,7 @@ class Stream:
         for key, r in last.items():
             if key in shown and max(shown[key]) < r.id:
                 yield "lost", f"{r} is missing: the row is that of record {max(shown[key])}"
-            elif key not in shown and not copying and deleted.get(key, 0) < r.id:
+            elif key not in shown and deleted.get(key, 0) < r.id:
                 yield "lost", f"{r} is missing: the key has no row"
 
     def compare_source(self, source, rows):
@@ -176,49 +186,80 @@ class Stream:
         return [("differs from the source", f"{key} has {got.get(key)} instead of {want.get(key)}") for key in sorted({*want, *got}) if got.get(key) != want.get(key)]
 
     def compare_events(self, rows, due, forgotten):
-        """Raw must have each change once and in order, unless a copy has replaced it. The rows' values are change events.
+        """The rows' values are the change events of one table in raw."""
+        rows = sorted(rows, key=lambda row: row.place)
+        for row in rows:
+            if text_key(row) in forgotten:
+                yield "erased row", f"{text_key(row)} is at {row.place} after its erasure has ended"
+        yield from self.compare_changes(rows, due)[0]
+        yield from self.compare_replay(rows, due)
 
-        Together, the events must give the last record of each key.
-        """
-        table, written, changes, before_copies = {}, {}, [0], set()
-        offsets = {0: -1}  # of the changes
-        last_ids, deleted_again = {}, []
-        for row in sorted(rows, key=lambda row: row.place):
-            event, key = row.values, row.key and row.key.decode()
-            if key in forgotten:
-                yield "erased row", f"{key} is at {row.place} after its erasure has ended"
+    def compare_replay(self, rows, due):
+        """Together, changes and copies must give the last record of each key."""
+        table = {}
+        for row in rows:
+            event = row.values
             if event["op"] == "t":
                 table.clear()
             elif event["op"] == "e":
-                table = {key: id for key, id in table.items() if written[key] >= event["keep_from"]}
-                # Changes can precede the first row of a copy, so only its end shows where it began.
-                before_copies.add(max(id for id in changes if offsets[id] < event["keep_from"]))
+                table = {key: last for key, last in table.items() if last.place[1] >= event["keep_from"]}
             elif event["op"] == "d":
-                if table.pop(key, None) is None and key not in self.forget and key in written:  # or the first copy has not reached it
-                    deleted_again.append((key, row.place, last_ids[key], len(changes)))
-            elif r := self.records.get(event["after"]["id"]):
-                table[key], written[key], last_ids[key] = r.id, row.place[1], r.id
-                if key != r.key or journaled(event["after"]) != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
-                    yield "changed", f"{r} has {event['after']} and the key {key} at {row.place}"
-                if event["op"] == "r":
-                    before_copies |= {0, changes[-1]}  # the first copy begins before all changes, and has no end event
-                else:
-                    if r.id <= changes[-1]:
-                        yield "doubled" if r.id in changes else "out of order", f"{r} follows record {changes[-1]}"
-                    changes.append(r.id)
-                    offsets[r.id] = row.place[1]
-            else:
-                yield "invented", f"no record was sent for {row}"
-        for key, place, last_id, seen in deleted_again:
-            # A copy may have replaced the key's insert, and then found no row.
-            next_change = changes[seen] if seen < len(changes) else math.inf
-            if not any(r.key == key and r.value and last_id < r.id < next_change and r.id not in changes for r in self.records.values()):
-                yield "doubled", f"{key} is deleted at {place}, but has no row"
-        for r in due:
-            previous = max(id for id in changes if id <= r.id)
-            if r.value and previous != r.id and previous not in before_copies:
-                yield "lost", f"{r} is missing"
-        yield from self.compare_latest(due, table.values())
+                table.pop(row.key, None)
+            elif event["after"]["id"] in self.records:
+                table[row.key] = row
+        return self.compare_latest(due, [row.values["after"]["id"] for row in table.values()])
+
+    def compare_changes(self, rows, due, copies_truncate=False):
+        """A history must have each due change once and in order. Only the journal's gap excuses one; no copy does.
+
+        Returns findings, and the changes as pairs of a row and its record. With copies_truncate, further truncates are allowed.
+        """
+        findings, known = [], []
+        for row in rows:
+            event = row.values
+            if event["op"] in ("r", "c", "u"):
+                r = self.records.get(event["after"]["id"])
+                if r is None or r.value is None:
+                    findings.append(("invented", f"no record was sent for {row}"))
+                    continue
+                want = {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}
+                if text_key(row) != r.key or journaled(event["after"]) != want or event["op"] not in ("r", r.op):
+                    findings.append(("changed", f"{r} has {row}"))
+            if event["op"] in CHANGES:
+                known.append(row)
+        changes, found, previous = [], set(), 0
+        for row, id in zip(known, self.change_ids(known)):
+            if id is None:
+                if row.values["op"] == "d" or not copies_truncate:
+                    findings.append(("doubled", f"the source has no further {row.values['op']!r} of {text_key(row)!r} after record {previous}, but {row.place} has"))
+                continue
+            if copies_truncate and row.values["op"] == "t" and id in self.gap:
+                continue  # it may be that of the copy which ends the gap
+            if id in found or id < previous:
+                findings.append(("doubled" if id in found else "out of order", f"{self.records[id]} follows record {previous}"))
+            changes.append((row, self.records[id]))
+            found.add(id)
+            previous = id
+        findings += [("lost", f"{r} is missing") for r in due if r.op in CHANGES and r.id not in found and r.id not in self.gap]
+        return findings, changes
+
+    def change_ids(self, rows):
+        """Returns the id of each change, or None if the journal has no such change at that position.
+
+        Deletes and truncates carry no id, so they are matched with the records between the surrounding inserts and updates.
+        """
+        ids = [row.values["after"]["id"] if row.values["op"] in ("c", "u") else None for row in rows]
+        anchors = [(-1, 0), *((i, id) for i, id in enumerate(ids) if id), (len(ids), max(self.records, default=0) + 1)]
+        for (start, low), (end, high) in zip(anchors, anchors[1:]):
+            positions = collections.defaultdict(list)
+            for i in range(start + 1, end):
+                positions[rows[i].values["op"], text_key(rows[i])].append(i)
+            for change, at in positions.items():
+                candidates = [id for id in range(low + 1, high) if (self.records[id].op, self.records[id].key) == change]
+                candidates.sort(key=lambda id: id in self.gap)  # the excused ones are used last
+                for i, id in zip(reversed(at), sorted(candidates[:len(at)], reverse=True)):
+                    ids[i] = id
+        return ids
 
     def erasable(self, keys, rows, copies):
         """Returns the keys whose records are all in raw, as a sink's rows prove. Later arrivals would not be erased."""

@@ -15,7 +15,7 @@ var modelCases string
 
 func TestTheModelTellsWrongRowsFromRightOnes(t *testing.T) {
 	var cases []struct{ Name, Got, Want string }
-	harness.Must(t, servers.PythonJSON(t.Context(), modelScript+restoredScript+modelCases, nil, &cases))
+	harness.Must(t, servers.PythonJSON(t.Context(), modelScript+tablesScript+restoredScript+modelCases, nil, &cases))
 	if len(cases) == 0 {
 		t.Fatal("the script ran no case")
 	}

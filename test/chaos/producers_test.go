@@ -25,7 +25,8 @@ import (
 type record struct {
 	ID    int64   `json:"id"`
 	Key   string  `json:"key"`
-	Value *string `json:"value"` // JSON; nil for a tombstone
+	Value *string `json:"value"`        // JSON; nil for a tombstone
+	Op    string  `json:"op,omitempty"` // in a table: opCreate or another of those constants
 
 	at time.Time
 }
@@ -69,6 +70,12 @@ type producer struct {
 	stream *stream
 	dice   *rand.Rand
 	count  int64
+	table  string // see entry.Table
+}
+
+// forTable returns a producer with its own ids, for one of the stream's tables.
+func (p *producer) forTable(name string) *producer {
+	return &producer{soak: p.soak, stream: p.stream, dice: rand.New(rand.NewPCG(p.seed, p.dice.Uint64())), table: name}
 }
 
 // run sends in bursts until ctx ends. The silences let the stream claim that it has caught up.
@@ -111,6 +118,7 @@ func (p *producer) nextWithNote(key string, note any) record {
 
 func (p *producer) note(e entry) {
 	e.Stream = p.stream.Name
+	e.Table = p.table
 	p.journal.add(e)
 }
 

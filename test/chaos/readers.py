@@ -169,14 +169,20 @@ def read_pulsar(stream, sink):
     return decoded(stream, sink, rows)
 
 
+def raw_entries(info):
+    version = info.path, (info.size, info.mtime_ns)
+    if version not in parsed:
+        parsed[version] = list(avro_columns(download(info.path)))
+    return parsed[version]
+
+
 def read_raw(stream, sink):
     """A record can be both in a log and in a segment, but must be the same there."""
-    import fastavro
     rows, headers = set(), {}
     for info in objects(f"raw/{stream}", ".avro"):
         if f"/{stream}/_" not in info.path:
-            for e in fastavro.reader(download(info.path)):
-                if e["kind"] == "record":
+            for e in raw_entries(info):
+                if e["kind"] == "record" and sink.get("topic") in (None, e["__kafka_topic"]):
                     place = e["__kafka_partition"], e["__kafka_offset"]
                     rows.add(Row(place, None, e["__kafka_key"], e["__kafka_value"]))
                     headers[place] = e["__kafka_headers"]

@@ -54,9 +54,7 @@ class RestoredSink:
             last[self.sequence(r)] = r.id
 
     def sequence(self, r):
-        """Returns the table, Kafka partition, HTTP node or file within which ids ascend."""
-        if self.sink["table"]:
-            return None
+        """Returns the Kafka partition, HTTP node or file within which ids ascend."""
         if r.places:
             return r.places[0][0]
         return r.posts[0] if r.posts else r.batch
@@ -70,25 +68,17 @@ class RestoredSink:
 
     def compare_history(self, rows, source):
         """The rows' values are change events. Those of one snapshot have the same time."""
-        events, changes = [], []
-        for row in rows if self.sink["ordered"] else sorted(rows, key=lambda row: (row.values["time"], row.place)):
-            event, key, r = row.values, row.key.decode() if row.key else None, None
-            if event["op"] in "rcu":
-                r = self.stream.records.get(event["after"]["id"])
-                if r is None:
-                    yield "invented", f"no record was sent for {row}"
-                    continue
-                if key != r.key or event["after"] != {name: None if name in event["unchanged"] else value for name, value in r.columns.items()}:
-                    yield "changed", f"{r} has {row}"
-                if event["op"] != "r":
-                    changes.append(r)
-            events.append((event["op"], key, r and r.id, str(event["time"])))
+        if not self.sink["ordered"]:
+            rows = sorted(rows, key=lambda row: (row.values["time"], row.place))
+        findings, _ = self.stream.compare_changes(rows, self.stream.due(math.inf), copies_truncate=True)
+        for kind, text in findings:
+            yield "missing" if kind == "lost" else kind, text
+        events = []
+        for row in rows:
+            event = row.values
+            events.append((event["op"], text_key(row), event["after"]["id"] if event["op"] in "rcu" else None, str(event["time"])))
         yield from self.kept("event", events)
         yield from self.once("event", [event for event in events if event[0] in "rt"])
-        yield from self.compare_delivery(changes)
-        deletes = collections.Counter(key for op, key, *_ in events if op == "d")
-        for key in deletes - collections.Counter(r.key for r in self.stream.records.values() if r.value is None):
-            yield "doubled", f"{key} is deleted more often than in the source"
         yield from self.replay(events, source)
 
     def replay(self, events, source):

@@ -1,4 +1,4 @@
-# Answers the checks that checker_test.go sends. It follows model.py, restored.py and readers.py in one script.
+# Answers the checks that checker_test.go sends. It follows model.py, tables.py, restored.py and readers.py in one script.
 import collections, json, sys, traceback
 
 streams = {s["name"]: Stream(s) for s in setup["streams"]}
@@ -6,13 +6,17 @@ journal, unfinished = open(setup["journal"], "rb"), b""
 verified = collections.Counter()  # number of due records at a sink's last check
 raw_copies = {}
 restored_sinks = {}
+tables = collections.defaultdict(dict)  # of the streams that have several, by their first names
 
 
 def follow_journal():
     global unfinished
     *lines, unfinished = (unfinished + journal.read()).split(b"\n")
     for entry in map(json.loads, lines):
-        streams[entry["stream"]].note(entry)
+        model = streams[entry["stream"]]
+        if "table" in entry:
+            model = tables[entry["stream"]].setdefault(entry["table"], Table(model.setup))
+        model.note(entry)
 
 
 def read(stream, sink):
@@ -41,16 +45,50 @@ def answer_restored(name, sink, rows):
     return {"rows": len(rows), "findings": [f for f in findings if f["kind"] not in PENDING], "pending": [f for f in findings if f["kind"] in PENDING]}
 
 
+def read_topic(stream, sink, table):
+    return read(stream, dict(sink, topic="public." + table, place=sink.get("place", "").replace("{topic}", table)))
+
+
+def answer_tables(check, sink):
+    """Renamed and dropped tables are compared only at the end, when raw shows where each of their topics ends."""
+    name, final = check["stream"], check["final"]
+    time = math.inf if final else check["due"]
+    findings, rows = [], 0
+    for first, table in list(tables[name].items()):
+        if table.moved() and not final:
+            continue
+        try:
+            topics = [read_topic(name, sink, topic) for topic in table.names]
+        except Exception as error:
+            traceback.print_exc()
+            return {"error": repr(error)}
+        follow_journal()
+        if table.moved() and not final:  # it was renamed or dropped during the read
+            continue
+        found = table.compare_topics(sink, topics, time)
+        if final and sink["latest"] and not table.dropped:
+            found += table.compare_source(select_all(setup["source_dsn"], table.names[-1]), topics[-1])
+        findings += [(kind, f"{first}: {text}") for kind, text in found]
+        rows += sum(map(len, topics))
+    return {"findings": list(summarize(findings, check["claim"])), "rows": rows}
+
+
 def answer(check):
     follow_journal()
     name, stream = check["stream"], streams[check["stream"]]
     sink = next((s for s in stream.setup["sinks"] if s["name"] == check["sink"]), {"kind": "raw", "forwards": False, "latest": False})
     sink = dict(sink, verbatim=sink["kind"] in VERBATIM, final=check["final"], table=stream.setup["table"])
     due, forgotten = stream.due(check["due"]), set(stream.forgotten)
+    due += [r for table in tables[name].values() for r in table.due(check["due"])]
     if check["claim"] and len(due) + len(forgotten) <= verified[name, check["sink"]]:
         return {"skipped": True}
     if check["final"]:
         parsed.clear()
+    if tables[name]:
+        result = answer_tables(check, sink)
+        if check["claim"] and "error" not in result:
+            verified[name, check["sink"]] = len(due)
+        return dict(result, records=len(due))
     try:
         rows = read(name, sink)
     except Exception as error:

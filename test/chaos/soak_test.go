@@ -67,6 +67,7 @@ type soak struct {
 	fleet   *fleet.Fleet
 	nodes   []*node
 	streams []*stream
+	shop    shop
 	journal *journal
 	checker *checker
 
@@ -79,6 +80,10 @@ type soak struct {
 	tally     tally // faults by kind
 	finished  tally // erasures, rebuilds and copies
 	claims    tally // checked claims by sink
+
+	// suspensions is shared by the faults that suspend a node. A restart of the database excludes them, because
+	// PostgreSQL waits for a client that cannot react.
+	suspensions sync.RWMutex
 
 	mu       sync.Mutex
 	findings []finding
@@ -203,6 +208,11 @@ func (s *soak) exercise() {
 	}
 	if s.injected.Wait(); s.t.Failed() || !s.await("the cluster to form", time.Now().Add(patience), s.clusterSettled) {
 		return
+	}
+	for _, st := range s.streams {
+		if st.source.ready != nil && !s.eventually("the source of "+st.Name, st.source.ready) {
+			return
+		}
 	}
 	producing, stopProducing := context.WithCancel(s.ctx)
 	defer stopProducing()

@@ -31,6 +31,10 @@ func (s *soak) streamTable() []*stream {
 			Sinks: []sink{s.postgres("db", "ledger").latest(), s.iceberg("ice", "ledger").latest().with("partition_by", []string{"day(at)"}), s.delta("delta", "ledger").latest()},
 		},
 		{
+			Name: shopStream, Latest: true, Table: true, source: s.shopSource(),
+			Sinks: []sink{s.postgres("db", "{topic}").latest().byTable(), s.delta("delta", "{topic}").latest().byTable(), s.postgres("history", "history_{topic}").byTable()},
+		},
+		{
 			Name: "clicks", source: s.httpSource("127.0.0.1:8080"),
 			Sinks: []sink{s.postgres("db", "clicks"), s.files("arrow"), s.parquet("lake"), s.kafkaSink("copy", "clicks-copy")},
 		},
@@ -50,7 +54,7 @@ type stream struct {
 	Name       string `json:"name"`
 	Dedup      bool   `json:"dedup"`       // a record that was sent again may be left out
 	Latest     bool   `json:"latest"`      // sinks have the last record of each key
-	Table      bool   `json:"table"`       // the source is the Postgres table of the same name
+	Table      bool   `json:"table"`       // the source is the Postgres table of the same name, or the tables that the journal names
 	WithoutRaw bool   `json:"without_raw"` // which rules out forget and rebuild
 	Sinks      []sink `json:"sinks"`
 
@@ -68,6 +72,8 @@ type source struct {
 	config object
 	// seed is like send, and runs once before the nodes start. It may be nil.
 	seed func(*producer)
+	// ready reports whether send may begin. It may be nil.
+	ready func() (seen string, ok bool)
 	// send sends a few records, and journals them and their acknowledgement.
 	send func(*producer)
 	// lose runs when raw is restored, and returns the records that the source will not deliver again. It may be nil.
@@ -104,6 +110,9 @@ func (k sink) latest() sink {
 	k.Latest = true
 	return k.with("keep", "latest").with("key", []string{"person"})
 }
+
+// byTable makes {topic} the name of the source's table, without its schema.
+func (k sink) byTable() sink { return k.with("rename_topic", []object{{"match": `^public\.`}}) }
 
 func (k sink) ordered() sink {
 	k.Ordered = true
