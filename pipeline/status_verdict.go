@@ -71,7 +71,7 @@ func (st *Status) ofFlow() Verdict {
 	if st.State == "paused" && !st.Sole { // without raw, a full budget is how the sink sets the pace
 		return Verdict{warn, join("reading paused until writes to raw complete", st.Reason)}
 	}
-	if v, ok := st.ofSinks("waiting", warn, "unavailable; retrying"); ok {
+	if v, ok := st.ofWaitingSinks(); ok {
 		return v
 	}
 	if v, ok := st.ofTables(); ok {
@@ -122,16 +122,30 @@ func (st *Status) ofBacklog() Verdict {
 // ofSinks is the verdict if a sink has the state.
 func (st *Status) ofSinks(state, level, what string) (Verdict, bool) {
 	for _, k := range st.Sinks {
-		if k.State != state {
-			continue
+		if k.State == state {
+			return st.ofSink(&k, level, what), true
 		}
-		text := lasting(join("sink "+k.Name+" "+what, k.LastError), k.For)
-		if k.Behind > 0 {
-			text += "; " + records(k.Behind) + st.pending()
-		}
-		return Verdict{level, text}, true
 	}
 	return Verdict{}, false
+}
+
+// ofWaitingSinks is the verdict if a sink waits. Only one that has failed has a backoff. The others are reachable, and
+// hold some records back, as for a table that is being replaced.
+func (st *Status) ofWaitingSinks() (Verdict, bool) {
+	for _, k := range st.Sinks {
+		if k.State == "waiting" && k.Backoff > 0 {
+			return st.ofSink(&k, warn, "unavailable; retrying"), true
+		}
+	}
+	return st.ofSinks("waiting", warn, "is waiting")
+}
+
+func (st *Status) ofSink(k *SinkStatus, level, what string) Verdict {
+	text := lasting(join("sink "+k.Name+" "+what, k.LastError), k.For)
+	if k.Behind > 0 {
+		text += "; " + records(k.Behind) + st.pending()
+	}
+	return Verdict{level, text}
 }
 
 // settling is how many seconds a stream may take until its first partition is assigned.

@@ -133,7 +133,7 @@ func (f *follower) round(ctx context.Context, running *sync.WaitGroup) {
 	}
 }
 
-var errReplacing = errors.New("it keeps its rows until they have been written again from raw")
+var errReplacing = errors.New("it keeps its rows, and gets no changes, until its replacement has been written from raw")
 
 func (f *follower) tableOf(t *tabledef.Table) *replacedTable {
 	return &replacedTable{f.opt.Name, ability.TableName(f.opt.Sink, t.Topic)}

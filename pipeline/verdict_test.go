@@ -27,8 +27,10 @@ func TestVerdictSummarizesTheStream(t *testing.T) {
 	f(Status{State: "waiting", Reason: "no broker", For: sec(35.2)}, warn, "no broker (for 35s)")
 	f(Status{State: "blocked", Reason: "retention took records", For: sec(7300), Sinks: lake("blocked", 0, nil)}, bad, "retention took records (for 2h2m)")
 	f(Status{State: "running", Partitions: one, Sinks: []SinkStatus{{Name: "db", State: "blocked", LastError: "no table", For: sec(0.1), Behind: Unknown}}}, bad, "sink db blocked: no table")
-	f(Status{State: "starting", Sinks: []SinkStatus{{Name: "db", State: "waiting", LastError: "refused", For: sec(70), Behind: 13331}}}, warn,
+	f(Status{State: "starting", Sinks: []SinkStatus{{Name: "db", State: "waiting", LastError: "refused", For: sec(70), Backoff: 2, Behind: 13331}}}, warn,
 		"sink db unavailable; retrying: refused (for 1m10s); 13,331 records pending, safe in raw")
+	f(Status{State: "running", Sinks: []SinkStatus{{Name: "lake", State: "waiting", LastError: "the table of topic a must follow its source", For: sec(70)}}}, warn,
+		"sink lake is waiting: the table of topic a must follow its source (for 1m10s)")
 	f(Status{State: "paused", Reason: "the memory budget is full", Partitions: one}, warn, "reading paused until writes to raw complete: the memory budget is full")
 	f(Status{State: "running", Partitions: one, Sinks: lake("behind", 1234567, sec(40))}, work, "sink lake is behind: 1,234,567 records pending, safe in raw; ETA 40s")
 	f(Status{State: "running", Partitions: one, Sinks: lake("behind", 1, nil)}, warn, "sink lake is behind: 1 record pending, safe in raw; not catching up at 4,500 records/s")

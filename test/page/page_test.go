@@ -53,6 +53,7 @@ var scenes = []scene{
 		sentence: "orders: sink db unavailable; retrying: node-1: connection refused (for 11m); 31,812,000 records pending, safe in raw.",
 		stream: func(s *pipeline.Status) {
 			s.Sinks[1].State, s.Sinks[1].LastError, s.Sinks[1].For, s.Sinks[1].Behind, s.Sinks[1].Delay, s.Sinks[1].Rate, s.Sinks[1].Done = "waiting", "connection refused", sec(660), 10_604_000, sec(660), 0, nil
+			s.Sinks[1].Backoff = 10
 		}},
 	{name: "backlog", parts: 24, nodes: 3, level: "work", down: 150, up: 194, sentence: "orders: sink db is behind: 2,100,000 records pending, safe in raw; ETA 4m.",
 		stream: func(s *pipeline.Status) {
