@@ -79,6 +79,7 @@ type ValueConfig struct {
 	declared    []column.Field
 	embedded    bool // the source describes its values
 	described   bool // it could, even if the configuration does so instead
+	changes     bool // the source writes change events
 	snapshots   bool // see Unwrapping.Snapshots
 	key         bool // it is decode.key
 }
@@ -221,6 +222,7 @@ func (v *ValueConfig) Decoder(raw objstore.Bucket, stream string, patience time.
 	case v.embedded:
 		d = NewDecoder(newEmbedded(raw, stream), patience)
 		d.embedded = true
+		d.renamed = v.renamedMask(raw, stream)
 		return d, nil
 	case v.Format == "xml":
 		return v.xmlDecoder()

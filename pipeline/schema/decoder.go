@@ -26,7 +26,8 @@ type Decoder struct {
 	programs map[subjectRef]*program // of the schemas that values have named
 	frame    Frame
 	mask     mask
-	embedded bool // the source describes its values
+	renamed  *renamedMask // may be nil
+	embedded bool         // the source describes its values
 
 	unwrap    Unwrapping
 	envelopes envelopes
@@ -63,7 +64,11 @@ func (d *Decoder) JSONIn(ctx context.Context, subject string, r *record.Record) 
 	if err != nil {
 		return nil, err
 	}
-	return d.mask.apply(out)
+	renamed, err := d.renamed.of(ctx, subject, r, out)
+	if err != nil {
+		return nil, err
+	}
+	return append(renamed, d.mask...).apply(out)
 }
 
 func (d *Decoder) json(ctx context.Context, subject string, r *record.Record) ([]byte, error) {

@@ -138,6 +138,7 @@ func (c *Config) CompleteChanges(d *config.File, path string) {
 	}
 	const described = "the source writes change events with its own schemas"
 	for name, v := range map[string]*ValueConfig{".value": &c.Value, ".key": &c.Key} {
+		v.changes = true
 		v.Registry = fixed(name+".registry", v.Registry, "", described)
 		v.Format = fixed(name+".format", v.Format, "json", described) // which a header overrides
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
@@ -134,6 +135,9 @@ func (d *KeyDecoder) Masks() bool { return d.values.Masks() }
 // JSON returns a record's key as Decoder.JSON returns a value.
 func (d *KeyDecoder) JSON(ctx context.Context, topic string, r *record.Record) ([]byte, error) {
 	key := KeyAsValue(r)
+	if epoch := r.Header(tabledef.EpochHeader); epoch != nil { // for renamedMask
+		key.Headers = append(key.Headers, record.Header{Key: tabledef.EpochHeader, Value: epoch})
+	}
 	out, err := d.values.JSONIn(ctx, KeySubject(topic), &key)
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return nil, &Refusal{ofKey(refusal.Reason)}
