@@ -3,10 +3,8 @@ package upsert
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
@@ -43,7 +41,7 @@ func (ms *moves) add(from key, n note) {
 func (a *adder) otherKey(i int, name string) (_ key, ok bool) {
 	for _, h := range a.batch.Records[i].Headers {
 		if h.Key == name {
-			return a.key.hashHeader(h.Value)
+			return a.form.hashHeader(a.batch.Values.Shape(), h.Value)
 		}
 	}
 	return key{}, false
@@ -62,42 +60,6 @@ func (a *adder) noteCreate(i int, k key, version *keyed.Version, unchanged []str
 		a.moves.add(from, note{version: *version, Unchanged: unsupplied(unchanged), NewKey: k})
 		a.all = append(a.all, change{key: from, file: revisit}) // so that it is looked up
 	}
-}
-
-// hashHeader returns the key in a header, which is a JSON object with or without Connect's envelope.
-func (k Key) hashHeader(header []byte) (_ key, ok bool) {
-	var h hasher
-	if k.isBytes() {
-		h.addBytes(header)
-		return h.sum(), true
-	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(header, &members) != nil {
-		return key{}, false
-	}
-	if payload := members["payload"]; len(members) == 2 && members["schema"] != nil && payload != nil {
-		if clear(members); json.Unmarshal(payload, &members) != nil {
-			return key{}, false
-		}
-	}
-	for _, column := range k.Columns {
-		value := members[column]
-		for name, other := range members { // a transformation may have replaced the record's key by its only field
-			if value == nil && (strings.EqualFold(name, column) || len(members) == 1 && len(k.Columns) == 1 && !k.FromValue) {
-				value = other
-			}
-		}
-		var text string
-		switch {
-		case value == nil || bytes.Equal(value, []byte("null")):
-			return key{}, false
-		case json.Unmarshal(value, &text) == nil:
-			h.addBytes([]byte(text))
-		default:
-			h.addBytes(trimFraction(value))
-		}
-	}
-	return h.sum(), true
 }
 
 // precedes reports whether a record may have been before another in the source. Across partitions, equal
