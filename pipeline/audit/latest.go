@@ -269,7 +269,9 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 	switch {
 	case id.Op == "t":
 		at.Offset, _ = tablecopy.KeepsFrom(p.Partition, r)
-		if !t.keying.IgnoreDeletes {
+		if id.Sweeps && t.Decode.Unwrap.Truncates {
+			t.keys.Sweep(at)
+		} else if !t.keying.IgnoreDeletes {
 			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
 		}
 		return nil
@@ -424,5 +426,6 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 		at, _ := key.Supplier(field)
 		return suppliers[at]
 	}
-	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier}, &p.values.Result)
+	swept := t.keys.Swept(fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp})
+	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier, Swept: swept}, &p.values.Result)
 }

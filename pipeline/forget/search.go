@@ -109,7 +109,7 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 	seen := map[string]bool{}
 	defer func() { is.Matched = m.numbers(is.Matched, seen) }()
 	return w.readAvailable(ctx, p, is, func(r *record.Record) error {
-		if _, endsCopy := tablecopy.KeepsFrom(p, r); endsCopy || m.otherFile(r) || record.IsTruncate(r) { // without its truncate, a snapshot would no longer replace earlier rows
+		if _, endsCopy := tablecopy.KeepsFrom(p, r); endsCopy || tablecopy.IsSweep(r) || m.otherFile(r) || record.IsTruncate(r) { // without its truncate, a snapshot would no longer replace earlier rows
 			return nil
 		}
 		if !m.filter.Matches(r) {

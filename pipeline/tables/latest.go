@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
 	"github.com/stream-arrow/twgd/sinks"
@@ -103,6 +104,8 @@ type changeLayout struct {
 	results []int         // for each of values, its place in the result
 	sources []string      // for each of values, the stream's column that it selects, or ""
 	key     *valueKey     // nil unless deletes have their keys in column.Before
+
+	sweep *tablecopy.Effect // nil unless the changes have a tablecopy.EffectColumn
 }
 
 // layOut returns the layout for a plan that has just run on the stream's columns.
@@ -148,6 +151,10 @@ func (w *Worker) layOut(p *plan, stream *column.Shape) (changeLayout, error) {
 			added = append(added, beforeField(fields))
 		}
 	}
+	l.sweep = p.sweepEffect(stream)
+	if l.sweep != nil {
+		added = append(added, effectField)
+	}
 	l.values, l.shape = t.graph.shapeOf(fields, result.Version), t.graph.shapeOf(slices.Concat(fields, added), result.Version)
 	w.layouts[programKey{p.hash, stream}] = l
 	return l, nil
@@ -165,6 +172,7 @@ func (w *Worker) changes(p *plan, s Slice, r derived) (Slice, error) {
 	s.Misfits, s.Misreads = r.misfits(s)
 	rows := *s.Rows
 	o := r.outcomes(&rows, w.tap.latest.Rereads && addedColumn(in, column.Unchanged) != nil)
+	l.refuseSweeps(rows.Records, o)
 	rows.Values = l.fill(in, r.Values, o).Extend(l.shape, l.describe(in, o)...)
 	var keyless []int // no row can exist for these
 	before := addedColumn(rows.Values, column.Before)
@@ -253,6 +261,10 @@ func (l changeLayout) describe(stream *column.Batch, outcomes []outcome) (added 
 		}
 		if f.Name == column.Before {
 			added = append(added, l.key.before(f.Type, stream, outcomes))
+			continue
+		}
+		if f.Name == tablecopy.EffectColumn {
+			added = append(added, l.effectColumn(len(outcomes)))
 			continue
 		}
 		to := column.New(f.Type)

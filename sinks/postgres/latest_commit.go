@@ -18,7 +18,8 @@ type upserter struct {
 	fed     []found         // non-key columns that records have ever filled
 	used    map[string]bool // temporary tables that may have rows
 
-	truncated keyed.Truncates // that the table has applied
+	truncated keyed.Truncates  // that the table has applied, including sweeps
+	sweeps    map[string]sweep // by topic
 	cascades  []cascade
 	singly    bool            // the rows of the current group are applied one at a time
 	faults    map[int]fault   // of the rows that wait
@@ -237,6 +238,9 @@ func (u *upserter) apply(ctx context.Context, rows []int) error {
 	n, err := u.affected(ctx, u.script(m, rows))
 	if err == nil && u.plan != nil && n < int64(len(rows)) {
 		_, err = u.affected(ctx, m.supply())
+	}
+	if marking := u.markLate(m, rows); err == nil && marking != "" {
+		_, err = u.affected(ctx, marking)
 	}
 	return err
 }

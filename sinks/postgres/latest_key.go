@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
@@ -17,14 +18,14 @@ import (
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
 type envelope struct {
-	key, operation, unchanged, before, refusal int // fields of the shape, or noField
+	key, operation, unchanged, before, refusal, effect int // fields of the shape, or noField
 
 	sources map[int]source // the member of the key for each key column of the plan
 	surplus []int          // members that must be null, or different keys would share a row
 }
 
 func (e *envelope) has(field int) bool {
-	return e != nil && (field == e.key || field == e.operation || field == e.unchanged || field == e.before || field == e.refusal)
+	return e != nil && (field == e.key || field == e.operation || field == e.unchanged || field == e.before || field == e.refusal || field == e.effect)
 }
 
 // envelopeOf returns nil unless the table keeps the latest rows.
@@ -34,7 +35,8 @@ func (p *planner) envelopeOf(s *column.Shape) *envelope {
 		return nil
 	}
 	e := &envelope{key: keyed.EnvelopeField(s, column.Key), operation: keyed.EnvelopeField(s, column.Operation),
-		unchanged: keyed.EnvelopeField(s, column.Unchanged), before: keyed.EnvelopeField(s, column.Before), refusal: keyed.EnvelopeField(s, column.Refusal)}
+		unchanged: keyed.EnvelopeField(s, column.Unchanged), before: keyed.EnvelopeField(s, column.Before), refusal: keyed.EnvelopeField(s, column.Refusal),
+		effect: keyed.EnvelopeField(s, tablecopy.EffectColumn)}
 	if o.FromValue || p.table.keyedByBytes() || len(p.table.key) == 0 {
 		return e
 	}
@@ -208,7 +210,7 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 
 // noteTruncate adds row i to the truncates, unless deletes are ignored or the decoder has refused it.
 func (x *identifier) noteTruncate(i int) {
-	if x.table.latest.IgnoreDeletes {
+	if x.table.latest.IgnoreDeletes && !x.load.isSweep(i) {
 		return
 	}
 	x.placer.seek(i)

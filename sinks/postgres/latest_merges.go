@@ -82,7 +82,8 @@ func (u *upserter) countMerges() (n int64) {
 		}
 	}
 	for key, loaded := range events {
-		n += u.keys.merges.Count(append(loaded, u.stored[key]...))
+		isSwept := func(e keyed.Event) bool { return u.sweeps[e.Topic].events.Removes(&e.Version) }
+		n += u.keys.merges.Count(slices.DeleteFunc(append(loaded, u.stored[key]...), isSwept))
 	}
 	return n
 }

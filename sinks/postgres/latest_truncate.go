@@ -55,10 +55,14 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 	if len(u.truncated) == 0 {
 		return nil
 	}
+	u.findSweeps()
 	byTopic := map[string]keyed.Truncations{}
 	for _, p := range u.load.parts {
 		if _, known := byTopic[p.Topic]; !known {
 			byTopic[p.Topic] = u.truncated.Of(p.Topic)
+			if s := u.sweeps[p.Topic]; s.removes {
+				byTopic[p.Topic] = append(byTopic[p.Topic], s.events...)
+			}
 		}
 	}
 	for i := range u.load.changes {
@@ -72,9 +76,9 @@ func (u *upserter) applyTruncates(ctx context.Context, carried bool) error {
 	return nil
 }
 
-// applyTruncate applies row i, which removes the rows before a version.
+// applyTruncate applies row i, which removes or marks the rows before a version.
 func (u *upserter) applyTruncate(ctx context.Context, i int, v keyed.Version, carried bool) (err error) {
-	if !u.truncated.Has(u.load.topic(i), v) {
+	if u.load.isSweep(i) || !u.truncated.Has(u.load.topic(i), v) { // a known sweep may have had another effect
 		return u.truncate(ctx, i, v, carried)
 	}
 	if u.load.rewrite != nil { // a backup of the table may have brought rows back
@@ -84,16 +88,22 @@ func (u *upserter) applyTruncate(ctx context.Context, i int, v keyed.Version, ca
 	return err
 }
 
-// truncate deletes the rows that precede a version, and remembers that. Only ctx limits its time.
+// truncate deletes or marks the rows that precede a version, and remembers that. Only ctx limits its time.
 func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried bool) error {
 	t, topic := u.table, u.load.topic(i)
-	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", keyed.TruncateKey(topic, v)
+	name := topic
+	effect := sweep{removes: true}
+	if u.load.isSweep(i) {
+		name = keyed.SweepsOf(topic)
+		effect = u.sweepOf(i)
+	}
+	version, key := "decode('"+hex.EncodeToString(v[:])+"', 'hex')", keyed.TruncateKey(name, v)
 	removed := func(row string) string {
 		return fmt.Sprintf("(%[1]s.__kafka_topic = %[2]s AND %[3]s OR %[1]s._twg_version IS NULL AND NOT EXISTS (SELECT FROM %[4]s WHERE table_name = %[5]s AND topic <> %[2]s))",
 			row, literal(topic), afterSQL(version, ">", row+"._twg_version"), t.coverage.sql(), literal(t.name.table))
 	}
 	script := savepoint + "SET LOCAL statement_timeout = 0; "
-	if len(u.cascades) > 0 {
+	if effect.removes && len(u.cascades) > 0 {
 		script += "DO " + literal("BEGIN "+u.guardCascades(t.name.sql()+" t WHERE "+removed("t"), func(k cascade) string {
 			if k.own {
 				return removed("c") + " IS NOT TRUE"
@@ -101,9 +111,12 @@ func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried
 			return "true"
 		})+"END") + "; "
 	}
-	script += "DELETE FROM " + t.name.sql() + " t WHERE " + removed("t") + "; " +
-		mergeSQL{table: t}.remember(fmt.Sprintf("VALUES (%s, '%x', %s)", literal(t.name.table), key, version)) + "; "
-	if carried {
+	if effect.removes {
+		script += "DELETE FROM " + t.name.sql() + " t WHERE " + removed("t") + "; "
+	}
+	script += effect.mark(t, "WHERE "+removed("t"))
+	script += mergeSQL{table: t}.remember(fmt.Sprintf("VALUES (%s, '%x', %s)", literal(t.name.table), key, version)) + "; "
+	if effect.removes && carried {
 		script += fmt.Sprintf("DELETE FROM %s WHERE table_name = %s AND kind = '%s' AND substr(version, 13, 8) = substr(%s, 13, 8) AND %s; ",
 			t.side(carriedTable), literal(t.name.table), kindValue, version, afterSQL(version, ">", "substr(version, 1, 40)"))
 	}
@@ -115,7 +128,7 @@ func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried
 		return u.wait(ctx, i, f)
 	}
 	if err == nil {
-		u.truncated.Add(topic, v)
+		u.truncated.Add(name, v)
 	}
 	return err
 }

@@ -89,6 +89,7 @@ func (u *upserter) putSingly(ctx context.Context, rows []int) error {
 	if u.plan != nil {
 		step += "IF NOT FOUND THEN " + m.supply() + "; END IF; "
 	}
+	step += u.markLate(m, rows)
 	body := "DECLARE _twg_row record; _twg_constraint text; BEGIN FOR _twg_row IN SELECT ctid, _twg_version FROM " + all + " ORDER BY 2 LOOP BEGIN " + step +
 		"EXCEPTION WHEN SQLSTATE '" + strings.Join(dependentCodes, "' OR SQLSTATE '") + "' THEN GET STACKED DIAGNOSTICS _twg_constraint = CONSTRAINT_NAME; " +
 		"INSERT INTO pg_temp._twg_waits VALUES (_twg_row._twg_version, SQLSTATE, _twg_constraint); END; END LOOP; END"

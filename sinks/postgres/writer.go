@@ -30,6 +30,7 @@ type load struct {
 	changes []keyed.Change  // with keep: latest, one for each row
 	// copyEnds has the rows that end a copy, each with the offset at which that began.
 	copyEnds map[int]int64
+	sweeps   []int // the rows for which tablecopy.IsSweep is true
 	// rewrite, if set, forces a merge and returns statements to run before its INSERT.
 	rewrite func(w *writer) string
 
@@ -83,6 +84,9 @@ func (l *load) Add(b *sinks.Batch) error {
 		for i := range b.Records {
 			if began, ends := tablecopy.KeepsFrom(b.Partition, &b.Records[i]); ends {
 				l.noteCopyEnd(len(l.changes), began)
+			}
+			if tablecopy.IsSweep(&b.Records[i]) {
+				l.sweeps = append(l.sweeps, len(l.changes))
 			}
 			l.changes = append(l.changes, keyed.Change{Version: partition.With(&b.Records[i])})
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/catalog"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/envelope"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -15,7 +16,7 @@ import (
 const oidBool = 16
 
 var (
-	marker = catalog.Column{Number: math.MaxInt16, Name: "__deleted", Type: oidBool, Modifier: -1, Published: true, Readable: true, Marker: true}
+	marker = catalog.Column{Number: math.MaxInt16, Name: tablecopy.Marker, Type: oidBool, Modifier: -1, Published: true, Readable: true, Marker: true}
 
 	unmarked = pgoutput.Value{Kind: pgoutput.Text, Text: []byte("f")}
 	marked   = pgoutput.Value{Kind: pgoutput.Text, Text: []byte("t")}

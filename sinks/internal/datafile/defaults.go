@@ -40,6 +40,9 @@ func DefaultsFor(file *schema.Schema, table *iceberg.Schema) (*Defaults, error) 
 	return d, nil
 }
 
+// Schema returns that of the file with the defaults.
+func (d *Defaults) Schema() *schema.Schema { return d.schema }
+
 // AddDefaults returns a copy of f that has the defaults. The caller must close it.
 func (r Rewriter) AddDefaults(ctx context.Context, f *parquetfile.File, d *Defaults) (*Spool, error) {
 	out := &Spool{Dir: r.Dir}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -127,7 +128,7 @@ type keyReader struct {
 
 // isEnvelope reports whether a field describes the record instead of being part of its value.
 func isEnvelope(f column.Field) bool {
-	return f.ID >= column.FirstAddedID && slices.Contains([]string{column.Key, column.Operation, column.Unchanged, column.Before, column.Refusal}, f.Name)
+	return f.ID >= column.FirstAddedID && slices.Contains([]string{column.Key, column.Operation, column.Unchanged, column.Before, column.Refusal, tablecopy.EffectColumn}, f.Name)
 }
 
 // valueFields returns the fields of a shape, in which those of the envelope have no name.

@@ -44,8 +44,9 @@ type Changes struct {
 	runs      map[record.Partition]keyRun
 	all       []change // those without a row; once read is true, all changes by key
 	read      bool
-	deletes   int64 // records that have no row and were not rejected
-	truncates keyed.Truncates
+	deletes   int64                       // records that have no row and were not rejected
+	truncates keyed.Truncates             // including sweeps
+	effects   map[string]tablecopy.Effect // of sweeps, by topic
 	moves     moves
 	merges    keyed.Merges
 	merged    int64                  // rows, according to the last Plan
@@ -55,7 +56,8 @@ type Changes struct {
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
-	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, moves: newMoves(), undecoded: map[keyed.Version]bool{}, removed: tablesink.Spans{}}
+	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, effects: map[string]tablecopy.Effect{},
+		moves: newMoves(), undecoded: map[keyed.Version]bool{}, removed: tablesink.Spans{}}
 }
 
 // Changes returns those of a part.
@@ -76,6 +78,7 @@ func (l *Load) Add(b *sinks.Batch) error {
 	if c.read {
 		return fmt.Errorf("add %v of %v: the writer was closed by Commit", b.Span, b.Partition)
 	}
+	c.effects[b.Partition.Topic] = keyed.SweepEffect(b.Values, 0)
 	rows := c.add(b, func(i int, reason, detail string) { l.Reject(b, i, reason, detail) })
 	if err := l.Load.Add(rows); err != nil {
 		return err
@@ -247,7 +250,8 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	truncate := string(operation) == "t"
 	deleted := truncate || a.batch.Values.Row(i).Null() && (refusal == nil || string(operation) == "d")
 	tombstone := deleted && operation == nil && !a.form.hasBefore(a.batch, i)
-	if deleted && o.IgnoreDeletes || tombstone && o.FromValue {
+	sweep := truncate && tablecopy.IsSweep(&a.batch.Records[i])
+	if deleted && o.IgnoreDeletes && !sweep || tombstone && o.FromValue {
 		return key{}, false
 	}
 	k, fault := a.form.read(&a.hasher, a.batch, i)
@@ -270,9 +274,7 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		}
 		return k, false
 	case truncate:
-		from, _ := tablecopy.KeepsFrom(a.batch.Partition, &a.batch.Records[i])
-		a.truncates.Add(a.batch.Partition.Topic, version.At(from))
-		a.deletes++
+		a.addTruncate(i, version)
 		return k, false
 	case keyed || !tombstone: // which only repeats the key of a delete
 		a.run = a.run.with(fault)
@@ -283,6 +285,17 @@ func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 		a.addDelete(i, k, version)
 	}
 	return k, keyed && !deleted
+}
+
+// addTruncate adds a truncate, the end of a copy or a sweep.
+func (a *adder) addTruncate(i int, version *keyed.Version) {
+	name := a.batch.Partition.Topic
+	if tablecopy.IsSweep(&a.batch.Records[i]) {
+		name = keyed.SweepsOf(name)
+	}
+	from, _ := tablecopy.KeepsFrom(a.batch.Partition, &a.batch.Records[i])
+	a.truncates.Add(name, version.At(from))
+	a.deletes++
 }
 
 // addDelete adds a delete, or a record that a query has filtered out.

@@ -15,7 +15,7 @@ func (a *adder) noteOrigin(i int, version *keyed.Version, operation []byte, move
 }
 
 // countMerges returns sinks.Receipt.Merged for one version of the table.
-func (c *Changes) countMerges(t Table, l *lookup) (n int64) {
+func (c *Changes) countMerges(t Table, l *lookup, swept sweeps) (n int64) {
 	topics, shared := map[log]string{}, false
 	for _, p := range t.Partitions {
 		topics[logFor(p)], shared = p.Topic, shared || p.Topic != t.Partitions[0].Topic
@@ -25,7 +25,7 @@ func (c *Changes) countMerges(t Table, l *lookup) (n int64) {
 	}
 	var events []keyed.Event
 	add := func(v *keyed.Version, deletes, stored bool) {
-		if !l.truncated(v) {
+		if !l.truncated(v) && swept.after(v) == nil {
 			events = append(events, keyed.Event{Version: *v, Topic: topics[logOf(v)], Deletes: deletes, Stored: stored})
 		}
 	}

@@ -23,10 +23,11 @@ type place struct {
 
 var nowhere = place{file: -1}
 
-// patch is a copy of a row in which the unchanged values come from other rows.
+// patch is a copy of a row in which the unchanged values come from other rows, or in which a sweep sets markers.
 type patch struct {
 	base   place
-	values []copied // all that its lineage names
+	values []copied // all that its lineage names; without any, it keeps its values and lineage
+	marks  []string // the fields that become true
 }
 
 type copied struct {
@@ -49,7 +50,8 @@ func (w *writer) placeOf(row *stored) place {
 	return place{int32(len(w.files)) + row.file, row.position}
 }
 
-func (w *writer) patchFor(row *stored, out outcome) (p patch) {
+func (w *writer) patchFor(row *stored, out outcome, marks []string) (p patch) {
+	p.marks = marks
 	if out.from != nil {
 		p.base = place{out.from.file, out.from.position}
 	} else {
@@ -81,9 +83,9 @@ type needed struct {
 }
 
 // sources opens the files that the patches take anything from.
-func (w *writer) sources(ctx context.Context) (_ []needed, err error) {
+func (w *writer) sources(ctx context.Context, patches []patch) (_ []needed, err error) {
 	all := make([]needed, len(w.files)+len(w.table.Files))
-	for _, p := range w.patches {
+	for _, p := range patches {
 		base := &all[p.base.file]
 		base.positions, base.whole = append(base.positions, int64(p.base.position)), true
 		for _, v := range p.values {
@@ -124,11 +126,11 @@ func (w *writer) sources(ctx context.Context) (_ []needed, err error) {
 	return all, nil
 }
 
-func (w *writer) writePatches(ctx context.Context, to tablesink.Target, emit tablesink.Emit) error {
-	if len(w.patches) == 0 {
+func (w *writer) writePatches(ctx context.Context, patches []patch, to tablesink.Target, emit tablesink.Emit) error {
+	if len(patches) == 0 {
 		return nil
 	}
-	sources, err := w.sources(ctx)
+	sources, err := w.sources(ctx, patches)
 	for _, n := range sources {
 		if n.done != nil {
 			defer n.done()
@@ -137,7 +139,7 @@ func (w *writer) writePatches(ctx context.Context, to tablesink.Target, emit tab
 	if err != nil {
 		return err
 	}
-	c, err := w.newComposer(sources)
+	c, err := w.newComposer(sources, patches)
 	if err != nil {
 		return err
 	}
@@ -150,11 +152,11 @@ func (w *writer) writePatches(ctx context.Context, to tablesink.Target, emit tab
 		}
 	}
 	// In this order, the offsets of a partition ascend as they do in other files.
-	slices.SortFunc(w.patches, func(a, b patch) int {
+	slices.SortFunc(patches, func(a, b patch) int {
 		return cmp.Or(cmp.Compare(a.base.file, b.base.file), cmp.Compare(a.base.position, b.base.position))
 	})
-	for i := range w.patches {
-		if err := cmp.Or(ctx.Err(), c.add(&w.patches[i])); err != nil {
+	for i := range patches {
+		if err := cmp.Or(ctx.Err(), c.add(&patches[i])); err != nil {
 			return err
 		}
 	}
@@ -174,7 +176,7 @@ type composer struct {
 	columns map[string]int // by field; -1 if no file has one
 }
 
-func (w *writer) newComposer(sources []needed) (*composer, error) {
+func (w *writer) newComposer(sources []needed, patches []patch) (*composer, error) {
 	var schemas []*schema.Schema
 	for _, n := range sources {
 		if n.file != nil {
@@ -187,6 +189,10 @@ func (w *writer) newComposer(sources []needed) (*composer, error) {
 	})
 	if err != nil {
 		return nil, tablesink.Blocked("copy unchanged values: %v; rewrite the table's files", err)
+	}
+	union, err = w.withMarkers(union, patches)
+	if err != nil {
+		return nil, err
 	}
 	return &composer{w.rewriter.NewComposer(union), w.table, union, sources, map[string]int{}}, nil
 }
@@ -227,6 +233,13 @@ func (c *composer) add(p *patch) error {
 	row, err := c.cells(p.base)
 	if err != nil {
 		return err
+	}
+	for _, field := range p.marks {
+		i := c.column(field)
+		row[i] = c.OfText(i, markerValue(c.schema.Root().Field(i)))
+	}
+	if len(p.values) == 0 {
+		return c.Add(row)
 	}
 	l, extra := lineage{}, c.column(column.Extra)
 	var object []byte

@@ -35,6 +35,9 @@ type Plan struct {
 	writer
 	winners []*roaring.Bitmap // for each of the load's files: the rows that are written as they are
 	newest  map[log]int64     // the highest offset that gets a row
+
+	sweeps sweeps
+	swept  []sweptRows // stored rows that are written again with their markers set
 }
 
 // log is the part of a version that identifies its source partition, with the generation.
@@ -90,7 +93,10 @@ func (c *Changes) Decide(ctx context.Context, t Table, fit func(*parquetfile.Lay
 	if err != nil {
 		return nil, err
 	}
-	return p, c.decideKeys(ctx, t, all, truncated, p)
+	if err := c.decideKeys(ctx, t, all, truncated, p); err != nil {
+		return nil, err
+	}
+	return p, p.sweepStored(ctx)
 }
 
 // readRows adds a change for each row of the load's files, which lack the rejected ones, and sorts all by key.
@@ -142,12 +148,14 @@ func (ts truncations) removes(v *keyed.Version) bool {
 	return len(ts) > 0 && ts[logOf(v)].Removes(v)
 }
 
-// truncates returns those that the table of deleted keys has.
+// truncates returns the truncates and sweeps that the table of deleted keys has.
 func (t Table) truncates(ctx context.Context) (keyed.Truncates, error) {
 	var keys []key
 	for _, p := range t.Partitions {
-		hash := keyed.TruncateKey(p.Topic, keyed.VersionOf(p))
-		keys = append(keys, keyOf(hash[:]))
+		for _, name := range []string{p.Topic, keyed.SweepsOf(p.Topic)} {
+			hash := keyed.TruncateKey(name, keyed.VersionOf(p))
+			keys = append(keys, keyOf(hash[:]))
+		}
 	}
 	slices.SortFunc(keys, key.compare)
 	rows, err := t.Deleted.find(ctx, slices.Compact(keys))
@@ -171,7 +179,7 @@ func (t Table) truncations(known keyed.Truncates) truncations {
 	return out
 }
 
-// truncate adds the new truncates to the plan, and returns them with the stored ones.
+// truncate adds the new truncates and all sweeps to the plan. It returns the new and the stored events that remove rows.
 func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, error) {
 	known, err := t.truncates(ctx)
 	for hash, v := range c.truncates {
@@ -179,7 +187,14 @@ func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, 
 			p.Deleted = append(p.Deleted, Deletion{Key: hash, Version: v})
 		}
 	}
-	return t.truncations(known), err
+	removing := t.truncations(known)
+	p.sweeps = c.sweeps(t, known)
+	for id, s := range p.sweeps {
+		if s.Removes {
+			removing[id] = slices.Concat(removing[id], s.events)
+		}
+	}
+	return removing, err
 }
 
 // addTruncate is Truncates.Add for an event whose hash is known.
@@ -249,7 +264,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 		return err
 	}
 	if !c.keeper.options.AllowMerges && !c.again && !sinks.IsReplay(ctx) {
-		c.merged = c.countMerges(t, l)
+		c.merged = c.countMerges(t, l, p.sweeps)
 	}
 	for values := l.pending(); len(values) > 0; values = l.pending() {
 		if err := c.recall(ctx, t, values, s, p); err != nil {
@@ -277,8 +292,14 @@ func (p *Plan) add(h *history, visible []stored, out outcome) {
 	if c := out.from; c != nil {
 		p.newest[logOf(&c.version)] = max(p.newest[logOf(&c.version)], offsetOf(&c.version).From)
 	}
-	if out.values != nil {
-		p.patches = append(p.patches, p.patchFor(h.row, out))
+	var marks []string
+	if out.from != nil {
+		marks = p.sweeps.marks(&out.from.version)
+	} else if out.values != nil {
+		marks = p.sweeps.marks(&h.row.version)
+	}
+	if out.values != nil || len(marks) > 0 {
+		p.patches = append(p.patches, p.patchFor(h.row, out, marks))
 	} else if out.from != nil {
 		p.winners[out.from.file].Add(out.from.position)
 	}
@@ -286,7 +307,7 @@ func (p *Plan) add(h *history, visible []stored, out outcome) {
 
 // HasRows reports whether Write has anything to write.
 func (p *Plan) HasRows() bool {
-	return len(p.patches) > 0 || slices.ContainsFunc(p.winners, func(rows *roaring.Bitmap) bool { return !rows.IsEmpty() })
+	return len(p.patches)+len(p.swept) > 0 || slices.ContainsFunc(p.winners, func(rows *roaring.Bitmap) bool { return !rows.IsEmpty() })
 }
 
 // Newest returns the highest offset of a partition whose record gets a row.
@@ -314,7 +335,14 @@ func (p *Plan) Signature() string {
 			text = append(append(append(text, v.origin.version[:]...), v.origin.via[:]...), byte(v.origin.fate))
 			text = binary.BigEndian.AppendUint32(append(text, name(v.from)...), v.from.position)
 		}
+		for _, field := range patch.marks {
+			text = append(text, field...)
+		}
 		sum.Write(text)
+	}
+	for _, rows := range p.swept {
+		fmt.Fprint(sum, p.table.Files[rows.file].Location, rows.marks)
+		rows.positions.WriteTo(sum)
 	}
 	return string(sum.Sum(nil))
 }
@@ -333,5 +361,8 @@ func (p *Plan) Write(ctx context.Context, to tablesink.Target, emit tablesink.Em
 			return err
 		}
 	}
-	return p.writePatches(ctx, to, emit)
+	if err := p.writePatches(ctx, p.patches, to, emit); err != nil {
+		return err
+	}
+	return p.writeSwept(ctx, to, emit)
 }

@@ -68,7 +68,8 @@ type Derivation struct {
 	fields    []field
 	before    []field // the key that the record deletes or vacates, if that is in the value
 	unchanged []string
-	filtered  bool // as in Change
+	filtered  bool              // as in Change
+	sweep     *tablecopy.Effect // nil if a sweep only sets the field tablecopy.Marker
 }
 
 // DerivationOf copies a row that the sink gets.
@@ -77,6 +78,9 @@ func DerivationOf(row column.Value) (d Derivation) {
 	for i, f := range row.Type().Fields {
 		if f.Name == column.Refusal && f.ID >= column.FirstAddedID {
 			d.filtered = ofColumn(row.At(i)).Text == sinks.FilteredOut
+		}
+		if f.Name == tablecopy.EffectColumn && f.ID >= column.FirstAddedID {
+			d.sweep = new(tablecopy.ParseEffect(row.At(i).Bytes()))
 		}
 		if f.Name == column.Before && f.ID >= column.FirstAddedID && !row.At(i).Null() {
 			d.before = derivedFields(row.At(i))

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,6 +20,8 @@ type Latest struct {
 	sinks.Keying
 	// Earlier returns the latest record of the row's key that carries a field, or the zero value.
 	Earlier func(field string) Record
+	// Swept means that a repeated copy has marked the row as deleted since its record.
+	Swept bool
 }
 
 // Identity says which row a record belongs to. Its keys are equal for the records that share a row.
@@ -27,6 +30,7 @@ type Identity struct {
 	Op        string
 	Unchanged []string
 	Leaves    bool // the source has deleted the key
+	Sweeps    bool // the record is a truncate that marks rows instead of removing them
 	// Row is empty if the record lacks a part of the key. Otherwise Fields has the fields for
 	// sinks.Snapshot.DeletedAfter.
 	Row    string
@@ -52,6 +56,9 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	defer c.releaseMemory()
 	fields, change, err := c.rowOf(ctx, r, nil)
 	id.Deleted, id.Op, id.Unchanged = change.Deleted, change.Op, change.Unchanged
+	if id.Op == "t" && err == nil {
+		id.Sweeps, err = c.sweeps(ctx, r)
+	}
 	if IsUndecodable(err) && c.config.Key != nil {
 		var ofKey error
 		if change.Key, ofKey = c.decoder.key(ctx, r.Partition.Topic, r.Record); ofKey != nil {
@@ -73,7 +80,7 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	}
 	id.Rest = restOfKey(r, change.Key, id.Fields, k)
 	id.Leaves = change.Deleted && !change.Filtered
-	id.Other = otherKey(r, id.Leaves, k)
+	id.Other = otherKey(r, change.Key, id.Leaves, k)
 	return id, err
 }
 
@@ -153,8 +160,8 @@ func valueKey(fields []field, k sinks.Keying) (key string, parts []string) {
 	return key, parts
 }
 
-// otherKey returns Identity.Other from the header that Debezium adds, or "".
-func otherKey(r Record, deleted bool, k sinks.Keying) string {
+// otherKey returns Identity.Other from the header that Debezium adds, or "". own is the record's decoded key.
+func otherKey(r Record, own datum.Value, deleted bool, k sinks.Keying) string {
 	name := "__debezium.oldkey"
 	if deleted {
 		name = "__debezium.newkey"
@@ -176,12 +183,34 @@ func otherKey(r Record, deleted bool, k sinks.Keying) string {
 	return joinKey(k, func(name string) datum.Value {
 		switch i := named(key.Items, name); {
 		case i >= 0:
-			return key.Items[i]
+			return typedAs(own.Member(key.Items[i].Name).Kind, key.Items[i])
 		case len(key.Items) == 1 && len(k.Columns) == 1 && !k.FromValue: // the record's key is that field alone
 			return key.Items[0]
 		}
 		return datum.Value{}
 	})
+}
+
+var timeColumns = map[datum.Kind]column.Kind{datum.Date: column.Date, datum.Time: column.Time, datum.Timestamp: column.Timestamp, datum.LocalTimestamp: column.LocalTimestamp}
+
+// typedAs parses the text that the Postgres source writes in a header for bytes, floats and times.
+func typedAs(kind datum.Kind, v datum.Value) datum.Value {
+	switch {
+	case v.Kind != datum.Text:
+	case kind == datum.Bytes && strings.HasPrefix(v.Text, `\x`):
+		if b, err := hex.DecodeString(v.Text[2:]); err == nil {
+			return datum.Value{Kind: datum.Bytes, Text: string(b)}
+		}
+	case kind == datum.Float32, kind == datum.Float64:
+		if f, err := strconv.ParseFloat(v.Text, 64); err == nil {
+			return datum.OfFloat(kind, f)
+		}
+	case timeColumns[kind] != 0:
+		if t, ok := convert(v, column.Type{Kind: timeColumns[kind]}, column.Conversion{}); ok {
+			return t
+		}
+	}
+	return v
 }
 
 // canonical is the same for 17, 17.0 and "17", which a numeric column does not tell apart.
@@ -259,6 +288,9 @@ func (p *pair) latestFields(ctx context.Context, fields []field, change Change) 
 			return nil, err
 		}
 		fields = append(fields, f...)
+	}
+	if p.latest.Swept {
+		return p.marked(ctx, fields)
 	}
 	return fields, nil
 }

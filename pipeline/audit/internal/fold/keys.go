@@ -12,12 +12,13 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// Keys has the state of all keys. Call Add, Leave and Truncate, then Fold, and then the other methods.
+// Keys has the state of all keys. Call Add, Leave, Truncate and Sweep, then Fold, and then the other methods.
 type Keys struct {
 	codec
 	added     uint64
 	moves     bool // some record takes a field from another key
 	truncates []truncate
+	sweeps    []truncate
 	rejected  bool // the latest record of some key is
 	err       error
 
@@ -108,6 +109,17 @@ func (ks *Keys) Truncate(at Position, applied bool) {
 	} else if at.after(ks.truncates[i].at) {
 		ks.truncates[i].at = at
 	}
+}
+
+// Sweep notes an event that marks the earlier rows of its topic as deleted.
+func (ks *Keys) Sweep(at Position) {
+	ks.sweeps = slices.DeleteFunc(ks.sweeps, func(t truncate) bool { return t.at.Partition == at.Partition && at.after(t.at) })
+	ks.sweeps = append(ks.sweeps, truncate{at: at})
+}
+
+// Swept reports whether a record precedes such an event.
+func (ks *Keys) Swept(at Position) bool {
+	return slices.ContainsFunc(ks.sweeps, func(t truncate) bool { return t.removes(at) })
 }
 
 // IgnoredTruncates returns the truncates that the table has not applied, and that would remove a row.

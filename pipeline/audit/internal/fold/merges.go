@@ -44,7 +44,7 @@ func (ks *Keys) Trace(key string, at Position, o Origin) {
 }
 
 // Merges calls f with each traced record that replaces or deletes the row of another source row. It ignores the
-// records that precede a truncate.
+// records that precede a truncate or a sweep.
 func (ks *Keys) Merges(ctx context.Context, f func(Position)) error {
 	var key hash
 	var row traced
@@ -56,7 +56,7 @@ func (ks *Keys) Merges(ctx context.Context, f func(Position)) error {
 		if err := r.End(); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(ks.truncates, func(t truncate) bool { return t.applied && t.removes(next.at) }) {
+		if ks.Swept(next.at) || slices.ContainsFunc(ks.truncates, func(t truncate) bool { return t.applied && t.removes(next.at) }) {
 			continue
 		}
 		if h == key && next.merges(row) {

@@ -50,6 +50,8 @@ type Change struct {
 	// new row has unchanged values, which a sink then takes from the old key.
 	Other []pgoutput.Value
 	Began int64 // the offset at which the copy began, for its end
+	// Sweeps makes a truncate or the end of a copy mark the earlier rows as deleted, instead of removing them.
+	Sweeps bool
 }
 
 // LSN returns the commit position of an encoded event.
@@ -121,6 +123,9 @@ func (e *Encoder) Append(ctx context.Context, to []byte, commit Commit, c *Chang
 		headers = headers[:1:1]
 	} else if c.Op == tablecopy.End {
 		headers = append(headers[:1:1], tablecopy.EndHeader(c.Began))
+	}
+	if c.Sweeps {
+		headers = append(slices.Clip(headers), tablecopy.SweepHeader())
 	}
 	for v := e; unfit >= 0 && !e.columns[unfit].Key; {
 		if v, err = v.variant(ctx, unfit); err != nil {
