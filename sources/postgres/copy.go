@@ -134,7 +134,7 @@ func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
 		// Without a key, a replica could not tell a row's replacement from another row.
 		if r.config.CopyMode == "replace" && c.key != nil && !tail.Uncertain {
 			progress.Replaces, progress.From = true, tail
-		} else if err := r.addCopied(ctx, c, &envelope.Change{Op: 't'}, at); err != nil {
+		} else if err := r.addCopied(ctx, c, &envelope.Change{Op: 't', Sweeps: r.config.marksDeletes()}, at); err != nil {
 			return err
 		}
 	}
@@ -188,7 +188,7 @@ func (r *receiver) endCopy(ctx context.Context, c *tableCopy) error {
 		c.cursor.LSN, c.cursor.Changes = r.translator.complete, 0
 	}
 	if progress.Replaces && !c.keepsExpired {
-		if err := r.addCopied(ctx, c, &envelope.Change{Op: tablecopy.End, Began: progress.From.Offset}, c.cursor.LSN); err != nil {
+		if err := r.addCopied(ctx, c, &envelope.Change{Op: tablecopy.End, Began: progress.From.Offset, Sweeps: r.config.marksDeletes()}, c.cursor.LSN); err != nil {
 			return err
 		}
 	}
