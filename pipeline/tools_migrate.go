@@ -109,6 +109,9 @@ func (m *migrator) read(ctx context.Context) (err error) {
 // describe sets m.change.
 func (m *migrator) describe(ctx context.Context) error {
 	j, t := m.job, m.topics[m.opt.Topic]
+	if err := m.checkOptions(t.Table); err != nil {
+		return err
+	}
 	if err := m.checkQuery(ctx, t.Table); err != nil {
 		return err
 	}
@@ -136,6 +139,26 @@ func (m *migrator) describe(ctx context.Context) error {
 		}
 	}
 	return m.checkShared()
+}
+
+// checkOptions refuses a key or a declaration that names a column only as it was called before a rename.
+func (m *migrator) checkOptions(t *tabledef.Table) error {
+	keying, _ := sinks.KeyingOf(m.sink.Options)
+	if keying.FromValue && m.job.Table.Derives() { // the key names columns of the query
+		keying.Columns = nil
+	}
+	for _, c := range t.Columns {
+		for _, old := range c.Former {
+			inKey := slices.ContainsFunc(keying.Columns, func(name string) bool { return strings.EqualFold(name, old) })
+			switch {
+			case inKey && !strings.EqualFold(old, c.Name):
+				return cannotFollow("the option key names the column %s, which is now called %s; change the option, and run `twgd apply`", old, c.Name)
+			case declares(m.job.Values, old) && !declares(m.job.Values, c.Name):
+				return cannotFollow("decode.value.columns declares the column %s, which is now called %s; declare that name, and run `twgd apply`", old, c.Name)
+			}
+		}
+	}
+	return nil
 }
 
 // checkQuery refuses a query that would read a renamed or dropped column as null.

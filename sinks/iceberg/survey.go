@@ -83,6 +83,7 @@ func (v *view) survey(ctx context.Context, cache *snapshots.Cache) (*survey, err
 	s.result = &lakehouse.Survey{Description: *v.description(), Surveyed: s, Others: spans{}, MixesPartitions: true,
 		Rows:         &tablesink.Scan{Finder: v.finder()},
 		Identity:     fmt.Sprint(v.meta.UUID, v.meta.Properties[repairedKey], v.meta.FormatVersion, v.meta.DefaultSortOrderID),
+		Terms:        v.sink.terms,
 		Repartitions: !mapping.Describes(v.sink.terms, v.meta.Schema(), spec) && !v.awaitsPartitioning() && v.meta.Properties[termsProperty] != v.sink.termsText()}
 	if err := s.readManifests(ctx); err != nil {
 		return nil, err

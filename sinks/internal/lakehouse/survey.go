@@ -32,6 +32,8 @@ type Survey struct {
 	// Identity changes when a replacement that was staged for this version can no longer be committed, and after
 	// each Mend and Swap.
 	Identity string
+	// Terms are the items of partition_by.
+	Terms []mapping.Term
 	// Repartitions means that the table's partitioning should follow partition_by, and does not.
 	Repartitions bool
 	// MixesPartitions means that its files may be partitioned in different ways.
