@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -36,6 +38,20 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 		repaired.Union(more)
 	}
 	h.noteRepaired(repaired, err)
+	h.noteRepaired(a.appliedSweeps(ctx, f.Partition, i, subtract(rejected, repaired)))
+}
+
+// appliedSweeps returns the sweeps among some rejected records that a rebuild with an edited query has applied. They
+// have no rows of their own.
+func (a *auditor) appliedSweeps(ctx context.Context, p record.Partition, i int, rejected record.SpanSet) (record.SpanSet, error) {
+	if rejected.Len() == 0 || a.Sinks[i].Table == nil || !sinks.KeepsLatest(a.Sinks[i].Sink) {
+		return record.SpanSet{}, nil
+	}
+	rebuilt, err := rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, p)
+	if err != nil {
+		return record.SpanSet{}, err
+	}
+	return a.derivedWhere(ctx, p, i, intersect(rejected, rebuilt), func(d lane.Derived) bool { return tablecopy.IsSweep(d.Record) })
 }
 
 // rejected returns the offsets that still count as rejected.
