@@ -13,6 +13,6 @@ def plain(value):
 
 def described(rows):
     """Returns the types and the rows of an Arrow table, without twgd's columns."""
-    rows = rows.select([name for name in rows.column_names if not name.startswith("_")])
+    rows = rows.select([name for name in rows.column_names if name == "__deleted" or not name.startswith("_")])
     return {"Types": {f.name: str(f.type) for f in rows.schema},
             "Rows": [{c: v if v is None else CONVERTERS.get(c, plain)(v) for c, v in row.items()} for row in rows.to_pylist()]}

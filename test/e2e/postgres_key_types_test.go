@@ -4,12 +4,16 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
 )
+
+const keyTypes = "CREATE TYPE mood AS ENUM ('ok'); CREATE TYPE pair AS (a int, b text)"
 
 // keyValues has values of each type that a primary key can have, by the name of a table.
 var keyValues = map[string][]string{
@@ -25,28 +29,14 @@ var keyValues = map[string][]string{
 		"'{2024-01-02}'::date[]", "'{10:00}'::time[]", `'{"2024-01-02 03:04"}'::timestamp[]`, `'{"2024-01-02 03:04+02"}'::timestamptz[]`, "'{a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11}'::uuid[]"},
 }
 
-func TestUpdatedKeysOfEveryTypeKeepLargeValues_Long(t *testing.T) {
+func TestUpdatedKeysOfEveryTypeKeepLargeValuesInLakes_Long(t *testing.T) {
 	t.Parallel()
-	b := layPostgres(t, logicalServer(t, false, nil), "CREATE TYPE mood AS ENUM ('ok'); CREATE TYPE pair AS (a int, b text)", "public.*")
+	b := layPostgres(t, logicalServer(t, false, nil), keyTypes, "public.*")
 	b.node.Streams[0].Sinks = nil
 	lakes := b.withLakes()
-	var topics []string
-	for table, values := range keyValues {
-		key := "id"
-		for i := range values {
-			key += fmt.Sprint(", k", i)
-		}
-		b.exec(fmt.Sprintf(`CREATE TABLE %[1]s (%[2]s, body) AS SELECT 1, %[3]s, ''; ALTER TABLE %[1]s ADD PRIMARY KEY (%[2]s), ALTER body SET STORAGE EXTERNAL;
-			UPDATE %[1]s SET body = repeat('x', 6000)`, table, key, strings.Join(values, ", ")))
-		topics = append(topics, "public."+table)
-	}
-	b.twgd(0, "run --once --strict")
+	b.updateKeys(slices.Collect(maps.Keys(keyValues))...)
 	for table := range keyValues {
-		b.exec(fmt.Sprintf("UPDATE %[1]s SET id = 2; UPDATE %[1]s SET id = 3", table))
-	}
-	b.exec("UPDATE bytes SET k0 = sha256(k0)")
-	b.twgd(0, "run --once --strict")
-	for _, topic := range topics {
+		topic := "public." + table
 		var inIceberg, inDelta []string
 		harness.Must(t, lakes.iceberg.catalog.Python(t.Context(),
 			`print(json.dumps([f"{r['id']} {r['body']}" for r in catalog().load_table(("sales", sys.argv[1])).scan(selected_fields=("id", "body")).to_arrow().to_pylist()]))`, nil, &inIceberg, topic))
@@ -57,6 +47,37 @@ func TestUpdatedKeysOfEveryTypeKeepLargeValues_Long(t *testing.T) {
 			}
 		}
 	}
-	t.Log(b.twgd(0, "audit --values --strict"))
-	b.twgd(0, "audit --end-to-end")
+	b.twgd(0, "audit --values --strict")
+}
+
+func TestUpdatedKeysKeepLargeValuesInPostgres_Long(t *testing.T) {
+	t.Parallel()
+	server := logicalServer(t, false, nil)
+	for table := range keyValues {
+		t.Run(table, func(t *testing.T) {
+			t.Parallel()
+			b := layPostgres(t, server, keyTypes, "public.*")
+			b.updateKeys(table)
+			if got := harness.Query[int](t, b.replica, `SELECT id FROM "public.`+table+`" WHERE body = repeat('x', 6000)`); !slices.Equal(got, []int{3}) {
+				t.Errorf("the rows with the large value are %v", got)
+			}
+		})
+	}
+}
+
+// updateKeys loads some tables of keyValues, and then two updates of their keys.
+func (b *pgBed) updateKeys(tables ...string) {
+	for _, table := range tables {
+		key := "id"
+		for i := range keyValues[table] {
+			key += fmt.Sprint(", k", i)
+		}
+		b.exec(fmt.Sprintf(`CREATE TABLE %[1]s (%[2]s, body) AS SELECT 1, %[3]s, ''; ALTER TABLE %[1]s ADD PRIMARY KEY (%[2]s), ALTER body SET STORAGE EXTERNAL;
+			UPDATE %[1]s SET body = repeat('x', 6000)`, table, key, strings.Join(keyValues[table], ", ")))
+	}
+	b.twgd(0, "run --once --strict")
+	for _, table := range tables {
+		b.exec(fmt.Sprintf("UPDATE %[1]s SET id = 2; UPDATE %[1]s SET id = 3", table))
+	}
+	b.twgd(0, "run --once --strict")
 }

@@ -144,18 +144,19 @@ func FuzzNote(f *testing.F) {
 }
 
 func FuzzHashHeader(f *testing.F) {
-	k := newKey([]string{"id"}, false)
+	shape := new(column.Shape)
+	k := newKeyReader(shape, newKey([]string{"id"}, false), false)
 	var h hasher
 	h.addBytes([]byte("1"))
 	want := h.sum()
 	for _, same := range []string{` {"ID": 1.0} `, `{"other":"1"}`, `{"schema":{"type":"struct"},"payload":{"n":2,"id":1}}`} {
-		if got, ok := k.hashHeader([]byte(same)); !ok || got != want {
+		if got, ok := k.hashHeader(shape, []byte(same)); !ok || got != want {
 			f.Errorf("%s is not the key 1", same)
 		}
 		f.Add([]byte(same))
 	}
 	f.Fuzz(func(t *testing.T, header []byte) {
-		if _, ok := k.hashHeader(header); ok && !json.Valid(header) {
+		if _, ok := k.hashHeader(shape, header); ok && !json.Valid(header) {
 			t.Errorf("%q is accepted", header)
 		}
 	})
