@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -257,6 +258,8 @@ func (e *Encoder) keyAsJSON(row []pgoutput.Value) []byte {
 			out = strconv.AppendBool(out, text == "t")
 		case oid == oidInt2, oid == oidInt4, oid == oidInt8, oid == oidOID, decimal && text != "NaN":
 			out = append(out, text...)
+		case oid == oidFloat4:
+			out = append(out, quote(widenReal(text))...)
 		case oid == oidTimestamp, oid == oidTimestamptz:
 			out = append(out, quote(rfc3339.Replace(text))...)
 		default:
@@ -264,6 +267,15 @@ func (e *Encoder) keyAsJSON(row []pgoutput.Value) []byte {
 		}
 	}
 	return append(out, '}')
+}
+
+// widenReal returns the text of a real with the digits that it has as a double, which is how a replica may store it.
+func widenReal(text string) string {
+	f, err := strconv.ParseFloat(text, 32)
+	if err != nil || math.IsInf(f, 0) {
+		return text
+	}
+	return strconv.FormatFloat(f, 'g', -1, 64)
 }
 
 var rfc3339 = strings.NewReplacer(" ", "T", "+00", "Z")
