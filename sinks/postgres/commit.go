@@ -92,6 +92,7 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	receipt := sinks.Receipt{Spans: w.written, Waiting: w.waits, Rows: int64(len(l.rows) - len(l.refused)), Bytes: l.sent, Rejected: l.rejected(), Holds: w.holds}
 	if w.latest != nil {
 		receipt.Merged = l.merged
+		receipt.Removed = l.removedRows
 		s.noteKeyRuns(w.latest.keys.runs)
 		for i := range w.latest.faults {
 			if !l.isRefused(i) {
@@ -201,6 +202,7 @@ func (w *writer) commit(ctx context.Context, report sinks.Report) error {
 	}
 	if w.latest != nil {
 		w.load.merged = max(w.load.merged, w.latest.countMerges())
+		w.load.removedRows = max(w.load.removedRows, w.latest.removedRows)
 	}
 	return w.finish(ctx, steps)
 }

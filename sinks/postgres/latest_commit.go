@@ -26,6 +26,8 @@ type upserter struct {
 	accepted  map[string]bool // by topic: its rows are rejected instead of waiting
 
 	stored map[keyed.KeyHash][]keyed.Event // what the table had for the keys of the load; nil unless merges are counted
+
+	removedRows int64 // by the truncates of this attempt
 }
 
 // sendColumns follow the other columns of a row in the temporary table.

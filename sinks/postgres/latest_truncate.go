@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
@@ -120,7 +122,7 @@ func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried
 		script += fmt.Sprintf("DELETE FROM %s WHERE table_name = %s AND kind = '%s' AND substr(version, 13, 8) = substr(%s, 13, 8) AND %s; ",
 			t.side(carriedTable), literal(t.name.table), kindValue, version, afterSQL(version, ">", "substr(version, 1, 40)"))
 	}
-	_, err := u.conn.Exec(ctx, script+fmt.Sprintf("SET LOCAL statement_timeout = %d; RELEASE SAVEPOINT _twg", u.copyTimeout(u.load.sent).Milliseconds())).ReadAll()
+	results, err := u.conn.Exec(ctx, script+fmt.Sprintf("SET LOCAL statement_timeout = %d; RELEASE SAVEPOINT _twg", u.copyTimeout(u.load.sent).Milliseconds())).ReadAll()
 	if f, ok := dependentFault(err); ok {
 		if err := u.exec(ctx, undo+"RELEASE SAVEPOINT _twg"); err != nil {
 			return err
@@ -128,7 +130,18 @@ func (u *upserter) truncate(ctx context.Context, i int, v keyed.Version, carried
 		return u.wait(ctx, i, f)
 	}
 	if err == nil {
+		u.removedRows += firstDeleted(results)
 		u.truncated.Add(name, v)
 	}
 	return err
+}
+
+// firstDeleted returns the number of rows that the first DELETE of a script has removed.
+func firstDeleted(results []*pgconn.Result) int64 {
+	for _, r := range results {
+		if r.CommandTag.Delete() {
+			return r.CommandTag.RowsAffected()
+		}
+	}
+	return 0
 }

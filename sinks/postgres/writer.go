@@ -34,10 +34,11 @@ type load struct {
 	// rewrite, if set, forces a merge and returns statements to run before its INSERT.
 	rewrite func(w *writer) string
 
-	refused  map[int]fault // rows known to be rejected
-	reported map[int]bool  // those that are in the reject log
-	sent     int64         // bytes of all rows that are not rejected
-	merged   int64         // as in sinks.Receipt; a repeated commit no longer finds the replaced rows
+	refused     map[int]fault // rows known to be rejected
+	reported    map[int]bool  // those that are in the reject log
+	sent        int64         // bytes of all rows that are not rejected
+	merged      int64         // as in sinks.Receipt; a repeated commit no longer finds the replaced rows
+	removedRows int64         // sinks.Receipt.Removed, likewise
 }
 
 // place is the position of a row: chunks[chunk][from:to].

@@ -61,7 +61,7 @@ func TestFailedDownloadKeepsTheRowsOfASnapshot_Long(t *testing.T) {
 			p.says(1, "it is an HTML page", "run", "--once")
 			p.has("id, n", "1 10", "2 20")
 			p.save("export.csv", "ID,N\n3,30\n")
-			p.says(0, "up to date", "run", "--once", "--strict")
+			p.says(0, "2 earlier rows removed", "run", "--once", "--strict")
 			p.has("id, n", "3 30")
 			p.twgd("audit", "--end-to-end", "--strict")
 		})

@@ -53,6 +53,8 @@ type Changes struct {
 	undecoded map[keyed.Version]bool // the records that were rejected before the sink
 	recalled  []*tablesink.Load      // of the last Plan
 	removed   tablesink.Spans        // the records whose rows a rebuild removes
+
+	truncatedRows int64 // sinks.Receipt.Removed, according to the last Plan
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
@@ -156,6 +158,7 @@ func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(
 		receipt.Rows += l.deletes()
 		for _, c := range l.changes {
 			receipt.Merged += c.merged
+			receipt.Removed += c.truncatedRows
 		}
 	}
 	return receipt, err

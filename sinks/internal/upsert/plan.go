@@ -209,6 +209,7 @@ func addTruncate(to keyed.Truncates, hash keyed.KeyHash, v keyed.Version) bool {
 // hideWhole hides the rows that the load removes without naming their keys, which takes a pass over the whole index.
 // It returns the load's changes, and one for each later row that has a value from before a truncate.
 func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncations, hide Positions) ([]change, error) {
+	c.truncatedRows = 0
 	removed, partial := map[log]record.SpanSet{}, Positions{}
 	for p, offsets := range c.removed {
 		if offsets.Len() > 0 {
@@ -221,7 +222,11 @@ func (c *Changes) hideWhole(ctx context.Context, rows Files, truncated truncatio
 			return nil, err
 		}
 		err = rows.each(ctx, i, func(position uint32) bool { return !hidden.Contains(position) }, func(row *stored) {
-			if truncated.removes(&row.version) || removed[logOf(&row.version)].Overlaps(offsetOf(&row.version)) {
+			isTruncated := truncated.removes(&row.version)
+			if isTruncated {
+				c.truncatedRows++
+			}
+			if isTruncated || removed[logOf(&row.version)].Overlaps(offsetOf(&row.version)) {
 				hide.Add(rows.Files[i].Location, row.position)
 			} else if row.partial && len(c.truncates) > 0 {
 				partial.Add(rows.Files[i].Location, row.position)
