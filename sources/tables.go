@@ -45,6 +45,7 @@ type TableColumn struct {
 	Kind   datum.Kind // of its values, as in sinks.ValueKind; values that the kind cannot hold are text
 	Key    bool       // it is part of the records' key
 	Padded bool       // trailing spaces do not tell two keys apart
+	Items  datum.Kind // of the items, if Kind is a list
 }
 
 // TableRead is the request to read one table.

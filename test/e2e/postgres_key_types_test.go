@@ -48,6 +48,7 @@ func TestUpdatedKeysOfEveryTypeKeepLargeValuesInLakes_Long(t *testing.T) {
 		}
 	}
 	b.twgd(0, "audit --values --strict")
+	b.twgd(0, "audit --end-to-end")
 }
 
 func TestUpdatedKeysKeepLargeValuesInPostgres_Long(t *testing.T) {

@@ -186,8 +186,8 @@ func sameAsSource(ctx context.Context, want, got datum.Value, in *Placement, n i
 	return false, nil
 }
 
-// KeyText returns the same text for all forms of a value in a source column of some kind.
-func KeyText(kind datum.Kind, v datum.Value) string {
+// KeyText returns the same text for all forms of a value in a source column of some kind. items is that of a list's items.
+func KeyText(kind, items datum.Kind, v datum.Value) string {
 	if kind == datum.JSON && v.Kind == datum.Text && v.Or == nil {
 		v.Kind = datum.JSON
 	}
@@ -196,9 +196,15 @@ func KeyText(kind datum.Kind, v datum.Value) string {
 	}
 	switch {
 	case v.Nested():
+		if items == datum.JSON { // a list that is stored as JSON has them parsed already
+			items = datum.Null
+		}
 		parts := make([]string, len(v.Items))
 		for i, item := range v.Items {
-			parts[i] = strconv.Quote(item.Name) + strconv.Quote(KeyText(datum.Null, item))
+			parts[i] = strconv.Quote(KeyText(items, datum.Null, item))
+			if v.Kind != datum.List { // a lake also names the items of a list
+				parts[i] = strconv.Quote(item.Name) + parts[i]
+			}
 		}
 		if v.Kind == datum.Object {
 			slices.Sort(parts)

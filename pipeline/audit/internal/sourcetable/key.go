@@ -26,7 +26,7 @@ func (t *table) hash(values []datum.Value) hash {
 	var buffer [128]byte
 	b := buffer[:0]
 	t.eachKeyColumn(func(i int) {
-		text := compare.KeyText(t.Columns[i].Kind, values[i])
+		text := compare.KeyText(t.Columns[i].Kind, t.Columns[i].Items, values[i])
 		if t.Columns[i].Padded {
 			text = strings.TrimRight(text, " ")
 		}

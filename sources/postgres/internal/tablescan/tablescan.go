@@ -44,11 +44,12 @@ func New(ctx context.Context, db *catalog.DB, t *catalog.Table, asText func(colu
 		if asText(c.Name) {
 			types[i] = envelope.Type{}
 		}
-		kind := kindOf(types[i])
+		column := sources.TableColumn{Name: c.Name, Kind: kindOf(types[i]), Key: slices.Contains(t.Key, c.Name), Padded: types[i].OID == oidBpchar}
 		if types[i].Array {
-			kind = datum.List
+			column.Items = column.Kind
+			column.Kind = datum.List
 		}
-		s.Columns = append(s.Columns, sources.TableColumn{Name: c.Name, Kind: kind, Key: slices.Contains(t.Key, c.Name), Padded: types[i].OID == oidBpchar})
+		s.Columns = append(s.Columns, column)
 	}
 	return s, nil
 }
