@@ -12,6 +12,7 @@ import (
 func TestPostgresSourceReadsOnlyTheSelectedColumns_Long(t *testing.T) {
 	onBothVersions(t, map[string]func(*testing.T, *servers.PostgresServer){
 		"through migrations":      excludesThroughMigrations,
+		"and masks a changed key": masksTheHeadersOfAChangedKey,
 		"of a list":               includesListedColumns,
 		"and names missing ones":  namesGeneratedColumns,
 		"with an index for a key": offersAUniqueIndex,
@@ -96,4 +97,14 @@ func offersAUniqueIndex(t *testing.T, server *servers.PostgresServer) {
 	b.exec(remedy)
 	b.twgd(0, "run --once --strict")
 	b.equal("public.links")
+}
+
+func masksTheHeadersOfAChangedKey(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, largeRows+"ALTER TABLE docs ALTER id TYPE text USING 'hunter2' || id", "public.docs")
+	b.twgd(0, "run --once")
+	b.exec("UPDATE docs SET id = id || '!'")
+	b.twgd(0, "run --once")
+	b.twgd(0, "raw cat --decode", "__debezium.oldkey")
+	b.node.Streams[0].Decode = map[string]any{"value": map[string]any{"mask": []string{"id"}}}
+	b.rawLacksSecret(`"id":"***"`)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -36,6 +37,18 @@ func (c *cat) decodeKey(ctx context.Context, s *shown, r *record.Record) error {
 	}
 	s.Key, s.KeyB64 = &text{s: string(r.Key), decoded: key}, ""
 	return nil
+}
+
+// hideKeyHeaders removes the headers in which a change event names another key, if a mask may cover its fields.
+func (c *cat) hideKeyHeaders(s *shown, r *record.Record) {
+	if !c.decoder.Masks() && (c.keys == nil || !c.keys.Masks()) {
+		return
+	}
+	for i, h := range slices.Backward(r.Headers) {
+		if h.Key == "__debezium.oldkey" || h.Key == "__debezium.newkey" {
+			s.Headers = slices.Delete(s.Headers, i, i+1)
+		}
+	}
 }
 
 // searchable returns the JSON in which --where looks for the fields of a decoded record.

@@ -298,6 +298,7 @@ func (c *cat) decode(ctx context.Context, s *shown, r *record.Record) error {
 	if c.decoder == nil {
 		return nil
 	}
+	c.hideKeyHeaders(s, r)
 	if err := c.decodeKey(ctx, s, r); err != nil {
 		return err
 	}
