@@ -41,7 +41,7 @@ type Config struct {
 	ExcludeColumns []string `yaml:"exclude_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.card_number]" doc:"Columns that reach neither raw nor a sink, as names or patterns. A table is stopped while it lacks a column that is named exactly, and if an excluded column is renamed so that no entry matches it."`
 	IncludeColumns []string `yaml:"include_columns" pattern:"^.+\\..+\\..+$" form:"schema.table.column, without quotes" example:"#[public.orders.id, public.orders.total]" doc:"The only columns to read from the tables that these names or patterns cover, so that a new column stays out of raw until you list it. The list of a table must include its key. Other tables are read whole."`
 	KeepExpired    []string `yaml:"keep_expired" pattern:"^.+\\..+$" form:"schema.table, without quotes" example:"#[public.orders]" doc:"Partitioned tables, as names or patterns, whose replicas keep the rows of a partition that is dropped, detached or truncated. Any other table is then copied again, which removes those rows."`
-	Deletes        string   `yaml:"deletes" default:"apply" enum:"apply|mark" example:"#mark" doc:"With mark, every table gets the column __deleted, and a delete becomes an update that sets it. Replicas then keep the row until its table is truncated or copied again."`
+	Deletes        string   `yaml:"deletes" default:"apply" enum:"apply|mark" example:"#mark" doc:"With mark, every table gets the column __deleted, and a delete becomes an update that sets it. Replicas then keep the row until its table is truncated."`
 }
 
 // errBadDSN replaces the driver's error, which quotes the DSN.

@@ -27,6 +27,9 @@ type tableCopy struct {
 	started bool
 	looksUp bool // it reads only single rows, and never ends; see lookups.go
 
+	observed    *pgoutput.Relation // of the last change
+	observedKey []int              // the key's columns in it
+
 	// whole means that the table is read in one snapshot. Its changes are then skipped from the first row on, and read
 	// again afterwards.
 	whole   bool
@@ -101,7 +104,12 @@ func (c *tableCopy) observe(m *pgoutput.Message, commit envelope.Commit) error {
 	if m.Kind == pgoutput.Update && !m.HasOld {
 		change.Old = m.New
 	}
-	if c.order.Observe(change, c.keyIn(c.relation.Columns)); !c.whole {
+	if c.observed != c.relation {
+		c.observed = c.relation
+		c.observedKey = c.keyIn(c.relation.Columns)
+	}
+	c.order.Observe(change, c.observedKey)
+	if !c.whole {
 		c.cursor.Progress.Place = c.order.Place()
 	}
 	return nil
@@ -115,6 +123,17 @@ func (c *tableCopy) hold(complete pgoutput.LSN) pgoutput.LSN {
 	return c.order.Hold(complete)
 }
 
+// removesRows reports whether a copy that begins now must remove the rows of earlier records.
+func (c *tableCopy) removesRows() bool {
+	switch {
+	case c.keepsExpired: // it cannot tell expired rows from deleted ones, and the log has the deletes
+		return false
+	case c.key == nil: // the rows of earlier changes would be doubled
+		return c.cursor != cursor{}
+	}
+	return c.cursor.Copy != "" // a first copy leaves the rows that a replica had before the stream
+}
+
 // beginCopy makes a log continue with its new copy, at the present position.
 func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
 	state, at := r.mark.Tables[c.name], r.translator.complete
@@ -122,8 +141,7 @@ func (r *receiver) beginCopy(ctx context.Context, c *tableCopy) error {
 	if !c.whole {
 		progress.Since = at
 	}
-	// A copy cannot tell expired rows from deleted ones, so it removes none. The log has the deletes.
-	if c.cursor != (cursor{}) && !c.keepsExpired {
+	if c.removesRows() {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}

@@ -91,7 +91,11 @@ func (m *mark) handOver(p *publication, cursors map[string]cursor, end pgoutput.
 		state, namesake := m.Tables[name], p.names[name]
 		delete(tables, name)
 		if namesake != nil {
-			tables[name] = tableState{OID: namesake.OID, Copy: token, Gap: state.pendingGap(cursors[name])}
+			next := tableState{OID: namesake.OID, Copy: token, Gap: state.pendingGap(cursors[name])}
+			if state.followed(cursors[name]) {
+				next.From = end
+			}
+			tables[name] = next
 		} else if p.stopped[name] != nil {
 			stopped[name] = state
 		}

@@ -50,7 +50,7 @@ type tableState struct {
 	// Automatic means that the copy was caused by Stale, and not requested.
 	Automatic bool `json:"automatic,omitempty"`
 	// From is where the log takes the table's changes while a copy that is not Automatic has yet to start. If it is 0, the log
-	// begins with that copy, or continues with it after Gap.
+	// continues with that copy, after Gap.
 	From pgoutput.LSN `json:"from,omitzero"`
 	// Gap is recorded before the copy.
 	Gap string `json:"gap,omitempty"`

@@ -61,7 +61,8 @@ func (m *mark) resume(f found, cursors map[string]cursor) (from pgoutput.LSN, lo
 type planner struct {
 	cursors   map[string]cursor
 	requested []string
-	from      pgoutput.LSN // the position of the mark, or 0 if the slot is new
+	from      pgoutput.LSN // where the stream's unread changes begin, or 0 if its position was lost
+	inspected pgoutput.LSN // see session
 	token     string       // names the new copies
 	recopy    bool         // see Config
 	witness   *catalog.Witness
@@ -107,14 +108,17 @@ func (p *planner) plan(before map[string]tableState, tables []catalog.Table) map
 	return after
 }
 
-// renew returns the state of a table that gets a new copy. A log that has taken its changes so far continues to do so.
+// renew returns the state of a table that gets a new copy. Its log takes the changes until then, because the table may be
+// gone before the copy starts. Only a gap stands in for them.
 func (p *planner) renew(old tableState, t *catalog.Table, c cursor) tableState {
 	state := tableState{OID: t.OID, Member: t.Member, Copy: p.token, Gap: old.pendingGap(c)}
-	if old.OID == t.OID && old.followed(c) && p.from != 0 {
+	switch {
+	case p.from == 0, state.Gap != "" && !old.followed(c):
+	case old.OID != t.OID && c.after(p.inspected): // the log ends at a position of another server
+	case old.startsCopy(c):
+		state.From = max(p.from, old.From)
+	default:
 		state.From = p.from
-		if old.startsCopy(c) {
-			state.From = max(p.from, old.From)
-		}
 	}
 	return state
 }

@@ -160,8 +160,10 @@ func (o *opening) planTables(ctx context.Context, published *publication, horizo
 		return err
 	}
 	p := planner{definitions: o.definitions, cursors: o.cursors, requested: o.requested, token: o.token, recopy: o.config.Recopy,
-		witness: o.db.Witness(ctx, next.Horizon), sighted: o.sighted, patient: !o.deps.Once}
-	if o.continued() != nil {
+		witness: o.db.Witness(ctx, next.Horizon), sighted: o.sighted, patient: !o.deps.Once, inspected: o.inspected}
+	if o.first {
+		p.from = o.inspected // the first copies have the earlier changes
+	} else if o.lost == "" {
 		p.from = next.LSN
 	}
 	next.Tables = p.plan(next.Tables, o.tables)

@@ -26,7 +26,7 @@ const (
 	keptName   = "shop_kept"
 )
 
-// shopTable is a table with its own producer. Whoever holds mu may use the other fields.
+// shopTable is a table with its own producer. mu guards the other fields.
 type shopTable struct {
 	mu sync.Mutex
 	*sourceTable

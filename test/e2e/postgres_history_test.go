@@ -38,6 +38,7 @@ func TestEveryChangeInTheSlotReachesRaw_Long(t *testing.T) {
 		"of a table that tables names": storesChangesOfANamedTable,
 		"of a table altered unseen":    storesChangesThatNoDefinitionFits,
 		"through renames and kills":    storesEachChangeOnceThroughRenames,
+		"before the first copy":        storesChangesBeforeAFirstCopy,
 		"or leaves a gap":              recordsTheGapOfAnUnreadableChange,
 		"with large values":            looksUpLargeValuesOfUncopiedRows,
 		"or reports lost values":       reportsLargeValuesThatCannotBeLookedUp,
@@ -103,6 +104,26 @@ func storesUnreadChanges(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(0, "run --once --strict")
 	b.hasHistory("moved", "r2b r1y d2 r1y e")
 	b.equal("public.moved", "public.recreated", "public.copied")
+	b.twgd(0, "audit --end-to-end --strict")
+}
+
+func storesChangesBeforeAFirstCopy(t *testing.T, server *servers.PostgresServer) {
+	b := layHistory(t, server, "items")
+	b.exec("CREATE PUBLICATION twgd FOR ALL TABLES")
+	b.twgd(0, "run --once")
+	b.exec(strings.ReplaceAll(items, "items", "brief") + strings.ReplaceAll(items, "items", "lasting"))
+	b.changeItems("brief", "lasting")
+	holder := b.holdOpen("DROP TABLE brief")
+	b.node.Start()
+	b.statusSays(fmt.Sprint("process ", holder.PgConn().PID()))
+	b.node.Kill()
+	_, err := holder.Exec(t.Context(), "COMMIT")
+	harness.Must(t, err)
+	b.twgd(0, "run --once --strict")
+	const changes = "c1a c2b u1x u1y c3z d3"
+	b.hasHistory("brief", changes)
+	b.hasReplica("brief", "1y 2b")
+	b.hasHistory("lasting", changes+" r2b r1y")
 	b.twgd(0, "audit --end-to-end --strict")
 }
 
