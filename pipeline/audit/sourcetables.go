@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -30,7 +31,8 @@ type SourceTableReport struct {
 	// Behind means that the sink lacks records of the table that are no longer pending. Findings name them.
 	Behind bool `json:"behind,omitempty"`
 	// Generated names the generated columns that were not compared, because the source does not publish them.
-	Generated []string `json:"unpublished_generated_columns,omitempty"`
+	// It is one text, with commas, so that reports stay comparable.
+	Generated string `json:"unpublished_generated_columns,omitempty"`
 }
 
 // compareTables compares the source's tables with each replica. For all other sinks it compares them with
@@ -98,7 +100,7 @@ func (j *judge) sourceTables(s *sourceFacts) {
 	sum, aboutCoverage := j.report.Source, len(j.report.Findings)
 	var differing []string
 	for _, r := range s.tables {
-		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged, Generated: r.Generated}
+		report := SourceTableReport{Table: r.Table, Sink: r.Sink, Position: r.Position, Rows: r.Rows, Bridged: r.Bridged, Generated: strings.Join(r.Generated, ", ")}
 		report.Behind = slices.ContainsFunc(j.report.Findings[:aboutCoverage], func(f Finding) bool {
 			return f.Topic == r.Table && f.Sink == r.Sink && (f.Kind == "missing" || f.Kind == "lost" || f.Kind == "waiting")
 		})
@@ -252,8 +254,8 @@ func (s *SourceReport) tablesSummary(tables []SourceTableReport) string {
 		if t.Bridged > 0 {
 			text += fmt.Sprintf("; %d with later changes from raw", t.Bridged)
 		}
-		for _, name := range t.Generated {
-			text += "; lacks the generated column " + termtext.Quote(name)
+		if t.Generated != "" {
+			text += "; lacks generated columns: " + termtext.Line(t.Generated)
 		}
 		if t.Behind {
 			text += "; the sink is BEHIND"

@@ -80,7 +80,7 @@ func namesGeneratedColumns(t *testing.T, server *servers.PostgresServer) {
 	b := layPostgres(t, server, items+"ALTER TABLE items ADD twice int GENERATED ALWAYS AS (2 * id) STORED; CREATE PUBLICATION twgd FOR TABLE items")
 	const warning = "which the server does not publish: public.items.twice"
 	b.twgd(0, "run --once", warning)
-	b.twgd(0, "audit --end-to-end", "lacks the generated column twice")
+	b.twgd(0, "audit --end-to-end", "lacks generated columns: twice")
 	b.node.Start()
 	b.statusSays(warning)
 	b.node.Stop()
