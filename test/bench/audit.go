@@ -75,7 +75,7 @@ var (
 
 // runOn returns what a command used, including its startup.
 func (b *bench) runOn(ctx context.Context, s loadedSink, c sinkCommand) (u used, wall time.Duration, err error) {
-	n, err := execute(filepath.Join(s.dir, "command.log"), nil, b.twgd, append(c.args, "-c", filepath.Join(s.dir, "twgd.yaml"))...)
+	n, err := execute(filepath.Join(s.dir, "command.log"), b.env, b.twgd, append(c.args, "-c", filepath.Join(s.dir, "twgd.yaml"))...)
 	if err != nil {
 		return u, 0, err
 	}

@@ -34,6 +34,7 @@ type bench struct {
 	work   workload
 	dir    string
 	groups int
+	env    []string // that twgd needs for the bucket of the running section
 
 	postgres *servers.PostgresServer // nil until it is needed
 	db       *pgx.Conn

@@ -114,7 +114,7 @@ func (b *bench) runOnce(ctx context.Context, dir, streams string) (u used, err e
 	if err := os.WriteFile(file, fmt.Appendf(nil, "node: {id: bench, data_dir: %s/data, http: \"127.0.0.1:0\"}\nstreams:%s", dir, streams), 0o600); err != nil {
 		return u, err
 	}
-	n, err := execute(filepath.Join(dir, "twgd.log"), nil, b.twgd, "run", "--once", "-c", file)
+	n, err := execute(filepath.Join(dir, "twgd.log"), b.env, b.twgd, "run", "--once", "-c", file)
 	if err != nil {
 		return u, err
 	}

@@ -18,6 +18,8 @@ const (
 		`"email":"user%d@example.com","note":%q,"price":%v,"gift":%t,"created_at":%q}`
 	flatOrderColumns = "{id: bigint, customer: bigint, quantity: bigint, sku: text, status: text, currency: text, city: text, " +
 		"email: text, note: text, price: double, gift: boolean, created_at: timestamp}"
+	// decodeFlatOrders ends the configuration of a stream.
+	decodeFlatOrders = "    decode: {value: {format: json, columns: " + flatOrderColumns + "}}\n"
 )
 
 // digest identifies a set of rows: their number, and the sum of a hash of each row's position and fields.
@@ -49,14 +51,14 @@ func newFlatOrdersOf(topic string, n, partitions int, now time.Time) (workload, 
 	return w, d
 }
 
-// digestScript rebuilds each record from its row with DuckDB, and hashes it as newFlatOrders does.
+// digestScript rebuilds each record from its row with DuckDB, and hashes it as newFlatOrders does. The script
+// before it defines the connection db and the table function scan.
 const digestScript = `
-import duckdb, json, sys
-rows, total = duckdb.execute("""
+rows, total = db.execute(f"""
     select count(*), sum(('0x' || md5(concat_ws(' ', __kafka_topic, __kafka_partition, __kafka_offset, to_json(struct_pack(
         id, customer, quantity, sku, status, currency, city, email, note, price, gift,
         created_at := strftime(make_timestamp(epoch_us(created_at)), '%Y-%m-%dT%H:%M:%S.%fZ')))))[:16])::ubigint)
-    from read_parquet(?)""", [sys.argv[1] + "/**/*.parquet"]).fetchone()
+    from {scan}(?)""", [sys.argv[1]]).fetchone()
 print(json.dumps({"Rows": rows, "Sum": total % 2**64}))
 `
 
@@ -66,9 +68,22 @@ func (d digest) check(ctx context.Context, dir string) error { return d.compare(
 // compare compares the Parquet files below dir with the produced records.
 func (d digest) compare(ctx context.Context, dir string) error {
 	var got digest
-	if err := servers.PythonJSON(ctx, digestScript, nil, &got, dir); err != nil {
+	if err := servers.PythonJSON(ctx, "import duckdb, json, sys; db, scan = duckdb, 'read_parquet'"+digestScript, nil, &got, dir+"/**/*.parquet"); err != nil {
 		return err
 	}
+	return d.equals(got)
+}
+
+// compareDelta compares the Delta table in dir with the produced records.
+func (d digest) compareDelta(ctx context.Context, dir string) error {
+	var got digest
+	if err := servers.DeltaReaders(ctx, "db, scan = duck(), 'delta_scan'"+digestScript, nil, &got, dir); err != nil {
+		return err
+	}
+	return d.equals(got)
+}
+
+func (d digest) equals(got digest) error {
 	if got != d {
 		return fmt.Errorf("the files differ from the produced records: digest %+v, want %+v", got, d)
 	}

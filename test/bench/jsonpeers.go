@@ -35,7 +35,7 @@ type jsonPeer struct {
 // jsonPeers installs and returns the selected peers.
 func (b *bench) jsonPeers(ctx context.Context) (out []*jsonPeer, err error) {
 	if slices.Contains(b.peers, "pyarrow") {
-		out = append(out, &jsonPeer{name: "librdkafka + pyarrow", script: pyarrowScript, lead: 2})
+		out = append(out, &jsonPeer{name: "librdkafka + pyarrow", script: pyarrowScript, lead: 1.6})
 	}
 	if slices.Contains(b.peers, "clickhouse") {
 		dir, err := servers.ClickHouse(ctx)
@@ -115,9 +115,7 @@ func (b *bench) flatOrderFlow(want digest) flow {
 	f.sinks = func(dir string) string {
 		return fmt.Sprintf(`{name: lake, parquet: {to: "file://%s/lake", rows: typed, metadata: key, roll: {rows: %d, age: 10s}}%s}`, dir, peerFileRows, b.laneQueue())
 	}
-	f.more = func() (string, error) {
-		return "    decode: {value: {format: json, columns: " + flatOrderColumns + "}}\n", nil
-	}
+	f.more = func() (string, error) { return decodeFlatOrders, nil }
 	return f
 }
 

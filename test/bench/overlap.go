@@ -41,10 +41,20 @@ func (b *bench) inBucket(ctx context.Context, server *servers.S3Server, f func(*
 		if r.bucket, err = server.NewBucket(ctx); err != nil {
 			return err
 		}
-		if r.proxy, err = servers.NewS3Faults(server); err != nil {
+		r.certificates, err = servers.MakeCertificates(dir)
+		if err != nil {
+			return err
+		}
+		r.proxy, err = servers.NewS3FaultsWithTLS(server, r.certificates)
+		if err != nil {
 			return err
 		}
 		defer r.proxy.Close()
+		b.env = []string{"AWS_CA_BUNDLE=" + r.certificates.CA}
+		for name, value := range server.Env() {
+			b.env = append(b.env, name+"="+value)
+		}
+		defer func() { b.env = nil }()
 		r.proxy.SetLatency(1)
 		return f(r)
 	})
@@ -53,9 +63,10 @@ func (b *bench) inBucket(ctx context.Context, server *servers.S3Server, f func(*
 // bucketRun is one measurement with its own folder, bucket and proxy.
 type bucketRun struct {
 	*bench
-	dir, bucket string
-	server      *servers.S3Server
-	proxy       *servers.S3Faults
+	dir, bucket  string
+	server       *servers.S3Server
+	proxy        *servers.S3Faults
+	certificates servers.Certificates // of the proxy
 }
 
 func (r *bucketRun) url(prefix string) string { return r.proxy.URL(r.bucket, prefix) }
@@ -66,11 +77,7 @@ func (r *bucketRun) add(name, unit string, value float64, aims ...aim) {
 
 // during runs a node with a stream while f runs.
 func (r *bucketRun) during(ctx context.Context, stream string, f func(*node) error) error {
-	var env []string
-	for k, v := range r.server.Env() {
-		env = append(env, k+"="+v)
-	}
-	n, err := startNode(ctx, r.twgd, r.dir, stream, env)
+	n, err := startNode(ctx, r.twgd, r.dir, stream, r.env)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ schema = pa.schema(
 # One thread and one block per batch cost the least CPU.
 read = pj.ReadOptions(use_threads=False, block_size=4 << 20)
 parse = pj.ParseOptions(explicit_schema=schema)
+# By default, pyarrow builds a dictionary for every column, and gives most of them up.
+repeating = ["quantity", "status", "currency", "city", "__kafka_topic", "__kafka_partition"]
 
 
 def decode(messages):
@@ -41,6 +43,6 @@ while True:
     if messages:
         tables.append(decode(messages))
     if tables and (not messages or sum(map(len, tables)) >= int(file_rows)):
-        pq.write_table(pa.concat_tables(tables), f"{folder}/{files}.parquet", compression="zstd", compression_level=1)
+        pq.write_table(pa.concat_tables(tables), f"{folder}/{files}.parquet", compression="zstd", compression_level=1, use_dictionary=repeating)
         consumer.commit(asynchronous=False)
         tables, files = [], files + 1

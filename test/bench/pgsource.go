@@ -38,6 +38,8 @@ const (
 	changesPerStep = 40
 	// maxRoundChanges limits the time of Debezium's rounds.
 	maxRoundChanges = 100_000
+	// warmUpRounds is how long Debezium's CPU time keeps falling, while the JVM compiles it.
+	warmUpRounds = 8
 )
 
 // follower is a process that reads the changes of a database.
@@ -92,14 +94,14 @@ func measurePostgresSource(ctx context.Context, b *bench) (err error) {
 	}
 	steps := max(min(b.records/2, maxRoundChanges)/changesPerStep, 1)
 	var spent [2]costs
-	for round := range b.runs + 1 {
+	for round := range warmUpRounds + b.runs {
 		for i, f := range followers {
 			c, err := f.round(ctx, round, steps)
 			if err != nil {
 				return err
 			}
-			b.say("round %d of %d: %s took %.2f CPU-s for %d changes", round, b.runs, [...]string{"twgd", "Debezium"}[i], c.cpu.Seconds(), steps*changesPerStep)
-			if round > 0 {
+			b.say("round %d of %d: %s took %.2f CPU-s for %d changes", round+1, warmUpRounds+b.runs, [...]string{"twgd", "Debezium"}[i], c.cpu.Seconds(), steps*changesPerStep)
+			if round >= warmUpRounds {
 				spent[i] = append(spent[i], c)
 			}
 		}

@@ -94,7 +94,7 @@ func (b *bench) steady(ctx context.Context, topic string, w workload, line int) 
 
 func (b *bench) watchSteady(ctx context.Context, n *node, topic string, w workload) (seen watched, err error) {
 	begin := time.Now()
-	produced, err := b.produceSteadily(ctx, topic, w)
+	produced, err := b.produceSteadily(ctx, topic, w, 50)
 	if err != nil {
 		return seen, err
 	}
@@ -111,22 +111,22 @@ func (b *bench) watchSteady(ctx context.Context, n *node, topic string, w worklo
 	return seen, nil
 }
 
-// produceSteadily produces the workload each second for as long as -slow says, in fifty parts, and
+// produceSteadily produces the workload each second for as long as -slow says, in so many parts, and
 // returns the number of records. A machine that is late catches up.
-func (b *bench) produceSteadily(ctx context.Context, topic string, w workload) (produced int, err error) {
+func (b *bench) produceSteadily(ctx context.Context, topic string, w workload, parts int) (produced int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.kafka.Brokers()...), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.SnappyCompression()))
 	if err != nil {
 		return 0, err
 	}
 	defer client.Close()
-	const parts = 50
+	step := time.Second / time.Duration(parts)
 	var first firstError
-	next := time.NewTicker(time.Second / parts)
+	next := time.NewTicker(step)
 	defer next.Stop()
 	begin := time.Now()
 	for part := range b.slow * parts {
-		for time.Since(begin) < time.Duration(part)*time.Second/parts {
+		for time.Since(begin) < time.Duration(part)*step {
 			select {
 			case <-next.C:
 			case <-ctx.Done():

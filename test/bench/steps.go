@@ -40,6 +40,7 @@ var steps = []step{
 	{"duplicates: compare contents", []string{"pipeline/dedup."}},
 	{"duplicates: claims and their table", []string{"dedupset."}},
 	{"duplicates: the cluster's log", []string{"cluster.", "cluster/quorum.", "cluster/rpc.", "fsm.", "github.com/hashicorp/raft.", "go.etcd.io/bbolt."}},
+	{"HTTP, TLS and checksums", []string{"net/http.", "crypto/tls.", "github.com/aws/smithy-go/middleware."}},
 	{"garbage collection", []string{"runtime.gcBgMarkWorker", "runtime.gcAssistAlloc", "runtime.gcDrain", "runtime.gcStart", "runtime.gcMark", "runtime.bgsweep", "runtime.bgscavenge"}},
 	{rest, []string{"pipeline.", "pipeline/lane.", "pipeline/recovery."}},
 }

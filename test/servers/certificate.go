@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -100,4 +101,12 @@ func (i *issued) keyPEM() ([]byte, error) {
 		return nil, fmt.Errorf("encode a key: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
+}
+
+// JavaOptions writes a trust store with the authority, and returns the options with which a JVM uses it.
+func (c Certificates) JavaOptions(ctx context.Context) ([]string, error) {
+	const password = "throw-away"
+	store := c.CA + ".p12"
+	err := runTool(ctx, nil, "keytool", "-importcert", "-noprompt", "-file", c.CA, "-keystore", store, "-storepass", password)
+	return []string{"-Djavax.net.ssl.trustStore=" + store, "-Djavax.net.ssl.trustStorePassword=" + password}, err
 }

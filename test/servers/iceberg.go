@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -33,6 +34,8 @@ type IcebergOptions struct {
 	S3 *S3Server
 	// Endpoint, if set, replaces the endpoint of S3 for the catalog and its clients, for example with a proxy's.
 	Endpoint string
+	// JVM has further options for the catalog's JVM.
+	JVM []string
 }
 
 // IcebergServer is a REST catalog from [Iceberg] or [Nessie]. It needs no authentication.
@@ -75,9 +78,9 @@ func Iceberg(ctx context.Context, options IcebergOptions) (_ *IcebergServer, err
 		storage = []string{"s3.endpoint=" + cmp.Or(options.Endpoint, s3.Endpoint()), "s3.path-style-access=true", "s3.region=" + s3Region, "client.region=" + s3Region,
 			"s3.access-key-id=" + s3.AccessKey(), "s3.secret-access-key=" + s3.SecretKey()}
 	}
-	args := append([]string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Daws.disableEc2Metadata=true", "-Dorg.sqlite.tmpdir=" + s.dir,
+	args := slices.Concat(options.JVM, []string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Daws.disableEc2Metadata=true", "-Dorg.sqlite.tmpdir=" + s.dir,
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "org.apache.iceberg.rest.TestCatalog",
-		strconv.Itoa(s.ports.numbers[0]), filepath.Join(s.dir, "catalog.db"), s.Warehouse}, storage...)
+		strconv.Itoa(s.ports.numbers[0]), filepath.Join(s.dir, "catalog.db"), s.Warehouse}, storage)
 	s.process = &process{name: "the Iceberg catalog", command: func() *exec.Cmd { return exec.Command("java", args...) }, death: syscall.SIGKILL,
 		log: filepath.Join(s.dir, "catalog.log"), ready: s.serving, limit: 5 * time.Minute}
 	return s, s.Start(ctx)

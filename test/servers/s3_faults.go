@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -24,13 +25,13 @@ import (
 // script is a queue: a request takes the first fault that matches it and has turns left, and passes
 // where there is none.
 type S3Faults struct {
-	s3      *S3Server
-	backend *url.URL
-	client  *http.Transport
-	server  *http.Server
-	addr    string
-	closed  chan struct{}
-	done    chan struct{} // the server's loop has ended
+	s3       *S3Server
+	backend  *url.URL
+	client   *http.Transport
+	server   *http.Server
+	endpoint string
+	closed   chan struct{}
+	done     chan struct{} // the server's loop has ended
 
 	mu       sync.Mutex
 	script   []*S3Fault
@@ -130,7 +131,18 @@ func IgnoreIfNoneMatch() S3Action {
 }
 
 // NewS3Faults starts a proxy before s with an empty script. Close it.
-func NewS3Faults(s *S3Server) (*S3Faults, error) {
+func NewS3Faults(s *S3Server) (*S3Faults, error) { return newS3Faults(s, nil) }
+
+// NewS3FaultsWithTLS is NewS3Faults for clients that trust c. Like S3, the proxy does not offer HTTP/2.
+func NewS3FaultsWithTLS(s *S3Server, c Certificates) (*S3Faults, error) {
+	pair, err := tls.LoadX509KeyPair(c.Server, c.Server)
+	if err != nil {
+		return nil, err
+	}
+	return newS3Faults(s, &tls.Config{Certificates: []tls.Certificate{pair}})
+}
+
+func newS3Faults(s *S3Server, secure *tls.Config) (*S3Faults, error) {
 	backend, err := url.Parse(s.Endpoint())
 	if err != nil {
 		return nil, fmt.Errorf("read the S3 endpoint: %w", err)
@@ -139,7 +151,12 @@ func NewS3Faults(s *S3Server) (*S3Faults, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the S3 proxy: %w", err)
 	}
-	f := &S3Faults{s3: s, backend: backend, client: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 256}, addr: l.Addr().String(),
+	scheme := "http://"
+	if secure != nil {
+		scheme = "https://"
+		l = tls.NewListener(l, secure)
+	}
+	f := &S3Faults{s3: s, backend: backend, client: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 256}, endpoint: scheme + l.Addr().String(),
 		closed: make(chan struct{}), done: make(chan struct{})}
 	f.server = &http.Server{Handler: f}
 	go func() {
@@ -149,8 +166,8 @@ func NewS3Faults(s *S3Server) (*S3Faults, error) {
 	return f, nil
 }
 
-// Endpoint is the proxy's http:// URL.
-func (f *S3Faults) Endpoint() string { return "http://" + f.addr }
+// Endpoint is the proxy's URL.
+func (f *S3Faults) Endpoint() string { return f.endpoint }
 
 // URL is S3Server.URL through the proxy.
 func (f *S3Faults) URL(bucket, prefix string) string { return s3URL(f.Endpoint(), bucket, prefix) }
