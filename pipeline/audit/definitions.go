@@ -2,8 +2,10 @@ package audit
 
 import (
 	"context"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 )
 
@@ -36,5 +38,17 @@ func (t *latestTable) checkDefinitions(ctx context.Context) (err error) {
 	for i := 0; i < len(t.partitions) && err != nil; i++ {
 		*t.partitions[i].values = valueFacts{}
 	}
+	return err
+}
+
+// noteUnfinishedCopy finds out whether the values that updates have left out may still arrive with a copy of the table.
+func (p *latestPartition) noteUnfinishedCopy(ctx context.Context) error {
+	definition := p.table.definitions.Of(p.Partition.Topic)
+	unsupplied := func(t *compare.Tally) bool { return t.Outcome == compare.Unsupplied }
+	if definition == nil || p.cursor == "" || !slices.ContainsFunc(p.values.Tallies(), unsupplied) {
+		return nil
+	}
+	state, err := p.table.Broker.(tabledef.Source).CopyOf(ctx, p.table.Source.Store, definition, p.cursor)
+	p.values.copying = err == nil && state == tabledef.Copying
 	return err
 }

@@ -45,6 +45,7 @@ type latestPartition struct {
 	values  *valueFacts
 	from    int64          // earlier records are not read
 	covered record.SpanSet // within raw
+	cursor  string         // of the last covered commit
 	rowless extsort.Sorter // latest records for which the snapshot has no row
 
 	suppliers *suppliers
@@ -233,6 +234,7 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 				told = now
 				t.Progress(fmt.Sprintf("finding the latest records of %v: offset %d", p.Partition, b.First))
 			}
+			p.cursor = b.Cursor
 			return p.foldBatch(ctx, b, rejected)
 		})
 		if err != nil {
@@ -367,7 +369,7 @@ func (p *latestPartition) compareRows(ctx context.Context, rows rowSource) error
 	if err := t.join(ctx, &j, v.ranges, rows, t.Sinks[t.sink].Name); err != nil {
 		return err
 	}
-	return p.reportRowless(ctx)
+	return errors.Join(p.reportRowless(ctx), p.noteUnfinishedCopy(ctx))
 }
 
 // withoutRow notes a record that has no row, if it is the latest of its key.

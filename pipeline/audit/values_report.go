@@ -141,6 +141,9 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		differs("rows_stale", "the latest record of its key was rejected, so the table lacks that change")
 	case o == compare.Untruncated:
 		differs("rows_stale", "the source table was truncated, but the sink has kept its earlier rows; set decode.value.truncates: apply")
+	case o == compare.Unsupplied && v.copying:
+		j.report.Unchecked = append(j.report.Unchecked, finding("values",
+			"the record leaves the value unchanged, and the copy of the table has not delivered it yet; audit again when `twgd status` no longer shows the copy"))
 	case o == compare.Unsupplied:
 		differs("value", "the value is lost: the record leaves it unchanged, and "+t.Detail+"; have the source send the whole row again")
 	case o == compare.NoRow && j.mayBeErased(p, t.Offsets[0]):

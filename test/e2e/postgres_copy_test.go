@@ -18,6 +18,7 @@ func TestPostgresCopiesRunBesideChanges_Long(t *testing.T) {
 		tests := map[string]func(*testing.T, *servers.PostgresServer){
 			"resumes after a kill":           copyResumesAfterAKill,
 			"waits only for its own writers": copyWaitsForItsWriters,
+			"without a copy":                 uncopiedValueIsLost,
 			"gives way to a lock":            readsGiveWay,
 			"stops repeating a snapshot":     copyStopsRepeating,
 			"under writes":                   copiesUnderWrites,
@@ -77,12 +78,26 @@ func copyResumesAfterAKill(t *testing.T, server *servers.PostgresServer) {
 		t.Fatalf("the rows are on page %s, which was not copied", page)
 	}
 	b.twgd(1, "run --once", "copying public.docs")
+	b.node.Start()
+	awaitRows(t, b.replica, `SELECT count(*)::text FROM "public.docs" WHERE name LIKE 'm%'`, "2")
+	b.node.Kill()
+	b.twgd(6, "audit --values", "the copy of the table has not delivered it yet")
 	b.exec("DELETE FROM docs WHERE id = 5000")
 	b.twgd(6, "audit --end-to-end", "it is being copied")
 	b.twgd(0, "run --once --strict")
 	b.equal("public.docs")
 	awaitRows(t, b.replica, `SELECT count(*)::text FROM events."public.docs" WHERE _op IN ('r', 't', 'e') AND body IS NULL`, "5897")
 	b.audit(0)
+}
+
+func uncopiedValueIsLost(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, `CREATE TABLE docs (id int PRIMARY KEY, name text, body text); ALTER TABLE docs ALTER body SET STORAGE EXTERNAL;
+		INSERT INTO docs VALUES (1, 'a', repeat('large', 2000))`, "public.docs")
+	b.options["copy"] = false
+	b.twgd(0, "run --once")
+	b.exec("UPDATE docs SET name = 'b'")
+	b.twgd(0, "run --once")
+	b.twgd(3, "audit --values", "the value is lost")
 }
 
 func copyWaitsForItsWriters(t *testing.T, server *servers.PostgresServer) {
