@@ -81,7 +81,7 @@ func (p *publication) renamedColumn(t *catalog.Table) error {
 	for _, name := range p.excluded.namesOf(t) {
 		x := p.excluded[name]
 		for _, c := range t.Columns {
-			if former, ok := x.Numbers[c.Number]; ok && x.OID == t.OID && c.Published && former != c.Name && matchesAny(p.config.ExcludeColumns, name+"."+former) {
+			if former, ok := x.Numbers[c.Number]; ok && x.OID == t.OID && c.Published && former != c.Name && p.config.excludes(name, former) {
 				return fmt.Errorf("the excluded column %s of table %s was renamed to %s; add %[2]s.%[3]s to exclude_columns, "+
 					"and if the column may be read, remove that entry once the table has continued", former, t.Name, c.Name)
 			}
