@@ -6,7 +6,8 @@ import (
 )
 
 // ColumnNames returns all names that each column of a topic has had, also under other names of its table. Unlike in
-// Table.Synonyms, a name stays with a column after another one has taken it.
+// Table.Synonyms, a name stays with a column after another one has taken it. Tables that have had exactly the same
+// columns count too, because a detached partition has no definitions from the time before a rename in its parent.
 func (c *Catalog) ColumnNames(ctx context.Context, topic string) ([][]string, error) {
 	objects, err := c.list(ctx)
 	if err != nil {
@@ -17,8 +18,9 @@ func (c *Catalog) ColumnNames(ctx context.Context, topic string) ([][]string, er
 		return nil, err
 	}
 	oids := map[uint32]bool{}
+	own := slices.DeleteFunc(slices.Clone(all), func(t *Table) bool { return t.Topic != topic })
 	for _, t := range all {
-		if t.Topic == topic {
+		if slices.ContainsFunc(own, t.hasColumnsOf) {
 			oids[t.OID] = true
 		}
 	}
@@ -39,4 +41,20 @@ func (c *Catalog) ColumnNames(ctx context.Context, topic string) ([][]string, er
 		groups = append(groups, slices.Compact(group))
 	}
 	return groups, nil
+}
+
+// hasColumnsOf reports whether the source has the same column names in both tables.
+func (t *Table) hasColumnsOf(other *Table) bool {
+	return slices.Equal(t.sourceNames(), other.sourceNames())
+}
+
+// sourceNames returns the sorted names of the columns that the source has.
+func (t *Table) sourceNames() (names []string) {
+	for _, c := range t.Columns {
+		if !c.Kept {
+			names = append(names, c.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

@@ -14,6 +14,8 @@ func TestPostgresSourceReadsOnlyTheSelectedColumns_Long(t *testing.T) {
 		"through migrations":      excludesThroughMigrations,
 		"and masks a changed key": masksTheHeadersOfAChangedKey,
 		"of a list":               includesListedColumns,
+		"of a list after a swap":  stopsWhenAnUnlistedColumnTakesAListedName,
+		"and masks a partition":   masksARenamedColumnOfADetachedPartition,
 		"and names missing ones":  namesGeneratedColumns,
 		"with an index for a key": offersAUniqueIndex,
 	})
@@ -107,4 +109,29 @@ func masksTheHeadersOfAChangedKey(t *testing.T, server *servers.PostgresServer) 
 	b.twgd(0, "raw cat --decode", "__debezium.oldkey")
 	b.node.Streams[0].Decode = map[string]any{"value": map[string]any{"mask": []string{"id"}}}
 	b.rawLacksSecret(`"id":"***"`)
+}
+
+func stopsWhenAnUnlistedColumnTakesAListedName(t *testing.T, server *servers.PostgresServer) {
+	b := layHistory(t, server, "items")
+	b.exec(secretPeople)
+	b.options["include_columns"] = []string{"public.people.id", "public.people.name"}
+	b.twgd(0, "run --once")
+	b.exec("ALTER TABLE people DROP name; ALTER TABLE people RENAME ssn TO name; UPDATE people SET id = 2")
+	b.twgd(1, "run --once", "add public.people.name to exclude_columns")
+	b.options["exclude_columns"] = []string{"public.people.name"}
+	b.twgd(0, "run --once")
+	b.rawLacksSecret(`"id":2`)
+	delete(b.options, "exclude_columns")
+	b.twgd(0, "run --once")
+	b.hasReplica("people", "2hunter2")
+}
+
+func masksARenamedColumnOfADetachedPartition(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, `CREATE TABLE people (id int PRIMARY KEY, ssn text) PARTITION BY RANGE (id);
+		CREATE TABLE part PARTITION OF people DEFAULT; INSERT INTO people VALUES (1, 'hunter2')`, "public.*")
+	b.twgd(0, "run --once")
+	b.exec("ALTER TABLE people RENAME ssn TO tax; ALTER TABLE people DETACH PARTITION part")
+	b.twgd(0, "run --once")
+	b.node.Streams[0].Decode = map[string]any{"value": map[string]any{"mask": []string{"ssn"}}}
+	b.rawLacksSecret(`"tax":"***"`)
 }
