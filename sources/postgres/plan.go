@@ -120,7 +120,23 @@ func (p *planner) renew(old tableState, t *catalog.Table, c cursor) tableState {
 	default:
 		state.From = p.from
 	}
+	if state.Gap == "" && old.wasAway(t, c) {
+		state.Gap = absentTable
+	}
 	return state
+}
+
+// absentTable is the gap of a table that has returned.
+const absentTable = "the table was out of the publication or the selection for some time"
+
+// wasAway reports whether a log has earlier changes of a table, and may lack some since then. t is zero if the mark
+// does not have the table.
+func (t *tableState) wasAway(now *catalog.Table, c cursor) bool {
+	if t.OID == 0 {
+		return c.OID == now.OID
+	}
+	// A new row filter or column list also replaces the table's entry in the publication, but leaves out no change.
+	return t.OID == now.OID && t.Member != "" && !now.StayedSince(t.Member) && !now.Restricted
 }
 
 // empty returns the partitions of a table that have no rows.

@@ -216,7 +216,7 @@ func copyReplacesRows(t *testing.T, server *servers.PostgresServer) {
 	if others := strings.ReplaceAll(b.operations("public.docs"), "r", ""); others != "ue" {
 		t.Errorf("besides the copied rows, the events are %s", others)
 	}
-	b.audit(0)
+	b.twgd(0, "audit --end-to-end --accept-gaps") // the table was out of the publication
 
 	b.exec("DELETE FROM docs WHERE id = 11")
 	b.twgd(0, "run --once --strict")
@@ -227,7 +227,7 @@ func copyReplacesRows(t *testing.T, server *servers.PostgresServer) {
 		b.twgd(0, "sink rebuild s/"+sink)
 	}
 	have("989 new new")
-	b.twgd(0, "audit --values")
+	b.twgd(0, "audit --values --accept-gaps")
 }
 
 func copyMeetsConstraints(t *testing.T, server *servers.PostgresServer) {

@@ -40,6 +40,7 @@ func TestEveryChangeInTheSlotReachesRaw_Long(t *testing.T) {
 		"through renames and kills":    storesEachChangeOnceThroughRenames,
 		"before the first copy":        storesChangesBeforeAFirstCopy,
 		"or leaves a gap":              recordsTheGapOfAnUnreadableChange,
+		"or a gap while it is away":    recordsTheGapOfAnAbsentTable,
 		"with large values":            looksUpLargeValuesOfUncopiedRows,
 		"or reports lost values":       reportsLargeValuesThatCannotBeLookedUp,
 		"and outlasts its partition":   keepsExpiredPartitions,
@@ -283,4 +284,32 @@ func keepsExpiredPartitions(t *testing.T, server *servers.PostgresServer) {
 	b.exec("ALTER TABLE kept ALTER name DROP DEFAULT, ALTER name TYPE int USING 7")
 	b.twgd(1, "run --once", "--allow-loss")
 	b.hasReplica("kept", rows)
+}
+
+func recordsTheGapOfAnAbsentTable(t *testing.T, server *servers.PostgresServer) {
+	const gap = "out of the publication or the selection"
+	b := layHistory(t, server, "items")
+	b.twgd(0, "run --once")
+	for _, tables := range []string{"TABLE items, TABLES IN SCHEMA public", "TABLE items (id, name)", "TABLE items WHERE (id > 0)"} {
+		b.exec("ALTER PUBLICATION twgd SET " + tables)
+		b.twgd(0, "run --once --strict")
+	}
+	b.twgd(0, "audit --end-to-end --strict")
+
+	b = layHistory(t, server, "items")
+	b.twgd(0, "run --once")
+	b.changeItems("items")
+	b.exec("ALTER PUBLICATION twgd DROP TABLE items")
+	b.exec("DELETE FROM items WHERE id = 2")
+	b.twgd(0, "run --once")
+	b.hasHistory("items", unreadEvents+" r1y e")
+	b.twgd(3, "audit", gap)
+
+	b = layHistory(t, server, "items", "other")
+	for _, sql := range []string{"CREATE SCHEMA away", "ALTER TABLE items SET SCHEMA away", "DELETE FROM away.items WHERE id = 2", "ALTER TABLE away.items SET SCHEMA public"} {
+		b.exec(sql)
+		b.twgd(0, "run --once")
+	}
+	b.hasReplica("items", "1a")
+	b.twgd(3, "audit", gap)
 }

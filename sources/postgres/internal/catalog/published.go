@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // This file finds what a publication includes. The view pg_publication_tables has the same answer, but it locks the
@@ -53,4 +55,14 @@ func (db *DB) WithFilter(ctx context.Context, t *Table) (*Table, error) {
 	}
 	filtered.filter = row.SQL
 	return &filtered, nil
+}
+
+// StayedSince reports whether the table has been published ever since it had an earlier Member. That is so if one of
+// the entries that published it then still does.
+func (t *Table) StayedSince(member string) bool {
+	entries := func(member string) []string {
+		_, list, _ := strings.Cut(member, "/") // after the publication
+		return strings.FieldsFunc(list, func(r rune) bool { return r == '/' || r == ',' })
+	}
+	return t.Member == member || slices.ContainsFunc(entries(member), func(entry string) bool { return slices.Contains(entries(t.Member), entry) })
 }

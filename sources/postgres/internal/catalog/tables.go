@@ -25,6 +25,8 @@ type Table struct {
 
 	// Member changes whenever the table leaves the publication and rejoins it. It is empty if the table is not published.
 	Member string
+	// Restricted means that the publication has a row filter or a column list for the table.
+	Restricted bool
 	// FilterEntry is the OID of the publication's entry with a row filter for the table, or 0. See DB.WithFilter.
 	FilterEntry uint32
 	filter      string
@@ -190,6 +192,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 				AND (r.prrelid = c.oid OR r.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))),
 			`+db.since(15, inSchema, "NULL")+`) END AS member,
 		`+db.since(15, "CASE WHEN entry.prqual IS NOT NULL THEN entry.oid::int8 END", "NULL")+` AS filterentry,
+		`+db.since(15, "entry.prqual IS NOT NULL OR entry.prattrs IS NOT NULL", "false")+` AS restricted,
 		NOT EXISTS (SELECT FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) AS implicit,
 		(SELECT json_agg(s.nspname || '.' || a.relname ORDER BY a.oid) FROM pg_partition_ancestors(c.oid) JOIN pg_class a ON a.oid = relid
 			JOIN pg_namespace s ON s.oid = a.relnamespace WHERE c.relispartition AND a.oid <> c.oid) AS ancestors,
