@@ -127,6 +127,9 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		s.Blocked = "this edit concerns all rows; omit --from and --to"
 	case len(k.Obstacles) > 0 && e.Pending() && !ranged && !o.Partial:
 		s.Blocked = "some rows cannot follow the edit; to leave them as they are, add --partial"
+		if len(e.Retyped) > 0 {
+			s.Blocked += " (Postgres converts their values, and moves those that do not fit the new type to _extra)"
+		}
 	}
 	if s.Optional && (s.Blocked != "" || len(s.Loss) > 0) {
 		return Step{}

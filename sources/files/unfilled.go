@@ -38,7 +38,7 @@ func (u *unfilled) inspect(p *openPart, first []sources.Record) {
 	}
 	remedy := "rename the field"
 	if format.Header(p.decoder) != nil {
-		remedy = "set csv.ignore_case: true"
+		remedy = "set csv.ignore_case: true, or rename the field if the header has it in two spellings"
 	}
 	if fields := format.Columns(p.decoder); fields != nil {
 		u.compare(p.file.Name, fields, remedy)
