@@ -56,6 +56,7 @@ type part struct {
 	nextEpoch int32 // leader epoch of the record before next; -1 if unknown
 	ask       int64 // end of what was fetched
 	askEpoch  int32
+	batchSize int    // of a record batch in the last response
 	led       leader // leader at the last comparison of the log
 	atLeast   int64  // another writer has stored data up to here
 	asking    bool   // a request is in flight
