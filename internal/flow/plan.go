@@ -26,6 +26,7 @@ type Demand struct {
 	Streams, Sinks               int
 	Budgets, Queues, Quarantines int64
 	Dedup                        int64 // never scaled, because all replicas must hold the same entries
+	Bucket                       bool  // some stream has its raw store in a bucket
 }
 
 // Overhead estimates the memory of the streams and sinks when their buffers are empty.

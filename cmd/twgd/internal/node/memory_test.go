@@ -101,3 +101,17 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 		t.Error("no limit is set at the start")
 	}
 }
+
+func TestOnlyABucketGetsMoreRoomForGarbage(t *testing.T) {
+	limit := func(raw pipeline.RawConfig, nodeLimit int64) int64 {
+		cfg := &nodeconfig.Config{Streams: []pipeline.Config{{Budget: 64 << 20, Raw: raw}}}
+		return newHeapLimit(cfg.Demand().Fit(nodeLimit)).at(0)
+	}
+	local, bucket := pipeline.RawConfig{To: "file:///raw"}, pipeline.RawConfig{To: "s3://lake/raw"}
+	if more := limit(bucket, 0) - limit(local, 0); more != bucketRoom {
+		t.Errorf("a bucket gets %d bytes more than a directory, want %d", more, bucketRoom)
+	}
+	if got := limit(bucket, 256<<20); got > 256<<20-uncounted {
+		t.Errorf("under a node limit of 256 MiB, the heap may take %d MiB", got>>20)
+	}
+}

@@ -10,6 +10,7 @@ func (c *Config) Demand() flow.Demand {
 	d := flow.Demand{Streams: len(c.Streams), Dedup: c.dedupMemory()}
 	for i := range c.Streams {
 		s := &c.Streams[i]
+		d.Bucket = d.Bucket || s.Raw.To.IsBucket() && !s.Sole()
 		if c.Node.Mode != ModeRecovery {
 			d.Budgets += int64(s.Budget)
 		}
