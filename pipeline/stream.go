@@ -76,21 +76,22 @@ type Stream struct {
 	log     *slog.Logger
 	created time.Time
 
-	mu      sync.Mutex
-	open    *openStream  // nil until all stores are open
-	waiting cause        // why they are not open yet
-	settled time.Time    // when raw returned the stream's first offsets
-	ended   cause        // why Run has ended
-	budget  int64        // as configured
-	share   float64      // of it; 0 means all
-	ahead   atomic.Int64 // bytes that the source may read ahead; safe for concurrent use
-	sinks   []SinkConfig // as last tuned
-	scale   float64      // of the budget and the queues, to fit the memory limit
-	flow    flowState
-	silence silence
-	lags    lags
+	mu       sync.Mutex
+	open     *openStream  // nil until all stores are open
+	waiting  cause        // why they are not open yet
+	settled  time.Time    // when raw returned the stream's first offsets
+	ended    cause        // why Run has ended
+	budget   int64        // as configured
+	share    float64      // of it; 0 means all
+	flushAge atomic.Int64 // raw.flush.age as last reloaded, in nanoseconds; safe for concurrent use
+	ahead    atomic.Int64 // bytes that the source may read ahead; safe for concurrent use
+	sinks    []SinkConfig // as last tuned
+	scale    float64      // of the budget and the queues, to fit the memory limit
+	flow     flowState
+	silence  silence
+	lags     lags
 
-	finishing bool // with Options.Once: raw has everything
+	finalAges []time.Duration // with Options.Once: the longest roll age of each lane; nil until raw has everything
 }
 
 // New does no I/O.

@@ -175,6 +175,7 @@ func (s *Stream) Tune(to *Config) bool {
 		return false
 	}
 	s.budget, s.sinks = int64(to.Budget), to.Sinks
+	s.flushAge.Store(int64(to.flush().Age))
 	s.open.intake.loop.SetFlush(intake.Flush(to.flush()), s.budget)
 	s.applyShare()
 	return true

@@ -21,8 +21,9 @@ import (
 // process.
 func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 	name := s.cfg.Name
+	s.flushAge.Store(int64(s.cfg.flush().Age))
 	deps := sources.Deps{
-		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load,
+		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load, Linger: s.linger,
 		Alone: exclusive, Slot: o.slot, FirstStart: s.firstStart(o.raw), Stream: name, Once: s.opt.Once, Peers: s.opt.Peers, Notices: o.notices,
 		Store: sourcestore.New(o.bucket, name), Recent: intake.Recent(o.raw), XML: s.cfg.Decode.Value.Format == "xml",
 		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
@@ -44,6 +45,12 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 	}
 	return deps
 }
+
+// maxLinger bounds the delay that a source's pause adds to a record.
+const maxLinger = 250 * time.Millisecond
+
+// linger implements sources.Deps.Linger. It is a small part of the time that records wait for raw's next commit.
+func (s *Stream) linger() time.Duration { return min(time.Duration(s.flushAge.Load())/4, maxLinger) }
 
 // ListenAddress returns the address on which the source accepts records now, or the zero value.
 func (s *Stream) ListenAddress() netip.AddrPort {

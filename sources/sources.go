@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
@@ -204,6 +205,10 @@ type Deps struct {
 
 	// Ahead returns the current limit of the read-ahead, in bytes. If it is nil, the source chooses one.
 	Ahead func() int64
+
+	// Linger returns how long a source that has read all records may pause, so that it gets the next ones in
+	// fewer batches. If it is nil, the source does not pause.
+	Linger func() time.Duration
 
 	// Alone means that only this process writes raw, so another member of the group would store its partitions
 	// elsewhere. The source reports such a member as a Held of the whole stream, and keeps reading.
