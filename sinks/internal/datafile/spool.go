@@ -153,11 +153,20 @@ func (s *Spool) Relabel(to *schema.Schema) error {
 			c.MetaData.PathInSchema = to.Column(i).ColumnPath()
 		}
 	}
+	return s.writeFooter(start, meta)
+}
+
+// magic begins and ends a Parquet file.
+const magic = "PAR1"
+
+// writeFooter ends the Parquet file with a footer, which replaces all bytes from start on.
+func (s *Spool) writeFooter(start int64, meta *metadata.FileMetaData) error {
 	var footer bytes.Buffer
 	if _, err := meta.WriteTo(&footer, nil); err != nil {
 		return err
 	}
-	s.pending, s.stored = s.pending[:max(0, start-s.stored)], min(s.stored, start)
-	s.Write(append(binary.LittleEndian.AppendUint32(footer.Bytes(), uint32(footer.Len())), trailer[4:]...))
+	s.pending = s.pending[:max(0, start-s.stored)]
+	s.stored = min(s.stored, start)
+	s.Write(append(binary.LittleEndian.AppendUint32(footer.Bytes(), uint32(footer.Len())), magic...))
 	return nil
 }

@@ -1,0 +1,100 @@
+package datafile
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/file"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
+)
+
+// largeRows is how many records of loadedFile make a row group that is not small.
+const largeRows = 40
+
+// valueAt returns 64 KiB that compress to little more than their first bytes.
+func valueAt(offset int64) []byte {
+	sum := sha256.Sum256([]byte{byte(offset)})
+	return bytes.Repeat(sum[:], 2<<10)
+}
+
+// loadedFile returns a file with one row group, as a load writes it. It is small enough to stay in memory.
+func loadedFile(t *testing.T, from, rows int64) *Spool {
+	layout, err := parquetfile.NewLayout(nil, parquetfile.Options{Types: parquetfile.Iceberg})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &sinks.Batch{Partition: record.Partition{Topic: "orders"}, IDs: make([]record.ID, rows)}
+	for offset := from; offset < from+rows; offset++ {
+		b.Records = append(b.Records, record.Record{Offset: offset, Value: valueAt(offset)})
+	}
+	s := new(Spool)
+	w := parquetfile.NewWriter(layout, s, parquetfile.MaxRowGroup, new(parquetfile.Ratio))
+	w.Add(b, 0, len(b.Records), nil)
+	if _, err := w.Finish(nil); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func inputOf(t *testing.T, s *Spool) Input {
+	f, err := s.Open(t.Context(), "input.parquet")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Input{File: f}
+}
+
+func TestMergeKeepsOnlyLargeAndUnchangedRowGroups(t *testing.T) {
+	for name, c := range map[string]struct {
+		rows, dropped int64
+		compression   string
+		groups        int
+	}{
+		"large":         {largeRows, 0, "zstd", 2},
+		"small":         {3, 0, "zstd", 1},
+		"a dropped row": {largeRows, 1, "zstd", 1},
+		"another codec": {largeRows, 0, "snappy", 1},
+	} {
+		inputs := []Input{inputOf(t, loadedFile(t, 0, c.rows)), inputOf(t, loadedFile(t, c.rows, c.rows))}
+		inputs[0].Route = append(slices.Repeat([]int32{Drop}, int(c.dropped)), make([]int32, c.rows-c.dropped)...)
+		next, groups := c.dropped, 0
+		err := Rewriter{Compression: c.compression, Dir: t.TempDir()}.Rewrite(t.Context(), inputs, 1, func(_ int, s *Spool) error {
+			return inputOf(t, s).File.Groups(func(g *file.RowGroupReader) error {
+				groups++
+				values, err := parquetfile.ReadNamed[parquet.ByteArray](g, "__kafka_value")
+				if err != nil {
+					return err
+				}
+				rows, err := parquetfile.GroupOffsets(g, &record.Partition{Topic: "orders"})
+				for _, row := range rows {
+					if row.Offset == next && bytes.Equal(values.Values[row.Index], valueAt(next)) {
+						next++
+					}
+				}
+				return err
+			})
+		})
+		if err != nil || next != 2*c.rows || groups != c.groups {
+			t.Errorf("%s: %d row groups are right up to offset %d: %v", name, groups, next, err)
+		}
+	}
+}
+
+func TestMergeRefusesAPageWithAWrongChecksum(t *testing.T) {
+	for _, content := range [][]byte{valueAt(largeRows)[:16], []byte("orders")} { // in a data page, and in a dictionary
+		damaged := loadedFile(t, largeRows, largeRows)
+		damaged.pending[bytes.Index(damaged.pending, content)]++
+		inputs := []Input{inputOf(t, loadedFile(t, 0, largeRows)), inputOf(t, damaged)}
+		err := Rewriter{Compression: "zstd"}.Rewrite(t.Context(), inputs, 1, func(int, *Spool) error { return nil })
+		if !parquetfile.Unreadable(err) || !strings.Contains(err.Error(), "input.parquet is corrupt") {
+			t.Errorf("with a changed byte in %q: %v", content, err)
+		}
+	}
+}
