@@ -93,6 +93,15 @@ func (t *table) Columns() *mapping.Table {
 	return t.sink.unborn
 }
 
+// Partitioning implements tablesink.Table.
+func (t *table) Partitioning() []mapping.Term {
+	d := t.known.Load()
+	if d == nil || d.Metadata.Properties[definition.Pending] != "" {
+		return t.sink.terms
+	}
+	return d.Columns.Terms(d.Spec)
+}
+
 // Name implements lakehouse.Table.
 func (t *table) Name() string { return t.name }
 

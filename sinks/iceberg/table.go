@@ -94,6 +94,16 @@ func (t *table) Columns() *mapping.Table {
 	return t.sink.unborn
 }
 
+// Partitioning implements tablesink.Table.
+func (t *table) Partitioning() []mapping.Term {
+	v := t.known()
+	if v == nil || v.awaitsPartitioning() {
+		return t.sink.terms
+	}
+	spec, _ := v.meta.Spec(v.meta.DefaultSpecID)
+	return v.columns.Terms(spec)
+}
+
 // LastSeen implements lakehouse.Table.
 func (t *table) LastSeen() *lakehouse.Description {
 	if v := t.known(); v != nil {

@@ -61,6 +61,23 @@ func (t Term) source(s *iceberg.Schema) (iceberg.NestedField, bool) {
 	return s.FindFieldByName(strings.ToLower(t.Column))
 }
 
+// Terms returns the parts of a spec that divide rows by a top-level column. They name the columns' fields.
+func (t *Table) Terms(spec iceberg.PartitionSpec) (terms []Term) {
+	columns := t.schema.Fields()
+	for _, f := range spec.Fields() {
+		switch f.Transform.(type) {
+		case iceberg.VoidTransform, iceberg.UnknownTransform:
+			continue
+		}
+		for _, c := range columns {
+			if c.ID == f.SourceID() {
+				terms = append(terms, Term{Column: FieldOf(c), Transform: f.Transform})
+			}
+		}
+	}
+	return terms
+}
+
 // ErrNoSource is wrapped by the error about a term whose column does not exist.
 var ErrNoSource = errors.New("the records have no such field")
 

@@ -27,13 +27,13 @@ func (l *Layout) pieceOverhead() int64 { return int64(l.schema.NumColumns()) * 3
 // borrow makes b the only piece until the next reset. d must be empty.
 func (d *decodedRows) borrow(b *column.Batch) { d.pieces, d.borrowed = append(d.pieces, b), true }
 
-// add copies the rows from i up to j.
-func (d *decodedRows) add(l *Layout, from *column.Batch, i, j int) error {
+// open returns the piece that takes the next rows.
+func (d *decodedRows) open(l *Layout) *column.Batch {
 	if used, held := d.last(); used >= l.pieceSize() || len(d.pieces) == 0 {
 		d.used, d.held = d.used+used, d.held+held+l.pieceOverhead()
 		d.pieces = append(d.pieces, l.pieces.Get().(*column.Batch))
 	}
-	return d.pieces[len(d.pieces)-1].AppendRows(from, i, j)
+	return d.pieces[len(d.pieces)-1]
 }
 
 // last returns the size of the last piece.

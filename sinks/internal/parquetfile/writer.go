@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"runtime"
+	"slices"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/parquet/metadata"
@@ -62,6 +63,24 @@ func (w *Writer) Add(b *sinks.Batch, from, to int, rejects *Rejects) {
 	}
 }
 
+// Take is like Add for the rows of b at some indices. The layout must accept their records.
+func (w *Writer) Take(b *sinks.Batch, rows []int32) {
+	if w.layout.shape == nil || w.fillsRowGroup(b) { // copy checks the size after each row
+		for _, i := range rows {
+			w.copy(b, int(i), int(i)+1)
+		}
+		return
+	}
+	for some := range slices.Chunk(rows, w.step(b)) {
+		w.group.decoded.open(w.layout).Root().Take(b.Values.Root(), some)
+		w.group.from(&b.Partition, len(some))
+		for _, i := range some {
+			w.group.add(&b.IDs[i], &b.Records[i])
+		}
+		w.flushIfFull()
+	}
+}
+
 // step returns how many rows of b are copied at a time.
 func (w *Writer) step(b *sinks.Batch) int {
 	if len(b.Records) == 0 || w.layout.shape == nil {
@@ -71,9 +90,9 @@ func (w *Writer) step(b *sinks.Batch) int {
 	return int(min(blockRows, 1+w.layout.pieceSize()*int64(len(b.Records))/(used+1)))
 }
 
-// oversized reports whether b is a single row that fills a row group.
-func (w *Writer) oversized(b *sinks.Batch) bool {
-	if len(b.Records) != 1 || w.layout.shape == nil {
+// fillsRowGroup reports whether the decoded values of b fill a row group.
+func (w *Writer) fillsRowGroup(b *sinks.Batch) bool {
+	if w.layout.shape == nil {
 		return false
 	}
 	used, _ := b.Values.Size()
@@ -93,12 +112,12 @@ func (w *Writer) writeAlone(b *sinks.Batch) {
 
 // copy adds the rows from i up to j to the current row group.
 func (w *Writer) copy(b *sinks.Batch, i, j int) {
-	if w.oversized(b) {
+	if len(b.Records) == 1 && w.fillsRowGroup(b) {
 		w.writeAlone(b)
 		return
 	}
 	if w.layout.shape != nil {
-		if err := w.group.decoded.add(w.layout, b.Values, i, j); err != nil {
+		if err := w.group.decoded.open(w.layout).AppendRows(b.Values, i, j); err != nil {
 			w.fault = errors.Join(w.fault, err)
 			return
 		}
@@ -107,6 +126,10 @@ func (w *Writer) copy(b *sinks.Batch, i, j int) {
 	for ; i < j; i++ {
 		w.group.add(&b.IDs[i], &b.Records[i])
 	}
+	w.flushIfFull()
+}
+
+func (w *Writer) flushIfFull() {
 	if used, _ := w.group.size(); used >= w.rowGroup {
 		w.Flush()
 	}

@@ -24,6 +24,8 @@ type Spans = map[record.Partition]record.SpanSet
 type Table interface {
 	// Columns returns the latest columns that were seen, which are none if the table does not exist.
 	Columns() *mapping.Table
+	// Partitioning returns the latest partitioning that was seen, or the one that a new table will get.
+	Partitioning() []mapping.Term
 	// Failure converts an error of an operation, such as "commit to", to a sinks.Error that names the table.
 	Failure(doing string, err error) *sinks.Error
 }
@@ -59,11 +61,13 @@ type Part struct {
 	Holds Spans // the table's coverage of these partitions, which a successful commit sets
 
 	rewriter datafile.Rewriter
+	router   router
 }
 
-// Encoded holds the rows of one table and shape, from any source partitions and for any table partitions.
+// Encoded holds the rows of one table, shape and group of the router, from any source partitions.
 type Encoded struct {
 	Layout *parquetfile.Layout
+	group  int
 	spool  datafile.Spool
 	writer *parquetfile.Writer
 	// sources has one partition per origin, so that a row's columns tell which one it belongs to.
@@ -89,13 +93,9 @@ func (l *Load) Add(b *sinks.Batch) error {
 		b = l.convert(t.Table, b)
 	}
 	if len(b.Records) > 0 {
-		f, err := l.fileFor(t, b)
-		if err != nil {
+		if err := l.encode(t, b); err != nil {
 			return t.Table.Failure("encode rows for", err)
 		}
-		before := len(l.rejects.List)
-		l.encode(f, b)
-		t.noteRows(b, l.rejects.List[before:])
 	}
 	set := l.spans[b.Partition].Clone() // Spans may have returned it
 	set.Add(b.Span)
@@ -118,53 +118,89 @@ func (l *Load) PartFor(p record.Partition) *Part {
 	}
 	table := l.tableOf(p.Topic)
 	i := slices.IndexFunc(l.parts, func(t *Part) bool { return t.Table == table })
-	if i < 0 {
-		i, l.parts = len(l.parts), append(l.parts, &Part{Table: table, Spans: Spans{}, Rows: Spans{}, rewriter: l.Rewriter})
+	if i >= 0 {
+		return l.parts[i]
 	}
-	return l.parts[i]
+	t := &Part{Table: table, Spans: Spans{}, Rows: Spans{}, rewriter: l.Rewriter}
+	if !l.Latest { // a replica's files are rewritten anyway, without the rows that later ones replace
+		t.router = newRouter(table.Partitioning())
+	}
+	l.parts = append(l.parts, t)
+	return t
 }
 
 // Parts returns the parts that exist so far. The caller must not change the slice.
 func (l *Load) Parts() []*Part { return l.parts }
 
-func (l *Load) fileFor(t *Part, b *sinks.Batch) (*Encoded, error) {
+// layoutFor returns the layout of the part's files for the rows of b.
+func (l *Load) layoutFor(t *Part, b *sinks.Batch) (*parquetfile.Layout, error) {
 	var shape *column.Shape
 	if l.Typed {
 		shape = b.Values.Shape()
 	}
 	for _, f := range t.Files {
-		if p, ok := f.sources[datafile.OriginOf(b.Partition)]; f.Layout.Shape() == shape && (!ok || p == b.Partition) {
-			return f, nil
+		if f.Layout.Shape() == shape {
+			return f.Layout, nil
 		}
 	}
-	layout, err := l.Layout(t.Table.Columns(), shape)
-	if err != nil {
-		return nil, err
+	return l.Layout(t.Table.Columns(), shape)
+}
+
+// writerFor returns the writer for some rows of p, and adds a file if necessary.
+func (l *Load) writerFor(t *Part, layout *parquetfile.Layout, group int, p record.Partition) *parquetfile.Writer {
+	origin := datafile.OriginOf(p)
+	for _, f := range t.Files {
+		if f.Layout == layout && f.group == group && cmp.Or(f.sources[origin], p) == p {
+			f.sources[origin] = p
+			return f.writer
+		}
 	}
-	f := &Encoded{Layout: layout, spool: datafile.Spool{Dir: l.Deps.SpoolDir}, sources: map[datafile.Origin]record.Partition{}}
+	f := &Encoded{Layout: layout, group: group, spool: datafile.Spool{Dir: l.Deps.SpoolDir}, sources: map[datafile.Origin]record.Partition{origin: p}}
 	f.writer = parquetfile.NewWriter(layout, &f.spool, l.RowGroup, &l.ratio)
-	t.Files, l.files = append(t.Files, f), append(l.files, f)
-	return f, nil
+	t.Files = append(t.Files, f)
+	l.files = append(l.files, f)
+	return f.writer
 }
 
 // MaxTimestamp is the latest time, in milliseconds, that a table's microseconds can express.
 const MaxTimestamp = math.MaxInt64 / 1000
 
-func (l *Load) encode(f *Encoded, b *sinks.Batch) {
-	f.sources[datafile.OriginOf(b.Partition)] = b.Partition
-	from := 0
-	for i := range b.Records {
-		r := &b.Records[i]
-		if (r.Timestamp > MaxTimestamp || r.Timestamp < -MaxTimestamp) && r.TimestampType != record.TimestampNone && f.Layout.Metadata().Has(record.PartTimestamp) {
-			f.writer.Add(b, from, i, &l.rejects)
-			l.rejects.Add(b, i, sinks.ReasonSink, "the timestamp is outside the range of the table's timestamps")
-			from = i + 1
-		}
+// refusal returns why no file with this layout can hold a record, or "".
+func refusal(layout *parquetfile.Layout, r *record.Record) string {
+	if (r.Timestamp > MaxTimestamp || r.Timestamp < -MaxTimestamp) && r.TimestampType != record.TimestampNone && layout.Metadata().Has(record.PartTimestamp) {
+		return "the timestamp is outside the range of the table's timestamps"
 	}
-	f.writer.Add(b, from, len(b.Records), &l.rejects)
+	return layout.Refusal(r)
 }
 
-func (l *Part) noteRows(b *sinks.Batch, rejected []sinks.Reject) {
+// routedFileShare is the least part of Encoder.RowGroup for each file of a table partition. It bounds the number of
+// these files, because each one has buffers and a descriptor, and makes the row groups of all smaller.
+const routedFileShare = 256 << 10
+
+// encode adds the rows of a batch to the files of their table partitions.
+func (l *Load) encode(t *Part, all *sinks.Batch) error {
+	layout, err := l.layoutFor(t, all)
+	if err != nil {
+		return err
+	}
+	b, refused := all.Filter(func(r *record.Record) bool { return refusal(layout, r) != "" })
+	for _, i := range refused {
+		l.rejects.Add(all, i, sinks.ReasonSink, refusal(layout, &all.Records[i]))
+	}
+	t.noteRows(b)
+	if len(t.router.terms) == 0 {
+		l.writerFor(t, layout, mixedGroup, b.Partition).Add(b, 0, len(b.Records), &l.rejects)
+		return nil
+	}
+	for group, rows := range t.router.route(b, int(l.RowGroup/routedFileShare)-len(l.files)) {
+		if len(rows) > 0 {
+			l.writerFor(t, layout, group, b.Partition).Take(b, rows)
+		}
+	}
+	return nil
+}
+
+func (l *Part) noteRows(b *sinks.Batch) {
 	set, run := l.Rows[b.Partition], record.Span{}
 	for i := range b.EachRecord() {
 		if offset := b.Records[i].Offset; offset != run.To {
@@ -174,13 +210,10 @@ func (l *Part) noteRows(b *sinks.Batch, rejected []sinks.Reject) {
 		run.To++
 	}
 	set.Add(run)
-	for _, r := range rejected {
-		set.Remove(record.Span{From: r.Offset, To: r.Offset + 1})
-	}
 	l.Rows[b.Partition] = set
 }
 
-// limitMemory makes the files of a load share the memory of one row group.
+// limitMemory makes the files of a load share the memory of two row groups.
 func (l *Load) limitMemory() {
 	if len(l.files) < 2 {
 		return
@@ -190,8 +223,13 @@ func (l *Load) limitMemory() {
 	for _, f := range l.files {
 		total += used(f)
 	}
-	if total > 2*l.RowGroup {
-		slices.MaxFunc(l.files, func(a, b *Encoded) int { return cmp.Compare(used(a), used(b)) }).writer.Flush()
+	for range l.files { // a batch may have added rows to all of them
+		if total <= 2*l.RowGroup {
+			return
+		}
+		largest := slices.MaxFunc(l.files, func(a, b *Encoded) int { return cmp.Compare(used(a), used(b)) })
+		total -= used(largest)
+		largest.writer.Flush()
 	}
 }
 
