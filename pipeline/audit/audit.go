@@ -124,7 +124,8 @@ type auditor struct {
 	checkpoints []proof.Checkpoint // in the order of Sinks
 	erasures    []forget.Request   // with their totals so far
 
-	rejects bool // the reject log has entries
+	rejects  bool // the reject log has entries
+	compared bool // compareValues has ended
 
 	originals *originals // nil if raw is not read completely, or nothing was dropped
 }
@@ -224,12 +225,15 @@ func (a *auditor) gather(ctx context.Context) error {
 		a.useSource(ctx)
 	}
 	a.countNotes(ctx)
-	if err := a.finishAll(ctx); err != nil {
+	if err := a.readPartitions(ctx, a.finish); err != nil {
 		return err
 	}
 	a.findOrphans()
 	a.readDedupHistory(ctx)
 	a.compareValues(ctx)
+	if err := a.finishChains(ctx); err != nil {
+		return err
+	}
 	a.countExpired(ctx)
 	if a.first != nil {
 		a.facts.source = a.first.facts.source
@@ -598,10 +602,10 @@ func (a *auditor) readers() int {
 	return guard.Requests
 }
 
-// finishAll compares the partitions.
-func (a *auditor) finishAll(ctx context.Context) error {
+// readPartitions calls a function that reads records for each partition, and sorts what it has found.
+func (a *auditor) readPartitions(ctx context.Context, read func(context.Context, *PartitionFacts) error) error {
 	damage, archived := len(a.facts.Damage), len(a.facts.Archived)
-	err := guard.ForEach(asof.Now(ctx), a.readers(), a.allPartitions(), a.finish)
+	err := guard.ForEach(asof.Now(ctx), a.readers(), a.allPartitions(), read)
 	slices.Sort(a.facts.Damage[damage:])
 	a.sortArchived(archived)
 	return err

@@ -2,10 +2,12 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -17,7 +19,8 @@ import (
 )
 
 // readChain reads a chain up to Next: all of it, or only what the last audit has not read. The
-// counters get each batch.
+// counters get each batch. If the comparison of values is about to read the same records, it only
+// prepares f.reading, which finishChains completes.
 func (a *auditor) readChain(ctx context.Context, f *PartitionFacts, counters []*counter) error {
 	c := f.Chain
 	if len(c.Damage) > 0 {
@@ -42,45 +45,105 @@ func (a *auditor) readChain(ctx context.Context, f *PartitionFacts, counters []*
 		m = checkpoint{}
 	}
 	all := sections(segments, c.Genesis, c.Next)
-	unread := m.fill(all)
-	r := &reading{a: a, p: f.Partition, rest: all, to: c.Next, counters: counters}
+	r := &reading{a: a, p: f.Partition, chain: c, sections: all, unread: m.fill(all), counters: counters}
+	r.extendsCheckpoint = r.unread.Overlaps(record.Span{From: c.Genesis, To: all[len(all)-1].First})
 	if (counters != nil || a.originals != nil) && f.Dropped > 0 {
 		r.dropping = &dropping{notes: a.notes, p: f.Partition, ids: record.NewHasher(f.Partition)}
 	}
 	if a.originals != nil {
 		r.ids = record.NewHasher(f.Partition)
 	}
-	err = r.read(ctx, unread)
-	for _, s := range all {
-		c.Commits, c.Records, c.Gaps = c.Commits+s.Commits, c.Records+s.Records, append(c.Gaps, s.Gaps...)
-	}
-	switch {
-	case errors.Is(err, avrofile.ErrDamaged):
-		c.Damage = append(c.Damage, err.Error())
+	if a.Values && !a.compared && counters == nil && a.originals == nil {
+		f.reading = r
 		return nil
-	case err != nil:
+	}
+	err = r.finish(ctx)
+	if errors.Is(err, avrofile.ErrDamaged) {
+		c.Damage = append(c.Damage, err.Error())
+	} else if err != nil {
 		return fmt.Errorf("reading raw partition %v: %w", f.Partition, err)
 	}
-	if last := len(all) - 1; !r.skipped && unread.Overlaps(record.Span{From: c.Genesis, To: all[last].First}) {
-		m = checkpoint{Segments: all[:last], Read: a.Now().UTC().Format(time.RFC3339)}
-		if err := writeCheckpoint(ctx, a.Bucket, a.Stream, f.Partition, m); err != nil {
-			a.Progress("checkpoint write failed; the next audit will reread these segments: " + err.Error())
-		}
-	}
 	return nil
+}
+
+// finishChains reads the commits that the comparison of values has not seen.
+func (a *auditor) finishChains(ctx context.Context) error {
+	a.compared = true
+	return a.readPartitions(ctx, func(ctx context.Context, f *PartitionFacts) error {
+		r := f.reading
+		f.reading = nil
+		if r == nil || r.finish(ctx) == nil {
+			return nil
+		}
+		// Starting again tells damage from segments that retention has deleted meanwhile.
+		*f.Chain = Chain{Genesis: f.Chain.Genesis, Next: f.Chain.Next, End: f.Chain.End}
+		err := a.finish(ctx, f)
+		for i := range f.Sinks {
+			if len(f.Chain.Damage) > 0 && !sinks.KeepsLatest(a.Sinks[i].Sink) {
+				f.Sinks[i].values = nil // its differences may be due to the damage
+			}
+		}
+		return err
+	})
 }
 
 // reading is the state while a chain is read.
 type reading struct {
 	a        *auditor
 	p        record.Partition
-	rest     []section // from the one that is being read on
-	at, to   int64
+	chain    *Chain
+	sections []section
+	unread   record.SpanSet // whole commits that are not counted in the sections
+	at       int64
 	counters []*counter
 	dropping *dropping      // nil if nothing was dropped or nothing is counted
 	ids      *record.Hasher // nil if originals are not checked
 	told     time.Time
 	skipped  bool // a segment is archived, so no checkpoint may be written
+
+	extendsCheckpoint bool // the checkpoint lacks a complete segment
+}
+
+// finish reads the unread commits, adds the totals to the chain, and stores the checkpoint.
+func (r *reading) finish(ctx context.Context) error {
+	err := r.read(ctx, r.unread)
+	for _, s := range r.sections {
+		slices.SortFunc(s.Gaps, func(a, b Gap) int { return cmp.Compare(a.From, b.From) })
+		r.chain.Commits += s.Commits
+		r.chain.Records += s.Records
+		r.chain.Gaps = append(r.chain.Gaps, s.Gaps...)
+	}
+	if err != nil || r.skipped || !r.extendsCheckpoint {
+		return err
+	}
+	m := checkpoint{Segments: r.sections[:len(r.sections)-1], Read: r.a.Now().UTC().Format(time.RFC3339)}
+	if err := writeCheckpoint(ctx, r.a.Bucket, r.a.Stream, r.p, m); err != nil {
+		r.a.Progress("checkpoint write failed; the next audit will reread these segments: " + err.Error())
+	}
+	return nil
+}
+
+// observe counts a batch that another step has read as part of a span, unless an end of the span may have cut
+// its commit. r may be nil.
+func (r *reading) observe(b *record.Batch, of record.Span) {
+	if r == nil {
+		return
+	}
+	whole := (b.First > of.From || b.First == r.chain.Genesis) && (b.Next < of.To || b.Next == r.chain.Next)
+	if whole && r.unread.Covers(b.Span()) {
+		r.unread.Remove(b.Span())
+		r.count(b)
+	}
+}
+
+// count adds a commit to its section.
+func (r *reading) count(b *record.Batch) {
+	sum := &r.sections[sort.Search(len(r.sections), func(i int) bool { return r.sections[i].Next > b.First })]
+	sum.Commits++
+	sum.Records += int64(len(b.Records))
+	if b.Gap != "" {
+		sum.Gaps = append(sum.Gaps, Gap{b.Span(), b.Gap})
+	}
 }
 
 // read reads these offsets, and counts what they hold into the sections.
@@ -91,7 +154,7 @@ func (r *reading) read(ctx context.Context, offsets record.SpanSet) error {
 			return err
 		}
 		if r.at != s.To {
-			return fmt.Errorf("%w: raw ends at offset %d, expected %d", avrofile.ErrDamaged, r.at, r.to)
+			return fmt.Errorf("%w: raw ends at offset %d, expected %d", avrofile.ErrDamaged, r.at, r.chain.Next)
 		}
 	}
 	return nil
@@ -109,15 +172,7 @@ func (r *reading) take(ctx context.Context, b *record.Batch) error {
 		}
 	}
 	r.at = b.Next
-	for r.rest[0].Next <= b.First {
-		r.rest = r.rest[1:]
-	}
-	sum := &r.rest[0]
-	sum.Commits++
-	sum.Records += int64(len(b.Records))
-	if b.Gap != "" {
-		sum.Gaps = append(sum.Gaps, Gap{record.Span{From: b.First, To: b.Next}, b.Gap})
-	}
+	r.count(b)
 	for _, c := range r.counters {
 		c.take(ctx, b, dropped)
 	}
@@ -126,7 +181,7 @@ func (r *reading) take(ctx context.Context, b *record.Batch) error {
 	}
 	if now := time.Now(); now.Sub(r.told) > time.Second {
 		r.told = now
-		r.a.Progress(fmt.Sprintf("reading raw partition %v: offset %d of %d", r.p, r.at, r.to))
+		r.a.Progress(fmt.Sprintf("reading raw partition %v: offset %d of %d", r.p, r.at, r.chain.Next))
 	}
 	return nil
 }

@@ -130,7 +130,8 @@ type PartitionFacts struct {
 	since       int64     // the first offset that Options.Since selects
 	unreadSince time.Time // see dateUnread
 
-	dedup *DedupReport
+	dedup   *DedupReport
+	reading *reading // of the chain, while the comparison of values does most of it; otherwise nil
 }
 
 // Chain is raw's chain of a partition.

@@ -365,7 +365,7 @@ func (p *latestPartition) compareRows(ctx context.Context, rows rowSource) error
 	p.suppliers = newSuppliers(t.Raw, t.ahead, &p.Partition, v.ranges)
 	defer func() { p.suppliers = nil }()
 	defer p.rowless.Close()
-	j := rowJoin{team: t.team, result: &v.Result, partition: p.Partition, ids: record.NewHasher(p.Partition), covered: p.covered, latest: p}
+	j := rowJoin{team: t.team, result: &v.Result, partition: p.Partition, chain: p.reading, ids: record.NewHasher(p.Partition), covered: p.covered, latest: p}
 	if err := t.join(ctx, &j, v.ranges, rows, t.Sinks[t.sink].Name); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ type rowJoin struct {
 	team       *compare.Team
 	result     *compare.Result
 	partition  record.Partition
+	chain      *reading // may be nil
 	ids        *record.Hasher
 	covered    record.SpanSet            // other offsets are pending, or reported as missing elsewhere
 	excused    map[string]record.SpanSet // records that need no row, by reason

@@ -187,3 +187,21 @@ func TestMisfitsSuggestARetype(t *testing.T) {
 	facts.Sinks[0].Derived = true
 	prints(t, Judge(facts, Rules{}), "unless an edited query has changed the type")
 }
+
+func TestComparisonOfValuesReadsEachCommitOnce(t *testing.T) {
+	both(t, func(w *world) {
+		w.lake(except())
+		r := w.run(full)
+		if w.reads != 10 {
+			w.Errorf("10 commits took %d reads", w.reads)
+		}
+		sampled := w.run(func(o *Options) { o.Full, o.Sample.Offsets = true, 35 }) // which cuts commits
+		for _, r := range []Report{r, sampled} {
+			if chain := r.Partitions[0].Raw; chain.Commits != 10 || chain.Records != 90 {
+				w.Errorf("the report has %+v, want 10 commits with 90 records", chain)
+			}
+		}
+		w.remove(40)
+		w.wants("a missing segment", full, w.audit(func(o *Options) { o.Full, o.Values = true, false }))
+	})
+}
