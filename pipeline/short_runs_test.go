@@ -53,6 +53,7 @@ type shortRun struct {
 	sent     int64 // the source delivers only up to here, if it is not 0
 	within   time.Duration
 	maintain func(context.Context) error
+	sink     sinks.Config // replaces the site's table, if set
 }
 
 func (s *site) load(r shortRun) (pipeline.LoadProgress, error) {
@@ -64,6 +65,9 @@ func (s *site) load(r shortRun) (pipeline.LoadProgress, error) {
 	cfg.Source.Options, cfg.Sinks[0].Options = finiteOptions{scriptOptions{script: script}, r.end}, tableOptions{table: s.table}
 	if r.maintain != nil {
 		cfg.Sinks[0].Options = maintainedOptions{tableOptions{table: s.table}, r.maintain}
+	}
+	if r.sink != nil {
+		cfg.Sinks[0].Options = r.sink
 	}
 	opt := pipeline.Options{Node: "job", Instance: "1", Grace: 10 * time.Second, Ingest: true, Recover: true, Once: true,
 		Metrics: pipeline.NewMetrics(prometheus.NewRegistry()), Log: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
@@ -83,7 +87,12 @@ func (s *site) load(r shortRun) (pipeline.LoadProgress, error) {
 		r.sent = r.end
 	}
 	if next < r.sent {
-		time.AfterFunc(50*time.Millisecond, func() { script.Poll(orders, epoch, next, r.sent) })
+		time.AfterFunc(50*time.Millisecond, func() {
+			const batch = 500
+			for from := next; from < r.sent; from += batch {
+				script.Poll(orders, epoch, from, min(from+batch, r.sent))
+			}
+		})
 	}
 	return stream.AwaitLoad(ctx, func(pipeline.LoadProgress) {})
 }
@@ -212,6 +221,49 @@ func TestLoadEndsAtItsDeadline(t *testing.T) {
 			if _, err := s.load(shortRun{end: int64(30 + 10*i), within: 5 * time.Second}); !strings.Contains(fmt.Sprint(err), fault.Reason) {
 				s.Errorf("with the sink's error %q: %v", fault, err)
 			}
+		}
+	})
+}
+
+// pacedTable is a sink with a long roll age that takes 10,000 rows a second. It counts its loads.
+type pacedTable struct {
+	sinks.Sink
+	loads *int
+}
+
+type pacedTableOptions struct {
+	tableOptions
+	loads *int
+}
+
+func (pacedTableOptions) CommitAt() sinks.Roll { return sinks.Roll{Age: time.Hour} }
+
+func (o pacedTableOptions) New(context.Context, sinks.Deps) (sinks.Sink, error) {
+	return pacedTable{o.table, o.loads}, nil
+}
+
+func (s pacedTable) Begin() (sinks.Writer, error) {
+	*s.loads++
+	w, err := s.Sink.Begin()
+	return pacedTableWriter{w}, err
+}
+
+type pacedTableWriter struct{ sinks.Writer }
+
+func (pacedTableWriter) Size() sinks.Size { return sinks.Size{} }
+
+func (w pacedTableWriter) Add(b *sinks.Batch) error {
+	time.Sleep(time.Duration(len(b.Records)) * 100 * time.Microsecond)
+	return w.Writer.Add(b)
+}
+
+func TestShortRunMakesFewCommitsWhileItsSinkCatchesUp(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		var loads int
+		began := time.Now()
+		p, err := s.load(shortRun{end: 80_000, sink: pacedTableOptions{tableOptions{table: pipetest.NewTable(false)}, &loads}})
+		if took := time.Since(began); err != nil || !p.Done || loads > 4 || took > 11*time.Second {
+			t.Errorf("8 seconds of rows took %d commits and %v: %+v, %v", loads, took, p, err)
 		}
 	})
 }

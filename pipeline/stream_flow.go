@@ -136,8 +136,8 @@ func (s *Stream) limitLanes() {
 	for i, l := range s.open.lanes {
 		limits := s.sinks[i].limits()
 		limits.Queue = flow.Scaled(limits.Queue, s.scale*s.flow.machine.QueueShare())
-		if s.finishing {
-			limits.Roll.Age = min(limits.Roll.Age, finalRoll)
+		if s.finalAges != nil {
+			limits.Roll.Age = min(limits.Roll.Age, s.finalAges[i])
 		}
 		l.Limit(limits)
 	}

@@ -61,8 +61,11 @@ type SinkProgress struct {
 
 const (
 	loadEvery = 100 * time.Millisecond
-	// finalRoll replaces a longer roll age once raw has everything, since no more rows will come.
+	// finalRoll replaces a longer roll age once a lane has read everything, since no more rows will come.
 	finalRoll = 500 * time.Millisecond
+	// backlogRoll replaces it while raw has everything and the lane is still reading. Commits are then the only sign
+	// of progress, so this must be shorter than the limits of package stall.
+	backlogRoll = 5 * time.Second
 )
 
 // AwaitLoad waits until raw and all sinks have what the source had at the start, and then does the
@@ -183,7 +186,8 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		}
 	}
 	p.Done = p.stored && verified
-	for _, l := range o.lanes {
+	finalAges := slices.Repeat([]time.Duration{finalRoll}, len(o.lanes))
+	for i, l := range o.lanes {
 		p.Done = p.Done && l.Reached() // a sink that is still opening has no error yet
 		k := SinkProgress{Name: l.Name()}
 		for id, have := range assigned {
@@ -191,10 +195,14 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 				have.To = min(have.To, end)
 			}
 			missing, known := l.Lacks(id, have)
+			held := record.NewSpanSet(l.Holding(id)...)
 			for _, span := range missing {
 				k.Pending += span.Len()
+				if !held.Covers(span) {
+					finalAges[i] = backlogRoll
+				}
 			}
-			p.Done = p.Done && known && len(missing) == 0 && !slices.ContainsFunc(l.Holding(id), have.Overlaps)
+			p.Done = p.Done && known && len(missing) == 0 && !held.Overlaps(have)
 		}
 		totals := l.Totals()
 		k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
@@ -202,7 +210,7 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 	}
 	o.replicas.await(&p)
 	if p.stored {
-		s.finishFiles()
+		s.finishFiles(finalAges)
 	} else if *ends != nil {
 		o.intake.loop.FlushAt(ctx, *ends)
 	}
@@ -249,11 +257,11 @@ func (s *Stream) finalEnds(ctx context.Context, o *openStream) (map[record.Parti
 }
 
 // finishFiles makes the lanes commit their last rows without waiting for the roll age.
-func (s *Stream) finishFiles() {
+func (s *Stream) finishFiles(ages []time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.finishing {
-		s.finishing = true
+	if !slices.Equal(s.finalAges, ages) {
+		s.finalAges = ages
 		s.limitLanes()
 	}
 }

@@ -130,7 +130,7 @@ func (a *applier) fillAlone(ctx context.Context, names []string) (err error) {
 		return err
 	}
 	o, _ := s.state()
-	s.finishFiles()
+	s.finishFiles(slices.Repeat([]time.Duration{finalRoll}, len(cfg.Sinks)))
 	if err := o.adoptAll(ctx); err != nil {
 		return fmt.Errorf("taking over the partitions in raw: %w", err)
 	}
