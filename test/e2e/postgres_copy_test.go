@@ -18,7 +18,7 @@ func TestPostgresCopiesRunBesideChanges_Long(t *testing.T) {
 		tests := map[string]func(*testing.T, *servers.PostgresServer){
 			"resumes after a kill":           copyResumesAfterAKill,
 			"waits only for its own writers": copyWaitsForItsWriters,
-			"without a copy":                 uncopiedValueIsLost,
+			"before large values arrive":     auditWaitsForTheCopyOfALargeValue,
 			"gives way to a lock":            readsGiveWay,
 			"stops repeating a snapshot":     copyStopsRepeating,
 			"under writes":                   copiesUnderWrites,
@@ -78,10 +78,6 @@ func copyResumesAfterAKill(t *testing.T, server *servers.PostgresServer) {
 		t.Fatalf("the rows are on page %s, which was not copied", page)
 	}
 	b.twgd(1, "run --once", "copying public.docs")
-	b.node.Start()
-	awaitRows(t, b.replica, `SELECT count(*)::text FROM "public.docs" WHERE name LIKE 'm%'`, "2")
-	b.node.Kill()
-	b.twgd(6, "audit --values", "the copy of the table has not delivered it yet")
 	b.exec("DELETE FROM docs WHERE id = 5000")
 	b.twgd(6, "audit --end-to-end", "it is being copied")
 	b.twgd(0, "run --once --strict")
@@ -90,14 +86,22 @@ func copyResumesAfterAKill(t *testing.T, server *servers.PostgresServer) {
 	b.audit(0)
 }
 
-func uncopiedValueIsLost(t *testing.T, server *servers.PostgresServer) {
-	b := layPostgres(t, server, `CREATE TABLE docs (id int PRIMARY KEY, name text, body text); ALTER TABLE docs ALTER body SET STORAGE EXTERNAL;
-		INSERT INTO docs VALUES (1, 'a', repeat('large', 2000))`, "public.docs")
-	b.options["copy"] = false
+func auditWaitsForTheCopyOfALargeValue(t *testing.T, server *servers.PostgresServer) {
+	b := layPostgres(t, server, items+largeRows, "public.items")
 	b.twgd(0, "run --once")
-	b.exec("UPDATE docs SET name = 'b'")
-	b.twgd(0, "run --once")
-	b.twgd(3, "audit --values", "the value is lost")
+	writer := harness.Connect(t, b.source)
+	_, err := writer.Exec(t.Context(), "BEGIN; INSERT INTO docs VALUES (9)")
+	harness.Must(t, err)
+	b.options["tables"] = []string{"public.docs", "public.items"}
+	b.node.Start()
+	b.statusSays("waiting for the open transaction")
+	b.exec("UPDATE docs SET name = 'b' WHERE id = 1")
+	awaitRows(t, b.replica, `SELECT name FROM "public.docs"`, "b")
+	b.twgd(6, "audit --values", "the copy of the table has not delivered it yet")
+	_, err = writer.Exec(t.Context(), "COMMIT")
+	harness.Must(t, err)
+	b.converges("public.docs")
+	b.twgd(0, "audit --values")
 }
 
 func copyWaitsForItsWriters(t *testing.T, server *servers.PostgresServer) {

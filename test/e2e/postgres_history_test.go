@@ -249,6 +249,8 @@ func reportsLargeValuesThatCannotBeLookedUp(t *testing.T, server *servers.Postgr
 	b.node.Start()
 	b.statusSays("could not be looked up; run `twgd source copy s public.docs")
 	b.slotAdvances()
+	awaitRows(t, b.replica, `SELECT count(*)::text FROM "public.docs"`, "3")
+	b.twgd(3, "audit --values", "the value is lost")
 	b.exec("GRANT SELECT ON docs TO " + b.slot)
 	b.twgd(0, "source copy s public.docs")
 	b.converges("public.docs")
