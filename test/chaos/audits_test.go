@@ -15,7 +15,7 @@ import (
 // checkBackgroundAudits reports each failure that a node has logged, since no fault damages a sink. So that this shows
 // something, each readable sink must be verified in the end.
 func (s *soak) checkBackgroundAudits(healedAt time.Time) {
-	s.await("the background audits to verify all sinks", time.Now().Add(healWithin), func() (string, bool) {
+	s.await("the background audits to verify all sinks", time.Now().Add(*healFlag), func() (string, bool) {
 		o, err := s.responsiveNodes()[0].overview()
 		for _, st := range s.streams {
 			status := harness.StreamStatus{Sinks: o.stream(st.Name).Sinks}

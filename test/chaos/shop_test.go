@@ -148,7 +148,7 @@ func (s *soak) replicated(table, key string) (seen string, ok bool) {
 
 // eventually waits for something that other faults can delay. If it does not happen, the run ends with a finding.
 func (s *soak) eventually(what string, look func() (seen string, ok bool)) bool {
-	ok := s.await(what, time.Now().Add(healWithin), look)
+	ok := s.await(what, time.Now().Add(*healFlag), look)
 	if !ok {
 		s.abort()
 	}

@@ -28,6 +28,7 @@ var (
 	seedFlag    = flag.Uint64("seed", 0, "seed of the faults and records; 0 chooses one")
 	onlyFlag    = flag.String("only", "", "kinds of faults to apply, separated by commas; empty means all")
 	latencyFlag = flag.Float64("latency", 0.5, "latency of the object store, relative to a bucket in the same cloud region; 0 adds none")
+	healFlag    = flag.Duration("heal", 5*time.Minute, "how long the cluster may take to finish its work after the last fault")
 	holdFlag    = flag.Duration("hold", 0, "how long the nodes and servers of a failed run stay up for inspection")
 )
 
@@ -46,11 +47,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-const (
-	nodeCount, voters = 5, 3
-	// healWithin is how long the cluster may take to finish its work after the last fault.
-	healWithin = 5 * time.Minute
-)
+const nodeCount, voters = 5, 3
 
 // soak is one run.
 type soak struct {
@@ -222,6 +219,7 @@ func (s *soak) exercise() {
 	sampler.Go(func() { s.sample(s.ctx) })
 	s.inject()
 	healed := s.heal(stopProducing)
+	stopProducing() // even if healing has failed, because records that are still on their way would count as lost
 	if s.ctx.Err() == nil {
 		healedAt := time.Now()
 		s.compare(healed)
@@ -233,7 +231,7 @@ func (s *soak) exercise() {
 // heal lets the faults end, removes two nodes permanently, and waits until the other three have
 // finished all work without a command.
 func (s *soak) heal(stopProducing func()) (healed bool) {
-	deadline := time.Now().Add(healWithin)
+	deadline := time.Now().Add(*healFlag)
 	// Erasures and rebuilds go on while the nodes are removed.
 	if !s.await("the faults to end", deadline, func() (string, bool) {
 		busy := slices.DeleteFunc(s.taken(), func(name string) bool { return strings.HasPrefix(name, maintenance) })
@@ -253,7 +251,7 @@ func (s *soak) heal(stopProducing func()) (healed bool) {
 		remove(n)
 	}
 	stopProducing()
-	deadline = time.Now().Add(healWithin)
+	deadline = time.Now().Add(*healFlag)
 	produced := make(chan struct{})
 	go func() { s.producers.Wait(); close(produced) }()
 	return s.await("the last requests to be acknowledged", deadline, func() (string, bool) {
