@@ -61,7 +61,7 @@ const (
 	// valueOverhead is the memory for one value of a column, besides its bytes: levels, indices and slice headers.
 	valueOverhead = 64
 	keyOverhead   = 32
-	maxSample     = 64 * outputsAtOnce
+	maxSample     = 64 * OutputsAtOnce
 )
 
 func (s *sorter) survey(f *parquetfile.File) (survey, error) {
@@ -99,7 +99,7 @@ func (s *sorter) add(ctx context.Context, f *parquetfile.File, seen survey) erro
 		return s.addRowGroup(ctx, f, seen.keys)
 	}
 	// Each range has a row of the sample, so it is smaller than f. The ranges aim at two thirds of the memory.
-	ranges := min(int(3*seen.memory/(2*max(s.SortMemory, 1)))+1, outputsAtOnce, len(seen.keys))
+	ranges := min(int(3*seen.memory/(2*max(s.SortMemory, 1)))+1, OutputsAtOnce, len(seen.keys))
 	var limits [][]byte
 	for i := 1; i < ranges; i++ {
 		limits = append(limits, seen.keys[i*len(seen.keys)/ranges-1])

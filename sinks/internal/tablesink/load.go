@@ -122,8 +122,8 @@ func (l *Load) PartFor(p record.Partition) *Part {
 		return l.parts[i]
 	}
 	t := &Part{Table: table, Spans: Spans{}, Rows: Spans{}, rewriter: l.Rewriter}
-	if !l.Latest { // a replica's files are rewritten anyway, without the rows that later ones replace
-		t.router = newRouter(table.Partitioning())
+	if !l.Latest { // a replica's files are usually rewritten anyway, without the rows that later ones replace
+		t.router = newRouter(table.Partitioning(), int(l.RowGroup/routedFileShare))
 	}
 	l.parts = append(l.parts, t)
 	return t
@@ -192,7 +192,7 @@ func (l *Load) encode(t *Part, all *sinks.Batch) error {
 		l.writerFor(t, layout, mixedGroup, b.Partition).Add(b, 0, len(b.Records), &l.rejects)
 		return nil
 	}
-	for group, rows := range t.router.route(b, int(l.RowGroup/routedFileShare)-len(l.files)) {
+	for group, rows := range t.router.route(b, len(l.files)) {
 		if len(rows) > 0 {
 			l.writerFor(t, layout, group, b.Partition).Take(b, rows)
 		}

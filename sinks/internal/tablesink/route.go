@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -18,20 +19,24 @@ import (
 // and split at the commit. It only saves time: Target.Place derives the partitions from the finished file, and splits
 // it if necessary. The router may therefore ignore a term, or use an outdated partitioning.
 type router struct {
-	terms  []mapping.Term
+	terms    []mapping.Term
+	ownFiles int // a partition gets its own file while the load has fewer
+
 	groups map[string]int // by the keys of all terms
 	rows   [][]int32      // of the last batch, for each group
+	vacant int            // further partitions that the last group takes
 }
 
-// mixedGroup has the rows whose partition has no group of its own.
+// mixedGroup has the rows of all partitions for which the other groups have no room.
 const mixedGroup = 0
 
-func newRouter(terms []mapping.Term) router {
-	return router{terms: terms, groups: map[string]int{}, rows: make([][]int32, mixedGroup+1)}
+func newRouter(terms []mapping.Term, ownFiles int) router {
+	return router{terms: terms, ownFiles: ownFiles, groups: map[string]int{}, rows: make([][]int32, mixedGroup+1)}
 }
 
-// route returns the rows of b for each group, which are valid until the next call. It adds at most so many groups.
-func (r *router) route(b *sinks.Batch, newGroups int) [][]int32 {
+// route returns the rows of b for each group, which are valid until the next call. files is how many the load has.
+func (r *router) route(b *sinks.Batch, files int) [][]int32 {
+	others := files - len(r.rows)
 	var keyers []keyer
 	for _, term := range r.terms {
 		if k := keyerOf(term, b); k != nil {
@@ -47,16 +52,31 @@ func (r *router) route(b *sinks.Batch, newGroups int) [][]int32 {
 		for _, appendKey := range keyers {
 			key = append(appendKey(key, row), 0)
 		}
-		group := r.groups[string(key)]
-		if group == mixedGroup && newGroups > 0 {
-			newGroups--
-			group = len(r.rows)
-			r.groups[string(key)] = group
-			r.rows = append(r.rows, nil)
+		group, known := r.groups[string(key)]
+		if !known {
+			group = r.assign(key, others+len(r.rows))
 		}
 		r.rows[group] = append(r.rows[group], int32(row))
 	}
 	return r.rows
+}
+
+// assign returns the group of a new partition. The first partitions get a group each. As many groups again are shared,
+// each by as many partitions as one pass over its file can separate.
+func (r *router) assign(key []byte, files int) int {
+	switch {
+	case r.vacant > 0:
+		r.vacant--
+	case files < r.ownFiles:
+		r.rows = append(r.rows, nil)
+	case files < 2*r.ownFiles:
+		r.rows = append(r.rows, nil)
+		r.vacant = datafile.OutputsAtOnce - 1
+	default:
+		return mixedGroup
+	}
+	r.groups[string(key)] = len(r.rows) - 1
+	return len(r.rows) - 1
 }
 
 // keyer appends bytes that are equal for the rows in which a term has the same value.

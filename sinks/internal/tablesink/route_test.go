@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,8 +112,19 @@ func TestLoadEncodesOneFileForEachTablePartition(t *testing.T) {
 	}
 }
 
-func TestFurtherTablePartitionsShareOneFile(t *testing.T) {
-	if files, partitions := loadScattered(t, "due"); files != 33 || len(partitions) < 300 {
-		t.Errorf("%d files for %d partitions, want 32 and a shared one", files, len(partitions))
+func TestFurtherTablePartitionsShareFilesThatOnePassCanSplit(t *testing.T) {
+	const own = 32
+	files, partitions := loadScattered(t, "due")
+	if shared := (len(partitions) - own + datafile.OutputsAtOnce - 1) / datafile.OutputsAtOnce; files != own+shared || shared < 2 {
+		t.Errorf("%d files for %d partitions, want %d", files, len(partitions), own+shared)
+	}
+}
+
+func TestRouterIsBounded(t *testing.T) {
+	term, _ := mapping.ParseTerm("due")
+	r := newRouter([]mapping.Term{term}, 2)
+	groups := r.route(scatteredBatch(0), 0)
+	if len(groups) != 5 || len(r.groups) != 2+2*datafile.OutputsAtOnce || len(slices.Concat(groups...)) != scatteredRows {
+		t.Errorf("%d groups have %d keys and %d rows", len(groups), len(r.groups), len(slices.Concat(groups...)))
 	}
 }
