@@ -38,7 +38,7 @@ const (
 	changesPerStep = 40
 	// maxRoundChanges limits the time of Debezium's rounds.
 	maxRoundChanges = 100_000
-	// warmUpRounds is how long Debezium's CPU time keeps falling, while the JVM compiles it.
+	// warmUpRounds are not counted, because Debezium's CPU time falls while the JVM compiles it.
 	warmUpRounds = 8
 )
 
