@@ -30,6 +30,7 @@ func TestSourceLingersForAPartOfTheReloadedFlushAge(t *testing.T) {
 	onSites(t, "bucket", func(s *site) {
 		var deps sources.Deps
 		cfg := pipeline.Config{Name: "s", Raw: s.raw, Budget: 1 << 20}
+		cfg.Quarantine = pipeline.QuarantineConfig{To: s.raw.To + "/quarantine", Budget: 1 << 20}
 		cfg.Raw.Flush.Age = config.Duration(5 * time.Second)
 		cfg.Source.Options = observedOptions{scriptOptions{script: pipetest.NewScript()}, &deps}
 		reloaded := cfg
