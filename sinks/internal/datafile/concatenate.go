@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow/memory"
-	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/compress"
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
@@ -133,19 +131,15 @@ func (c *concatenation) readChunk(f *parquetfile.File, group, leaf int) (start i
 	if _, err := f.ReadAt(c.chunk, start); err != nil {
 		return 0, err
 	}
-	if err := verifyPages(c.chunk, meta); err != nil {
+	if err := verifyPages(f.RowGroup(group), leaf, meta.NumValues()); err != nil {
 		return 0, fmt.Errorf("column %s: %w", meta.PathInSchema(), err)
 	}
 	return start, nil
 }
 
 // verifyPages decompresses each page, which verifies its checksum, and compares the number of values with the footer.
-func verifyPages(chunk []byte, meta *metadata.ColumnChunkMetaData) error {
-	stream, err := parquet.NewReaderProperties(memory.DefaultAllocator).GetStream(bytes.NewReader(chunk), 0, int64(len(chunk)))
-	if err != nil {
-		return err
-	}
-	pages, err := file.NewPageReader(stream, meta.NumValues(), meta.Compression(), memory.DefaultAllocator, nil)
+func verifyPages(g *file.RowGroupReader, leaf int, expected int64) error {
+	pages, err := g.GetColumnPageReader(leaf)
 	if err != nil {
 		return err
 	}
@@ -156,8 +150,8 @@ func verifyPages(chunk []byte, meta *metadata.ColumnChunkMetaData) error {
 			values += int64(page.NumValues())
 		}
 	}
-	if pages.Err() == nil && values != meta.NumValues() {
-		return fmt.Errorf("its pages have %d values, expected %d", values, meta.NumValues())
+	if pages.Err() == nil && values != expected {
+		return fmt.Errorf("its pages have %d values, expected %d", values, expected)
 	}
 	return pages.Err()
 }
