@@ -72,7 +72,7 @@ func (a *auditor) finishChains(ctx context.Context) error {
 	return a.readPartitions(ctx, func(ctx context.Context, f *PartitionFacts) error {
 		r := f.reading
 		f.reading = nil
-		if r == nil || r.finish(ctx) == nil {
+		if r == nil || !r.overlapping && r.finish(ctx) == nil {
 			return nil
 		}
 		// Starting again tells damage from segments that retention has deleted meanwhile.
@@ -102,6 +102,7 @@ type reading struct {
 	skipped  bool // a segment is archived, so no checkpoint may be written
 
 	extendsCheckpoint bool // the checkpoint lacks a complete segment
+	overlapping       bool // an observed batch began before the end of the previous one
 }
 
 // finish reads the unread commits, adds the totals to the chain, and stores the checkpoint.
@@ -124,11 +125,12 @@ func (r *reading) finish(ctx context.Context) error {
 }
 
 // observe counts a batch that another step has read as part of a span, unless an end of the span may have cut
-// its commit. r may be nil.
-func (r *reading) observe(b *record.Batch, of record.Span) {
+// its commit. The span was read up to an offset before. r may be nil.
+func (r *reading) observe(b *record.Batch, of record.Span, readTo int64) {
 	if r == nil {
 		return
 	}
+	r.overlapping = r.overlapping || b.First < readTo
 	whole := (b.First > of.From || b.First == r.chain.Genesis) && (b.Next < of.To || b.Next == r.chain.Next)
 	if whole && r.unread.Covers(b.Span()) {
 		r.unread.Remove(b.Span())

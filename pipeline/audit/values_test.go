@@ -205,3 +205,21 @@ func TestComparisonOfValuesReadsEachCommitOnce(t *testing.T) {
 		w.wants("a missing segment", full, w.audit(func(o *Options) { o.Full, o.Values = true, false }))
 	})
 }
+
+// repeating is a raw store that returns its third commit twice.
+type repeating struct{ Raw }
+
+func (r repeating) Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error {
+	return r.Raw.Read(ctx, p, s, func(b *record.Batch) error {
+		if err := f(b); err != nil || b.First != 20 {
+			return err
+		}
+		return f(b)
+	})
+}
+
+func TestComparisonOfValuesReportsOverlappingCommitsAsCorruption(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	w.lake(except())
+	prints(t, w.run(func(o *Options) { o.Raw = repeating{o.Raw} }), "found offsets [20, 30) of orders/0, expected offset 30")
+}
