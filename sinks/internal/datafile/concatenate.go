@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/parquet/compress"
@@ -72,7 +73,6 @@ func (r Rewriter) concatenate(ctx context.Context, inputs []Input, emit func(int
 type concatenation struct {
 	out    Spool
 	footer *metadata.FileMetaData // nil before the first file
-	chunk  []byte
 }
 
 // add copies the column chunks of a file, and adds their new positions to the footer.
@@ -88,16 +88,16 @@ func (c *concatenation) add(ctx context.Context, f *parquetfile.File) error {
 	for i, g := range moved.RowGroups {
 		g.FileOffset = new(c.out.Tell())
 		for leaf, column := range g.Columns {
-			start, err := c.readChunk(f, i, leaf)
+			position := c.out.Tell()
+			start, err := c.copyChunk(f, i, leaf)
 			if err != nil {
 				return err
 			}
 			column.FileOffset = 0 // deprecated
-			column.MetaData.DataPageOffset += c.out.Tell() - start
+			column.MetaData.DataPageOffset += position - start
 			if column.MetaData.GetDictionaryPageOffset() > 0 {
-				column.MetaData.DictionaryPageOffset = new(c.out.Tell())
+				column.MetaData.DictionaryPageOffset = &position
 			}
-			c.out.Write(c.chunk)
 			if err := errors.Join(c.out.bounded(), ctx.Err()); err != nil {
 				return err
 			}
@@ -112,8 +112,8 @@ func (c *concatenation) add(ctx context.Context, f *parquetfile.File) error {
 	return nil
 }
 
-// readChunk reads a column chunk into c.chunk, verifies it, and returns its position in the file.
-func (c *concatenation) readChunk(f *parquetfile.File, group, leaf int) (start int64, err error) {
+// copyChunk verifies a column chunk, appends it to the output, and returns its position in f.
+func (c *concatenation) copyChunk(f *parquetfile.File, group, leaf int) (start int64, err error) {
 	defer f.Damaged(&err)
 	meta, err := f.MetaData().RowGroup(group).ColumnChunk(leaf)
 	if err != nil {
@@ -123,18 +123,11 @@ func (c *concatenation) readChunk(f *parquetfile.File, group, leaf int) (start i
 	if meta.DictionaryPageOffset() > 0 {
 		start = meta.DictionaryPageOffset()
 	}
-	size := meta.TotalCompressedSize()
-	if size > f.MetaData().GetSourceFileSize()-start {
-		return 0, fmt.Errorf("column %s extends beyond the file", meta.PathInSchema())
-	}
-	c.chunk = slices.Grow(c.chunk[:0], int(size))[:size]
-	if _, err := f.ReadAt(c.chunk, start); err != nil {
-		return 0, err
-	}
 	if err := verifyPages(f.RowGroup(group), leaf, meta.NumValues()); err != nil {
 		return 0, fmt.Errorf("column %s: %w", meta.PathInSchema(), err)
 	}
-	return start, nil
+	_, err = io.Copy(&c.out, io.NewSectionReader(f, start, meta.TotalCompressedSize()))
+	return start, err
 }
 
 // verifyPages decompresses each page, which verifies its checksum, and compares the number of values with the footer.
