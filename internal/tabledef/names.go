@@ -3,6 +3,7 @@ package tabledef
 import (
 	"context"
 	"slices"
+	"strings"
 )
 
 // ColumnNames returns all names that each column of a topic has had, also under other names of its table. Unlike in
@@ -17,10 +18,15 @@ func (c *Catalog) ColumnNames(ctx context.Context, topic string) ([][]string, er
 	if err != nil {
 		return nil, err
 	}
-	oids := map[uint32]bool{}
-	own := slices.DeleteFunc(slices.Clone(all), func(t *Table) bool { return t.Topic != topic })
+	own := map[string]bool{}
 	for _, t := range all {
-		if slices.ContainsFunc(own, t.hasColumnsOf) {
+		if t.Topic == topic {
+			own[t.columnsKey()] = true
+		}
+	}
+	oids := map[uint32]bool{}
+	for _, t := range all {
+		if own[t.columnsKey()] {
 			oids[t.OID] = true
 		}
 	}
@@ -43,18 +49,14 @@ func (c *Catalog) ColumnNames(ctx context.Context, topic string) ([][]string, er
 	return groups, nil
 }
 
-// hasColumnsOf reports whether the source has the same column names in both tables.
-func (t *Table) hasColumnsOf(other *Table) bool {
-	return slices.Equal(t.sourceNames(), other.sourceNames())
-}
-
-// sourceNames returns the sorted names of the columns that the source has.
-func (t *Table) sourceNames() (names []string) {
+// columnsKey is equal for tables that have the same column names in the source.
+func (t *Table) columnsKey() string {
+	var names []string
 	for _, c := range t.Columns {
 		if !c.Kept {
 			names = append(names, c.Name)
 		}
 	}
 	slices.Sort(names)
-	return names
+	return strings.Join(names, "\x00")
 }
