@@ -120,7 +120,7 @@ func (p *planner) renew(old tableState, t *catalog.Table, c cursor) tableState {
 	default:
 		state.From = p.from
 	}
-	if state.Gap == "" && old.wasAway(t, c) {
+	if state.Gap == "" && old.missedChanges(t, c) {
 		state.Gap = absentTable
 	}
 	return state
@@ -129,9 +129,9 @@ func (p *planner) renew(old tableState, t *catalog.Table, c cursor) tableState {
 // absentTable is the gap of a table that has returned.
 const absentTable = "the table was out of the publication or the selection for some time"
 
-// wasAway reports whether a log has earlier changes of a table, and may lack some since then. t is zero if the mark
+// missedChanges reports whether a log has earlier changes of a table, and may lack some since then. t is zero if the mark
 // does not have the table.
-func (t *tableState) wasAway(now *catalog.Table, c cursor) bool {
+func (t *tableState) missedChanges(now *catalog.Table, c cursor) bool {
 	if t.OID == 0 {
 		return c.OID == now.OID
 	}

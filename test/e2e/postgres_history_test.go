@@ -40,7 +40,7 @@ func TestEveryChangeInTheSlotReachesRaw_Long(t *testing.T) {
 		"through renames and kills":    storesEachChangeOnceThroughRenames,
 		"before the first copy":        storesChangesBeforeAFirstCopy,
 		"or leaves a gap":              recordsTheGapOfAnUnreadableChange,
-		"or a gap while it is away":    recordsTheGapOfAnAbsentTable,
+		"or a gap while unpublished":   recordsTheGapOfAnAbsentTable,
 		"with large values":            looksUpLargeValuesOfUncopiedRows,
 		"or reports lost values":       reportsLargeValuesThatCannotBeLookedUp,
 		"and outlasts its partition":   keepsExpiredPartitions,
