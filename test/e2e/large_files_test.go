@@ -3,8 +3,12 @@
 package e2e
 
 import (
+	"bytes"
 	"crypto/md5"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,6 +54,14 @@ func layLargeFiles(t *testing.T) (*lakehouse, deltaTable) {
 	b.node.Streams[0].Sinks = sinks(true)
 	b.exits(0, "", "run", "--once", "--strict")
 	b.exits(0, " 0 differences", "audit", "--values")
+	const cellFrame = "\x28\xb5\x2f\xfd\x84\x38" // the library's frames have other headers
+	files, _ := filepath.Glob(delta.dir() + "/*.parquet")
+	if !slices.ContainsFunc(files, func(path string) bool {
+		data, err := os.ReadFile(path)
+		return err == nil && bytes.Count(data, []byte(cellFrame)) >= largeFileLoads
+	}) {
+		t.Fatal("no merged file has pages that are compressed as cells")
+	}
 	return house, delta
 }
 
