@@ -124,7 +124,7 @@ func (t *translator) checkOmissions(f *followed, oid uint32) error {
 		}
 	}
 	if f.omitted.unidentified != nil {
-		t.log.Warn("changes are stored without columns that their table no longer has, because those may have held excluded values",
+		t.log.Warn("changes are stored without columns that their table no longer has under these names, because those may have held excluded values",
 			"table", f.name, "columns", f.omitted.unidentified)
 		f.omitted.unidentified = nil
 	}

@@ -35,18 +35,31 @@ func (f *columnFilter) omit(r *pgoutput.Relation) (o omissions) {
 	if !guarded {
 		return o
 	}
+	sent := slices.DeleteFunc(slices.Clone(f.table.Columns), func(c catalog.Column) bool { return c.Marker || !c.Published && !c.Excluded })
 	for i, c := range r.Columns {
 		switch {
 		case f.excludes(c.Name):
 			o.positions = append(o.positions, i)
-		case !f.publishes(c.Name) && (r.Full || !c.Key): // a change means nothing without its key
+		case (!f.publishes(c.Name) || f.swapped(sent, r, i)) && (r.Full || !c.Key): // a change means nothing without its key
 			o.positions = append(o.positions, i)
 			o.unidentified = append(o.unidentified, c.Name)
 		}
 	}
-	sent := slices.DeleteFunc(slices.Clone(f.table.Columns), func(c catalog.Column) bool { return c.Marker || !c.Published && !c.Excluded })
 	o.altered = !slices.EqualFunc(sent, r.Columns, func(a catalog.Column, b pgoutput.Column) bool { return a.Name == b.Name })
 	return o
+}
+
+// swapped reports whether column i of a relation is an excluded one that had exchanged names with another. sent are
+// the columns of the inspection. PostgreSQL never reorders columns, except that one which is dropped and added again
+// comes last. That resembles an exchange only for two neighbors, and leaves a gap in the numbers before them.
+func (f *columnFilter) swapped(sent []catalog.Column, r *pgoutput.Relation, i int) bool {
+	j := slices.IndexFunc(sent, func(c catalog.Column) bool { return c.Name == r.Columns[i].Name })
+	if i >= len(sent) || !sent[i].Excluded || j < 0 || j >= len(r.Columns) || r.Columns[j].Name != sent[i].Name {
+		return false
+	}
+	before := sent[min(i, j)].Number - 1
+	gap := before > 0 && !slices.ContainsFunc(f.table.Columns, func(c catalog.Column) bool { return c.Number == before })
+	return !gap || max(i, j)-min(i, j) > 1
 }
 
 func (f *columnFilter) excludes(name string) bool {

@@ -35,7 +35,7 @@ func TestOnlyIdentifiedColumnsPassInATableWithExclusions(t *testing.T) {
 	}
 	for columns, want := range map[string]omissions{
 		"id card note":           {positions: []int{1}},
-		"id note card":           {positions: []int{2}, altered: true},
+		"id note card":           {positions: []int{1, 2}, unidentified: []string{"note"}, altered: true},
 		"id pan remark a_token":  {positions: []int{1, 3}, altered: true},
 		"id card_old note card":  {positions: []int{1, 3}, unidentified: []string{"card_old"}, altered: true},
 		"id card note card_new":  {positions: []int{1, 3}, unidentified: []string{"card_new"}, altered: true},
@@ -48,6 +48,16 @@ func TestOnlyIdentifiedColumnsPassInATableWithExclusions(t *testing.T) {
 		if got := f.omit(&r); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: omits %+v, want %+v", columns, got, want)
 		}
+	}
+}
+
+func TestAnExcludedColumnThatWasAddedAgainIsNotTakenForAnExchangeOfNames(t *testing.T) {
+	f := columnFilter{table: catalog.Table{Name: "s.t", Columns: []catalog.Column{
+		{Name: "id", Number: 1, Published: true}, {Name: "note", Number: 3, Published: true}, {Name: "card", Number: 4, Excluded: true},
+	}}}
+	earlier := pgoutput.Relation{Columns: []pgoutput.Column{{Name: "id", Key: true}, {Name: "card"}, {Name: "note"}}}
+	if got, want := f.omit(&earlier), (omissions{positions: []int{1}, altered: true}); !reflect.DeepEqual(got, want) {
+		t.Errorf("omits %+v, want %+v", got, want)
 	}
 }
 
