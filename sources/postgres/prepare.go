@@ -60,7 +60,13 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if err := o.planTables(ctx, published, horizon); err != nil {
 		return err
 	}
-	return o.adopt(ctx)
+	if err := o.adopt(ctx); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.tables, func(t catalog.Table) bool { return t.Member == "" }) {
+		return driver.ErrReopen // the mark has these tables now, so the next session publishes them
+	}
+	return nil
 }
 
 // copiesAll reports whether a copy of all tables is requested, which also permits a new slot.

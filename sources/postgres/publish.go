@@ -21,11 +21,14 @@ func isUnpublished(err error) bool { return errors.As(err, new(unpublishedError)
 
 // publish adds the session's tables to the publication, and returns it. If one of the
 // session's tables cannot be read, it stops that table and ends the session.
-// continued is the mark whose departed tables must be drained, or nil.
+// continued is the mark whose departed tables must be drained, or nil. A table that is new to it is left for the next
+// session, because the changes of a table that is dropped before a mark has it cannot be read.
 func (s *session) publish(ctx context.Context, excluded exclusions, continued *mark) (*publication, error) {
 	for {
 		p, err := s.config.readPublication(ctx, s.db, excluded)
-		missing := func(t catalog.Table) bool { return t.Member == "" && s.logs[t.Name] != nil && !p.departed.has(t.Name) }
+		missing := func(t catalog.Table) bool {
+			return t.Member == "" && s.logs[t.Name] != nil && !p.departed.has(t.Name) && (continued == nil || continued.knows(t))
+		}
 		if err == nil {
 			p.findDepartures(continued)
 			err = p.empty()

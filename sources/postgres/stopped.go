@@ -11,6 +11,11 @@ import (
 // skippedChanges is the gap of a table that is read again.
 const skippedChanges = "the replication slot advanced while the table was stopped"
 
+// knows reports whether the mark has a table, even as a stopped one.
+func (m *mark) knows(t catalog.Table) bool {
+	return m.Tables[t.Name].OID == t.OID || m.Stopped[t.Name].OID == t.OID
+}
+
 // declineCopies notes that the tables which are stopped at the first start are not to be copied either.
 func (m *mark) declineCopies(p *publication, token string) {
 	m.Stopped = map[string]tableState{}
@@ -35,6 +40,9 @@ func (m *mark) trackStopped(p *publication, cursors map[string]cursor, token str
 		case i < 0 && p.stopped[name] == nil: // no longer selected
 		case i < 0 || !hasLog:
 			state.Uncopied = state.Uncopied && !restart
+			if i >= 0 && state.Member == "" && p.tables[i].Member == "" { // it is not published yet, so no change is skipped
+				state.From = 0
+			}
 			stopped[name] = state
 		case wasRead:
 			read[name] = state

@@ -39,6 +39,7 @@ func TestEveryChangeInTheSlotReachesRaw_Long(t *testing.T) {
 		"of a table altered unseen":    storesChangesThatNoDefinitionFits,
 		"through renames and kills":    storesEachChangeOnceThroughRenames,
 		"before the first copy":        storesChangesBeforeAFirstCopy,
+		"of a table just published":    storesChangesOfATableThatIsDroppedOncePublished,
 		"or leaves a gap":              recordsTheGapOfAnUnreadableChange,
 		"or a gap while unpublished":   recordsTheGapOfAnAbsentTable,
 		"with large values":            looksUpLargeValuesOfUncopiedRows,
@@ -106,6 +107,17 @@ func storesUnreadChanges(t *testing.T, server *servers.PostgresServer) {
 	b.hasHistory("moved", "r2b r1y d2 r1y e")
 	b.equal("public.moved", "public.recreated", "public.copied")
 	b.twgd(0, "audit --end-to-end --strict")
+}
+
+func storesChangesOfATableThatIsDroppedOncePublished(t *testing.T, server *servers.PostgresServer) {
+	b := layHistory(t, server, "items")
+	b.twgd(0, "run --once")
+	b.exec(strings.ReplaceAll(items, "items", "brief") + `
+		CREATE FUNCTION use_and_drop() RETURNS event_trigger LANGUAGE plpgsql AS
+			$$ BEGIN INSERT INTO public.brief VALUES (3, 'z'); DROP TABLE public.brief; END $$;
+		CREATE EVENT TRIGGER published ON ddl_command_end WHEN TAG IN ('ALTER PUBLICATION') EXECUTE FUNCTION use_and_drop()`)
+	b.twgd(0, "run --once")
+	b.hasHistory("brief", "c3z")
 }
 
 func storesChangesBeforeAFirstCopy(t *testing.T, server *servers.PostgresServer) {
