@@ -39,7 +39,8 @@ func (m *logs) clean(ctx context.Context, now time.Time, period time.Duration, l
 	}
 	table, entry := m.owners.known()
 	c := &cleaning{m: m, before: now.Add(-2 * period), table: table, entry: entry, folded: make([]int64, len(table.Partitions)), owns: map[string]bool{}}
-	if !c.ours() {
+	m.leftCleaning = !m.cleans(table)
+	if m.leftCleaning {
 		return 0, nil
 	}
 	if err := c.look(ctx); err != nil {
@@ -58,16 +59,16 @@ func (m *logs) clean(ctx context.Context, now time.Time, period time.Duration, l
 	return deleted, nil
 }
 
-// ours reports whether this process was the last one that has taken a partition over. If it ends,
+// cleans reports whether this process was the last one that has taken a partition over. If it ends,
 // a reader or an Adopter takes that partition over, and is the last one then.
-func (c *cleaning) ours() bool {
+func (m *logs) cleans(table *ownerTable) bool {
 	var last share
-	for i := range c.table.Partitions {
-		if owner, ok := c.table.Partitions[i].owner(); ok && owner.Term >= last.Term {
+	for i := range table.Partitions {
+		if owner, ok := table.Partitions[i].owner(); ok && owner.Term >= last.Term {
 			last = owner
 		}
 	}
-	return last.Log == c.m.log.name
+	return last.Log == m.log.name
 }
 
 // look finds how far each partition is folded, from the newest objects of the logs that own them.

@@ -70,3 +70,18 @@ func TestCleaningSparesALogThatIsTakingAPartition(t *testing.T) {
 	newcomer.begin(0)
 	open(t, url).begin(0)
 }
+
+func TestAProcessCleansAsSoonAsItHasTakenAPartition(t *testing.T) {
+	url, listed := memURL(), false
+	b := openStore(t, raw.Options{Bucket: interruptedBucket{openBucket(t, url), func(op, key string) {
+		listed = listed || op == "dirs" && strings.HasSuffix(key, "/logs/")
+	}}})
+	if err := b.Fold(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.begin(0)
+	listed = false
+	if err := b.Fold(t.Context()); err != nil || !listed {
+		t.Fatalf("Fold: %v; the logs were listed: %v", err, listed)
+	}
+}

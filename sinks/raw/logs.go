@@ -32,7 +32,9 @@ type logs struct {
 
 	upkeep  guard.LongLock // held by Fold, Maintain and Retire; guards the fields below
 	cleaned time.Time      // when objects were last deleted
-	runs    *shortRuns     // nil until it has been read
+	// leftCleaning is set if that round was left to another process.
+	leftCleaning bool
+	runs         *shortRuns // nil until it has been read
 }
 
 // newLogs uses a fast codec for logs, whose objects live for a day or two. Segments have the

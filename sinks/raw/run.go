@@ -79,7 +79,10 @@ func (s *Store) Fold(ctx context.Context) error {
 	late := time.Duration(crc32.ChecksumIEEE([]byte(m.log.name))) % (s.opt.Fold/24 + 1)
 	now := s.opt.Now()
 	err := s.foldLogs(ctx, m, now.Add(-late), false)
-	if now.Sub(m.cleaned) < s.opt.Fold/24 {
+	// A new process owns nothing in its first round. If it waited for the next one, frequent restarts would prevent all cleaning.
+	table, _ := m.owners.known()
+	becameCleaner := m.leftCleaning && m.cleans(table)
+	if now.Sub(m.cleaned) < s.opt.Fold/24 && !becameCleaner {
 		return err
 	}
 	return errors.Join(err, s.cleanLogs(ctx, m, now, m.allLogs))
