@@ -34,6 +34,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -155,7 +156,14 @@ func (f *field) numbers() bool {
 // which is a bug that every test finds.
 func (f Format) spec() *field { return structure(reflect.TypeOf(f.File).Elem(), f.Kinds) }
 
+// structures has the tree of each struct type that does not depend on the kinds, because parsing all tags takes longer
+// than loading a file. Only the root of such a tree is copied, so the fields below it must not be changed.
+var structures sync.Map
+
 func structure(t reflect.Type, kinds map[string][]Kind) *field {
+	if known, ok := structures.Load(t); ok {
+		return new(known.(field))
+	}
 	f := &field{shape: mapping, typ: t}
 	for sf := range fieldsOf(t) {
 		if what := sf.Tag.Get("choice"); what != "" {
@@ -164,7 +172,15 @@ func structure(t reflect.Type, kinds map[string][]Kind) *field {
 			f.fields = append(f.fields, option(sf, name, kinds))
 		}
 	}
+	if !f.hasChoice() {
+		structures.Store(t, *f)
+	}
 	return f
+}
+
+// hasChoice reports whether the field or one below it selects a kind.
+func (f *field) hasChoice() bool {
+	return f.choice != nil || f.elem != nil && f.elem.hasChoice() || slices.ContainsFunc(f.fields, (*field).hasChoice)
 }
 
 func fieldsOf(t reflect.Type) func(func(reflect.StructField) bool) {
