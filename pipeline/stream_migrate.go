@@ -31,7 +31,7 @@ type replicas struct {
 	replacing atomic.Pointer[replacedTable] // one at a time
 	working   atomic.Int64                  // migrations that are running
 
-	altering sync.Mutex
+	altering guard.LongLock
 	leased   bool // the replacement has the lease of tasks, which alterations then share
 }
 

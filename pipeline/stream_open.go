@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -60,7 +61,7 @@ type openStream struct {
 
 	forgetter *forget.Worker
 	audits    *verdicts.Worker // nil if they are off
-	trimming  sync.Mutex       // held during a round of retention
+	trimming  guard.LongLock   // held during a round of retention
 }
 
 // openStores opens raw, the source and the sinks. It retries until it succeeds or ctx ends. Without

@@ -17,3 +17,14 @@ func (l *LongLock) Lock() {
 
 // Unlock frees the lock.
 func (l *LongLock) Unlock() { <-l.held }
+
+// LongOnce is sync.OnceValues for a function that waits for a timer or a request. See LongLock.
+func LongOnce[T any](f func() (T, error)) func() (T, error) {
+	var lock LongLock
+	once := sync.OnceValues(f)
+	return func() (T, error) {
+		lock.Lock()
+		defer lock.Unlock()
+		return once()
+	}
+}

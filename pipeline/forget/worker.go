@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/guard"
@@ -103,7 +102,7 @@ type Worker struct {
 	// calling is held by a search while it uses anything but raw, since several partitions are searched at once.
 	calling guard.LongLock
 
-	mu      sync.Mutex      // held during Work
+	mu      guard.LongLock  // held during Work
 	open    map[string]*job // by id
 	ended   history
 	settled time.Time // when the last partition that only has to settle can continue

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -21,7 +22,7 @@ type Index struct {
 	load    chan struct{} // held by a Load in progress
 	full    chan struct{}
 	ids     ids
-	folding sync.Mutex // held by a Fold in progress
+	folding guard.LongLock // held by a Fold in progress
 	mu      struct {
 		sync.Mutex
 		now     *recent

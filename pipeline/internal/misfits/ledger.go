@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -22,7 +23,7 @@ type Ledger struct {
 	log   *slog.Logger
 	wake  chan struct{}
 
-	syncing sync.Mutex
+	syncing guard.LongLock
 	loaded  bool // own includes the counts of earlier runs
 
 	mu          sync.Mutex

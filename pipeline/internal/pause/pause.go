@@ -14,9 +14,9 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -83,10 +83,10 @@ type Follower struct {
 	Notices *notice.Board // may be nil
 	Log     *slog.Logger
 
-	mu   sync.Mutex // held while markers are applied, so that an older listing cannot overwrite a newer one
-	view string     // the names of the last listing
+	mu   guard.LongLock // held while markers are applied, so that an older listing cannot overwrite a newer one
+	view string         // the names of the last listing
 
-	activity    sync.Mutex // held while an idle stream wakes
+	activity    guard.LongLock // held while an idle stream wakes
 	wrote, woke time.Time
 	wake        chan struct{}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/asof"
@@ -41,7 +40,7 @@ type fileOutcome struct {
 // rewriteFiles replaces the planned files, and writes the missing ones.
 func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plans []plan) error {
 	ctx = asof.Now(ctx)
-	r.hasCopies = sync.OnceValues(func() (bool, error) {
+	r.hasCopies = guard.LongOnce(func() (bool, error) {
 		all := Offsets{}
 		for _, p := range plans {
 			all[p.partition] = record.NewSpanSet(Everything)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -13,7 +14,7 @@ const maxCounted = 100_000
 
 // Counter counts each record with an open reject once, however many sinks have rejected it. It is safe for concurrent use.
 type Counter struct {
-	loading sync.Mutex
+	loading guard.LongLock
 
 	mu   sync.Mutex
 	open Offsets // nil before Load, and if there are too many

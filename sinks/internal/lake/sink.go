@@ -82,7 +82,7 @@ type Sink struct {
 
 	listing atomic.Pointer[listing] // see Examine
 
-	mu     sync.Mutex
+	mu     guard.LongLock
 	probed bool
 
 	layouts struct {

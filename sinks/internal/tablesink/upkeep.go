@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -20,7 +21,7 @@ type Upkeep struct {
 	format  string // of the tables, for messages
 	ctx     context.Context
 	cancel  context.CancelFunc
-	turn    sync.Mutex // held while a table is maintained
+	turn    guard.LongLock // held while a table is maintained
 	running sync.WaitGroup
 
 	mu        sync.Mutex

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -33,7 +34,7 @@ type storeGuard struct {
 	mu     sync.Mutex
 	stores map[string]storeClaim // by stream
 
-	surveying sync.Mutex
+	surveying guard.LongLock
 	surveyed  time.Time
 	answers   []storesAnswer
 }

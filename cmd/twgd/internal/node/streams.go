@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -24,7 +25,7 @@ type streams struct {
 	// look healthy and do nothing.
 	alone bool
 
-	changing sync.Mutex // held while streams are replaced
+	changing guard.LongLock // held while streams are replaced
 	ctx      context.Context
 	tasks    sync.Map // by stream: its *task
 
