@@ -42,6 +42,8 @@ type Options struct {
 	Log   *slog.Logger
 
 	Listening func() []string // reasons why senders should use another node, for /live?listeners
+
+	Socket net.Listener // replaces the socket in DataDir, unless nil
 }
 
 // Server listens from the moment it is created.
@@ -55,11 +57,14 @@ type Server struct {
 // Listen returns a server that already listens. Connections that arrive before Run wait instead of
 // being refused. The caller must call Run or Close.
 func Listen(o Options) (_ *Server, err error) {
-	s := &Server{options: o}
+	s := &Server{options: o, socket: o.Socket}
 	if o.Address != "" {
 		if s.web, err = net.Listen("tcp", o.Address); err != nil {
 			return nil, fmt.Errorf("listening for HTTP: %w", err)
 		}
+	}
+	if s.socket != nil {
+		return s, nil
 	}
 	if s.socket, err = listenSocket(o.DataDir); err != nil {
 		return nil, errors.Join(err, s.Close())

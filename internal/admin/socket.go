@@ -160,10 +160,11 @@ func (s *stream) write(l line, last bool) {
 // use.
 type Client struct{ http http.Client }
 
-// Dial connects to the node of a data directory, or returns why it cannot.
-func Dial(dataDir string) (*Client, error) {
+// Dial connects to the node of a data directory, or returns why it cannot. It tries even if ctx has ended, because
+// an interrupted command may still have to find out whether a node is running.
+func Dial(ctx context.Context, dataDir string) (*Client, error) {
 	path := filepath.Join(dataDir, socketName)
-	conn, err := dialSocket(context.Background(), path, 5*time.Second)
+	conn, err := dialSocket(context.WithoutCancel(ctx), path, 5*time.Second)
 	if err != nil {
 		return nil, explain(err, dataDir)
 	}

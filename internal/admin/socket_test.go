@@ -54,7 +54,7 @@ func TestStaleSocket(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Dial(o.DataDir); err == nil || !errors.Is(err, ErrNoNode) {
+	if _, err := Dial(t.Context(), o.DataDir); err == nil || !errors.Is(err, ErrNoNode) {
 		t.Errorf("got %v", err)
 	}
 	start(t, o)
@@ -84,7 +84,7 @@ func TestASocketWorksInADirectoryWithALongPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Dial(dir); err != nil {
+	if _, err := Dial(t.Context(), dir); err != nil {
 		t.Error(err)
 	}
 	if _, err := listenSocket(dir); err == nil || !strings.Contains(err.Error(), "another process") {
@@ -93,20 +93,20 @@ func TestASocketWorksInADirectoryWithALongPath(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, err := Dial(dir); !errors.Is(err, ErrNoNode) || strings.Contains(err.Error(), "cleanly") {
+	if _, err := Dial(t.Context(), dir); !errors.Is(err, ErrNoNode) || strings.Contains(err.Error(), "cleanly") {
 		t.Errorf("after Close: got %v", err)
 	}
 }
 
 func TestNoNode(t *testing.T) {
-	if _, err := Dial(shortDir(t)); !errors.Is(err, ErrNoNode) {
+	if _, err := Dial(t.Context(), shortDir(t)); !errors.Is(err, ErrNoNode) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func dial(t *testing.T, o Options) *Client {
 	t.Helper()
-	c, err := Dial(o.DataDir)
+	c, err := Dial(t.Context(), o.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}

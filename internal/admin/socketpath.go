@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/vnet"
 )
 
 // longestAddress is the maximum length of a Unix socket's path in a system call, which ends it with a zero.
@@ -37,6 +39,9 @@ func withAddress(path string, f func(address string) error) error {
 }
 
 func dialSocket(ctx context.Context, path string, timeout time.Duration) (conn net.Conn, err error) {
+	if network := vnet.From(ctx); network != nil {
+		return network.Dial(ctx, path)
+	}
 	err = withAddress(path, func(address string) (err error) {
 		conn, err = (&net.Dialer{Timeout: timeout}).DialContext(ctx, "unix", address)
 		return err

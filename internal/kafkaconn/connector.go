@@ -14,6 +14,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
+	"github.com/stream-arrow/twgd/internal/vnet"
 )
 
 // Options say how to reach a cluster.
@@ -36,9 +37,10 @@ const dialTimeout = 5 * time.Second
 type Connector struct {
 	opts []kgo.Opt
 
-	mu   sync.Mutex
-	err  error // of the last attempt to connect
-	when time.Time
+	mu      sync.Mutex
+	virtual vnet.Network // nil for the real network
+	err     error        // of the last attempt to connect
+	when    time.Time
 }
 
 // New reads the TLS files, but does not connect. Its errors begin with the key at fault.
@@ -52,13 +54,14 @@ func New(o Options) (*Connector, error) {
 		kgo.SeedBrokers(seeds...), kgo.ClientID(o.ClientID), kgo.WithLogger(clientLog{o.Log}), kgo.WithHooks(c),
 		kgo.DisableClientMetrics(), kgo.RequestRetries(2), kgo.RetryTimeout(10 * time.Second), kgo.DialTimeout(dialTimeout),
 	}
+	if o.Dial == nil {
+		o.Dial = c.dial
+	}
 	dial, err := o.dialer()
 	if err != nil {
 		return nil, err
 	}
-	if dial != nil {
-		c.opts = append(c.opts, kgo.Dialer(dial))
-	}
+	c.opts = append(c.opts, kgo.Dialer(dial))
 	mechanism, err := o.SASL.mechanism()
 	if err != nil {
 		return nil, err
@@ -96,7 +99,26 @@ func (c *Connector) Cause(err error, since time.Time) error {
 	return err
 }
 
-// dialer returns nil if the client's own dialer will do.
+// UseNetworkOf makes all clients connect through the virtual network of ctx, if it has one.
+func (c *Connector) UseNetworkOf(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.virtual = vnet.From(ctx)
+}
+
+func (c *Connector) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	c.mu.Lock()
+	virtual := c.virtual
+	c.mu.Unlock()
+	if virtual != nil {
+		return virtual.Dial(ctx, address)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// dialer returns o.Dial, with TLS if that is enabled.
 func (o Options) dialer() (DialFunc, error) {
 	if !o.TLS.Enabled {
 		return o.Dial, nil
@@ -106,9 +128,6 @@ func (o Options) dialer() (DialFunc, error) {
 	})
 	if err != nil {
 		return nil, err
-	}
-	if o.Dial == nil {
-		return tlsOver(new(net.Dialer).DialContext, files), nil
 	}
 	return tlsOver(o.Dial, files), nil
 }

@@ -165,6 +165,11 @@ func Open(ctx context.Context, rawURL string, opt Options) (Bucket, error) {
 		return openFile(u.Path, opt)
 	case "mem":
 		return openMem(u.Host+u.Path, opt), nil
+	}
+	if open, ok := ctx.Value(openerKey{}).(Opener); ok {
+		return open(u), nil
+	}
+	switch u.Scheme {
 	case "gs":
 		return openCloud(u, opt, dialGCS)
 	case "azblob":
@@ -172,6 +177,17 @@ func Open(ctx context.Context, rawURL string, opt Options) (Bucket, error) {
 	default:
 		return openS3(ctx, u, opt)
 	}
+}
+
+// Opener returns a stand-in for the bucket at a location.
+type Opener func(location *url.URL) Bucket
+
+type openerKey struct{}
+
+// WithOpener returns a context in which Open calls open instead of a cloud's driver. The simulation uses it to
+// give each of its processes separate handles.
+func WithOpener(ctx context.Context, open Opener) context.Context {
+	return context.WithValue(ctx, openerKey{}, open)
 }
 
 // Error is the error of every operation: the operation, the object, the kind and the cause.

@@ -21,7 +21,7 @@ func Check(ctx context.Context, o Options) error {
 	if err := o.complete(); err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(&o)
+	w, err := newWire(ctx, &o)
 	if err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}
@@ -185,7 +185,7 @@ func Ranges(ctx context.Context, o Options) (map[record.Partition]record.Span, e
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(&o)
+	w, err := newWire(ctx, &o)
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}

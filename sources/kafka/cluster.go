@@ -17,7 +17,7 @@ func (c *Config) Cluster(ctx context.Context) (sources.Cluster, error) {
 	if err := o.complete(); err != nil {
 		return sources.Cluster{}, fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(&o)
+	w, err := newWire(ctx, &o)
 	if err != nil {
 		return sources.Cluster{}, fmt.Errorf("kafka: %w", err)
 	}

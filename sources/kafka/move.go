@@ -18,6 +18,7 @@ func (c *Config) MoveStarts(ctx context.Context) (starts map[sources.Partition]i
 	defer s.stop()
 	defer s.wire.Close()
 	s.guard = ctx
+	s.wire.connector.UseNetworkOf(ctx)
 	if s.o.Start == StartEarliest || s.o.Start == StartLatest {
 		return nil, "set source.kafka.start to committed if the group's offsets were mirrored, or else to the time of the switch, such as 2026-01-31T12:00:00Z", nil
 	}

@@ -46,7 +46,7 @@ func (c *Config) withWire(ctx context.Context, f func(context.Context, *wire) er
 	if err := o.complete(); err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(&o)
+	w, err := newWire(ctx, &o)
 	if err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}

@@ -109,7 +109,7 @@ func New(o Options) (*Source, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(&o)
+	w, err := newWire(context.Background(), &o)
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
@@ -120,13 +120,14 @@ func New(o Options) (*Source, error) {
 	}, nil
 }
 
-func newWire(o *Options) (*wire, error) {
+func newWire(ctx context.Context, o *Options) (*wire, error) {
 	to := o.connection()
 	to.ClientID, to.Log, to.Dial = o.Client, o.Log, o.Dial
 	connector, err := kafkaconn.New(to)
 	if err != nil {
 		return nil, err
 	}
+	connector.UseNetworkOf(ctx)
 	cl, err := connector.Client()
 	if err != nil {
 		return nil, err
@@ -145,6 +146,7 @@ func (s *Source) Traits() sources.Traits { return sources.Traits{Kind: "kafka", 
 // source keeps trying.
 func (s *Source) Open(ctx context.Context, gate sources.Gate) error {
 	s.gate, s.guard = gate, ctx
+	s.wire.connector.UseNetworkOf(ctx)
 	s.spawn(s.watch)
 	s.spawn(s.decode)
 	s.spawn(s.begin)

@@ -3,6 +3,7 @@
 package gossiptest
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"sync"
@@ -50,14 +51,14 @@ func New(h *rpctest.Host, address string) (memberlist.NodeAwareTransport, error)
 }
 
 func (t *transport) pumpPackets() {
+	b := make([]byte, 65536)
 	for {
-		b := make([]byte, 65536)
 		n, from, err := t.packets.ReadFrom(b)
 		if err != nil {
 			return
 		}
 		select {
-		case t.in <- &memberlist.Packet{Buf: b[:n], From: from, Timestamp: time.Now()}:
+		case t.in <- &memberlist.Packet{Buf: bytes.Clone(b[:n]), From: from, Timestamp: time.Now()}:
 		case <-t.life.Done():
 			return
 		}

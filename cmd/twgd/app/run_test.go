@@ -174,7 +174,7 @@ func TestReload(t *testing.T) {
 	must(t, n.Reload(s.yaml("}}}]", `}}}, {name: copy, parquet: {to: "file://`+s.dir+`/copy", roll: {age: 1s}}}]`)))
 	awaitRows(t, n, 1, 2)
 
-	socket, err := admin.Dial(filepath.Join(s.dir, "node"))
+	socket, err := admin.Dial(t.Context(), filepath.Join(s.dir, "node"))
 	must(t, err)
 	_, err = socket.Call(t.Context(), "reload", nil, nil)
 	wantError(t, err, "only that program can reload it")

@@ -46,6 +46,7 @@ type FaultBucket struct {
 	mu struct {
 		sync.Mutex
 		objects map[string][]byte
+		keys    []string // of objects, sorted
 		times   map[string]time.Time
 		late    []late
 		calls   map[string]int
@@ -119,7 +120,7 @@ func (b *FaultBucket) Land(i int, drop bool) bool {
 func (b *FaultBucket) Keys() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Sorted(maps.Keys(b.mu.objects))
+	return append([]string(nil), b.mu.keys...)
 }
 
 // Get returns an object's body, or nil if there is none. It has no faults.
@@ -139,6 +140,16 @@ func (b *FaultBucket) Put(key string, body []byte) {
 // set stores an object. The caller holds the mutex.
 func (b *FaultBucket) set(key string, body []byte) {
 	b.mu.objects[key], b.mu.times[key] = body, time.Now()
+	if i, found := slices.BinarySearch(b.mu.keys, key); !found {
+		b.mu.keys = slices.Insert(b.mu.keys, i, key)
+	}
+}
+
+// below returns the keys that begin with prefix. The caller holds the mutex.
+func (b *FaultBucket) below(prefix string) []string {
+	from, _ := slices.BinarySearch(b.mu.keys, prefix)
+	to, _ := slices.BinarySearch(b.mu.keys, prefix+"\xff") // no UTF-8 text has this byte
+	return b.mu.keys[from:to]
 }
 
 // begin counts a call and returns its fault.
@@ -255,14 +266,13 @@ func (b *FaultBucket) List(ctx context.Context, prefix, after string, limit int)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []objstore.Entry
-	for k, body := range b.mu.objects {
-		if strings.HasPrefix(k, prefix) && k > after {
-			out = append(out, objstore.Entry{Key: k, Size: int64(len(body)), Time: b.mu.times[k]})
+	for _, k := range b.below(prefix) {
+		if limit > 0 && len(out) == limit {
+			break
 		}
-	}
-	slices.SortFunc(out, func(a, b objstore.Entry) int { return strings.Compare(a.Key, b.Key) })
-	if limit > 0 {
-		out = out[:min(limit, len(out))]
+		if k > after {
+			out = append(out, objstore.Entry{Key: k, Size: int64(len(b.mu.objects[k])), Time: b.mu.times[k]})
+		}
 	}
 	return out, nil
 }
@@ -275,11 +285,9 @@ func (b *FaultBucket) Dirs(ctx context.Context, prefix string) ([]string, error)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	dirs := map[string]bool{}
-	for k := range b.mu.objects {
-		if rest, ok := strings.CutPrefix(k, prefix); ok {
-			if d, _, ok := strings.Cut(rest, "/"); ok {
-				dirs[d] = true
-			}
+	for _, k := range b.below(prefix) {
+		if d, _, ok := strings.Cut(k[len(prefix):], "/"); ok {
+			dirs[d] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(dirs)), nil
@@ -293,6 +301,9 @@ func (b *FaultBucket) Delete(ctx context.Context, key string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.mu.objects, key)
+	if i, found := slices.BinarySearch(b.mu.keys, key); found {
+		b.mu.keys = slices.Delete(b.mu.keys, i, i+1)
+	}
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
+	"github.com/stream-arrow/twgd/internal/vnet"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 )
@@ -84,6 +85,9 @@ func Probe(ctx context.Context, address string, files tlsfiles.Files) error {
 }
 
 func listen(ctx context.Context, address string) (net.Listener, error) {
+	if network := vnet.From(ctx); network != nil {
+		return network.Listen(address)
+	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%w; free the address or change the option listen", err)

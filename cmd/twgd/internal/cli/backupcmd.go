@@ -33,7 +33,7 @@ func (prog *Program) backupNowCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "now -c FILE", Short: "Create a backup now", Example: "  twgd backup now -c twgd.yaml", Args: usage(cobra.NoArgs)}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

@@ -81,13 +81,24 @@ func (prog *Program) Main() {
 	prog.ownsProcess = true
 	cobra.EnableCommandSorting = false // the help lists commands in the order of their use
 	ctx, stop := untilSignal()
-	cmd := prog.root()
+	var stdout io.Writer = os.Stdout
 	if term.IsTerminal(int(os.Stdout.Fd())) { // even JSON may contain C1 controls and bidirectional overrides
-		cmd.SetOut(termtext.NewWriter(os.Stdout))
+		stdout = termtext.NewWriter(os.Stdout)
 	}
-	cmd, err := cmd.ExecuteContextC(ctx)
+	code := prog.Execute(ctx, os.Args[1:], os.Stdin, stdout, os.Stderr)
 	stop()
-	os.Exit(report(withHints(cmd, os.Stderr), err))
+	os.Exit(code)
+}
+
+// Execute runs the command that args name, and returns its exit code. Canceling ctx interrupts it.
+func (prog *Program) Execute(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	root := prog.root()
+	root.SetArgs(args)
+	root.SetIn(stdin)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	cmd, err := root.ExecuteContextC(ctx)
+	return report(withHints(cmd, stderr), err)
 }
 
 // untilSignal returns a context that ends at the first SIGTERM or SIGINT. The second one ends the

@@ -67,7 +67,7 @@ func (prog *Program) leaveCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&a.Wait, "wait", false, "wait until the node has left")
 	cmd.MarkFlagsMutuallyExclusive("node", "drop")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, local, err := prog.dial(*file)
+		c, local, err := prog.dial(cmd.Context(), *file)
 		if errors.Is(err, admin.ErrNoNode) && a.Drop {
 			return prog.dropStopped(cmd, *file)
 		}
@@ -246,7 +246,7 @@ func (prog *Program) tuneCommand() *cobra.Command {
 				return exit.With(exit.Usage, fmt.Errorf("%q is not KEY=VALUE, such as cluster.size=3", args[0]))
 			}
 		}
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

@@ -170,7 +170,7 @@ func (c *demoCluster) progress() (p demoProgress) {
 }
 
 func (m demoMember) status(ctx context.Context) (st node.Status, err error) {
-	client, err := admin.Dial(m.dataDir)
+	client, err := admin.Dial(ctx, m.dataDir)
 	if err == nil {
 		st, _, err = get[node.Status](ctx, client, "status")
 	}
@@ -180,7 +180,7 @@ func (m demoMember) status(ctx context.Context) (st node.Status, err error) {
 // drain starts a node if the user has stopped all of them, so that the last records are stored.
 func (c *demoCluster) drain() error {
 	for _, m := range c.members {
-		if _, err := admin.Dial(m.dataDir); !errors.Is(err, admin.ErrNoNode) {
+		if _, err := admin.Dial(context.Background(), m.dataDir); !errors.Is(err, admin.ErrNoNode) {
 			return nil
 		}
 	}
@@ -215,7 +215,7 @@ func (m demoMember) stop(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s has not stopped: %w", m.id, err)
 		}
-		if client, err := admin.Dial(m.dataDir); err == nil && !asked {
+		if client, err := admin.Dial(ctx, m.dataDir); err == nil && !asked {
 			_, err = client.Call(ctx, "stop", nil, nil)
 			asked = err == nil
 		}

@@ -42,7 +42,7 @@ func (d *demo) awaitVerified(ctx context.Context, file string) error {
 		if _, err := os.Stat(filepath.Join(d.dir, file)); err != nil {
 			begun = time.Now()
 		}
-		client, err := admin.Dial(filepath.Join(d.dir, "node"))
+		client, err := admin.Dial(ctx, filepath.Join(d.dir, "node"))
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -132,12 +133,12 @@ func (p *progress) done() {
 
 // dial connects to the node that runs with a configuration. It reads only the section node, since
 // whoever asks may lack the secrets.
-func (prog *Program) dial(file string) (*admin.Client, *nodeconfig.Node, error) {
+func (prog *Program) dial(ctx context.Context, file string) (*admin.Client, *nodeconfig.Node, error) {
 	cfg, err := nodeconfig.LoadNode(prog.Format, file)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := admin.Dial(cfg.DataDir)
+	c, err := admin.Dial(ctx, cfg.DataDir)
 	if errors.Is(err, admin.ErrNoNode) {
 		return nil, nil, fmt.Errorf("%w; start one: `twgd run -c %s`", err, file)
 	}

@@ -24,7 +24,7 @@ type planNodes struct {
 }
 
 func (n *planNodes) call(ctx context.Context, command string, into any) error {
-	c, err := admin.Dial(n.local.DataDir)
+	c, err := admin.Dial(ctx, n.local.DataDir)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (n *planNodes) blocked(ctx context.Context, s *pipeline.Config, sinks []str
 	if len(n.files) == 0 { // the nodes are on other machines
 		return ""
 	}
-	c, err := admin.Dial(n.local.DataDir)
+	c, err := admin.Dial(ctx, n.local.DataDir)
 	if err != nil {
 		return err.Error()
 	}

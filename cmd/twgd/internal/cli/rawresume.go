@@ -30,7 +30,7 @@ func (prog *Program) rawResumeCommand() *cobra.Command {
 		if a.Stream = *stream; a.Topic == "" || a.Partition < 0 || a.SkipTo < 0 {
 			return exit.With(exit.Usage, fmt.Errorf("--topic, --partition and --skip-to are required; see `%s --help`", cmd.CommandPath()))
 		}
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

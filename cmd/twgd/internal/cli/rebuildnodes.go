@@ -26,7 +26,7 @@ type streamNodes struct {
 
 // send returns an empty report if no local node is running.
 func (s *streamNodes) send(ctx context.Context, action string) (r node.StreamReport, err error) {
-	c, err := admin.Dial(s.dataDir)
+	c, err := admin.Dial(ctx, s.dataDir)
 	if errors.Is(err, admin.ErrNoNode) {
 		return r, nil
 	} else if err != nil {

@@ -72,7 +72,7 @@ func (prog *Program) recoverCommand() *cobra.Command {
 		} else {
 			a.Period = r
 		}
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

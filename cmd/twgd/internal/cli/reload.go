@@ -26,7 +26,7 @@ func (prog *Program) reloadCommand() *cobra.Command {
 	file := configFlag(cmd)
 	all := cmd.Flags().Bool("all", false, "reload every node of the cluster, and compare their streams")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ func (prog *Program) asking(cmd *cobra.Command, show func(context.Context, *cobr
 	cmd.Args = usage(cobra.NoArgs)
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, _, err := prog.dial(*file)
+		c, _, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

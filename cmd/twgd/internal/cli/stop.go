@@ -25,7 +25,7 @@ func (prog *Program) stopCommand() *cobra.Command {
 	}
 	file := configFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, local, err := prog.dial(*file)
+		c, local, err := prog.dial(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}
@@ -54,7 +54,7 @@ func waitUntilStopped(cmd *cobra.Command, dataDir string) error {
 	look := time.NewTicker(100 * time.Millisecond)
 	defer look.Stop()
 	for {
-		if _, err := admin.Dial(dataDir); errors.Is(err, admin.ErrNoNode) {
+		if _, err := admin.Dial(cmd.Context(), dataDir); errors.Is(err, admin.ErrNoNode) {
 			return nil
 		}
 		p.tell("waiting for the node to stop")

@@ -42,7 +42,7 @@ func (c *connection) acceptOwnListener(ctx context.Context, dataDir string, prob
 }
 
 func askListeners(ctx context.Context, dataDir string) (listeners node.Listeners, err error) {
-	client, err := admin.Dial(dataDir)
+	client, err := admin.Dial(ctx, dataDir)
 	if err != nil {
 		return nil, err
 	}

@@ -56,6 +56,9 @@ func openCluster(n *Node) (_ *clusterNode, err error) {
 	if o.Backups, p.store, err = BackupPlace(n.cfg, n.log); err != nil {
 		return nil, err
 	}
+	if adjust := n.options.AdjustCluster; adjust != nil {
+		adjust(&o)
+	}
 	if p.node, err = cluster.New(o); err != nil {
 		return nil, err
 	}

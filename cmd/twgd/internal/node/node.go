@@ -164,6 +164,7 @@ func (n *Node) listen() (_ *admin.Server, err error) {
 		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]func(context.Context) any{
 			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
 		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
+		Socket: n.options.Socket,
 	}
 	if !n.servesHTTP() {
 		return admin.Listen(o)

@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"log/slog"
+	"net"
 	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/format1"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
@@ -52,6 +54,11 @@ type Options struct {
 
 	// AdjustStreams changes the options that all streams share. Tests use it to let nodes share leases without a cluster.
 	AdjustStreams func(*pipeline.Options)
+
+	// AdjustCluster changes the options of the cluster node, and Socket replaces the socket in the data directory.
+	// The simulation uses them to put a node on a virtual network.
+	AdjustCluster func(*cluster.Options)
+	Socket        net.Listener
 
 	// once is set by Once. It runs beside the streams, and the node stops when it returns.
 	once func(context.Context, *Node)
