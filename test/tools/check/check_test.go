@@ -126,6 +126,20 @@ func TestChangesInvalidateWhatDependsOnThem(t *testing.T) {
 	p.check("", "", "undefined: missing")
 }
 
+func TestChangedDocumentRepeatsOnlyThePackagesThatNameOne(t *testing.T) {
+	p := newProject(t)
+	p.write("b/manual_test.go", "package p\nconst manual = `../README.md`\n")
+	p.check("", "a1 a2 b1 b2", "")
+	p.write("README.md", "new")
+	p.check("", "b1 b2", "")
+}
+
+func TestTargetsThatAreNotRecordedAlwaysRun(t *testing.T) {
+	p := newProject(t)
+	p.check("", "a1 a2 b1 b2", "", "-only", "second")
+	p.check("faila1", "a1 a2", "not passed: first\n", "-only", "second")
+}
+
 func TestFailuresRunFirstUntilTheyPass(t *testing.T) {
 	p := newProject(t)
 	p.check("failb2", "a1 a2 b1 b2", "planted failure")

@@ -1,6 +1,6 @@
 // Check runs the stages of "make ci" and "make ci-full", and reports where the time went.
 //
-//	check [-records DIR] [-budget TIME] [-settings TEXT] -logs DIR MAKE STAGE...
+//	check [-records DIR [-only TARGETS]] [-budget TIME] [-settings TEXT] -logs DIR MAKE STAGE...
 //	check gotest GO ARG...
 //
 // A stage is a list of make targets, which run in order. In "a b + c", c runs beside a and b. In "a b / c",
@@ -8,7 +8,7 @@
 //
 // With -records, passes are recorded under a hash of the source tree, and a later run does only what is
 // missing. The Makefile calls the second form in place of "go test", which does the same for each package
-// and for each test named Test..._Long.
+// and for each test named Test..._Long. With -only, the other targets always run.
 package main
 
 import (
@@ -19,6 +19,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 )
 
@@ -41,6 +42,7 @@ func check(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("check", flag.ContinueOnError)
 	logs := flags.String("logs", "", "`directory` for the output of go test -json")
 	dir := flags.String("records", "", "`directory` of recorded passes; if empty, everything runs")
+	only := flags.String("only", "", "record only these `targets`, separated by spaces")
 	budget := flags.Duration("budget", 0, "stop after this `time`; 0 means no limit")
 	settings := flags.String("settings", "", "`text` that a recorded pass must share with this run")
 	if err := flags.Parse(args); err != nil {
@@ -58,6 +60,6 @@ func check(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	r := &runner{make: flags.Arg(0), logs: *logs, records: kept, out: out, results: map[string]result{}}
+	r := &runner{make: flags.Arg(0), logs: *logs, records: kept, only: strings.Fields(*only), out: out, results: map[string]result{}}
 	return r.runAll(ctx, parseStages(flags.Args()[1:]))
 }

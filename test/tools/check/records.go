@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,9 +21,15 @@ func hash(parts ...string) string {
 // tree has the hashes of the files that git does not ignore, whether or not they are committed.
 type tree struct {
 	Whole   string
-	Product string            // all but the _test.go files
-	Tests   map[string]string // those, by directory
+	Product string            // all but the documents and the _test.go files
+	Tests   map[string]string // by directory: its _test.go files, and the documents if its code names one
 }
+
+// releaseList counts as part of the product, because test/servers reads it for the tests of other packages.
+const releaseList = "docs/reference/compatibility.md"
+
+// namesDocument matches Go code that may read a document: a string with a Markdown file or the folder docs in it.
+var namesDocument = regexp.MustCompile("\\.md[\"`]|[\"`/]docs[\"`/]")
 
 func readTree(root string) (tree, error) {
 	list := exec.Command("git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
@@ -32,6 +39,7 @@ func readTree(root string) (tree, error) {
 		return tree{}, fmt.Errorf("listing the source tree with git: %w", err)
 	}
 	t := tree{Tests: map[string]string{}}
+	documents, readers := "", map[string]bool{}
 	for _, name := range slices.Sorted(strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 })) {
 		content, err := os.ReadFile(filepath.Join(root, name))
 		if errors.Is(err, fs.ErrNotExist) { // deleted, but still in the index
@@ -41,11 +49,20 @@ func readTree(root string) (tree, error) {
 		}
 		sum, dir := hash(name, string(content)), filepath.Dir(name)
 		t.Whole = hash(t.Whole, sum)
-		if strings.HasSuffix(name, "_test.go") {
+		switch {
+		case strings.HasSuffix(name, "_test.go"):
 			t.Tests[dir] = hash(t.Tests[dir], sum)
-		} else {
+		case strings.HasSuffix(name, ".md") && name != releaseList:
+			documents = hash(documents, sum)
+		default:
 			t.Product = hash(t.Product, sum)
 		}
+		if strings.HasSuffix(name, ".go") && namesDocument.Match(content) {
+			readers[dir] = true
+		}
+	}
+	for dir := range readers {
+		t.Tests[dir] = hash(t.Tests[dir], documents)
 	}
 	return t, nil
 }

@@ -64,6 +64,7 @@ type result struct {
 type runner struct {
 	make, logs string
 	records    records
+	only       []string // the targets that are recorded; empty means all
 	out        io.Writer
 
 	mu      sync.Mutex
@@ -73,27 +74,35 @@ type runner struct {
 func (r *runner) part(target string) part  { return part{name: target, inputs: r.records.Tree.Whole} }
 func (r *runner) log(target string) string { return filepath.Join(r.logs, target+".json") }
 
-// runAll returns nil only if every target has passed. Without records, it stops after a stage with a failure.
+func (r *runner) recordsOf(target string) records {
+	if len(r.only) > 0 && !slices.Contains(r.only, target) {
+		return records{}
+	}
+	return r.records
+}
+
+// runAll returns nil only if every target has passed. Unless all targets are recorded, it stops after a stage with a failure.
 func (r *runner) runAll(ctx context.Context, stages []stage) error {
 	if err := os.MkdirAll(r.logs, 0o755); err != nil {
 		return err
 	}
+	resumable := r.records.enabled() && len(r.only) == 0
 	var all, failures []string
 	for _, l := range slices.Concat(stages...) {
 		all = append(all, l.targets...)
 	}
 	for _, target := range all {
 		r.results[target] = result{outcome: notRun}
-		if seconds, ok := r.records.passed(r.part(target)); ok {
+		if seconds, ok := r.recordsOf(target).passed(r.part(target)); ok {
 			r.results[target] = result{outcome: earlier, seconds: seconds}
-		} else if r.records.failed(r.part(target)) {
+		} else if resumable && r.records.failed(r.part(target)) {
 			failures = append(failures, target)
 		}
 	}
 	var err error
 	for _, s := range append([]stage{{{targets: failures}}}, stages...) {
 		err = r.runStage(ctx, s)
-		if err != nil || !r.records.enabled() && len(r.with(all, failed)) > 0 {
+		if err != nil || !resumable && len(r.with(all, failed)) > 0 {
 			break
 		}
 	}
@@ -140,7 +149,7 @@ func (r *runner) runTarget(ctx context.Context, target string, niceness int, out
 	fmt.Fprintln(out, "==", target)
 	self, selfErr := os.Executable()
 	log, logErr := filepath.Abs(r.log(target))
-	told, jsonErr := json.Marshal(job{Target: target, Log: log, Records: r.records})
+	told, jsonErr := json.Marshal(job{Target: target, Log: log, Records: r.recordsOf(target)})
 	if err := errors.Join(selfErr, logErr, jsonErr, os.WriteFile(log, nil, 0o644)); err != nil {
 		return err
 	}
@@ -158,12 +167,12 @@ func (r *runner) runTarget(ctx context.Context, target string, niceness int, out
 	got := result{seconds: time.Since(began).Seconds(), cpu: (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()}
 	switch {
 	case err == nil:
-		got.outcome, err = passed, r.records.pass(r.part(target), got.seconds)
+		got.outcome, err = passed, r.recordsOf(target).pass(r.part(target), got.seconds)
 	case ctx.Err() != nil:
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // usually nothing is left
 		got.outcome, err = stopped, nil
 	default:
-		got.outcome, err = failed, r.records.fail(r.part(target))
+		got.outcome, err = failed, r.recordsOf(target).fail(r.part(target))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
