@@ -204,9 +204,10 @@ func (v *StartView) goLast() (Action, bool) {
 	return Action{Kind: StopNow, Text: "stopping as the last node"}, true
 }
 
-// nothingToHandOver lets a node without usable state and without a leader stop at once.
+// nothingToHandOver lets a node without usable state and without a leader stop at once. One that leaves the cluster
+// waits instead, because only a leader can remove it, and nothing else would end its process.
 func (v *StartView) nothingToHandOver() (Action, bool) {
-	if v.Departure.Intent == members.Stays || v.State && !v.NoRaft || v.Leader != nil {
+	if v.Departure.Intent != members.Terminating || v.State && !v.NoRaft || v.Leader != nil {
 		return no()
 	}
 	return Action{Kind: StopNow, Text: "nothing to hand over"}, true

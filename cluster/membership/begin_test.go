@@ -202,3 +202,12 @@ func expect(t *testing.T, where string, m Action, line string) {
 		t.Errorf("%s: a move has a text, and a script says something of it", where)
 	}
 }
+
+func TestANodeWithoutStateWaitsForALeaderBeforeItLeaves(t *testing.T) {
+	for intent, stops := range map[members.Intent]bool{members.Terminating: true, members.Leaving: false} {
+		v := StartView{Departure: Departure{Intent: intent}}
+		if _, got := v.nothingToHandOver(); got != stops {
+			t.Errorf("%v: stops at once: %v, want %v", intent, got, stops)
+		}
+	}
+}
