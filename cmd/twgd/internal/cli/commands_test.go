@@ -467,6 +467,7 @@ func (l *lab) retaining(raw, sink string) (file string, chain func() chainInfo) 
 	l.Helper()
 	file = l.config("one", "", sink)
 	l.edited(file, "raw: {", "raw: {"+raw+", ")
+	l.must(os.MkdirAll(filepath.Join(l.dir, "raw"), 0o755)) // chain may be called before the node has created it
 	return file, func() (c chainInfo) {
 		l.Helper()
 		if all := decode[[]chainInfo](l, exit.Done, "raw", "ls", "-c", file); len(all) > 0 {
