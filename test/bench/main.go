@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Command bench measures twgd beside the parts that it is made of, in one run, on the same records,
 // with the same client options, batch sizes and compression: a bare client that discards, the
 // segment from memory, a Parquet file from memory, a bare COPY. Each figure is taken several times,
