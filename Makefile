@@ -9,6 +9,8 @@ ROUNDS ?= 20
 STEPS ?= 40
 FAULTS ?= 200
 SEED ?= 0
+SEEDS ?= 200
+BASE ?= HEAD
 SHUTDOWNS ?= 50
 SOAK ?= 10m
 E2E_TIMEOUT ?= 20m
@@ -34,7 +36,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 packages = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*_test.go' --exclude-dir=deploy --exclude-dir='.?*' '$(1)' .))))
 
 # Packages whose tests do less with -short.
-LONG = $(call packages,testing\.Short)
+SIMULATION := ./cmd/twgd/internal/simulation
+LONG = $(filter-out $(SIMULATION),$(call packages,testing\.Short))
 
 # Every test with the tag e2e belongs to one target: by its package if that is listed here, otherwise by its name.
 E2E_CLUSTER := ./test/cluster ./test/netlab
@@ -61,7 +64,7 @@ E2E = TWGD_E2E_PROGRAM="$(or $(TWGD_E2E_PROGRAM),$(CURDIR)/bin/twgd)" $(GOTEST) 
 
 ALL = $(shell $(GO) list -e ./... | sed 's|^github.com/stream-arrow/twgd|.|')
 # Unit tests that read the tree through another program, which no cache can see. test/structure keeps the list complete.
-UNCACHED := ./internal/admin ./pipeline/codec/arrow ./test/bench ./test/connectors ./test/structure
+UNCACHED := ./internal/admin ./pipeline/codec/arrow ./test/connectors ./test/structure
 
 # Packages whose results could depend on the processor: byte orders, hashes, vector instructions.
 ARM64 := ./pipeline/codec/... ./dedupset/... ./fsm/... ./lease/... ./internal/binenc ./internal/record ./internal/avrofile ./sinks/raw \
@@ -72,7 +75,7 @@ PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/i
 # Packages whose code or tests start goroutines. The others are called concurrently by the tests of these.
 GOROUTINES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*.go' --exclude-dir=deploy --exclude-dir='.?*' '^\s*go [a-z]|\.Go[^A-Za-z]' .))))
 # Test support, and packages whose tests are slow and almost entirely sequential.
-PASSIVE := /test/|/testdata/|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
+PASSIVE := /test/|/testdata/|/simulation$$|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
 SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode)
 # The slowest packages start first.
@@ -86,7 +89,7 @@ CI_FULL := $(CI) "race-extra long + soak" \
 # make -n would run a line that names MAKE, and every target would seem to pass.
 SUBMAKE := $(MAKE)
 # A recorded pass counts only with the same settings.
-SETTINGS = $(shell $(GO) version) $(GOFLAGS) $(FUZZTIME) $(ROUNDS) $(STEPS) $(FAULTS) $(SEED) $(SHUTDOWNS) $(SOAK)
+SETTINGS = $(shell $(GO) version) $(GOFLAGS) $(FUZZTIME) $(ROUNDS) $(STEPS) $(FAULTS) $(SEED) $(SEEDS) $(SHUTDOWNS) $(SOAK)
 
 export CGO_ENABLED := 0
 # The version is stamped above; a checkout that git refuses to read must still build.
@@ -94,8 +97,8 @@ export GOFLAGS := $(strip $(GOFLAGS) -buildvcs=false -trimpath)
 export GO
 export AWS_EC2_METADATA_DISABLED := true
 
-# Trade memory for speed where only compilers and analyzers run.
-build vet lint race-build: export GOGC := 300
+# Trade memory for speed where only compilers, analyzers and unit tests run.
+build test quick vet lint race-build: export GOGC := 300
 
 ##   build          build bin/twgd (static, stripped)
 .PHONY: build
@@ -113,10 +116,23 @@ test: go
 	@$(UNIT) $(filter-out $(UNCACHED),$(ALL))
 	$(GO) test $(TESTFLAGS) -short -count=1 $(UNCACHED)
 
-##   long           run the model and property tests at full length
+##   quick          check the formatting, and vet and test the packages that differ from BASE (HEAD) and their direct importers
+.PHONY: quick
+quick: fmt-check
+	@packages=$$(test/tools/quick.sh $(BASE)); \
+	[ -n "$$packages" ] || { echo "quick: no package with unit tests differs from $(BASE); nothing was tested"; exit; }; \
+	$(GO) vet -tags e2e $$packages; \
+	$(UNIT) -count=1 $$packages
+
+##   long           run the model and property tests at full length, and the simulation
 .PHONY: long
-long: go
+long: simulation
 	$(GOTEST) -timeout 30m $(LONG)
+
+##   simulation     simulate clusters for SEEDS (200) seeds and one node for days, and search for the known faults and planted bugs
+.PHONY: simulation
+simulation: go
+	$(GOTEST) -timeout 0 -v $(SIMULATION) -seeds $(SEEDS) $(ARGS)
 
 ##   race           run the unit tests of packages that start goroutines with the race detector; needs a C compiler
 .PHONY: race
@@ -253,7 +269,7 @@ chaos-planted: tools
 ##   bench          run the benchmarks against real servers
 .PHONY: bench
 bench: tools build $(if $(ARGS),,bench-columns)
-	$(GO) run ./test/bench $(ARGS)
+	$(GO) run -tags e2e ./test/bench $(ARGS)
 
 ##   bench-columns  benchmark the decoders and the typed Parquet writer
 .PHONY: bench-columns
@@ -263,7 +279,7 @@ bench-columns: go
 ##   bench-peers    benchmark twgd against pyarrow, ClickHouse, Flink and Bento; select with ARGS="-peers ..."
 .PHONY: bench-peers
 bench-peers: build
-	$(GO) run ./test/bench -only peers $(ARGS)
+	$(GO) run -tags e2e ./test/bench -only peers $(ARGS)
 
 ##   demo           build and run twgd demo
 .PHONY: demo
@@ -298,7 +314,7 @@ arm64: go
 ##   ci             the check for every change: fmt-check, build, test, e2e-libs, compat, e2e, vet, lint, race
 .PHONY: ci
 ci: bin/check
-	@bin/check -logs .cache/timings $(SUBMAKE) $(CI)
+	@bin/check -logs .cache/timings $(if $(ARGS)$(TWGD_E2E_PROGRAM),,-records .cache/passed -only "compat e2e") -settings "$(SETTINGS)" $(SUBMAKE) $(CI)
 
 ##   ci-full        the check for a release: ci and all long suites; runs what has not passed on this tree, for at most BUDGET, such as 100m
 .PHONY: ci-full

@@ -3,8 +3,6 @@
 package chaos
 
 import (
-	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -12,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/planted"
 )
 
 // bug is a defect that `make chaos-planted` compiles into twgd, to show that the soak finds it.
@@ -70,24 +69,11 @@ func TestPlantedBugs(t *testing.T) {
 
 // build compiles twgd with the bug. The source tree stays unchanged.
 func (b bug) build(t *testing.T) (program string) {
-	root, err := filepath.Abs("../..")
-	harness.Must(t, err)
-	original := filepath.Join(root, b.file)
-	source, err := os.ReadFile(original)
-	harness.Must(t, err)
-	text := string(source)
-	for _, edit := range b.edits {
-		if n := strings.Count(text, edit[0]); n != 1 {
-			t.Fatalf("%s has %q %d times instead of once; update the planted bug", b.file, edit[0], n)
-		}
-		text = strings.Replace(text, edit[0], edit[1], 1)
-	}
+	const root = "../.."
 	dir := harness.Dir(t)
-	changed, overlay, program := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "twgd")
-	mapping, err := json.Marshal(object{"Replace": object{original: changed}})
+	overlay, err := planted.Overlay(dir, filepath.Join(root, b.file), b.edits)
 	harness.Must(t, err)
-	harness.Must(t, os.WriteFile(changed, []byte(text), 0o644))
-	harness.Must(t, os.WriteFile(overlay, mapping, 0o644))
+	program = filepath.Join(dir, "twgd")
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-ldflags", "-s -w", "-o", program, "./cmd/twgd")
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {

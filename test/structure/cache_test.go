@@ -17,7 +17,7 @@ func TestTestsThatRunProgramsAreNotCached(t *testing.T) {
 		t.Fatal(err)
 	}
 	uncached := strings.Fields(string(regexp.MustCompile(`(?m)^UNCACHED :=.*`).Find(makefile)))
-	selfContained := []string{"./backup", "./test/netlab", "./test/tools/check"} // their children read nothing from the tree
+	selfContained := []string{"./backup", "./cmd/twgd/internal/simulation", "./test/netlab", "./test/tools/check"} // their children read nothing from the tree
 	out, err := exec.Command("git", "-C", "../..", "grep", "--untracked", "-lE", `exec\.Command|harness\.(Main|Build)`, "--", "*_test.go", ":!deploy").Output()
 	if err != nil {
 		t.Fatal("git grep: ", err)

@@ -1,0 +1,133 @@
+package simulation
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+// action is something that an operator does, or that happens to the cluster. It undoes its faults before it returns.
+type action struct {
+	name   string
+	weight int // how often it is drawn, relative to the others
+	run    func(*operator)
+
+	claim     string // it is skipped while another action has this claim
+	alone     bool   // it waits for a healthy cluster, and no other action overlaps it
+	clustered bool   // it needs several nodes
+}
+
+// files is the claim of the actions that edit or apply the configuration.
+const files = "the configuration"
+
+var actions = []action{
+	{name: "edit", weight: 6, run: edit, claim: files},
+	{name: "retype", weight: 1, run: retype, claim: files},
+	{name: "revert", weight: 2, run: revert, claim: files},
+	{name: "edit some nodes", weight: 2, run: editSomeNodes, claim: files},
+	{name: "mistype a query", weight: 1, run: mistype, claim: files},
+	{name: "add a sink", weight: 1, run: addSink, claim: files},
+	{name: "set a retention", weight: 1, run: setRetention, claim: files},
+	{name: "interrupt an apply", weight: 2, run: interruptApply, claim: files},
+	{name: "damage a table", weight: 1, run: damage, claim: files},
+	{name: "rebuild", weight: 3, run: rebuild},
+	{name: "stall a rebuild", weight: 1, run: stallRebuild},
+	{name: "forget", weight: 4, run: forgetKey},
+	{name: "forget during an upload", weight: 1, run: forgetDuringUpload, claim: "a long suspension", clustered: true},
+	{name: "pause", weight: 2, run: pauseSink, claim: "pauses"},
+	{name: "audit", weight: 2, run: func(o *operator) { o.audit() }},
+
+	{name: "kill", weight: 3, run: killNode},
+	{name: "restart", weight: 2, run: restartNode},
+	{name: "suspend", weight: 2, run: suspendNode},
+	{name: "partition", weight: 2, run: partitionNode, clustered: true},
+	{name: "scale", weight: 2, run: scale, claim: "scaling", clustered: true},
+	{name: "lose replies", weight: 2, run: loseReplies, claim: "the store"},
+	{name: "reset connections", weight: 1, run: resetConnections},
+
+	{name: "return with an old file", weight: 1, run: returnWithOldFile, alone: true, clustered: true},
+	{name: "answer an old prompt", weight: 1, run: answerOldPrompt, alone: true},
+	{name: "apply from a laptop", weight: 1, run: applyFromLaptop, alone: true},
+	{name: "apply twice at once", weight: 1, run: applyTwice, alone: true},
+	{name: "post during an apply", weight: 1, run: postDuringApply, alone: true},
+	{name: "abandon an apply", weight: 1, run: abandonApply, alone: true},
+	{name: "apply a bad cast", weight: 1, run: applyBadCast, alone: true},
+	{name: "retype after a retention", weight: 1, run: retypeAfterRetention, alone: true},
+	{name: "forget an address", weight: 2, run: forgetAddress},
+}
+
+func actionNamed(name string) action {
+	i := slices.IndexFunc(actions, func(a action) bool { return a.name == name })
+	if i < 0 {
+		panic("there is no action " + name)
+	}
+	return actions[i]
+}
+
+func rebuild(o *operator) { o.followRebuild(o.launchRebuild()) }
+
+// stallRebuild delays a rebuild's reads of raw, so that other commands overtake it.
+func stallRebuild(o *operator) {
+	c := o.launchRebuild()
+	o.linger(5 * time.Second)
+	c.holdRequests(func(r request) bool { return !r.writes() && strings.HasSuffix(r.key, ".avro") })
+	o.sleep(o.between(20*time.Second, 2*time.Minute))
+	c.release()
+	o.followRebuild(c)
+}
+
+func (o *operator) launchRebuild() *command {
+	return o.launch(o.anyMachine(), nil, "sink rebuild --partial "+o.anyTable().String()+o.standaloneFlag())
+}
+
+func (o *operator) followRebuild(c *command) {
+	c.wait()
+	if c.code != 0 {
+		o.unsettled = true
+	}
+}
+
+func forgetKey(o *operator) {
+	if e := o.departed(pick(o, streams)); e != nil {
+		o.erase(e.stream, "--key ", e.Person)
+	}
+}
+
+// forgetAddress erases a person's later records, but not those with their earlier address.
+func forgetAddress(o *operator) {
+	if e := o.departed(orders); e != nil {
+		o.erase(e.stream, "--where email=", e.Email)
+	}
+}
+
+func pauseSink(o *operator) {
+	sink := o.anyTable().String()
+	o.twgd(o.anyMachine(), "sink pause "+sink)
+	o.linger(3 * time.Minute)
+	o.insist("a sink to resume", func() bool {
+		code := o.twgd(o.anyMachine(), "sink resume "+sink)
+		return code == 0 || code == exit.Incomplete // stored, but not confirmed
+	})
+}
+
+// damage deletes a Delta table or a Parquet file, unless a retention would make that irreparable.
+func damage(o *operator) {
+	t := o.anyTable()
+	keys := o.reader.parquetFiles(t)
+	if len(keys) == 0 || o.current().Retain > 0 {
+		return
+	}
+	prefix := t.Folder()
+	if !t.Delta {
+		prefix = pick(o, keys)
+	}
+	o.note("%s is deleted by mistake", prefix)
+	o.store.destroy(prefix)
+	delete(o.reader.logs, t)
+	o.damaged[t] = true
+	o.accidents++
+	o.audit()
+	o.apply(o.anyMachine())
+}

@@ -1,0 +1,167 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"text/template"
+	"time"
+)
+
+// settings are the parts of the configuration that operators edit.
+type settings struct {
+	Masked  bool
+	Factor  int    // the column points is the id times this
+	Skip    int    // the query leaves out the ids that are a multiple of this, unless it is 0
+	Type    string // of the column qty
+	Replica bool   // the stream orders has a replica, which excludes deduplication
+	Spare   bool   // it has one more sink
+	Retain  time.Duration
+	Mistake string // replaces the expression of the column points
+}
+
+// The mistakes that an operator makes in a query.
+const (
+	badSyntax   = "id * * 2"
+	badFunction = "lenght(email)"
+	badCast     = "cast(email as bigint)" // is valid, but fails for every record
+)
+
+func (s settings) invalid() bool { return s.Mistake == badSyntax || s.Mistake == badFunction }
+
+// Query returns the SQL of the table that all sinks of a stream read.
+func (s settings) Query(stream string) string {
+	email, filter := "email", ""
+	if s.Masked {
+		email = "'***@' || split_part(email, '@', 2) as email"
+	}
+	if s.Skip > 0 {
+		filter = fmt.Sprintf(" where id %% %d <> 0", s.Skip)
+	}
+	points := cmp.Or(s.Mistake, fmt.Sprint("id * ", s.Factor))
+	return fmt.Sprintf("select id, person, %s, qty, %s as points from %s%s", email, points, stream, filter)
+}
+
+// The streams. The first reads Kafka, and the second listens for HTTP.
+const (
+	orders = "orders"
+	clicks = "clicks"
+)
+
+var streams = []string{orders, clicks}
+
+// table is a sink of a stream.
+type table struct {
+	Stream, Sink   string
+	Delta, Replica bool
+}
+
+func (t table) String() string { return t.Stream + "/" + t.Sink }
+
+// Folder returns the prefix of the table's objects.
+func (t table) Folder() string { return "tables/" + t.String() + "/" }
+
+const spareSink = "spare"
+
+// Tables returns the sinks of all streams.
+func (s settings) Tables() []table {
+	all := []table{
+		{Stream: orders, Sink: "lake"}, {Stream: orders, Sink: "history", Delta: true},
+		{Stream: clicks, Sink: "lake"}, {Stream: clicks, Sink: "history", Delta: true},
+	}
+	if s.Replica {
+		all = append(all, table{Stream: orders, Sink: "current", Delta: true, Replica: true})
+	}
+	if s.Spare {
+		all = append(all, table{Stream: orders, Sink: spareSink, Delta: s.Replica, Replica: s.Replica})
+	}
+	return all
+}
+
+// Deduplicates reports whether a cluster drops the repeats of a stream.
+func (s settings) Deduplicates(stream string) bool { return stream == clicks || !s.Replica }
+
+// terminationGrace is Kubernetes' default, which exceeds node.shutdown_grace.
+const terminationGrace = 30 * time.Second
+
+var configTemplate = template.Must(template.New("").Parse(`version: 2
+node: {id: {{.Node}}, data_dir: "{{.DataDir}}"}
+{{- if .Clustered}}
+cluster:
+  name: simulated
+  size: 3
+  listen: "{{.Node}}:7481"
+  gossip: "{{.Node}}:7482"
+  join: [twgd-0, twgd-1, twgd-2]
+  secret: a-secret-of-the-simulation
+  resume_with: lowest
+{{- end}}
+streams:
+{{- range $stream := .Streams}}
+  - name: {{$stream}}
+    {{- if eq $stream "orders"}}
+    source: {kafka: {brokers: ["broker:9092"], topics: [orders], group: twgd}}
+    {{- else}}
+    source: {http: {listen: "0.0.0.0:8080", key: person}}
+    {{- end}}
+    raw: {to: "s3://bucket/raw", retain: {{$.Retain.Seconds}}s{{if $.Hurried}}, fold: 2m{{end}}}
+    quarantine: {to: "s3://bucket/quarantine"}
+    {{- if and $.Clustered ($.Deduplicates $stream)}}
+    contract: {unique: true}
+    dedup: {mode: drop, on: fields, fields: [id], max_entries: 10000}
+    {{- end}}
+    {{- if $.Hurried}}
+    audit: {every: 2m}
+    {{- end}}
+    decode: {value: {format: json, columns: {id: bigint, person: text, email: text, qty: {{$.Type}}}}}
+    tables: [{name: shaped, sql: "{{$.Query $stream}}"}]
+    sinks:
+    {{- range $.Tables}}{{if eq .Stream $stream}}
+      - name: {{.Sink}}
+        from: shaped
+        {{if .Delta}}delta{{else}}parquet{{end}}:
+          to: "s3://bucket/tables/{{.}}"
+          {{- if .Replica}}
+          keep: latest
+          {{- end}}
+          {{- if $.Hurried}}
+          roll: {age: 15s}
+          {{- end}}
+    {{- end}}{{end}}
+{{- end}}
+`))
+
+// writeFile replaces a machine's configuration atomically.
+func (w *world) writeFile(m *machine) {
+	var text bytes.Buffer
+	check(configTemplate.Execute(&text, struct {
+		settings
+		Node, DataDir      string
+		Clustered, Hurried bool
+		Streams            []string
+	}{w.revisions[m.revision], m.name, m.dataDir(), w.Nodes > 1, w.Hurried, streams}))
+	check(os.WriteFile(m.file+".new", text.Bytes(), 0o644))
+	check(os.Rename(m.file+".new", m.file))
+}
+
+// revise adds a revision, which no machine has yet.
+func (w *world) revise(s settings) {
+	w.revisions = append(w.revisions, s)
+	w.note("revision %d is %+v", w.latest(), s)
+}
+
+// deploy copies the latest revision to some machines.
+func (w *world) deploy(machines ...*machine) {
+	w.note("revision %d is copied to %v", w.latest(), machines)
+	for _, m := range machines {
+		m.revision = w.latest()
+		w.writeFile(m)
+	}
+}
+
+// publish adds a revision, and copies it to all machines that can run a node.
+func (w *world) publish(s settings) {
+	w.revise(s)
+	w.deploy(w.machines...)
+}

@@ -1,0 +1,127 @@
+package simulation
+
+import (
+	"slices"
+	"time"
+)
+
+func killNode(o *operator) {
+	o.disturb(func(m *machine) {
+		o.kill(m)
+		o.linger(2 * time.Minute)
+		o.start(m)
+	})
+}
+
+func restartNode(o *operator) {
+	o.disturb(func(m *machine) {
+		o.stop(m)
+		o.linger(time.Minute)
+		o.start(m)
+	})
+}
+
+// suspendNode often waits for the worst moment, when the node is about to publish a file.
+func suspendNode(o *operator) {
+	o.disturb(func(m *machine) {
+		if o.oneIn(2) {
+			o.within(time.Minute, m.node.holdRequests(request.publishesRows).caught.Load)
+		}
+		o.suspend(m, func() { o.sleep(o.between(time.Second, 100*time.Second)) })
+	})
+}
+
+// forgetDuringUpload erases recent people while a suspended node is about to publish a file, which may have their rows.
+func forgetDuringUpload(o *operator) {
+	o.disturb(func(m *machine) {
+		o.within(time.Minute, m.node.holdRequests(request.publishesRows).caught.Load)
+		o.suspend(m, func() {
+			for range 6 {
+				forgetKey(o)
+			}
+			o.sleep(150 * time.Second)
+		})
+	})
+}
+
+// suspend stops a node until meanwhile returns.
+func (w *world) suspend(m *machine, meanwhile func()) {
+	p := m.node
+	w.note("%v is suspended", m)
+	p.holdRequests(func(request) bool { return true })
+	m.suspended = true
+	w.rewire()
+	meanwhile()
+	w.note("%v continues", m)
+	m.suspended = false
+	w.rewire()
+	p.release()
+}
+
+// partitionNode moves a node to the other side of a partition. Both sides reach the broker and the store.
+func partitionNode(o *operator) {
+	o.disturb(func(m *machine) {
+		o.note("%v is cut off", m)
+		m.partitioned = true
+		o.rewire()
+		o.linger(2 * time.Minute)
+		o.note("%v is reachable again", m)
+		m.partitioned = false
+		o.rewire()
+	})
+}
+
+// scale changes the number of nodes for a while. Added nodes leave afterwards.
+func scale(o *operator) {
+	size := o.IntN(mostNodes + 1)
+	affected := o.machines[min(size, o.Nodes):max(size, o.Nodes)]
+	if slices.ContainsFunc(affected, func(m *machine) bool { return o.claims[m.name] }) {
+		return
+	}
+	for _, m := range affected {
+		o.claims[m.name] = true
+		defer delete(o.claims, m.name)
+	}
+	o.note("scaling to %d nodes", size)
+	if size < o.Nodes {
+		o.stopAll(affected)
+		o.linger(2 * time.Minute)
+	}
+	for _, m := range affected {
+		o.start(m)
+	}
+	if size > o.Nodes {
+		o.sleep(o.between(15*time.Second, time.Minute))
+		for _, m := range slices.Backward(affected) {
+			o.leave(m)
+		}
+	}
+}
+
+func (w *world) leave(m *machine) {
+	m.leaving = true
+	w.insist(m.name+" to leave", func() bool {
+		w.twgd(m, "leave")
+		return w.within(terminationGrace, func() bool { return m.node == nil })
+	})
+	m.leaving, m.member = false, false
+}
+
+func loseReplies(o *operator) {
+	share := pick(o, []float64{0.02, 0.2, 1})
+	o.note("the store fails %.0f%% of the requests, or loses their replies", 100*share)
+	o.store.setFailing(share)
+	o.linger(time.Minute)
+	o.note("the store works again")
+	o.store.setFailing(0)
+}
+
+// resetConnections loses the replies that are on their way between a node and the broker, the sender or another node.
+func resetConnections(o *operator) {
+	m, other := o.anyMachine(), pick(o, []string{brokerHost, senderHost, o.anyMachine().name})
+	o.note("the connections between %v and %s are reset repeatedly", m, other)
+	for range 20 {
+		o.network.Reset(m.name, other)
+		o.linger(2 * time.Second)
+	}
+}

@@ -1,0 +1,65 @@
+package simulation
+
+import (
+	"os"
+	"slices"
+	"testing"
+)
+
+// knownFault is an expected failure. Other runs do not draw its action, so removing the entry adds the action to all of them.
+type knownFault struct {
+	name   string
+	action string   // provokes it
+	with   []string // further actions that it needs
+	kinds  []kind   // of the violations that it causes
+	quick  bool     // it is also searched for with -short
+}
+
+var knownFaults = []knownFault{
+	{name: "a node that missed an apply writes the old query", action: "return with an old file", kinds: []kind{unmasked, wrongRow}, quick: true},
+	{name: "an older apply overwrites a newer one", action: "answer an old prompt", kinds: []kind{unmasked, wrongRow, lost}},
+	{name: "others-stopped is believed while nodes write", action: "apply from a laptop", kinds: []kind{unmasked, wrongRow}},
+	{name: "two applies defeat each other", action: "apply twice at once", kinds: []kind{refused}, quick: true},
+	{name: "an apply closes the listeners", action: "post during an apply", kinds: []kind{refused}},
+	{name: "a killed apply waits for a person", action: "abandon an apply", kinds: []kind{stuck}},
+	{name: "a bad cast empties the tables", action: "apply a bad cast", kinds: []kind{lost}},
+	{name: "rows older than raw prevent a new type", action: "retype after a retention", kinds: []kind{refused}},
+	{name: "a new replica brings an erased person back", action: "forget an address", with: []string{"add a sink"}, kinds: []kind{resurrected}, quick: true},
+}
+
+func TestKnownFaultsAreStillFound(t *testing.T) {
+	t.Parallel()
+	for _, f := range knownFaults {
+		if testing.Short() && !f.quick {
+			continue
+		}
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			if !search(t, must(os.Executable()), append([]string{f.action}, f.with...), f.kinds) {
+				t.Errorf("no seed has found it; if it is fixed, remove it from knownFaults")
+			}
+		})
+	}
+}
+
+// search runs seeds until one ends in a violation, which must have one of the kinds. Three quarters of their draws
+// are the favored actions, and the rest are ordinary ones.
+func search(t *testing.T, binary string, favored []string, kinds []kind) (found bool) {
+	t.Helper()
+	const mostSeeds = 20
+	for seed := *seedFlag; seed < *seedFlag+mostSeeds; seed++ {
+		s := ordinary(seed)
+		s.Hurried = true
+		s.Actions = append(s.Actions, slices.Repeat(favored, 3*len(s.Actions)/len(favored))...)
+		r := simulate(t, binary, s)
+		if r.Violation == nil {
+			continue
+		}
+		if !slices.Contains(kinds, r.Violation.Kind) {
+			t.Fatalf("%s\nThis is another fault; expected was one of %q", r.report(), kinds)
+		}
+		t.Logf("seed %d, after %d actions: %v", seed, r.Actions, r.Violation)
+		return true
+	}
+	return false
+}

@@ -1,0 +1,107 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stream-arrow/twgd/cluster/rpc/rpctest"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/vnet"
+)
+
+// process is a node or a command. Goroutines cannot be killed or suspended, so its requests are refused or held
+// instead. It is safe for concurrent use.
+type process struct {
+	name      string
+	host      *rpctest.Host
+	ctx       context.Context // carries its network and its buckets
+	terminate func()          // is SIGTERM
+	killed    atomic.Bool
+
+	mu   sync.Mutex
+	hold *hold // nil unless requests to the store are held
+}
+
+// hold delays the requests that match, until it is released.
+type hold struct {
+	matches  func(request) bool
+	caught   atomic.Bool // a request has matched
+	released chan struct{}
+}
+
+var errKilled = errors.New("the process was killed")
+
+func (w *world) newProcess(name string, host *rpctest.Host) *process {
+	p := &process{name: name, host: host}
+	ctx := objstore.WithOpener(vnet.With(context.Background(), p), func(location *url.URL) objstore.Bucket {
+		return &handle{store: w.store, process: p, prefix: strings.Trim(location.Path, "/") + "/"}
+	})
+	p.ctx, p.terminate = context.WithCancel(ctx)
+	return p
+}
+
+// kill lets the goroutines wind down without any further effect on the network or the store.
+func (p *process) kill() {
+	p.killed.Store(true)
+	p.terminate()
+}
+
+// holdRequests delays the requests to the store that match, until release is called. It replaces an earlier condition.
+func (p *process) holdRequests(matches func(request) bool) *hold {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h := &hold{matches: matches, released: make(chan struct{})}
+	if p.hold != nil {
+		h.released = p.hold.released
+	}
+	p.hold = h
+	return h
+}
+
+func (p *process) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.hold.released)
+	p.hold = nil
+}
+
+// pass returns when a request may proceed.
+func (p *process) pass(r request) {
+	p.mu.Lock()
+	h := p.hold
+	p.mu.Unlock()
+	if h != nil && h.matches(r) {
+		h.caught.Store(true)
+		<-h.released
+	}
+}
+
+// socketPort stands in for the Unix socket in a node's data directory.
+const socketPort = ":1"
+
+func (p *process) Listen(address string) (net.Listener, error) {
+	if p.killed.Load() {
+		return nil, errKilled
+	}
+	return p.host.Listen(address)
+}
+
+func (p *process) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if p.killed.Load() {
+		return nil, errKilled
+	}
+	if filepath.IsAbs(address) { // …/MACHINE/DISK/twgd.sock
+		address = filepath.Base(filepath.Dir(filepath.Dir(address))) + socketPort
+	}
+	conn, err := p.host.Dial(ctx, address)
+	if err == nil && p.killed.Load() {
+		return nil, errors.Join(errKilled, conn.Close())
+	}
+	return conn, err
+}
