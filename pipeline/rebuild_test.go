@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -28,7 +29,7 @@ func TestErasureAndRetentionWaitForARebuild(t *testing.T) {
 	must(err)
 	o := &openStream{name: "s", bucket: bucket, raw: store}
 
-	lease, err := rebuild.Acquire(ctx, bucket, "s")
+	lease, err := permit.Acquire(ctx, bucket, "s", permit.Command, rebuild.NewErasure(bucket, "s", nil))
 	must(err)
 	during := len(o.stillOwned(ctx))
 	must(lease.Release(ctx))

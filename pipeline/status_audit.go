@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 )
 
@@ -29,7 +30,7 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 		return nil
 	}
 	v := o.audits.Verdict(sink)
-	text := v.State + " " + span(time.Since(v.At).Seconds()) + " ago"
+	text := v.State + " " + plural.Span(time.Since(v.At).Seconds()) + " ago"
 	switch {
 	case v.At.IsZero():
 		text = v.Reason

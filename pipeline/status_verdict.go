@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/flow"
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
@@ -189,7 +188,7 @@ func (k *SinkStatus) late(pending string) Verdict {
 	if k.Done == nil {
 		return Verdict{warn, text + tooSlow(";", k.Rate)}
 	}
-	return Verdict{work, text + "; ETA " + span(*k.Done)}
+	return Verdict{work, text + "; ETA " + plural.Span(*k.Done)}
 }
 
 // keepingUp is how many seconds of its own pace the intake may be behind and still keep up: the ends
@@ -209,7 +208,7 @@ func (st *Status) ofIntake() Verdict {
 	case st.Done == nil:
 		return Verdict{warn, fmt.Sprintf("%s is %s behind the source", st.intake(), records(st.Behind)) + tooSlow(";", st.Rate)}
 	}
-	return Verdict{work, fmt.Sprintf("%s is %s behind the source; ETA %s", st.intake(), records(st.Behind), span(*st.Done))}
+	return Verdict{work, fmt.Sprintf("%s is %s behind the source; ETA %s", st.intake(), records(st.Behind), plural.Span(*st.Done))}
 }
 
 // ofIdle is the verdict if the source has nothing new. A sink may still have rows in an open file, or not
@@ -253,20 +252,7 @@ func lasting(what string, seconds *float64) string {
 	if seconds == nil || *seconds < 1 {
 		return what
 	}
-	return what + " (for " + span(*seconds) + ")"
-}
-
-// span formats seconds for people: 40s, 4m, 3m10s, 2h1m.
-func span(seconds float64) string {
-	d := time.Duration(seconds * float64(time.Second))
-	if d >= time.Hour {
-		d = d.Round(time.Minute)
-	}
-	text := max(d.Round(time.Second), time.Second).String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	return text
+	return what + " (for " + plural.Span(*seconds) + ")"
 }
 
 // records formats a number of records with a comma after each three digits.

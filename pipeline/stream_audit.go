@@ -10,7 +10,9 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -50,7 +52,7 @@ func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 
 // rawDigest returns a text that changes when raw gets a record.
 func (o *openStream) rawDigest(ctx context.Context) (string, error) {
-	extents, err := (&RawReader{Raw: o.raw}).extents(raw.Polling(ctx))
+	extents, err := (&apply.Reader{Raw: o.raw}).Extents(raw.Polling(ctx))
 	ends := map[string]int64{}
 	for p, span := range extents {
 		ends[p.Path()] = span.To
@@ -76,7 +78,7 @@ var errAuditMemory = errors.New("the audit was stopped because memory use is nea
 
 // confined runs an audit so that it cannot stop the stream, delay its end or keep its memory.
 func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(context.Context) (audit.Report, error)) (audit.Report, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the audit was stopped after %s", span(limit.Seconds())))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the audit was stopped after %s", plural.Span(limit.Seconds())))
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

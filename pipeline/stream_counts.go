@@ -42,7 +42,7 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 		return err
 	}
 	for name, sink := range counted {
-		if !o.tables.tap(name).Derives() {
+		if !o.tables.Tap(name).Derives() {
 			c.Rows[name] = records
 		} else if rows, ok := countDerived(ctx, sink, p, c.Span); ok {
 			c.Rows[name] = rows

@@ -95,7 +95,7 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 	for i, sink := range all {
 		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
-		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.tap(name))})
+		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name))})
 	}
 	return opt
 }
@@ -194,7 +194,7 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 	if err != nil {
 		return forget.Preview{}, err
 	}
-	defer derived.close()
+	defer derived.Close()
 	opt := s.Config.forgetOptions(s.Bucket, quarantined, s.Raw, all, derived)
 	for i, sink := range all {
 		open := sync.OnceValue(func() error { return sink.Open(ctx) })

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -105,7 +106,7 @@ func (s *RawReader) chainsOfSource(ctx context.Context) (chains []record.Partiti
 		return nil, false, nil
 	}
 	cluster, err := clustered.Cluster(ctx)
-	topics := topicNames(cluster.Partitions)
+	topics := record.TopicNames(cluster.Partitions)
 	return slices.DeleteFunc(chains, func(p record.Partition) bool { return !slices.Contains(topics, p.Topic) }), true, err
 }
 
@@ -126,7 +127,7 @@ func (s *RawReader) hasRowsOf(ctx context.Context, i int, chains []record.Partit
 			return false, err
 		}
 	}
-	for _, topic := range topicNames(chains) {
+	for _, topic := range record.TopicNames(chains) {
 		if origins, err := inventory.Origins(ctx, topic); err != nil || len(origins) > 0 {
 			return err == nil, err
 		}
@@ -219,13 +220,13 @@ func (s *RawReader) hasRowsOfSink(ctx context.Context, i int, id string, p recor
 		return !first.Empty(), err
 	case can.BulkRewriter != nil:
 		covered, err := sink.Coverage(ctx, p)
-		return covered.Len() > 0, ignoreNotCreated(err)
+		return covered.Len() > 0, apply.IgnoreNotCreated(err)
 	}
 	return false, nil
 }
 
 // renameSteps returns a step that cannot be applied for each rename without id.
-func (s *RawReader) renameSteps(ctx context.Context, _ *change.Options) (steps []change.Step, _ error) {
+func (s *RawReader) renameSteps(ctx context.Context) (steps []change.Step, _ error) {
 	why, err := s.Config.refuseRename(ctx, s.Bucket)
 	if why != "" {
 		steps = append(steps, change.Step{Kind: "rename", Text: "start a new stream", Blocked: why})
@@ -240,7 +241,7 @@ func (s *RawReader) renameSteps(ctx context.Context, _ *change.Options) (steps [
 
 // probeRenames returns the error with which a node would refuse a rename without id.
 func (s *RawReader) probeRenames(ctx context.Context) error {
-	steps, _ := s.renameSteps(ctx, nil) // the source and the sinks have their own probes
+	steps, _ := s.renameSteps(ctx) // the source and the sinks have their own probes
 	if len(steps) == 0 {
 		return nil
 	}

@@ -70,7 +70,7 @@ func (s *Config) KeyWarnings(ctx context.Context) (out []string) {
 			continue
 		}
 		var doubts []string
-		sink, err := s.newSink(ctx, objstore.Overlay(nil), c, sinkUse{readOnly: true})
+		sink, err := s.newSink(ctx, objstore.Overlay(nil), c, sinks.Deps{ReadOnly: true})
 		if err == nil {
 			doubts, err = s.keyCheck(c, sink).Doubts(ctx)
 			err = errors.Join(err, sink.Close())

@@ -13,11 +13,14 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -120,10 +123,10 @@ func (f *follower) round(ctx context.Context, running *sync.WaitGroup) {
 		if ctx.Err() != nil || !f.due(t) {
 			continue
 		}
-		if !errors.Is(f.lastError(t), errReplacing) {
+		if !errors.Is(f.lastError(t), apply.ErrReplacing) {
 			f.note(ctx, t, f.follow(ctx, t))
 		}
-		if !errors.Is(f.lastError(t), errReplacing) || !r.replacing.CompareAndSwap(nil, f.tableOf(t)) {
+		if !errors.Is(f.lastError(t), apply.ErrReplacing) || !r.replacing.CompareAndSwap(nil, f.tableOf(t)) {
 			continue
 		}
 		guard.Go(ctx, running, func() {
@@ -132,8 +135,6 @@ func (f *follower) round(ctx context.Context, running *sync.WaitGroup) {
 		})
 	}
 }
-
-var errReplacing = errors.New("it keeps its rows, and gets no changes, until its replacement has been written from raw")
 
 func (f *follower) tableOf(t *tabledef.Table) *replacedTable {
 	return &replacedTable{f.opt.Name, ability.TableName(f.opt.Sink, t.Topic)}
@@ -174,17 +175,17 @@ func (f *follower) note(ctx context.Context, t *tabledef.Table, err error) {
 	}
 	blocked := sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError))
 	a.err, a.next = err, now.Add(min(now.Sub(a.first)/4, 10*time.Second))
-	if errors.Is(err, errReplacing) {
+	if errors.Is(err, apply.ErrReplacing) {
 		a.next = now
 	} else if blocked {
 		a.next = now.Add(min(max(now.Sub(a.first), 2*time.Second), time.Minute))
 	}
 	f.attempts[t.Topic] = a
-	reason := fmt.Sprintf("the table of topic %s must follow its source (%s): %s; other topics continue", t.Topic, cmp.Or(t.Cause, "it has new columns"), reasonOf(err))
+	reason := fmt.Sprintf("the table of topic %s must follow its source (%s): %s; other topics continue", t.Topic, cmp.Or(t.Cause, "it has new columns"), apply.ReasonOf(err))
 	if errors.Is(err, errNotOwner) {
 		reason = ""
 	}
-	if errors.Is(err, errReplacing) && a.blocked { // the retry of a blocked replacement
+	if errors.Is(err, apply.ErrReplacing) && a.blocked { // the retry of a blocked replacement
 		return
 	}
 	a.blocked = blocked
@@ -201,7 +202,7 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 	if i < 0 && !f.opt.Gate.Holds(t.Topic) {
 		return errNotOwner
 	}
-	states := f.cfg.migrationStates(f.o.bucket, f.opt.Name)
+	states := f.cfg.forApply().MigrationStates(f.o.bucket, f.opt.Name)
 	state, err := states.Read(ctx, t.Topic)
 	switch {
 	case err != nil:
@@ -209,7 +210,7 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 	case state.Revision != t.Revision && i < 0:
 		return errNotOwner
 	case state.Revision != t.Revision && t.Expired && f.Stream.opt.Once:
-		return fmt.Errorf("%w, which a run makes at its start", errCopying)
+		return fmt.Errorf("%w, which a run makes at its start", apply.ErrCopying)
 	case state.Revision != t.Revision:
 		return f.alter(ctx, t)
 	case i < 0: // for twgd recover
@@ -241,12 +242,12 @@ func (f *follower) extend(ctx context.Context, p record.Partition, t *tabledef.T
 	}
 	if f.opt.AdmitTopic != nil {
 		if err := f.opt.AdmitTopic(ctx, p); err != nil {
-			return ignoreBlocked(err)
+			return apply.IgnoreBlocked(err)
 		}
 	}
 	shape, err := f.opt.Values.DefinedShape(ctx, p, t)
 	if err != nil || f.opt.Table.Derives() { // whose records may have other queries
-		return ignoreBlocked(err)
+		return apply.IgnoreBlocked(err)
 	}
 	return f.extendTo(ctx, p, shape, t.Key())
 }
@@ -255,7 +256,7 @@ func (f *follower) extendTo(ctx context.Context, p record.Partition, shape *colu
 	return f.opt.Gate.Between(func() error {
 		ctx, cancel := context.WithTimeout(ctx, max(f.lane.Deadline(), time.Minute))
 		defer cancel()
-		return ignoreBlocked(ability.Of(f.opt.Sink).Migrator.Extend(ctx, p, shape, key))
+		return apply.IgnoreBlocked(ability.Of(f.opt.Sink).Migrator.Extend(ctx, p, shape, key))
 	})
 }
 
@@ -272,7 +273,7 @@ func (f *follower) admit(ctx context.Context, t *tabledef.Table, owned []record.
 			if f.opt.Table != nil {
 				f.opt.Table.Forget(p)
 			}
-			if err := ignoreBlocked(f.lane.Ask(ctx, p)); err != nil {
+			if err := apply.IgnoreBlocked(f.lane.Ask(ctx, p)); err != nil {
 				return err
 			}
 		}
@@ -281,59 +282,51 @@ func (f *follower) admit(ctx context.Context, t *tabledef.Table, owned []record.
 	return nil
 }
 
-// alter returns errReplacing if the table cannot be altered in place.
+// alter returns apply.ErrReplacing if the table cannot be altered in place.
 func (f *follower) alter(ctx context.Context, t *tabledef.Table) error {
 	work := func(ctx context.Context) error {
-		return f.migrate(ctx, t, func(m *migrator) error {
-			if done, err := m.alter(ctx); done || err != nil {
-				return err
-			}
-			return errReplacing
-		})
+		return f.migrate(ctx, t, apply.Alter)
 	}
 	f.o.replicas.altering.Lock()
 	defer f.o.replicas.altering.Unlock()
 	if f.o.replicas.leased {
 		return work(ctx)
 	}
-	return f.asTask(ctx, work)
+	return permit.AsTask(ctx, f.Stream.opt.Leases, f.cfg.Name, work)
 }
 
 func (f *follower) replace(ctx context.Context, t *tabledef.Table) error {
 	r := &f.o.replicas
 	r.altering.Lock()
 	defer r.altering.Unlock()
-	return f.asTask(ctx, func(ctx context.Context) error {
+	return permit.AsTask(ctx, f.Stream.opt.Leases, f.cfg.Name, func(ctx context.Context) error {
 		r.leased = true
 		r.altering.Unlock()
 		defer func() {
 			r.altering.Lock()
 			r.leased = false
 		}()
-		return f.migrate(ctx, t, func(m *migrator) error {
-			if err := m.checkCopied(ctx); err != nil { // the definition may be a newer one
-				return err
-			}
-			if err := m.replace(ctx); err != nil {
-				return err
-			}
-			for _, written := range m.result.Sinks {
-				f.rewritten.Add(written.Rows)
-			}
-			return nil
-		})
+		return f.migrate(ctx, t, apply.Replace)
 	})
 }
 
-func (f *follower) migrate(ctx context.Context, t *tabledef.Table, work func(*migrator) error) error {
-	if last := f.lastError(t); last == nil || errors.Is(last, errReplacing) {
+func (f *follower) migrate(ctx context.Context, t *tabledef.Table, how apply.Method) error {
+	if last := f.lastError(t); last == nil || errors.Is(last, apply.ErrReplacing) {
 		f.o.replicas.working.Add(1)
 		defer f.o.replicas.working.Add(-1)
 	}
-	if err := f.opt.Gate.Between(func() error { return rebuild.CheckNoCommand(ctx, f.o.bucket, f.cfg.Name) }); err != nil {
+	if err := f.opt.Gate.Between(func() error { return permit.Check(ctx, f.o.bucket, f.cfg.Name, permit.Task) }); err != nil {
 		return fmt.Errorf("%w: %w", change.ErrBusy, err)
 	}
-	q := rebuildRequest{InNode: true, RebuildOptions: RebuildOptions{SpoolDir: f.Stream.opt.SpoolDir, Log: f.log}}
-	err := f.cfg.migrate(ctx, f.opt.Name, t.Topic, q, work)
+	rows, err := f.cfg.forApply().Migrate(ctx, f.opt.Name, t.Topic, how, apply.Request{InNode: true, SpoolDir: f.Stream.opt.SpoolDir, Log: f.log})
+	f.rewritten.Add(rows)
 	return cmp.Or(f.o.replicas.catalog.Refresh(ctx, 0), err) // it may have asked for a copy
+}
+
+// definitions returns nil unless the source stores the definitions of its tables.
+func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
+	if _, ok := s.Source.Options.(tabledef.Source); !ok {
+		return nil
+	}
+	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
 }

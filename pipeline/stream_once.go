@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/stall"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
@@ -130,7 +130,7 @@ func (s *Stream) Recount(p *LoadProgress) {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
 			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
 			k.Removed = totals.Removed
-			if absent := o.tables.tap(k.Name).NeverArrived(); absent != nil {
+			if absent := o.tables.Tap(k.Name).NeverArrived(); absent != nil {
 				k.Absent = absent[0].String()
 			}
 		}
@@ -370,56 +370,10 @@ func (s *RawReader) sinkIsEmpty(ctx context.Context, i int) (bool, error) {
 	}
 	if !sink.Traits().Files {
 		if err := sink.Open(ctx); err != nil {
-			return errors.Is(err, sinks.ErrNotCreated), ignoreNotCreated(err)
+			return errors.Is(err, sinks.ErrNotCreated), apply.IgnoreNotCreated(err)
 		}
 	}
-	return s.hasNoRows(ctx, sink)
-}
-
-// hasNoRows is sinkIsEmpty for an open sink.
-func (s *RawReader) hasNoRows(ctx context.Context, sink sinks.Sink) (bool, error) {
-	if ability.Of(sink).RowReader == nil {
-		return false, nil
-	}
-	partitions, err := s.Raw.Partitions(ctx)
-	if err != nil {
-		return false, err
-	}
-	for _, p := range partitions {
-		head, err := s.Raw.Head(ctx, p)
-		if err != nil {
-			return false, err
-		}
-		if found, err := hasRow(ctx, sink, p, head.Next); found || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-func ignoreNotCreated(err error) error {
-	if errors.Is(err, sinks.ErrNotCreated) {
-		return nil
-	}
-	return err
-}
-
-// hasRow looks near the end of raw first, so that a database does not have to sort a large table.
-func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64) (bool, error) {
-	if files := ability.Of(sink).Spot; files != nil {
-		first, err := files.First(ctx, p)
-		return !first.Empty(), err
-	}
-	const near = 1000
-	for _, span := range []record.Span{{From: max(end-near, 0), To: math.MaxInt64}, {To: end - near}} {
-		if span.Empty() {
-			continue
-		}
-		for _, err := range ability.Of(sink).RowReader.ReadRows(ctx, p, record.NewSpanSet(span)) {
-			return err == nil, ignoreNotCreated(err)
-		}
-	}
-	return false, nil
+	return s.forApply().HasNoRows(ctx, sink)
 }
 
 var errEmptied = errors.New("has none of the rows that were written to it: they were deleted or moved, or its location has changed; " +

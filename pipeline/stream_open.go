@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
@@ -223,7 +224,7 @@ func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (er
 			s.cfg.Name, ErrRefused, s.cfg.Raw.To)
 	}
 	if exclusive {
-		if err := awaitRepair(o.bucket, s.cfg.Name); err != nil {
+		if err := apply.AwaitRepair(o.bucket, s.cfg.Name); err != nil {
 			return err
 		}
 	}
@@ -255,7 +256,7 @@ func (o *openStream) close() (err error) {
 	if o.raw != nil {
 		err = errors.Join(err, o.raw.Close())
 	}
-	err = errors.Join(err, o.rejects.close(), o.tables.close())
+	err = errors.Join(err, o.rejects.close(), o.tables.Close())
 	if o.bucket != nil {
 		err = errors.Join(err, o.bucket.Close())
 	}

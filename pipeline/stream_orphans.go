@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
-	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -123,7 +123,7 @@ func (o *openStream) stillOwned(ctx context.Context) map[record.Partition]record
 }
 
 func (o *openStream) checkOwned(ctx context.Context) (map[record.Partition]record.Span, error) {
-	if running, err := rebuild.Running(ctx, o.bucket, o.name); running || err != nil {
+	if running, err := permit.Running(ctx, o.bucket, o.name); running || err != nil {
 		return nil, err
 	}
 	if err := o.raw.CheckOwned(ctx); err != nil {

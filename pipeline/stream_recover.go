@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -164,12 +166,8 @@ func (s *Stream) Backlog() (out []BacklogStatus) {
 }
 
 // RequestError says why an operator's request was refused.
-type RequestError struct {
-	Unsafe bool // it would lose data; otherwise the request names something that does not exist
-	Text   string
-}
-
-func (e *RequestError) Error() string { return e.Text }
+// Its field Unsafe is set if the request would lose data; otherwise the request names something that does not exist.
+type RequestError = change.RequestError
 
 // ReplayRequest asks to write a range of raw into a sink again. An empty Topic or a nil Partition
 // selects all that recovery covers on this node.
@@ -233,8 +231,10 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 	}
 	if rejectsOnly {
 		defer o.notices.Post(o.rejects.topic)
-		reader := RawReader{Config: s.cfg, Bucket: o.bucket, Raw: o.raw}
-		out, err = reader.resend(ctx, &s.cfg.Sinks[i], s.replayable(o), spans, s.log)
+		reader := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
+		var sent apply.Resent
+		sent, err = reader.Resend(ctx, &reader.Config.Sinks[i], s.replayable(o), spans, s.log)
+		out = ReplayResult{Partitions: sent.Partitions, Rows: sent.Rows, Repaired: sent.Repaired, Rejected: sent.Rejected, RejectsOnly: true}
 		err = errors.Join(err, o.rejects.loadRepairs(ctx))
 	} else {
 		out, err = s.replayAll(ctx, o, i, spans, r.Skip, progress)

@@ -2,12 +2,16 @@ package pipeline
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
+	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -70,4 +74,23 @@ func (s *Stream) started(o *openStream) func(context.Context, record.Partition, 
 		}
 		return o.restore.Begin(ctx, p)
 	}
+}
+
+// checkErasedEnds refuses a store that has lost its last files, if reading their offsets again would bring back erased records.
+func (s *Config) checkErasedEnds(ctx context.Context, bucket objstore.Bucket, store *raw.Store) error {
+	if _, ok := s.Source.Options.(sources.Rereadable); !ok || s.Sole() {
+		return nil
+	}
+	requests, _ := forget.List(ctx, bucket, s.Name) // an unreadable request or chain is reported elsewhere, and does not stop the stream
+	if len(requests) == 0 {
+		return nil
+	}
+	chains, _ := store.Partitions(ctx)
+	for _, p := range chains {
+		erased, _ := forget.ErasedIn(ctx, bucket, s.Name, requests, p)
+		if head, err := store.Head(ctx, p); err == nil && head.Next < erased.End() {
+			return fmt.Errorf("stream %s %w to start: raw has lost the end of %v, and reading it again would bring back erased records; `twgd apply` restores the others", s.DisplayName(), ErrRefused, p)
+		}
+	}
+	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
-	"github.com/stream-arrow/twgd/sinks/raw"
+	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -75,7 +75,7 @@ func (s *Stream) checkSkip(ctx context.Context, o *openStream, p record.Partitio
 		return nil
 	}
 	all, err := s.cfg.Source.Options.Ranges(ctx)
-	log, known := rangeOf(ctx, o.raw, all, p)
+	log, known := relay.RangeOf(ctx, o.raw, all, p)
 	text := refuseSkip(p, next, r.SkipTo, log)
 	if !known {
 		text = fmt.Sprintf("cannot fetch the offsets of %v, so it is unknown what --skip-to %d would lose (%v); use --force to skip anyway", p, r.SkipTo, err)
@@ -84,22 +84,6 @@ func (s *Stream) checkSkip(ctx context.Context, o *openStream, p record.Partitio
 		return nil
 	}
 	return &RequestError{Unsafe: true, Text: text}
-}
-
-// rangeOf returns the source's range of a chain in raw. A chain that was begun before its topic had
-// an id has another name in the source.
-func rangeOf(ctx context.Context, r *raw.Store, all map[record.Partition]record.Span, p record.Partition) (record.Span, bool) {
-	if log, ok := all[p]; ok {
-		return log, true
-	}
-	for q, log := range all {
-		if q.Topic == p.Topic && q.Number == p.Number {
-			if earlier, ok, err := r.Earlier(ctx, q); err == nil && ok && earlier == p {
-				return log, true
-			}
-		}
-	}
-	return record.Span{}, false
 }
 
 func (s *Stream) skip(ctx context.Context, o *openStream, p record.Partition, held string, r ResumeRequest) (out ResumeResult, err error) {

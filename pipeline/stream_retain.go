@@ -196,7 +196,7 @@ func (s *Stream) expireFiles(ctx context.Context, o *openStream, p record.Partit
 			below, err = l.Ranges().Expire(ctx, p, below)
 		}
 		if err == nil && below > 0 {
-			err = errors.Join(sink.Drop(ctx, p, below), o.tables.tap(l.Name()).ExpireEmpty(ctx, p, below))
+			err = errors.Join(sink.Drop(ctx, p, below), o.tables.Tap(l.Name()).ExpireEmpty(ctx, p, below))
 		}
 		if err != nil {
 			return fmt.Errorf("sink %s: %w", l.Name(), err)

@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -28,30 +29,17 @@ import (
 	"github.com/stream-arrow/twgd/sources"
 )
 
-// sinkUse has the fields of sinks.Deps that depend on who opens the sink: a lane, a rebuild, or a
-// command that only reads.
-type sinkUse struct {
-	readOnly   bool
-	spoolDir   string
-	queue      int64
-	notDurable bool
-	client     string
-	peers      *liveness.View
-	resumes    func(context.Context) (bool, error)
-	notes      sinks.Notes
-	noted      func(context.Context, record.Partition) (record.SpanSet, error)
-	first      func(context.Context, record.Partition) (int64, error)
-	log        *slog.Logger // nil discards the sink's messages
-}
-
-// newSink creates a sink of the stream, whose raw store is in bucket. It does not connect.
-func (s *Config) newSink(ctx context.Context, bucket objstore.Bucket, c *SinkConfig, use sinkUse) (sinks.Sink, error) {
-	return c.Options.New(ctx, sinks.Deps{
-		Stream: s.Name, Name: c.Name, StreamID: streamID(bucket, s.Name), Indexed: s.traitsOf(c).Indexed, Schema: schema.FindEmbedded(bucket, s.Name),
-		ReadOnly: use.readOnly, SpoolDir: use.spoolDir, Queue: use.queue, NotDurable: use.notDurable, Resumes: use.resumes, Notes: use.notes, Noted: use.noted,
-		ExactCreates: sources.Describe(s.Source.Options).Changes,
-		First:        use.first, Client: use.client, Peers: use.peers, Log: cmp.Or(use.log, slog.New(slog.DiscardHandler)).With("sink", c.Name),
-	})
+// newSink creates a sink of the stream, whose raw store is in bucket. It does not connect. The caller sets the fields of
+// deps that depend on who opens the sink: a lane, a rebuild, or a command that only reads.
+func (s *Config) newSink(ctx context.Context, bucket objstore.Bucket, c *SinkConfig, deps sinks.Deps) (sinks.Sink, error) {
+	deps.Stream = s.Name
+	deps.Name = c.Name
+	deps.StreamID = streamID(bucket, s.Name)
+	deps.Indexed = s.traitsOf(c).Indexed
+	deps.Schema = schema.FindEmbedded(bucket, s.Name)
+	deps.ExactCreates = sources.Describe(s.Source.Options).Changes
+	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler)).With("sink", c.Name)
+	return c.Options.New(ctx, deps)
 }
 
 // streamID returns what tells the stream from others of its name.
@@ -69,10 +57,10 @@ func streamID(bucket objstore.Bucket, stream string) func(context.Context) (reco
 // openLane makes a sink and its lane. It does not connect, so a sink that is down delays nothing
 // else.
 func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
-	use := sinkUse{spoolDir: s.opt.SpoolDir, queue: s.scaled(c.Queue), log: s.log, notDurable: c.relaxed, resumes: s.resumes(o, c.Name),
-		notes: sinknotes.Notes{Bucket: o.bucket, Raw: o.raw, Stream: s.cfg.Name, Sink: c.Name}, noted: noted(o.raw, c.Name), first: sinknotes.First(o.raw)}
+	use := sinks.Deps{SpoolDir: s.opt.SpoolDir, Queue: s.scaled(c.Queue), Log: s.log, NotDurable: c.relaxed, Resumes: s.resumes(o, c.Name),
+		Notes: sinknotes.Notes{Bucket: o.bucket, Raw: o.raw, Stream: s.cfg.Name, Sink: c.Name}, Noted: sinknotes.Noted(o.raw, c.Name), First: sinknotes.First(o.raw)}
 	if o.shared && s.opt.Peers != nil {
-		use.client, use.peers = s.opt.client(), s.opt.Peers
+		use.Client, use.Peers = s.opt.client(), s.opt.Peers
 	}
 	sink, err := s.cfg.newSink(ctx, o.bucket, c, use)
 	if err != nil {
@@ -87,7 +75,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	}
 	var values *schema.Values
 	if c.Options.Typed() {
-		values = following(s.cfg.valuesFor(o.bucket, c), sink, o.replicas.catalog)
+		values = apply.Following(s.cfg.valuesFor(o.bucket, c), sink, o.replicas.catalog)
 		values.Log, values.Tables = s.log, func() []sinks.Typer { return s.cfg.typers(o.sinks) }
 	}
 	gate := migration.NewGate(values.Definitions())
@@ -102,10 +90,10 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Admit:        s.cfg.admits(o.bucket, c.Name, sink),
 		AdmitTopic:   s.cfg.admitsTopics(o, c, sink),
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
-		Noted:        use.noted,
+		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
 		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
-		Values:       values, Table: o.tables.tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
+		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
@@ -117,7 +105,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
 		if resender := ability.Of(sink).Resender; resender != nil {
 			resender.WatchRejects(func(ctx context.Context) (map[record.Partition]record.SpanSet, error) {
-				return everRejected(ctx, o.rejects.index, c.Name)
+				return unresolved.EverRejected(ctx, o.rejects.index, c.Name)
 			})
 		}
 	}
@@ -127,13 +115,6 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		o.relay.Attach(l)
 	}
 	return nil
-}
-
-// noted returns what reads the coverage of a table that the owner of a partition has noted.
-func noted(store *raw.Store, sink string) func(context.Context, record.Partition) (record.SpanSet, error) {
-	return func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-		return store.NotedCoverage(ctx, p, sink)
-	}
 }
 
 // covered returns what a lane knows to be in its sink.

@@ -65,7 +65,7 @@ func (s *Stream) replayable(o *openStream) sinks.Raw {
 func (s *Config) sourceLog(store *raw.Store) func(context.Context, record.Partition) (record.Span, error) {
 	return func(ctx context.Context, p record.Partition) (record.Span, error) {
 		all, err := s.Source.Options.Ranges(ctx)
-		if log, ok := rangeOf(ctx, store, all, p); ok {
+		if log, ok := relay.RangeOf(ctx, store, all, p); ok {
 			return log, nil
 		}
 		return record.Span{}, errors.Join(fmt.Errorf("the source does not list %v", p), err)

@@ -51,7 +51,7 @@ func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly b
 			return state != "", err
 		})
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("sink %s: %w", k.Name, err), d.close())
+			return nil, errors.Join(fmt.Errorf("sink %s: %w", k.Name, err), d.Close())
 		}
 		if d.taps[k.Name] = tap; sinks.KeepsLatest(k.Options) {
 			tap.KeepLatest(k.Options)
@@ -60,7 +60,7 @@ func (s *Config) openTables(bucket objstore.Bucket, store *raw.Store, readOnly b
 	return d, nil
 }
 
-func (d *derivation) tap(sink string) *tables.Tap {
+func (d *derivation) Tap(sink string) *tables.Tap {
 	if d == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (d *derivation) status() []tables.Status {
 	return d.graph.Status()
 }
 
-func (d *derivation) close() error {
+func (d *derivation) Close() error {
 	if d == nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (s *Stream) switchPlans(o *openStream) func(context.Context, record.Partiti
 	}
 	return func(ctx context.Context, p record.Partition, next int64) error {
 		for _, l := range o.lanes {
-			tap := o.tables.tap(l.Name())
+			tap := o.tables.Tap(l.Name())
 			if tap == nil {
 				continue
 			}

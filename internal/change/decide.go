@@ -115,7 +115,8 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	if k.Kept && e.Pending() {
 		s.Text += ", also with the edits that applied only to newer rows"
 	}
-	switch s.Stays = k.Obstacles; {
+	s.Stays = k.Obstacles.Texts()
+	switch {
 	case k.Refusal != "":
 		s.Blocked = k.Refusal
 		if len(s.Reasons) == 0 {

@@ -65,10 +65,11 @@ type Destination struct {
 	Lacks       int64 // offsets of raw that it does not cover
 
 	// These are as in ability.Condition and rebuild.Inspection.
-	Damage, Changes, Losses, Obstacles []string
-	Refusal                            string
-	Unfinished                         bool
-	Offsets                            int64
+	Damage, Changes, Losses []string
+	Obstacles               Problems
+	Refusal                 string
+	Unfinished              bool
+	Offsets                 int64
 }
 
 // Edit sums up how the configuration differs from that of a sink's rows.

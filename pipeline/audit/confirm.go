@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 )
 
 // mayPass reports whether a commit, a compaction, a rebuild or an erasure during the audit can cause a finding.
@@ -71,7 +71,7 @@ func (a *auditor) findRewrites(ctx context.Context) {
 		}
 		running := false
 		if now.Rewriting {
-			running, _ = rebuild.Running(ctx, a.Bucket, a.Stream)
+			running, _ = permit.Running(ctx, a.Bucket, a.Stream)
 		}
 		a.facts.Sinks[i].rewriting = running || now.Rewrite != a.checkpoints[i].Rewrite
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -124,7 +125,7 @@ func TestReplicaIsComparedFromItsCheckpointUntilARecheckIsDue(t *testing.T) {
 func TestPassingDifferenceIsNoFinding(t *testing.T) {
 	h := newHistory(t, 100)
 	h.lacks = set(5, 6)
-	lease, err := rebuild.Acquire(t.Context(), h.opt.Bucket, "orders")
+	lease, err := permit.Acquire(t.Context(), h.opt.Bucket, "orders", permit.Command, rebuild.NewErasure(h.opt.Bucket, "orders", nil))
 	h.check(err)
 	h.rewrite(proof.Rewrite{Running: true})
 	prints(t, h.wants("during a rebuild", "incomplete", 100, 99), "is being rewritten", " 0 differences")

@@ -8,12 +8,13 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// Erasures returns the requests to forget records, or ErrForgetting if no node has started on one. A request that
+// Erasures returns the requests to forget records, or permit.ErrForgetting if no node has started on one. A request that
 // has found records may be waiting for a damaged sink, so a rebuild runs, and leaves those records out. The request's
 // last step, which waits for the lease, removes the rows of any that it finds later.
 func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
@@ -28,7 +29,7 @@ func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partit
 				return nil, err
 			}
 			if is.Step == forget.Searching && is.Batches == 0 {
-				return nil, ErrForgetting
+				return nil, permit.ErrForgetting
 			}
 		}
 	}
@@ -40,13 +41,30 @@ func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partit
 // request starts when this rebuild has released the lease.
 func ErasuresBeside(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
 	all, err := Erasures(ctx, bucket, stream, partitions)
-	if !errors.Is(err, ErrForgetting) {
+	if !errors.Is(err, permit.ErrForgetting) {
 		return all, err
 	}
-	if held, err := Running(ctx, bucket, stream); err != nil || !held {
-		return nil, cmp.Or(err, ErrForgetting)
+	if held, err := permit.Running(ctx, bucket, stream); err != nil || !held {
+		return nil, cmp.Or(err, permit.ErrForgetting)
 	}
 	return forget.List(ctx, bucket, stream)
+}
+
+// Lease takes the lease that Run needs. A request to forget that is not among j.Erasures ends it.
+func (j *Job) Lease(ctx context.Context, by permit.Operation) (*permit.Lease, error) {
+	return permit.Acquire(ctx, j.Bucket, j.Stream, by, NewErasure(j.Bucket, j.Stream, j.Erasures))
+}
+
+// NewErasure returns a function that reports whether a request other than the known ones is open.
+func NewErasure(bucket objstore.Bucket, stream string, known []forget.Request) func(context.Context) (bool, error) {
+	return func(ctx context.Context) (bool, error) {
+		pending, err := forget.Pending(ctx, bucket, stream)
+		if !pending {
+			return false, err
+		}
+		all, err := forget.List(ctx, bucket, stream)
+		return len(all) > len(known), err
+	}
 }
 
 // removeErased deletes the rows of erased records, which a restored backup of a table brings back.

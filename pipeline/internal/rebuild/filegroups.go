@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/asof"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -127,7 +128,7 @@ func (g *fileGroup) countOutcomes() {
 		g.count(o.receipt, share{g.partitionRun, o.load})
 		g.result.Rejected += o.load.rejected.Len()
 		g.result.Removed += o.removed
-		if o.text != "" && len(g.result.Discarded) < maxProblems {
+		if o.text != "" && len(g.result.Discarded) < change.MostListed {
 			g.result.Discarded = append(g.result.Discarded, o.text)
 		}
 	}

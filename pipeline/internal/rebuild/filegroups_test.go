@@ -15,6 +15,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -138,7 +139,7 @@ func TestNoFileThatIsReadAfterAnErasureRequestIsReplaced(t *testing.T) {
 			}
 		}
 		_, err := f.try(t.Context())
-		if replaced := f.replaced(); !errors.Is(err, ErrForgetting) || replaced.Len() == 0 || replaced.Overlaps(record.Span{From: 10 + before, To: Everything.To}) {
+		if replaced := f.replaced(); !errors.Is(err, permit.ErrForgetting) || replaced.Len() == 0 || replaced.Overlaps(record.Span{From: 10 + before, To: Everything.To}) {
 			t.Errorf("got %v, with %v replaced", err, replaced)
 		}
 	})
@@ -147,13 +148,13 @@ func TestNoFileThatIsReadAfterAnErasureRequestIsReplaced(t *testing.T) {
 func TestRenewalsShareOnlyACheckThatBeganAfterThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored := storetest.NewFaultBucket()
-		lease, err := Acquire(t.Context(), distant(stored), "s")
+		lease, err := (&Job{Bucket: distant(stored), Stream: "s"}).Lease(t.Context(), permit.Command)
 		must(t, err)
 		before := stored.Calls("replace")
 		var renewals sync.WaitGroup
 		for range 10 {
 			renewals.Go(func() {
-				if err := lease.renew(t.Context()); err != nil {
+				if err := lease.Renew(t.Context()); err != nil {
 					t.Error(err)
 				}
 			})

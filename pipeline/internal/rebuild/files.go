@@ -240,7 +240,7 @@ func (f *fileLoad) checkRows(l *load, had record.SpanSet) error {
 		}
 	}
 	if removed := l.rejected.Intersection(had); removed.Len() > 0 && !f.AllowRejects {
-		return kept(l.nowRejected(removed))
+		return kept(l.nowRejected(removed, f.RejectsRemedy))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/asof"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -19,10 +20,10 @@ import (
 // Inspection says what a rebuild would find. It does not notice altered rows, which takes an audit.
 type Inspection struct {
 	ability.Condition
-	Supported  bool     // the kind of sink can be rebuilt
-	Unfinished bool     // a rebuild was interrupted
-	Obstacles  []string // rows that would stay as they are
-	Offsets    int64    // to write; an estimate
+	Supported  bool            // the kind of sink can be rebuilt
+	Unfinished bool            // a rebuild was interrupted
+	Obstacles  change.Problems // rows that would stay as they are
+	Offsets    int64           // to write; an estimate
 
 	Written int64   // offsets in raw that the sink has written
 	Missing Offsets // that the sink has written, and no longer covers
@@ -76,11 +77,8 @@ func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
 	return found, err
 }
 
-// Uncounted stands in an obstacle for a number of rows that is known only after a repair.
-const Uncounted = "rows may have"
-
 // ExpiredRows returns the obstacles that Inspect has skipped, because a table has damage or changes.
-func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles []string, _ error) {
+func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles change.Problems, _ error) {
 	plans, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
 		covered, err := j.noted(ctx, p)
 		if err != nil {
@@ -98,11 +96,11 @@ func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles []st
 	counted := len(plans) > 0 && !found.Unsound && j.Sink.Open(ctx) == nil && j.findExpiredRows(ctx, plans) == nil
 	for _, p := range plans {
 		if !counted {
-			p.obstacles = []string{j.expiredText(p, Uncounted)}
+			p.obstacles = j.expiredRows(p, change.Uncounted)
 		}
 		obstacles = append(obstacles, p.obstacles...)
 	}
-	return obstacles[:min(len(obstacles), maxProblems)], ctx.Err()
+	return obstacles, ctx.Err()
 }
 
 func sum(offsets Offsets) (n int64) {
@@ -192,7 +190,6 @@ func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspectio
 			found.Obstacles = append(found.Obstacles, p.obstacles...)
 		}
 	}
-	found.Obstacles = found.Obstacles[:min(len(found.Obstacles), maxProblems)]
 	if j.Ranges == nil || sum(found.Missing) == 0 {
 		return nil
 	}

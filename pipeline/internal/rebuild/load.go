@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -100,7 +101,7 @@ func (w *partitionRun) read(ctx context.Context, t turn, s record.Span, skip rec
 		at = b.Next
 		all, _ := sinks.FromRecords(b, ids.IDs(nil, b.Records)).Filter(func(r *record.Record) bool { return skip.Overlaps(only(r.Offset)) })
 		return w.deriver.Derive(ctx, all, func(part tables.Slice) error {
-			if err := w.lease.keep(ctx); err != nil {
+			if err := w.lease.Keep(ctx); err != nil {
 				return err
 			}
 			w.Progress(t.before+part.Rows.Span.To-s.From, w.total)
@@ -174,10 +175,10 @@ func (r *run) commit(ctx context.Context, w sinks.Writer, report sinks.Report, s
 
 // commitLeased commits a writer while the lease is valid. It is safe for concurrent use.
 func (r *run) commitLeased(ctx context.Context, w sinks.Writer, report sinks.Report) (sinks.Receipt, error) {
-	if err := r.lease.renew(ctx); err != nil {
+	if err := r.lease.Renew(ctx); err != nil {
 		return sinks.Receipt{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, commitTime)
+	ctx, cancel := context.WithTimeout(ctx, permit.CommitTime)
 	defer cancel()
 	return w.Commit(ctx, report)
 }
@@ -200,7 +201,7 @@ type kept string
 func (e kept) Error() string { return string(e) }
 
 // nowRejected describes existing rows whose records are rejected now.
-func (l *load) nowRejected(rows record.SpanSet) string {
+func (l *load) nowRejected(rows record.SpanSet, remedy string) string {
 	example := ""
 	for _, e := range l.entries {
 		if rows.Overlaps(e.Span) {
@@ -208,5 +209,5 @@ func (l *load) nowRejected(rows record.SpanSet) string {
 			break
 		}
 	}
-	return fmt.Sprintf("%s would now be rejected (%s); fix the cause, or use --allow-rejects to remove them", plural.Count(rows.Len(), "existing row"), example)
+	return fmt.Sprintf("%s would now be rejected (%s); fix the cause, or %s to remove them", plural.Count(rows.Len(), "existing row"), example, remedy)
 }

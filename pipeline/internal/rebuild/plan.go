@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -14,16 +15,13 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// OthersFiles is part of the obstacle for files that twgd has not written.
-const OthersFiles = "written by another program"
-
 // plan is the work for one partition.
 type plan struct {
 	partition record.Partition
 	first     int64          // where raw begins
 	spans     []record.Span  // one per file, or those that a table covers
 	hidden    record.SpanSet // as in restore.Ledger
-	obstacles []string
+	obstacles change.Problems
 
 	// Files
 	empty    []record.Span  // that a query has left without rows
@@ -147,11 +145,12 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 		}
 	}
 	if expired > 0 {
-		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s %s", p, plural.Phrase(expired, "file has", "files have"), j.outside(p, raw)))
+		out.obstacles = append(out.obstacles, out.obstacle(change.Expired, int64(expired), plural.Phrase(expired, "file has", "files have")+" "+j.outside(p, raw)))
 	}
 	if out.foreign && wanted.Len() > 0 {
-		out.obstacles = append(out.obstacles, fmt.Sprintf("%v: %s %s, such as %q; if it only repeats rows, move it out of the folder",
-			p, plural.Phrase(len(foreign), "file was", "files were"), OthersFiles, foreign[0]))
+		text := fmt.Sprintf("%s written by another program, such as %q; if it only repeats rows, move it out of the folder",
+			plural.Phrase(len(foreign), "file was", "files were"), foreign[0])
+		out.obstacles = append(out.obstacles, out.obstacle(change.OthersFiles, int64(len(foreign)), text))
 	}
 	more, err := j.newFiles(ctx, p, state.Covered.Within(state.Reserved).Within(raw).Difference(record.NewSpanSet(files...)), out.empty)
 	out.spans = slices.DeleteFunc(append(out.spans, more...), func(s record.Span) bool { return !wanted.Overlaps(s) })
@@ -263,14 +262,22 @@ func (j *Job) findExpiredRows(ctx context.Context, plans []plan) error {
 	rows, err := j.countAll(ctx, expired)
 	for i, p := range plans {
 		if n := rows[p.partition]; n > 0 {
-			plans[i].obstacles = []string{j.expiredText(p, plural.Phrase(n, "row has", "rows have"))}
+			plans[i].obstacles = j.expiredRows(p, n)
 		}
 	}
 	return err
 }
 
-func (j *Job) expiredText(p plan, rowsHave string) string {
-	return fmt.Sprintf("%v: %s %s", p.partition, rowsHave, j.outside(p.partition, p.inRaw))
+func (j *Job) expiredRows(p plan, n int64) change.Problems {
+	rowsHave := "rows may have"
+	if n != change.Uncounted {
+		rowsHave = plural.Phrase(n, "row has", "rows have")
+	}
+	return change.Problems{p.obstacle(change.Expired, n, rowsHave+" "+j.outside(p.partition, p.inRaw))}
+}
+
+func (p plan) obstacle(kind change.ProblemKind, n int64, text string) change.Problem {
+	return change.Problem{Kind: kind, Subject: p.partition.Path(), Count: n, Text: fmt.Sprintf("%v: %s", p.partition, text)}
 }
 
 func (j *Job) countAll(ctx context.Context, offsets Offsets) (map[record.Partition]int64, error) {

@@ -161,7 +161,8 @@ func (r *run) startOver() {
 	clear(r.state.Done)
 	clear(r.misfits)
 	r.done, r.total, r.saved = 0, 0, 0
-	r.result.Rows, r.result.Rejected, r.result.Filtered, r.result.Problems = 0, 0, 0, []string{}
+	r.result.Rows, r.result.Rejected, r.result.Filtered = 0, 0, 0
+	r.clearProblems()
 }
 
 // Progress is stored after this share of the offsets, or this time.

@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
@@ -55,7 +57,13 @@ type Job struct {
 	Partial bool
 	// AllowRejects permits removing rows whose records are now rejected.
 	AllowRejects bool
-	Progress     func(done, total int64) // in offsets
+	// RejectsRemedy tells the user how to set AllowRejects.
+	RejectsRemedy string
+	Progress      func(done, total int64) // in offsets
+	Erasures      []forget.Request        // the result of ErasuresBeside before raw was first read
+
+	// Problems is set by Run. It has all obstacles, and the first unforeseen problems.
+	Problems change.Problems
 
 	found Inspection
 	state *progress
@@ -70,18 +78,16 @@ type Result struct {
 	Removed  int64    `json:"removed"`            // of those, records that had a row
 	Filtered int64    `json:"filtered,omitempty"` // records for which a query yields no row
 	Misfits  int64    `json:"misfits"`            // values that did not reach their column
-	Problems []string `json:"problems"`           // what was not rebuilt; the first maxProblems
+	Problems []string `json:"problems"`           // what was not rebuilt; the first change.MostListed
 
 	// Discarded describes rows that raw cannot reproduce, and whose loss was allowed.
 	Discarded []string `json:"discarded,omitempty"`
 }
 
-const maxProblems = 20
-
 // run is the state of one Job.Run.
 type run struct {
 	*Job
-	lease      *Lease
+	lease      *permit.Lease
 	deriver    *lane.Deriver
 	log        *rejects.Writer
 	repairs    rejects.Repairs
@@ -89,7 +95,7 @@ type run struct {
 	result     Result
 	partitions map[record.Partition]*partitionRun
 	staged     ability.Staged       // nil unless the tables are replaced
-	problems   int                  // including those that are not listed
+	problems   int                  // unforeseen ones, including those that are not listed
 	hasCopies  func() (bool, error) // other programs have files in the sink's folder
 
 	// commitToEnd is commitLeased for a file, and is not canceled if another file fails. A canceled upload
@@ -101,11 +107,12 @@ type run struct {
 }
 
 // Run rebuilds the sink. After an error, the result describes the work that was committed.
-func (j *Job) Run(ctx context.Context, lease *Lease) (Result, error) {
+func (j *Job) Run(ctx context.Context, lease *permit.Lease) (Result, error) {
 	r := &run{Job: j, lease: lease, misfits: misfits.Counts{}, result: j.state.Result, savedAt: time.Now(),
 		repairs: rejects.Repairs{Bucket: j.Bucket, Stream: j.Stream},
-		log:     rejects.NewWriter(rejects.Options{Bucket: j.Bucket, Stream: j.Stream, Node: "rebuild", Instance: lease.holder})}
-	r.result.Sink, r.result.Problems = j.Name, []string{}
+		log:     rejects.NewWriter(rejects.Options{Bucket: j.Bucket, Stream: j.Stream, Node: "rebuild", Instance: lease.Holder()})}
+	r.result.Sink = j.Name
+	r.clearProblems()
 	r.misfits.Add(j.Name, j.state.Misfits)
 	r.deriver = lane.NewDeriver(j.Values, j.Table, j.MaxRecord)
 	lane.AllowRereads(j.Sink, j.Raw, j.Values, j.Table, j.MaxRecord)
@@ -177,7 +184,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
-		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.lease.known, p)
+		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.Erasures, p)
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
@@ -186,9 +193,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 	}, func(plan plan, w *partitionRun) error {
 		r.partitions[w.p] = w
 		r.total += record.NewSpanSet(plan.spans...).Len() + plan.fill.Len()
-		for _, text := range plan.obstacles {
-			r.problem(text)
-		}
+		r.addProblems(plan.obstacles...)
 		return nil
 	})
 }
@@ -209,12 +214,17 @@ func (r *run) recordRepairs(ctx context.Context) error {
 	})
 }
 
+// problem notes rows that were left as they are for a reason that no plan can foresee.
 func (r *run) problem(text string) {
-	r.problems++
-	switch n := len(r.result.Problems); {
-	case n < maxProblems:
-		r.result.Problems = append(r.result.Problems, text)
-	case n == maxProblems:
-		r.result.Problems = append(r.result.Problems, "further problems are not listed")
+	if r.problems <= change.MostListed {
+		r.addProblems(change.Problem{Text: text})
 	}
+	r.problems++
 }
+
+func (r *run) addProblems(more ...change.Problem) {
+	r.Problems = append(r.Problems, more...)
+	r.result.Problems = r.Problems.Texts()
+}
+
+func (r *run) clearProblems() { r.Problems, r.result.Problems, r.problems = nil, []string{}, 0 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -100,7 +101,7 @@ func (f *fixture) add(first int64, inRaw, inFile string) {
 }
 
 func (f *fixture) try(ctx context.Context) (Result, error) {
-	lease, err := Acquire(ctx, f.Bucket, "s")
+	lease, err := f.Lease(ctx, permit.Command)
 	must(f.t, err)
 	defer lease.Release(ctx)
 	must(f.t, f.Start(ctx, Inspection{}))
@@ -189,7 +190,7 @@ func TestRejectsAreRemovedOnRequestAndRepairedLater(t *testing.T) {
 }
 
 func TestStopsBetweenFiles(t *testing.T) {
-	for name, want := range map[string]error{"interrupt": context.Canceled, "forget": ErrForgetting, "second rebuild": ErrLeaseLost} {
+	for name, want := range map[string]error{"interrupt": context.Canceled, "forget": permit.ErrForgetting, "second rebuild": permit.ErrLeaseLost} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			f.Sink = serial{Sink: f.lake}
@@ -201,10 +202,10 @@ func TestStopsBetweenFiles(t *testing.T) {
 				var err error
 				switch {
 				case done < total:
-				case want == ErrForgetting:
+				case want == permit.ErrForgetting:
 					_, err = forget.Add(ctx, f.Bucket, "s", "", forget.Selection{Topic: "orders"})
-				case want == ErrLeaseLost:
-					_, err = Acquire(ctx, f.Bucket, "s")
+				case want == permit.ErrLeaseLost:
+					_, err = f.Lease(ctx, permit.Command)
 				default:
 					cancel()
 				}
@@ -214,10 +215,10 @@ func TestStopsBetweenFiles(t *testing.T) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 			f.has("a y")
-			if running, err := Running(t.Context(), f.Bucket, "s"); err != nil || running != (want == ErrLeaseLost) {
+			if running, err := permit.Running(t.Context(), f.Bucket, "s"); err != nil || running != (want == permit.ErrLeaseLost) {
 				t.Errorf("lease held: %t, %v", running, err)
 			}
-			if f.Progress = func(_, _ int64) {}; want != ErrForgetting {
+			if f.Progress = func(_, _ int64) {}; want != permit.ErrForgetting {
 				f.rebuild("a b")
 			}
 		})
@@ -227,14 +228,14 @@ func TestStopsBetweenFiles(t *testing.T) {
 func TestLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := newBucket(t)
-		lease, err := Acquire(t.Context(), bucket, "s")
+		lease, err := (&Job{Bucket: bucket, Stream: "s"}).Lease(t.Context(), permit.Command)
 		must(t, err)
-		time.Sleep(leaseTime)
-		if running, err := Running(t.Context(), bucket, "s"); running || err != nil {
+		time.Sleep(15 * time.Minute)
+		if running, err := permit.Running(t.Context(), bucket, "s"); running || err != nil {
 			t.Errorf("lease held: %t, %v", running, err)
 		}
-		if err := lease.keep(t.Context()); !errors.Is(err, ErrLeaseLost) {
-			t.Errorf("got %v, want %v", err, ErrLeaseLost)
+		if err := lease.Keep(t.Context()); !errors.Is(err, permit.ErrLeaseLost) {
+			t.Errorf("got %v, want %v", err, permit.ErrLeaseLost)
 		}
 	})
 }

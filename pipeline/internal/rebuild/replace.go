@@ -90,11 +90,13 @@ func (r *run) fill(ctx context.Context, t *transactions, plans []plan) error {
 // publish ends a replacement or a conversion, given the outcome of its writes.
 func (r *run) publish(ctx context.Context, err error) error {
 	if why, ok := errors.AsType[kept](err); ok {
-		r.result = Result{Sink: r.Name, Problems: []string{"the table was not replaced: " + string(why)}}
+		r.result = Result{Sink: r.Name}
+		r.clearProblems()
+		r.problem("the table was not replaced: " + string(why))
 		return errUnpublished
 	}
 	if err == nil {
-		err = r.lease.renew(ctx)
+		err = r.lease.Renew(ctx)
 	}
 	converter := ability.Of(r.Sink).Converter
 	switch {

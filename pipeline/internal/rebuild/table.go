@@ -24,7 +24,7 @@ const (
 )
 
 // Limits of a commit to a sinks.BulkRewriter. Larger ones copy each file less often, but must end within
-// commitTime.
+// permit.CommitTime.
 const (
 	bulkRows  = 500_000
 	bulkBytes = 128 << 20
@@ -367,7 +367,7 @@ func (t *transactions) commitNew(ctx context.Context) error {
 		t.reject(refused)
 		for _, s := range t.shares {
 			if rows := hadRows(s); rows.Len() > 0 && t.staged != nil && !t.AllowRejects && !t.expects(s) {
-				stop = kept(fmt.Sprintf("%v: %s", s.p, s.nowRejected(rows)))
+				stop = kept(fmt.Sprintf("%v: %s", s.p, s.nowRejected(rows, t.RejectsRemedy)))
 				return stop
 			}
 			if err := s.logRejects(ctx, s.entries, record.SpanSet{}); err != nil {
@@ -418,7 +418,7 @@ func (t *transactions) settleRejects(ctx context.Context) error {
 			doomed[s.p], rows = records[i], rows+stale[i].Len()
 		default:
 			kept = stale[i]
-			t.problem(fmt.Sprintf("%v: %s", s.p, s.nowRejected(kept)))
+			t.problem(fmt.Sprintf("%v: %s", s.p, s.nowRejected(kept, t.RejectsRemedy)))
 			s.written.Union(kept.Intersection(s.logged))
 		}
 		if err := s.logRejects(ctx, s.entries, kept); err != nil {

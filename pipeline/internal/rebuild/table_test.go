@@ -74,7 +74,7 @@ func (f *fixture) tableHas(table sinks.RowReader, want string) {
 type slowIndex struct{ *delta.Sink }
 
 func (s slowIndex) Divide(ctx context.Context, offsets map[record.Partition]record.SpanSet, rows, maxRows int64) ([]map[record.Partition]record.SpanSet, error) {
-	time.Sleep(leaseTime)
+	time.Sleep(15 * time.Minute)
 	return s.Sink.Divide(ctx, offsets, rows, maxRows)
 }
 

@@ -37,7 +37,7 @@ func TryType(ctx context.Context, store *raw.Store, values *schema.Values, topic
 	if to.Type.Kind == column.Timestamp && (from.Kind == column.Date || from.Kind == column.LocalTimestamp || from.Kind == column.Text) {
 		next = "for times without a zone use timestamp_ntz, or declare the column with the column option zone"
 	}
-	return fmt.Sprintf("nothing was changed: %d of %d sampled values of column %q in topic %s would not fit %s; %s; --allow-misfits retypes it anyway",
+	return fmt.Sprintf("nothing was changed: %d of %d sampled values of column %q in topic %s would not fit %s; %s",
 		trial.Lost, trial.Held, to.Name, topic.Topic, schema.TypeName(to.Type), next), nil
 }
 

@@ -116,3 +116,19 @@ func Poll(ctx context.Context, source sources.Source) ([]*record.Batch, error) {
 		}
 	}
 }
+
+// RangeOf returns the source's range of a chain in raw. A chain that was begun before its topic had
+// an id has another name in the source.
+func RangeOf(ctx context.Context, r *raw.Store, all map[record.Partition]record.Span, p record.Partition) (record.Span, bool) {
+	if log, ok := all[p]; ok {
+		return log, true
+	}
+	for q, log := range all {
+		if q.Topic == p.Topic && q.Number == p.Number {
+			if earlier, ok, err := r.Earlier(ctx, q); err == nil && ok && earlier == p {
+				return log, true
+			}
+		}
+	}
+	return record.Span{}, false
+}

@@ -65,3 +65,10 @@ func (n Notes) Add(ctx context.Context, name string) error {
 	}
 	return nil
 }
+
+// Noted returns what reads the coverage of a table that the owner of a partition has noted.
+func Noted(store *raw.Store, sink string) func(context.Context, record.Partition) (record.SpanSet, error) {
+	return func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+		return store.NotedCoverage(ctx, p, sink)
+	}
+}

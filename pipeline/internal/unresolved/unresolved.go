@@ -75,3 +75,13 @@ func (o Offsets) Len() (n int64) {
 }
 
 func only(offset int64) record.Span { return record.Span{From: offset, To: offset + 1} }
+
+// EverRejected returns all that a sink has ever rejected.
+func EverRejected(ctx context.Context, index *rejects.Index, sink string) (map[record.Partition]record.SpanSet, error) {
+	byReason, err := index.OfSink(ctx, sink)
+	all := map[record.Partition]record.SpanSet{}
+	for p := range byReason {
+		all[p] = byReason[p].All()
+	}
+	return all, err
+}

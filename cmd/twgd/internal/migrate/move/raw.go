@@ -2,7 +2,6 @@ package move
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -12,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate/rawcopy"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks"
@@ -67,13 +67,9 @@ func checkSource(ctx context.Context, source folder, c *pipeline.Config) error {
 		if _, err := store.Partitions(ctx); err != nil {
 			return err
 		}
-		var lease struct{ Until time.Time }
-		body, err := b.Read(ctx, c.Name+"/_rebuild/lease.json")
-		if errors.Is(err, objstore.ErrNotFound) {
-			return nil
-		}
-		if err == nil && json.Unmarshal(body, &lease) == nil && time.Now().Before(lease.Until) {
-			err = migrate.Refuse("a sink of stream %s is being rebuilt; wait for it to finish, or until its lease ends at %s", c.Name, lease.Until.Format(time.RFC3339))
+		until, err := permit.LeasedUntil(ctx, b, c.Name)
+		if time.Now().Before(until) {
+			err = migrate.Refuse("a sink of stream %s is being rebuilt; wait for it to finish, or until its lease ends at %s", c.Name, until.Format(time.RFC3339))
 		}
 		return err
 	})

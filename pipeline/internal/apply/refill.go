@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -23,7 +24,7 @@ import (
 
 // refill repairs one chain of raw from the source.
 type refill struct {
-	*RawReader
+	*Reader
 	source sources.Rereadable
 	chain  record.Partition
 
@@ -40,9 +41,9 @@ type compacting interface {
 }
 
 // refillSteps returns a step for each damaged chain. It reads a chain only if an audit has found damage there, or its end is missing.
-func (s *RawReader) refillSteps(ctx context.Context, o *change.Options) (steps []change.Step, err error) {
-	source, ok := s.Config.Source.Options.(sources.Rereadable)
-	if !ok || s.Config.Sole() {
+func (s *Reader) refillSteps(ctx context.Context, o *change.Options) (steps []change.Step, err error) {
+	source, ok := s.Config.Source.(sources.Rereadable)
+	if !ok || s.Config.Sole {
 		return nil, nil
 	}
 	chains, err := s.Raw.Partitions(ctx)
@@ -58,7 +59,7 @@ func (s *RawReader) refillSteps(ctx context.Context, o *change.Options) (steps [
 		end     int64 // that it has had
 	}
 	suspects, err := guard.Collect(ctx, guard.Requests, chains, func(ctx context.Context, p record.Partition) (suspect, error) {
-		r := &refill{RawReader: s, source: source, chain: p}
+		r := &refill{Reader: s, source: source, chain: p}
 		reached, short, err := r.compareEnd(ctx, requests)
 		if err != nil {
 			return suspect{}, fmt.Errorf("examining %v in raw: %w", p, err)
@@ -107,11 +108,11 @@ func (r *refill) examine(ctx context.Context, reached int64) (err error) {
 	if r.damage, err = r.Raw.Damage(ctx, r.chain, reached); err != nil || r.damage.None() {
 		return err
 	}
-	logs, err := r.Config.Source.Options.Ranges(ctx)
+	logs, err := r.Config.Source.Ranges(ctx)
 	if err != nil {
 		return fmt.Errorf("raw is corrupt, and the source cannot be read: %w", err)
 	}
-	r.available, _ = rangeOf(ctx, r.Raw, logs, r.chain)
+	r.available, _ = relay.RangeOf(ctx, r.Raw, logs, r.chain)
 	r.available.From = max(r.available.From, r.erased.Below) // erased records below it cannot be recognized
 	if source, ok := r.source.(compacting); ok && !r.available.Empty() {
 		r.compacted = source.MayCompact(ctx, r.chain.Topic)
@@ -122,10 +123,10 @@ func (r *refill) examine(ctx context.Context, reached int64) (err error) {
 // reached returns an offset that the chain has had, according to its erasures and its sinks.
 func (r *refill) reached(ctx context.Context) int64 {
 	end := r.erased.End()
-	for _, sink := range r.Config.SinkNames() {
+	for _, sink := range r.Config.sinkNames() {
 		covered, err := r.Raw.NotedCoverage(ctx, r.chain, sink)
 		if err != nil { // a file sink has another form of state; one that is unreadable proves nothing
-			state, _ := fileranges.New(fileranges.Options{Raw: r.Raw, Bucket: r.Bucket, Stream: r.Config.Name, Sink: sink, Cell: int64(r.Config.Recovery.Window)}).State(ctx, r.chain)
+			state, _ := fileranges.New(fileranges.Options{Raw: r.Raw, Bucket: r.Bucket, Stream: r.Config.Name, Sink: sink, Cell: r.Config.Window}).State(ctx, r.chain)
 			covered = state.Covered
 		}
 		for _, span := range covered.Spans() {
@@ -186,7 +187,7 @@ func (r *refill) run(ctx context.Context, o *change.Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	err = r.Config.changes(r.Bucket).UpdateFindings(ctx, "", r.concerns, nil)
+	err = r.Config.Changes(r.Bucket).UpdateFindings(ctx, "", r.concerns, nil)
 	return fmt.Sprintf("restored %s at %s", plural.Count(r.records, "record"), plural.Count(r.damage.Offsets.Len(), "offset")), err
 }
 
@@ -194,7 +195,7 @@ func (r *refill) run(ctx context.Context, o *change.Options) (string, error) {
 func (r *refill) fetch(ctx context.Context, o *change.Options, span record.Span, put func(*record.Batch) error) error {
 	pass := func(b *record.Batch) error {
 		if b.Gap != "" && !o.AllowLoss {
-			return &RequestError{Unsafe: true, Text: fmt.Sprintf("Kafka no longer has offsets %v; `twgd apply --allow-loss` records them as a gap", b.Span())}
+			return &change.RequestError{Unsafe: true, Text: fmt.Sprintf("Kafka no longer has offsets %v; `twgd apply --allow-loss` records them as a gap", b.Span())}
 		}
 		kept := slices.DeleteFunc(slices.Clone(b.Records), func(one record.Record) bool {
 			return r.erased.Offsets.Overlaps(record.Span{From: one.Offset, To: one.Offset + 1})
@@ -216,7 +217,7 @@ func (r *refill) fetch(ctx context.Context, o *change.Options, span record.Span,
 	if err := gap(span.From, read.From); err != nil {
 		return err
 	}
-	if err := r.rereader(r.source, "twgd-apply").Read(ctx, r.chain, read, pass); err != nil {
+	if err := r.Rereader(r.source, "twgd-apply").Read(ctx, r.chain, read, pass); err != nil {
 		return err
 	}
 	return gap(read.To, span.To)
@@ -229,9 +230,9 @@ func repairLock(bucket objstore.Bucket, stream string) string {
 }
 
 // withWritableRaw calls f with a store whose files it may replace. A running node gives up its lock for that time.
-func (s *RawReader) withWritableRaw(ctx context.Context, o *change.Options, f func(*raw.Store) error) (err error) {
+func (s *Reader) withWritableRaw(ctx context.Context, o *change.Options, f func(*raw.Store) error) (err error) {
 	defer func() { err = errors.Join(err, o.Nodes.Reopen(ctx)) }()
-	if s.Shared() {
+	if s.Config.Shared {
 		return f(s.Raw)
 	}
 	path := repairLock(s.Bucket, s.Config.Name)
@@ -250,8 +251,8 @@ func (s *RawReader) withWritableRaw(ctx context.Context, o *change.Options, f fu
 	return errors.Join(f(store), store.Close())
 }
 
-// awaitRepair returns an error while withWritableRaw needs the store.
-func awaitRepair(bucket objstore.Bucket, stream string) error {
+// AwaitRepair returns an error while withWritableRaw needs the store.
+func AwaitRepair(bucket objstore.Bucket, stream string) error {
 	path := repairLock(bucket, stream)
 	if _, err := os.Stat(path); err != nil {
 		return nil
@@ -263,23 +264,4 @@ func awaitRepair(bucket objstore.Bucket, stream string) error {
 		return err
 	}
 	return lock.Unlock()
-}
-
-// checkErasedEnds refuses a store that has lost its last files, if reading their offsets again would bring back erased records.
-func (s *Config) checkErasedEnds(ctx context.Context, bucket objstore.Bucket, store *raw.Store) error {
-	if _, ok := s.Source.Options.(sources.Rereadable); !ok || s.Sole() {
-		return nil
-	}
-	requests, _ := forget.List(ctx, bucket, s.Name) // an unreadable request or chain is reported elsewhere, and does not stop the stream
-	if len(requests) == 0 {
-		return nil
-	}
-	chains, _ := store.Partitions(ctx)
-	for _, p := range chains {
-		erased, _ := forget.ErasedIn(ctx, bucket, s.Name, requests, p)
-		if head, err := store.Head(ctx, p); err == nil && head.Next < erased.End() {
-			return fmt.Errorf("stream %s %w to start: raw has lost the end of %v, and reading it again would bring back erased records; `twgd apply` restores the others", s.DisplayName(), ErrRefused, p)
-		}
-	}
-	return nil
 }

@@ -1,6 +1,10 @@
-package pipeline
+package apply
 
-import "time"
+import (
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/plural"
+)
 
 // estimate predicts the end of a command's work from its pace so far. The zero value is ready to use.
 type estimate struct {
@@ -16,5 +20,5 @@ func (e *estimate) after(left int64, now time.Time) string {
 	if left <= 0 || left == e.left {
 		return ""
 	}
-	return "; ETA " + span(now.Sub(e.began).Seconds()*float64(left)/float64(e.left-left))
+	return "; ETA " + plural.Span(now.Sub(e.began).Seconds()*float64(left)/float64(e.left-left))
 }

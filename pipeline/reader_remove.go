@@ -91,7 +91,7 @@ func (r *remover) list(ctx context.Context) error {
 	if err != nil && !errors.Is(err, avrofile.ErrDamaged) {
 		return err
 	}
-	r.topics = topicNames(chains)
+	r.topics = record.TopicNames(chains)
 	for i := range r.Config.Sinks {
 		if err := r.listSink(ctx, i); err != nil {
 			return fmt.Errorf("sink %s: %w", r.Config.Sinks[i].DisplayName(), err)
@@ -107,13 +107,6 @@ func (r *remover) list(ctx context.Context) error {
 	}
 	r.items = append(r.items, removal.Item{What: "the " + r.Config.storeKey() + " store " + r.folderIn(r.Config.Raw.To), Delete: r.deleteRaw})
 	return nil
-}
-
-func topicNames(partitions []record.Partition) (names []string) {
-	for _, p := range topicsOf(partitions) {
-		names = append(names, p.Topic)
-	}
-	return slices.Compact(names)
 }
 
 func (r *remover) listSink(ctx context.Context, i int) error {

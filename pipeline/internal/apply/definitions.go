@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"context"
@@ -12,33 +12,18 @@ import (
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
-	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// definitions returns nil unless the source stores the definitions of its tables.
-func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
-	if _, ok := s.Source.Options.(tabledef.Source); !ok {
-		return nil
-	}
-	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
-}
-
-// OtherTopics returns the further topics in which a renamed source table has records. Those in shared may also have
-// records of another table.
-func (s *RawReader) OtherTopics(ctx context.Context, topic string) (own, shared []string, _ error) {
-	l, err := s.Config.definitions(s.Bucket).LineageOf(ctx, topic)
-	return l.Topics, l.Shared, err
-}
-
-func (s *Config) migrationStates(raw objstore.Bucket, sink string) migration.States {
+// MigrationStates returns the record of which definitions the tables of a replica have.
+func (s *Config) MigrationStates(raw objstore.Bucket, sink string) migration.States {
 	return migration.States{Bucket: raw, Stream: s.Name, Sink: sink}
 }
 
-// following returns the values of a sink, which follow the definitions if it is a replica that can. It also tells the sink
+// Following returns the values of a sink, which follow the definitions if it is a replica that can. It also tells the sink
 // the source's types. values and c may be nil.
-func following(values *schema.Values, sink sinks.Sink, c *tabledef.Catalog) *schema.Values {
+func Following(values *schema.Values, sink sinks.Sink, c *tabledef.Catalog) *schema.Values {
 	if values == nil || c == nil || !migration.Follows(sink) {
 		return values
 	}
@@ -72,8 +57,8 @@ func (r *rebuilder) pendingTopics(ctx context.Context) (topics []string, _ error
 	if r.opt.Migrates {
 		return nil, nil
 	}
-	for _, p := range topicsOf(r.partitions) {
-		err := r.Config.migrationStates(r.Bucket, r.sink.Name).Check(ctx, r.job.Values.Definitions(), p.Topic)
+	for _, p := range record.Topics(r.partitions) {
+		err := r.Config.MigrationStates(r.Bucket, r.sink.Name).Check(ctx, r.job.Values.Definitions(), p.Topic)
 		if errors.Is(err, migration.ErrPending) {
 			topics = append(topics, p.Topic)
 		} else if err != nil {
@@ -98,26 +83,26 @@ func (r *rebuilder) skipMigrating(ctx context.Context) (err error) {
 }
 
 // migrationSteps returns a step for each table that can follow its source now, or that a node would refuse to migrate.
-func (s *RawReader) migrationSteps(ctx context.Context, o *change.Options) (steps []change.Step, _ error) {
-	if s.Config.definitions(s.Bucket) == nil {
+func (s *Reader) migrationSteps(ctx context.Context, o *change.Options) (steps []change.Step, _ error) {
+	if s.Config.Catalog(s.Bucket) == nil {
 		return nil, nil
 	}
 	for _, c := range s.Config.Sinks {
 		if !sinks.KeepsLatest(c.Options) {
 			continue
 		}
-		r, err := s.newRebuilder(ctx, c.Name, rebuildRequest{}, true)
+		r, err := s.newRebuilder(ctx, c.Name, Request{}, true)
 		if err != nil {
 			return nil, err
 		}
 		r.close()
 		for _, topic := range r.migrating {
 			step := s.migrationStep(c.Name, r.job.Values.Definitions().Of(topic), o)
-			err := s.dryRun().withMigrator(ctx, c.Name, topic, rebuildRequest{}, true, func(m *migrator) error { return m.plan(ctx, &step) })
+			err := s.dryRun().withMigrator(ctx, c.Name, topic, Request{}, true, func(m *migrator) error { return m.plan(ctx, &step) })
 			if err != nil {
-				step.Blocked = reasonOf(err)
+				step.Blocked = ReasonOf(err)
 			}
-			if !errors.Is(err, errCopying) {
+			if !errors.Is(err, ErrCopying) {
 				steps = append(steps, step)
 			}
 		}
@@ -137,16 +122,11 @@ func (m *migrator) plan(ctx context.Context, step *change.Step) error {
 	return err
 }
 
-func (s *RawReader) migrationStep(sink string, t *tabledef.Table, o *change.Options) change.Step {
-	q := rebuildRequest{RebuildOptions: RebuildOptions{AllowLoss: o.AllowLoss, Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Log: o.Log}}
+func (s *Reader) migrationStep(sink string, t *tabledef.Table, o *change.Options) change.Step {
+	q := Request{AllowLoss: o.AllowLoss, Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Log: o.Log}
 	return change.Step{Kind: "migrate", Sink: sink, Text: "follow the source's table " + t.Topic, Reasons: []string{t.Cause}, Phase: change.BeforeReload,
 		Run: func(ctx context.Context) (string, error) {
-			err := s.Config.migrate(ctx, sink, t.Topic, q, func(m *migrator) error {
-				if done, err := m.alter(ctx); done || err != nil {
-					return err
-				}
-				return m.replace(ctx)
-			})
+			_, err := s.Config.Migrate(ctx, sink, t.Topic, AlterOrReplace, q)
 			if err != nil {
 				return "", err
 			}
@@ -154,11 +134,49 @@ func (s *RawReader) migrationStep(sink string, t *tabledef.Table, o *change.Opti
 		}}
 }
 
-// migrate is withMigrator for the current state of raw.
-func (s *Config) migrate(ctx context.Context, sink, topic string, q rebuildRequest, f func(*migrator) error) error {
-	r, err := OpenRaw(ctx, s)
+// Method says how a table may be migrated.
+type Method int
+
+// The methods.
+const (
+	Alter Method = iota // in place, or else ErrReplacing
+	Replace
+	AlterOrReplace
+)
+
+// ErrReplacing means that a table cannot be altered in place.
+var ErrReplacing = errors.New("it keeps its rows, and gets no changes, until its replacement has been written from raw")
+
+// Migrate takes the table of a topic to the definition of its source. It returns the number of rows that it has written.
+func (s *Config) Migrate(ctx context.Context, sink, topic string, how Method, q Request) (rows int64, _ error) {
+	r, err := s.Open(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return errors.Join(r.withMigrator(ctx, sink, topic, q, false, f), r.Close())
+	err = r.withMigrator(ctx, sink, topic, q, false, func(m *migrator) error {
+		if err := m.migrate(ctx, how); err != nil {
+			return err
+		}
+		for _, written := range m.result.Sinks {
+			rows += written.Rows
+		}
+		return nil
+	})
+	return rows, errors.Join(err, r.Close())
+}
+
+func (m *migrator) migrate(ctx context.Context, how Method) (err error) {
+	var done bool
+	if how == Replace {
+		err = m.checkCopied(ctx) // the definition may be a newer one
+	} else {
+		done, err = m.alter(ctx)
+	}
+	switch {
+	case done || err != nil:
+		return err
+	case how == Alter:
+		return ErrReplacing
+	}
+	return m.replace(ctx)
 }

@@ -1,21 +1,20 @@
-package pipeline
+package apply
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 )
 
 // decide sets the steps.
-func (a *applier) decide(ctx context.Context) (err error) {
+func (a *executor) decide(ctx context.Context) (err error) {
 	if t := a.opt.Task; t != nil {
-		if err := rebuild.CheckNoCommand(ctx, a.Bucket, a.Config.Name); err != nil { // it would explain any damage
+		if err := permit.Check(ctx, a.Bucket, a.Config.Name, permit.Task); err != nil { // it would explain any damage
 			return postponed(err)
 		}
 		a.steps, err = t.Steps(a.facts)
@@ -26,13 +25,13 @@ func (a *applier) decide(ctx context.Context) (err error) {
 }
 
 // blockDuringErasure blocks the rewrites that an open forget request would refuse, and omits the optional ones.
-func (a *applier) blockDuringErasure(ctx context.Context) error {
+func (a *executor) blockDuringErasure(ctx context.Context) error {
 	rewrites := func(s change.Step) bool { return s.Kind == change.Rewrite }
 	if !slices.ContainsFunc(a.steps, rewrites) {
 		return nil
 	}
-	_, err := rebuild.ErasuresBeside(ctx, a.Bucket, a.Config.Name, slices.Collect(maps.Keys(a.facts.Raw)))
-	if !errors.Is(err, rebuild.ErrForgetting) {
+	err := a.checkErasures(ctx)
+	if !errors.Is(err, permit.ErrForgetting) {
 		return err
 	}
 	a.steps = slices.DeleteFunc(a.steps, func(s change.Step) bool { return rewrites(s) && s.Optional })
@@ -44,15 +43,24 @@ func (a *applier) blockDuringErasure(ctx context.Context) error {
 	return nil
 }
 
+// checkErasures returns permit.ErrForgetting if a rewrite cannot start beside the open requests to forget.
+func (s *Reader) checkErasures(ctx context.Context) error {
+	partitions, err := s.Raw.Partitions(ctx)
+	if err == nil {
+		_, err = rebuild.ErasuresBeside(ctx, s.Bucket, s.Config.Name, partitions)
+	}
+	return err
+}
+
 // blockUnfitTypes blocks the steps whose types would empty most of a column.
-func (a *applier) blockUnfitTypes(ctx context.Context) error {
+func (a *executor) blockUnfitTypes(ctx context.Context) error {
 	for i, s := range a.steps {
 		if s.Column == nil || s.Column.OfKey || s.Blocked != "" || a.opt.AllowLoss {
 			continue
 		}
 		err := a.tryColumn(ctx, *s.Column)
-		if refused, ok := errors.AsType[*RequestError](err); ok {
-			a.steps[i].Blocked = strings.Replace(refused.Text, "--allow-misfits", "--allow-loss", 1)
+		if refused, ok := errors.AsType[*change.RequestError](err); ok {
+			a.steps[i].Blocked = refused.Text
 		} else if err != nil {
 			return err
 		}
@@ -61,17 +69,17 @@ func (a *applier) blockUnfitTypes(ctx context.Context) error {
 }
 
 // tryColumn tries a declared type on a sample of its topic.
-func (a *applier) tryColumn(ctx context.Context, c change.Column) error {
+func (a *executor) tryColumn(ctx context.Context, c change.Column) error {
 	for _, field := range a.Config.Decode.Values(a.Bucket, a.Config.Name).Columns {
 		if field.Name != c.Name {
 			continue
 		}
-		r := &retyper{RawReader: a.RawReader, field: field}
-		if err := r.findColumn(ctx); err != nil {
+		stored, err := a.findColumn(ctx, "", c.Name)
+		if err != nil {
 			return err
 		}
-		r.stored = slices.DeleteFunc(r.stored, func(s storedColumn) bool { return s.topic.Topic != c.Topic })
-		return r.tryType(ctx)
+		stored = slices.DeleteFunc(stored, func(s storedColumn) bool { return s.topic.Topic != c.Topic })
+		return a.tryType(ctx, stored, field, "--allow-loss")
 	}
 	return nil
 }

@@ -246,7 +246,7 @@ func (t *Trial) topics(ctx context.Context, online bool) (partitions []record.Pa
 	if online {
 		ctx, cancel := context.WithTimeout(ctx, topicsTimeout)
 		ranges, _ := t.cfg.Source.Options.Ranges(ctx) // the source has its own probe
-		partitions = topicsOf(slices.Collect(maps.Keys(ranges)))
+		partitions = record.Topics(slices.Collect(maps.Keys(ranges)))
 		for i := 0; t.raw != nil && i < len(partitions); i++ {
 			partitions[i], _, _ = t.raw.Earlier(ctx, partitions[i]) // as raw names it; raw has its own probe too
 		}
@@ -260,17 +260,7 @@ func (t *Trial) topics(ctx context.Context, online bool) (partitions []record.Pa
 	if len(partitions) == 0 {
 		return []record.Partition{{}}, nil
 	}
-	return topicsOf(partitions), nil
-}
-
-// topicsOf returns partition 0 of each topic, in order.
-func topicsOf(partitions []record.Partition) (topics []record.Partition) {
-	for _, p := range partitions {
-		p.Number, p.Generation = 0, 0
-		topics = append(topics, p)
-	}
-	slices.SortFunc(topics, record.Partition.Compare)
-	return slices.Compact(topics)
+	return record.Topics(partitions), nil
 }
 
 func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) (out []TableCheck) {

@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"context"
@@ -17,8 +17,8 @@ const resendKind = "resend"
 
 // retrySteps returns a step for each sink with open rejects that raw still has. Only an attempt shows whether their
 // cause is gone, so the steps are optional.
-func (s *RawReader) retrySteps(ctx context.Context, o *change.Options) (steps []change.Step, err error) {
-	if s.Config.Sole() || o.NewRowsOnly {
+func (s *Reader) retrySteps(ctx context.Context, o *change.Options) (steps []change.Step, err error) {
+	if s.Config.Sole || o.NewRowsOnly {
 		return nil, nil
 	}
 	for i := range s.Config.Sinks {
@@ -27,7 +27,7 @@ func (s *RawReader) retrySteps(ctx context.Context, o *change.Options) (steps []
 		if errors.Is(err, errErasing) {
 			steps = append(steps, unretried(c.Name, err.Error(), nil))
 		} else if err != nil { // which must not prevent the other steps, since they may repair the cause
-			steps = append(steps, unretried(c.Name, "rejected records cannot be listed: "+reasonOf(err), err))
+			steps = append(steps, unretried(c.Name, "rejected records cannot be listed: "+ReasonOf(err), err))
 		}
 		if len(open) == 0 {
 			continue
@@ -38,9 +38,9 @@ func (s *RawReader) retrySteps(ctx context.Context, o *change.Options) (steps []
 		}
 		text := "retry " + plural.Count(open.Len(), "rejected record")
 		switch traits := sink.Traits(); {
-		case !appendOnly(sink):
+		case !AppendOnly(sink):
 			steps = append(steps, change.Step{Kind: change.Rewrite, Sink: c.Name, Reasons: []string{text}, Spans: change.Spans(open), Optional: true})
-		case s.Config.ranges(s.Bucket, s.Raw, sink, c.Name) == nil && (!traits.Ordered || traits.Replays || ability.Of(sink).Resender != nil):
+		case s.Config.Ranges(s.Bucket, s.Raw, sink, c.Name) == nil && (!traits.Ordered || traits.Replays || ability.Of(sink).Resender != nil):
 			steps = append(steps, change.Step{Kind: resendKind, Sink: c.Name, Text: text, Records: open.Len(), Optional: true, Phase: change.AfterSinks,
 				Run: func(ctx context.Context) (string, error) { return s.Config.resendStep(ctx, c, open, o) }})
 		}
@@ -56,7 +56,7 @@ func unretried(sink, why string, err error) change.Step {
 }
 
 // retriable returns the open rejects of a sink that are in raw and in the range.
-func (s *RawReader) retriable(ctx context.Context, sink string, o *change.Options) (unresolved.Offsets, error) {
+func (s *Reader) retriable(ctx context.Context, sink string, o *change.Options) (unresolved.Offsets, error) {
 	all, err := s.Rejects(ctx, sink)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (s *RawReader) retriable(ctx context.Context, sink string, o *change.Option
 }
 
 func (s *Config) resendStep(ctx context.Context, c *SinkConfig, open unresolved.Offsets, o *change.Options) (outcome string, err error) {
-	r, err := OpenRaw(ctx, s) // an earlier step may have changed raw
+	r, err := s.Open(ctx) // an earlier step may have changed raw
 	if err != nil {
 		return "", err
 	}
@@ -97,12 +97,12 @@ func (s *Config) resendStep(ctx context.Context, c *SinkConfig, open unresolved.
 		spans[p] = all[0].Hull(all[len(all)-1])
 	}
 	defer o.Nodes.SyncCounts(ctx)
-	sent, err := r.resend(ctx, c, r.Raw, spans, o.Log)
+	sent, err := r.Resend(ctx, c, r.Raw, spans, o.Log)
 	if errors.Is(err, errErasing) {
 		return err.Error(), nil
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
-		return plural.Count(sent.Repaired, "record") + " sent, and the others not retried: " + reasonOf(err), nil
+		return plural.Count(sent.Repaired, "record") + " sent, and the others not retried: " + ReasonOf(err), nil
 	}
 	return fmt.Sprintf("%s sent, %d rejected again", plural.Count(sent.Repaired, "record"), sent.Rejected), err
 }

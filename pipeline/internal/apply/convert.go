@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 )
 
 // converterFor returns what gives a sink's stored values the new type of a field.
-func (s *RawReader) converterFor(f column.Field) (ability.ValueConverter, error) {
+func (s *Reader) converterFor(f column.Field) (ability.ValueConverter, error) {
 	shape := &column.Shape{Fields: []column.Field{f, {Name: column.Extra, Type: column.Type{Kind: column.JSON}}}}
 	program, err := s.formatOf(f).Compile(codec.Schema{}, shape)
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *RawReader) converterFor(f column.Field) (ability.ValueConverter, error)
 }
 
 // formatOf declares one field, with the stream's options for it. A field that a query has given another type has none.
-func (s *RawReader) formatOf(f column.Field) json.Format {
+func (s *Reader) formatOf(f column.Field) json.Format {
 	format := json.Format{Columns: []column.Field{f}, Others: json.Extra}
 	values := s.Config.Decode.Values(s.Bucket, s.Config.Name)
 	if !slices.ContainsFunc(values.Columns, func(c column.Field) bool { return c.Name == f.Name && c.Type.Kind == f.Type.Kind }) {
@@ -40,7 +40,7 @@ func (s *RawReader) formatOf(f column.Field) json.Format {
 	}
 	format.Conversions = values.Conversions
 	format.Lenient = values.Lenient
-	if _, files := s.Config.Source.Options.(sources.Declarable); files && !values.Conversions[f.Name].CodesAreNumbers {
+	if _, files := s.Config.Source.(sources.Declarable); files && !values.Conversions[f.Name].CodesAreNumbers {
 		format.Codes = map[string]func([]byte) bool{f.Name: infer.Spelling{}.Codes(f.Name)}
 	}
 	return format

@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"cmp"
@@ -6,14 +6,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -25,7 +24,7 @@ import (
 )
 
 // inspectSink says what rebuildSink would find, and what a table that opens covers. It changes nothing.
-func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildRequest) (found rebuild.Inspection, err error) {
+func (s *Reader) inspectSink(ctx context.Context, sink string, q Request) (found rebuild.Inspection, err error) {
 	r, err := s.newRebuilder(ctx, sink, q, true)
 	if err != nil {
 		return found, err
@@ -38,10 +37,10 @@ func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildReque
 		found.Covered = rebuild.Offsets{}
 		for i := 0; i < len(r.partitions) && err == nil; i++ {
 			found.Covered[r.partitions[i]], err = r.job.Sink.Coverage(ctx, r.partitions[i])
-			err = ignoreNotCreated(err)
+			err = IgnoreNotCreated(err)
 		}
 	}
-	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError)) {
+	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*change.RequestError)) {
 		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
 	}
 	return found, err
@@ -49,60 +48,43 @@ func (s *RawReader) inspectSink(ctx context.Context, sink string, q rebuildReque
 
 // rebuilder inspects and rebuilds one sink.
 type rebuilder struct {
-	*RawReader
-	opt        rebuildRequest
+	*Reader
+	opt        Request
 	sink       *SinkConfig
 	period     period.Range
 	partitions []record.Partition // of all topics
 	erasures   []forget.Request   // before raw was first read
-	derived    *derivation
+	derived    Tables
 	job        *rebuild.Job
 
-	formerTable bool     // the sink has rows of a derived table, and no longer takes one
-	otherQuery  bool     // some rows have another plan than the configured one
-	allRows     bool     // a range does not apply
-	manual      []string // changes of types that are left to a table's owner
-	migrating   []string // topics that are left out
+	formerTable bool            // the sink has rows of a derived table, and no longer takes one
+	otherQuery  bool            // some rows have another plan than the configured one
+	allRows     bool            // a range does not apply
+	manual      change.Problems // changes of types that are left to a table's owner
+	migrating   []string        // topics that are left out
 	replanned   rebuild.Offsets
-	result      RebuildResult
+	result      Result
 }
 
-func (o RebuildOptions) withDefaults() RebuildOptions {
-	if o.Progress == nil {
-		o.Progress = func(string) {}
-	}
-	if o.SyncCounts == nil {
-		o.SyncCounts = func(context.Context) {}
-	}
-	if o.Reopen == nil {
-		o.Reopen = func(context.Context) error { return nil }
-	}
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	return o
-}
-
-func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequest, readOnly bool) (r *rebuilder, err error) {
-	i := slices.Index(s.Config.SinkNames(), sink)
-	if i < 0 {
-		return nil, &RequestError{Text: fmt.Sprintf("stream %s has no sink %q; it has %s", s.Config.Name, sink, strings.Join(s.Config.SinkNames(), ", "))}
-	}
-	q.RebuildOptions = q.withDefaults()
-	r = &rebuilder{RawReader: s, opt: q, sink: &s.Config.Sinks[i]}
+func (s *Reader) newRebuilder(ctx context.Context, sink string, q Request, readOnly bool) (r *rebuilder, err error) {
+	i := slices.Index(s.Config.sinkNames(), sink)
+	q = q.withDefaults()
+	r = &rebuilder{Reader: s, opt: q, sink: &s.Config.Sinks[i]}
 	if r.period, err = period.Parse(q.From, q.To); err != nil {
-		return nil, &RequestError{Text: err.Error()}
+		return nil, &change.RequestError{Text: err.Error()}
 	}
 	all, selected, err := s.partitionsOfTopic(ctx, q.Topic)
 	if r.partitions = all; err == nil && !readOnly {
 		r.erasures, err = rebuild.ErasuresBeside(ctx, s.Bucket, s.Config.Name, all)
 	}
 	if err == nil {
-		r.derived, err = s.Config.openTables(s.Bucket, s.Raw, readOnly)
+		r.derived, err = s.Config.OpenTables(s.Bucket, s.Raw, readOnly)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err := r.newJob(ctx, selected, readOnly); err != nil {
-		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.close())
+		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.Close())
 	}
 	if err := r.skipMigrating(ctx); err != nil {
 		r.close()
@@ -112,26 +94,27 @@ func (s *RawReader) newRebuilder(ctx context.Context, sink string, q rebuildRequ
 }
 
 // partitionsOfTopic returns all partitions, and those of a topic. The empty name selects all.
-func (s *RawReader) partitionsOfTopic(ctx context.Context, topic string) (all, selected []record.Partition, err error) {
+func (s *Reader) partitionsOfTopic(ctx context.Context, topic string) (all, selected []record.Partition, err error) {
 	all, err = s.Raw.Partitions(ctx)
 	slices.SortFunc(all, record.Partition.Compare)
 	selected = slices.DeleteFunc(slices.Clone(all), func(p record.Partition) bool { return topic != "" && p.Topic != topic })
 	if err == nil && topic != "" && len(selected) == 0 {
-		err = &RequestError{Text: fmt.Sprintf("stream %s has no topic %q; `twgd raw ls` lists its topics", s.Config.Name, topic)}
+		err = &change.RequestError{Text: fmt.Sprintf("stream %s has no topic %q; `twgd raw ls` lists its topics", s.Config.Name, topic)}
 	}
 	return all, selected, err
 }
 
 func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, readOnly bool) error {
 	c, q := r.sink, r.opt
-	sink, err := r.Config.newSink(ctx, r.Bucket, c, sinkUse{readOnly: readOnly, spoolDir: q.SpoolDir, queue: int64(c.Queue), log: q.Log,
-		resumes: r.hasWritten, first: sinknotes.First(r.Raw)})
+	sink, err := r.Config.NewSink(ctx, r.Bucket, c.Name, sinks.Deps{ReadOnly: readOnly, SpoolDir: q.SpoolDir, Queue: c.Queue, Log: q.Log,
+		Resumes: r.hasWritten, First: sinknotes.First(r.Raw)})
 	if err != nil {
 		return err
 	}
 	var eta estimate
-	j := &rebuild.Job{Stream: r.Config.Name, Name: c.Name, Bucket: r.Bucket, Raw: r.Raw, Sink: sink, Ranges: r.Config.ranges(r.Bucket, r.Raw, sink, c.Name),
-		MaxRecord: int64(c.MaxRecord), Window: int64(r.Config.Recovery.Window), Topic: q.Topic, Partitions: partitions, Partial: q.Partial, AllowRejects: q.AllowRejects,
+	j := &rebuild.Job{Stream: r.Config.Name, Name: c.Name, Bucket: r.Bucket, Raw: r.Raw, Sink: sink, Ranges: r.Config.Ranges(r.Bucket, r.Raw, sink, c.Name),
+		MaxRecord: c.MaxRecord, Window: r.Config.Window, Topic: q.Topic, Partitions: partitions, Partial: q.Partial, AllowRejects: q.AllowRejects,
+		RejectsRemedy: q.RejectsRemedy, Erasures: r.erasures,
 		Progress: func(done, total int64) {
 			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets%s", c.Name, done, total, eta.after(total-done, time.Now())))
 		}}
@@ -140,7 +123,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Erased:  r.erasedOffsets,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	if c.Options.Typed() {
-		j.Values, j.Table = following(r.Config.valuesFor(r.Bucket, c), sink, r.Config.definitions(r.Bucket)), r.derived.tap(c.Name)
+		j.Values, j.Table = Following(r.Config.Values(r.Bucket, c.Name), sink, r.Config.Catalog(r.Bucket)), r.derived.Tap(c.Name)
 	}
 	if q.Token != "" {
 		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
@@ -151,7 +134,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 
 func (r *rebuilder) close() {
 	_ = r.job.Sink.Close() // everything is committed or discarded
-	_ = r.derived.close()  // it only frees memory and connections
+	_ = r.derived.Close()  // it only frees memory and connections
 }
 
 // hasWritten reports whether the stream remembers any write to the sink.
@@ -198,7 +181,7 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	}
 	if found.Unsound && len(j.Partitions) < len(r.partitions) {
 		found.Refusal = cmp.Or(found.Refusal, fmt.Sprintf("%s, and a repair concerns all topics; first run `twgd sink rebuild %s/%s` without --topic",
-			found.Damage[0], r.Config.DisplayName(), j.Name))
+			found.Damage[0], r.Config.Label, j.Name))
 	}
 	if j.Spans = r.spans(within, found.Missing); found.Unsound || found.Reshapes() {
 		j.Spans, j.Topic, j.Partitions = nil, "", r.partitions
@@ -268,7 +251,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 		r.opt.KeepPlans, j.Topic, j.Partitions = false, "", r.partitions
 	}
 	g.Columns = map[string]*column.Shape{}
-	for _, p := range topicsOf(r.partitions) {
+	for _, p := range record.Topics(r.partitions) {
 		stored, err := r.topicColumns(ctx, p)
 		shape := stored
 		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
@@ -278,7 +261,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 		case invalid && j.Topic != "" && j.Topic != p.Topic:
 			continue
 		case invalid:
-			return &RequestError{Text: fmt.Sprintf("topic %s: %v", p.Topic, err)}
+			return &change.RequestError{Text: fmt.Sprintf("topic %s: %v", p.Topic, err)}
 		case err != nil:
 			return err
 		}
@@ -356,40 +339,27 @@ func (r *rebuilder) eachRetyped(ctx context.Context, visit func(retypedColumn) e
 // inspectTypes finds the columns that twgd may not alter. Those of a derived table may differ on purpose.
 func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection) error {
 	err := r.eachRetyped(ctx, func(c retypedColumn) error {
-		text := fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)
+		p := change.Problem{Kind: change.ManualAlteration, Subject: c.Statement,
+			Text: fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)}
 		if !c.Manual {
 			r.allRows = true
-		} else if !r.job.Table.Derives() && slices.Contains(r.opt.Retyped, c.Name) && !slices.Contains(r.manual, text) {
-			r.manual = append(r.manual, text)
+		} else if !r.job.Table.Derives() && slices.Contains(r.opt.Retyped, c.Name) && !slices.Contains(r.manual, p) {
+			r.manual = append(r.manual, p)
 		}
 		return nil
 	})
-	if found.Obstacles = append(found.Obstacles, r.manual...); !r.opt.Partial {
-		found.Refusal = strings.Join(r.manual, " ")
+	found.Obstacles = append(found.Obstacles, r.manual...)
+	if !r.opt.Partial {
+		found.Refusal = strings.Join(r.manual.Texts(), " ")
 	}
 	return err
 }
 
-// inspectEmptiness notices a table that has its coverage, although it was emptied.
-func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
-	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
-		return nil
+// firstExpected returns the offsets from which on a sink should have its rows. It is empty without expect_rows_for.
+func (s *Reader) firstExpected(ctx context.Context, c *SinkConfig, partitions []record.Partition) (_ map[record.Partition]int64, err error) {
+	first := map[record.Partition]int64{}
+	for i := 0; i < len(partitions) && c.ExpectRowsFor > 0 && err == nil; i++ {
+		first[partitions[i]], err = s.Raw.Since(ctx, partitions[i], time.Now().Add(-c.ExpectRowsFor))
 	}
-	damage := "the table was emptied"
-	suspect, err := r.hasNoRows(ctx, r.job.Sink)
-	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
-		return nil // the table has a corrupt data file, which a rewrite replaces
-	}
-	if !suspect && err == nil && r.opt.KeepPlans && !r.allRows {
-		damage = "the oldest rows are missing, as after a TRUNCATE"
-		suspect, err = r.looksTruncated(ctx, found.Written)
-	}
-	if !suspect || err != nil {
-		return err
-	}
-	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
-	if errors.Is(r.auditEmptySink(ctx, slices.Index(r.Config.SinkNames(), r.sink.Name)), errEmptied) {
-		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
-	}
-	return ctx.Err()
+	return first, err
 }

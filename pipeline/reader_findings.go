@@ -37,7 +37,7 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 				return (f.Sink == sink || f.Sink == "") && (f.Kind == "sink" || f.Kind == "values" || f.Kind == "archived")
 			})
 		outdated := func(f change.Finding) bool { return proved && f.Depth <= depth }
-		if err := s.Config.changes(s.Bucket).UpdateFindings(ctx, sink, outdated, found); err != nil {
+		if err := s.Config.forApply().Changes(s.Bucket).UpdateFindings(ctx, sink, outdated, found); err != nil {
 			return err
 		}
 	}

@@ -1,9 +1,7 @@
-package pipeline
+package apply
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"time"
 
@@ -19,54 +17,40 @@ import (
 )
 
 // stepFinders find the steps that change.Decide does not derive itself. They change nothing.
-var stepFinders = []func(*RawReader, context.Context, *change.Options) ([]change.Step, error){(*RawReader).renameSteps, (*RawReader).kafkaSteps, (*RawReader).migrationSteps, (*RawReader).retrySteps}
+var stepFinders = []func(*Reader, context.Context, *change.Options) ([]change.Step, error){(*Reader).renameSteps, (*Reader).kafkaSteps, (*Reader).migrationSteps, (*Reader).retrySteps}
+
+func (s *Reader) renameSteps(ctx context.Context, _ *change.Options) ([]change.Step, error) {
+	return s.Config.Renames(ctx, s)
+}
 
 // Plan compares the configuration with the stored state, the destinations and the findings of audits. It changes
-// nothing until its steps are run. The caller closes the plan.
-func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, error) {
+// nothing until its steps are run. Closing the plan closes the reader.
+func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, err error) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	r, err := s.openOrEmpty(ctx)
-	if err != nil {
+	a := &executor{Reader: s, opt: &o, began: time.Now(), policy: policy{declare: s.Config.Redeclare}}
+	if a.facts, err = s.gatherFacts(ctx, &o); err != nil {
 		return nil, err
 	}
-	a := &applier{RawReader: r, opt: &o, began: time.Now()}
-	if a.facts, err = r.gatherFacts(ctx, &o); err != nil {
-		return nil, errors.Join(err, r.Close())
-	}
 	if err := a.decide(ctx); err != nil {
-		return nil, errors.Join(err, r.Close())
+		return nil, err
 	}
 	for i := range a.steps {
 		if step := &a.steps[i]; step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
 		}
 	}
-	return &change.Plan{Stream: s.DisplayName(), Steps: a.steps, Hooks: a}, nil
+	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Hooks: a}, nil
 }
 
-// openOrEmpty is OpenRaw, with an empty store in place of a directory that does not exist yet.
-func (s *Config) openOrEmpty(ctx context.Context) (*RawReader, error) {
-	if !errors.Is(MustExist(s.Raw.To, "raw"), fs.ErrNotExist) {
-		return OpenRaw(ctx, s)
-	}
-	empty := *s
-	empty.Raw.To = "mem://empty"
-	r, err := OpenRaw(ctx, &empty)
-	if err == nil {
-		r.Config = s
-	}
-	return r, err
-}
-
-func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change.Facts, error) {
-	derived, err := s.Config.openTables(s.Bucket, s.Raw, true)
+func (s *Reader) gatherFacts(ctx context.Context, o *change.Options) (*change.Facts, error) {
+	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
 	if err != nil {
 		return nil, err
 	}
-	defer derived.close()
-	f, ofRaw, err := s.Config.storedFacts(ctx, s.Bucket, derived)
+	defer derived.Close()
+	f, ofRaw, err := s.Config.StoredFacts(ctx, s.Bucket, derived)
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +69,11 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 			return &change.Facts{Found: f.Found}, nil
 		}
 	}
-	if f.Raw, err = s.extents(ctx); err != nil {
+	if f.Raw, err = s.Extents(ctx); err != nil {
 		return nil, err
 	}
 	redeclared := s.dryRun()
-	if f.Columns, err = s.Config.redeclare(ctx, redeclared.Bucket); err != nil {
+	if f.Columns, err = s.Config.Redeclare(ctx, redeclared.Bucket); err != nil {
 		return nil, err
 	}
 	paused, err := pause.List(ctx, s.Bucket, s.Config.Name)
@@ -103,7 +87,7 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 		}
 		o.Progress("inspecting sink " + k.Name)
 		_, k.Paused = paused[k.Name]
-		err := s.readSchedules(ctx, f, k, derived.tap(k.Name))
+		err := s.readSchedules(ctx, f, k, derived.Tap(k.Name))
 		if err == nil {
 			err = redeclared.readDestination(ctx, f, i, o)
 		}
@@ -111,23 +95,15 @@ func (s *RawReader) gatherFacts(ctx context.Context, o *change.Options) (*change
 			err = s.findRelocations(ctx, f, i)
 		}
 		if err != nil {
-			k.Unreachable = reasonOf(err)
+			k.Unreachable = ReasonOf(err)
 		}
 	}
 	return f, ctx.Err()
 }
 
-// reasonOf describes an error without the text of a driver, which a sink's reason already includes.
-func reasonOf(err error) string {
-	if fault, ok := errors.AsType[*sinks.Error](err); ok && fault.Reason != "" {
-		return fault.Reason
-	}
-	return objstore.Describe(err)
-}
-
 // dryRun returns a reader that keeps new columns and plans in memory. It is not closed.
-func (s *RawReader) dryRun() *RawReader {
-	return &RawReader{Config: s.Config, Bucket: dryBucket{objstore.Overlay(s.Bucket), s.Bucket}, Raw: s.Raw}
+func (s *Reader) dryRun() *Reader {
+	return &Reader{Config: s.Config, Bucket: dryBucket{objstore.Overlay(s.Bucket), s.Bucket}, Raw: s.Raw}
 }
 
 // dryBucket is an overlay that supports all ways of reading its base.
@@ -144,8 +120,8 @@ func (b dryBucket) ReadRange(ctx context.Context, key string, offset, length int
 	return b.base.ReadRange(ctx, key, offset, length)
 }
 
-// extents returns the offsets that raw has.
-func (s *RawReader) extents(ctx context.Context) (map[record.Partition]record.Span, error) {
+// Extents returns the offsets that raw has.
+func (s *Reader) Extents(ctx context.Context) (map[record.Partition]record.Span, error) {
 	partitions, err := s.Raw.Partitions(ctx)
 	all := map[record.Partition]record.Span{}
 	if err := guard.Metered(ctx, guard.Requests, partitions, s.Raw.Head, func(p record.Partition, head sinks.Head) error {
@@ -157,7 +133,7 @@ func (s *RawReader) extents(ctx context.Context) (map[record.Partition]record.Sp
 	return all, err
 }
 
-func (s *RawReader) readSchedules(ctx context.Context, f *change.Facts, k *change.Sink, tap *tables.Tap) (err error) {
+func (s *Reader) readSchedules(ctx context.Context, f *change.Facts, k *change.Sink, tap *tables.Tap) (err error) {
 	if !tap.Derives() {
 		k.Reshaped, err = tables.HasPlans(ctx, s.Bucket, s.Config.Name, k.Name)
 		return err
@@ -172,13 +148,14 @@ func (s *RawReader) readSchedules(ctx context.Context, f *change.Facts, k *chang
 	return nil
 }
 
-func appendOnly(sink sinks.Sink) bool {
+// AppendOnly reports whether the rows of a sink cannot be rewritten.
+func AppendOnly(sink sinks.Sink) bool {
 	can := ability.Of(sink)
 	return can.FileRewriter == nil && can.TableRewriter == nil
 }
 
 // readDestination sets the Destination of sink i.
-func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int, o *change.Options) error {
+func (s *Reader) readDestination(ctx context.Context, f *change.Facts, i int, o *change.Options) error {
 	k := &f.Sinks[i]
 	edit := f.EditOf(k)
 	if f.NoRaw && !edit.Pending() || k.Paused && !edit.Pending() {
@@ -215,12 +192,12 @@ func (s *RawReader) readDestination(ctx context.Context, f *change.Facts, i int,
 }
 
 // findRelocations adds the steps for an edit of the option to of sink i, which also explains its missing rows.
-func (s *RawReader) findRelocations(ctx context.Context, f *change.Facts, i int) error {
-	k, place := &f.Sinks[i], s.Config.Sinks[i].place()
+func (s *Reader) findRelocations(ctx context.Context, f *change.Facts, i int) error {
+	k, place := &f.Sinks[i], s.Config.Sinks[i].Place
 	if place == "" {
 		return nil
 	}
-	steps, err := s.Config.changes(s.Bucket).Relocations(ctx, k.Name, place)
+	steps, err := s.Config.Changes(s.Bucket).Relocations(ctx, k.Name, place)
 	if len(steps) > 0 && len(k.Damage) > 0 {
 		k.Damage = []string{"the new location lacks rows"}
 	}

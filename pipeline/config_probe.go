@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/sample"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -148,7 +149,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, raw.Close()) }()
-	sink, err := s.newSink(ctx, raw, c, sinkUse{readOnly: true})
+	sink, err := s.newSink(ctx, raw, c, sinks.Deps{ReadOnly: true})
 	if err != nil {
 		return nil, err
 	}
@@ -310,7 +311,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 	return s.withTrial(ctx, true, func(t *Trial) error {
 		var values *schema.Values
 		if c.Options.Typed() {
-			values = following(s.valuesFor(t.bucket, c), sink, s.definitions(t.bucket))
+			values = apply.Following(s.valuesFor(t.bucket, c), sink, s.definitions(t.bucket))
 			if typer := ability.Of(sink).Typer; typer != nil {
 				values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
 			}
@@ -318,7 +319,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 		limited, cancel := context.WithTimeout(ctx, probeRecordsTime)
 		defer cancel()
 		for b := range sample.Last(limited, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
-			if s.migrationStates(t.bucket, c.Name).Check(ctx, values.Definitions(), b.Partition.Topic) != nil {
+			if s.forApply().MigrationStates(t.bucket, c.Name).Check(ctx, values.Definitions(), b.Partition.Topic) != nil {
 				continue
 			}
 			table, err := sinks.ForTopic(ctx, sink, b.Partition.Topic)

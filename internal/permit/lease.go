@@ -1,4 +1,4 @@
-package rebuild
+package permit
 
 import (
 	"context"
@@ -13,12 +13,12 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 )
 
 const (
-	leaseTime  = 15 * time.Minute
-	commitTime = 10 * time.Minute // the rest of leaseTime allows for clock skew
+	leaseTime = 15 * time.Minute
+	// CommitTime limits one commit. The rest of leaseTime allows for clock skew.
+	CommitTime = 10 * time.Minute
 	renewEvery = 10 * time.Second
 )
 
@@ -32,11 +32,11 @@ var (
 // back. A rebuild stores the lease and then looks for requests. A node finds a request and then looks for
 // the lease. So at least one of them sees the other: the node waits, and the rebuild stops.
 type Lease struct {
-	bucket objstore.Bucket
-	stream string
-	holder string
-	node   bool
-	known  []forget.Request // see Erasures
+	bucket  objstore.Bucket
+	stream  string
+	holder  string
+	node    bool
+	erasing func(context.Context) (bool, error) // see Acquire
 
 	renewed atomic.Int64 // Unix nanoseconds of the wall clock, which also advances while the machine is suspended
 
@@ -66,37 +66,41 @@ func readLease(ctx context.Context, bucket objstore.Bucket, stream string) (s st
 	return s, nil
 }
 
+// LeasedUntil returns the end of the stream's lease, which is zero if there is none.
+func LeasedUntil(ctx context.Context, bucket objstore.Bucket, stream string) (time.Time, error) {
+	s, err := readLease(ctx, bucket, stream)
+	return s.Until, err
+}
+
 // Running reports whether a rebuild may be writing to the stream's sinks.
 func Running(ctx context.Context, bucket objstore.Bucket, stream string) (bool, error) {
-	s, err := readLease(ctx, bucket, stream)
-	return time.Now().Before(s.Until), err
-}
-
-// Acquire takes the lease. An earlier holder may have been killed, so Acquire does not wait for it: if
-// it is still running, it stops before its next commit. Open requests other than the known ones stop the rebuild.
-func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, known ...forget.Request) (*Lease, error) {
-	return acquire(ctx, &Lease{bucket: bucket, stream: stream, known: known})
-}
-
-// AcquireForNode is Acquire, except that it leaves the lease to a command. Nodes exclude each other by a lease of the cluster.
-func AcquireForNode(ctx context.Context, bucket objstore.Bucket, stream string, known ...forget.Request) (*Lease, error) {
-	if err := CheckNoCommand(ctx, bucket, stream); err != nil {
-		return nil, err
+	err := Check(ctx, bucket, stream, Removal)
+	if errors.Is(err, ErrLeaseLost) {
+		return true, nil
 	}
-	return acquire(ctx, &Lease{bucket: bucket, stream: stream, known: known, node: true})
+	return false, err
 }
 
-// CheckNoCommand returns ErrLeaseLost if a command holds the lease.
-func CheckNoCommand(ctx context.Context, bucket objstore.Bucket, stream string) error {
+// Check returns ErrLeaseLost if an operation must wait for the holder of the lease.
+func Check(ctx context.Context, bucket objstore.Bucket, stream string, op Operation) error {
 	s, err := readLease(ctx, bucket, stream)
-	if !s.Node && time.Now().Before(s.Until) {
+	holder := Command
+	if s.Node {
+		holder = Task
+	}
+	if time.Now().Before(s.Until) && waitsForLease[op][holder] {
 		return ErrLeaseLost
 	}
 	return err
 }
 
-func acquire(ctx context.Context, l *Lease) (*Lease, error) {
-	l.holder = rand.Text()
+// Acquire takes the lease for a Command or a Task. If an earlier holder is still running, it stops before its next
+// commit. erasing reports a request to forget that the caller does not know, which ends the lease with ErrForgetting.
+func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, op Operation, erasing func(context.Context) (bool, error)) (*Lease, error) {
+	if err := Check(ctx, bucket, stream, op); err != nil {
+		return nil, err
+	}
+	l := &Lease{bucket: bucket, stream: stream, holder: rand.Text(), node: op == Task, erasing: erasing}
 	if err := l.store(ctx); err != nil {
 		return nil, errors.Join(err, l.Release(ctx))
 	}
@@ -113,22 +117,21 @@ func (l *Lease) store(ctx context.Context) error {
 		return fmt.Errorf("store the rebuild lease: %w", err)
 	}
 	l.renewed.Store(now.UnixNano())
-	pending, err := forget.Pending(ctx, l.bucket, l.stream)
-	if !pending {
-		return err
-	}
-	all, err := forget.List(ctx, l.bucket, l.stream)
-	if len(all) > len(l.known) {
+	erasing, err := l.erasing(ctx)
+	if erasing {
 		return ErrForgetting
 	}
 	return err
 }
 
+// Holder returns the random id of this lease.
+func (l *Lease) Holder() string { return l.holder }
+
 func (l *Lease) age() time.Duration { return time.Since(time.Unix(0, l.renewed.Load())) }
 
-// renew confirms that the lease has been held without a break, and extends it. Concurrent calls share a check, but
+// Renew confirms that the lease has been held without a break, and extends it. Concurrent calls share a check, but
 // only one that began after they did.
-func (l *Lease) renew(ctx context.Context) error {
+func (l *Lease) Renew(ctx context.Context) error {
 	earlier := l.begun.Load()
 	l.checking.Lock()
 	defer l.checking.Unlock()
@@ -148,18 +151,18 @@ func (l *Lease) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Holder != l.holder || l.age() > commitTime {
+	if s.Holder != l.holder || l.age() > CommitTime {
 		return ErrLeaseLost
 	}
 	return l.store(ctx)
 }
 
-// keep is renew for frequent calls.
-func (l *Lease) keep(ctx context.Context) error {
+// Keep is Renew for frequent calls.
+func (l *Lease) Keep(ctx context.Context) error {
 	if l.age() < renewEvery {
 		return ctx.Err()
 	}
-	return l.renew(ctx)
+	return l.Renew(ctx)
 }
 
 // During keeps the lease while f runs, and cancels f's context if that fails. f must not use the lease.
@@ -172,7 +175,7 @@ func (l *Lease) During(ctx context.Context, f func(context.Context) error) error
 			case <-done:
 				return nil
 			case <-tick:
-				if err := l.renew(ctx); err != nil {
+				if err := l.Renew(ctx); err != nil {
 					return err
 				}
 			}

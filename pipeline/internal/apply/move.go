@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -26,40 +27,43 @@ type movable interface {
 	MoveStarts(context.Context) (starts map[record.Partition]int64, refusal string, err error)
 }
 
-// rereader returns a reader of the source that passes deleted ranges as gaps.
-func (s *RawReader) rereader(source sources.Rereadable, client string) *relay.Reader {
+// Rereader returns a reader of the source that passes deleted ranges as gaps.
+func (s *Reader) Rereader(source sources.Rereadable, client string) *relay.Reader {
 	return &relay.Reader{Source: source, Raw: s.Raw, Client: client, Lost: func(context.Context, *record.Batch) error { return nil }}
 }
 
 // kafkaSteps returns the repairs of raw, or else a move, which has to read raw.
-func (s *RawReader) kafkaSteps(ctx context.Context, o *change.Options) ([]change.Step, error) {
+func (s *Reader) kafkaSteps(ctx context.Context, o *change.Options) ([]change.Step, error) {
 	if steps, err := s.refillSteps(ctx, o); err != nil || len(steps) > 0 {
 		return steps, err
 	}
 	return s.moveSteps(ctx, o)
 }
 
+// clusterTimeout leaves time for the rest of a plan if the brokers are unreachable.
+const clusterTimeout = 10 * time.Second
+
 // moveSteps returns the step that continues a stream whose brokers belong to another Kafka cluster.
-func (s *RawReader) moveSteps(ctx context.Context, o *change.Options) ([]change.Step, error) {
+func (s *Reader) moveSteps(ctx context.Context, o *change.Options) ([]change.Step, error) {
 	stored, err := s.Raw.Cluster(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	source, ok := s.Config.Source.Options.(movable)
+	source, ok := s.Config.Source.(movable)
 	if !ok {
 		return nil, nil
 	}
-	asking, cancel := context.WithTimeout(ctx, topicsTimeout)
+	asking, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	cluster, err := source.Cluster(asking)
 	if err != nil { // sinks can be changed and repaired without the source
-		cmp.Or(o.Log, slog.Default()).Warn("the brokers are unreachable, so the plan does not show whether they belong to another cluster", "stream", s.Config.DisplayName(), "error", err)
+		cmp.Or(o.Log, slog.Default()).Warn("the brokers are unreachable, so the plan does not show whether they belong to another cluster", "stream", s.Config.Label, "error", err)
 		return nil, nil
 	}
 	step := change.Step{Kind: "move", Phase: change.BeforeReload, Text: fmt.Sprintf("continue on Kafka cluster %s, after the records from %s", cluster.ID, stored)}
-	switch refusal := (mirror.Guard{Raw: s.Raw, Store: s.SourceStore()}).Check(ctx, cluster); {
+	switch refusal := (mirror.Guard{Raw: s.Raw, Store: s.sourceStore()}).Check(ctx, cluster); {
 	case refusal == nil || errors.Unwrap(refusal) != nil: // a verdict wraps no error
 		return nil, refusal
 	case record.SourceKind(stored) != "kafka":
@@ -77,7 +81,7 @@ func (s *RawReader) moveSteps(ctx context.Context, o *change.Options) ([]change.
 	return []change.Step{step}, nil
 }
 
-func (s *RawReader) planMove(ctx context.Context, source movable) (mirror.Move, error) {
+func (s *Reader) planMove(ctx context.Context, source movable) (mirror.Move, error) {
 	starts, refusal, err := source.MoveStarts(ctx)
 	if err != nil || refusal != "" {
 		return mirror.Move{Refusal: refusal}, err
@@ -91,12 +95,12 @@ func (s *RawReader) planMove(ctx context.Context, source movable) (mirror.Move, 
 		matches, _ := regexp.MatchString(pattern, topic) // the configuration has been checked
 		return slices.Contains(topics, topic) || pattern != "" && matches
 	}
-	comparer := mirror.Comparer{Raw: s.Raw, Bucket: s.Bucket, Stream: s.Config.Name, Sole: s.Config.Sole()}
-	return comparer.Compare(ctx, mirror.Target{Logs: logs, Starts: starts, Read: s.rereader(source, "twgd-plan").Read, Reads: reads})
+	comparer := mirror.Comparer{Raw: s.Raw, Bucket: s.Bucket, Stream: s.Config.Name, Sole: s.Config.Sole}
+	return comparer.Compare(ctx, mirror.Target{Logs: logs, Starts: starts, Read: s.Rereader(source, "twgd-plan").Read, Reads: reads})
 }
 
 // move first gives the nodes the new brokers, which they refuse. Raw may have grown until then, so it is compared again.
-func (s *RawReader) move(ctx context.Context, o *change.Options, source movable, cluster string) (string, error) {
+func (s *Reader) move(ctx context.Context, o *change.Options, source movable, cluster string) (string, error) {
 	if err := o.Nodes.Reload(ctx); err != nil {
 		return "", err
 	}
@@ -105,9 +109,9 @@ func (s *RawReader) move(ctx context.Context, o *change.Options, source movable,
 	case err != nil:
 		return "", err
 	case m.Refusal != "":
-		return "", &RequestError{Unsafe: true, Text: m.Refusal}
+		return "", &change.RequestError{Unsafe: true, Text: m.Refusal}
 	case len(m.Doubts) > 0 && !o.AllowLoss:
-		return "", &RequestError{Unsafe: true, Text: m.Doubts[0] + "; the stream has stopped reading, and `twgd apply` continues the move"}
+		return "", &change.RequestError{Unsafe: true, Text: m.Doubts[0] + "; the stream has stopped reading, and `twgd apply` continues the move"}
 	}
 	if err := s.Raw.Move(ctx, cluster, m.Starts, m.Continues); err != nil {
 		return "", err

@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// errCopying means that a table can be replaced once its source has been read again.
-var errCopying = errors.New("it keeps its rows until raw has a new copy of the source's table")
+// ErrCopying means that a table can be replaced once its source has been read again.
+var ErrCopying = errors.New("it keeps its rows until raw has a new copy of the source's table")
 
 func cannotFollow(format string, args ...any) error {
 	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf(format, args...)}
@@ -60,14 +60,15 @@ func (t *migratedTopic) withNewDefaults() *tabledef.Table {
 }
 
 // withMigrator calls f for the table of a topic, unless that has its definition. The topic's commits must have ended.
-func (s *RawReader) withMigrator(ctx context.Context, sink, topic string, q rebuildRequest, readOnly bool, f func(*migrator) error) error {
+func (s *Reader) withMigrator(ctx context.Context, sink, topic string, q Request, readOnly bool, f func(*migrator) error) error {
 	q.Topic, q.Migrates, q.Reopen, q.AllowRejects = topic, true, nil, q.AllowLoss
+	q.RejectsRemedy = "run `twgd apply --allow-loss`"
 	r, err := s.newRebuilder(ctx, sink, q, readOnly)
 	if err != nil {
 		return q.yielded(err)
 	}
 	defer r.close()
-	m := &migrator{rebuilder: r, states: s.Config.migrationStates(s.Bucket, sink), heads: map[record.Partition]sinks.Head{}, topics: map[string]*migratedTopic{}}
+	m := &migrator{rebuilder: r, states: s.Config.MigrationStates(s.Bucket, sink), heads: map[record.Partition]sinks.Head{}, topics: map[string]*migratedTopic{}}
 	if err := m.read(ctx); err != nil || !m.topics[topic].pending() {
 		return err
 	}
@@ -92,7 +93,7 @@ func (m *migrator) read(ctx context.Context) (err error) {
 	if err := j.Values.Definitions().Refresh(ctx, 0); err != nil {
 		return err
 	}
-	j.Token = fmt.Sprint("migration ", len(m.erasures), " ", j.Table.Plan(), " ", m.Config.settings(m.derived)[m.sink.Name].Digest())
+	j.Token = fmt.Sprint("migration ", len(m.erasures), " ", j.Table.Plan(), " ", m.Config.Settings(m.derived)[m.sink.Name].Digest())
 	for _, p := range m.partitions {
 		t := &migratedTopic{Table: j.Values.Definitions().Of(p.Topic)}
 		if t.Table == nil {
@@ -228,12 +229,12 @@ func (m *migrator) keepsRows() bool {
 // noteEnds stores where the table's coverage ends before its first replacement, and reports whether it has any.
 func (m *migrator) noteEnds(ctx context.Context) (written bool, _ error) {
 	if err := m.job.Sink.Open(ctx); err != nil {
-		return true, ignoreBlocked(err) // a replacement repairs the table, or says why it cannot
+		return true, IgnoreBlocked(err) // a replacement repairs the table, or says why it cannot
 	}
 	for _, p := range m.partitions {
 		covered, err := m.job.Sink.Coverage(ctx, p)
 		if err != nil {
-			return true, ignoreBlocked(err)
+			return true, IgnoreBlocked(err)
 		}
 		spans, t := covered.Spans(), m.topics[p.Topic]
 		written = written || len(spans) > 0
@@ -251,20 +252,13 @@ func (m *migrator) noteEnds(ctx context.Context) (written bool, _ error) {
 	return written, nil
 }
 
-func ignoreBlocked(err error) error {
-	if sinks.KindOf(err) == sinks.Blocked {
-		return nil
-	}
-	return err
-}
-
 // checkCopied returns an error unless raw has all rows of the new epochs.
 func (m *migrator) checkCopied(ctx context.Context) error {
 	checked := map[string]bool{}
 	for _, p := range slices.Backward(m.partitions) {
 		t, head := m.topics[p.Topic], m.heads[p]
 		if t != nil && t.Expired {
-			return errCopying
+			return ErrCopying
 		}
 		if !t.needsCopy() || checked[p.Topic] || head.Next == head.Genesis && t.Outdated == "" {
 			continue
@@ -277,14 +271,14 @@ func (m *migrator) checkCopied(ctx context.Context) error {
 				return err
 			}
 		}
-		switch state, err := m.Config.Source.Options.(tabledef.Source).CopyOf(ctx, m.SourceStore(), t.Table, cursor); {
+		switch state, err := m.Config.Source.(tabledef.Source).CopyOf(ctx, m.sourceStore(), t.Table, cursor); {
 		case err != nil:
 			return err
 		case state == tabledef.Unrequested:
-			return &sinks.Error{Kind: sinks.Blocked, Err: errCopying,
-				Reason: fmt.Sprintf("%v; run `twgd source copy %s %s -c FILE`", errCopying, m.Config.DisplayName(), termtext.ShellWord(p.Topic))}
+			return &sinks.Error{Kind: sinks.Blocked, Err: ErrCopying,
+				Reason: fmt.Sprintf("%v; run `twgd source copy %s %s -c FILE`", ErrCopying, m.Config.Label, termtext.ShellWord(p.Topic))}
 		case state == tabledef.Copying && cursor != "": // the copy of an empty table may store no cursor
-			return errCopying
+			return ErrCopying
 		}
 	}
 	return nil
@@ -304,8 +298,8 @@ func (m *migrator) replace(ctx context.Context) error {
 	default:
 		err = m.run(ctx, found)
 	}
-	if _, problems := summarizeRewrite(m.result, nil); err == nil && len(problems) > 0 {
-		err = cannotFollow("%s", strings.ReplaceAll(strings.Join(problems, "; "), "use --allow-rejects", "run `twgd apply --allow-loss`"))
+	if err == nil && len(m.result.causes) > 0 {
+		err = cannotFollow("%s", m.result.causes)
 	}
 	if err != nil && len(m.result.Sinks) == 0 && sinks.KindOf(err) == sinks.Blocked && m.alteredByHand(ctx) {
 		err = nil
@@ -331,11 +325,11 @@ func (m *migrator) alteredByHand(ctx context.Context) bool {
 
 // keepsDeleted reports whether the table can have rows that a new copy would lack.
 func (m *migrator) keepsDeleted() bool {
-	if source, ok := m.Config.Source.Options.(interface{ KeepsExpired(table string) bool }); ok && source.KeepsExpired(m.opt.Topic) {
+	if source, ok := m.Config.Source.(interface{ KeepsExpired(table string) bool }); ok && source.KeepsExpired(m.opt.Topic) {
 		return true
 	}
 	k, _ := sinks.KeyingOf(m.sink.Options)
-	source, ok := m.Config.Source.Options.(interface{ DeleteMarker() string })
+	source, ok := m.Config.Source.(interface{ DeleteMarker() string })
 	return k.IgnoreDeletes || ok && source.DeleteMarker() != ""
 }
 
@@ -392,7 +386,7 @@ func (m *migrator) renew(ctx context.Context, tables []*tabledef.Table) error {
 			return err
 		}
 	}
-	return errCopying
+	return ErrCopying
 }
 
 func (m *migrator) finish(ctx context.Context, t *migratedTopic) error {

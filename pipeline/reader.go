@@ -12,12 +12,13 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
-	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -65,18 +66,12 @@ func MustExist(l config.Location, what string) error {
 // Close closes raw and its bucket.
 func (s *RawReader) Close() error { return errors.Join(s.Raw.Close(), s.Bucket.Close()) }
 
-// NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
-func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
-	notes := sinknotes.Notes{Bucket: s.Bucket, Raw: s.Raw, Stream: s.Config.Name, Sink: s.Config.Sinks[i].Name, ReadOnly: true}
-	return s.Config.newSink(ctx, s.Bucket, &s.Config.Sinks[i], sinkUse{readOnly: true, notes: notes, noted: noted(s.Raw, notes.Sink), first: sinknotes.First(s.Raw)})
-}
-
 // auditedSource returns how an end-to-end audit reads the source again.
 func (s *RawReader) auditedSource() audit.Source {
 	out := audit.Source{Kind: s.Config.Source.Kind, Store: readOnlyStore{s.SourceStore()}, CheckCluster: s.checkCluster}
 	out.Review, _ = s.Config.Source.Options.(sources.Reviewable)
 	if source, ok := s.Config.Source.Options.(sources.Rereadable); ok {
-		out.Read = s.rereader(source, "twgd-audit").Read
+		out.Read = s.forApply().Rereader(source, "twgd-audit").Read
 	}
 	return out
 }
@@ -118,15 +113,15 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	if err != nil {
 		return audit.Report{}, err
 	}
-	defer derived.close()
-	stored, _, err := s.Config.storedFacts(ctx, s.Bucket, derived)
+	defer derived.Close()
+	stored, _, err := s.Config.forApply().StoredFacts(ctx, s.Bucket, derived)
 	if err != nil {
 		return audit.Report{}, err
 	}
 	for i := range s.Config.Sinks {
 		c, k := &s.Config.Sinks[i], &stored.Sinks[i]
 		var table *audit.Table
-		if tap := derived.tap(c.Name); tap.Derives() {
+		if tap := derived.Tap(c.Name); tap.Derives() {
 			table = &audit.Table{Tap: tap, Values: s.Config.valuesFor(objstore.Overlay(s.Bucket), c), // it stores no columns
 				MaxRecord: int64(c.MaxRecord)}
 		}
@@ -157,4 +152,41 @@ func (s *RawReader) KeepEarlierRows(ctx context.Context, sink string, keep bool)
 		return fmt.Errorf("storing the decision on the earlier rows of sink %s: %w", sink, err)
 	}
 	return nil
+}
+
+// Shared reports whether several nodes can run the stream at the same time.
+func (s *RawReader) Shared() bool {
+	_, local := s.Bucket.Local()
+	return !local || s.Config.Raw.Shared
+}
+
+// Locked reports whether a process is writing to a raw store that is not shared.
+func (s *RawReader) Locked(ctx context.Context) (bool, error) {
+	store, err := raw.Open(ctx, raw.Options{Bucket: s.Bucket, Stream: s.Config.Name, Codec: s.Config.Raw.Compression})
+	if errors.Is(err, objstore.ErrLocked) {
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+	return false, store.Close()
+}
+
+// OtherTopics returns the further topics in which a renamed source table has records. Those in shared may also have
+// records of another table.
+func (s *RawReader) OtherTopics(ctx context.Context, topic string) (own, shared []string, _ error) {
+	l, err := s.Config.definitions(s.Bucket).LineageOf(ctx, topic)
+	return l.Topics, l.Shared, err
+}
+
+// SinkRejects has the offsets that a sink has rejected in one partition, and those of them that it has taken since.
+type SinkRejects = unresolved.Rejects
+
+// Rejects reads the rejects of a sink.
+func (s *RawReader) Rejects(ctx context.Context, sink string) (map[record.Partition]SinkRejects, error) {
+	return s.forApply().Rejects(ctx, sink)
+}
+
+// NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
+func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
+	return s.forApply().NewSink(ctx, i)
 }

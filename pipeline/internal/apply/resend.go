@@ -1,4 +1,4 @@
-package pipeline
+package apply
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -20,38 +21,25 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// SinkRejects has the offsets that a sink has rejected in one partition, and those of them that it has taken since.
-type SinkRejects = unresolved.Rejects
-
 // Rejects reads the rejects of a sink.
-func (s *RawReader) Rejects(ctx context.Context, sink string) (map[record.Partition]SinkRejects, error) {
+func (s *Reader) Rejects(ctx context.Context, sink string) (map[record.Partition]unresolved.Rejects, error) {
 	return unresolved.OfSink(ctx, rejects.NewIndex(s.Bucket, s.Config.Name), s.repairs(), sink)
 }
 
-// everRejected returns all that a sink has ever rejected.
-func everRejected(ctx context.Context, index *rejects.Index, sink string) (map[record.Partition]record.SpanSet, error) {
-	byReason, err := index.OfSink(ctx, sink)
-	all := map[record.Partition]record.SpanSet{}
-	for p := range byReason {
-		all[p] = byReason[p].All()
-	}
-	return all, err
-}
-
-func (s *RawReader) repairs() rejects.Repairs {
+func (s *Reader) repairs() rejects.Repairs {
 	return rejects.Repairs{Bucket: s.Bucket, Stream: s.Config.Name}
 }
 
 var errErasing = errors.New("rejects are not retried until an erasure request has found its records; see `twgd forget`")
 
 // resolveErased marks the rejects of erased records as resolved, in memory. Raw may still have them.
-func (s *RawReader) resolveErased(ctx context.Context, all map[record.Partition]SinkRejects) error {
+func (s *Reader) resolveErased(ctx context.Context, all map[record.Partition]unresolved.Rejects) error {
 	open := slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(p record.Partition) bool { return all[p].Open().Len() == 0 })
 	if len(open) == 0 {
 		return nil
 	}
 	requests, err := rebuild.Erasures(ctx, s.Bucket, s.Config.Name, open)
-	if errors.Is(err, rebuild.ErrForgetting) {
+	if errors.Is(err, permit.ErrForgetting) {
 		return errErasing
 	} else if err != nil {
 		return err
@@ -68,8 +56,14 @@ func (s *RawReader) resolveErased(ctx context.Context, all map[record.Partition]
 	return nil
 }
 
-// resend sends the open rejects in some spans through a connection of its own, with the configured queries.
-func (s *RawReader) resend(ctx context.Context, c *SinkConfig, from sinks.Raw, spans map[record.Partition]record.Span, log *slog.Logger) (out ReplayResult, err error) {
+// Resent counts what Resend has done.
+type Resent struct {
+	Partitions               int
+	Rows, Repaired, Rejected int64
+}
+
+// Resend sends the open rejects in some spans through a connection of its own, with the configured queries.
+func (s *Reader) Resend(ctx context.Context, c *SinkConfig, from sinks.Raw, spans map[record.Partition]record.Span, log *slog.Logger) (out Resent, err error) {
 	all, err := s.Rejects(ctx, c.Name)
 	if err != nil {
 		return out, err
@@ -77,9 +71,9 @@ func (s *RawReader) resend(ctx context.Context, c *SinkConfig, from sinks.Raw, s
 	if err := s.resolveErased(ctx, all); err != nil {
 		return out, err
 	}
-	use := sinkUse{queue: int64(c.Queue), log: log, noted: noted(s.Raw, c.Name), first: sinknotes.First(s.Raw),
-		notes: sinknotes.Notes{Bucket: s.Bucket, Raw: s.Raw, Stream: s.Config.Name, Sink: c.Name}}
-	sink, err := s.Config.newSink(ctx, s.Bucket, c, use)
+	use := sinks.Deps{Queue: c.Queue, Log: log, Noted: sinknotes.Noted(s.Raw, c.Name), First: sinknotes.First(s.Raw),
+		Notes: sinknotes.Notes{Bucket: s.Bucket, Raw: s.Raw, Stream: s.Config.Name, Sink: c.Name}}
+	sink, err := s.Config.NewSink(ctx, s.Bucket, c.Name, use)
 	if err != nil {
 		return out, err
 	}
@@ -87,24 +81,24 @@ func (s *RawReader) resend(ctx context.Context, c *SinkConfig, from sinks.Raw, s
 	if err := sink.Open(ctx); err != nil {
 		return out, err
 	}
-	derived, err := s.Config.openTables(objstore.Overlay(s.Bucket), s.Raw, false) // the other records keep their recorded plans
+	derived, err := s.Config.OpenTables(objstore.Overlay(s.Bucket), s.Raw, false) // the other records keep their recorded plans
 	if err != nil {
 		return out, err
 	}
-	defer derived.close()
-	job := unresolved.Resender{Sink: c.Name, Begin: sink.Begin, Raw: from, Repairs: s.repairs(), Deriver: lane.NewDeriver(nil, nil, int64(c.MaxRecord))}
+	defer derived.Close()
+	job := unresolved.Resender{Sink: c.Name, Begin: sink.Begin, Raw: from, Repairs: s.repairs(), Deriver: lane.NewDeriver(nil, nil, c.MaxRecord)}
 	if resender := ability.Of(sink).Resender; resender != nil {
 		job.Begin = resender.Resend
 	}
-	tap, coverage := derived.tap(c.Name), sink.Coverage
+	tap, coverage := derived.Tap(c.Name), sink.Coverage
 	if c.Options.Typed() {
-		job.Deriver = lane.NewDeriver(s.Config.valuesFor(s.Bucket, c), tap, int64(c.MaxRecord))
+		job.Deriver = lane.NewDeriver(s.Config.Values(s.Bucket, c.Name), tap, c.MaxRecord)
 	}
 	if sink.Traits().WriteOnly {
-		coverage = use.noted
+		coverage = use.Noted
 	}
 	defer func() {
-		out.Rows, out.Repaired, out.Rejected, out.RejectsOnly = job.Rows, job.Resolved, job.Rejected, true
+		out.Rows, out.Repaired, out.Rejected = job.Rows, job.Resolved, job.Rejected
 	}()
 	for p, span := range spans {
 		if !all[p].Open().Overlaps(span) {

@@ -1,0 +1,104 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// Plan compares the configuration with the stored state, the destinations and the findings of audits. It changes
+// nothing until its steps are run. The caller closes the plan.
+func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, error) {
+	r, err := s.openOrEmpty(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := r.forApply().Plan(ctx, o)
+	if err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return p, nil
+}
+
+// openOrEmpty is OpenRaw, with an empty store in place of a directory that does not exist yet.
+func (s *Config) openOrEmpty(ctx context.Context) (*RawReader, error) {
+	if !errors.Is(MustExist(s.Raw.To, "raw"), fs.ErrNotExist) {
+		return OpenRaw(ctx, s)
+	}
+	empty := *s
+	empty.Raw.To = "mem://empty"
+	r, err := OpenRaw(ctx, &empty)
+	if err == nil {
+		r.Config = s
+	}
+	return r, err
+}
+
+// forApply returns what package apply needs of the configuration.
+func (s *Config) forApply() *apply.Config {
+	out := &apply.Config{Name: s.Name, Label: s.DisplayName(), Sole: s.Sole(), Shared: s.Raw.Shared || !s.rawIsLocal(),
+		Source: s.Source.Options, Decode: &s.Decode, Window: int64(s.Recovery.Window), Parts: parts{s}}
+	for _, c := range s.Sinks {
+		out.Sinks = append(out.Sinks, apply.SinkConfig{Name: c.Name, Kind: c.Kind, Place: c.place(), Options: c.Options,
+			Queue: int64(c.Queue), MaxRecord: int64(c.MaxRecord), ExpectRowsFor: time.Duration(c.ExpectRowsFor)})
+	}
+	return out
+}
+
+func (s *RawReader) forApply() *apply.Reader {
+	return &apply.Reader{Config: s.Config.forApply(), Bucket: s.Bucket, Raw: s.Raw}
+}
+
+// parts implements apply.Parts.
+type parts struct{ *Config }
+
+func (p parts) index(sink string) int { return slices.Index(p.SinkNames(), sink) }
+
+func (p parts) reader(r *apply.Reader) *RawReader { return &RawReader{p.Config, r.Bucket, r.Raw} }
+
+func (p parts) Open(ctx context.Context) (*apply.Reader, error) {
+	r, err := OpenRaw(ctx, p.Config)
+	if err != nil {
+		return nil, err
+	}
+	return r.forApply(), nil
+}
+
+func (p parts) OpenTables(bucket objstore.Bucket, store *raw.Store, readOnly bool) (apply.Tables, error) {
+	return p.openTables(bucket, store, readOnly)
+}
+
+func (p parts) NewSink(ctx context.Context, bucket objstore.Bucket, sink string, deps sinks.Deps) (sinks.Sink, error) {
+	return p.newSink(ctx, bucket, &p.Sinks[p.index(sink)], deps)
+}
+
+func (p parts) Values(bucket objstore.Bucket, sink string) *schema.Values {
+	return p.valuesFor(bucket, &p.Sinks[p.index(sink)])
+}
+
+func (p parts) Ranges(bucket objstore.Bucket, store *raw.Store, sink sinks.Sink, name string) sinks.FileRanges {
+	return p.ranges(bucket, store, sink, name)
+}
+
+func (p parts) Catalog(bucket objstore.Bucket) *tabledef.Catalog { return p.definitions(bucket) }
+
+func (p parts) Settings(derived apply.Tables) map[string]change.Settings { return p.settings(derived) }
+
+func (p parts) Emptied(ctx context.Context, r *apply.Reader, sink string) bool {
+	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
+	return errors.Is(p.reader(r).auditEmptySink(ctx, p.index(sink)), errEmptied)
+}
+
+func (p parts) Renames(ctx context.Context, r *apply.Reader) ([]change.Step, error) {
+	return p.reader(r).renameSteps(ctx)
+}

@@ -1,0 +1,89 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+)
+
+// targetType returns the requested type, which must agree with a declaration of the column.
+func (s *Reader) targetType(q column.Field) (column.Type, error) {
+	var declared column.Type
+	for _, f := range s.Config.Decode.Values(s.Bucket, s.Config.Name).Columns {
+		if f.Name == q.Name {
+			declared = f.Type
+		}
+	}
+	switch {
+	case q.Name == column.Extra || q.Name == column.RecordType:
+		return declared, &change.RequestError{Text: fmt.Sprintf("the type of column %s is fixed", q.Name)}
+	case q.Type.Kind == 0 && declared.Kind == 0:
+		return declared, &change.RequestError{Text: fmt.Sprintf("column %q is not declared in decode.value.columns; give its type with --type", q.Name)}
+	case q.Type.Kind == 0:
+		return declared, nil
+	case declared.Kind != 0 && !schema.SameType(declared, q.Type):
+		return declared, &change.RequestError{Text: fmt.Sprintf("decode.value.columns declares column %q as %v, not %v; change the declaration first", q.Name, schema.DescribeType(declared), schema.DescribeType(q.Type))}
+	}
+	return q.Type, nil
+}
+
+// storedColumn is a top-level column of one topic.
+type storedColumn struct {
+	topic record.Partition // without number and generation
+	column.Field
+}
+
+// findColumn returns a column as each topic that has it stores it. The empty topic selects all.
+func (s *Reader) findColumn(ctx context.Context, topic, name string) (stored []storedColumn, _ error) {
+	_, selected, err := s.partitionsOfTopic(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range record.Topics(selected) {
+		shape, _, err := schema.TopicColumns(ctx, s.Bucket, s.Config.Name, p)
+		if err != nil {
+			return nil, err
+		}
+		if i := shape.Index(name); i >= 0 {
+			stored = append(stored, storedColumn{p, shape.Fields[i]})
+		}
+	}
+	if len(stored) == 0 {
+		return nil, &change.RequestError{Text: fmt.Sprintf("no top-level column %q found; `twgd columns show` lists the columns; to add one, declare it in decode.value.columns and run `twgd apply`", name)}
+	}
+	return stored, nil
+}
+
+// tryType refuses a type that would empty most of a column. flag is the one that permits it.
+func (s *Reader) tryType(ctx context.Context, stored []storedColumn, to column.Field, flag string) error {
+	partitions, _, err := s.partitionsOfTopic(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, c := range stored {
+		refusal, err := rebuild.TryType(ctx, s.Raw, s.Config.Decode.Values(s.Bucket, s.Config.Name), c.topic, partitions, c.Type, to)
+		if err != nil {
+			return fmt.Errorf("trying the type on a sample: %w", err)
+		} else if refusal != "" {
+			return change.Refuse("%s; %s retypes it anyway", refusal, flag)
+		}
+	}
+	return nil
+}
+
+// storeType gives the stored columns a new type.
+func (s *Config) storeType(ctx context.Context, bucket objstore.Bucket, stored []storedColumn, to column.Type) (changed []change.Column, _ error) {
+	for _, c := range stored {
+		if err := schema.RetypeColumn(ctx, bucket, s.Name, c.topic, c.Name, to); err != nil {
+			return changed, err
+		}
+		changed = append(changed, change.Column{Topic: c.topic.Topic, Name: c.Name, From: schema.DescribeType(c.Type), To: schema.DescribeType(to)})
+	}
+	return changed, nil
+}

@@ -1,0 +1,137 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
+	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+const (
+	probedOffsets = 100     // in which the oldest record is sought
+	smallStream   = 100_000 // offsets in raw
+)
+
+// looksTruncated looks up the oldest record of each topic, to find a table that was emptied and has got rows since.
+func (r *rebuilder) looksTruncated(ctx context.Context, offsets int64) (bool, error) {
+	j := r.job
+	if sinks.KeepsLatest(j.Sink) || j.Table.Derives() && offsets > smallStream { // a filter would cost each plan an audit
+		return false, nil
+	}
+	rejected := sync.OnceValues(func() (change.Spans, error) {
+		return unresolved.EverRejected(ctx, rejects.NewIndex(r.Bucket, j.Stream), j.Name)
+	})
+	for _, topic := range record.TopicNames(j.Partitions) {
+		table, err := sinks.ForTopic(ctx, j.Sink, topic)
+		probed := ability.Of(table).Truncatable
+		if err != nil || probed == nil { // a table that does not open is reported already
+			continue
+		}
+		suspect, err := probed.LooksTruncated(ctx, func() (id *record.ID, _ error) {
+			except, err := rejected()
+			for _, p := range j.Partitions {
+				if p.Topic == topic && id == nil && err == nil {
+					id, err = r.oldestID(ctx, p, except[p])
+				}
+			}
+			return id, err
+		})
+		if suspect || err != nil {
+			return suspect, err
+		}
+	}
+	return false, nil
+}
+
+// oldestID returns the id of the first record in raw that the sink covers, apart from some offsets.
+func (r *rebuilder) oldestID(ctx context.Context, p record.Partition, except record.SpanSet) (id *record.ID, _ error) {
+	inRaw, err := r.job.Reproducible(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	covered, err := r.job.Sink.Coverage(ctx, p)
+	spans := covered.Intersection(inRaw).Difference(except).Spans()
+	if err != nil || len(spans) == 0 {
+		return nil, err
+	}
+	hasher, span := record.NewHasher(p), spans[0]
+	span.To = min(span.To, span.From+probedOffsets)
+	err = r.Raw.Read(ctx, p, span, func(b *record.Batch) error {
+		if id == nil && len(b.Records) > 0 {
+			id = new(hasher.ID(&b.Records[0]))
+		}
+		return nil
+	})
+	return id, err
+}
+
+// inspectEmptiness notices a table that has its coverage, although it was emptied.
+func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
+	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
+		return nil
+	}
+	damage := "the table was emptied"
+	suspect, err := r.HasNoRows(ctx, r.job.Sink)
+	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
+		return nil // the table has a corrupt data file, which a rewrite replaces
+	}
+	if !suspect && err == nil && r.opt.KeepPlans && !r.allRows {
+		damage = "the oldest rows are missing, as after a TRUNCATE"
+		suspect, err = r.looksTruncated(ctx, found.Written)
+	}
+	if !suspect || err != nil {
+		return err
+	}
+	if r.Config.Emptied(ctx, r.Reader, r.sink.Name) {
+		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
+	}
+	return ctx.Err()
+}
+
+// HasNoRows reports whether an open sink is empty. It returns false for one that cannot be read back.
+func (s *Reader) HasNoRows(ctx context.Context, sink sinks.Sink) (bool, error) {
+	if ability.Of(sink).RowReader == nil {
+		return false, nil
+	}
+	partitions, err := s.Raw.Partitions(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, p := range partitions {
+		head, err := s.Raw.Head(ctx, p)
+		if err != nil {
+			return false, err
+		}
+		if found, err := hasRow(ctx, sink, p, head.Next); found || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// hasRow looks near the end of raw first, so that a database does not have to sort a large table.
+func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64) (bool, error) {
+	if files := ability.Of(sink).Spot; files != nil {
+		first, err := files.First(ctx, p)
+		return !first.Empty(), err
+	}
+	const near = 1000
+	for _, span := range []record.Span{{From: max(end-near, 0), To: math.MaxInt64}, {To: end - near}} {
+		if span.Empty() {
+			continue
+		}
+		for _, err := range ability.Of(sink).RowReader.ReadRows(ctx, p, record.NewSpanSet(span)) {
+			return err == nil, IgnoreNotCreated(err)
+		}
+	}
+	return false, nil
+}

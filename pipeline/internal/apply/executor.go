@@ -1,0 +1,232 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/tables"
+)
+
+// executor runs the steps of one stream. It implements change.Hooks.
+type executor struct {
+	*Reader
+	opt   *change.Options
+	began time.Time
+	facts *change.Facts
+	steps []change.Step
+
+	policy
+	unfilled []string // sinks that were changed, and may have a backlog
+	result   Result   // of all steps so far
+}
+
+// policy has all that differs between a plan and the commands that rewrite without one.
+type policy struct {
+	// declare stores the types of columns in a bucket, which is an overlay for a dry run.
+	declare func(context.Context, objstore.Bucket) ([]change.Column, error)
+	// direct is the request of `sink rebuild` or `columns retype`. It is nil for a plan, whose steps decide their own.
+	direct *Request
+}
+
+// pass is a rewrite of one sink, and what its success means.
+type pass struct {
+	Request
+	accepted change.Problems // that do not make it fail
+	repairs  bool            // the findings of earlier audits are cleared
+	settles  bool            // no edit is pending afterwards
+	kept     bool            // some rows are left as they were
+}
+
+func (a *executor) sink(name string) *change.Sink {
+	return &a.facts.Sinks[slices.Index(a.Config.sinkNames(), name)]
+}
+
+func (a *executor) Begin(ctx context.Context) error {
+	for _, s := range a.steps {
+		if s.Kind != change.Rewrite || !s.Edit.Pending() {
+			continue
+		}
+		if err := a.Config.Changes(a.Bucket).Begin(ctx, s.Sink, s.Edit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *executor) Declare(ctx context.Context) error {
+	retypes := slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Kind == change.Retype || len(s.Edit.Retyped) > 0 })
+	if !retypes && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Edit.Pending() }) {
+		return nil
+	}
+	if err := a.alterTables(ctx); err != nil {
+		return err
+	}
+	columns, err := a.declare(ctx, a.Bucket)
+	a.result.Columns = columns
+	if err != nil || !retypes {
+		return err
+	}
+	return a.opt.Nodes.Reopen(ctx)
+}
+
+// alterTables prepares the tables for the declared types that are not stored yet.
+func (a *executor) alterTables(ctx context.Context) error {
+	trial := a.dryRun()
+	if columns, err := a.declare(ctx, trial.Bucket); err != nil || len(columns) == 0 {
+		return err
+	}
+	for _, s := range a.steps {
+		if s.Kind != change.Rewrite || len(s.Edit.Retyped) == 0 {
+			continue
+		}
+		statements, err := trial.alterAhead(ctx, s.Sink, *cmp.Or(a.direct, new(requestFor(s.Edit, a.opt))))
+		a.result.Statements = append(a.result.Statements, statements...)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *executor) Finish(ctx context.Context) error {
+	defer a.opt.Nodes.SyncCounts(ctx)
+	return a.fill(ctx, a.unfilled)
+}
+
+func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err error) {
+	switch s.Kind {
+	case change.Rewrite:
+		return a.rewrite(ctx, s)
+	case change.Keep:
+		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink))
+	case change.Fill:
+		outcome, err = plural.Count(s.Records, "record")+" loaded", a.fill(ctx, []string{s.Sink})
+	case change.Retype: // Declare has stored all types
+		outcome = s.Text
+	}
+	if err != nil {
+		return "", err
+	}
+	return outcome, nil
+}
+
+func (a *executor) keep(ctx context.Context, k *change.Sink) error {
+	if k.Reshaped {
+		if err := a.switchTable(ctx, k.Name); err != nil {
+			return err
+		}
+		if err := a.opt.Nodes.Reopen(ctx); err != nil {
+			return err
+		}
+		a.unfilled = append(a.unfilled, k.Name)
+	}
+	return a.Config.Changes(a.Bucket).Settle(ctx, k.Name, k.Settings, true)
+}
+
+// switchTable unblocks a sink that cannot be rewritten, after from or unnest was added or removed.
+func (a *executor) switchTable(ctx context.Context, sink string) error {
+	derived, err := a.Config.OpenTables(a.Bucket, a.Raw, false)
+	if err != nil {
+		return err
+	}
+	defer derived.Close()
+	tap := derived.Tap(sink)
+	if !tap.Derives() {
+		return tables.DropPlans(ctx, a.Bucket, a.Config.Name, sink)
+	}
+	for p := range a.facts.Raw {
+		if err := tap.Replan(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// requestFor returns the rebuild for an edit, or for a repair if none is pending.
+// Only an edit may reject a record that has a row.
+func requestFor(e change.Edit, o *change.Options) Request {
+	return Request{Retyped: e.Retyped, Rekeyed: e.Rekeyed, KeepPlans: !e.Pending(), InNode: o.Task != nil, RejectsRemedy: "use --allow-loss",
+		Topic: e.Topic, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
+		Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Reopen: o.Nodes.Reopen, Log: o.Log}
+}
+
+func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string, err error) {
+	r, err := a.Config.Open(ctx) // an earlier step may have changed raw
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	p, err := a.passOf(ctx, r, s)
+	if err != nil {
+		return "", err
+	}
+	result, err := r.rebuildSink(ctx, s.Sink, p.Request)
+	a.result.add(result)
+	outcome = result.outcome(p.accepted)
+	problems := result.causes.Without(p.accepted)
+	if len(problems) > 0 && a.direct == nil { // the other commands list them in their result
+		err = errors.Join(err, fmt.Errorf("%w: %s", change.ErrIncomplete, problems))
+	}
+	if err != nil || len(problems) > 0 {
+		return outcome, err
+	}
+	if !s.Optional {
+		a.unfilled = append(a.unfilled, s.Sink)
+	}
+	changes := a.Config.Changes(a.Bucket)
+	if p.repairs {
+		err = changes.UpdateFindings(ctx, s.Sink, func(f change.Finding) bool { return !f.At.After(a.began) }, nil)
+	}
+	if err == nil && p.settles {
+		err = changes.Settle(ctx, s.Sink, a.sink(s.Sink).Settings, p.kept)
+	}
+	return outcome, err
+}
+
+// passOf returns the pass of a Rewrite.
+func (a *executor) passOf(ctx context.Context, r *Reader, s *change.Step) (_ pass, err error) {
+	k, ranged := a.sink(s.Sink), s.Edit.Range != period.Range{}
+	if a.direct != nil {
+		return a.directPass(k), nil
+	}
+	p := pass{Request: requestFor(s.Edit, a.opt), accepted: k.Obstacles.Accepted(a.opt.Partial),
+		repairs: !ranged && (a.opt.Task == nil || a.opt.Task.Repair), settles: s.Edit.Pending(), kept: ranged}
+	p.Spans, p.Partial = s.Spans, p.Partial || len(k.Obstacles) > 0
+	for _, f := range k.Findings { // rows that an interrupted rewrite has passed may have been damaged since
+		p.Token = max(p.Token, f.At.Format(time.RFC3339Nano))
+	}
+	p.Token += k.Settings.Digest()
+	for _, found := range a.facts.Found {
+		if found.Sink == s.Sink && (found.Edit.Rekeyed || len(found.Edit.Retyped) > 0) {
+			p.Token += fmt.Sprint(found.Reasons)
+		}
+	}
+	if ranged {
+		p.Spans, err = a.within(ctx, r, s)
+	}
+	return p, err
+}
+
+// within returns the offsets of a step that are in its range.
+func (a *executor) within(ctx context.Context, r *Reader, s *change.Step) (change.Spans, error) {
+	spans := change.Spans{}
+	for p := range a.facts.Raw {
+		span, err := s.Edit.Range.Offsets(ctx, r.Raw, p)
+		if err != nil {
+			return nil, err
+		}
+		if spans[p] = record.NewSpanSet(span); s.Spans != nil {
+			spans[p] = s.Spans[p].Within(span)
+		}
+	}
+	return spans, nil
+}
