@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,7 +34,7 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 	case v.At.IsZero():
 		text = v.Reason
 	case v.State == verdicts.Failed:
-		text = "audit " + join(text, strings.ReplaceAll(v.Reason, "`twgd apply`", "`twgd apply -c FILE`")) + "; " + s.auditRemedy(&v)
+		text = "audit " + join(text, v.Reason) + "; " + s.auditRemedy(&v)
 	case v.State == verdicts.Unverified:
 		text = join(text, v.Reason)
 	case sink != verdicts.Raw:

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
@@ -415,6 +416,7 @@ func (f *SinkFacts) fault(err error) {
 		f.Fresh = reason(err)
 	case sinks.KindOf(err) == sinks.Blocked, errors.Is(err, avrofile.ErrDamaged):
 		f.Refuse, f.denied = reason(err), isDenied(err)
+		f.mendable = errors.Is(err, remedy.ErrApply)
 	default:
 		f.Away = reason(err)
 	}
@@ -529,7 +531,7 @@ func (a *auditor) noteCoverage(ctx context.Context, i int, f *PartitionFacts, se
 		}
 		h.Coverage = set
 		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
-			h.unusable = reason(err)
+			h.unusable, h.mendable = reason(err), errors.Is(err, remedy.ErrApply)
 			a.updateSink(i, func(s *SinkFacts) { s.lacksTable = true })
 		} else {
 			a.sinkFault(i, err)

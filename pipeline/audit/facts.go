@@ -107,6 +107,7 @@ type SinkFacts struct {
 	examination  *ability.Examination // nil if it was not examined
 	unexamined   error
 	unrepaired   *change.Finding // the last of an earlier comparison of values
+	mendable     bool            // an apply corrects Refuse
 	lacksTable   bool            // see Holding.unusable
 	keysCounted  bool            // instead of its rows
 	denied       bool            // it has refused access
@@ -166,6 +167,7 @@ type Holding struct {
 	RepairsUnknown string         // why the sink could not be asked for them
 
 	unusable      string         // like SinkFacts.Refuse, for one of several tables
+	mendable      bool           // an apply corrects that
 	unchecked     record.SpanSet // see restore.Ledger.Doubtful
 	waited        record.SpanSet // as in sinks.Waiter
 	values        *valueFacts    // nil if values were not compared

@@ -56,7 +56,18 @@ func (j *judge) repairable(f *Finding) bool {
 	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted", "unrepaired":
 		return true
 	}
-	return f.Kind == "sink" && strings.Contains(f.Text, "`twgd apply`")
+	return f.Kind == "sink" && j.mendable(f.Sink, f.Topic)
+}
+
+// mendable reports whether an apply makes a sink usable again, or its table of a topic.
+func (j *judge) mendable(sink, topic string) bool {
+	i := slices.IndexFunc(j.facts.Sinks, func(s SinkFacts) bool { return s.Name == sink })
+	if topic == "" {
+		return j.facts.Sinks[i].mendable
+	}
+	return slices.ContainsFunc(j.facts.Partitions, func(p PartitionFacts) bool {
+		return p.Partition.Topic == topic && i < len(p.Sinks) && p.Sinks[i].mendable
+	})
 }
 
 // hasTwin reports whether several chains have a topic name and number. A sound table may be unable to

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 )
 
 // Switch says that a plan applies from an offset up to the next switch.
@@ -111,13 +112,13 @@ var everything = record.Span{To: math.MaxInt64}
 
 // loadSchedule returns the schedule of a partition. The first one gives the tap's plan to all offsets.
 func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, error) {
-	const remedy = "; run `twgd apply` to rewrite them"
+	const advice = "; run %w to rewrite them"
 	s, err := t.readSchedule(ctx, p)
 	switch {
 	case err != nil:
 		return nil, err
 	case s.number > 0 && s.Indexed != t.plan.indexed:
-		return nil, blocked("adding or removing unnest changes the key of the rows that sink %s has"+remedy, t.sink)
+		return nil, blocked("adding or removing unnest changes the key of the rows that sink %s has"+advice, t.sink, remedy.ErrApply)
 	case s.number > 0:
 		return s, nil
 	}
@@ -127,7 +128,7 @@ func (t *Tap) loadSchedule(ctx context.Context, p record.Partition) (*schedule, 
 		if s, err = t.readSchedule(ctx, p); err != nil || s.number > 0 { // another node has just begun
 			return s, err
 		}
-		return nil, blocked("sink %s has rows that were written without from"+remedy, t.sink)
+		return nil, blocked("sink %s has rows that were written without from"+advice, t.sink, remedy.ErrApply)
 	}
 	if t.graph.readOnly {
 		return &schedule{Indexed: t.plan.indexed, Switches: []Switch{{0, t.plan.hash}}}, nil

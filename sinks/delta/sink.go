@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
@@ -118,7 +119,7 @@ func classify(doing string, err error) *sinks.Error {
 	out := tablesink.Classify("delta: "+doing, err, txlog.ErrCorrupt)
 	if e, ok := errors.AsType[*objstore.Error](err); ok && errors.Is(e, objstore.ErrNotFound) && !strings.Contains(e.Key, txlog.Dir) && !errors.As(err, new(*sinks.Error)) {
 		out.Reason += "; if the file is lost, run `twgd apply` to write its rows again"
-		out.Err = tablesink.Cause{Text: out.Reason, Err: err}
+		out.Err = tablesink.Cause{Text: out.Reason, Err: errors.Join(err, remedy.ErrApply)}
 	}
 	return out
 }

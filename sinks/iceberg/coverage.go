@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -111,7 +112,7 @@ func (v *view) parseCoverage(ctx context.Context, key, stored string) (coverage.
 			return coverage.Coverage{}, err
 		}
 		if text = string(data); !namedAfter(stored, text) {
-			return coverage.Coverage{}, blocked("the coverage file %s is corrupt; restore it, or run `twgd apply` to repair the table from raw", stored)
+			return coverage.Coverage{}, blocked("the coverage file %s is corrupt; restore it, or run %w to repair the table from raw", stored, remedy.ErrApply)
 		}
 	}
 	c, err := coverage.Parse(text)
@@ -146,8 +147,8 @@ func (v *view) coverage(ctx context.Context, key, ifLost string) (none coverage.
 	case ifLost == trustLost:
 		return claim, nil
 	}
-	return none, blocked("the sink's coverage is unknown: its snapshots have expired, and its latest rows were deleted or rolled back; " +
-		"set lost_coverage: trust to continue without them, or write all missing rows again with `twgd apply` or lost_coverage: rebuild")
+	return none, blocked("the sink's coverage is unknown: its snapshots have expired, and its latest rows were deleted or rolled back; "+
+		"set lost_coverage: trust to continue without them, or write all missing rows again with %w or lost_coverage: rebuild", remedy.ErrApply)
 }
 
 // checkOtherWriters refuses offsets that the table has from another sink, or from this one under a

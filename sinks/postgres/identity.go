@@ -97,9 +97,9 @@ func (s *Sink) checkIDColumn(t *table, columns map[string]found) error {
 	_, replica := columns[versionColumn]
 	switch {
 	case has && s.OmitsIDs():
-		return s.blocks("table %s has the column %s, which metadata: offset omits; %s", t.name, names[colID], convertAdvice)
+		return s.blocks("table %s has the column %s, which metadata: offset omits; %w", t.name, names[colID], errConvertible)
 	case !has && replica && !s.OmitsIDs():
-		return s.blocks("table %s: column missing: %s, which only metadata: offset omits; %s", t.name, names[colID], convertAdvice)
+		return s.blocks("table %s: column missing: %s, which only metadata: offset omits; %w", t.name, names[colID], errConvertible)
 	}
 	return nil
 }

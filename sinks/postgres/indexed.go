@@ -21,11 +21,11 @@ func (s *Sink) checkRowKey(t *table, unique [][]string) error {
 	index, has := t.others[column.RowIndex]
 	switch {
 	case !t.indexed && has:
-		return s.blocks("table %s has the column %s of unnested rows, but the sink has one row per record; %s", t.name, column.RowIndex, convertAdvice)
+		return s.blocks("table %s has the column %s of unnested rows, but the sink has one row per record; %w", t.name, column.RowIndex, errConvertible)
 	case !t.indexed:
 		return nil
 	case hasIndexOn(unique, ofRecord):
-		return s.blocks("table %s is unique on %s, but unnested rows have the key %s; %s", t.name, strings.Join(ofRecord, ", "), key, convertAdvice)
+		return s.blocks("table %s is unique on %s, but unnested rows have the key %s; %w", t.name, strings.Join(ofRecord, ", "), key, errConvertible)
 	case !has:
 		return s.blocks("table %s: column missing: %s integer NOT NULL; unnested rows need it, and a unique index on %s", t.name, column.RowIndex, key)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -191,17 +192,17 @@ func (s *Sink) findKey(ctx context.Context, ss *session, t *table) error {
 	}
 	switch {
 	case identifiesRecords(primary):
-		return s.blocks("table %s has a row for each record, unlike keep: latest; %s", t.name, convertAdvice)
+		return s.blocks("table %s has a row for each record, unlike keep: latest; %w", t.name, errConvertible)
 	case slices.ContainsFunc(all, func(index []string) bool { return slices.Equal(index, key) }):
 		return s.useKey(t, key)
 	case primary != nil:
-		return s.blocks("table %s has the primary key (%s), but key is (%s); correct key, or create a unique index on these columns; %s",
-			t.name, strings.Join(primary, ", "), strings.Join(key, ", "), convertAdvice)
+		return s.blocks("table %s has the primary key (%s), but key is (%s); correct key, or create a unique index on these columns; %w",
+			t.name, strings.Join(primary, ", "), strings.Join(key, ", "), errConvertible)
 	}
 	rows, err := ss.query(ctx, "SELECT FROM "+t.name.sql()+" LIMIT 1")
 	if err == nil && (len(rows) > 0 || !s.opts.Create || !t.owned) {
 		return s.blocks("table %s has no primary key, which keep: latest needs; add one that is not deferrable, or set key to the columns of a unique index; "+
-			"if a key column was dropped, run `twgd apply`", t.name)
+			"if a key column was dropped, run %w", t.name, remedy.ErrApply)
 	}
 	return err
 }

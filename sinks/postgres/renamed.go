@@ -1,6 +1,10 @@
 package postgres
 
-import "context"
+import (
+	"context"
+
+	"github.com/stream-arrow/twgd/internal/remedy"
+)
 
 // isTable reports whether a table exists. A view of that name does not count.
 func isTable(ctx context.Context, ss *session, n name) (bool, error) {
@@ -30,8 +34,8 @@ func (s *Sink) followRename(ctx context.Context, ss *session, t *table, from, to
 	case err != nil:
 		return err
 	case !renamed:
-		return s.blocks("%s says that this sink writes to %s: restore the setting, or rename the table with ALTER TABLE %s RENAME TO %s; to fill a second table, add a sink; to split it by {topic}, run `twgd apply`",
-			t.coverage, from, from.sql(), quote(to.table))
+		return s.blocks("%s says that this sink writes to %s: restore the setting, or rename the table with ALTER TABLE %s RENAME TO %s; to fill a second table, add a sink; to split it by {topic}, run %w",
+			t.coverage, from, from.sql(), quote(to.table), remedy.ErrApply)
 	case t.readOnly || s.opts.ReadOnly:
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -157,7 +158,8 @@ func (s *Sink) locate(ctx context.Context, ss *session) (name, error) {
 }
 
 func (s *Sink) blocks(format string, args ...any) error {
-	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf(format, args...)}
+	err := fmt.Errorf(format, args...)
+	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
 }
 
 const existsSQL = `SELECT c.oid, c.relkind, c.relpersistence FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
@@ -212,7 +214,7 @@ func (s *Sink) ensureTable(ctx context.Context, ss *session, t *table) error {
 		return err
 	}
 	if len(held) > 0 {
-		return s.blocks("table missing: %s (it previously held rows; restore it, or run `twgd apply` to write it again from raw)", t.name)
+		return s.blocks("table missing: %s (it previously held rows; restore it, or run %w to write it again from raw)", t.name, remedy.ErrApply)
 	}
 	if s.opts.Create && !t.readOnly {
 		return ss.exec(ctx, s.opts.tableDDL(t.name))
@@ -341,8 +343,8 @@ func columnsIn(rows [][][]byte) map[string]found {
 	return columns
 }
 
-// convertAdvice ends the error for a table of another form. Only one that the sink has written can be converted.
-const convertAdvice = "if this sink wrote the table, undo the edit, or run `twgd apply` to convert it"
+// errConvertible ends the error for a table of another form. Only one that the sink has written can be converted.
+var errConvertible = fmt.Errorf("if this sink wrote the table, undo the edit, or run %w to convert it", remedy.ErrApply)
 
 func (s *Sink) fit(t *table, rows [][][]byte) error {
 	columns := columnsIn(rows)
@@ -357,7 +359,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	if t.latest != nil {
 		problems = s.opts.assumeColumns(t, columns)
 	} else if _, ok := columns[versionColumn]; ok {
-		return s.blocks("table %s has one row per key, which needs keep: latest; %s", t.name, convertAdvice)
+		return s.blocks("table %s has one row per key, which needs keep: latest; %w", t.name, errConvertible)
 	}
 	for _, c := range s.opts.columns(t.metadata) {
 		t.columns = append(t.columns, target{c.name, columns[c.name].sqlType})
@@ -368,7 +370,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 		if slices.ContainsFunc(problems, func(p string) bool {
 			return strings.HasPrefix(p, "column missing") || strings.HasPrefix(p, "column "+names[colValue])
 		}) {
-			problems = append(problems, "if this sink wrote the table, run `twgd apply`")
+			return s.blocks("table %s: %s; if this sink wrote the table, run %w", t.name, strings.Join(problems, "; "), remedy.ErrApply)
 		}
 		return s.blocks("table %s: %s", t.name, strings.Join(problems, "; "))
 	}

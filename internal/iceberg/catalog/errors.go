@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/awsapi"
 	"github.com/stream-arrow/twgd/internal/httpretry"
 	"github.com/stream-arrow/twgd/internal/oauth"
+	"github.com/stream-arrow/twgd/internal/remedy"
 )
 
 // The kinds of errors. Any other error is temporary, and leaves the outcome of a commit unknown.
@@ -32,8 +33,8 @@ type Dangling struct {
 	Location string // of the table; a local one may lack its scheme
 }
 
-func (*Dangling) Error() string { return "the metadata file is missing" }
-func (*Dangling) Unwrap() error { return ErrNotFound }
+func (*Dangling) Error() string   { return "the metadata file is missing" }
+func (*Dangling) Unwrap() []error { return []error{ErrNotFound, remedy.ErrApply} }
 
 // metadataFile finds the table's location in the messages of Iceberg's Java library.
 var metadataFile = regexp.MustCompile(`: (\S.*)/metadata/[^/ ]+\.metadata\.json`)

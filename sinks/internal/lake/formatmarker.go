@@ -30,7 +30,7 @@ func (s *Sink) checkFormat(ctx context.Context) (marked bool, err error) {
 	if i := slices.IndexFunc(listed, func(e objstore.Entry) bool { return e.Key == s.conversionKey() }); i >= 0 && s.Converting() {
 		listed = slices.Delete(listed, i, i+1)
 	} else if i >= 0 {
-		return false, repairable(difference("the conversion of the folder "+s.options.Stream+"/ is unfinished"), "if it was interrupted, run `twgd apply`")
+		return false, repairable(difference("the conversion of the folder "+s.options.Stream+"/ is unfinished"), "if it was interrupted, run %w")
 	}
 	for _, e := range listed {
 		if e.Key != s.formatKey() {

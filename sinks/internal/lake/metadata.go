@@ -66,7 +66,7 @@ func (s *Sink) checkNewLocation(ctx context.Context) error {
 		return nil
 	}
 	return repairable(emptyFolder("the sink has run before, but its location has nothing in the folder "+s.options.Stream+"/"),
-		"restore the option to, or run `twgd apply` to write the files again")
+		"restore the option to, or run %w to write the files again")
 }
 
 // ManyShapes bounds the layouts that a sink keeps. Each growth of a topic's columns brings one more.

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
@@ -30,14 +31,15 @@ type (
 func (d difference) Error() string  { return string(d) }
 func (e emptyFolder) Error() string { return string(e) }
 
+// repairable returns an error that an apply corrects. next has %w in place of that command.
 func repairable(cause error, next string) error {
-	err := fmt.Errorf("%w: %s", cause, next)
+	err := fmt.Errorf("%w: "+next, cause, remedy.ErrApply)
 	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
 }
 
 // Differs returns the error for a folder that was written with other options.
 func Differs(format string, args ...any) error {
-	return repairable(difference(fmt.Sprintf(format, args...)), "undo the edit, or run `twgd apply` to convert the files")
+	return repairable(difference(fmt.Sprintf(format, args...)), "undo the edit, or run %w to convert the files")
 }
 
 // rebuildAdvice names the command for damage that leaves all rows readable, and so escapes an audit.

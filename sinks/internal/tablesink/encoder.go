@@ -48,7 +48,8 @@ func NewEncoder(o Options) *Encoder {
 
 // Blocked returns an error that persists until an operator acts.
 func Blocked(format string, args ...any) error {
-	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf(format, args...)}
+	err := fmt.Errorf(format, args...)
+	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
 }
 
 type layoutKey struct {

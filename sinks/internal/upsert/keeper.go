@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -60,8 +61,8 @@ func (k *Keeper) CheckKey(stored Key) error {
 	if !stored.known() || wanted.equal(stored) || !wanted.known() && !stored.FromValue {
 		return nil
 	}
-	return tablesink.Blocked("its rows have the key (%s) from the record's %s; run `twgd apply` to rewrite them with the new key, or restore key and key_from",
-		stored.list(), map[bool]string{false: "key", true: "value"}[stored.FromValue])
+	return tablesink.Blocked("its rows have the key (%s) from the record's %s; run %w to rewrite them with the new key, or restore key and key_from",
+		stored.list(), map[bool]string{false: "key", true: "value"}[stored.FromValue], remedy.ErrApply)
 }
 
 // keyFor returns the Key of a table. If that has none yet, it is chosen from a shape and its rows, which may be nil.

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"net/url"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/remedy"
 )
 
 // Limits on what other writers have stored.
@@ -22,7 +24,7 @@ const (
 var ErrCorrupt = errors.New("the log is corrupt or too large")
 
 func corrupt(key, format string, args ...any) error {
-	return fmt.Errorf("%w: %s: %s; nothing was written; restore the file, or run `twgd apply` to repair the table from raw", ErrCorrupt, key, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s: %s; nothing was written; restore the file, or run %w to repair the table from raw", ErrCorrupt, key, fmt.Sprintf(format, args...), remedy.ErrApply)
 }
 
 // Action is a line of a log entry or a row of a checkpoint. The tag checkpoint:"-" omits a field from checkpoints.

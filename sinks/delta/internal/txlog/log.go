@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/remedy"
 )
 
 // Dir is the folder of the log within a table.
@@ -224,7 +225,7 @@ func (l *Log) load(ctx context.Context, last int64) error {
 		}
 	}
 	gap := func() error {
-		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or run `twgd apply` to repair the table from raw", ErrCorrupt, entryKey(l.State.Version+1), errGap)
+		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or run %w to repair the table from raw", ErrCorrupt, entryKey(l.State.Version+1), errGap, remedy.ErrApply)
 	}
 	err = l.entries(ctx, listed, start, last, func(e entry) error {
 		switch {

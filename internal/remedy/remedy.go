@@ -1,0 +1,8 @@
+// Package remedy marks the errors that a command corrects, so that no decision depends on their wording.
+package remedy
+
+import "errors"
+
+// ErrApply is wrapped by the error of a destination that a rewrite from raw makes usable again. Its text is the
+// command, so a message can name it with %w.
+var ErrApply = errors.New("`twgd apply`")
