@@ -16,6 +16,7 @@ import (
 
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -274,46 +275,24 @@ func TestWithoutAnAnswerRecordsPass(t *testing.T) {
 	f(failing("no_leader"), nil, 0, "0 0 0 no_leader:17")
 	f(hanging, nil, 5*time.Second, "0 0 0 timeout:17")
 	f(nil, failing("x"), 0, "17 2 0 duplicate_log:2")
-	f(nil, hanging, 10*time.Second, "17 2 0 duplicate_log:2")
 }
 
-// If writes to the duplicate log hang while raw accepts segments, the lanes wait long once, and
-// then briefly for each probe. Duplicates are logged again when the log works.
-func TestNotesThatHangAreNotWaitedForAgainAndAgain(t *testing.T) {
-	dedupOutcome(t, true, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture, j *judge) {
-		j.set(nil, hanging)
-		e, next := h.assign(orders), int64(0)
-		poll := func() {
-			h.src.Poll(orders, e, next, next+10)
-			next += 10
-			time.Sleep(time.Second)
-		}
-		for range 13 {
-			poll()
-		}
-		for range 60 {
-			poll()
-			synctest.Wait()
-			set, _ := h.lane.Coverage(orders)
-			if behind := next - set.ContiguousFrom(0); behind > 30 {
-				t.Errorf("after %d records %d wait", next, behind)
+func TestSinksWaitForASlowDuplicateLog(t *testing.T) {
+	unavailable := func(context.Context) error { return &objstore.Error{Op: "create", Kind: objstore.ErrUnknown} }
+	for _, fault := range []func(context.Context) error{hanging, unavailable} {
+		dedupOutcome(t, true, lane.Options{}, pipeline.IntakeOptions{}, func(h *fixture, j *judge) {
+			j.set(nil, fault)
+			h.src.Poll(orders, h.assign(orders), 0, 20)
+			time.Sleep(5 * time.Minute)
+			if set, _ := h.lane.Coverage(orders); set.Len() > 0 {
+				t.Errorf("%v were written before their duplicates were logged", set)
 			}
-		}
-		hung := next
-		j.set(nil, nil)
-		for range 15 {
-			poll()
-		}
-		time.Sleep(5 * time.Second)
-		h.covers(orders, next)
-		d := h.status().Dedup
-		if lost := d.Duplicates - d.Dropped; d.Unavailable["duplicate_log"] != lost || d.Dropped < 4 || int64(len(j.of(orders))) != d.Dropped {
-			t.Errorf("%+v, %d were noted", d, len(j.of(orders)))
-		}
-		if dropped := j.of(orders); len(dropped) == 0 || dropped[0] < hung-40 || dropped[len(dropped)-1] < next-20 {
-			t.Errorf("of %d records, %d while notes hung, %v are dropped", next, hung, dropped)
-		}
-	})
+			j.set(nil, nil)
+			time.Sleep(3 * time.Minute)
+			h.lacks(orders, 20, 1, 11)
+			h.covers(orders, 20)
+		})
+	}
 }
 
 // A check that ignores its context does not block the stage either.
@@ -343,7 +322,6 @@ func TestTheDeafAreNotWaitedFor(t *testing.T) {
 		})
 	}
 	f(deaf, nil, 5*time.Second)
-	f(nil, deaf, 11*time.Second)
 }
 
 // During an outage, a revoked partition is released without waiting for claims. Its stored batches

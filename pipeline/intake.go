@@ -164,6 +164,7 @@ func (s *Intake) Status(ctx context.Context) (st Status, ok bool) {
 	}
 	if d := snap.Dedup; d != nil {
 		st.Dedup = &DedupStatus{Checked: d.Checked, Duplicates: d.Duplicates, Dropped: d.Dropped, Unavailable: d.Unavailable, Unkeyed: d.Unkeyed, Waiting: d.Waiting}
+		st.Dedup.Passing = time.Since(d.LastPassed) < passingFor
 	}
 	st.addPartitions(&snap, s.storeName())
 	st.addHolds(&snap)

@@ -153,9 +153,13 @@ type DedupStatus struct {
 	Held        *float64         `json:"window_held_s"` // seconds that the set covers; less than the window if max_entries is reached
 	Circuit     string           `json:"circuit"`       // closed, probing, open; while it is open, records pass unchecked
 	Reason      string           `json:"reason,omitempty"`
+	Passing     bool             `json:"passing,omitempty"` // with mode drop, records have just passed unchecked
 
 	Waiting int64 `json:"-"` // bytes that are stored and not yet checked
 }
+
+// passingFor is how long the status warns after records have passed unchecked.
+const passingFor = 30 * time.Second
 
 // raw returns the range that raw has of the partition.
 func (p *PartitionStatus) raw() record.Span {

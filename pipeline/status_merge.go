@@ -141,6 +141,7 @@ func (st *Status) joinDedup(d *DedupStatus) {
 		return
 	}
 	to := st.Dedup
+	to.Passing = to.Passing || d.Passing
 	to.Checked, to.Duplicates, to.Dropped = to.Checked+d.Checked, to.Duplicates+d.Duplicates, to.Dropped+d.Dropped
 	for _, m := range []struct{ to, from map[string]int64 }{{to.Unavailable, d.Unavailable}, {to.Unkeyed, d.Unkeyed}} {
 		for reason, count := range m.from {

@@ -33,6 +33,9 @@ func (st *Status) verdict() Verdict {
 	if failure := st.auditFailure(); failure != "" {
 		return Verdict{bad, failure + "; " + v.Text}
 	}
+	if st.Dedup != nil && st.Dedup.Passing && (v.Level == good || v.Level == work) {
+		return Verdict{warn, join("records reach the sinks without a duplicate check", st.Dedup.Reason) + "; " + v.Text}
+	}
 	for _, k := range st.Sinks {
 		if k.Merged > 0 && (v.Level == good || v.Level == work) {
 			return Verdict{warn, fmt.Sprintf("the key of sink %s does not identify a row (merged rows: %d); %s", k.Name, k.Merged, v.Text)}

@@ -103,7 +103,7 @@ func Logged(p record.Partition, err error) bool {
 
 // Append stores duplicates of partitions that this process has stored records of, on object storage
 // all in one commit. They must follow those that the log has. After an error Logged says which
-// partitions have succeeded. The duplicates of the others may be stored too, now or later.
+// partitions have succeeded. The duplicates of the others may be stored too, now or later. The call can be repeated.
 func (d *DuplicateLog) Append(ctx context.Context, all Duplicates) error {
 	parallel := parallelReads
 	if _, together := d.store.medium.(*logs); together {
@@ -146,6 +146,9 @@ func (d *DuplicateLog) append(ctx context.Context, p record.Partition, list []Du
 	last, err := d.lastEntry(ctx, p)
 	if err != nil {
 		return err
+	}
+	if last.Duplicate == list[len(list)-1] { // an earlier attempt has stored them
+		return nil
 	}
 	b := &record.Batch{Partition: p, First: last.Offset + 1, LeaderEpoch: -1, Records: make([]record.Record, len(list))}
 	encoded := make([][32]byte, len(list))

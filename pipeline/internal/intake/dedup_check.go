@@ -2,10 +2,15 @@ package intake
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -59,7 +64,7 @@ func (c *ingest) stepDedup(ctx context.Context, now time.Time) {
 	for g := c.stage.ask(now); g != nil; g = c.stage.ask(now) {
 		c.askDuplicates(ctx, g)
 	}
-	if g := c.stage.note(now); g != nil {
+	if g := c.stage.note(); g != nil {
 		c.logDuplicates(ctx, g)
 	}
 	c.offerChecked(now)
@@ -98,11 +103,31 @@ func (c *ingest) logDuplicates(ctx context.Context, g *group) {
 		p := t.of.offered.Batch.Partition
 		dropped[p] = append(dropped[p], t.entries...)
 	}
-	ctx, cancel := context.WithDeadline(ctx, g.bound)
+	write, log := c.opt.Duplicates.Log, c.opt.Log
 	c.tasks.begin("logging duplicates", func() {
-		defer cancel()
-		c.sendOutcome(dedupOutcome{group: g, logged: true, err: c.opt.Duplicates.Log(ctx, dropped)})
+		err := retryLogging(ctx, log, func(ctx context.Context) error { return write(ctx, dropped) })
+		c.sendOutcome(dedupOutcome{group: g, logged: true, err: err})
 	})
+}
+
+// logAttempt limits one attempt to write to the duplicate log. A takeover of the log can wait for a minute.
+const logAttempt = 2 * time.Minute
+
+// retryLogging repeats a write to the duplicate log while the store is slow or unavailable.
+func retryLogging(ctx context.Context, log *slog.Logger, write func(context.Context) error) error {
+	pause := retry.Backoff{Base: 100 * time.Millisecond, Max: 5 * time.Second}
+	for first := true; ; first = false {
+		attempt, cancel := context.WithTimeout(ctx, logAttempt)
+		err := write(attempt)
+		cancel()
+		ofStore := errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(*objstore.Error))
+		if !ofStore || errors.Is(err, objstore.ErrPermission) || errors.Is(err, objstore.ErrNotFound) || retry.Sleep(ctx, pause.Next(rand.Float64())) != nil {
+			return err
+		}
+		if first {
+			log.Warn("the duplicate log cannot be written; the sinks wait for it", "error", err)
+		}
+	}
 }
 
 // sendOutcome sends an outcome to the ingest loop, unless the loop has ended.
@@ -114,12 +139,12 @@ func (c *ingest) sendOutcome(s dedupOutcome) {
 }
 
 // dedupDone handles an outcome.
-func (c *ingest) dedupDone(s dedupOutcome, now time.Time) {
+func (c *ingest) dedupDone(s dedupOutcome) {
 	c.reportLogging(s)
 	if s.logged {
-		c.stage.noted(s.group, s.err, now)
+		c.stage.noted(s.group, s.err)
 	} else {
-		c.stage.answered(s.group, s.verdict, s.err, now)
+		c.stage.answered(s.group, s.verdict, s.err)
 	}
 }
 
@@ -149,6 +174,9 @@ func (c *ingest) offerChecked(now time.Time) {
 		c.opt.Metrics.checkedDuplicates(c.opt.Stream, now.Sub(b.offered.Stored))
 		c.recordPassed(b.offered.Batch.Partition, b.offered.Batch.Span(), !b.unchecked)
 		c.budget.Give(b.taken)
+		if b.unchecked && c.stage.drop {
+			c.stage.counts.LastPassed = now
+		}
 	}
 	for _, b := range all {
 		c.left(b.offered.Batch.Partition)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -25,9 +24,7 @@ import (
 // which pauses the source. Otherwise a check has a time limit, after which its batches leave whole.
 // It is shorter while the stage holds much of the budget, so that an outage does not pause the source.
 // If every slot is taken by a request that hangs beyond its limit, batches do not wait for a slot.
-// Writes to the duplicate log have a circuit breaker: if raw's store accepts segments but hangs on
-// this log, batches with duplicates leave whole immediately, except for one probe at a time with a
-// short limit.
+// A write to the duplicate log has no time limit: the records are safe in raw, so the sinks wait for it.
 //
 // Invariants: a batch leaves once. It leaves without its duplicates only after they are in the log.
 // bytes is the sum of the budget's bytes that the batches in the stage hold.
@@ -39,11 +36,10 @@ type dedupStage struct {
 	waiting   []*staged                      // not yet in a request
 	lines     map[record.Partition][]*staged // all batches in the stage, in order
 	asking    dedupQueue
-	noting    dedupQueue
-	circuit   retry.Circuit // of writes to the duplicate log
-	answers   []*group      // groups with duplicates to log, by number
-	asked     int           // groups so far
-	ready     []*staged     // may leave
+	noting    *group    // whose duplicates are being logged, or nil
+	answers   []*group  // groups with duplicates to log, by number
+	asked     int       // groups so far
+	ready     []*staged // may leave
 	bytes     int64
 	counts    DedupCounts
 
@@ -63,10 +59,8 @@ type group struct {
 	number     int // in the order of the checks
 	batches    []*staged
 	asked      time.Time
-	bound      time.Time       // time limit; then the batches leave without the outcome
+	bound      time.Time       // time limit of the check; then the batches leave without the outcome
 	duplicates []duplicateRows // duplicates that are being logged
-	begun      time.Time       // when the write to the log began
-	attempt    retry.Ticket    // of the write to the log
 	over       bool            // the batches have left
 }
 
@@ -77,20 +71,16 @@ type duplicateRows struct {
 	entries []raw.Duplicate
 }
 
-// dedupQueue is the set of running requests of one kind.
+// dedupQueue is the set of running checks.
 type dedupQueue struct {
 	slots int
 	under []*group // in order of their start
 }
 
 const (
-	groupRecords = 10_000           // records in a group, unless one batch has more; about what fits into one entry of the replicated log
-	groups       = 4                // concurrent checks; as many writes to the log may hang
-	askBound     = 5 * time.Second  // during an outage; far above the time limit of a claim itself
-	noteBound    = 10 * time.Second // of a write to the log; during an outage, from the answer on
-	probeBound   = 2 * time.Second  // of a write to the log while the circuit is open; a failure that takes longer counts as hanging
-	firstPause   = time.Second      // of the circuit
-	longestPause = 10 * time.Second
+	groupRecords = 10_000          // records in a group, unless one batch has more; about what fits into one entry of the replicated log
+	groups       = 4               // concurrent checks
+	askBound     = 5 * time.Second // during an outage; far above the time limit of a claim itself
 	postponeFor  = 50 * time.Millisecond
 )
 
@@ -104,9 +94,8 @@ const (
 )
 
 func newDedupStage(drop bool, patience time.Duration) *dedupStage {
-	return &dedupStage{drop: drop, patience: patience, lines: map[record.Partition][]*staged{}, asking: dedupQueue{slots: groups}, noting: dedupQueue{slots: groups},
-		circuit: retry.Circuit{First: firstPause, Longest: longestPause},
-		counts:  DedupCounts{Unavailable: map[string]int64{}, Unkeyed: map[string]int64{}}}
+	return &dedupStage{drop: drop, patience: patience, lines: map[record.Partition][]*staged{}, asking: dedupQueue{slots: groups},
+		counts: DedupCounts{Unavailable: map[string]int64{}, Unkeyed: map[string]int64{}}}
 }
 
 // put adds a stored batch. A batch without records needs no check, and only keeps its place.
@@ -160,7 +149,9 @@ func (s *dedupStage) holds(p record.Partition) bool { return s != nil && len(s.l
 
 // checking reports whether p has batches whose check is expected to finish. Only a partition's owner
 // can log its duplicates, so a revocation waits for them.
-func (s *dedupStage) checking(p record.Partition) bool { return s.holds(p) && s.answering }
+func (s *dedupStage) checking(p record.Partition) bool {
+	return s.holds(p) && (s.answering || s.noting != nil)
+}
 
 // postpone holds checks back while the dedup set is starting. A stage that holds too much would
 // pause the source, so it checks anyway unless a leader is expected.
@@ -209,7 +200,7 @@ func (s *dedupStage) hurry() {
 
 // answered handles the outcome of a check. Batches without duplicates may leave. If duplicates are
 // only counted, all may.
-func (s *dedupStage) answered(g *group, v dedup.Verdict, err error, now time.Time) {
+func (s *dedupStage) answered(g *group, v dedup.Verdict, err error) {
 	s.asking.end(g)
 	switch {
 	case g.over:
@@ -233,7 +224,6 @@ func (s *dedupStage) answered(g *group, v dedup.Verdict, err error, now time.Tim
 		}
 	}
 	if len(g.duplicates) > 0 {
-		g.bound = now.Add(noteBound)
 		s.answers = append(s.answers, g)
 		slices.SortFunc(s.answers, func(a, b *group) int { return a.number - b.number })
 	}
@@ -263,45 +253,29 @@ func duplicatesOf(g *group, all []dedup.Duplicate) (out []duplicateRows) {
 }
 
 // note returns the group whose duplicates must be logged now, or nil. It joins all groups that are
-// ready into the first one. While the circuit is open, no group waits for a write.
-func (s *dedupStage) note(now time.Time) *group {
-	busy := s.noting.full() || s.noting.first() != nil
-	if _, open := s.circuit.Open(); open && (busy || s.circuit.Refuses(now)) {
-		s.passAnswers(uncheckedLog)
-	}
+// ready into the first one.
+func (s *dedupStage) note() *group {
 	ready, unanswered := 0, s.asking.first()
 	for ready < len(s.answers) && (unanswered == nil || s.answers[ready].number < unanswered.number) {
 		ready++
 	}
-	if busy || ready == 0 {
+	if s.noting != nil || ready == 0 {
 		return nil
 	}
 	g := s.answers[0]
 	for _, next := range s.answers[1:ready] {
 		g.duplicates = append(g.duplicates, next.duplicates...)
-		if next.bound.Before(g.bound) {
-			g.bound = next.bound
-		}
 	}
 	s.answers = slices.Delete(s.answers, 0, ready)
-	if g.attempt, _ = s.circuit.Admit(now); g.attempt.Probe {
-		g.bound = now.Add(probeBound)
-	}
-	g.begun = now
-	s.noting.begin(g)
+	s.noting = g
 	return g
 }
 
 // noted handles the outcome of a write to the log. Only logged duplicates are dropped.
-func (s *dedupStage) noted(g *group, err error, now time.Time) {
-	s.noting.end(g)
+func (s *dedupStage) noted(g *group, err error) {
+	s.noting = nil
 	if g.over {
 		return
-	}
-	if err != nil && !now.Before(g.begun.Add(probeBound)) {
-		s.circuit.Fail(now, g.attempt, 0)
-	} else {
-		s.circuit.Succeed(g.attempt)
 	}
 	for _, t := range g.duplicates {
 		if !raw.Logged(t.of.offered.Batch.Partition, err) {
@@ -336,13 +310,10 @@ func (s *dedupStage) passOne(b *staged, records int, reason string) {
 	}
 }
 
-// extend restarts the time limits of the checks, and of the answers that wait for their turn at the log.
+// extend restarts the time limits of the checks.
 func (s *dedupStage) extend(now time.Time) {
 	for _, g := range s.asking.under {
 		g.bound = now.Add(askBound)
-	}
-	for _, g := range s.answers {
-		g.bound = now.Add(noteBound)
 	}
 }
 
@@ -354,24 +325,9 @@ func (s *dedupStage) expire(now time.Time) {
 	}
 	s.hurry()
 	s.asking.expire(now, func(g *group) { s.pass(g, uncheckedTimeout) })
-	s.noting.expire(now, func(g *group) { s.pass(g, uncheckedLog); s.circuit.Fail(now, g.attempt, 0) })
 	if !s.answering && s.asking.stuck() {
 		s.passWaiting(uncheckedTimeout)
 	}
-	s.answers = slices.DeleteFunc(s.answers, func(g *group) bool {
-		gone := !now.Before(g.bound)
-		if gone {
-			s.pass(g, uncheckedLog)
-		}
-		return gone
-	})
-}
-
-func (s *dedupStage) passAnswers(reason string) {
-	for _, g := range s.answers {
-		s.pass(g, reason)
-	}
-	s.answers = nil
 }
 
 func (s *dedupStage) passWaiting(reason string) {
@@ -383,12 +339,13 @@ func (s *dedupStage) passWaiting(reason string) {
 
 // end lets all batches leave whole.
 func (s *dedupStage) end() {
-	for _, d := range []dedupQueue{s.asking, s.noting} {
-		for _, g := range d.under {
-			s.pass(g, uncheckedStopped)
-		}
+	for _, g := range slices.Concat(s.asking.under, s.answers) {
+		s.pass(g, uncheckedStopped)
 	}
-	s.passAnswers(uncheckedStopped)
+	if s.noting != nil {
+		s.pass(s.noting, uncheckedStopped)
+	}
+	s.answers = nil
 	s.passWaiting(uncheckedStopped)
 }
 
@@ -399,18 +356,10 @@ func (s *dedupStage) wake() (at time.Time, ok bool) {
 		return at, false
 	}
 	at, ok = s.postponed, !s.postponed.IsZero()
-	sooner := func(g *group) {
+	for _, g := range s.asking.under {
 		if !g.over && (!ok || g.bound.Before(at)) {
 			at, ok = g.bound, true
 		}
-	}
-	for _, d := range []dedupQueue{s.asking, s.noting} {
-		for _, g := range d.under {
-			sooner(g)
-		}
-	}
-	for _, g := range s.answers {
-		sooner(g)
 	}
 	return at, ok
 }

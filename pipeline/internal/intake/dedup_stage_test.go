@@ -62,7 +62,7 @@ func (m *minutes) step(t *testing.T, step string) {
 			m.log = append(m.log, fmt.Sprintf("%d(%s)", len(m.groups), m.list(g.batches)))
 		}
 	case step == "note":
-		for g := m.note(m.now); g != nil; g = m.note(m.now) {
+		for g := m.note(); g != nil; g = m.note() {
 			var all []string
 			for _, w := range g.duplicates {
 				all = append(all, fmt.Sprintf("%s:%d", m.names[w.of], len(w.entries)))
@@ -109,11 +109,11 @@ func (m *minutes) outcome(step string) {
 	g := m.groups[step[0]-'1']
 	switch rest := step[2:]; {
 	case step[1] == ';' && rest == "":
-		m.noted(g, nil, m.now)
+		m.noted(g, nil)
 	case step[1] == ';':
-		m.noted(g, errors.New("the bucket is away"), m.now)
+		m.noted(g, errors.New("the bucket is away"))
 	case step[1] == '!':
-		m.answered(g, dedup.Verdict{}, &dedupset.Unavailable{Reason: rest, Err: errors.New("x")}, m.now)
+		m.answered(g, dedup.Verdict{}, &dedupset.Unavailable{Reason: rest, Err: errors.New("x")})
 	default:
 		v := dedup.Verdict{Checked: 1}
 		for twin := range strings.SplitSeq(rest, ",") {
@@ -124,7 +124,7 @@ func (m *minutes) outcome(step string) {
 				}
 			}
 		}
-		m.answered(g, v, nil, m.now)
+		m.answered(g, v, nil)
 	}
 }
 
@@ -180,29 +180,16 @@ func TestStage(t *testing.T) {
 	// If the log or the check fails, batches leave whole.
 	f(true, "a5 b5 ask 1:a0.1 note 1;!", "1(a0 b0) b0 1[a0:1] a0")
 	f(true, "a5 b5 ask 1!no_leader note", "1(a0 b0) a0 b0")
-	// Time limits: five seconds for the check, ten more for the log. Later outcomes have no effect.
+	// A check has five seconds, and a later outcome has no effect. The log has no time limit.
 	f(true, "a5 ask +4s +1s 1:a0.1 note", "1(a0) a0")
-	f(true, "a5 ask +4s 1:a0.1 note +9s +1s 1;", "1(a0) 1[a0:1] a0")
+	f(true, "a5 ask +4s 1:a0.1 note +1h 1;", "1(a0) 1[a0:1] a0-1")
 	f(true, "a5 ask +5s a5 ask 1:a0.1 2:a1.1 note 2;", "1(a0) a0 2(a1) 2[a1:1] a1-1")
 	// If every slot hangs, no batch waits for one.
 	f(true, "a1 ask a1 ask a1 ask a1 ask a1 ask +5s a1 ask +0s 1: a1 ask 5:",
 		"1(a0) 2(a1) 3(a2) 4(a3) a0 a1 a2 a3 a4 a5 5(a6) a6")
 	f(true, "a1 b1 c1 d1 ask e1 ask 1: 2:", "1(a0 b0 c0 d0) 2(e0) a0 b0 c0 d0 e0")
-	f(true, "a1 ask b1 ask c1 ask d1 ask 1:a0.0 2:b0.0 3:c0.0 4:d0.0 note e1 ask 5:e0.0 note +9s f1 ask 6:f0.0 +1s note",
-		"1(a0) 2(b0) 3(c0) 4(d0) 1[a0:1 b0:1 c0:1 d0:1] 5(e0) 6(f0) a0 b0 c0 d0 e0 f0")
-	// A hanging write opens the circuit. Batches with duplicates then pass immediately, except for
-	// one probe after a pause.
-	f(true, "a5 ask 1:a0.1 note +3s b5 ask 2:b0.1 note +7s note", "1(a0) 1[a0:1] 2(b0) a0 b0")
-	const hung = "a5 ask 1:a0.1 note +10s 1;! "
-	f(true, hung+"b5 ask 2:b0.1 note c5 ask 3:c0.1 note", "1(a0) 1[a0:1] a0 2(b0) b0 3(c0) c0")
-	f(true, hung+"+1s b5 ask 2:b0.1 note c5 ask 3:c0.1 note 2; d5 ask 4:d0.1 note 4;", "1(a0) 1[a0:1] a0 2(b0) 2[b0:1] 3(c0) c0 b0-1 4(d0) 4[d0:1] d0-1")
-	f(true, hung+"+1s b5 ask 2:b0.1 note +1s +1s c5 ask 3:c0.1 note +1s c5 ask 4:c1.1 note +1s 2; c5 ask 5:c2.1 note 5;",
-		"1(a0) 1[a0:1] a0 2(b0) 2[b0:1] b0 3(c0) c0 4(c1) c1 5(c2) 5[c2:1] c2-1")
-	// A write that fails quickly does not open the circuit, and as a probe it closes the circuit. A
-	// write that fails late counts as hanging.
-	f(true, "a5 ask 1:a0.1 note +1s 1;! b5 ask 2:b0.1 note", "1(a0) 1[a0:1] a0 2(b0) 2[b0:1]")
-	f(true, "a5 ask 1:a0.1 note +2s 1;! b5 ask 2:b0.1 note", "1(a0) 1[a0:1] a0 2(b0) b0")
-	f(true, hung+"+1s b5 ask 2:b0.1 note 2;! c5 ask 3:c0.1 note", "1(a0) 1[a0:1] a0 2(b0) 2[b0:1] b0 3(c0) 3[c0:1]")
+	// Later duplicates wait behind a slow write.
+	f(true, "a5 ask 1:a0.1 note +3s b5 ask 2:b0.1 note +1h note 1; note 2;", "1(a0) 1[a0:1] 2(b0) a0-1 2[b0:1] b0-1")
 	// At the end, all batches leave whole.
 	f(true, "a5 ask a5 ask 1:a0.1 note a5 b5 end 1; 2:", "1(a0) 2(a1) 1[a0:1] a0 a1 a2 b0")
 	f(true, "a5 ask 1:a0.1 end note", "1(a0) a0")
@@ -223,7 +210,7 @@ func TestStageDropsWhatWasLoggedOfAFailedWrite(t *testing.T) {
 	for step := range strings.FieldsSeq("a5 b5 ask 1:a0.1,b0.2 note") {
 		m.step(t, step)
 	}
-	m.noted(m.groups[0], store.Duplicates().Append(t.Context(), raw.Duplicates{a: {{Offset: 1}}, b: {{Offset: 2}}}), m.now)
+	m.noted(m.groups[0], store.Duplicates().Append(t.Context(), raw.Duplicates{a: {{Offset: 1}}, b: {{Offset: 2}}}))
 	m.leaves()
 	if got, want := fmt.Sprint(m.log[2:], m.counts.Dropped, m.counts.Unavailable), "[a0-1 b0] 1 map[duplicate_log:1]"; got != want {
 		t.Errorf("%s, want %s", got, want)
@@ -233,7 +220,7 @@ func TestStageDropsWhatWasLoggedOfAFailedWrite(t *testing.T) {
 func TestStageCounts(t *testing.T) {
 	s := newDedupStage(true, askBound)
 	m := &minutes{dedupStage: s, now: time.Unix(0, 0), names: map[*staged]string{}, puts: map[string]int{}}
-	const script = "a5 b4 ask 1:a0.1,a0.2 note 1;  a7 b3 ask 2:a1.0 note 2;!  a2 ask 3!circuit  a1 ask +5s  a9 ask 5:a4.1,a4.5 note +10s +1s  a8 ask 6:a5.3 note a6 end"
+	const script = "a5 b4 ask 1:a0.1,a0.2 note 1;  a7 b3 ask 2:a1.0 note 2;!  a2 ask 3!circuit  a1 ask +5s  a9 ask 5:a4.1,a4.5 note 5;! +1s  a8 ask 6:a5.3 note a6 end"
 	for step := range strings.FieldsSeq(script) {
 		m.step(t, step)
 	}
@@ -295,10 +282,12 @@ func (d *diced) play() {
 		}
 		d.work()
 	}
-	d.now = d.now.Add(askBound + noteBound)
-	d.work()
-	d.now = d.now.Add(askBound + noteBound)
-	d.work()
+	for range 2 {
+		d.now = d.now.Add(askBound)
+		for d.work(); len(d.writing) > 0; d.work() {
+			d.settleNote(take(&d.writing, d.dice))
+		}
+	}
 	if !d.empty() || d.bytes != 0 || len(d.waiting) > 0 || len(d.answers) > 0 {
 		d.Errorf("%d bytes are left", d.bytes)
 	}
@@ -324,7 +313,7 @@ func (d *diced) work() {
 	for g := d.ask(d.now); g != nil; g = d.ask(d.now) {
 		d.asked = append(d.asked, g)
 	}
-	for g := d.note(d.now); g != nil; g = d.note(d.now) {
+	for g := d.note(); g != nil; g = d.note() {
 		d.writing = append(d.writing, g)
 		for _, w := range g.duplicates {
 			b := w.of.offered.Batch
@@ -340,7 +329,7 @@ func (d *diced) work() {
 	if at, ok := d.wake(); ok && !at.After(d.now) {
 		d.Errorf("it wants to be woken at %v, and it is %v", at, d.now)
 	}
-	if len(d.asking.under) > groups || len(d.noting.under) > groups {
+	if len(d.asking.under) > groups {
 		d.Error("more is under way than there are slots")
 	}
 }
@@ -348,7 +337,7 @@ func (d *diced) work() {
 func (d *diced) answer(g *group) {
 	over, v := g.over, dedup.Verdict{}
 	if d.dice.IntN(4) == 0 {
-		d.answered(g, v, errors.New("x"), d.now)
+		d.answered(g, v, errors.New("x"))
 		return
 	}
 	for n, b := range g.batches {
@@ -363,12 +352,12 @@ func (d *diced) answer(g *group) {
 			}
 		}
 	}
-	d.answered(g, v, nil, d.now)
+	d.answered(g, v, nil)
 }
 
 func (d *diced) settleNote(g *group) {
 	if d.dice.IntN(4) == 0 {
-		d.noted(g, errors.New("x"), d.now)
+		d.noted(g, errors.New("x"))
 		return
 	}
 	if !g.over {
@@ -376,7 +365,7 @@ func (d *diced) settleNote(g *group) {
 			d.notes[w.of] = true
 		}
 	}
-	d.noted(g, nil, d.now)
+	d.noted(g, nil)
 }
 
 func (d *diced) left(b *staged) {

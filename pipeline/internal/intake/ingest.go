@@ -98,6 +98,10 @@ func newIngest(opt Options, tasks *taskGroup) *ingest {
 	}
 	if opt.Duplicates != nil {
 		c.stage, c.dedupOutcomes = newDedupStage(opt.Duplicates.Drop, cmp.Or(opt.Duplicates.Patience, 250*time.Millisecond)), make(chan dedupOutcome)
+		if earlier, found := opt.Metrics.dedupTotal(opt.Stream); found {
+			c.stage.counts = earlier
+			c.counted, _ = opt.Metrics.dedupTotal(opt.Stream)
+		}
 	}
 	return c
 }
@@ -129,7 +133,7 @@ func (c *ingest) run(soft, hard context.Context, ask <-chan func(*ingest)) error
 		case done := <-c.committed:
 			c.noteCommitted(done, time.Now())
 		case s := <-c.dedupOutcomes:
-			c.dedupDone(s, time.Now())
+			c.dedupDone(s)
 		case <-c.moved:
 			c.gateMoved(time.Now())
 		case f := <-ask:

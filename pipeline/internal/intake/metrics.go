@@ -3,6 +3,7 @@ package intake
 import (
 	"maps"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,6 +15,8 @@ import (
 
 // Metrics are the counters of the ingest loop, by stream. A nil *Metrics counts nothing.
 type Metrics struct {
+	dedupTotals sync.Map // by stream: its DedupCounts, which outlast a restart of the stream
+
 	sourceRecords, sourceBytes, sourceGaps, sourceNotices *prometheus.CounterVec
 	sourcePosition, sourcePaused                          *prometheus.GaugeVec
 	rawRecords, rawBytes, rawFailures, rawFenced          *prometheus.CounterVec
@@ -110,6 +113,18 @@ func (m *Metrics) deduped(stream string, was *DedupCounts, is DedupCounts) {
 	}
 	*was = is
 	was.Unavailable, was.Unkeyed = maps.Clone(is.Unavailable), maps.Clone(is.Unkeyed)
+	m.dedupTotals.Store(stream, *was)
+}
+
+// dedupTotal returns a copy of the counts that deduped has last seen.
+func (m *Metrics) dedupTotal(stream string) (counts DedupCounts, found bool) {
+	if m == nil {
+		return counts, false
+	}
+	stored, _ := m.dedupTotals.Load(stream)
+	counts, found = stored.(DedupCounts)
+	counts.Unavailable, counts.Unkeyed = maps.Clone(counts.Unavailable), maps.Clone(counts.Unkeyed)
+	return counts, found
 }
 
 func (m *Metrics) read(stream string, b *record.Batch) {

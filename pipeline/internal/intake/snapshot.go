@@ -62,6 +62,7 @@ type DedupCounts struct {
 	Unavailable map[string]int64 // passed on without a check, by reason
 	Unkeyed     map[string]int64 // without content to compare, by reason
 	Waiting     int64            // bytes that are stored and not yet checked
+	LastPassed  time.Time        // when records last passed without a check
 }
 
 // Snapshot returns the state of the loop. ok is false if the loop does not answer before ctx ends.
