@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/url"
 	"os"
 	"path/filepath"
 	"sync"
@@ -158,7 +159,10 @@ func (s *stream) write(l line, last bool) {
 
 // Client sends requests to the node of a data directory over its socket. It is safe for concurrent
 // use.
-type Client struct{ http http.Client }
+type Client struct {
+	http   http.Client
+	remote *url.URL // nil for the socket
+}
 
 // Dial connects to the node of a data directory, or returns why it cannot. It tries even if ctx has ended, because
 // an interrupted command may still have to find out whether a node is running.
@@ -174,7 +178,7 @@ func Dial(ctx context.Context, dataDir string) (*Client, error) {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return dialSocket(ctx, path, 0)
 	}
-	return &Client{http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}, nil
+	return &Client{http: http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}, nil
 }
 
 // ErrNoNode is wrapped by Dial's error if no node listens.
@@ -194,6 +198,9 @@ func explain(err error, dataDir string) error {
 
 // Get returns a view, such as /status, with its HTTP status code.
 func (c *Client) Get(ctx context.Context, path string) (code int, body []byte, err error) {
+	if c.remote != nil {
+		return c.getRemote(ctx, path)
+	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
 	if err != nil {
 		return 0, nil, fmt.Errorf("requesting %s: %w", path, err)

@@ -161,15 +161,11 @@ func showMembers(ctx context.Context, cmd *cobra.Command, c *admin.Client) error
 
 // clusterStatus asks the running node for the state of its cluster.
 func clusterStatus(ctx context.Context, c *admin.Client) (*cluster.Status, error) {
-	body, err := c.Call(ctx, "members", nil, nil)
-	if err != nil {
-		return nil, err
+	st, _, err := get[struct{ Cluster *cluster.Status }](ctx, c, "status")
+	if err == nil && st.Cluster == nil {
+		err = exit.With(exit.Usage, errors.New("this node has no cluster (cluster.size is 0)"))
 	}
-	var st cluster.Status
-	if err := json.Unmarshal(body, &st); err != nil {
-		return nil, fmt.Errorf("reading the members: %w", err)
-	}
-	return &st, nil
+	return st.Cluster, err
 }
 
 // writeCluster prints the state of the cluster, and what an operator has to do.

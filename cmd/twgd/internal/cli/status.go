@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/events"
@@ -40,8 +41,19 @@ const answerFor = 10 * time.Second
 func (prog *Program) asking(cmd *cobra.Command, show func(context.Context, *cobra.Command, *admin.Client) error) *cobra.Command {
 	cmd.Args = usage(cobra.NoArgs)
 	file := configFlag(cmd)
+	address := cmd.Flags().String("url", "", "read the HTTP port of a node on another machine, with the password in $"+admin.PasswordVariable)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("url") {
+			c, err := admin.Remote(*address)
+			if err != nil {
+				return exit.With(exit.Usage, fmt.Errorf("--url: %w", err))
+			}
+			return show(cmd.Context(), cmd, c)
+		}
 		c, _, err := prog.dial(cmd.Context(), *file)
+		if errors.Is(err, admin.ErrNoNode) {
+			return fmt.Errorf("%w\nif the nodes run on other machines, add --url http://HOST:7480 instead", err)
+		}
 		if err != nil {
 			return err
 		}
