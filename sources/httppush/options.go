@@ -163,7 +163,9 @@ func (c *Config) Probe(ctx context.Context) error {
 func (c *Config) New(deps sources.Deps) (sources.Source, error) {
 	return push.New(push.Options{
 		Description: c.Describe(), Listen: string(c.Listen), TLS: c.TLS.files(), Topic: c.Topic,
-		Rate: c.RateLimit, Buffer: int64(c.Buffer), Window: c.Window,
-		NewServer: func(inbox *push.Inbox, config *tls.Config) push.Server { return newServer(c, deps, inbox, config) },
+		Rate: c.RateLimit, Buffer: int64(c.Buffer), Window: c.Window, Config: c,
+		NewServer: func(deps sources.Deps, inbox *push.Inbox, config *tls.Config) push.Server {
+			return newServer(c, deps, inbox, config)
+		},
 	}, deps), nil
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"hash/crc32"
 	"slices"
 	"strconv"
 
@@ -20,7 +21,7 @@ const headerIdentity = "__twg_identity"
 // Window is the section of a source's configuration that limits how far back retries are recognized.
 type Window struct {
 	Identities int   `yaml:"identities" default:"100000" min:"1" max:"10000000" doc:"Number of recent identities that a node remembers. Each takes about 100 bytes of memory."`
-	Records    int64 `yaml:"records" default:"1000000" min:"1" max:"1000000000" doc:"An identity is forgotten once the node has stored this many records after it. Up to this many are read from raw at startup."`
+	Records    int64 `yaml:"records" default:"1000000" min:"1" max:"1000000000" doc:"An identity is forgotten once the node has stored this many records after it. Up to this many are read from a local raw store at startup."`
 }
 
 type (
@@ -80,6 +81,7 @@ type identities struct {
 	known  map[name]fingerprint
 	order  []placed // oldest first
 	next   int64    // position of the next record
+	last   uint32   // checksum of the record before it
 }
 
 type placed struct {
@@ -87,22 +89,63 @@ type placed struct {
 	position int64
 }
 
-// loadIdentities reads as many records as the cursor says.
-func loadIdentities(ctx context.Context, window Window, start driver.Start) (*identities, error) {
+// loadIdentities continues from those of the previous reader, which may be nil, or else from a checkpoint. If neither
+// fits raw, it reads as many records as the cursor says.
+func loadIdentities(ctx context.Context, window Window, start driver.Start, previous *identities, saved *checkpoints) (*identities, error) {
 	s := &identities{window: window, known: map[name]fingerprint{}}
-	n, _ := strconv.ParseInt(start.Cursor, 10, 64) // a new log has no cursor
+	if start.Cursor == "" { // the log is new
+		return s, nil
+	}
+	if err := start.Recent(ctx, 1, func(r *sources.Record) { s.next = r.Offset + 1 }); err != nil {
+		return nil, err
+	}
+	n, _ := strconv.ParseInt(start.Cursor, 10, 64) // another kind of source may have written it
+	n = min(n, window.Records)
 	if n <= 0 {
 		return s, nil
 	}
-	return s, start.Recent(ctx, min(n, window.Records), func(r *sources.Record) {
-		s.next = r.Offset
-		s.note(r)
-		s.expire()
+	for _, candidate := range []func() *identities{func() *identities { return previous }, saved.newest} {
+		earlier := candidate()
+		if earlier == nil || earlier.next > s.next || s.next-earlier.next >= n {
+			continue
+		}
+		earlier.window = window
+		if fits, err := earlier.catchUp(ctx, start, s.next); fits || err != nil {
+			return earlier, err
+		}
+	}
+	saved.requests += n // so that the next start need not repeat this
+	return s, start.Recent(ctx, n, s.replay)
+}
+
+// catchUp adds the records up to the end of raw. It returns false unless raw has the last record that s has seen: an
+// identity without its records would make a retry look stored.
+func (s *identities) catchUp(ctx context.Context, start driver.Start, end int64) (fits bool, _ error) {
+	anchor := s.next - 1
+	err := start.Recent(ctx, end-anchor, func(r *sources.Record) {
+		if r.Offset == anchor {
+			fits = checksum(r) == s.last
+		} else if fits {
+			s.replay(r)
+		}
 	})
+	s.expire()
+	return fits, err
+}
+
+// replay accounts for a stored record.
+func (s *identities) replay(r *sources.Record) {
+	s.next, s.last = r.Offset, checksum(r)
+	s.note(r)
+	s.expire()
+}
+
+func checksum(r *sources.Record) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(r.Value), crc32.IEEETable, r.Header(headerIdentity))
 }
 
 // cursor returns the number of records since the oldest identity. Senders without identities thus
-// cost no reading at startup.
+// cost almost no reading at startup.
 func (s *identities) cursor() string {
 	if len(s.order) == 0 {
 		return "0"
@@ -131,6 +174,9 @@ func (s *identities) admit(records []sources.Record, identity []byte) ([]sources
 		last := &fresh[len(fresh)-1]
 		last.Headers = append(slices.Clip(last.Headers), sources.Header{Key: headerIdentity, Value: identity})
 		s.remember(identity, s.next-1)
+	}
+	if len(fresh) > 0 && len(s.order) > 0 {
+		s.last = checksum(&fresh[len(fresh)-1])
 	}
 	s.expire()
 	return fresh, nil

@@ -14,6 +14,8 @@ type Inbox struct {
 	mu      sync.Mutex
 	used    int64
 	queue   []*Request
+	taken   int  // requests that have left the queue, and are not answered yet
+	held    bool // none leaves the queue, because the stream is restarting
 	closed  bool
 	changed chan struct{} // closed at the next change; nil while no one waits
 }
@@ -114,7 +116,11 @@ func (in *Inbox) take(ctx context.Context, wait bool) (r *Request, more bool, er
 		return nil, false, err
 	}
 	err = in.await(ctx, func() bool {
+		if in.held {
+			return !wait
+		}
 		if len(in.queue) > 0 {
+			in.taken++
 			r, in.queue[0], in.queue = in.queue[0], nil, in.queue[1:]
 		}
 		more = len(in.queue) > 0
@@ -122,6 +128,9 @@ func (in *Inbox) take(ctx context.Context, wait bool) (r *Request, more bool, er
 	})
 	return r, more, err
 }
+
+// answered notes the end of a request that take has returned.
+func (in *Inbox) answered() { in.update(func() { in.taken-- }) }
 
 // close fails the queued requests and all later ones.
 func (in *Inbox) close() {

@@ -9,13 +9,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 
-	"golang.org/x/net/netutil"
-
 	"github.com/stream-arrow/twgd/internal/config"
-	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/handover"
 	"github.com/stream-arrow/twgd/internal/tlsfiles"
 	"github.com/stream-arrow/twgd/internal/vnet"
 	"github.com/stream-arrow/twgd/sources"
@@ -43,8 +40,11 @@ type Options struct {
 	Buffer      int64 // bytes of all requests that are not stored yet
 	Window      Window
 
+	// Config is the source's configuration. While it stays the same, connections outlast a restart of the stream.
+	Config sources.Config
+
 	// NewServer is called once the address is bound. config is nil without TLS.
-	NewServer func(inbox *Inbox, config *tls.Config) Server
+	NewServer func(deps sources.Deps, inbox *Inbox, config *tls.Config) Server
 }
 
 // Access says who can reach a listener.
@@ -68,7 +68,7 @@ func Describe(kind, identity string, access Access) sources.Description {
 
 // New returns the source. It binds the address when it is opened.
 func New(opt Options, deps sources.Deps) sources.Source {
-	o := &origin{opt: opt, deps: deps, inbox: newInbox(opt.Buffer)}
+	o := &origin{opt: opt, deps: deps}
 	return driver.New(o, driver.Options{Traits: opt.Description.Traits, ID: "listener", Rate: opt.Rate}, deps)
 }
 
@@ -97,32 +97,29 @@ func listen(ctx context.Context, address string) (net.Listener, error) {
 
 // origin implements driver.Origin with one log for this node.
 type origin struct {
-	opt   Options
-	deps  sources.Deps
-	inbox *Inbox
+	opt  Options
+	deps sources.Deps
 
-	server  Server     // nil until the address is bound
-	ended   chan error // receives the result of Serve
-	serving sync.WaitGroup
-	bound   atomic.Pointer[net.TCPAddr] // nil unless Serve is running
+	slot     *handover.Slot           // nil until Logs is called
+	endpoint atomic.Pointer[endpoint] // likewise
 }
 
 // ListenAddress returns the bound address, or the zero value. It is safe for concurrent use.
-func (o *origin) ListenAddress() netip.AddrPort { return o.bound.Load().AddrPort() }
+func (o *origin) ListenAddress() netip.AddrPort {
+	if e := o.endpoint.Load(); e != nil {
+		return e.bound.Load().AddrPort()
+	}
+	return netip.AddrPort{}
+}
 
 // Logs binds the address, so that a failure blocks the whole stream and is retried.
 func (o *origin) Logs(ctx context.Context) ([]driver.Log, error) {
-	select {
-	case err := <-o.ended:
-		o.server.Stop()
-		o.server = nil
-		return nil, fmt.Errorf("accepting connections on %s: %w", o.opt.Listen, err)
-	default:
+	if o.slot == nil {
+		o.slot = handover.From(ctx)
+		o.slot.Claim(o.adopt)
 	}
-	if o.server == nil {
-		if err := o.serve(ctx); err != nil {
-			return nil, driver.Blocked(err)
-		}
+	if err := o.endpoint.Load().serve(ctx, o.opt, o.deps); err != nil {
+		return nil, err
 	}
 	log := driver.Log{Topic: o.opt.Topic, Number: o.deps.Slot}
 	if log.Topic == "" {
@@ -131,59 +128,46 @@ func (o *origin) Logs(ctx context.Context) ([]driver.Log, error) {
 	return []driver.Log{log}, nil
 }
 
-func (o *origin) serve(ctx context.Context) (err error) {
-	var config *tls.Config
-	if o.opt.TLS.Cert != "" {
-		if config, err = o.opt.TLS.Serve(o.invalidCertificate); err != nil {
-			return err
-		}
+// adopt continues with the endpoint of the stream's previous run, if it fits.
+func (o *origin) adopt(previous handover.Listener) handover.Listener {
+	e, _ := previous.(*endpoint)
+	if e != nil && (e.address != o.opt.Listen || e.inbox.buffer != o.opt.Buffer) {
+		e.Close()
+		e = nil
 	}
-	listener, err := listen(ctx, o.opt.Listen)
-	if err != nil {
-		return err
+	if e == nil {
+		e = &endpoint{address: o.opt.Listen, inbox: newInbox(o.opt.Buffer)}
 	}
-	if o.deps.Log != nil {
-		o.deps.Log.Info("accepting records", "address", listener.Addr().String(), "tls", config != nil)
-	}
-	server, ended := o.opt.NewServer(o.inbox, config), make(chan error, 1)
-	o.server, o.ended = server, ended
-	o.bound.Store(listener.Addr().(*net.TCPAddr))
-	guard.Go(ctx, &o.serving, func() {
-		err := server.Serve(netutil.LimitListener(listener, MaxConnections))
-		o.bound.Store(nil)
-		ended <- err
-	})
-	return nil
-}
-
-func (o *origin) invalidCertificate(err error) {
-	if o.deps.Log != nil {
-		o.deps.Log.Warn("the source's new TLS certificate is invalid; keeping the previous one", "error", err)
-	}
+	e.attach(&o.deps)
+	o.endpoint.Store(e)
+	return e
 }
 
 func (o *origin) Open(ctx context.Context, _ driver.Log, start driver.Start) (driver.Reader, error) {
-	seen, err := loadIdentities(ctx, o.opt.Window, start)
+	e := o.endpoint.Load()
+	saved := newCheckpoints(ctx, o.deps)
+	seen, err := loadIdentities(ctx, o.opt.Window, start, e.remembered.Swap(nil), saved)
 	if err != nil {
 		return nil, fmt.Errorf("reading recent request identities from raw: %w", err)
 	}
-	return &reader{deps: o.deps, inbox: o.inbox, seen: seen}, nil
+	e.reading.Store(true)
+	return &reader{endpoint: e, deps: o.deps, seen: seen, saved: saved}, nil
 }
 
 func (o *origin) Close() error {
-	o.inbox.close()
-	if o.server != nil {
-		o.server.Stop()
+	if o.slot != nil {
+		o.endpoint.Load().attach(nil)
+		o.slot.Release()
 	}
-	o.serving.Wait()
 	return nil
 }
 
 // reader implements driver.Reader. It is the only place that decides what is a retry.
 type reader struct {
+	*endpoint
 	deps  sources.Deps
-	inbox *Inbox
 	seen  *identities
+	saved *checkpoints
 	idle  bool // the previous piece had End
 }
 
@@ -201,11 +185,14 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 			result.Invalid++
 		}
 	}
+	var checkpoint []byte
 	if len(records) > 0 {
 		piece.Cursor = r.seen.cursor()
+		checkpoint = r.saved.due(r.seen)
 	}
 	// Done follows that of all earlier pieces, so a retry is answered only once its first attempt is durable.
 	piece.Done = func(stored bool) {
+		defer r.inbox.answered()
 		switch {
 		case !stored:
 			request.finish(Result{}, ErrUnknown)
@@ -215,10 +202,16 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 			if result.Duplicates > 0 {
 				r.deps.Count(sources.CountRepeats, "", result.Duplicates)
 			}
+			r.saved.store(checkpoint)
 			request.finish(result, nil)
 		}
 	}
 	return piece, nil
 }
 
-func (r *reader) Close() error { return nil }
+func (r *reader) Close() error {
+	r.reading.Store(false)
+	r.remembered.Store(r.seen)
+	r.saved.close()
+	return nil
+}

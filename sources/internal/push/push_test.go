@@ -24,7 +24,7 @@ func (s idleServer) Stop()                      { close(s) }
 
 func options(window Window, serving func(*Inbox)) Options {
 	return Options{Description: Describe("test", "", Access{}), Listen: "127.0.0.1:0", Buffer: 64 << 10, Window: window,
-		NewServer: func(inbox *Inbox, _ *tls.Config) Server { serving(inbox); return make(idleServer) }}
+		NewServer: func(_ sources.Deps, inbox *Inbox, _ *tls.Config) Server { serving(inbox); return make(idleServer) }}
 }
 
 type rig struct {
@@ -219,7 +219,7 @@ func (s sender) Append(_ *testing.T, records ...sources.Record) {
 func (s sender) New(t *testing.T) sources.Source {
 	opt, stopped := options(wide, nil), make(idleServer)
 	opt.Buffer = 1 << 20
-	opt.NewServer = func(inbox *Inbox, _ *tls.Config) Server {
+	opt.NewServer = func(_ sources.Deps, inbox *Inbox, _ *tls.Config) Server {
 		go func() {
 			for {
 				select {
