@@ -37,6 +37,7 @@ type Config struct {
 	Secrets      []tables.SecretConfig   `yaml:"secrets" example:"#" doc:"Keys for the function hmac in the queries of tables."`
 	Tables       []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
 	TableMisfits string                  `yaml:"table_misfits" default:"count" enum:"count|reject" doc:"What happens if a query or a rule reads a value that does not fit its column. count reads it as null and counts it; reject also rejects the record."`
+	Rollback     string                  `yaml:"rollback" default:"follow" enum:"follow|wait" doc:"What a sink does if the files have a query or settings that an apply has replaced. follow writes new rows with them, and warns; wait writes nothing until they are applied again."`
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
 	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
 	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
@@ -48,6 +49,8 @@ type Status struct {
 
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
+	// Apply describes a confirmed apply that is not finished.
+	Apply string `json:"apply,omitempty"`
 
 	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.
 	SourceWarnings []string `json:"source_warnings,omitempty"`
@@ -244,6 +247,7 @@ func (s *Stream) Status() Status {
 		if pending := o.pending.Load(); pending != nil {
 			st.Pending = *pending
 		}
+		st.Apply = o.session.Progress()
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 		st.Audit = s.auditStatus(o, verdicts.Raw)
 	} else {
@@ -312,6 +316,9 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks = append(st.Sinks, recoveredStatus(l, o.agents[i], st.Partitions))
 		} else {
 			st.Sinks = append(st.Sinks, sinkStatus(l, st.Partitions))
+		}
+		if o.session.Waits(l.Name()) {
+			st.Sinks[i].State, st.Sinks[i].LastError = "waiting", control.ErrReplaced.Error()
 		}
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)

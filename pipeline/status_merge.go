@@ -50,6 +50,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 			out.joinSink(&n.Sinks[j], n, len(all) > 1)
 		}
 		out.SourceWarnings = union(out.SourceWarnings, n.SourceWarnings)
+		out.Apply = cmp.Or(out.Apply, n.Apply)
 		if len(n.Pending) > len(out.Pending) {
 			out.Pending = n.Pending
 		}

@@ -28,6 +28,7 @@ var (
 	descLag      = describe("source_lag_records", "Offsets in the source that are not yet in raw. Absent while the lag is unknown.", "topic", "partition")
 	descLagTime  = describe("source_lag_seconds", "Age of the oldest record not yet in raw; 0 if caught up. Absent while the lag is unknown.", "topic", "partition")
 	descStream   = describe("stream_state", "0 running, 1 starting, 2 paused, 3 waiting (retrying), 4 blocked (action required), 5 stopped.")
+	descPending  = describe("pending_steps", "Steps that wait for twgd apply, as of the start of the stream or the last change.")
 	descHeld     = describe("source_held", "1 while a partition is not being read. Empty topic and partition labels mean the whole stream.", "topic", "partition")
 	descBuffered = describe("source_buffered_bytes", "Bytes prefetched from the source. They count against the budget.")
 	descBudget   = describe("budget_used_bytes", "Bytes of the budget in use.")
@@ -44,7 +45,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (g *Gauges) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descStream, descLag, descLagTime, descHeld, descBuffered, descBudget, descQueue, descState, descBackoff, descBehind, descDelay, descMisfits, descRejected, descShed, descDrops,
+	for _, d := range []*prometheus.Desc{descStream, descPending, descLag, descLagTime, descHeld, descBuffered, descBudget, descQueue, descState, descBackoff, descBehind, descDelay, descMisfits, descRejected, descShed, descDrops,
 		descAuditState, descAuditTime, descAuditShare, descAuditForeign,
 		descFlow, descTransitions, descStuck, descBottleneck, descPressure, descBudgetAlias, descTableWritten, descTableFiltered, descTableRejected} {
 		to <- d
@@ -75,6 +76,9 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 	send(descHeld, prometheus.GaugeValue, b2f(st.Held != "" || why.reason != ""), "", "")
 	if o == nil {
 		return
+	}
+	if pending := o.pending.Load(); pending != nil {
+		send(descPending, prometheus.GaugeValue, float64(len(*pending)))
 	}
 	if o.source != nil {
 		send(descBuffered, prometheus.GaugeValue, float64(o.source.Buffered()))

@@ -27,7 +27,9 @@ const (
 
 func (st *Status) verdict() Verdict {
 	v := st.ofFlow()
-	if len(st.Pending) > 0 {
+	if st.Apply != "" {
+		v.Text += "; " + st.Apply
+	} else if len(st.Pending) > 0 {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}
 	if failure := st.auditFailure(); failure != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
@@ -41,6 +42,7 @@ type Options struct {
 	Balancer *Balancer      // nil without a cluster
 	Flow     *FlowControl   // nil: the stream is never throttled
 	Host     change.Host    // nil: the stream rewrites no sink
+	Control  control.Host   // nil: the stream ignores applies
 
 	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.
@@ -156,6 +158,8 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	defer stopRecovery()
 	var running sync.WaitGroup
 	guard.Go(ctx, &running, func() { s.recover(recovering, o) })
+	defer o.session.Leave(ctx)
+	guard.Go(ctx, &running, func() { o.session.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.replicas.run(recovering) })
 	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })

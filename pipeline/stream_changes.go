@@ -6,7 +6,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/config"
@@ -43,8 +42,7 @@ func (c *SinkConfig) place() string {
 	}
 	for field, value := range options.Fields() {
 		if field.Tag.Get("yaml") == "to" && field.Type == reflect.TypeFor[config.Location]() {
-			place, _, _ := strings.Cut(config.Location(value.String()).Place(), "?")
-			return place
+			return change.PlaceOf(config.Location(value.String()))
 		}
 	}
 	return ""
@@ -90,6 +88,9 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 	f, err := s.notePending(ctx, o)
 	for i := 0; err == nil && i < len(f.Sinks); i++ {
 		k := &f.Sinks[i]
+		if o.session.Waits(k.Name) {
+			continue
+		}
 		if place := s.cfg.Sinks[i].place(); place != "" {
 			if err := s.cfg.forApply().Changes(o.bucket).RecordPlace(ctx, k.Name, place); err != nil {
 				return err

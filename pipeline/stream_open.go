@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -54,9 +55,10 @@ type openStream struct {
 	tables  *derivation    // nil without derived tables
 	schemas *schema.Keeper // nil if records name no schema
 	pauses  *pause.Follower
-	notices *notice.Board // nil if polls cost no request
-	dropped sync.Map      // partitions of which raw has nothing left that this process has to delete
-	shared  bool          // other nodes recover too, under leases that they share
+	session *control.Session // nil without Options.Control
+	notices *notice.Board    // nil if polls cost no request
+	dropped sync.Map         // partitions of which raw has nothing left that this process has to delete
+	shared  bool             // other nodes recover too, under leases that they share
 
 	pending atomic.Pointer[[]string] // see Status.Pending
 
@@ -145,6 +147,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		if o.source != nil {
 			err = errors.Join(err, o.source.Close(ctx))
 		}
+		o.session.Leave(ctx)
 		err = errors.Join(err, o.close())
 	}()
 	if o.bucket, err = objstore.Open(ctx, string(s.cfg.Raw.To), objstore.Options{SpoolDir: s.opt.SpoolDir}); err != nil {
@@ -174,6 +177,9 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	} else if o.tables != nil {
 		o.tables.graph.Log = s.log
 	}
+	if err := s.joinControl(ctx, o, exclusive); err != nil {
+		return nil, err
+	}
 	if s.cfg.Sole() {
 		if err := s.openRelay(o); err != nil {
 			return nil, err
@@ -189,7 +195,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	if err := s.recordSettings(ctx, o); err != nil {
 		return nil, err
 	}
-	o.pauses = &pause.Follower{Bucket: o.bucket, Stream: s.cfg.Name, Lanes: o.lanes, Notices: o.notices, Log: s.log}
+	o.pauses = &pause.Follower{Bucket: o.bucket, Stream: s.cfg.Name, Lanes: o.holdReplaced(), Notices: o.notices, Log: s.log}
 	if err := o.pauses.Apply(ctx); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -219,6 +220,9 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 		return out, &RequestError{Text: fmt.Sprintf("stream %s has no sink %q; it has %q", s.cfg.Name, r.Sink, s.cfg.SinkNames())}
 	}
 	rejectsOnly := o.sinks[i].Traits().Ordered && ability.Of(o.sinks[i]).Resender != nil
+	if o.session.Waits(r.Sink) {
+		return out, &RequestError{Text: control.ErrReplaced.Error()}
+	}
 	if paused, _ := o.lanes[i].Paused(); paused {
 		return out, &RequestError{Text: lane.ErrPaused.Error()}
 	}

@@ -412,6 +412,7 @@ func (s *Stream) SyncCounts(ctx context.Context) error {
 	if o == nil {
 		return nil
 	}
+	o.session.Wake()
 	o.notices.Reset() // a command has written to the store
 	if o.audits != nil {
 		o.audits.Recheck()

@@ -94,7 +94,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
 		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
-		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Metrics: s.opt.Metrics.Lanes, Log: s.log,
+		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
 	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
 		return err

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -67,6 +70,20 @@ func (d *derivation) Tap(sink string) *tables.Tap {
 	return d.taps[sink]
 }
 
+// Revision implements apply.Tables.
+func (d *derivation) Revision(ctx context.Context, settings change.Settings) (string, error) {
+	if d == nil || settings[change.Query] == "" {
+		return settings.Digest(), nil
+	}
+	queries, err := d.graph.Revision(ctx, settings[change.Query])
+	if err != nil {
+		return "", apply.IgnoreBlocked(err)
+	}
+	settings = maps.Clone(settings)
+	settings[change.Query] = queries
+	return settings.Digest(), nil
+}
+
 func (d *derivation) status() []tables.Status {
 	if d == nil {
 		return nil
@@ -89,8 +106,12 @@ func (s *Stream) switchPlans(o *openStream) func(context.Context, record.Partiti
 	return func(ctx context.Context, p record.Partition, next int64) error {
 		for _, l := range o.lanes {
 			tap := o.tables.Tap(l.Name())
-			if tap == nil {
+			if tap == nil || o.session.Waits(l.Name()) {
 				continue
+			}
+			leave, err := o.session.Enter(ctx, l.Name())
+			if err != nil {
+				return err
 			}
 			switched, err := tap.Begin(ctx, p, next, func() error {
 				if l.Ranges() == nil {
@@ -98,6 +119,7 @@ func (s *Stream) switchPlans(o *openStream) func(context.Context, record.Partiti
 				}
 				return l.Ranges().HandOver(ctx, p, next)
 			})
+			leave(switched)
 			if err != nil {
 				return err
 			}

@@ -142,7 +142,7 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 }
 
 func (f *Facts) compare(e *Edit, old, now Settings) {
-	for _, path := range now.differences(old) {
+	for _, path := range now.Differences(old) {
 		if now["keep"] == "latest" && (path == "key" || path == "key_from" || strings.HasPrefix(path, "decode.key.")) {
 			e.Rekeyed, e.Whole = true, true
 		}

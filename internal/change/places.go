@@ -5,12 +5,20 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
 // A place is the location of a sink's files, without parameters. It is no setting, because files that were moved
 // along with it need no rewrite.
+
+// PlaceOf returns the place of a location.
+func PlaceOf(l config.Location) string {
+	place, _, _ := strings.Cut(l.Place(), "?")
+	return place
+}
 
 func (s Store) placesPrefix(sink string) string { return s.Stream + "/_changes/_places/" + sink + "~" }
 
@@ -26,6 +34,14 @@ func (s Store) RecordPlace(ctx context.Context, sink, place string) error {
 		return err
 	}
 	return s.write(ctx, key, object{Place: place})
+}
+
+// MovePlace notes that the files of a sink were moved, so that no rows stay behind.
+func (s Store) MovePlace(ctx context.Context, sink, from, to string) error {
+	if err := s.Bucket.Delete(ctx, s.placeKey(sink, from)); err != nil {
+		return err
+	}
+	return s.RecordPlace(ctx, sink, to)
 }
 
 // Relocations returns a step for each other place that a sink has had.

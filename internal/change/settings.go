@@ -62,8 +62,8 @@ func (s Settings) Digest() string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", map[string]string(s)))) // fmt sorts the keys
 }
 
-// differences returns the paths whose values differ, in ascending order.
-func (s Settings) differences(other Settings) []string {
+// Differences returns the paths whose values differ, in ascending order.
+func (s Settings) Differences(other Settings) []string {
 	paths := slices.AppendSeq(slices.Collect(maps.Keys(s)), maps.Keys(other))
 	slices.Sort(paths)
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return s[path] == other[path] })
@@ -76,7 +76,7 @@ func (s Settings) InEffect(earlier Settings, columns []Column) Settings {
 		return earlier
 	}
 	out := maps.Clone(s)
-	for _, path := range s.differences(earlier) {
+	for _, path := range s.Differences(earlier) {
 		if slices.Contains(layoutKeys, path) || slices.ContainsFunc(columns, func(c Column) bool { return c.waits() && c.declaredAt(path) }) {
 			out[path] = earlier[path]
 		}

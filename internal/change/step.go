@@ -50,6 +50,8 @@ type Step struct {
 	Meanwhile string   `json:"meanwhile,omitempty"`     // what holds until it has run
 	Outcome   string   `json:"outcome,omitempty"`       // set once it has run
 
+	InFolder bool `json:"-"` // its sink is a local directory
+
 	Phase  Phase   `json:"-"`
 	Edit   Edit    `json:"-"` // of a Rewrite or a Keep
 	Column *Column `json:"-"` // of a Retype
@@ -82,7 +84,7 @@ type Nodes struct {
 	Local   string // the id of this machine's node
 
 	Blocked    func(ctx context.Context, sinks []string) (reason string)
-	Agree      func(context.Context) error // fails if their options differ; a Task has it instead of Blocked and Reload
+	Agree      func(context.Context) error // fails if they run with other options; may be nil, except for a Task
 	Reload     func(context.Context) error // puts their files into effect
 	Reopen     func(context.Context) error // restarts the stream
 	SyncCounts func(context.Context)

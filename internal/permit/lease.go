@@ -108,6 +108,9 @@ func Acquire(ctx context.Context, bucket objstore.Bucket, stream string, op Oper
 }
 
 func (l *Lease) store(ctx context.Context) error {
+	if err := Confirm(ctx, l.stream); err != nil {
+		return err
+	}
 	now := time.Now().UTC()
 	body, err := json.Marshal(storedLease{1, l.holder, now.Add(leaseTime), l.node})
 	if err == nil {

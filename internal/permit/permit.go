@@ -1,4 +1,12 @@
 // Package permit says who may change the existing rows of a stream. Lanes only add rows, and need no permit.
+//
+//	Starts   While a Command runs   While a Task runs   While a Removal runs
+//	Command  waits for its Hold     takes its Lease     yields until its records are found
+//	Task     waits for its Lease    waits (AsTask)      yields until its records are found
+//	Removal  waits for its Lease    waits for its Lease runs
+//
+// A Hold lasts for a whole command, and a Lease for the rewrite of one sink. Erasures and migrations can thus run between
+// two steps of an apply, which may be waiting for them.
 package permit
 
 import (

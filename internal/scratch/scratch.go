@@ -99,6 +99,16 @@ func Dir() (path string, remove func(), err error) {
 	return path, func() { _ = os.RemoveAll(path); unlock() }, nil
 }
 
+// Abandoned reports whether a path is that of a Dir on this machine whose process has died.
+func Abandoned(path string) bool {
+	if !strings.HasPrefix(filepath.Base(path), dirPrefix) {
+		return false
+	}
+	unlock, locked := lock(path)
+	unlock()
+	return locked
+}
+
 // lock marks a directory as in use, until unlock is called or the process exits.
 func lock(path string) (unlock func(), locked bool) {
 	f, err := os.Open(path)

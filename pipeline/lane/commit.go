@@ -166,8 +166,13 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 			w.NoteRejects(ld.rejects)
 		}
 	}
+	committed, err := l.opt.Session.Enter(ctx, l.opt.Name)
+	if err != nil {
+		return sinks.Receipt{}, refused(err)
+	}
 	asked := l.askAll(ld.sink)
 	receipt, err := ld.sink.Commit(l.withInherited(ld.spans.Context(ctx), ld), report)
+	committed(err == nil || sinks.KindOf(err) != sinks.Fenced && sinks.KindOf(err) != sinks.Blocked)
 	if err == nil && l.opt.Ranges != nil && receipt.Rows == 0 {
 		err = l.opt.Table.MarkEmpty(ctx, ld.key, onlySpan(ld))
 	}

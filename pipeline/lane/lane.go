@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -60,6 +61,9 @@ type Options struct {
 	Admit func(context.Context, record.Partition) error
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.
 	Gate *migration.Gate
+	// Session, if not nil, refuses the commits of a node that has missed a change.
+	Session *control.Session
+
 	// AdmitTopic, if not nil, is asked before each commit. A sinks.TopicError blocks only that topic.
 	AdmitTopic func(context.Context, record.Partition) error
 

@@ -206,6 +206,21 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 	return p, err
 }
 
+// Revision returns a hash of the queries and functions of a configured or recorded plan. Unlike the plan's own, it does
+// not depend on the rows of lookups, on secrets, or on rules that only warn.
+func (g *Graph) Revision(ctx context.Context, plan string) (string, error) {
+	p, err := g.loadPlan(ctx, plan)
+	if err != nil {
+		return "", err
+	}
+	reduced := storedPlan{Misfits: p.stored.Misfits}
+	for _, t := range p.stored.Tables {
+		reduced.Tables = append(reduced.Tables, storedTable{Name: t.Name, SQL: t.SQL, Expect: t.Expect, Functions: t.Functions})
+	}
+	_, hash := reduced.encode()
+	return hash, nil
+}
+
 // functionsOf opens the functions that a node calls, and checks that their keys are configured.
 func (g *Graph) functionsOf(ctx context.Context, n node) (out []sql.Function, err error) {
 	if _, err := g.secretsOf(n.storedTable); err != nil {

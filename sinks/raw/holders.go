@@ -16,6 +16,7 @@ type Holder struct {
 	Entry     int64  // the entry of the owner table in which the process claimed the partition
 	Ours      bool   // it is this process
 	Claiming  bool   // the takeover is not complete
+	Older     bool   // its release is 0.4.0 or earlier
 
 	share share
 }
@@ -37,6 +38,7 @@ func (s *Store) Holders() (all []Holder, entry int64) {
 		}
 		sh := o.holder()
 		h := Holder{Partition: p, Node: nodeOf(sh.Log), Entry: int64(sh.Term), Ours: sh.Log == m.log.name, Claiming: o.Claim != nil, share: sh}
+		h.Older = !strings.HasSuffix(sh.Log, formatSuffix)
 		if n := len(o.Logs); h.Claiming {
 			h.Former = nodeOf(o.Logs[n-1].Log)
 		} else if n > 1 {
@@ -46,6 +48,9 @@ func (s *Store) Holders() (all []Holder, entry int64) {
 	}
 	return all, entry
 }
+
+// formatSuffix ends the name of a log from storage format 6 on, whose nodes follow the control log.
+const formatSuffix = "-6"
 
 // nodeOf returns the node.id in the name of a log.
 func nodeOf(log string) string { return log[:max(strings.LastIndex(log, "~"), 0)] }

@@ -49,7 +49,7 @@ var rules = []struct{ packages, allowed string }{
 	{"pipeline/**", "pipeline/** internal/** lease dedupset sources sinks sinks/raw sinks/fileranges"},
 	{"cmd/twgd/internal/exit", ""},
 	{"cmd/twgd/internal/nodeconfig", "cmd/twgd/internal/exit " + libraries},
-	{"cmd/twgd/internal/node cmd/twgd/internal/starter", "cmd/twgd/internal/exit cmd/twgd/internal/nodeconfig cmd/twgd/internal/migrate/** " + libraries},
+	{"cmd/twgd/internal/node cmd/twgd/internal/starter", "cmd/twgd/internal/exit cmd/twgd/internal/nodeconfig cmd/twgd/internal/rollout cmd/twgd/internal/migrate/** " + libraries},
 	{"cmd/twgd/internal/cli cmd/twgd/internal/lambda", "cmd/twgd/internal/** " + libraries},
 	{"cmd/twgd/internal/**", "cmd/twgd/internal/migrate/** " + libraries},
 	{"cmd/twgd cmd/twgd/app", "cmd/twgd/** " + libraries},

@@ -7,6 +7,7 @@ streams:
   orders:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
     raw: {to: file:///var/lib/twgd/raw}
+    rollback: wait
     sinks:
       - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
 env:

@@ -16,6 +16,7 @@ streams:
         tls: {enabled: true}
         sasl: {mechanism: SCRAM-SHA-512, username: twgd, password: "${file:/etc/twgd/secrets/twgd-kafka/password}"}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
+    rollback: wait
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 secrets: [twgd-kafka]

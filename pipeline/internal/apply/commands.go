@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
@@ -22,7 +24,17 @@ func (s *Reader) Rebuild(ctx context.Context, sink string, q Request) (Result, e
 	q.InPlace = true
 	return s.withoutPlan(ctx, q, func(ctx context.Context, a *executor) error {
 		a.steps = []change.Step{{Kind: change.Rewrite, Sink: sink}}
-		return a.runSteps(ctx)
+		revised := a.revisions[sink]
+		a.revisions = nil
+		if err := a.runSteps(ctx); err != nil {
+			return err
+		}
+		// Nodes need not have loaded other edits than queries before a rebuild, and must then keep writing.
+		if q.Topic+q.From+q.To != "" || len(a.result.causes) > 0 || a.sink(sink).Settings[change.Query] == "" && !revised.replaced {
+			return nil
+		}
+		a.revisions = map[string]revision{sink: revised}
+		return a.Declare(ctx)
 	})
 }
 
@@ -37,6 +49,7 @@ func (s *Reader) Retype(ctx context.Context, to column.Field, allowMisfits bool,
 		q.Token = fmt.Sprintln(q.Token, to.Name, schema.DescribeType(to.Type))
 	}
 	return s.withoutPlan(ctx, q, func(ctx context.Context, a *executor) error {
+		a.revisions = nil // it applies no edit of the files
 		if err := a.planRetype(ctx, to, allowMisfits); err != nil {
 			return err
 		}
@@ -48,8 +61,16 @@ func (s *Reader) Retype(ctx context.Context, to column.Field, allowMisfits bool,
 }
 
 // withoutPlan gives work the executor of a command that shows no plan. It ignores pauses, and leaves a backlog to the nodes.
-func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.Context, *executor) error) (Result, error) {
+func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.Context, *executor) error) (_ Result, err error) {
 	q = q.withDefaults()
+	if permit.Held(ctx, s.Config.Name) == nil {
+		var hold *permit.Hold
+		ctx, hold, err = permit.Await(ctx, s.controlLog(), "a rebuild", q.Progress)
+		if err != nil {
+			return Result{}, err
+		}
+		defer func() { err = errors.Join(permit.Explain(ctx, err), hold.Release(ctx, "", nil)) }()
+	}
 	a := &executor{Reader: s, began: time.Now(), policy: policy{direct: &q}, opt: &change.Options{Nodes: change.Nodes{Reopen: q.Reopen}}}
 	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
 	if err != nil {
@@ -57,6 +78,9 @@ func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.C
 	}
 	defer derived.Close()
 	a.facts, _, err = s.Config.StoredFacts(ctx, s.Bucket, derived)
+	if err == nil {
+		err = a.readRevisions(ctx, derived)
+	}
 	if err != nil {
 		return Result{}, err
 	}

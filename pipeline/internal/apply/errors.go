@@ -56,7 +56,12 @@ func postponed(err error) error {
 // yielded converts the error of a rebuild that gave way to other work into a *change.RequestError.
 func yielded(err error) error {
 	if gaveWay(err) {
-		return &change.RequestError{Unsafe: true, Text: err.Error()}
+		return yieldError{err}
 	}
 	return err
 }
+
+// yieldError is a *change.RequestError that keeps its cause.
+type yieldError struct{ error }
+
+func (e yieldError) Unwrap() []error { return []error{change.Refuse("%v", e.error), e.error} }

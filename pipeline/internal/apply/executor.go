@@ -11,8 +11,10 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
+	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
@@ -25,8 +27,9 @@ type executor struct {
 	steps []change.Step
 
 	policy
-	unfilled []string // sinks that were changed, and may have a backlog
-	result   Result   // of all steps so far
+	revisions map[string]revision // of the sinks to which it applies them
+	unfilled  []string            // sinks that were changed, and may have a backlog
+	result    Result              // of all steps so far
 }
 
 // policy has all that differs between a plan and the commands that rewrite without one.
@@ -63,19 +66,51 @@ func (a *executor) Begin(ctx context.Context) error {
 }
 
 func (a *executor) Declare(ctx context.Context) error {
-	retypes := slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Kind == change.Retype || len(s.Edit.Retyped) > 0 })
-	if !retypes && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Edit.Pending() }) {
-		return nil
-	}
-	if err := a.alterTables(ctx); err != nil {
+	retypes, err := a.declareColumns(ctx)
+	if err != nil {
 		return err
 	}
-	columns, err := a.declare(ctx, a.Bucket)
-	a.result.Columns = columns
-	if err != nil || !retypes {
+	restart, err := a.storeRevisions(ctx)
+	if err != nil || !restart && !retypes {
 		return err
 	}
 	return a.opt.Nodes.Reopen(ctx)
+}
+
+// declareColumns reports whether a stored column gets another type.
+func (a *executor) declareColumns(ctx context.Context) (bool, error) {
+	retypes := slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Kind == change.Retype || len(s.Edit.Retyped) > 0 })
+	if !retypes && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Edit.Pending() }) {
+		return false, nil
+	}
+	if err := a.besideErasures(ctx, func() error { return a.alterTables(ctx) }); err != nil {
+		return false, err
+	}
+	if err := permit.Confirm(ctx, a.Config.Name); err != nil {
+		return false, err
+	}
+	columns, err := a.declare(ctx, a.Bucket)
+	a.result.Columns = columns
+	return retypes, err
+}
+
+// awaitsErasures reports whether a request to forget delays the steps instead of ending them. Only nodes work on one.
+func (a *executor) awaitsErasures() bool { return a.opt.Task == nil && a.opt.Nodes.Running }
+
+// besideErasures repeats work that has yielded to an erasure, once that has found its records.
+func (a *executor) besideErasures(ctx context.Context, work func() error) error {
+	err := work()
+	for a.awaitsErasures() && errors.Is(err, permit.ErrForgetting) {
+		a.opt.Progress("waiting until the nodes have found the records of a `twgd forget` request")
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+		err = a.checkErasures(ctx)
+		if err == nil {
+			err = work()
+		}
+	}
+	return err
 }
 
 // alterTables prepares the tables for the declared types that are not stored yet.
@@ -103,14 +138,23 @@ func (a *executor) Finish(ctx context.Context) error {
 }
 
 func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err error) {
+	if agree := a.opt.Nodes.Agree; agree != nil && s.Sink != "" {
+		if err := agree(ctx); err != nil {
+			return "", err
+		}
+	}
 	switch s.Kind {
 	case change.Rewrite:
-		return a.rewrite(ctx, s)
+		err = a.besideErasures(ctx, func() (err error) {
+			outcome, err = a.rewrite(ctx, s)
+			return err
+		})
+		return outcome, err
 	case change.Keep:
 		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink))
 	case change.Fill:
 		outcome, err = plural.Count(s.Records, "record")+" loaded", a.fill(ctx, []string{s.Sink})
-	case change.Retype: // Declare has stored all types
+	case change.Retype, revisionKind: // Declare has done these
 		outcome = s.Text
 	}
 	if err != nil {
@@ -170,6 +214,12 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 		return "", err
 	}
 	result, err := r.rebuildSink(ctx, s.Sink, p.Request)
+	if err == nil {
+		err = permit.Confirm(ctx, a.Config.Name)
+	}
+	if err != nil {
+		err = errors.Join(err, a.reportIfOvertaken(ctx, s.Sink))
+	}
 	a.result.add(result)
 	outcome = result.outcome(p.accepted)
 	problems := result.causes.Without(p.accepted)

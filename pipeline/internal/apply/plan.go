@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -30,26 +31,32 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		o.Progress = func(string) {}
 	}
 	a := &executor{Reader: s, opt: &o, began: time.Now(), policy: policy{declare: s.Config.Redeclare}}
-	if a.facts, err = s.gatherFacts(ctx, &o); err != nil {
+	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
+	if err != nil {
+		return nil, err
+	}
+	defer derived.Close()
+	a.facts, err = s.gatherFacts(ctx, derived, &o)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.readRevisions(ctx, derived); err != nil {
 		return nil, err
 	}
 	if err := a.decide(ctx); err != nil {
 		return nil, err
 	}
 	for i := range a.steps {
-		if step := &a.steps[i]; step.Run == nil {
+		step := &a.steps[i]
+		step.InFolder = slices.ContainsFunc(s.Config.Sinks, func(c SinkConfig) bool { return c.Name == step.Sink && strings.HasPrefix(c.Place, "file:") })
+		if step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
 		}
 	}
 	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Hooks: a}, nil
 }
 
-func (s *Reader) gatherFacts(ctx context.Context, o *change.Options) (*change.Facts, error) {
-	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
-	if err != nil {
-		return nil, err
-	}
-	defer derived.Close()
+func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Options) (*change.Facts, error) {
 	f, ofRaw, err := s.Config.StoredFacts(ctx, s.Bucket, derived)
 	if err != nil {
 		return nil, err

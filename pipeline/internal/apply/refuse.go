@@ -21,6 +21,7 @@ func (a *executor) decide(ctx context.Context) (err error) {
 		return err
 	}
 	a.steps = append([]change.Step{}, change.Decide(a.facts, a.opt)...)
+	a.steps = append(a.steps, a.restoreSteps()...)
 	return errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx))
 }
 
@@ -36,7 +37,7 @@ func (a *executor) blockDuringErasure(ctx context.Context) error {
 	}
 	a.steps = slices.DeleteFunc(a.steps, func(s change.Step) bool { return rewrites(s) && s.Optional })
 	for i, s := range a.steps {
-		if rewrites(s) {
+		if rewrites(s) && !a.awaitsErasures() {
 			a.steps[i].Blocked = cmp.Or(s.Blocked, err.Error()+"; if none is running, start one, or run `twgd run --once`")
 		}
 	}

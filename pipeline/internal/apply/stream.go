@@ -70,6 +70,8 @@ type Parts interface {
 // Tables is the derived tables of a stream.
 type Tables interface {
 	Tap(sink string) *tables.Tap // may return nil
+	// Revision returns that of a sink with these settings, or "" if their plan is not stored.
+	Revision(context.Context, change.Settings) (string, error)
 	Close() error
 }
 

@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/rollout"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/tabledef"
@@ -37,7 +39,7 @@ func (prog *Program) planCommand() *cobra.Command {
 		switch {
 		case r.Blocked > 0:
 			return exit.With(exit.Refused, errors.New("the configuration cannot be applied"))
-		case *check && r.Pending+len(r.NodeProblems) > 0:
+		case *check && r.Pending+len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
 			return exit.With(exit.Audit, errors.New("--check: steps are pending"))
 		}
 		return nil
@@ -48,17 +50,19 @@ func (prog *Program) planCommand() *cobra.Command {
 func (prog *Program) applyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply -c FILE [--yes]", Short: "Make existing tables follow the configuration, and repair them from raw",
-		Long: "Shows the plan, asks, reloads the running nodes and runs the steps. Nodes may be running or stopped. It is safe to\n" +
-			"interrupt the command; run it again to continue. Run it as the same user as the node.\n\n" +
+		Long: "Shows the plan, asks, reloads the running nodes and runs the steps. Nodes may be running or stopped, here or\n" +
+			"on other machines. If the command is killed, the nodes finish the steps. Ctrl-C cancels them; run it again to continue.\n" +
+			"On a node's machine, run it as the same user as the node.\n\n" +
 			"Exit codes: 0 applied, 1 a step failed, 3 some rows were not rewritten, 4 raw is corrupt, 5 refused.",
 		Example: "  twgd apply\n  twgd apply -c twgd.yaml --yes --from 2026-01-31",
 		Args:    usage(cobra.NoArgs),
 	}
 	c := prog.newPlanning(cmd)
 	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "store the confirmed apply, and leave its steps to the nodes")
 	cmd.RunE = c.with(func(r *planReport) error {
 		err := c.apply(r, *yes)
-		if err == nil && slices.ContainsFunc(r.Streams, (*change.Plan).Preliminary) {
+		if err == nil && !c.noWait && slices.ContainsFunc(r.Streams, (*change.Plan).Preliminary) {
 			err = c.with(func(rest *planReport) error {
 				defer r.add(rest)
 				if slices.ContainsFunc(rest.Streams, (*change.Plan).Preliminary) {
@@ -80,8 +84,10 @@ type planning struct {
 	file, stream *string
 	from, to     string
 	options      change.Options
+	noWait       bool
 
 	nodes    planNodes
+	streams  []*rollout.Stream
 	progress *progress
 }
 
@@ -93,7 +99,7 @@ func (prog *Program) newPlanning(cmd *cobra.Command) *planning {
 	f.BoolVar(&c.options.NewRowsOnly, "new-rows-only", false, "apply edits to new rows, and leave existing rows as they are")
 	f.BoolVar(&c.options.Partial, "partial", false, "apply edits even if some rows cannot be rewritten, and keep those rows")
 	f.BoolVar(&c.options.AllowLoss, "allow-loss", false, "permit steps that discard rows which raw cannot reproduce")
-	f.BoolVar(&c.nodes.othersStopped, "others-stopped", false, "confirm that all nodes this command cannot reach are stopped")
+	f.BoolVar(&c.nodes.othersStopped, "others-stopped", false, "confirm that all nodes of release 0.4.0 or earlier which this command cannot reach are stopped")
 	return c
 }
 
@@ -123,8 +129,8 @@ func (c *planning) with(use func(*planReport) error) func(*cobra.Command, []stri
 		}
 		r := &planReport{Streams: []*change.Plan{}}
 		err = c.plan(cmd.Context(), cfg, r)
-		for _, p := range r.Streams {
-			defer p.Close()
+		for _, s := range c.streams {
+			defer s.Close()
 		}
 		if err != nil {
 			return damagedExit(err)
@@ -134,6 +140,7 @@ func (c *planning) with(use func(*planReport) error) func(*cobra.Command, []stri
 }
 
 func (c *planning) plan(ctx context.Context, cfg *nodeconfig.Config, r *planReport) error {
+	c.streams = nil
 	streams, err := chosen(cfg, *c.stream)
 	if err != nil {
 		return err
@@ -143,28 +150,74 @@ func (c *planning) plan(ctx context.Context, cfg *nodeconfig.Config, r *planRepo
 	}
 	c.progress = newProgress(c.cmd)
 	defer c.progress.done()
-	c.options.Progress = c.progress.tell
 	c.options.Log = slog.New(slog.NewTextHandler(c.cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	r.Reload, r.NodeProblems = c.nodes.survey(ctx, cfg, streams, c.prog.Version)
+	c.nodes.local, c.nodes.chosen, c.nodes.followed = &cfg.Node, streams, true
+	c.nodes.want, err = node.DescribeFiles(cfg, c.prog.Version)
+	if err != nil {
+		return err
+	}
+	r.NodeProblems = c.nodes.survey(ctx)
+	r.Reload = c.nodes.stale()
 	for _, s := range streams {
-		if _, ok := s.Source.Options.(tabledef.Source); ok {
-			r.sourceTables = true
-		}
-		var unreached error
-		c.options.Nodes, unreached = c.nodes.of(ctx, s)
-		p, err := s.Plan(ctx, c.options)
-		if err != nil {
+		if err := c.planStream(ctx, s, r); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Name, err)
 		}
-		if r.Streams = append(r.Streams, p); len(p.Steps) == 0 {
-			continue
-		}
-		if c.nodes.changed = append(c.nodes.changed, s); unreached != nil {
-			r.NodeProblems = append(r.NodeProblems, "stream "+p.Stream+": "+unreached.Error())
+	}
+	for _, id := range c.nodes.names(func(f node.Files) bool { return f.Unreachable && !c.nodes.othersStopped }) {
+		if c.nodes.followed {
+			r.Unreachable = append(r.Unreachable, id)
+		} else {
+			r.NodeProblems = append(r.NodeProblems, "node "+id+" does not answer; start or upgrade it, or confirm with --others-stopped that it is stopped")
 		}
 	}
 	r.count()
 	return nil
+}
+
+// planStream adds the plan of one stream to a report.
+func (c *planning) planStream(ctx context.Context, cfg *pipeline.Config, r *planReport) error {
+	s := &rollout.Stream{Config: cfg, Files: c.nodes.want[cfg.Name], Local: c.nodes.localFor(cfg), OthersStopped: c.nodes.othersStopped, Progress: c.progress.tell}
+	c.streams = append(c.streams, s)
+	if err := s.Open(ctx); err != nil {
+		return err
+	}
+	if err := s.MakePlan(ctx, c.options); err != nil {
+		return err
+	}
+	c.nodes.followed = c.nodes.followed && s.Followed()
+	r.Streams = append(r.Streams, s.Plan)
+	r.Reload = slices.Compact(slices.Sorted(slices.Values(append(r.Reload, s.Stale()...))))
+	if _, ok := cfg.Source.Options.(tabledef.Source); ok {
+		r.sourceTables = true
+	}
+	if s.Unfinished() {
+		r.Unfinished = append(r.Unfinished, s.Plan.Stream)
+	}
+	if len(s.Plan.Steps) > 0 && s.Unreached != nil {
+		r.NodeProblems = append(r.NodeProblems, "stream "+s.Plan.Stream+": "+s.Unreached.Error())
+	}
+	return nil
+}
+
+// rollout returns the apply of the streams that have something to do.
+func (c *planning) rollout(r *planReport) *rollout.Apply {
+	idle := func(s *rollout.Stream) bool { return len(s.Plan.Steps)+len(s.Stale()) == 0 && !s.Unfinished() }
+	a := &rollout.Apply{Streams: slices.DeleteFunc(slices.Clone(c.streams), idle), Options: c.options}
+	a.NoWait = c.noWait && len(a.Streams) > 0
+	a.Check = func(ctx context.Context) error {
+		if problems := c.nodes.survey(ctx); len(problems) > 0 {
+			return change.Refuse("%s; nothing was changed", problems[0])
+		}
+		return nil
+	}
+	a.Reload = func(ctx context.Context) (err error) {
+		if len(c.nodes.stale()) > 0 {
+			c.progress.tell("reloading the nodes")
+			r.Notes, err = c.nodes.reload(ctx)
+		}
+		return err
+	}
+	return a
 }
 
 func (c *planning) apply(r *planReport, yes bool) error {
@@ -175,26 +228,22 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	if err := r.write(termtext.NewWriter(out), ""); err != nil {
 		return err
 	}
+	a := c.rollout(r)
 	switch {
 	case r.Blocked > 0 || len(r.NodeProblems) > 0:
 		return exit.With(exit.Refused, errors.New("the configuration cannot be applied; nothing was changed"))
-	case len(r.Reload)+len(c.nodes.changed) == 0:
+	case len(r.Reload)+len(a.Streams) == 0:
 		r.Applied = true
 		return nil
 	case !yes && !confirmed(c.cmd, "Apply?"):
 		return exit.With(exit.Refused, errors.New("nothing was changed; answer yes, or add --yes"))
 	}
-	err := c.nodes.reachAll(ctx)
-	if err == nil {
-		err = change.Apply(ctx, r.Streams, func(ctx context.Context) (err error) {
-			if len(r.Reload) > 0 {
-				c.progress.tell("reloading the nodes")
-				r.Notes, err = c.nodes.reload(ctx)
-			}
-			return err
-		})
+	err := a.Run(ctx)
+	for _, s := range a.Streams {
+		r.Notes = append(r.Notes, s.Notes...)
 	}
-	r.Applied = err == nil && !slices.ContainsFunc(r.Streams, (*change.Plan).Preliminary)
+	r.Stored = err == nil && a.NoWait
+	r.Applied = err == nil && !a.NoWait && !slices.ContainsFunc(r.Streams, (*change.Plan).Preliminary)
 	switch {
 	case err == nil:
 		return nil

@@ -17,9 +17,12 @@ type planReport struct {
 	Streams      []*change.Plan `json:"streams"`
 	Reload       []string       `json:"reload,omitempty"`        // nodes whose files are not in effect
 	NodeProblems []string       `json:"node_problems,omitempty"` // they prevent an apply from here
+	Unreachable  []string       `json:"unreachable,omitempty"`   // nodes that an apply would go on without
+	Unfinished   []string       `json:"unfinished,omitempty"`    // streams with a confirmed apply that has not ended
 	Pending      int            `json:"pending"`                 // steps; the reload is one
 	Blocked      int            `json:"blocked"`                 // of those
 	Applied      bool           `json:"applied,omitempty"`
+	Stored       bool           `json:"stored,omitempty"` // for the nodes to apply
 	Notes        []string       `json:"notes,omitempty"`
 
 	lossy, optional int
@@ -78,6 +81,8 @@ func (r *planReport) write(to io.Writer, next string) error {
 			lines("  ", "The sinks are planned after that.")
 		}
 	}
+	lines("not answering: ", strings.Join(r.Unreachable, ", "))
+	lines("a confirmed apply has not ended (see `twgd status`): ", strings.Join(r.Unfinished, ", "))
 	lines("before an apply: ", r.NodeProblems...)
 	switch steps := plural.Count(r.Pending, "step"); {
 	case r.Blocked > 0:
@@ -86,7 +91,7 @@ func (r *planReport) write(to io.Writer, next string) error {
 		lines("", fmt.Sprintf("%s, of which %d will lose rows.%s", steps, r.lossy, next))
 	case r.Pending > 0:
 		lines("", steps+". Nothing is lost that raw cannot reproduce."+next)
-	case len(r.NodeProblems) > 0:
+	case len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
 		lines("", "The configuration may not be in effect on all nodes.")
 	case r.optional > 0:
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
@@ -129,7 +134,10 @@ func (r *planReport) writeOutcomes(to io.Writer) error {
 	for _, note := range r.Notes {
 		text.WriteString("note: " + termtext.Line(note) + "\n")
 	}
-	if r.Applied && r.Pending+r.optional > 0 {
+	if r.Stored {
+		text.WriteString("Stored for the nodes to apply. `twgd status` shows the progress, and `twgd plan --check` exits with 0 at the end.\n")
+	}
+	if r.Applied && r.Pending+r.optional+len(r.Unfinished) > 0 {
 		text.WriteString("Applied.\n")
 	}
 	_, err := io.WriteString(to, text.String())

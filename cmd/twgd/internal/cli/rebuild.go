@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +14,8 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/rollout"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -41,19 +44,15 @@ func (prog *Program) sinkRebuild() *cobra.Command {
 		if !ok {
 			return exit.With(exit.Usage, fmt.Errorf("expected STREAM/SINK, got %q; see `%s --help`", args[0], cmd.CommandPath()))
 		}
-		return c.run(stream, func(nodes *streamNodes) (none pipeline.RebuildResult, err error) {
-			cfg := nodes.raw.Config
+		return c.run(stream, func(ctx context.Context, s *rollout.Stream, raw *pipeline.RawReader) (pipeline.RebuildResult, error) {
+			cfg := s.Config
 			sink := cfg.SinkID(sink)
-			c.options.Reopen = c.reopen(nodes)
 			if i := slices.Index(cfg.SinkNames(), sink); i >= 0 && cfg.TableOf(&cfg.Sinks[i]) != "" {
-				if err := nodes.reachAll(cmd.Context(), node.ActionPing, c.stopped); err != nil {
-					return none, err
-				}
-				if err := nodes.checkQueries(cmd.Context()); err != nil {
-					return none, err
+				if err := checkSameQueries(ctx, s); err != nil {
+					return pipeline.RebuildResult{}, err
 				}
 			}
-			return nodes.raw.Rebuild(cmd.Context(), sink, c.options)
+			return raw.Rebuild(ctx, sink, c.options)
 		})
 	}
 	return cmd
@@ -80,12 +79,12 @@ func (prog *Program) columnsRetype() *cobra.Command {
 				return exit.With(exit.Usage, fmt.Errorf("--type %q: %w", *name, err))
 			}
 		}
-		return c.run(*stream, func(nodes *streamNodes) (pipeline.RebuildResult, error) {
-			q.Reopen = c.reopen(nodes)
-			if err := nodes.reachAll(cmd.Context(), node.ActionPing, c.stopped); err != nil {
+		return c.run(*stream, func(ctx context.Context, s *rollout.Stream, raw *pipeline.RawReader) (pipeline.RebuildResult, error) {
+			q.Reopen = c.options.Reopen
+			if err := s.Call(ctx, func(control.Presence) error { return nil }); err != nil {
 				return pipeline.RebuildResult{}, err
 			}
-			return nodes.raw.Retype(cmd.Context(), q, c.options)
+			return raw.Retype(ctx, q, c.options)
 		})
 	}
 	return cmd
@@ -107,19 +106,26 @@ func (prog *Program) newRebuildCommand(cmd *cobra.Command) *rebuildCommand {
 	f.BoolVar(&c.options.Partial, "partial", false, "start even if some rows cannot be rebuilt, and keep those rows")
 	f.BoolVar(&c.options.AllowRejects, "allow-rejects", false, "remove existing rows whose records are now rejected; the records stay in raw")
 	f.BoolVar(&c.options.AllowLoss, "allow-loss", false, "discard rows that raw cannot reproduce, if they cannot be kept")
-	f.BoolVar(&c.stopped, "others-stopped", false, "confirm that all nodes this command cannot reach are stopped")
+	f.BoolVar(&c.stopped, "others-stopped", false, "confirm that all nodes of release 0.4.0 or earlier which this command cannot reach are stopped")
 	return c
 }
 
-// reopen returns a function that restarts the stream on all nodes.
-func (c *rebuildCommand) reopen(nodes *streamNodes) func(context.Context) error {
-	return func(ctx context.Context) error {
-		c.options.Progress("restarting the stream on running nodes")
-		return nodes.reachAll(ctx, node.ActionReopen, c.stopped)
+// checkSameQueries fails if a running node has other queries than the command.
+func checkSameQueries(ctx context.Context, s *rollout.Stream) error {
+	err := s.Call(ctx, func(p control.Presence) error {
+		if p.Loaded.Queries != s.Files.Queries {
+			return otherQueries(p.Node)
+		}
+		return nil
+	})
+	if err != nil || s.Followed() {
+		return err
 	}
+	return s.Local.Agree(ctx)
 }
 
-func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.RebuildResult, error)) (err error) {
+// run calls work while no other command changes the stream.
+func (c *rebuildCommand) run(stream string, work func(context.Context, *rollout.Stream, *pipeline.RawReader) (pipeline.RebuildResult, error)) (err error) {
 	cfg, err := c.prog.loadFor(c.cmd, *c.file)
 	if err != nil {
 		return err
@@ -144,7 +150,28 @@ func (c *rebuildCommand) run(stream string, work func(*streamNodes) (pipeline.Re
 	p, nodes := newProgress(c.cmd), &streamNodes{cfg.Node.DataDir, raw}
 	c.options.Progress, c.options.SyncCounts = p.tell, nodes.syncCounts
 	c.options.Log = slog.New(slog.NewTextHandler(c.cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	result, err := work(nodes)
+	files, err := node.DescribeFiles(cfg, c.prog.Version)
+	if err != nil {
+		return err
+	}
+	ctx := c.cmd.Context()
+	s := &rollout.Stream{Config: chosen, Files: files[chosen.Name], Local: nodes.local(c.stopped), OthersStopped: c.stopped, Progress: p.tell}
+	answers, unanswered := nodes.send(ctx, node.ActionPing)
+	s.Local.Running = slices.Collect(maps.Keys(answers.Queries))
+	s.Local.Older = unanswered != nil || answers.Followers < len(answers.Queries)
+	defer s.Close()
+	if err := s.Open(ctx); err != nil {
+		return err
+	}
+	c.options.Reopen = func(ctx context.Context) error {
+		p.tell("restarting the stream on running nodes")
+		return s.Restart(ctx)
+	}
+	var result pipeline.RebuildResult
+	err = s.Holding(ctx, c.cmd.CommandPath(), func(ctx context.Context) (err error) {
+		result, err = work(ctx, s, raw)
+		return err
+	})
 	p.done()
 	return errors.Join(rebuildExit(result, err), show(c.cmd, result, func(to io.Writer) error { return writeRebuild(to, result) }))
 }

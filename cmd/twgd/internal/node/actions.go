@@ -65,6 +65,9 @@ func (n *Node) relay(ctx context.Context, a StreamAction, token string) (StreamR
 			}
 			if answer.Runs {
 				report.Queries[node] = answer.Queries
+				if answer.Follows {
+					report.Followers++
+				}
 			}
 			report.Runs, busy = report.Runs || answer.Runs, busy || answer.Busy
 		})
@@ -83,7 +86,7 @@ func (n *Node) relay(ctx context.Context, a StreamAction, token string) (StreamR
 func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]byte, error) {
 	all := n.streams.all()
 	i := slices.IndexFunc(all, func(s *pipeline.Stream) bool { return s.Name() == name })
-	answer := streamAnswer{Runs: i >= 0}
+	answer := streamAnswer{Runs: i >= 0, Follows: true}
 	switch {
 	case i < 0:
 	case action == ActionPing:
@@ -107,7 +110,7 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 		// Draining a stream can take longer than a call between nodes may.
 		done, started := n.reopened.LoadOrStore(token, false)
 		if !started {
-			go func() { n.reopened.Store(token, n.reopen(name, token)) }()
+			go func() { n.reopened.Store(token, n.reopen(name, token, nil)) }()
 		}
 		answer.Busy = !done.(bool)
 	default:
@@ -117,12 +120,15 @@ func (n *Node) answerAction(ctx context.Context, action, token, name string) ([]
 }
 
 // reopen restarts one stream. It returns false if the node is stopping, since the stream may still be
-// draining then.
-func (n *Node) reopen(name, token string) bool {
+// draining then. If run is not nil, a later run of the stream is left alone.
+func (n *Node) reopen(name, token string, run *running) bool {
 	n.streams.changing.Lock()
 	defer n.streams.changing.Unlock()
 	if ctx := n.streams.ctx; ctx == nil || ctx.Err() != nil {
 		return ctx == nil // no stream has started yet
+	}
+	if run != nil && !slices.Contains(n.streams.list, run) {
+		return true
 	}
 	n.streams.replace(n.current.Streams, token, func(other string) bool { return other != name })
 	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)

@@ -5,10 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"strings"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -41,18 +40,24 @@ func (n *Node) answerFiles() ([]byte, error) {
 	return json.Marshal(f)
 }
 
-func (n *Node) readFiles() (f Files, err error) {
+// loadChanges returns what a reload would load, and what that would change.
+func (n *Node) loadChanges() (*nodeconfig.Config, []Change, error) {
 	if n.options.once != nil {
-		return f, errors.New("it runs with --once; wait until it has ended")
+		return nil, nil, errors.New("it runs with --once; wait until it has ended")
 	}
 	if n.options.Load == nil {
-		return f, errors.New("it has none; stop it first")
+		return nil, nil, errors.New("it has none; stop it first")
 	}
 	to, err := n.options.Load()
 	if err != nil {
-		return f, err
+		return nil, nil, err
 	}
 	changes, err := changesBetween(n.applied(), to, n.streams.refused())
+	return to, changes, err
+}
+
+func (n *Node) readFiles() (f Files, err error) {
+	to, changes, err := n.loadChanges()
 	if err != nil {
 		return f, err
 	}
@@ -66,27 +71,18 @@ func (f *Files) Runs(stream string) bool {
 	return f.Digests != nil && f.Digests.Streams[stream].Sections != nil
 }
 
-// Compare returns an error unless the node would load these streams as cfg has them.
-func (f *Files) Compare(cfg *nodeconfig.Config, streams []*pipeline.Config, version string) error {
-	switch {
-	case f.Invalid != "":
+// Compare returns an error unless the node would load these streams as want describes them.
+func (f *Files) Compare(streams []*pipeline.Config, want map[string]control.Files) error {
+	if f.Invalid != "" {
 		return fmt.Errorf("node %s cannot load its files: %s", f.Node, f.Invalid)
-	case f.Digests.Version != version:
-		return fmt.Errorf("node %s runs twgd %s, and this is %s; finish the upgrade first", f.Node, f.Digests.Version, version)
-	}
-	want, err := newDigests(cfg, version, false)
-	if err != nil {
-		return err
 	}
 	for _, s := range streams {
-		ours, theirs := want.Streams[s.Name], f.Digests.Streams[s.Name]
-		switch {
-		case !f.Digests.expects(s.Sole()), maps.Equal(ours.Sections, theirs.Sections):
-		case !f.Runs(s.Name):
-			return fmt.Errorf("the files of node %s have no stream %s; give all nodes the same files", f.Node, s.Name)
-		default:
-			return fmt.Errorf("the files of node %s differ in %s of stream %s; give all nodes the same files",
-				f.Node, strings.Join(differingSections([]streamDigest{ours, theirs}), ", "), s.Name)
+		theirs := control.Files{Release: f.Digests.Version, Sections: f.Digests.Streams[s.Name].Sections}
+		if !f.Digests.expects(s.Sole()) {
+			theirs.Sections = want[s.Name].Sections
+		}
+		if err := theirs.Compare(f.Node, s.Name, want[s.Name]); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,5 +1,7 @@
 package node
 
+import "slices"
+
 // listening returns the reasons why senders should use another node: a source that listens is still
 // starting, or none of them works. One blocked stream does not take the senders from the others.
 func (n *Node) listening() []string {
@@ -8,14 +10,17 @@ func (n *Node) listening() []string {
 	}
 	var reasons []string
 	var working, starting bool
-	for _, s := range n.streams.listeners() {
-		reason := s.NotReady()
+	for _, s := range n.streams.runs() {
+		if !s.listens {
+			continue
+		}
+		reason := s.notReady()
 		if reason == "" {
 			working = true
 			continue
 		}
 		reasons = append(reasons, s.Name()+": "+reason)
-		if s.Status().State == "starting" {
+		if state := s.Status().State; state == "starting" || state == "running" {
 			starting = true
 		}
 	}
@@ -25,14 +30,23 @@ func (n *Node) listening() []string {
 	return reasons
 }
 
-// listeners returns the streams whose sources accept connections.
-func (s *streams) listeners() (out []*running) {
+// notReady is Stream.NotReady, with the state of the listener. During a restart, that accepts requests, so a load balancer
+// must not remove all nodes at once.
+func (r *running) notReady() string {
+	bridging, waiting := r.listener.State()
+	reason := r.NotReady()
+	switch {
+	case bridging && (waiting || r.restarting.Load()):
+		return ""
+	case waiting && reason == "":
+		return "reading the identities of recent requests"
+	}
+	return reason
+}
+
+// runs returns the streams at present.
+func (s *streams) runs() []*running {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.list {
-		if r.listens {
-			out = append(out, r)
-		}
-	}
-	return out
+	return slices.Clone(s.list)
 }

@@ -139,6 +139,7 @@ type streamAnswer struct {
 	Busy bool `json:"busy"` // ask again with the same token
 
 	Queries string `json:"queries,omitempty"` // see QueriesDigest
+	Follows bool   `json:"follows,omitempty"` // the control log; false up to release 0.4.0
 }
 
 // StreamReport sums up the answers of all nodes.
@@ -147,5 +148,6 @@ type StreamReport struct {
 	Runs        bool     `json:"runs"` // on at least one node
 	Unreachable []string `json:"unreachable"`
 
-	Queries map[string]string `json:"queries,omitempty"` // by node that runs the stream
+	Queries   map[string]string `json:"queries,omitempty"`   // by node that runs the stream
+	Followers int               `json:"followers,omitempty"` // how many of those follow the control log
 }

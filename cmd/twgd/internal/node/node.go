@@ -66,6 +66,8 @@ type Node struct {
 	reloads  sync.Map              // by token: the reloadAnswer
 
 	agreement agreement
+	following sync.WaitGroup // the work that the control logs have asked for
+	applying  sync.Mutex     // held while the node finishes an apply
 
 	mu        sync.Mutex
 	current   *nodeconfig.Config // what was applied last; cfg is what the process has begun with
@@ -126,7 +128,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil, unblocked: n.updateDigests}
+	n.streams = &streams{opt: opt, log: n.log, end: n.end, alone: n.part == nil, unblocked: n.updateDigests, host: n.hostsFor(n.cfg)}
 	if n.mayHavePeers() {
 		n.streams.guard = &storeGuard{node: n.cfg.Node.ID, spool: opt.SpoolDir, ask: n.part.node.AskPeers, roster: n.roster}
 	}
@@ -314,6 +316,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	err := n.streams.wait()
 	err = errors.Join(leaveCluster(), err)
+	n.following.Wait()
 	n.departure.err = err
 	close(n.departure.done)
 	n.endTraces()

@@ -171,6 +171,7 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 		stopped[id] = st.State == "stopped" || refused[id] != nil
 	}
 	n.planMemory(to)
+	n.streams.host = n.hostsFor(to)
 	n.streams.replace(to.Streams, "", func(name string) bool { return !stopped[name] && n.keeps(name, to, changes) })
 	n.mu.Lock()
 	n.current, n.waiting, n.unapplied = to, waiting, ""

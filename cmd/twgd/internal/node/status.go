@@ -57,11 +57,11 @@ func (n *Node) roles() []string {
 
 // Ready returns the reasons why the node is not ready. It asks the streams concurrently.
 func (n *Node) Ready() (reasons []string) {
-	all := n.streams.all()
+	all := n.streams.runs()
 	why := make([]string, len(all))
 	var asking sync.WaitGroup
 	for i, s := range all {
-		asking.Go(func() { why[i] = s.NotReady() })
+		asking.Go(func() { why[i] = s.notReady() })
 	}
 	asking.Wait()
 	if n.part != nil {

@@ -1,13 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/handover"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -27,7 +31,8 @@ type streams struct {
 
 	changing guard.LongLock // held while streams are replaced
 	ctx      context.Context
-	tasks    sync.Map // by stream: its *task
+	host     func(*running) control.Host // for the next runs
+	tasks    sync.Map                    // by stream: its *task
 
 	mu    sync.Mutex
 	list  []*running // in the order of the configuration; written while changing is held too
@@ -47,6 +52,9 @@ type running struct {
 	stopped bool          // on purpose; guarded by streams.mu
 	done    chan struct{} // closed when Run has returned
 	err     error         // from then on
+
+	listener   *handover.Slot
+	restarting atomic.Bool // another run follows
 }
 
 // add prepares streams that begin with the node.
@@ -59,15 +67,19 @@ func (s *streams) add(configs []pipeline.Config) {
 
 func (s *streams) new(c *pipeline.Config) *running {
 	s.opt.Metrics.Begin(c.Name, c.SinkNames()...)
-	r, opt := &running{done: make(chan struct{})}, s.opt
+	r, opt := &running{done: make(chan struct{}), listener: new(handover.Slot), listens: listens(c)}, s.opt
+	opt.Control = s.host(r)
 	opt.Admit = s.guard.admission(c.Name)
 	if !opt.Once {
 		opt.Refused = func(refusal error) { s.attempted(r, refusal) }
 	}
 	r.Stream = pipeline.New(c, opt)
-	source := sources.Describe(c.Source.Options)
-	r.listens = source.PerNode && source.Position == sources.PositionInSender
 	return r
+}
+
+func listens(c *pipeline.Config) bool {
+	source := sources.Describe(c.Source.Options)
+	return source.PerNode && source.Position == sources.PositionInSender
 }
 
 // refused returns the cause for each stream whose last attempt to open was refused.
@@ -151,7 +163,10 @@ func (s *streams) start(r *running) {
 	r.stop = stop
 	go func() {
 		defer stop()
-		r.err = r.Run(ctx)
+		r.err = r.Run(handover.With(ctx, r.listener))
+		if !r.restarting.Load() {
+			r.listener.Close()
+		}
 		if r.err != nil {
 			s.log.Error("stream stopped", "stream", r.Name(), "error", r.err)
 		}
@@ -217,6 +232,7 @@ func (s *streams) tune(c *pipeline.Config) bool {
 // holds changing. token is that of the action which asks for it, if any.
 func (s *streams) replace(configs []pipeline.Config, token string, keep func(name string) bool) {
 	old := map[string]*running{}
+	listeners := map[string]*handover.Slot{} // that stay open
 	var stopping []*running
 	for _, r := range s.list {
 		if keep(r.Name()) {
@@ -226,6 +242,12 @@ func (s *streams) replace(configs []pipeline.Config, token string, keep func(nam
 		s.mu.Lock()
 		r.stopped = true
 		s.mu.Unlock()
+		i := slices.IndexFunc(configs, func(c pipeline.Config) bool { return c.Name == r.Name() })
+		r.restarting.Store(i >= 0)
+		if i >= 0 && listens(&configs[i]) {
+			listeners[r.Name()] = r.listener
+			r.listener.Keep(s.ctx)
+		}
 		r.stop()
 		stopping = append(stopping, r)
 	}
@@ -239,6 +261,8 @@ func (s *streams) replace(configs []pipeline.Config, token string, keep func(nam
 		r := old[configs[i].Name]
 		if r == nil {
 			r = s.new(&configs[i])
+			r.listener = cmp.Or(listeners[r.Name()], r.listener)
+			r.listener.Resume()
 			fresh = append(fresh, r)
 		}
 		list = append(list, r)

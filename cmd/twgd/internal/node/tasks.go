@@ -22,16 +22,12 @@ type task struct {
 
 // startTask implements change.Host.
 func (n *Node) startTask(stream string, work func(context.Context, change.Nodes)) bool {
-	ctx, stop := context.WithCancel(n.streams.ctx)
+	ctx, stop := n.rewriteContext(stream)
 	t := &task{id: rand.Text(), stop: stop, done: make(chan struct{})}
 	if _, busy := n.streams.tasks.LoadOrStore(stream, t); busy {
 		stop()
 		return false
 	}
-	ctx = guard.With(ctx, func(p *guard.Panic) {
-		n.log.Error("a rewrite stopped because of a bug in twgd; please report it", "stream", stream, "panic", p.Value, "stack", string(p.Stack))
-		stop()
-	})
 	go func() {
 		defer close(t.done)
 		defer n.streams.tasks.Delete(stream)
@@ -40,6 +36,15 @@ func (n *Node) startTask(stream string, work func(context.Context, change.Nodes)
 		work(ctx, n.taskNodes(stream, t.id))
 	}()
 	return true
+}
+
+// rewriteContext returns a context that ends with the node, or after a panic in its work.
+func (n *Node) rewriteContext(stream string) (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(n.streams.ctx)
+	return guard.With(ctx, func(p *guard.Panic) {
+		n.log.Error("a rewrite stopped because of a bug in twgd; please report it", "stream", stream, "panic", p.Value, "stack", string(p.Stack))
+		stop()
+	}), stop
 }
 
 // endTask ends the task of a stream that has stopped, unless the action with this token is the task's own.

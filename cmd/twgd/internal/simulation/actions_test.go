@@ -50,6 +50,8 @@ var actions = []action{
 	{name: "return with an old file", weight: 1, run: returnWithOldFile, alone: true, clustered: true},
 	{name: "answer an old prompt", weight: 1, run: answerOldPrompt, alone: true},
 	{name: "apply from a laptop", weight: 1, run: applyFromLaptop, alone: true},
+	{name: "apply without waiting", weight: 1, run: applyWithoutWaiting, alone: true},
+	{name: "apply beside a suspension", weight: 1, run: applyBesideSuspension, alone: true, clustered: true},
 	{name: "apply twice at once", weight: 1, run: applyTwice, alone: true},
 	{name: "post during an apply", weight: 1, run: postDuringApply, alone: true},
 	{name: "abandon an apply", weight: 1, run: abandonApply, alone: true},
@@ -68,18 +70,20 @@ func actionNamed(name string) action {
 
 func rebuild(o *operator) { o.followRebuild(o.launchRebuild()) }
 
-// stallRebuild delays a rebuild's reads of raw, so that other commands overtake it.
+// stallRebuild suspends a rebuild while it reads raw, so that other commands overtake it.
 func stallRebuild(o *operator) {
 	c := o.launchRebuild()
 	o.linger(5 * time.Second)
-	c.holdRequests(func(r request) bool { return !r.writes() && strings.HasSuffix(r.key, ".avro") })
-	o.sleep(o.between(20*time.Second, 2*time.Minute))
+	read := c.holdRequests(func(r request) bool { return !r.writes() && strings.HasSuffix(r.key, ".avro") })
+	o.within(time.Minute, func() bool { return read.caught.Load() || c.ended })
+	c.holdRequests(func(request) bool { return true })
+	o.sleep(o.between(20*time.Second, 150*time.Second))
 	c.release()
 	o.followRebuild(c)
 }
 
 func (o *operator) launchRebuild() *command {
-	return o.launch(o.anyMachine(), nil, "sink rebuild --partial "+o.anyTable().String()+o.standaloneFlag())
+	return o.launch(o.anyMachine(), nil, "sink rebuild --partial "+o.anyTable().String())
 }
 
 func (o *operator) followRebuild(c *command) {

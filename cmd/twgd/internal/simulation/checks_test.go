@@ -149,13 +149,17 @@ func (o *operator) settle(stopProducers func()) {
 		o.insist("an apply", func() bool { return o.apply(o.anyMachine()) == 0 })
 		o.unsettled = false
 	}
+	if o.missedApply { // a node that did not answer has not loaded its files
+		o.insist("a reload", func() bool { return o.twgd(o.anyMachine(), "reload --all") == 0 })
+		o.missedApply = false
+	}
 	o.sleep(15 * time.Second)
 	stopProducers()
 	o.sendRepeats()
 	if !o.within(patience, func() bool { return o.inspect(settled) == nil }) {
 		o.verify(settled)
 	}
-	o.insist("an empty plan", func() bool { return o.twgd(o.anyMachine(), "plan --check"+o.standaloneFlag()) == 0 })
+	o.insist("an empty plan", func() bool { return o.twgd(o.anyMachine(), "plan --check") == 0 })
 	o.insist("a complete audit", func() bool {
 		code := o.audit()
 		if code == exit.Audit && o.hasOutdatedRows() {

@@ -4,6 +4,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
 // change deploys settings everywhere and applies them. If that fails, the end of the shift tries again.
@@ -90,12 +92,12 @@ func interruptApply(o *operator) {
 // returnWithOldFile applies an edit while one machine is down, so that it keeps its file.
 func returnWithOldFile(o *operator) {
 	absent, m := o.machines[1+o.IntN(o.Nodes-1)], o.machines[0]
-	o.stop(absent)
+	pick(o, []func(*machine){o.stop, o.kill})(absent)
 	o.revise(o.edited())
 	o.deploy(slices.DeleteFunc(slices.Clone(o.machines), func(m *machine) bool { return m == absent })...)
-	o.follow(m, o.launch(m, nil, o.applyLine()+" --yes --others-stopped"))
+	o.apply(m)
 	o.start(absent)
-	o.sleep(2 * time.Minute)
+	o.sleep(80 * time.Second)
 	o.deploy(absent)
 	o.twgd(absent, "reload")
 }
@@ -114,17 +116,52 @@ func answerOldPrompt(o *operator) {
 	o.verify(running)
 }
 
-// applyFromLaptop claims that the nodes are stopped while they are running.
+// applyFromLaptop first claims that the nodes are stopped, while they are running with other files. It then gives them the files.
 func applyFromLaptop(o *operator) {
 	o.revise(o.edited())
 	o.deploy(o.laptop)
 	o.follow(o.laptop, o.launch(o.laptop, nil, o.applyLine()+" --yes --others-stopped"))
-	o.sleep(2 * time.Minute)
-	o.deploy(o.machines...)
-	o.apply(o.anyMachine())
+	if o.publishApplicable(o.current()) && o.apply(o.laptop) == exit.Refused {
+		o.fail(refused, "an apply from a laptop was refused")
+	}
 }
 
-// applyTwice expects one of two commands to succeed.
+// applyWithoutWaiting leaves an apply to the nodes, and may kill one of them.
+func applyWithoutWaiting(o *operator) {
+	if !o.publishApplicable(o.edited()) {
+		return
+	}
+	o.deploy(o.laptop)
+	if o.twgd(o.laptop, o.applyLine()+" --yes --no-wait") != 0 {
+		o.fail(refused, "an apply was not stored")
+	}
+	if o.oneIn(2) {
+		o.linger(20 * time.Second)
+		killNode(o)
+	}
+	o.awaitStoredApply()
+}
+
+// awaitStoredApply expects the nodes to apply the latest revision without another command.
+func (o *operator) awaitStoredApply() {
+	o.insist("the nodes to finish an apply", func() bool { return o.twgd(o.anyMachine(), "plan --check") == 0 })
+	o.confirm(o.latest(), time.Now(), o.besideExpiredRows())
+	o.verify(running)
+}
+
+// applyBesideSuspension applies an edit while a node is about to publish a file, and does not answer.
+func applyBesideSuspension(o *operator) {
+	absent := o.machines[1+o.IntN(o.Nodes-1)]
+	o.within(time.Minute, absent.node.holdRequests(request.publishesRows).caught.Load)
+	o.suspend(absent, func() {
+		o.publish(o.edited())
+		o.apply(o.machines[0])
+	})
+	o.sleep(40 * time.Second)
+	o.twgd(absent, "reload")
+}
+
+// applyTwice expects both commands to succeed, one after the other.
 func applyTwice(o *operator) {
 	if !o.publishApplicable(o.edited()) {
 		return
@@ -135,15 +172,15 @@ func applyTwice(o *operator) {
 	o.linger(10 * time.Second)
 	second := o.apply(b)
 	wait()
-	if first != 0 && second != 0 {
-		o.fail(refused, "two applies of one revision have both failed, with exit codes %d and %d", first, second)
+	if first == exit.Refused || second == exit.Refused {
+		o.fail(refused, "two applies of one revision have ended with exit codes %d and %d", first, second)
 	}
 }
 
 // publishApplicable publishes settings, and reports whether the plan says that they can be applied now.
 func (o *operator) publishApplicable(s settings) bool {
 	o.publish(s)
-	return o.twgd(o.anyMachine(), "plan --partial"+o.standaloneFlag()) == 0
+	return o.twgd(o.anyMachine(), "plan --partial") == 0
 }
 
 func postDuringApply(o *operator) {
@@ -168,10 +205,7 @@ func abandonApply(o *operator) {
 	apply.kill()
 	apply.release()
 	apply.wait()
-	o.sleep(5 * time.Minute)
-	if o.twgd(o.anyMachine(), "plan --check"+o.standaloneFlag()) != 0 {
-		o.fail(stuck, "the nodes have not finished a killed apply")
-	}
+	o.awaitStoredApply()
 }
 
 // applyBadCast expects the rows to stay, because the command does not permit a loss.

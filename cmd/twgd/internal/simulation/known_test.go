@@ -16,12 +16,6 @@ type knownFault struct {
 }
 
 var knownFaults = []knownFault{
-	{name: "a node that missed an apply writes the old query", action: "return with an old file", kinds: []kind{unmasked, wrongRow}, quick: true},
-	{name: "an older apply overwrites a newer one", action: "answer an old prompt", kinds: []kind{unmasked, wrongRow, lost}},
-	{name: "others-stopped is believed while nodes write", action: "apply from a laptop", kinds: []kind{unmasked, wrongRow}},
-	{name: "two applies defeat each other", action: "apply twice at once", kinds: []kind{refused}, quick: true},
-	{name: "an apply closes the listeners", action: "post during an apply", kinds: []kind{refused}},
-	{name: "a killed apply waits for a person", action: "abandon an apply", kinds: []kind{stuck}},
 	{name: "a bad cast empties the tables", action: "apply a bad cast", kinds: []kind{lost}},
 	{name: "rows older than raw prevent a new type", action: "retype after a retention", kinds: []kind{refused}},
 	{name: "a new replica brings an erased person back", action: "forget an address", with: []string{"add a sink"}, kinds: []kind{resurrected}, quick: true},

@@ -140,6 +140,7 @@ func (w *world) stop(m *machine) { w.stopAll([]*machine{m}) }
 
 // rewire cuts and heals the links of the network to match the state of the machines.
 func (w *world) rewire() {
+	w.missedApply = true
 	link := func(a, b string, cut bool) {
 		if cut {
 			w.network.CutBoth(a, b)

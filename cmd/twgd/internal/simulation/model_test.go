@@ -83,9 +83,10 @@ type model struct {
 	erasures  []*erasure
 
 	// damaged has the tables that an operator has damaged, and that no apply has repaired yet.
-	damaged   map[table]bool
-	accidents int  // so far
-	unsettled bool // a command has failed, and may have left work for the next apply
+	damaged     map[table]bool
+	accidents   int  // so far
+	missedApply bool // a node may have been suspended or cut off during one
+	unsettled   bool // a command has failed, and may have left work for the next apply
 }
 
 func newModel(replica bool) model {

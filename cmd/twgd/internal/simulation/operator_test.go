@@ -105,15 +105,7 @@ func (w *world) applyLine() string {
 	if w.current().Retain > 0 {
 		line += " --partial"
 	}
-	return line + w.standaloneFlag()
-}
-
-// standaloneFlag returns what a rewrite needs if no cluster can tell which nodes are running.
-func (w *world) standaloneFlag() string {
-	if w.Nodes == 1 {
-		return " --others-stopped"
-	}
-	return ""
+	return line
 }
 
 // apply applies a machine's file, and returns the exit code.

@@ -9,25 +9,27 @@ import (
 )
 
 var plantedBugs = []struct {
-	name     string
-	file     string
-	old, new string
-	actions  []string // that provoke it
-	kinds    []kind
+	name    string
+	edits   planted.Edits
+	actions []string // that provoke it
+	kinds   []kind
 }{
 	{
-		name: "no lease check", file: "pipeline/internal/rebuild/lease.go",
-		old: "if s.Holder != l.holder || l.age() > commitTime {", new: "if false && s.Holder != l.holder {",
+		name: "no lease check",
+		edits: planted.Edits{
+			"internal/permit/lease.go": {{"if s.Holder != l.holder || l.age() > CommitTime {", "if false && s.Holder != l.holder {"}},
+			"internal/permit/hold.go":  {{"if err := h.check(&state); err != nil {", "if false {"}},
+		},
 		actions: []string{"stall a rebuild", "edit"}, kinds: []kind{unmasked, wrongRow, lost},
 	},
 	{
-		name: "no late erasure", file: "pipeline/forget/worker.go",
-		old: "	for n := range is.Batches {\n		_, records,", new: "	for n := range 0 {\n		_, records,",
+		name:    "no late erasure",
+		edits:   planted.Edits{"pipeline/forget/worker.go": {{"	for n := range is.Batches {\n		_, records,", "	for n := range 0 {\n		_, records,"}}},
 		actions: []string{"forget during an upload"}, kinds: []kind{resurrected},
 	},
 	{
-		name: "no restart after a retype", file: "cmd/twgd/internal/node/actions.go",
-		old: "{ return other != name }", new: "{ return true }",
+		name:    "no restart after a retype",
+		edits:   planted.Edits{"cmd/twgd/internal/node/actions.go": {{"{ return other != name }", "{ return true }"}}},
 		actions: []string{"retype"}, kinds: []kind{wrongRow, stuck},
 	},
 }
@@ -39,7 +41,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			overlay, err := planted.Overlay(dir, "../../../../"+bug.file, [][2]string{{bug.old, bug.new}})
+			overlay, err := planted.Overlay(dir, "../../../..", bug.edits)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -68,6 +68,7 @@ func (d *draft) render() string {
 		y.settings(4, d.fileSettings())
 	}
 	y.line(2, "raw: {to: %s} # keeps every record, so that tables can be audited and rebuilt", scalar(string(d.raw)))
+	y.line(2, "rollback: wait # an older copy of this file cannot undo an applied edit, such as a mask")
 	d.renderDecode(&y)
 	y.line(2, "sinks:")
 	d.renderSink(&y)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/migrate"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
@@ -44,7 +45,18 @@ func (m *plan) commit(ctx context.Context, _ *migrate.Progress) error {
 
 // end lets nodes start.
 func (m *plan) end(ctx context.Context, _ *migrate.Progress) error {
-	return m.home.with(ctx, func(b objstore.Bucket) error { return b.Delete(ctx, m.home.stream+"/"+objstore.MigrationName) })
+	return m.home.with(ctx, func(b objstore.Bucket) error {
+		changes := change.Store{Bucket: b, Stream: m.home.stream}
+		for _, t := range m.transfers {
+			if t.kind != lake {
+				continue
+			}
+			if err := changes.MovePlace(ctx, t.sink, change.PlaceOf(t.from.at), change.PlaceOf(t.to.at)); err != nil {
+				return err
+			}
+		}
+		return b.Delete(ctx, m.home.stream+"/"+objstore.MigrationName)
+	})
 }
 
 func (m *plan) mark(ctx context.Context, state string) error {

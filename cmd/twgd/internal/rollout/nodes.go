@@ -1,0 +1,199 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/retry"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+const (
+	// restartTime is how long a node may take to drain a stream and open it again.
+	restartTime = 40 * time.Second
+	// writeCheck exceeds the default of raw.flush.age.
+	writeCheck = 6 * time.Second
+)
+
+// await waits until the presence of each node has done what an entry asks for. A node that does not is absent, and is not
+// waited for again unless it answers. Once it has answered, it gets restartTime more.
+func (s *Stream) await(ctx context.Context, entry int64, what string, done func(control.Presence) bool) error {
+	waking, stop := context.WithCancel(ctx) // an unreachable member would delay it
+	var woken sync.WaitGroup
+	defer woken.Wait()
+	defer stop()
+	woken.Go(func() { s.Local.SyncCounts(waking) })
+	answered := map[string]bool{}
+	for began, pause := time.Now(), 20*time.Millisecond; ; pause = min(pause*3/2, time.Second) {
+		waited := time.Since(began)
+		all, err := s.store.Presences(ctx)
+		if err != nil {
+			return err
+		}
+		s.present = nil
+		var awaited []string
+		for _, p := range all {
+			answered[p.ID] = answered[p.ID] || p.Seen >= entry
+			switch {
+			case done(p):
+				s.present = append(s.present, p)
+			case p.Seen < s.absent[p.ID]:
+			case waited < s.store.AnswerTime(), answered[p.ID] && waited < s.store.AnswerTime()+restartTime:
+				awaited = append(awaited, p.Node)
+			default:
+				s.absent[p.ID] = entry + 1
+				s.note("node %s did not %s in time; if it returns with other files, update them", p.Node, what)
+			}
+		}
+		if len(awaited) == 0 {
+			return nil
+		}
+		s.tell(fmt.Sprintf("waiting for %s to %s", strings.Join(awaited, ", "), what))
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Stream) note(format string, args ...any) {
+	if text := "stream " + s.Config.DisplayName() + ": " + fmt.Sprintf(format, args...); !slices.Contains(s.Notes, text) {
+		s.Notes = append(s.Notes, text)
+	}
+}
+
+// Call finds out which nodes are running, and refuses if check fails for one. It needs the hold.
+func (s *Stream) Call(ctx context.Context, check func(control.Presence) error) error {
+	if !s.Followed() {
+		if err := cmp.Or(s.Local.Reach(ctx, false), s.checkOlderStopped(ctx)); err != nil || !s.shared() {
+			return err
+		}
+	}
+	entry := s.hold.State.Number
+	if err := s.await(ctx, entry, "answer", func(p control.Presence) bool { return p.Seen >= entry }); err != nil {
+		return err
+	}
+	for _, p := range s.present {
+		if err := check(p); err != nil {
+			return change.Refuse("%v; nothing was changed", err)
+		}
+	}
+	return nil
+}
+
+// checkOlderStopped refuses --others-stopped while a node of an older release is storing records out of reach.
+func (s *Stream) checkOlderStopped(ctx context.Context) error {
+	unreached := slices.DeleteFunc(slices.Clone(s.older), func(h raw.Holder) bool { return slices.Contains(s.Local.Running, h.Node) })
+	if !s.OthersStopped || len(unreached) == 0 {
+		return nil
+	}
+	ends := func() ([]int64, error) {
+		return guard.Collect(ctx, guard.Requests, unreached, func(ctx context.Context, h raw.Holder) (int64, error) {
+			head, err := s.raw.Raw.Head(ctx, h.Partition)
+			if errors.Is(err, avrofile.ErrDamaged) { // which the apply may repair
+				return 0, nil
+			}
+			return head.Next, err
+		})
+	}
+	s.tell("checking that no node of an older release is writing")
+	before, err := ends()
+	if err := cmp.Or(err, retry.Sleep(ctx, writeCheck)); err != nil {
+		return err
+	}
+	after, err := ends()
+	for i := 0; err == nil && i < len(after); i++ {
+		if after[i] != before[i] {
+			return change.Refuse("node %s runs an older release, and is still storing records; stop or upgrade it; nothing was changed", unreached[i].Node)
+		}
+	}
+	return err
+}
+
+// reload makes the nodes of a shared store load the confirmed files.
+func (s *Stream) reload(ctx context.Context) error {
+	if !s.shared() {
+		return nil
+	}
+	state, err := s.hold.Update(ctx, func(state *control.State) { state.Request.Reload = true })
+	if err != nil {
+		return err
+	}
+	return s.await(ctx, state.Number, "load the files", func(p control.Presence) bool {
+		return p.Seen >= state.Number && (p.Waiting && p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed)
+	})
+}
+
+// Restart returns once no run of the stream that began before the call can commit. It needs the hold.
+func (s *Stream) Restart(ctx context.Context) error {
+	if !s.Followed() {
+		if err := s.Local.Reach(ctx, true); err != nil || !s.shared() {
+			return err
+		}
+	}
+	state, err := s.hold.Update(ctx, func(state *control.State) { state.Restart = state.Number })
+	if err != nil {
+		return err
+	}
+	if err := s.await(ctx, state.Restart, "restart the stream", func(p control.Presence) bool { return p.Opened >= state.Restart }); err != nil {
+		return err
+	}
+	for _, p := range s.present {
+		delete(s.absent, p.ID)
+	}
+	if len(s.absent) == 0 {
+		return nil
+	}
+	return s.fenceAbsent(ctx)
+}
+
+// fenceAbsent stops the commits of the nodes that have not restarted, and forgets those nodes.
+func (s *Stream) fenceAbsent(ctx context.Context) error {
+	if _, err := s.hold.Update(ctx, func(state *control.State) { state.Fence = state.Restart }); err != nil {
+		return err
+	}
+	s.tell("waiting until the nodes that did not answer can no longer commit")
+	if err := retry.Sleep(ctx, control.TrustFor); err != nil {
+		return err
+	}
+	all, err := s.store.Presences(ctx)
+	for _, p := range all {
+		if err == nil && p.Seen < s.absent[p.ID] {
+			err = s.store.Withdraw(ctx, p.ID) // a node that is alive publishes it again at the next entry
+		}
+	}
+	clear(s.absent)
+	return err
+}
+
+// agree refuses if a node writes with other files than the confirmed ones.
+func (s *Stream) agree(ctx context.Context) error {
+	if !s.shared() {
+		return s.Local.Agree(ctx)
+	}
+	if len(s.absent) > 0 {
+		if err := s.Restart(ctx); err != nil {
+			return err
+		}
+	}
+	all, err := s.store.Presences(ctx)
+	for _, p := range all {
+		switch {
+		case p.Opened == 0: // it is starting, and has not judged its revisions yet
+		case p.Waiting:
+			s.note("node %s has older files, so its sinks wait; update them, and run `twgd reload` there", p.Node)
+		case p.Loaded.Digest() != s.Files.Digest():
+			return change.Refuse("node %s runs with other files; give all nodes the same files, and run `twgd apply` again", p.Node)
+		}
+	}
+	return err
+}

@@ -1,0 +1,108 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/permit"
+)
+
+// revisionKind is that of a step which only makes a replaced revision the applied one again.
+const revisionKind = "restore"
+
+// revision is that of a sink in the configuration.
+type revision struct {
+	digest   string
+	written  []string // those with which the sink may have rows
+	replaced bool     // by an earlier apply
+}
+
+func (s *Reader) controlLog() control.Store {
+	return control.Store{Bucket: s.Bucket, Stream: s.Config.Name}
+}
+
+// readRevisions sets those of the sinks in the facts.
+func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
+	state, err := a.controlLog().Load(ctx)
+	if err != nil {
+		return err
+	}
+	a.revisions = map[string]revision{}
+	for _, k := range a.facts.Sinks {
+		var digests []string
+		for _, settings := range append([]change.Settings{k.Settings}, k.Written...) {
+			digest, err := derived.Revision(ctx, settings)
+			if err != nil {
+				return err
+			}
+			digests = append(digests, digest)
+		}
+		a.revisions[k.Name] = revision{digests[0], digests[1:], state.Sinks[k.Name].Replaces(digests[0])}
+	}
+	return nil
+}
+
+// restoreSteps returns a step for each sink that has a replaced revision, and no edit whose step would apply it.
+func (a *executor) restoreSteps() (steps []change.Step) {
+	for _, k := range a.facts.Sinks {
+		if a.revisions[k.Name].replaced && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Sink == k.Name && !s.Optional }) {
+			steps = append(steps, change.Step{Kind: revisionKind, Sink: k.Name, Text: "return to the settings that an earlier apply has replaced"})
+		}
+	}
+	return steps
+}
+
+// storeRevisions makes the configured revisions the applied ones. It reports whether the nodes must restart to learn that.
+func (a *executor) storeRevisions(ctx context.Context) (restart bool, _ error) {
+	hold := permit.Held(ctx, a.Config.Name)
+	if hold == nil || len(a.revisions) == 0 {
+		return false, nil
+	}
+	present, err := a.controlLog().Presences(ctx)
+	if err != nil {
+		return false, err
+	}
+	_, err = hold.Update(ctx, func(s *control.State) {
+		if s.Sinks == nil {
+			s.Sinks = map[string]control.Revisions{}
+		}
+		for sink, r := range a.revisions {
+			var nodes []string
+			for _, p := range present {
+				if p.Revisions[sink] == r.digest {
+					nodes = append(nodes, p.Node)
+				}
+			}
+			s.Sinks[sink] = s.Sinks[sink].Apply(r.digest, r.written, nodes)
+			restart = restart || r.replaced
+		}
+	})
+	if err != nil || restart {
+		return restart, err
+	}
+	present, err = a.controlLog().Presences(ctx) // a node that starts from now on reads the new state
+	for sink, r := range a.revisions {
+		restart = restart || slices.ContainsFunc(present, func(p control.Presence) bool { return p.Waiting || p.Revisions[sink] != r.digest })
+	}
+	return restart, err
+}
+
+// reportIfOvertaken is called after a failed pass. If that was suspended while another revision was applied, its last
+// commit may have come late.
+func (a *executor) reportIfOvertaken(ctx context.Context, sink string) error {
+	hold := permit.Held(ctx, a.Config.Name)
+	if hold == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	state, err := a.controlLog().Load(ctx)
+	if err != nil || state.Sinks[sink].Applied == cmp.Or(a.revisions[sink].digest, hold.State.Sinks[sink].Applied) {
+		return nil // the pass has a better error
+	}
+	return a.controlLog().ReportLate(ctx, sink)
+}
