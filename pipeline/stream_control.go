@@ -26,7 +26,7 @@ func (s *Stream) joinControl(ctx context.Context, o *openStream, exclusive bool)
 	}
 	o.session, err = control.Join(ctx, control.Options{
 		Store: control.Store{Bucket: o.bucket, Stream: s.cfg.Name}, Host: s.opt.Control, Node: s.opt.Node, ID: s.opt.client(), Revisions: revisions,
-		Shared: !exclusive, Clustered: s.opt.Shared, Strict: s.cfg.Rollback == rollbackWait, Notices: o.notices, Log: s.log,
+		Shared: !exclusive, NoRaw: s.cfg.Sole(), Clustered: s.opt.Shared, Strict: s.cfg.Rollback == rollbackWait, Notices: o.notices, Log: s.log,
 		Changed: func(ctx context.Context) { _ = s.SyncCounts(ctx) }, // the stream also does this periodically
 	})
 	for _, c := range s.cfg.Sinks {

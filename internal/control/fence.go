@@ -1,9 +1,12 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -12,7 +15,8 @@ const (
 	// node that does not answer.
 	TrustFor     = 30 * time.Second
 	refreshAfter = 20 * time.Second
-	checkWithin  = 2 * time.Second
+	checkWithin  = 10 * time.Second
+	leaveWithin  = 2 * time.Second
 )
 
 // ErrFenced refuses a commit.
@@ -20,17 +24,22 @@ var ErrFenced = errors.New("the stream was changed while this node did not answe
 
 // Enter is called before a commit to a sink, and leave after it. wrote is false if the sink is certainly unchanged.
 //
-// A commit can still come after a fence, if the store does not answer or the process is suspended. The session then
-// reports the sink, which is rewritten.
+// A commit can still come after a fence, if it is slow or the process is suspended. The session then reports the
+// sink, which is rewritten.
 func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool), _ error) {
 	if s == nil || !s.opt.Shared {
 		return func(bool) {}, nil
 	}
-	s.check(ctx)
+	err := s.check(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fenced() {
+	switch {
+	case s.fenced():
 		return nil, ErrFenced
+	case s.opt.NoRaw: // its rows do not depend on the store, and cannot be rewritten
+		return func(bool) {}, nil
+	case Age(s.checked) >= TrustFor:
+		return nil, fmt.Errorf("raw's store does not confirm that the stream is unchanged: %w", cmp.Or(err, context.DeadlineExceeded))
 	}
 	return func(wrote bool) {
 		s.mu.Lock()
@@ -40,7 +49,7 @@ func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool
 		}
 		s.mu.Unlock()
 		if late {
-			s.check(context.WithoutCancel(ctx))
+			s.Wake()
 		}
 	}, nil
 }
@@ -49,21 +58,26 @@ func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool
 func (s *Session) fenced() bool { return s.opened < s.state.Fence }
 
 // check reads the state, unless that was done or has failed recently. Concurrent commits share one reading.
-func (s *Session) check(ctx context.Context) {
+func (s *Session) check(ctx context.Context) error {
 	s.checking.Lock()
 	defer s.checking.Unlock()
 	s.mu.Lock()
 	recent := Age(s.checked) < refreshAfter
 	s.mu.Unlock()
-	if recent || Age(s.failed) < applyingPoll {
-		return
+	if recent || time.Now().Before(s.retryAt) {
+		return s.failure
 	}
 	changed, err := s.refresh(ctx, checkWithin)
-	if err != nil {
-		s.failed = time.Now()
-	} else if changed {
+	s.failure = err
+	switch {
+	case changed:
 		s.Wake()
+	case err != nil && s.opt.NoRaw:
+		s.retryAt = time.Now().Add(time.Minute)
+	case err != nil:
+		s.retryAt = time.Now().Add(quickPoll)
 	}
+	return err
 }
 
 // refresh reads the state.
@@ -93,24 +107,26 @@ func (s *Session) refresh(ctx context.Context, within time.Duration) (changed bo
 	return changed, nil
 }
 
-// reportLate reports the sinks whose commits may have come after the fence.
+// reportLate reports the sinks whose commits may have come after a fence. A fenced run restarts, so its end is soon enough.
 func (s *Session) reportLate(ctx context.Context) error {
-	s.mu.Lock()
-	fenced, late := s.fenced(), maps.Clone(s.doubtful)
-	s.mu.Unlock()
-	if !fenced {
+	doubtful := func() []string {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return slices.Collect(maps.Keys(s.doubtful))
+	}
+	if len(doubtful()) == 0 {
 		return nil
 	}
-	for sink, at := range late {
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	if _, err := s.refresh(ctx, checkWithin); err != nil {
+		return err
+	}
+	for _, sink := range doubtful() {
 		if err := s.opt.ReportLate(ctx, sink); err != nil {
 			return err
 		}
 		s.opt.Log.Warn("rows were committed while an apply took this node for stopped; the sink is being rewritten", "sink", sink)
-		s.mu.Lock()
-		if s.doubtful[sink].Equal(at) {
-			delete(s.doubtful, sink)
-		}
-		s.mu.Unlock()
 	}
 	return nil
 }

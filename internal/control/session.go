@@ -40,6 +40,7 @@ type Options struct {
 	Revisions map[string]string // by sink
 	Shared    bool              // other processes can run the stream too
 	Clustered bool              // the node is a member of a cluster
+	NoRaw     bool              // the stream stores no records
 	Strict    bool              // each replaced revision waits
 
 	Changed func(context.Context) // is called when a holder has ended
@@ -56,7 +57,8 @@ type Session struct {
 	progress atomic.Pointer[string]
 
 	checking guard.LongLock
-	failed   time.Time // of the last check; guarded by checking
+	failure  error     // of the last check; guarded by checking
+	retryAt  time.Time // likewise
 
 	mu       sync.Mutex
 	state    State
@@ -213,12 +215,14 @@ func (f *follower) handle(ctx context.Context, state State) error {
 	if state.Number > f.opened && f.opt.Notices.Quiet(f.opt.logFolder(), time.Now().Add(-quickPoll)) {
 		f.opt.Notices.Post(f.opt.logFolder())
 	}
-	if err := errors.Join(f.reportLate(ctx), f.answer(ctx, state)); err != nil {
+	if err := f.answer(ctx, state); err != nil {
 		return err
 	}
 	switch {
 	case f.opened < state.Restart:
 		f.opt.Host.Restart()
+	case len(f.waiting) > 0 && f.opt.Host.Loaded().Digest() != state.Confirmed && f.opt.Host.Files().Digest() == state.Confirmed:
+		f.opt.Host.Reload(state.Confirmed) // it has missed only the order to do so
 	case state.Holder == nil && state.Number > f.opened:
 		f.opt.Changed(ctx)
 	case state.Holder != nil && state.Request != nil && state.Request.Reload && f.opt.Host.Loaded().Digest() != state.Confirmed:
@@ -256,12 +260,13 @@ func (s *Session) Leave(ctx context.Context) {
 	if s == nil || !s.opt.Shared {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkWithin)
-	defer cancel()
+	ctx = context.WithoutCancel(ctx)
 	if err := s.reportLate(ctx); err != nil {
 		s.opt.Log.Error("outdated rows may have been committed after an apply; run `twgd audit --values`, and then `twgd apply`", "error", err)
 	}
 	if !s.opt.Host.Restarting() {
+		ctx, cancel := context.WithTimeout(ctx, leaveWithin)
+		defer cancel()
 		_ = s.opt.Withdraw(ctx, s.opt.ID) // the next apply does that otherwise
 	}
 }

@@ -27,8 +27,8 @@ const (
 
 // Hold makes its process the only Command of a stream. It is safe for concurrent use.
 type Hold struct {
-	// State is the entry with which the hold began.
-	State control.State
+	State control.State // the entry with which the hold began
+	Taken time.Time     // when that was stored
 
 	store   control.Store
 	id      string
@@ -93,6 +93,7 @@ func Take(ctx context.Context, store control.Store, what string, vacant control.
 		h.unlock()
 		return ctx, nil, err
 	}
+	h.Taken = time.Now()
 	h.Tell("")
 	h.beaten.Store(&began)
 	h.known.Store(&h.State)

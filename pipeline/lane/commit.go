@@ -172,7 +172,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	}
 	asked := l.askAll(ld.sink)
 	receipt, err := ld.sink.Commit(l.withInherited(ld.spans.Context(ctx), ld), report)
-	committed(err == nil || sinks.KindOf(err) != sinks.Fenced && sinks.KindOf(err) != sinks.Blocked)
+	committed(receipt.Rows > 0 || err != nil && sinks.KindOf(err) == sinks.Retry) // its outcome may be unknown
 	if err == nil && l.opt.Ranges != nil && receipt.Rows == 0 {
 		err = l.opt.Table.MarkEmpty(ctx, ld.key, onlySpan(ld))
 	}

@@ -368,7 +368,7 @@ func TestSteadyStateAsksNothing(t *testing.T) {
 			p := s.start(options{})
 			e := s.assign(orders)
 			s.src.Poll(orders, e, 0, 100)
-			time.Sleep(2 * time.Minute) // past raw's first round of cleaning
+			time.Sleep(15 * time.Minute) // past raw's first round of cleaning
 			ops := []string{"create", "read", "list"}
 			var before []int
 			for _, op := range ops {

@@ -71,7 +71,7 @@ func TestPlantedBugs(t *testing.T) {
 func (b bug) build(t *testing.T) (program string) {
 	const root = "../.."
 	dir := harness.Dir(t)
-	overlay, err := planted.Overlay(dir, filepath.Join(root, b.file), b.edits)
+	overlay, err := planted.Overlay(dir, root, planted.Edits{b.file: b.edits})
 	harness.Must(t, err)
 	program = filepath.Join(dir, "twgd")
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-ldflags", "-s -w", "-o", program, "./cmd/twgd")

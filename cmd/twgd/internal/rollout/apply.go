@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/permit"
 )
 
@@ -124,7 +125,8 @@ func (a *Apply) execute(ctx context.Context) error {
 		if err := a.Reload(ctx); err != nil {
 			return err
 		}
-		return a.each(func(s *Stream) error { return s.reload(ctx) })
+		// The streams wait together for nodes that do not answer.
+		return guard.ForEach(ctx, max(len(a.Streams), 1), a.Streams, func(ctx context.Context, s *Stream) error { return s.reload(ctx) })
 	})
 	if err != nil || slices.ContainsFunc(plans, (*change.Plan).Preliminary) {
 		return err

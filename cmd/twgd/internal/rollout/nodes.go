@@ -27,15 +27,15 @@ const (
 
 // await waits until the presence of each node has done what an entry asks for. A node that does not is absent, and is not
 // waited for again unless it answers. Once it has answered, it gets restartTime more.
-func (s *Stream) await(ctx context.Context, entry int64, what string, done func(control.Presence) bool) error {
+func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what string, done func(control.Presence) bool) error {
 	waking, stop := context.WithCancel(ctx) // an unreachable member would delay it
 	var woken sync.WaitGroup
 	defer woken.Wait()
 	defer stop()
 	woken.Go(func() { s.Local.SyncCounts(waking) })
 	answered := map[string]bool{}
-	for began, pause := time.Now(), 20*time.Millisecond; ; pause = min(pause*3/2, time.Second) {
-		waited := time.Since(began)
+	for pause := 20 * time.Millisecond; ; pause = min(pause*3/2, time.Second) {
+		waited := time.Since(stored)
 		all, err := s.store.Presences(ctx)
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (s *Stream) Call(ctx context.Context, check func(control.Presence) error) e
 		}
 	}
 	entry := s.hold.State.Number
-	if err := s.await(ctx, entry, "answer", func(p control.Presence) bool { return p.Seen >= entry }); err != nil {
+	if err := s.await(ctx, entry, s.hold.Taken, "answer", func(p control.Presence) bool { return p.Seen >= entry }); err != nil {
 		return err
 	}
 	for _, p := range s.present {
@@ -119,7 +119,7 @@ func (s *Stream) checkOlderStopped(ctx context.Context) error {
 	return err
 }
 
-// reload makes the nodes of a shared store load the confirmed files.
+// reload makes the nodes of a shared store load the confirmed files, and fences those that do not answer.
 func (s *Stream) reload(ctx context.Context) error {
 	if !s.shared() {
 		return nil
@@ -128,9 +128,13 @@ func (s *Stream) reload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.await(ctx, state.Number, "load the files", func(p control.Presence) bool {
-		return p.Seen >= state.Number && (p.Waiting && p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed)
+	err = s.await(ctx, state.Number, time.Now(), "load the files", func(p control.Presence) bool {
+		return p.Seen >= state.Number && (p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed) // agree judges the former
 	})
+	if err != nil || len(s.absent) == 0 {
+		return err
+	}
+	return s.Restart(ctx)
 }
 
 // Restart returns once no run of the stream that began before the call can commit. It needs the hold.
@@ -144,7 +148,7 @@ func (s *Stream) Restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.await(ctx, state.Restart, "restart the stream", func(p control.Presence) bool { return p.Opened >= state.Restart }); err != nil {
+	if err := s.await(ctx, state.Restart, time.Now(), "restart the stream", func(p control.Presence) bool { return p.Opened >= state.Restart }); err != nil {
 		return err
 	}
 	for _, p := range s.present {
@@ -179,11 +183,6 @@ func (s *Stream) fenceAbsent(ctx context.Context) error {
 func (s *Stream) agree(ctx context.Context) error {
 	if !s.shared() {
 		return s.Local.Agree(ctx)
-	}
-	if len(s.absent) > 0 {
-		if err := s.Restart(ctx); err != nil {
-			return err
-		}
 	}
 	all, err := s.store.Presences(ctx)
 	for _, p := range all {

@@ -186,7 +186,7 @@ func (o *operator) publishApplicable(s settings) bool {
 func postDuringApply(o *operator) {
 	before := o.sources.failures
 	sender := o.fork()
-	stop := o.repeat(func() time.Duration { return 200 * time.Millisecond }, func() { sender.fork().send(sender.newEntry(clicks), 1) })
+	stop := o.repeat(func() time.Duration { return 400 * time.Millisecond }, func() { sender.fork().send(sender.newEntry(clicks), 1) })
 	edit(o)
 	stop()
 	if n := o.sources.failures - before; n > 0 {

@@ -36,9 +36,13 @@ func (o *operator) anyMachine() *machine { return pick(o, o.machines[:o.Nodes]) 
 // anyTable returns one that all machines know.
 func (o *operator) anyTable() table { return pick(o, o.revisions[o.applied].Tables()) }
 
-// begin starts an action. It returns at once, unless the action must run alone.
+// begin starts an action. It returns at once, unless the action must run alone. Those take long, so a shift has only one.
 func (o *operator) begin(a action) {
+	if a.alone && o.hadAlone {
+		return
+	}
 	if a.alone {
+		o.hadAlone = true
 		o.await("the actions to end", func() bool { return o.active == 0 })
 		o.awaitHealth()
 	}

@@ -45,6 +45,9 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := ordinary(seed)
+			if testing.Short() {
+				s.Shift /= 2
+			}
 			if *actionsFlag != "" {
 				s.Actions = strings.Split(*actionsFlag, ",")
 			}

@@ -44,11 +44,12 @@ type world struct {
 	reader   *reader
 	seen     map[sighting]bool // the rows that the reader has found
 
-	claims  map[string]bool // what actions are using exclusively
-	active  int             // actions in progress
-	actions int             // actions so far
-	began   time.Time
-	nights  time.Duration
+	claims   map[string]bool // what actions are using exclusively
+	active   int             // actions in progress
+	actions  int             // actions so far
+	hadAlone bool            // an action of this shift has run alone
+	began    time.Time
+	nights   time.Duration
 }
 
 const mostNodes = 5
@@ -86,6 +87,7 @@ func (w *world) run() {
 // work runs one shift.
 func (o *operator) work() {
 	o.note("=== a shift begins")
+	o.hadAlone = false
 	o.startMembers()
 	stopProducers := o.fork().produce()
 	stopChecks := o.repeat(func() time.Duration { return 3 * o.Traffic }, func() { o.verify(running) })
