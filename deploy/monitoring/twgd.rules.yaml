@@ -196,6 +196,14 @@ groups:
           summary: The nodes of the cluster run different streams
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdconfigdiffers
 
+      - alert: TwgdChangePending
+        expr: max without (instance, pod) (twg_pending_steps) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: Stream {{ $labels.stream }} has a change that is not applied
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdchangepending
+
       - alert: TwgdConfigNotApplied
         expr: max without (instance, pod) (twg_config_unapplied) == 1
         for: 15m

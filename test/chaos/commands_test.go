@@ -66,19 +66,54 @@ func (f *fault) reload() {
 	}
 }
 
+// changes are the kinds of faults that change the existing rows of a stream. They may overlap each other, but not a copy.
+var changes = []string{"apply", "forget", "rebuild"}
+
+func changeOf(st *stream, kind string) string { return maintenance + st.Name + " by " + kind }
+
+func changesOf(st *stream) (resources []string) {
+	for _, kind := range changes {
+		resources = append(resources, changeOf(st, kind))
+	}
+	return resources
+}
+
+// otherChanges returns those of a stream that are in progress beside this one.
+func (f *fault) otherChanges(st *stream) []string {
+	return slices.DeleteFunc(slices.Clone(changes), func(kind string) bool {
+		return kind == f.kind || !slices.Contains(f.taken(), changeOf(st, kind))
+	})
+}
+
+// pickChanging prefers a stream that is already being changed in another way.
+func (f *fault) pickChanging() *stream {
+	busy := slices.DeleteFunc(slices.Clone(f.streams), func(st *stream) bool { return st.Table || len(f.otherChanges(st)) == 0 })
+	if len(busy) > 0 && f.dice.IntN(4) > 0 {
+		return pick(f.dice, busy)
+	}
+	return pick(f.dice, f.streams)
+}
+
+func (f *fault) countOverlaps(st *stream) {
+	for _, other := range f.otherChanges(st) {
+		f.finished.add(f.kind + " beside " + other)
+	}
+}
+
 // rebuild rewrites a sink. That would repair what twgd has got wrong, so the checker looks first, and
 // the last third of a run starts no rebuild.
 func (f *fault) rebuild() {
-	st := pick(f.dice, f.streams)
+	st := f.pickChanging()
 	k := pick(f.dice, st.Sinks)
-	if st.WithoutRaw || k.Forwards || f.inLastThird() || !f.take(maintenance+st.Name) {
+	if st.WithoutRaw || k.Forwards || f.inLastThird() || !f.take(changeOf(st, f.kind)) {
 		return
 	}
 	if result := f.check(check{Stream: st.Name, Sink: k.Name}); result.Error != "" || result.Rows == 0 {
 		return
 	}
 	f.begin("%s/%s", st.Name, k.Name)
-	// Other faults can fail it, a derived table is refused while a member is unreachable, and a slow
+	f.countOverlaps(st)
+	// Other faults can fail it, an erasure can end it, and a slow
 	// one is interrupted. If it could not release its lease, it must be repeated, or erasures would wait.
 	args, began := []string{"sink", "rebuild", st.Name + "/" + k.Name}, time.Now()
 	for time.Since(began) < time.Minute || f.stored("raw/"+st.Name+"/_rebuild/lease.json") {
@@ -99,8 +134,8 @@ func (f *fault) rebuild() {
 // apply edits a stream's decoding in a way that changes no value, and repeats `twgd apply` until it has finished.
 // The first attempts are interrupted early. The checker looks first, as before a rebuild.
 func (f *fault) apply() {
-	st := pick(f.dice, f.streams)
-	if st.WithoutRaw || st.Table || f.inLastThird() || !f.take(editing) || !f.take(maintenance+st.Name) {
+	st := f.pickChanging()
+	if st.WithoutRaw || st.Table || f.inLastThird() || !f.take(editing) || !f.take(changeOf(st, f.kind)) {
 		return
 	}
 	for _, k := range st.Sinks {
@@ -109,6 +144,7 @@ func (f *fault) apply() {
 		}
 	}
 	f.begin("%s", st.Name)
+	f.countOverlaps(st)
 	st.edits.Add(1)
 	for _, n := range f.nodes {
 		n.WriteConfig()
@@ -130,7 +166,7 @@ func (f *fault) apply() {
 // mistakes as a rebuild does, and brings erased keys back.
 func (f *fault) beginCopy() *stream {
 	st := f.streams[slices.IndexFunc(f.streams, func(st *stream) bool { return st.Name == ledger })]
-	if f.inLastThird() || !f.take(maintenance+st.Name) {
+	if f.inLastThird() || !f.take(changesOf(st)...) {
 		return nil
 	}
 	for _, k := range st.Sinks {
@@ -179,8 +215,8 @@ func (f *fault) copyTable() {
 
 // forget erases a person whose records are all in raw, and waits until the request has ended.
 func (f *fault) forget() {
-	st := pick(f.dice, f.streams)
-	if st.WithoutRaw || !f.take(maintenance+st.Name) {
+	st := f.pickChanging()
+	if st.WithoutRaw || !f.take(changeOf(st, f.kind)) {
 		return
 	}
 	keys := f.check(check{Stream: st.Name, Sink: st.Sinks[0].Name, Erasable: st.people.former()}).Erasable
@@ -189,6 +225,7 @@ func (f *fault) forget() {
 	}
 	key := pick(f.dice, keys[max(0, len(keys)-8):]) // recent records are still in logs and open files
 	f.begin("%s in %s", key, st.Name)
+	f.countOverlaps(st)
 	f.journal.add(entry{Event: "forget", Stream: st.Name, Key: key})
 	selection := "--key=" + key
 	if st.Table {

@@ -215,7 +215,6 @@ func TestRetypeReachesAllNodes_Long(t *testing.T) {
 	b.table(discountTotals, "double precision 20 15 0")
 	b.files(b.lake, "double 20 15.0 0")
 
-	nodes[0].Kill()
-	b.run(5, "node a:", retype)
-	b.run(0, "sink db: 20 rows rebuilt", retype+" --others-stopped")
+	nodes[0].Stop()
+	b.run(0, "sink db: 20 rows rebuilt", retype)
 }

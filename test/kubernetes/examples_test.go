@@ -13,7 +13,7 @@ import (
 const unscheduled = " --no-hooks --set nodeSelector.pool=none,storage.className=none,podMonitor.enabled=false,recovery.keda.enabled=false"
 
 func TestExamplesUpgradeAndRollBack(t *testing.T) {
-	for _, release := range []string{"0.1.0", lastRelease} {
+	for _, release := range []string{"0.1.0", "0.3.0", lastRelease} {
 		for example, pods := range map[string]int{"one-node": 1, "three-nodes": 3, "five-nodes": 6} {
 			name := example + "-" + strings.ReplaceAll(release, ".", "-")
 			t.Run(name, func(t *testing.T) {

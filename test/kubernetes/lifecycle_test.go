@@ -15,7 +15,7 @@ import (
 )
 
 // TestReleaseDeliversEachRecordOnce operates four streams with helm and kubectl delete. Only resizing
-// needs another command, and kubectl exec only reads.
+// needs another command, and kubectl exec only reads and applies.
 func TestReleaseDeliversEachRecordOnce(t *testing.T) {
 	r := newRelease(t)
 	for _, step := range []struct {
@@ -28,7 +28,10 @@ func TestReleaseDeliversEachRecordOnce(t *testing.T) {
 		{"scale to 3", func() { r.scale(3) }},
 		{"edit a query", r.editQuery},
 		{"deploy a typo", r.deployTypo},
-		{"rotate a secret", r.rotateSecret},
+		{"rotate a secret", r.refusingNothing(r.rotateSecret)},
+		{"apply a mask", r.refusingNothing(r.applyMask)},
+		{"apply a type", r.refusingNothing(r.applyType)},
+		{"kill the pod of an apply", r.killApply},
 		{"scale to 5", func() { r.scale(5); r.sendMalformed() }},
 		{"scale back to 3", func() { r.scale(3) }},
 		{"scale to 0 and 1", r.resumeWithOne},

@@ -30,6 +30,7 @@ type feed struct {
 
 	mu    sync.Mutex // held during send
 	acked []int64
+	errs  []error
 }
 
 func (f *feed) write(count int) error {
@@ -40,6 +41,7 @@ func (f *feed) write(count int) error {
 		ids[i] = f.last.Add(1)
 	}
 	if err := f.send(ids); err != nil {
+		f.errs = append(f.errs, fmt.Errorf("%s: %w", time.Now().Format(time.TimeOnly), err))
 		return err
 	}
 	f.acked = append(f.acked, ids...)
@@ -52,12 +54,18 @@ func (f *feed) acknowledged() []int64 {
 	return slices.Clone(f.acked)
 }
 
+func (f *feed) failures() []error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.errs)
+}
+
 // emailOfID is the SQL expression for the address that jsonLines gives a record.
 const emailOfID = "(id || '@example.com')"
 
 func jsonLines(ids ...int64) (out []byte) {
 	for _, id := range ids {
-		out = fmt.Appendf(out, `{"id":%d,"email":"%[1]d@example.com"}`+"\n", id)
+		out = fmt.Appendf(out, `{"id":%d,"qty":%[1]d,"email":"%[1]d@example.com"}`+"\n", id)
 	}
 	return out
 }

@@ -24,7 +24,7 @@ const (
 	// envWork names the cluster's directory. It is set only inside the namespaces.
 	envWork = "TWGD_E2E_KUBERNETES_DIR"
 
-	lastRelease = "0.3.0"
+	lastRelease = "0.4.0"
 
 	// chart is the packaged chart of this checkout, as a word of the shell.
 	chart = `"$` + envWork + `"/current/twgd-*.tgz`

@@ -109,6 +109,9 @@ func (r *release) checkValues() {
 		if table == "orders" {
 			correct = fmt.Sprintf("id <= %d and %s or id > %d and email = md5%s", r.maskedAfter, correct, r.clearUntil, emailOfID)
 		}
+		if table == "hooks" {
+			correct = "qty = id::text and email = " + fmt.Sprintf(secondMask, emailOfID)
+		}
 		harness.Must(r, r.expect(0, "select count(*) from "+table+" where id not between 1 and $1 or ("+correct+") is not true", f.last.Load()))
 		r.Logf("%s: %d of %d records were acknowledged", table, len(f.acknowledged()), f.last.Load())
 	}

@@ -45,8 +45,11 @@ type load struct {
 	dir     string
 	streams []harness.Stream
 	lakes   []string
-	heap    int64 // bytes in the saved heap profile
-	peak    int64 // RSS of the last run
+	// beside, if set, is called with each status of the first stream. The run lasts until it returns true.
+	beside func(node *harness.Node, status harness.StreamStatus) (done bool)
+
+	heap int64 // bytes in the saved heap profile
+	peak int64 // RSS of the last run
 }
 
 func newLoad(t *testing.T, b backlog, streams, sinks int, decode map[string]any) *load {
@@ -91,6 +94,9 @@ func (l *load) run() *load {
 			t.Fatalf("peak RSS %d MiB exceeds the limit of %d MiB", usage.PeakRSS>>20, *limitMiB)
 		}
 		pending := slices.ContainsFunc(status.Streams, func(s harness.StreamStatus) bool { return !s.Complete(int64(l.records)) })
+		if l.beside != nil && len(status.Streams) > 0 && !l.beside(node, status.Streams[0]) {
+			pending = true
+		}
 		return fmt.Sprintf("%.2000s (error: %v)", status, err), len(status.Streams) == len(l.streams) && !pending
 	})
 	l.peak = last.PeakRSS

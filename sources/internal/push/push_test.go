@@ -159,8 +159,8 @@ func TestStartupReadsOnlyBackToTheOldestIdentity(t *testing.T) {
 		r.restart()
 		r.submit("k", "d f")
 		r.submit("", "g")
-		if r.restart(); r.Scanned() != 2 {
-			t.Errorf("read %d records, want 2", r.Scanned())
+		if r.restart(); r.Scanned() != 4 {
+			t.Errorf("read %d records, want 2, and the last one at each start", r.Scanned())
 		}
 	})
 }

@@ -1,4 +1,4 @@
-# A Go template of values that release 0.3.0 also accepts.
+# A Go template of values that release 0.4.0 also accepts.
 version: 2
 replicas: 3
 minReadySeconds: 3
@@ -22,7 +22,7 @@ streams:
         group: twgd
         sasl: {mechanism: PLAIN, username: {{ .User }}, password: {{ .Password }}}
     raw: &raw {to: "{{ bucket "raw" }}"}
-    decode: &decode {value: {format: json, columns: {id: bigint, email: text}}}
+    decode: &decode {value: {format: json, columns: {id: bigint, email: text, qty: bigint}}}
     tables: [{name: clean, sql: "select id, email from orders"}]
     recovery: {window: 1000}
     sinks:
@@ -35,7 +35,8 @@ streams:
     source: {http: {listen: "0.0.0.0:8080"}}
     raw: *raw
     decode: *decode
-    sinks: [{name: db, postgres: {dsn: *dsn, table: hooks, rows: typed}}]
+    tables: [{name: clean, sql: "select id, email, qty from hooks"}]
+    sinks: [{name: db, from: clean, postgres: {dsn: *dsn, table: hooks, rows: typed}}]
   uploads:
     source: {files: {from: "{{ bucket "in" }}", poll: 2s}}
     raw: *raw

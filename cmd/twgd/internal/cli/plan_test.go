@@ -86,25 +86,22 @@ func (e *edited) addSink() {
 }
 
 func TestApplyEditsAndFillsWithoutANode(t *testing.T) {
-	for flags, raw := range map[string]string{"": "raw: {", "--others-stopped": "raw: {shared: true, "} {
+	for _, raw := range []string{"raw: {", "raw: {shared: true, "} {
 		e := newEdited(t, "raw: {", raw)
 		e.stop()
 		e.replace("qty: bigint", "qty: double, n: bigint", "name: lake,", "name: lake, from: masked,")
 		e.addSink()
 		before := fmt.Sprint(e.contents("", ""))
-		e.run(exit.Audit, "plan --check "+flags, "column qty: bigint -> double", "from was added", "+ sink copy")
-		e.run(exit.Refused, "apply --yes --new-rows-only "+flags, "omit --new-rows-only")
-		if flags != "" {
-			e.run(exit.Refused, "apply --yes", "--others-stopped")
-		}
+		e.run(exit.Audit, "plan --check", "column qty: bigint -> double", "from was added", "+ sink copy")
+		e.run(exit.Refused, "apply --yes --new-rows-only", "omit --new-rows-only")
 		if fmt.Sprint(e.contents("", "")) != before {
 			t.Error("a plan or a refused apply has changed a file")
 		}
-		e.apply(flags, "3 rows rewritten (1 previously rejected)")
+		e.apply("", "3 rows rewritten (1 previously rejected)")
 		e.has("lake", "email", "1=A 2=B 3=C")
 		e.has("lake", "n", "1=7 2=<nil> 3=<nil>")
 		e.has("copy", "qty", "1=1 2=2.5 3=3")
-		e.apply(flags, "Nothing to do")
+		e.apply("", "Nothing to do")
 		e.start(e.file)
 		e.produce(`{"id":4}`)
 		e.until("the next record", func() bool { return e.status().Sinks[1].Covered == 4 })

@@ -1,0 +1,173 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newStore() Store { return Store{storetest.NewFaultBucket(), "s"} }
+
+func update(t *testing.T, s Store, edit func(*State)) State {
+	t.Helper()
+	state, err := s.Update(t.Context(), func(state *State) error { edit(state); return nil })
+	must(t, err)
+	return state
+}
+
+func fence(s *State) { s.Restart, s.Fence = s.Number, s.Number }
+
+// host counts what a session asks of it.
+type host struct{ restarts, executions atomic.Int64 }
+
+func (*host) Loaded() Files          { return Files{} }
+func (*host) Files() Files           { return Files{} }
+func (*host) Reload(string)          {}
+func (*host) Restarting() bool       { return false }
+func (h *host) Restart()             { h.restarts.Add(1) }
+func (h *host) Execute(State) string { h.executions.Add(1); return "" }
+
+func join(t *testing.T, store Store, h *host) *Session {
+	s, err := Join(t.Context(), Options{Store: store, Host: h, Node: "a", ID: "a~1", Shared: true, Changed: func(context.Context) {}, Log: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	return s
+}
+
+func TestConcurrentUpdatesAreAllKept(t *testing.T) {
+	store := newStore()
+	var writers sync.WaitGroup
+	for range 20 {
+		writers.Go(func() { update(t, store, func(s *State) { s.Confirmed += "x" }) })
+	}
+	writers.Wait()
+	if got := update(t, store, func(*State) {}); got.Number != 20 || len(got.Confirmed) != 20 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func FuzzADamagedEntryKeepsTheLogUsable(f *testing.F) {
+	for _, seed := range []string{"", "{", "null", `{"version":1,"sinks":7}`, `{"version":2}`, `{"version":1,"request":{}}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		store := newStore()
+		update(t, store, func(s *State) { s.Confirmed = "first" })
+		must(t, store.Bucket.Create(t.Context(), store.entryKey(2), body))
+		must(t, store.Bucket.Create(t.Context(), store.logFolder()+"0.txt", body))
+		got, err := store.Load(t.Context())
+		if !json.Valid(body) && (err != nil || got.Confirmed != "first") || got.Number != 2 {
+			t.Errorf("got %+v and %v", got, err)
+		}
+	})
+}
+
+func TestOnlyAReplacedRevisionIsHeldAgainstANode(t *testing.T) {
+	masked := Revisions{}.Apply("masked", []string{"clear"}, []string{"a"})
+	reverted := masked.Apply("clear", nil, []string{"b"})
+	for name, c := range map[string][2]Standing{
+		"the applied one":              {masked.StandingOf("masked", "b", true), Current},
+		"a new edit":                   {masked.StandingOf("hashed", "b", true), Current},
+		"a member that was away":       {masked.StandingOf("clear", "b", true), Missed},
+		"a member that took part":      {masked.StandingOf("clear", "a", true), RolledBack},
+		"a standalone node":            {masked.StandingOf("clear", "b", false), RolledBack},
+		"an applied revert":            {reverted.StandingOf("clear", "a", true), Current},
+		"a member that missed that":    {reverted.StandingOf("masked", "a", true), Missed},
+		"a repair without that member": {masked.Apply("masked", nil, nil).StandingOf("clear", "a", true), RolledBack},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("%s: got %v, want %v", name, c[0], c[1])
+		}
+	}
+}
+
+func TestAFencedRunCommitsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newStore()
+		old := join(t, store, new(host))
+		update(t, store, fence)
+		time.Sleep(TrustFor)
+		if _, err := old.Enter(t.Context(), "db"); !errors.Is(err, ErrFenced) {
+			t.Errorf("got %v, want %v", err, ErrFenced)
+		}
+		_, err := join(t, store, new(host)).Enter(t.Context(), "db")
+		must(t, err)
+	})
+}
+
+// unreadable fails all reads of single objects.
+type unreadable struct{ objstore.Bucket }
+
+func (unreadable) Read(context.Context, string) ([]byte, error) { return nil, storetest.ErrFault }
+
+func TestARunThatCannotReadTheLogStopsCommitting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := join(t, Store{unreadable{storetest.NewFaultBucket()}, "s"}, new(host))
+		for elapsed := time.Duration(0); elapsed < 2*TrustFor; elapsed += quickPoll / 2 {
+			if _, err := s.Enter(t.Context(), "db"); (err == nil) != (elapsed < TrustFor) {
+				t.Fatalf("after %v: %v", elapsed, err)
+			}
+			time.Sleep(quickPoll / 2)
+		}
+	})
+}
+
+func TestALateCommitIsReported(t *testing.T) {
+	for _, fenced := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newStore()
+			s := join(t, store, new(host))
+			leave, err := s.Enter(t.Context(), "db")
+			must(t, err)
+			if fenced {
+				update(t, store, fence)
+			}
+			time.Sleep(TrustFor)
+			leave(true)
+			s.Leave(t.Context())
+			sinks, err := change.Store(store).Load(t.Context(), map[string]change.Settings{"db": {}})
+			must(t, err)
+			request := update(t, store, func(*State) {}).Request
+			if (request != nil) != fenced || (len(sinks["db"].Findings) > 0) != fenced {
+				t.Errorf("fenced: %v; the request is %+v, and the findings are %v", fenced, request, sinks["db"].Findings)
+			}
+		})
+	}
+}
+
+func TestANodeTakesARequestOnlyFromASilentHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, h := newStore(), new(host)
+		s := join(t, store, h)
+		go s.Run(t.Context())
+		update(t, store, func(s *State) { s.Holder, s.Request = &Holder{ID: "x", Since: time.Now()}, new(Request) })
+		for range 100 {
+			must(t, store.Beat(t.Context(), "half done"))
+			time.Sleep(10 * time.Second)
+		}
+		if h.executions.Load() > 0 || !strings.HasSuffix(s.Progress(), "half done") {
+			t.Fatalf("%d executions; the status says %q", h.executions.Load(), s.Progress())
+		}
+		time.Sleep(AbandonedAfter + applyingPoll)
+		if h.executions.Load() == 0 || h.restarts.Load() > 0 {
+			t.Errorf("%d executions and %d restarts", h.executions.Load(), h.restarts.Load())
+		}
+	})
+}
