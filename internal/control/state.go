@@ -47,11 +47,11 @@ type Request struct {
 	AllowLoss   bool         `json:"allow_loss,omitempty"`
 	Losses      []string     `json:"losses,omitempty"` // a digest of each that was accepted
 
-	Reload  bool      `json:"reload,omitempty"`  // nodes are to load the confirmed files
-	Again   bool      `json:"again,omitempty"`   // rows were committed late, so it must be planned once more
-	Failed  int       `json:"failed,omitempty"`  // attempts of nodes
-	RetryAt time.Time `json:"retry_at,omitzero"` // of the next one
-	Stopped bool      `json:"stopped,omitempty"` // only a user can continue it
+	Reload   bool      `json:"reload,omitempty"`   // nodes are to load the confirmed files
+	Again    bool      `json:"again,omitempty"`    // rows were committed late, so it must be planned once more
+	Attempts int       `json:"attempts,omitempty"` // of nodes
+	RetryAt  time.Time `json:"retry_at,omitzero"`  // of the next one
+	Stopped  bool      `json:"stopped,omitempty"`  // only a user can continue it
 }
 
 // Store has the objects of one stream.

@@ -96,8 +96,11 @@ func (a *executor) runSteps(ctx context.Context) error {
 	}
 	defer a.direct.SyncCounts(ctx)
 	for i := range a.steps {
-		if _, err := a.run(ctx, &a.steps[i]); err != nil {
+		_, err := a.run(ctx, &a.steps[i])
+		if errors.As(err, new(*change.RequestError)) {
 			return err
+		} else if err != nil {
+			return fmt.Errorf("sink %s: %w", a.steps[i].Sink, err)
 		}
 	}
 	return nil

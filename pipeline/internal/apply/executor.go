@@ -138,7 +138,7 @@ func (a *executor) Finish(ctx context.Context) error {
 }
 
 func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err error) {
-	if agree := a.opt.Nodes.Agree; agree != nil && s.Sink != "" {
+	if agree := a.opt.Nodes.Agree; agree != nil && s.Sink != "" && a.opt.Task == nil {
 		if err := agree(ctx); err != nil {
 			return "", err
 		}

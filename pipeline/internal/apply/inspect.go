@@ -84,7 +84,7 @@ func (s *Reader) newRebuilder(ctx context.Context, sink string, q Request, readO
 		return nil, err
 	}
 	if err := r.newJob(ctx, selected, readOnly); err != nil {
-		return nil, errors.Join(fmt.Errorf("sink %s: %w", sink, err), r.derived.Close())
+		return nil, errors.Join(err, r.derived.Close())
 	}
 	if err := r.skipMigrating(ctx); err != nil {
 		r.close()

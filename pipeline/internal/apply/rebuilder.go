@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
@@ -30,9 +29,6 @@ func (s *Reader) rebuildSink(ctx context.Context, sink string, q Request) (Resul
 	}
 	if err == nil {
 		err = r.run(ctx, found)
-	}
-	if err != nil && !errors.As(err, new(*change.RequestError)) {
-		err = fmt.Errorf("sink %s: %w", sink, err)
 	}
 	return r.result, err
 }

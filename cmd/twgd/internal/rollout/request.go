@@ -60,6 +60,10 @@ const (
 	longestRetry = 15 * time.Minute
 )
 
+func retryAt(q *control.Request) time.Time {
+	return time.Now().Add(min(firstRetry<<min(q.Attempts, 10), longestRetry)).UTC()
+}
+
 // Finish carries out the request of a vacant state on a node. It returns permit.ErrHoldLost if another process was faster.
 // Unless it succeeds, the request stays.
 func (s *Stream) Finish(ctx context.Context, vacant control.State, o change.Options) (err error) {
@@ -79,8 +83,7 @@ func (s *Stream) Finish(ctx context.Context, vacant control.State, o change.Opti
 				state.Request = nil
 			case failure != "" && !interrupted:
 				q.Stopped = errors.Is(err, change.ErrIncomplete)
-				q.RetryAt = time.Now().Add(min(firstRetry<<min(q.Failed, 10), longestRetry)).UTC()
-				q.Failed++
+				q.RetryAt = retryAt(vacant.Request)
 			}
 		}))
 	}()
@@ -98,6 +101,11 @@ func (s *Stream) Finish(ctx context.Context, vacant control.State, o change.Opti
 }
 
 func (s *Stream) finish(ctx context.Context, q *control.Request, o change.Options) error {
+	// The attempt is counted first, in case it is what kills the node.
+	_, err := s.hold.Update(ctx, func(state *control.State) { state.Request.Attempts, state.Request.RetryAt = q.Attempts+1, retryAt(q) })
+	if err != nil {
+		return err
+	}
 	if err := s.callToApply(ctx); err != nil {
 		return err
 	}
