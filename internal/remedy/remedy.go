@@ -6,3 +6,11 @@ import "errors"
 // ErrApply is wrapped by the error of a destination that a rewrite from raw makes usable again. Its text is the
 // command, so a message can name it with %w.
 var ErrApply = errors.New("`twgd apply`")
+
+// Only returns err if it wraps ErrApply, and otherwise nil. A sink's own verdict needs no other cause.
+func Only(err error) error {
+	if errors.Is(err, ErrApply) {
+		return err
+	}
+	return nil
+}

@@ -159,7 +159,7 @@ func (s *Sink) locate(ctx context.Context, ss *session) (name, error) {
 
 func (s *Sink) blocks(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
-	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
+	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: remedy.Only(err)}
 }
 
 const existsSQL = `SELECT c.oid, c.relkind, c.relpersistence FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace

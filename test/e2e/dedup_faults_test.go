@@ -88,10 +88,7 @@ func TestDedupNotesFail(t *testing.T) {
 	faults.Add(servers.S3Fault{S3Match: note, Times: -1, Do: servers.Unavailable()})
 	w.Send(values(1, orders(20)[10:])...)
 	w.stored(w.Count()) // the intake does not wait for notes
-	w.complete(w.Count())
-	if n := w.node.Metric("twg_dedup_unchecked_total", `reason="duplicate_log"`); n < 10 {
-		t.Errorf("%v records count as passed for want of a note", n)
-	}
+	w.node.Says(patience, "the sinks wait for it")
 	faults.Clear()
 	w.Send(values(1, orders(30)[20:])...)
 	w.complete(w.Count())
@@ -108,8 +105,8 @@ func TestDedupNotesFail(t *testing.T) {
 	for where, rows := range map[string][]harness.Held{"the table": harness.TableRows(t, w.dsn, "orders"), "the lake": suite.LakeRows(t, w.lake, "s")} {
 		extra := c.Present(t, where, rows)
 		c.LeftOut(t, where, rows, named, true)
-		if extra < 10 {
-			t.Errorf("%s has %d duplicates, and for ten no note could be written", where, extra)
+		if extra > 0 {
+			t.Errorf("%s has %d duplicates", where, extra)
 		}
 	}
 	w.audited("--rows")

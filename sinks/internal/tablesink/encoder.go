@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
@@ -49,7 +50,7 @@ func NewEncoder(o Options) *Encoder {
 // Blocked returns an error that persists until an operator acts.
 func Blocked(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
-	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: err}
+	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: remedy.Only(err)}
 }
 
 type layoutKey struct {

@@ -21,6 +21,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/sinks"
@@ -322,7 +323,7 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 func inOneLine(err error) string {
 	var fault *sinks.Error
 	if errors.As(err, &fault) && fault.Reason != "" {
-		if fault.Kind == sinks.Blocked && fault.Err == nil { // the sink's own text, which may end in statements to run
+		if fault.Kind == sinks.Blocked && (fault.Err == nil || errors.Is(fault, remedy.ErrApply)) { // the sink's own text, which may end in statements to run
 			return termtext.Line(fault.Reason)
 		}
 		err = errors.New(fault.Reason)
