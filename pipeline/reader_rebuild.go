@@ -2,8 +2,10 @@ package pipeline
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -70,14 +72,14 @@ type RetypedColumn struct {
 // be running. It returns a *RequestError if it refuses to start or has to yield, and can be repeated after any error.
 func (s *RawReader) Rebuild(ctx context.Context, sink string, o RebuildOptions) (RebuildResult, error) {
 	result, err := s.forApply().Rebuild(ctx, sink, o.request())
-	return rebuildResult(result), err
+	return rebuildResult(result), exported(err)
 }
 
 // Retype changes the type of a column and rebuilds all typed sinks of the stream. See Rebuild.
 func (s *RawReader) Retype(ctx context.Context, q RetypeRequest, o RebuildOptions) (RebuildResult, error) {
 	o.Reopen = q.Reopen
 	result, err := s.forApply().Retype(ctx, column.Field{Name: q.Column, Type: q.Type}, q.AllowMisfits || o.AllowRejects, o.request())
-	return rebuildResult(result), err
+	return rebuildResult(result), exported(err)
 }
 
 func (o RebuildOptions) request() apply.Request {
@@ -92,4 +94,12 @@ func rebuildResult(r apply.Result) RebuildResult {
 		out.Columns = append(out.Columns, RetypedColumn{c.Topic, c.Name, c.From, c.To})
 	}
 	return out
+}
+
+// exported makes a refusal of the executor match *RequestError.
+func exported(err error) error {
+	if refused, ok := errors.AsType[*change.RequestError](err); ok {
+		return &RequestError{Unsafe: refused.Unsafe, Text: err.Error()}
+	}
+	return err
 }

@@ -173,7 +173,7 @@ func (f *follower) note(ctx context.Context, t *tabledef.Table, err error) {
 	if a.of != t {
 		a = attempt{of: t, first: now}
 	}
-	blocked := sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*RequestError))
+	blocked := sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*change.RequestError))
 	a.err, a.next = err, now.Add(min(now.Sub(a.first)/4, 10*time.Second))
 	if errors.Is(err, apply.ErrReplacing) {
 		a.next = now

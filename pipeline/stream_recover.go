@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/period"
@@ -167,8 +166,12 @@ func (s *Stream) Backlog() (out []BacklogStatus) {
 }
 
 // RequestError says why an operator's request was refused.
-// Its field Unsafe is set if the request would lose data; otherwise the request names something that does not exist.
-type RequestError = change.RequestError
+type RequestError struct {
+	Unsafe bool // it would lose data; otherwise the request names something that does not exist
+	Text   string
+}
+
+func (e *RequestError) Error() string { return e.Text }
 
 // ReplayRequest asks to write a range of raw into a sink again. An empty Topic or a nil Partition
 // selects all that recovery covers on this node.

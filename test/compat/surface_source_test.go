@@ -29,6 +29,7 @@ var enumerated = map[string]string{
 
 // recordedAs has the former names of unexported types that have moved. Their JSON fields must remain.
 var recordedAs = map[string]string{"internal/pulsarconn.Entry": "sources/pulsar/internal/control.Entry", "pipeline/internal/pause.marker": "pipeline.pauseMarker",
+	"internal/permit.storedLease":  "pipeline/internal/rebuild.storedLease",
 	"sinks/internal/lake.manifest": "sinks/parquet.manifest", "sinks/internal/datafile.Run": "sinks/iceberg/internal/datafile.Run"}
 
 var metricRow = regexp.MustCompile("(?m)^\\| `(twg_\\w+)` \\| (\\w+) \\| ([^|]*)\\|")

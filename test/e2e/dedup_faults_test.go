@@ -61,8 +61,7 @@ func values(partition int32, all []string) (out []harness.Record) {
 }
 
 // TestDedupNotesFail: an answer about a note is lost, and then no note can be written for a while.
-// The intake goes on, nothing is lost, what is not named as dropped is there, and once notes can be
-// written duplicates are dropped again.
+// The intake goes on, nothing is lost, and the sinks wait, so that they get no duplicate.
 func TestDedupNotesFail(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewS3Faults(suite.S3)

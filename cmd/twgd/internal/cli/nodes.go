@@ -197,7 +197,7 @@ func (s *streamNodes) reachAll(ctx context.Context, action string, othersStopped
 	default:
 		return nil
 	}
-	return &pipeline.RequestError{Unsafe: true, Text: "a node could keep writing the old type or query: " + why}
+	return change.Refuse("a node could keep writing the old type or query: %s", why)
 }
 
 // checkQueries fails if a node would put other queries into effect. A node records its plan only once it is

@@ -247,7 +247,9 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(*pipeline.RequestError)):
+	case ctx.Err() != nil:
+		return errors.New("interrupted, so the plan is not finished; run the same command again to continue")
+	case errors.As(err, new(*change.RequestError)):
 		return exit.With(exit.Refused, err)
 	case errors.Is(err, change.ErrIncomplete):
 		return exit.With(exit.Audit, err)

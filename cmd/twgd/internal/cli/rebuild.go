@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/rollout"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -182,7 +183,7 @@ func rebuildExit(r pipeline.RebuildResult, err error) error {
 	}
 	var refused *pipeline.RequestError
 	switch {
-	case errors.As(err, &refused) && refused.Unsafe:
+	case errors.As(err, &refused) && refused.Unsafe, errors.As(err, new(*change.RequestError)):
 		return exit.With(exit.Refused, err)
 	case refused != nil:
 		return exit.With(exit.Usage, err)
