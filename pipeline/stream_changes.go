@@ -59,11 +59,7 @@ func (s *Config) storedSteps(ctx context.Context) (_ []change.Step, err error) {
 	if err != nil {
 		return nil, nil // the check of the tables reports it
 	}
-	f, _, err := s.forApply().StoredFacts(ctx, bucket, derived)
-	if err == nil {
-		f.Columns, err = s.forApply().Redeclare(ctx, objstore.Overlay(bucket))
-	}
-	return change.Decide(f, &change.Options{}), err
+	return s.forApply().StoredSteps(ctx, bucket, derived)
 }
 
 // notePending looks up the steps that the status shows.

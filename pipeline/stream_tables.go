@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
@@ -73,15 +74,15 @@ func (d *derivation) Tap(sink string) *tables.Tap {
 // Revision implements apply.Tables.
 func (d *derivation) Revision(ctx context.Context, settings change.Settings) (string, error) {
 	if d == nil || settings[change.Query] == "" {
-		return settings.Digest(), nil
+		return control.Revision(settings.Digest(), settings[change.Query]), nil
 	}
 	queries, err := d.graph.Revision(ctx, settings[change.Query])
 	if err != nil {
 		return "", apply.IgnoreBlocked(err)
 	}
 	settings = maps.Clone(settings)
-	settings[change.Query] = queries
-	return settings.Digest(), nil
+	delete(settings, change.Query)
+	return control.Revision(settings.Digest(), queries), nil
 }
 
 func (d *derivation) status() []tables.Status {

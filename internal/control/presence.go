@@ -34,6 +34,7 @@ type Files struct {
 	Release  string            `json:"release"`
 	Sections map[string]string `json:"sections,omitempty"` // a digest of each, including the address of its destination
 	Queries  string            `json:"queries,omitempty"`  // a digest of the derived tables
+	Changed  bool              `json:"changed,omitempty"`  // a reload would change something, if only a secret
 	Problem  string            `json:"problem,omitempty"`  // why the node can take no part in an apply
 }
 

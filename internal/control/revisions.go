@@ -1,19 +1,37 @@
 package control
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
-// Revisions are those of one sink. A revision is a digest of its SQL and of the settings that decide its rows, without
-// the contents of lookups and secrets.
+// Revision returns that of a sink, from a digest of the settings that decide its rows and one of its SQL, which may be
+// empty. Neither includes the contents of lookups or secrets.
+func Revision(settings, queries string) string { return settings + "." + queries }
+
+func queriesOf(revision string) string {
+	_, queries, _ := strings.Cut(revision, ".")
+	return queries
+}
+
+// Revisions are those of one sink.
 type Revisions struct {
 	Applied  string   `json:"applied"`
 	Replaced []string `json:"replaced,omitempty"` // the last mostReplaced, oldest first
 	Nodes    []string `json:"nodes,omitempty"`    // the ids of those that had Applied during an apply
+	Strict   bool     `json:"strict,omitempty"`   // the applied files have rollback: wait, which older ones may lack
 }
 
 const mostReplaced = 100
 
-// Replaces reports whether an apply has replaced a revision.
-func (r Revisions) Replaces(revision string) bool { return slices.Contains(r.Replaced, revision) }
+// Replaces reports whether an apply has replaced a revision, or its SQL. An edit of another setting does not make an
+// old query new.
+func (r Revisions) Replaces(revision string) bool {
+	queries := queriesOf(revision)
+	return slices.ContainsFunc(r.Replaced, func(old string) bool {
+		return old == revision || queries == queriesOf(old) && queries != queriesOf(r.Applied)
+	})
+}
 
 // Apply returns the result of applying a revision, which some nodes have, to rows with the written ones.
 func (r Revisions) Apply(revision string, written, nodes []string) Revisions {
@@ -22,7 +40,7 @@ func (r Revisions) Apply(revision string, written, nodes []string) Revisions {
 	}
 	out := Revisions{Applied: revision, Nodes: slices.Compact(slices.Sorted(slices.Values(nodes)))}
 	for _, old := range slices.Concat(r.Replaced, written, []string{r.Applied}) {
-		if old != "" && old != revision && !out.Replaces(old) {
+		if old != "" && old != revision && !slices.Contains(out.Replaced, old) {
 			out.Replaced = append(out.Replaced, old)
 		}
 	}

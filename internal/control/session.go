@@ -82,7 +82,7 @@ func Join(ctx context.Context, opt Options) (_ *Session, err error) {
 	for sink, revision := range opt.Revisions {
 		switch standing := s.state.Sinks[sink].StandingOf(revision, opt.Node, opt.Shared && opt.Clustered); {
 		case standing == Current:
-		case standing == Missed || opt.Strict:
+		case standing == Missed || opt.Strict || s.state.Sinks[sink].Strict:
 			s.waiting[sink] = true
 			opt.Log.Warn("the sink waits, and its records stay in raw", "sink", sink, "reason", ErrReplaced.Error())
 		default:
@@ -225,7 +225,7 @@ func (f *follower) handle(ctx context.Context, state State) error {
 		f.opt.Host.Reload(state.Confirmed) // it has missed only the order to do so
 	case state.Holder == nil && state.Number > f.opened:
 		f.opt.Changed(ctx)
-	case state.Holder != nil && state.Request != nil && state.Request.Reload && f.opt.Host.Loaded().Digest() != state.Confirmed:
+	case state.Holder != nil && state.Request != nil && state.Request.Reload && f.opt.Host.Files().Changed:
 		f.opt.Host.Reload(state.Confirmed)
 	}
 	return nil

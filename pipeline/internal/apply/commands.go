@@ -30,7 +30,7 @@ func (s *Reader) Rebuild(ctx context.Context, sink string, q Request) (Result, e
 			return err
 		}
 		// Nodes need not have loaded other edits than queries before a rebuild, and must then keep writing.
-		if q.Topic+q.From+q.To != "" || len(a.result.causes) > 0 || a.sink(sink).Settings[change.Query] == "" && !revised.replaced {
+		if q.Topic+q.From+q.To != "" || len(a.result.causes) > 0 || a.sink(sink).Settings[change.Query] == "" && !revised.replaced() {
 			return nil
 		}
 		a.revisions = map[string]revision{sink: revised}

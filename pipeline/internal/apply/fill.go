@@ -78,7 +78,7 @@ func (a *executor) fill(ctx context.Context, names []string) error {
 	if err := a.opt.Nodes.Reopen(ctx); err != nil { // closes open files, and ends the backoff of blocked sinks
 		return err
 	}
-	return a.awaitFill(ctx, names, func(map[record.Partition]record.Span) (s stall.Sample, done bool) {
+	err := a.awaitFill(ctx, names, func(map[record.Partition]record.Span) (s stall.Sample, done bool) {
 		var err error
 		if s.Pending, err = a.backlog(ctx, names); err != nil {
 			s.Waiting = ReasonOf(err)
@@ -86,6 +86,10 @@ func (a *executor) fill(ctx context.Context, names []string) error {
 		s.Blocked = a.opt.Nodes.Blocked(ctx, names)
 		return s, s.Pending == 0 && err == nil
 	})
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("the nodes have not written the latest records (see `twgd status`): %w", err)
+	}
+	return err
 }
 
 func (a *executor) awaitFill(ctx context.Context, names []string, look Backlog) error {

@@ -211,3 +211,18 @@ func (s *Reader) findRelocations(ctx context.Context, f *change.Facts, i int) er
 	f.Found = append(f.Found, steps...)
 	return err
 }
+
+// StoredSteps is a plan that reads only raw's bucket. Its steps cannot be run.
+func (s *Config) StoredSteps(ctx context.Context, bucket objstore.Bucket, derived Tables) (_ []change.Step, err error) {
+	a := &executor{Reader: &Reader{Config: s, Bucket: bucket}}
+	a.facts, _, err = s.StoredFacts(ctx, bucket, derived)
+	if err == nil {
+		a.facts.Columns, err = s.Redeclare(ctx, objstore.Overlay(bucket))
+	}
+	if err == nil {
+		err = a.readRevisions(ctx, derived)
+	}
+	a.steps = change.Decide(a.facts, &change.Options{})
+	a.planRevisions()
+	return a.steps, err
+}

@@ -21,7 +21,7 @@ func (a *executor) decide(ctx context.Context) (err error) {
 		return err
 	}
 	a.steps = append([]change.Step{}, change.Decide(a.facts, a.opt)...)
-	a.steps = append(a.steps, a.restoreSteps()...)
+	a.planRevisions()
 	return errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx))
 }
 

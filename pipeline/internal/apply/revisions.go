@@ -11,15 +11,17 @@ import (
 	"github.com/stream-arrow/twgd/internal/permit"
 )
 
-// revisionKind is that of a step which only makes a replaced revision the applied one again.
-const revisionKind = "restore"
+// revisionKind is that of a step which only stores the revision of a sink.
+const revisionKind = "revision"
 
 // revision is that of a sink in the configuration.
 type revision struct {
-	digest   string
-	written  []string // those with which the sink may have rows
-	replaced bool     // by an earlier apply
+	digest  string
+	written []string // those with which the sink may have rows
+	stored  control.Revisions
 }
+
+func (r revision) replaced() bool { return r.stored.Replaces(r.digest) }
 
 func (s *Reader) controlLog() control.Store {
 	return control.Store{Bucket: s.Bucket, Stream: s.Config.Name}
@@ -41,19 +43,35 @@ func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
 			}
 			digests = append(digests, digest)
 		}
-		a.revisions[k.Name] = revision{digests[0], digests[1:], state.Sinks[k.Name].Replaces(digests[0])}
+		a.revisions[k.Name] = revision{digests[0], digests[1:], state.Sinks[k.Name]}
 	}
 	return nil
 }
 
-// restoreSteps returns a step for each sink that has a replaced revision, and no edit whose step would apply it.
-func (a *executor) restoreSteps() (steps []change.Step) {
+const rolledBack = "this undoes an earlier apply, so check that the files are not outdated"
+
+// planRevisions marks the steps that return to a replaced revision. It adds a step for each sink whose stored revision
+// must change although its rows do not.
+func (a *executor) planRevisions() {
 	for _, k := range a.facts.Sinks {
-		if a.revisions[k.Name].replaced && !slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Sink == k.Name && !s.Optional }) {
-			steps = append(steps, change.Step{Kind: revisionKind, Sink: k.Name, Text: "return to the settings that an earlier apply has replaced"})
+		r := a.revisions[k.Name]
+		i := slices.IndexFunc(a.steps, func(s change.Step) bool { return s.Sink == k.Name && !s.Optional })
+		step := change.Step{Kind: revisionKind, Sink: k.Name}
+		switch {
+		case i >= 0 && r.replaced():
+			a.steps[i].Reasons = append(slices.Clip(a.steps[i].Reasons), rolledBack)
+		case r.replaced():
+			step.Text, step.Reasons = "return to earlier settings", []string{rolledBack}
+		case i >= 0 || len(r.stored.Replaced) == 0:
+		case a.Config.Strict && !r.stored.Strict:
+			step.Text, step.Meanwhile = "store rollback: wait", "older files without it are followed"
+		case !a.Config.Strict && r.stored.Strict:
+			step.Text, step.Meanwhile = "store rollback: follow", "older files still wait"
+		}
+		if step.Text != "" {
+			a.steps = append(a.steps, step)
 		}
 	}
-	return steps
 }
 
 // storeRevisions makes the configured revisions the applied ones. It reports whether the nodes must restart to learn that.
@@ -77,8 +95,10 @@ func (a *executor) storeRevisions(ctx context.Context) (restart bool, _ error) {
 					nodes = append(nodes, p.Node)
 				}
 			}
-			s.Sinks[sink] = s.Sinks[sink].Apply(r.digest, r.written, nodes)
-			restart = restart || r.replaced
+			applied := s.Sinks[sink].Apply(r.digest, r.written, nodes)
+			applied.Strict = a.Config.Strict
+			s.Sinks[sink] = applied
+			restart = restart || r.replaced()
 		}
 	})
 	if err != nil || restart {

@@ -29,6 +29,7 @@ type Config struct {
 	Label  string // its name for people
 	Sole   bool   // it stores no records
 	Shared bool   // several nodes can run it at the same time
+	Strict bool   // it has rollback: wait
 	Source sources.Config
 	Decode *schema.Config
 	Window int64 // offsets that are read together

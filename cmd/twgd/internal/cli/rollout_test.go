@@ -50,6 +50,16 @@ func TestAReplacedQueryWaitsUntilItIsUpdatedOrApplied(t *testing.T) {
 	e.run(exit.Refused, "run --once", "an apply has replaced the query or settings of sink lake")
 }
 
+func TestAnOlderFileWaitsWithoutTheKeyAndWithAnotherEdit(t *testing.T) {
+	t.Parallel()
+	e := newMasked(t)
+	e.replace("    sinks:", "    rollback: wait\n    sinks:")
+	e.apply("", "store rollback: wait")
+	e.replace("    rollback: wait\n", "", "upper(", "lower(", "qty: bigint", "qty: bigint, note: text")
+	e.run(exit.Done, "reload", "this undoes an earlier apply")
+	e.run(exit.Done, "status", "sink lake is waiting")
+}
+
 func TestAReplacedQueryIsFollowedByDefault(t *testing.T) {
 	t.Parallel()
 	e := newMasked(t)

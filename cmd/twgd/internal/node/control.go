@@ -62,7 +62,7 @@ func (h *streamHost) Files() control.Files {
 // loadFor reads the node's files. The configuration is nil if they have a problem.
 func (n *Node) loadFor(stream string) (*nodeconfig.Config, control.Files) {
 	var all map[string]control.Files
-	cfg, _, err := n.loadChanges()
+	cfg, changes, err := n.loadChanges()
 	if err == nil {
 		all, err = DescribeFiles(cfg, n.options.Version)
 	}
@@ -73,7 +73,7 @@ func (n *Node) loadFor(stream string) (*nodeconfig.Config, control.Files) {
 		return nil, control.Files{Problem: "cannot load its files; `twgd reload` on that node shows why"}
 	}
 	files := all[stream]
-	files.Release = n.options.Version
+	files.Release, files.Changed = n.options.Version, len(changes) > 0
 	return cfg, files
 }
 

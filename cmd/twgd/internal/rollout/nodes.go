@@ -58,7 +58,7 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 		if len(awaited) == 0 {
 			return nil
 		}
-		s.tell(fmt.Sprintf("waiting for %s to %s", strings.Join(awaited, ", "), what))
+		s.tell(fmt.Sprintf("waiting for %s to %s; a node that is silent for %v is left out", strings.Join(awaited, ", "), what, s.store.AnswerTime()))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
@@ -165,9 +165,11 @@ func (s *Stream) fenceAbsent(ctx context.Context) error {
 	if _, err := s.hold.Update(ctx, func(state *control.State) { state.Fence = state.Restart }); err != nil {
 		return err
 	}
-	s.tell("waiting until the nodes that did not answer can no longer commit")
-	if err := retry.Sleep(ctx, control.TrustFor); err != nil {
-		return err
+	for left := control.TrustFor; left > 0; left -= time.Second {
+		s.tell(fmt.Sprintf("waiting %v until the nodes that did not answer can no longer commit", left))
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
 	}
 	all, err := s.store.Presences(ctx)
 	for _, p := range all {

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -112,7 +113,8 @@ func (s *Stream) finish(ctx context.Context, q *control.Request, o change.Option
 	a := Apply{Streams: []*Stream{s}, Options: o, Reload: s.Local.Reload}
 	for range 2 { // the sinks are planned after a repair of raw
 		if err := s.planAgain(ctx, o, q); err != nil {
-			return err
+			// One sink that is down must not keep an edit, such as a mask, from the new rows of the others.
+			return cmp.Or(err, s.Local.Reload(ctx), s.reload(ctx))
 		}
 		if err := a.execute(ctx); err != nil || !s.Plan.Preliminary() {
 			return err
