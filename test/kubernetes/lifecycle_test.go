@@ -64,9 +64,8 @@ func (r *release) installReleased() {
 }
 
 func (r *release) upgradeToCurrent() {
-	r.run(upgrade + "--set sharedQuarantine=true,service.clusterIP=None")
+	r.run(upgrade + "--set sharedQuarantine=true")
 	r.checkListening()
-	r.service.Store("twgd-ingest")
 	if version := r.run("kubectl exec twgd-0 -- twgd version"); strings.Contains(version, lastRelease) {
 		r.Fatalf("the pod still runs %s", version)
 	}

@@ -74,7 +74,6 @@ func jsonLines(ids ...int64) (out []byte) {
 type load struct {
 	feeds    map[string]*feed // by the name of the stream and of its table
 	producer *kgo.Client
-	service  atomic.Value // the name of the Service that gets the HTTP requests
 	stop     func()
 }
 
@@ -84,7 +83,6 @@ func startLoad(t *testing.T, b backends) *load {
 	harness.Must(t, err)
 	t.Cleanup(producer.Close)
 	l := &load{producer: producer}
-	l.service.Store("twgd")
 	l.feeds = map[string]*feed{
 		"hooks": {every: 300 * time.Millisecond, send: l.post},
 		"orders": {every: time.Second, send: func(ids []int64) error {
@@ -124,7 +122,7 @@ var podClient = http.Client{Timeout: 20 * time.Second,
 
 // post sends to the Service's pods in turn.
 func (l *load) post(ids []int64) error {
-	pods, err := net.LookupHost(fmt.Sprint(l.service.Load(), ".shop.svc.cluster.local."))
+	pods, err := net.LookupHost("twgd-ingest.shop.svc.cluster.local.")
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@
 version: 2
 replicas: 3
 minReadySeconds: 3
+service: {clusterIP: None}
 storage: {size: 1.5Gi}
 resources: {requests: {cpu: 200m, memory: 256Mi}}
 recovery: {resources: {requests: {cpu: 200m, memory: 256Mi}}}
