@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,6 +47,8 @@ type Request struct {
 	Partial     bool         `json:"partial,omitempty"`
 	AllowLoss   bool         `json:"allow_loss,omitempty"`
 	Losses      []string     `json:"losses,omitempty"` // a digest of each that was accepted
+	// Repair is set if no user has made the request. Any node then rewrites these sinks, and applies no edit.
+	Repair []string `json:"repair,omitempty"`
 
 	Reload   bool      `json:"reload,omitempty"`   // nodes are to load the confirmed files
 	Again    bool      `json:"again,omitempty"`    // rows were committed late, so it must be planned once more
@@ -136,8 +139,12 @@ func (s Store) ReportLate(ctx context.Context, sink string) error {
 		return err
 	}
 	_, err := s.Update(ctx, func(state *State) error {
-		state.Request = cmp.Or(state.Request, new(Request))
-		state.Request.Again = true
+		q := cmp.Or(state.Request, &Request{Repair: []string{sink}})
+		if q.Repair != nil && !slices.Contains(q.Repair, sink) {
+			q.Repair = append(q.Repair, sink)
+		}
+		q.Again = true
+		state.Request = q
 		return nil
 	})
 	return err

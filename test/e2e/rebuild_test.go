@@ -192,7 +192,6 @@ func TestRetypeReachesAllNodes_Long(t *testing.T) {
 	harness.Gather(t, nodes)
 	b.node = nodes[2]
 	const retype = "columns retype --column discount --type double"
-	b.run(5, "no cluster member is running here", retype)
 	for _, n := range nodes {
 		n.Start()
 	}

@@ -116,7 +116,11 @@ func (h *streamHost) Execute(vacant control.State) (whyNot string) {
 		return "it is busy with another apply"
 	}
 	cfg, files := n.loadFor(h.run.Name())
-	if cfg == nil || files.Digest() != vacant.Confirmed {
+	want := vacant.Confirmed
+	if vacant.Request.Repair != nil {
+		want = h.Loaded().Digest()
+	}
+	if cfg == nil || files.Digest() != want {
 		n.applying.Unlock()
 		return cmp.Or(files.Problem, errOtherFiles.Error())
 	}

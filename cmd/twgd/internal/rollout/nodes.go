@@ -124,12 +124,12 @@ func (s *Stream) reload(ctx context.Context) error {
 	if !s.shared() {
 		return nil
 	}
-	state, err := s.hold.Update(ctx, func(state *control.State) { state.Request.Reload = true })
+	state, err := s.hold.Update(ctx, func(state *control.State) { state.Request.Reload = state.Request.Repair == nil })
 	if err != nil {
 		return err
 	}
 	err = s.await(ctx, state.Number, time.Now(), "load the files", func(p control.Presence) bool {
-		return p.Seen >= state.Number && (p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed) // agree judges the former
+		return p.Seen >= state.Number && (!state.Request.Reload || p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed) // agree judges the rest
 	})
 	if err != nil || len(s.absent) == 0 {
 		return err

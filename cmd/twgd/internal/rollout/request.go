@@ -34,6 +34,9 @@ func admit(p *change.Plan, q *control.Request) error {
 		if step.Sink != "" {
 			subject = "sink " + step.Sink
 		}
+		if q.Repair != nil && (step.Edit.Pending() || step.Kind != change.Rewrite && step.Kind != change.Fill && !step.Optional) {
+			return change.Refuse("a node has written outdated rows to sink %s, and other steps are pending too; run `twgd apply`", q.Repair[0])
+		}
 		if step.Blocked != "" {
 			return change.Refuse("%s: %s", subject, step.Blocked)
 		}
@@ -52,7 +55,11 @@ func (s *Stream) planAgain(ctx context.Context, o change.Options, q *control.Req
 	if err := s.MakePlan(ctx, o); err != nil {
 		return err
 	}
-	return admit(s.Plan, q)
+	err := admit(s.Plan, q)
+	if q.Repair != nil {
+		s.Plan.Steps = slices.DeleteFunc(slices.Clone(s.Plan.Steps), func(step change.Step) bool { return !slices.Contains(q.Repair, step.Sink) })
+	}
+	return err
 }
 
 // The pause after a node's failed attempt doubles from the first to the longest.

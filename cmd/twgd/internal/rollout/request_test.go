@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/control"
 )
 
 func TestALaterPlanMayLoseOnlyWhatWasConfirmed(t *testing.T) {
@@ -16,5 +17,17 @@ func TestALaterPlanMayLoseOnlyWhatWasConfirmed(t *testing.T) {
 		if err := admit(p, q); (err == nil) != admitted {
 			t.Errorf("%+v: got %v", p.Steps[0], err)
 		}
+	}
+}
+
+func TestARepairThatNobodyConfirmedAppliesNoEdit(t *testing.T) {
+	q := &control.Request{Repair: []string{"db"}}
+	p := &change.Plan{Steps: []change.Step{{Kind: change.Rewrite, Sink: "db"}, {Kind: change.Rewrite, Sink: "lake"}}}
+	if err := admit(p, q); err != nil {
+		t.Error(err)
+	}
+	p.Steps[1].Edit.Reasons = []string{"a new query"}
+	if admit(p, q) == nil {
+		t.Error("the edit of another sink was admitted")
 	}
 }

@@ -3,6 +3,9 @@ package simulation
 import (
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
@@ -34,6 +37,7 @@ var actions = []action{
 	{name: "damage a table", weight: 1, run: damage, claim: files},
 	{name: "rebuild", weight: 3, run: rebuild},
 	{name: "stall a rebuild", weight: 1, run: stallRebuild},
+	{name: "overtake a rebuild", weight: 1, run: overtakeRebuild, claim: files},
 	{name: "forget", weight: 4, run: forgetKey},
 	{name: "forget during an upload", weight: 1, run: forgetDuringUpload, claim: "a long suspension", clustered: true},
 	{name: "pause", weight: 2, run: pauseSink, claim: "pauses"},
@@ -52,6 +56,7 @@ var actions = []action{
 	{name: "apply from a laptop", weight: 1, run: applyFromLaptop, alone: true},
 	{name: "apply without waiting", weight: 1, run: applyWithoutWaiting, alone: true},
 	{name: "apply beside a suspension", weight: 1, run: applyBesideSuspension, alone: true, clustered: true},
+	{name: "forget behind a rebuild", weight: 1, run: forgetBehindRebuild, alone: true},
 	{name: "apply twice at once", weight: 1, run: applyTwice, alone: true},
 	{name: "post during an apply", weight: 1, run: postDuringApply, alone: true},
 	{name: "abandon an apply", weight: 1, run: abandonApply, alone: true},
@@ -82,6 +87,24 @@ func stallRebuild(o *operator) {
 	o.followRebuild(c)
 }
 
+// overtakeRebuild applies an edit while a rebuild is suspended just before it checks its lease for a commit.
+func overtakeRebuild(o *operator) {
+	c := o.launchRebuild()
+	var rewriting atomic.Bool
+	check := c.holdRequests(func(r request) bool {
+		if strings.Contains(r.key, "/_misfits/") { // a rewrite begins with these
+			rewriting.Store(true)
+		}
+		return rewriting.Load() && strings.HasSuffix(r.key, "/lease.json")
+	})
+	o.within(time.Minute, func() bool { return check.caught.Load() || c.ended })
+	c.holdRequests(func(request) bool { return true })
+	edit(o)
+	c.release()
+	o.followRebuild(c)
+	o.verify(running)
+}
+
 func (o *operator) launchRebuild() *command {
 	return o.launch(o.anyMachine(), nil, "sink rebuild --partial "+o.anyTable().String())
 }
@@ -97,6 +120,41 @@ func forgetKey(o *operator) {
 	if e := o.departed(pick(o, streams)); e != nil {
 		o.erase(e.stream, "--key ", e.Person)
 	}
+}
+
+// forgetBehindRebuild erases a person while a suspended rebuild is uploading a file with their row. The upload then ends.
+func forgetBehindRebuild(o *operator) {
+	if !o.reviewErasures() { // one that ended meanwhile could not remove the rows of the upload
+		return
+	}
+	o.sleep(30 * time.Second) // so that there are files
+	var uploads sync.Map
+	stalled := o.launch(o.anyMachine(), nil, "sink rebuild orders/lake")
+	upload := stalled.holdRequests(func(r request) bool {
+		if r.publishesRows() {
+			uploads.Store(r.key, true)
+		}
+		return r.publishesRows()
+	})
+	o.within(time.Minute, func() bool { return upload.caught.Load() || stalled.ended })
+	stalled.holdRequests(func(request) bool { return true })
+	o.followRebuild(o.launch(o.anyMachine(), nil, "sink rebuild orders/lake")) // it takes the lease over, and releases it
+	uploading := func(e *entry) bool {
+		synctest.Wait()
+		return slices.ContainsFunc(must(o.reader.rows(table{Stream: orders, Sink: "lake"})), func(r row) bool {
+			_, held := uploads.Load(r.file)
+			return held && r.person == e.Person
+		})
+	}
+	for range 50 {
+		if e := o.departed(orders); e != nil && uploading(e) {
+			o.erase(orders, "--key ", e.Person)
+			o.within(2*time.Minute, func() bool { return !uploading(e) })
+			break
+		}
+	}
+	stalled.release()
+	stalled.wait()
 }
 
 // forgetAddress erases a person's later records, but not those with their earlier address.

@@ -20,16 +20,16 @@ var plantedBugs = []struct {
 			"internal/permit/lease.go": {{"if s.Holder != l.holder || l.age() > CommitTime {", "if false && s.Holder != l.holder {"}},
 			"internal/permit/hold.go":  {{"if err := h.check(&state); err != nil {", "if false {"}},
 		},
-		actions: []string{"stall a rebuild", "edit"}, kinds: []kind{unmasked, wrongRow, lost},
+		actions: []string{"overtake a rebuild"}, kinds: []kind{unmasked, wrongRow, lost},
 	},
 	{
 		name:    "no late erasure",
 		edits:   planted.Edits{"pipeline/forget/worker.go": {{"	for n := range is.Batches {\n		_, records,", "	for n := range 0 {\n		_, records,"}}},
-		actions: []string{"forget during an upload"}, kinds: []kind{resurrected},
+		actions: []string{"forget behind a rebuild"}, kinds: []kind{resurrected},
 	},
 	{
 		name:    "no restart after a retype",
-		edits:   planted.Edits{"cmd/twgd/internal/node/actions.go": {{"{ return other != name }", "{ return true }"}}},
+		edits:   planted.Edits{"cmd/twgd/internal/rollout/stream.go": {{"Reopen: s.Restart,", "Reopen: func(context.Context) error { return nil },"}}},
 		actions: []string{"retype"}, kinds: []kind{wrongRow, stuck},
 	},
 }
