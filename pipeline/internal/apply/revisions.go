@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -111,8 +110,8 @@ func (a *executor) storeRevisions(ctx context.Context) (restart bool, _ error) {
 	return restart, err
 }
 
-// reportIfOvertaken is called after a failed pass. If that was suspended while another revision was applied, its last
-// commit may have come late.
+// reportIfOvertaken is called after a failed pass. If another process has taken the hold over, the last commit of
+// the pass may have come after an apply or an erasure.
 func (a *executor) reportIfOvertaken(ctx context.Context, sink string) error {
 	hold := permit.Held(ctx, a.Config.Name)
 	if hold == nil {
@@ -121,7 +120,7 @@ func (a *executor) reportIfOvertaken(ctx context.Context, sink string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	state, err := a.controlLog().Load(ctx)
-	if err != nil || state.Sinks[sink].Applied == cmp.Or(a.revisions[sink].digest, hold.State.Sinks[sink].Applied) {
+	if err != nil || state.Holder != nil && state.Holder.ID == hold.State.Holder.ID {
 		return nil // the pass has a better error
 	}
 	return a.controlLog().ReportLate(ctx, sink)

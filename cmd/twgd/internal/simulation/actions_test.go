@@ -154,7 +154,15 @@ func forgetBehindRebuild(o *operator) {
 		}
 	}
 	stalled.release()
-	stalled.wait()
+	if o.Hurried { // it dies before it can report its late upload, which leaves that to the erasure's last step
+		stalled.holdRequests(func(r request) bool { return !r.publishesRows() })
+		o.sleep(time.Second)
+		stalled.kill()
+		stalled.release()
+		o.insist("the erasure to end", o.reviewErasures)
+		o.verify(running)
+	}
+	o.followRebuild(stalled)
 }
 
 // forgetAddress erases a person's later records, but not those with their earlier address.
