@@ -76,7 +76,8 @@ func TestDuplicatesAreReadAndCountedBySpan(t *testing.T) {
 		b = open(t, url)
 		b.begin(100)
 		b.logs(99)
-		for _, late := range [][]int64{{99}, {50}, {120, 110}} {
+		b.logs(99) // a repeated call stores nothing
+		for _, late := range [][]int64{{99, 100}, {50}, {120, 110}} {
 			if b.Duplicates().Append(t.Context(), raw.Duplicates{orders: duplicatesAt(late...)}) == nil {
 				t.Errorf("%v was taken behind 99", late)
 			}

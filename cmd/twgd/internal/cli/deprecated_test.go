@@ -51,6 +51,7 @@ func TestDeprecatedCountsOfAnUnavailableSink(t *testing.T) {
 	l := newLab(t)
 	file := l.config("one", "", ", queue: 1MiB")
 	l.edited(file, "shutdown_grace: 10s", "shutdown_grace: 1s")
+	l.edited(file, "age: 10ms", "age: 1s, bytes: 8MiB") // one commit offers the batches together, before the lane can make room
 	l.start(file)
 	l.produce("1")
 	l.covered(1)
