@@ -94,7 +94,7 @@ func (s *Slot) Resume() {
 	})
 }
 
-// Close closes the listener of a stream that has stopped for good.
+// Close closes the listener of a stream that will not restart.
 func (s *Slot) Close() { s.closeIf(func() bool { return true }) }
 
 // closeIf calls its condition with the mutex held.

@@ -24,7 +24,7 @@ type Operation int
 // The operations.
 const (
 	Command Operation = iota // an apply, `sink rebuild` or `columns retype`
-	Task                     // a repair or a migration that a node starts by itself
+	Task                     // a repair or a migration that a node starts automatically
 	Removal                  // erasure and retention
 )
 

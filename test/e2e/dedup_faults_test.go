@@ -61,7 +61,7 @@ func values(partition int32, all []string) (out []harness.Record) {
 }
 
 // TestDedupNotesFail: an answer about a note is lost, and then no note can be written for a while.
-// The intake goes on, nothing is lost, and the sinks wait, so that they get no duplicate.
+// Ingestion continues, nothing is lost, and the sinks wait, so that they get no duplicate.
 func TestDedupNotesFail(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewS3Faults(suite.S3)

@@ -189,7 +189,7 @@ func (s *Stream) agree(ctx context.Context) error {
 	all, err := s.store.Presences(ctx)
 	for _, p := range all {
 		switch {
-		case p.Opened == 0: // it is starting, and has not judged its revisions yet
+		case p.Seen == 0: // it is starting, and has not judged its revisions yet
 		case p.Waiting:
 			s.note("node %s has older files, so its sinks wait; update them, and run `twgd reload` there", p.Node)
 		case p.Loaded.Digest() != s.Files.Digest():

@@ -93,7 +93,7 @@ func (w *world) start(m *machine) {
 			return
 		}
 		if p.ctx.Err() == nil && !m.leaving {
-			w.fail(crashed, "%v has exited by itself: %v", m, err)
+			w.fail(crashed, "%v has exited unexpectedly: %v", m, err)
 		}
 		w.note("%v has exited; error: %v", m, err)
 		m.reap()
