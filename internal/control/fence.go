@@ -41,8 +41,11 @@ func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool
 	case Age(s.checked) >= TrustFor:
 		return nil, fmt.Errorf("raw's store does not confirm that the stream is unchanged: %w", cmp.Or(err, context.DeadlineExceeded))
 	}
+	began := new(time.Now())
+	s.commits[began] = true
 	return func(wrote bool) {
 		s.mu.Lock()
+		delete(s.commits, began)
 		late := wrote && (s.fenced() || Age(s.checked) >= TrustFor)
 		if late {
 			s.doubtful[sink] = time.Now()
@@ -52,6 +55,21 @@ func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool
 			s.Wake()
 		}
 	}, nil
+}
+
+// Committing reports whether a commit that began before a time is still running.
+func (s *Session) Committing(before time.Time) bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for began := range s.commits {
+		if !began.After(before) {
+			return true
+		}
+	}
+	return false
 }
 
 // fenced needs the mutex.

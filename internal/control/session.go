@@ -64,12 +64,13 @@ type Session struct {
 	state    State
 	checked  time.Time            // when the last successful reading of the state began
 	doubtful map[string]time.Time // by sink: the end of a commit that may have come after a fence
+	commits  map[*time.Time]bool  // when the running ones began
 }
 
 // Join starts a session. The node publishes its presence before it reads the state, and a holder does the reverse. So
 // either the holder waits for the node, or the node sees what the holder has stored.
 func Join(ctx context.Context, opt Options) (_ *Session, err error) {
-	s := &Session{opt: opt, waiting: map[string]bool{}, wake: make(chan struct{}, 1), doubtful: map[string]time.Time{}}
+	s := &Session{opt: opt, waiting: map[string]bool{}, wake: make(chan struct{}, 1), doubtful: map[string]time.Time{}, commits: map[*time.Time]bool{}}
 	if err := s.answer(ctx, State{}); err != nil {
 		return nil, err
 	}

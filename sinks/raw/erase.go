@@ -66,7 +66,7 @@ func (s *Store) Erase(ctx context.Context, p record.Partition, offsets record.Sp
 }
 
 // Erasing reports whether any of the objects still exists that may hold erased records. They are
-// deleted two to three periods of folding after they were written. Keep what the first successful
+// deleted two to three periods of folding after they were written, or by DeleteFolded. Keep what the first successful
 // Erase has returned: each call returns what there is at its time.
 func (s *Store) Erasing(ctx context.Context, left Leftovers) (bool, error) {
 	for log, number := range left {

@@ -116,27 +116,36 @@ func (r *logReader) newest(ctx context.Context, log string, after time.Time) (*l
 	}
 	r.mu.Unlock()
 	return l.get(ctx, after, func(ctx context.Context) (*logObject, error) {
-		series := logSeries(r.bucket, r.stream, log)
-		newest, found, err := series.Newest(ctx)
-		if err != nil {
-			return nil, err
+		o, err := r.readNewest(ctx, log, l.value)
+		if _, listed := errors.AsType[*objectError](err); listed && errors.Is(err, objstore.ErrNotFound) {
+			return r.readNewest(ctx, log, l.value) // an erasure deletes an object as soon as it has a successor
 		}
-		if !found {
-			return nil, fmt.Errorf("%w: an object of log %s", objstore.ErrNotFound, log)
-		}
-		if was := l.value; was != nil && was.number == newest.Number {
-			return was, nil
-		}
-		b, err := r.bucket.ReadRange(ctx, newest.Key, 0, objectPeek)
-		if err != nil {
-			return nil, named(newest.Key, err)
-		}
-		o, err := parseLogObject(b, r.stream, log, newest.Number)
-		if errors.Is(err, errHeaderCut) {
-			return r.whole(ctx, log, newest.Number)
-		}
-		return o, named(newest.Key, err)
+		return o, err
 	})
+}
+
+// readNewest returns was, which may be nil, if that is still the newest object.
+func (r *logReader) readNewest(ctx context.Context, log string, was *logObject) (*logObject, error) {
+	series := logSeries(r.bucket, r.stream, log)
+	newest, found, err := series.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !found {
+		return nil, fmt.Errorf("%w: an object of log %s", objstore.ErrNotFound, log)
+	}
+	if was != nil && was.number == newest.Number {
+		return was, nil
+	}
+	b, err := r.bucket.ReadRange(ctx, newest.Key, 0, objectPeek)
+	if err != nil {
+		return nil, named(newest.Key, err)
+	}
+	o, err := parseLogObject(b, r.stream, log, newest.Number)
+	if errors.Is(err, errHeaderCut) {
+		return r.whole(ctx, log, newest.Number)
+	}
+	return o, named(newest.Key, err)
 }
 
 // logPlace is a partition in a log, under one term.
