@@ -23,6 +23,7 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	if h.rejected().Len() > 0 && !a.facts.inNode { // it reads all requests, which is too much for a background audit
 		h.noteErased(forget.ErasedIn(ctx, a.Bucket, a.Stream, a.erasures, f.Partition))
 	}
+	defer a.findDismissed(ctx, f, i) // last, because a rewrite may have given them rows
 	rejected := h.rejected()
 	if a.sinkFacts(i).hidesRows() && rejected.Len() > 0 {
 		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
@@ -39,6 +40,24 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	}
 	h.noteRepaired(repaired, err)
 	h.noteRepaired(a.appliedSweeps(ctx, f.Partition, i, subtract(rejected, repaired)))
+}
+
+// dismissed is the reason of rejected records that an operator has reviewed. They are no longer rejects.
+const dismissed = "dismissed"
+
+func (a *auditor) findDismissed(ctx context.Context, f *PartitionFacts, i int) {
+	h := &f.Sinks[i]
+	if h.rejected().Len() == 0 {
+		return
+	}
+	_, offsets, err := rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Closed(ctx, a.Sinks[i].Name, f.Partition)
+	if err != nil {
+		h.RepairsUnknown = reason(err)
+		return
+	}
+	offsets = intersect(h.rejected(), offsets)
+	h.closeRejects(offsets)
+	h.misses(map[string]record.SpanSet{dismissed: offsets})
 }
 
 // appliedSweeps returns the sweeps among some rejected records that a rebuild with an edited query has applied. They
@@ -95,7 +114,7 @@ func (h *Holding) closeRejects(offsets record.SpanSet) {
 
 // isReject reports whether records that are left out for this reason were rejected.
 func isReject(reason string) bool {
-	return reason != duplicate && reason != deleted && reason != forgotten && reason != restored && reason != rejects.Expired && reason != rejects.Gap
+	return reason != duplicate && reason != deleted && reason != forgotten && reason != dismissed && reason != restored && reason != rejects.Expired && reason != rejects.Gap
 }
 
 // answers reports whether the sink can be asked for its coverage, and readable whether for its rows too.

@@ -42,7 +42,7 @@ func (x *Index) OfSink(ctx context.Context, sink string) (map[record.Partition]B
 	return out, err
 }
 
-// Repairs records which rejected records were erased, or written later by a replay or a rebuild. The log itself
+// Repairs records which rejected records were erased, dismissed, or written later by a replay or a rebuild. The log itself
 // only grows. See docs/internals/formats/rebuild.md.
 type Repairs struct {
 	Bucket objstore.Bucket // raw's
@@ -54,8 +54,13 @@ type repairs struct {
 	Version int              `json:"version"`
 	Sink    string           `json:"sink"`
 	Offsets []record.Span    `json:"offsets"`
-	Counts  map[string]int64 `json:"counts"` // by reason
+	Counts  map[string]int64 `json:"counts"` // by reason, including the dismissed ones
+
+	Dismissed []record.Span `json:"dismissed,omitempty"` // they have no row, which an operator has accepted
 }
+
+// ErrCorrupt means that an object of Repairs cannot be read.
+var ErrCorrupt = errors.New("corrupt or from a newer version of twgd")
 
 func (r Repairs) dir() string { return r.Stream + "/_repaired/" }
 
@@ -76,18 +81,45 @@ func (r Repairs) Update(ctx context.Context, sink string, p record.Partition, re
 	if before.Len()+after.Len() == 0 {
 		return 0, nil
 	}
-	next := repairs{1, sink, after.Spans(), map[string]int64{}}
+	if err := r.write(ctx, sink, p, rejected, after, record.NewSpanSet(stored.Dismissed...)); err != nil {
+		return 0, err
+	}
+	return after.Difference(before).Len(), nil
+}
+
+// SetDismissed dismisses rejected records, or opens them again.
+func (r Repairs) SetDismissed(ctx context.Context, sink string, p record.Partition, rejected ByReason, offsets record.SpanSet, dismiss bool) error {
+	repaired, dismissed, err := r.Closed(ctx, sink, p)
+	if err != nil {
+		return err
+	}
+	dismissed = dismissed.Difference(offsets)
+	if dismiss {
+		dismissed.Union(offsets)
+	}
+	return r.write(ctx, sink, p, rejected, repaired, dismissed)
+}
+
+func (r Repairs) write(ctx context.Context, sink string, p record.Partition, rejected ByReason, repaired, dismissed record.SpanSet) error {
+	dismissed = dismissed.Difference(repaired)
+	next := repairs{Version: 1, Sink: sink, Offsets: repaired.Spans(), Dismissed: dismissed.Spans(), Counts: map[string]int64{}}
 	for reason, set := range rejected {
-		next.Counts[reason] = after.Intersection(set).Len()
+		next.Counts[reason] = repaired.Intersection(set).Len() + dismissed.Intersection(set).Len()
 	}
 	body, err := json.Marshal(next)
 	if err == nil {
-		err = r.Bucket.Replace(ctx, key, append(body, '\n'))
+		err = r.Bucket.Replace(ctx, r.key(sink, p), append(body, '\n'))
 	}
 	if err != nil {
-		return 0, fmt.Errorf("record repaired rejects: %w", err)
+		return fmt.Errorf("record repaired rejects: %w", err)
 	}
-	return after.Difference(before).Len(), nil
+	return nil
+}
+
+// Closed returns the repaired and the dismissed offsets of a sink and partition.
+func (r Repairs) Closed(ctx context.Context, sink string, p record.Partition) (repaired, dismissed record.SpanSet, _ error) {
+	stored, err := r.read(ctx, r.key(sink, p))
+	return record.NewSpanSet(stored.Offsets...), record.NewSpanSet(stored.Dismissed...), err
 }
 
 // Offsets returns the repaired offsets of a sink and partition.
@@ -127,7 +159,7 @@ func (r Repairs) read(ctx context.Context, key string) (stored repairs, err erro
 	case err != nil:
 		return stored, fmt.Errorf("read repaired rejects: %w", err)
 	case json.Unmarshal(body, &stored) != nil || stored.Version != 1:
-		return stored, fmt.Errorf("%s is corrupt or from a newer version of twgd; delete it and run `twgd sink rebuild` to recreate it", key)
+		return repairs{}, fmt.Errorf("%s is %w; delete it and run `twgd sink rebuild` to recreate it", key, ErrCorrupt)
 	}
 	return stored, nil
 }

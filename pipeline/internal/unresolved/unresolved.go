@@ -22,8 +22,9 @@ func IsReject(reason string) bool {
 
 // Rejects are those of one sink and partition.
 type Rejects struct {
-	Logged   rejects.ByReason
-	Resolved record.SpanSet
+	Logged    rejects.ByReason
+	Resolved  record.SpanSet
+	Dismissed record.SpanSet // a part of Resolved
 }
 
 // Open returns the offsets that are not resolved.
@@ -38,11 +39,12 @@ func OfSink(ctx context.Context, index *rejects.Index, repairs rejects.Repairs, 
 	all := map[record.Partition]Rejects{}
 	for p, reasons := range logged {
 		maps.DeleteFunc(reasons, func(reason string, _ record.SpanSet) bool { return !IsReject(reason) })
-		resolved, err := repairs.Offsets(ctx, sink, p)
+		resolved, dismissed, err := repairs.Closed(ctx, sink, p)
 		if err != nil {
 			return nil, err
 		}
-		all[p] = Rejects{reasons, resolved}
+		resolved.Union(dismissed)
+		all[p] = Rejects{reasons, resolved, dismissed}
 	}
 	return all, nil
 }

@@ -25,7 +25,7 @@ import (
 )
 
 func (prog *Program) quarantineCommand() *cobra.Command {
-	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", prog.quarantineCauses(), prog.quarantineList(), prog.quarantineCat())
+	return group("quarantine", "Show rejected records and why they were rejected", "  twgd quarantine cat -c twgd.yaml --sink db", prog.quarantineCauses(), prog.quarantineList(), prog.quarantineCat(), prog.quarantineDismiss())
 }
 
 // rejected makes a command that reads the quarantine of one stream.
@@ -156,7 +156,7 @@ func (prog *Program) quarantineCat() *cobra.Command {
 		}
 		return errors.Join(eachOpen(cmd.Context(), b, files, logged, write), out.Flush())
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "print every attempt, including those of records that were written later")
+	cmd.Flags().BoolVar(&all, "all", false, "print every attempt, including those of records that were written later or dismissed")
 	reasons := []string{sinks.ReasonDecode, sinks.ReasonContract, sinks.ReasonQuality, sinks.ReasonOversize, sinks.ReasonSink}
 	cmd.Flags().StringVar(&only.reason, "reason", "", "this reason only: "+strings.Join(reasons, ", "))
 	cmd.Flags().StringVar(&only.table, "table", "", "only records that this derived table rejected")

@@ -207,6 +207,7 @@ func writeCauses(to io.Writer, streams []openRejects) error {
 				c.Reason, termtext.Line(c.Detail))
 		}
 		fmt.Fprintf(w, "  Fix the causes, then run %s.\n", s.retry)
+		fmt.Fprintln(w, "  Close a record that cannot be fixed with `twgd quarantine dismiss --record`, or erase it with `twgd forget --record`.")
 	}
 	return w.Flush()
 }
