@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -30,9 +32,11 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 	opt.Owned, opt.Notices, opt.Log = o.stillOwned, o.notices, s.log
 	if !o.exclusive() {
 		opt.Owns = o.raw.Owns
+		opt.Logs = &forget.Logs{Raw: o.raw, Node: s.opt.Node, Committing: o.session.Committing}
 	}
 	if o.relay != nil {
 		opt.Raw = relay.Empty{State: o.raw, End: o.relay.Head}
+		opt.Logs = nil
 	}
 	opt.Quarantine = func(ctx context.Context, gone func(*quarantine.Row) bool) error {
 		_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
@@ -85,6 +89,10 @@ func (s *Stream) FindErasures() {
 func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.Store, all []sinks.Sink, derived *derivation) forget.Options {
 	opt := forget.Options{Stream: c.Name, Bucket: bucket, Raw: store, SinkNames: store.SinkNames, Unerasable: c.Quarantine.forwardNames()}
 	opt.Definitions = c.definitions(bucket)
+	opt.Changes = c.Decode.Value.Unwrap == "debezium"
+	opt.RowKeys = func() []replaced.Key { return c.rowKeys(bucket) }
+	opt.ReportedLists = c.reportedLists()
+	opt.FormerPlaces = func(ctx context.Context) (map[string][]string, error) { return c.formerPlaces(ctx, bucket) }
 	opt.Versioned = func(ctx context.Context) []string { return c.versioned(ctx, bucket, quarantined, all) }
 	if c.Decode.Value.Given() {
 		opt.Decode = c.unmaskedDecoder(bucket)
@@ -95,9 +103,23 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 	for i, sink := range all {
 		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
-		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name))})
+		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name)),
+			Rows: forgetRows(sink, derived.Tap(name)), Replaced: c.replacedLists(&c.Sinks[i])})
 	}
 	return opt
+}
+
+// forgetRows returns nil for a sink whose rows cannot be read and erased.
+func forgetRows(sink sinks.Sink, tap *tables.Tap) *forget.Rows {
+	can := ability.Of(sink)
+	if can.RowReader == nil || can.Eraser == nil {
+		return nil
+	}
+	rows := &forget.Rows{RowReader: can.RowReader, Coverage: sink.Coverage, Replica: sinks.KeepsLatest(sink)}
+	if tap.Derives() {
+		rows.Sources = tap.Sources
+	}
+	return rows
 }
 
 // unmaskedDecoder ignores decode.value.mask: the fields that identify a person are often masked.
@@ -201,6 +223,9 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe
 			lazy := lazyEraser{*e, open}
 			*e = lazy
+			if rows := opt.Sinks[i].Rows; rows != nil {
+				rows.RowReader = lazyReader{rows.RowReader, open}
+			}
 			if sweeper := ability.Of(sink).Sweeper; sweeper != nil {
 				*e = lazySweeper{lazy, sweeper}
 			}
@@ -226,6 +251,24 @@ func (e lazyEraser) Search(ctx context.Context, p record.Partition, q sinks.Quer
 		return none, err
 	}
 	return e.Eraser.Search(ctx, p, q)
+}
+
+// lazyReader is like lazyEraser.
+type lazyReader struct {
+	sinks.RowReader
+	open func() error
+}
+
+func (r lazyReader) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+	err := r.open()
+	if err == nil {
+		return r.RowReader.ReadRows(ctx, p, offsets)
+	}
+	return func(yield func(sinks.StoredRow, error) bool) {
+		if !errors.Is(err, sinks.ErrNotCreated) {
+			yield(sinks.StoredRow{}, err)
+		}
+	}
 }
 
 // lazySweeper is a lazyEraser for a sink that is also a sinks.Sweeper.

@@ -92,7 +92,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
-		Duplicates:   recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log),
+		Duplicates:   s.cfg.leaveOutReplaced(o.bucket, c, recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log)),
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}

@@ -21,6 +21,10 @@ type SweepQuery struct {
 	// a row only because it passes the filter.
 	Partial bool
 
+	// Decide may be set with Partial. It applies the filter and the conditions to a row below Sought.Below. known is
+	// false if the row lacks a column that they need.
+	Decide func(p Partition, row StoredRow) (selected, known bool, err error)
+
 	// Reported has the keys of the files that earlier requests have left, in ascending order. Such a file
 	// counts as a match if its rows cannot be searched.
 	Reported []string

@@ -1,13 +1,13 @@
 package forget
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
@@ -40,11 +40,11 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err := w.findCopies(ctx, r.matcher, rows, &sum); err != nil {
 		return err
 	}
-	if err := w.resolveRejects(ctx, rows); err != nil {
-		return err
-	}
 	seen, err := w.searchQuarantine(ctx, r, rows, &sum)
 	if err != nil {
+		return err
+	}
+	if err := w.resolveRejects(ctx, rows); err != nil {
 		return err
 	}
 	if err := deleteStaged(ctx, w.opt.Bucket, w.opt.Stream); err != nil {
@@ -57,6 +57,9 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err != nil {
 		return err
 	}
+	if err := errors.Join(w.findFormerPlaces(ctx, r.Select, &sum), w.sumEarlier(ctx, r, rows, &sum)); err != nil {
+		return err
+	}
 	if r.Version == version { // nodes that worked on an older request may not have recorded matches
 		sum.countMatches(r.Select, r.numbers(matched, seen), sum.Empty() && len(seen) == 0)
 	}
@@ -65,17 +68,33 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	return put(ctx, w.opt.Bucket, endedDir(w.opt.Stream)+r.ID+suffix, ended)
 }
 
+// sumEarlier sets Totals.Earlier.
+func (w *Worker) sumEarlier(ctx context.Context, r *job, erased map[record.Partition]sinks.Sought, sum *Totals) error {
+	if len(r.Select.Where) == 0 {
+		return nil
+	}
+	var paths []string
+	for _, is := range r.done {
+		paths = append(paths, is.EarlierIn...)
+	}
+	earlier, err := w.earlierOf(ctx, r, paths, w.opt.ReportedLists, sum)
+	for p, offsets := range earlier {
+		sum.Earlier += offsets.Difference(erased[p].Offsets).Len()
+	}
+	return err
+}
+
 func (t *Totals) countMatches(s *Selection, matched []int, nothing bool) {
 	t.Keys, t.Unmatched = len(s.Keys)+len(s.Encoded), s.unmatched(matched)
-	t.NoMatch = len(t.Unmatched) > 0 || nothing && (len(s.Where) > 0 || s.File != "")
+	t.NoMatch = len(t.Unmatched) > 0 || nothing && (len(s.Where) > 0 || s.File != "" || len(s.Records) > 0)
 }
 
 // resolveRejects closes the rejects of erased records, since no retry could.
 func (w *Worker) resolveRejects(ctx context.Context, erased map[record.Partition]sinks.Sought) error {
-	index, repairs := rejects.NewIndex(w.opt.Bucket, w.opt.Stream), rejects.Repairs{Bucket: w.opt.Bucket, Stream: w.opt.Stream}
+	index := rejects.NewIndex(w.opt.Bucket, w.opt.Stream)
 	for _, s := range w.opt.Sinks {
 		rejected, err := index.OfSink(ctx, s.Name)
-		if errors.Is(err, avrofile.ErrDamaged) { // audits report it, and it must not hold up an erasure
+		if isCorrupt(err) { // audits report it, and it must not hold up an erasure
 			return nil
 		} else if err != nil {
 			return err
@@ -85,7 +104,10 @@ func (w *Worker) resolveRejects(ctx context.Context, erased map[record.Partition
 			if gone.Len() == 0 {
 				continue
 			}
-			if _, err := repairs.Update(ctx, s.Name, p, reasons, gone, gone); err != nil {
+			_, err := w.repairs().Update(ctx, s.Name, p, reasons, gone, gone)
+			if isCorrupt(err) {
+				w.opt.Log.Warn("erased records still count as rejected", "error", err)
+			} else if err != nil {
 				return err
 			}
 		}
@@ -93,25 +115,41 @@ func (w *Worker) resolveRejects(ctx context.Context, erased map[record.Partition
 	return nil
 }
 
-// searchQuarantine removes the matching rows and returns their keys.
+// searchQuarantine removes the matching rows and returns their keys. It adds their offsets to rows.
 func (w *Worker) searchQuarantine(ctx context.Context, r *job, rows map[record.Partition]sinks.Sought, sum *Totals) (map[string]bool, error) {
 	var failed error
 	seen := map[string]bool{}
+	older := map[record.Partition]spanList{}
+	undecoded := map[record.Partition]*undecodables{}
 	err := w.opt.Quarantine(ctx, func(row *quarantine.Row) bool {
 		sought, offset := rows[row.Partition], row.Record.Offset
 		if sought.Offsets.Overlaps(record.Span{From: offset, To: offset + 1}) {
 			return true
 		}
-		if failed != nil || offset >= sought.Below || !row.Matches(r.filter) {
+		if failed != nil || offset >= sought.Below || !row.Matches(r.filter) || !r.hasOffset(row.Partition, offset) {
 			return false
 		}
 		ok, err := w.valueMatches(ctx, r.matcher, row.Partition, &row.Record)
 		if errors.Is(err, errUndecodable) {
-			sum.skip(undecodable(row.Partition, offset))
+			v := searchBytes(&row.Record, r.values())
+			if row.ValueSize > int64(len(row.Record.Value)) {
+				v = max(v, unknown)
+			}
+			undecoded[row.Partition] = cmp.Or(undecoded[row.Partition], &undecodables{})
+			undecoded[row.Partition].add(offset, v)
 		} else if failed = err; ok {
 			seen[string(row.Record.Key)] = true
+			older[row.Partition] = append(older[row.Partition], only(offset))
 		}
 		return ok
 	})
+	for p, u := range undecoded {
+		err = errors.Join(err, w.reportUndecodable(ctx, p, u, sum))
+	}
+	for p, offsets := range older {
+		sought := rows[p]
+		sought.Offsets.Union(offsets.set())
+		rows[p] = sought
+	}
 	return seen, errors.Join(err, failed)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -96,6 +97,13 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 		progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
 		if err != nil {
 			return out, err
+		}
+		if progress.corrupt {
+			stored, err := bucket.List(ctx, path.Dir(erasedKey(stream, r.ID, p, 1))+"/", "", 0)
+			if err != nil {
+				return out, err
+			}
+			progress.Batches = len(stored)
 		}
 		others := progress.Records
 		for n := range progress.Batches {

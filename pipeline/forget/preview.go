@@ -59,6 +59,7 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 	}
 	swept, err := d.sweep(ctx, s, d.matcher, rows, false, &out.Totals)
 	out.Failed = errors.Join(out.Failed, err, d.findCopies(ctx, d.matcher, rows, &out.Totals), d.repeatUnerasable(ctx, s, ends, &out.Totals))
+	out.Failed = errors.Join(out.Failed, d.findFormerPlaces(ctx, s, &out.Totals), d.countEarlier(ctx, matches, &out.Totals))
 	out.countMatches(s, d.matcher.numbers(matched, swept), out.Empty())
 	return out, nil
 }
@@ -82,6 +83,11 @@ func (d *dryRun) count(ctx context.Context, p record.Partition, is *Progress) (o
 	if err != nil || is.Records+is.Older == 0 {
 		return offsets, err
 	}
+	older, err := d.countOlder(ctx, p, is)
+	if failed, ok := errors.AsType[*sinkError](err); ok {
+		d.failed[failed.sink] = fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", failed.sink, failed.err)
+	}
+	offsets.Union(older)
 	return offsets, d.countSinks(ctx, p, offsets.Clone(), is)
 }
 
@@ -102,7 +108,10 @@ func (d *dryRun) countRaw(ctx context.Context, p record.Partition, is *Progress)
 		return offsets, err
 	}
 	head, err = d.head(ctx, p) // retention may have moved the beginning
-	is.Records, is.Older = offsets.Len(), max(head.Genesis, ledger.OrphanedEnd())
+	is.Records = offsets.Len()
+	is.Next = is.End
+	is.Older = max(d.matcher.narrow(p, record.Span{To: head.Genesis}).To, ledger.OrphanedEnd())
+	is.ByRows = d.searchesRows(d.matcher, is, ledger)
 	return offsets, err
 }
 

@@ -31,7 +31,7 @@ func (r *Request) Problems(ctx context.Context, bucket objstore.Bucket, stream s
 		var p problem
 		if err := get(ctx, bucket, e.Key, &p); err == nil {
 			out = append(out, p.Error)
-		} else if !errors.Is(err, objstore.ErrNotFound) {
+		} else if !errors.Is(err, objstore.ErrNotFound) && !isCorrupt(err) {
 			return nil, err
 		}
 	}

@@ -40,6 +40,18 @@ type Progress struct {
 	Erased  []string      `json:"erased,omitempty"`  // sinks that have nothing of the last batch
 	At      time.Time     `json:"at,omitzero"`       // when no sink had any of the records
 	Matched []int         `json:"matched,omitempty"` // the keys that had a match, numbered from 1
+
+	Untraced  bool     `json:"untraced,omitempty"`   // the records that the last batch has replaced are not known yet
+	EarlierIn []string `json:"earlier_in,omitempty"` // the paths of the partitions that have such records
+	ByRows    bool     `json:"by_rows,omitempty"`    // records below Older are found by the values of their rows
+	NextRow   int64    `json:"next_row,omitempty"`   // where that search continues
+
+	corrupt bool // the stored object is
+}
+
+// hasRowsToSearch reports whether the next batch comes from the sinks, because raw has no further one.
+func (is *Progress) hasRowsToSearch() bool {
+	return is.ByRows && is.Next == is.End && is.NextRow < is.Older
 }
 
 // Totals say what was removed, and what is left to the operator.
@@ -54,6 +66,8 @@ type Totals struct {
 	Keys      int      `json:"keys,omitempty"`      // in the request
 	Unmatched []int    `json:"unmatched,omitempty"` // the keys without a match, numbered from 1
 	NoMatch   bool     `json:"no_match,omitempty"`  // a key, or the conditions, matched nothing
+	// Earlier counts the records that stay in raw, although conditions have selected the latest record of their key.
+	Earlier int64 `json:"earlier,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.
@@ -64,22 +78,27 @@ type Unsearched struct {
 	Offsets   record.Span `json:"offsets"`
 	Cause     Cause       `json:"cause,omitempty"`
 	Count     int64       `json:"count,omitempty"`  // affected offsets within Offsets, if known
-	Object    string      `json:"object,omitempty"` // the archived segment
+	Object    string      `json:"object,omitempty"` // the archived segment, former place, corrupt object, or undecodable record with a match
 }
 
 // Cause says why records or rows were not searched.
 type Cause string
 
-// Causes. With Archived, Undecodable and SharedTopic, Unsearched.Sink is empty.
+// Causes. With Archived, Undecodable, SharedTopic and CorruptState, Unsearched.Sink is empty.
 const (
 	NoColumns    Cause = ""              // older than raw, and without identifying columns
 	NoEraser     Cause = "no_eraser"     // the sink cannot delete rows
 	FormerSink   Cause = "former_sink"   // the sink is no longer configured
 	MissingFiles Cause = "missing_files" // the sink's files were moved or deleted
-	NoValues     Cause = "no_values"     // older than raw, so conditions cannot be evaluated
+	NoValues     Cause = "no_values"     // older than raw, and no sink has the fields of the conditions
 	Archived     Cause = "archived"      // the raw segment must be restored
 	Undecodable  Cause = "undecodable"   // conditions cannot be evaluated for the value
 	SharedTopic  Cause = "shared_topic"  // Partition is a topic that has records of the selected table and of another
+	FormerPlace  Cause = "former_place"  // the sink has written to another location or table
+	CorruptState Cause = "corrupt_state" // an object of the request cannot be read
+
+	// LaggingReplica means that a replica never got erased records, which may have replaced rows that are older than raw.
+	LaggingReplica Cause = "lagging_replica"
 )
 
 func (u Unsearched) String() string {
@@ -141,8 +160,9 @@ func progressKey(stream, request string, p record.Partition) string {
 // ProgressOf returns how far a request is in a partition.
 func ProgressOf(ctx context.Context, bucket objstore.Bucket, stream, request string, p record.Partition) (out Progress, err error) {
 	err = get(ctx, bucket, progressKey(stream, request, p), &out)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return Progress{Step: Searching}, nil
+	corrupt := isCorrupt(err) || err == nil && out.Step == ""
+	if corrupt || errors.Is(err, objstore.ErrNotFound) {
+		return Progress{Step: Searching, corrupt: corrupt}, nil
 	}
 	return out, err
 }

@@ -54,6 +54,9 @@ func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets recor
 	}
 	kept, keptErr := s.Files.Written(ctx, p) // files may have expired in the meantime
 	rowless, err := s.Files.Rowless(ctx, p, hull(missing))
+	if isCorrupt(err) { // the report is then more cautious
+		err = nil
+	}
 	if err = errors.Join(keptErr, err); err != nil {
 		return &sinkError{s.Name, err}
 	}
@@ -104,6 +107,23 @@ func (w *Worker) findUnerasable(ctx context.Context, s *Selection, p record.Part
 	for _, name := range names {
 		if !slices.Contains(known, name) {
 			report(name, FormerSink)
+		}
+	}
+	return err
+}
+
+// findFormerPlaces reports the earlier locations of the sinks. They can have rows that neither raw nor a sink has now,
+// so a request without a match reports them too.
+func (w *Worker) findFormerPlaces(ctx context.Context, s *Selection, t *Totals) error {
+	if w.opt.FormerPlaces == nil {
+		return nil
+	}
+	places, err := w.opt.FormerPlaces(ctx)
+	for _, sink := range w.opt.Sinks {
+		for _, place := range places[sink.Name] {
+			if !slices.Contains(s.Dropped, place) {
+				t.skip(Unsearched{Sink: sink.Name, Cause: FormerPlace, Object: place})
+			}
 		}
 	}
 	return err

@@ -30,7 +30,8 @@ type Request struct {
 	Ended   time.Time  `json:"ended,omitzero"`
 	Totals  Totals     `json:"totals,omitzero"` // set once it has ended
 
-	ends map[string]int64 // of raw when the request was made, by partition path; may be incomplete
+	ends    map[string]int64 // of raw when the request was made, by partition path; may be incomplete
+	corrupt bool             // the stored object is
 }
 
 // Selection matches records. What is not set matches all.
@@ -45,12 +46,15 @@ type Selection struct {
 	Where   []Condition `json:"where,omitempty"`   // all must hold for the decoded value
 	File    string      `json:"file,omitempty"`    // the name in record.HeaderOrigin
 
+	// Records has the offsets of single records, by the path of their partition.
+	Records map[string][]record.Span `json:"records,omitempty"`
+
 	// OtherTopics are further names of Topic's table, and are included. SharedTopics are those that other tables have
 	// had too. They are only reported.
 	OtherTopics  []string `json:"other_topics,omitempty"`
 	SharedTopics []string `json:"shared_topics,omitempty"`
 
-	// Dropped names former sinks whose data the operator has deleted. They are not reported.
+	// Dropped names former sinks and places whose data the operator has deleted. They are not reported.
 	Dropped []string `json:"dropped_sinks,omitempty"`
 }
 
@@ -79,7 +83,11 @@ type storedRequest struct {
 // readRequest leaves Select nil unless it understands every part of the selection.
 func readRequest(ctx context.Context, bucket objstore.Bucket, dir, id string) (Request, error) {
 	r := storedRequest{Request: Request{ID: id}}
-	if err := get(ctx, bucket, dir+id+suffix, &r); err != nil || r.Version < version {
+	err := get(ctx, bucket, dir+id+suffix, &r)
+	if isCorrupt(err) && r.Version <= version || err == nil && r.Version == 0 {
+		return corruptRequest(dir, id), nil
+	}
+	if err != nil || r.Version < version {
 		return r.Request, err
 	}
 	r.ends = r.Ends
@@ -93,10 +101,13 @@ func readRequest(ctx context.Context, bucket objstore.Bucket, dir, id string) (R
 
 // Includes reports whether records of p may match.
 func (s *Selection) Includes(p record.Partition) bool {
+	if len(s.Records) > 0 && len(s.Records[p.Path()]) == 0 {
+		return false
+	}
 	return (s.Topic == "" || s.Topic == p.Topic || slices.Contains(s.OtherTopics, p.Topic)) && (s.Partition == nil || *s.Partition == p.Number)
 }
 
-// Filter returns the filter for the records of included partitions. It does not apply Where or File.
+// Filter returns the filter for the records of included partitions. It does not apply Where, File or Records.
 func (s *Selection) Filter() sinks.Filter {
 	f := sinks.NewFilter(s.Keys...)
 	for _, k := range s.Encoded {
@@ -123,6 +134,7 @@ func endedDir(stream string) string { return stream + "/_forget/ended/" }
 const (
 	suffix  = ".json"
 	version = 2
+	idTime  = "20060102T150405Z"
 )
 
 // Add stores a request. Nodes find it within about half a minute, or at once after Announce.
@@ -165,7 +177,7 @@ func AddUpToEnds(ctx context.Context, bucket objstore.Bucket, store RawStore, st
 
 func add(ctx context.Context, bucket objstore.Bucket, stream, reason string, s Selection, ends map[string]int64) (Request, error) {
 	now, nonce := time.Now().UTC(), objstore.NewNonce()
-	id := fmt.Sprintf("%s-%x", now.Format("20060102T150405Z"), nonce[:4])
+	id := fmt.Sprintf("%s-%x", now.Format(idTime), nonce[:4])
 	r := Request{ID: id, Version: version, Created: now, Reason: reason, ends: ends}
 	match, err := json.Marshal(s)
 	if err = errors.Join(err, s.check()); err == nil {
@@ -232,8 +244,8 @@ func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
 
 func get(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
 	body, err := bucket.Read(ctx, key)
-	if err == nil {
-		err = json.Unmarshal(body, v)
+	if err == nil && json.Unmarshal(body, v) != nil {
+		err = errCorrupt
 	}
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", key, err)

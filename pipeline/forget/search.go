@@ -2,6 +2,7 @@ package forget
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,9 +24,10 @@ type matcher struct {
 	filter         sinks.Filter
 	where          []condition
 	file           string
-	ofKey, ofValue []condition      // where, divided for streams that decode keys
-	ofEither       []condition      // taken out of ofKey: only some records have their columns in the key
-	exact, framed  map[string][]int // the numbers of the keys with these bytes
+	records        map[string]record.SpanSet // by the path of the partition; empty for all offsets
+	ofKey, ofValue []condition               // where, divided for streams that decode keys
+	ofEither       []condition               // taken out of ofKey: only some records have their columns in the key
+	exact, framed  map[string][]int          // the numbers of the keys with these bytes
 
 	times sinks.Filter // filter without its keys
 
@@ -39,6 +41,10 @@ type matcher struct {
 
 func newMatcher(s *Selection, synonyms ...[]string) *matcher {
 	m := &matcher{filter: s.Filter(), file: s.File, conditions: s.Where, shared: s.SharedTopics, exact: map[string][]int{}, framed: map[string][]int{}}
+	m.records = map[string]record.SpanSet{}
+	for path, spans := range s.Records {
+		m.records[path] = record.NewSpanSet(spans...)
+	}
 	m.times = (&Selection{From: s.From, To: s.To}).Filter()
 	for _, c := range s.Where {
 		if field, ok := strings.CutPrefix(c.Field, column.Key+"."); ok {
@@ -66,7 +72,23 @@ func newMatcher(s *Selection, synonyms ...[]string) *matcher {
 }
 
 // needsRecords reports whether the filter alone, which is all that sinks can apply, selects too much.
-func (m *matcher) needsRecords() bool { return len(m.where) > 0 || m.file != "" }
+func (m *matcher) needsRecords() bool { return len(m.where) > 0 || m.file != "" || len(m.records) > 0 }
+
+func (m *matcher) hasOffset(p record.Partition, offset int64) bool {
+	return len(m.records) == 0 || m.records[p.Path()].Overlaps(only(offset))
+}
+
+// narrow returns the part of a span in which records may match.
+func (m *matcher) narrow(p record.Partition, span record.Span) record.Span {
+	if len(m.records) == 0 || span.Empty() {
+		return span
+	}
+	selected := m.records[p.Path()].Within(span)
+	if selected.Len() == 0 {
+		return record.Span{}
+	}
+	return hull(selected)
+}
 
 // otherFile reports whether a file is selected, and r is not from it.
 func (m *matcher) otherFile(r *record.Record) bool {
@@ -108,13 +130,18 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 	}
 	seen := map[string]bool{}
 	defer func() { is.Matched = m.numbers(is.Matched, seen) }()
-	return w.readAvailable(ctx, p, is, func(r *record.Record) error {
+	var undecoded undecodables
+	values := m.values()
+	err := w.readAvailable(ctx, p, m.narrow(p, record.Span{From: is.Next, To: is.End}), &is.Totals, func(r *record.Record) error {
+		if !m.hasOffset(p, r.Offset) {
+			return nil
+		}
 		if _, endsCopy := tablecopy.KeepsFrom(p, r); endsCopy || tablecopy.IsSweep(r) || m.otherFile(r) || record.IsTruncate(r) { // without its truncate, a snapshot would no longer replace earlier rows
 			return nil
 		}
 		if !m.filter.Matches(r) {
 			if r.Key == nil && r.Header(record.HeaderInvalid) != nil && m.times.Matches(r) {
-				is.skip(undecodable(p, r.Offset)) // its source could not find the key
+				undecoded.add(r.Offset, searchBytes(r, values)) // its source could not find the key
 			}
 			if m.passedOver != nil {
 				m.passedOver(r)
@@ -123,7 +150,7 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 		}
 		ok, err := w.valueMatches(ctx, m, p, r)
 		if errors.Is(err, errUndecodable) {
-			is.skip(undecodable(p, r.Offset))
+			undecoded.add(r.Offset, searchBytes(r, values))
 			return nil
 		}
 		if !ok {
@@ -134,11 +161,12 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 		}
 		return f(r)
 	})
+	return cmp.Or(w.reportUndecodable(ctx, p, &undecoded, &is.Totals), err)
 }
 
-// readAvailable reads [is.Next, is.End), and lists and skips archived segments.
-func (w *Worker) readAvailable(ctx context.Context, p record.Partition, is *Progress, f func(*record.Record) error) error {
-	for span := (record.Span{From: is.Next, To: is.End}); ; {
+// readAvailable reads a span, and lists and skips archived segments.
+func (w *Worker) readAvailable(ctx context.Context, p record.Partition, span record.Span, t *Totals, f func(*record.Record) error) error {
+	for {
 		err := w.opt.Raw.Read(ctx, p, span, func(b *record.Batch) error {
 			w.calling.Lock()
 			defer w.calling.Unlock()
@@ -153,7 +181,7 @@ func (w *Worker) readAvailable(ctx context.Context, p record.Partition, is *Prog
 		if !errors.As(err, &archived) {
 			return err
 		}
-		is.skip(Unsearched{Partition: p.String(), Offsets: archived.Span, Cause: Archived, Object: archived.Key})
+		t.skip(Unsearched{Partition: p.String(), Offsets: archived.Span, Cause: Archived, Object: archived.Key})
 		span.From = archived.Span.To
 	}
 }
@@ -180,10 +208,6 @@ func (w *Worker) since(ctx context.Context, p record.Partition, t time.Time) (in
 		}
 	}
 	return low, err
-}
-
-func undecodable(p record.Partition, offset int64) Unsearched {
-	return Unsearched{Partition: p.String(), Offsets: record.Span{From: offset, To: offset + 1}, Cause: Undecodable, Count: 1}
 }
 
 // valueMatches evaluates the conditions. Errors other than errUndecodable say nothing about r.
@@ -230,9 +254,11 @@ func satisfies(ctx context.Context, where []condition, value []byte, decode func
 }
 
 // searchOlder counts or removes the rows that are older than raw. Sinks cannot evaluate conditions,
-// so with conditions the rows that pass the filter are only reported.
+// so with conditions the rows that pass the filter are only reported, unless searchRows has read them. A replica is
+// asked even then, because it may have rows from before it was taken over.
 func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, is *Progress, erase bool) error {
-	if is.Older == 0 || s.Eraser == nil {
+	wasRead := is.ByRows && s.Rows != nil
+	if is.Older == 0 || s.Eraser == nil || wasRead && !s.Rows.Replica {
 		return nil
 	}
 	got, err := s.call(ctx, &call{partition: p, query: &sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && !m.needsRecords()}})
@@ -243,8 +269,11 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 		return &sinkError{s.Name, err}
 	}
 	is.Unsearched = slices.DeleteFunc(is.Unsearched, func(u Unsearched) bool {
-		return u.Sink == s.Name && (u.Cause == NoColumns || u.Cause == NoValues)
+		return u.Sink == s.Name && (u.Cause == NoColumns || u.Cause == NoValues && !wasRead)
 	})
+	if wasRead {
+		got.Rows = 0
+	}
 	if m.needsRecords() && got.Rows > 0 {
 		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows})
 		got.Rows = 0

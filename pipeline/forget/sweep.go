@@ -15,7 +15,7 @@ import (
 // sweep has the sinks search their history and orphans, where rows remain that raw no longer knows of. It
 // returns the keys that they have found.
 func (w *Worker) sweep(ctx context.Context, s *Selection, m *matcher, rows map[record.Partition]sinks.Sought, erase bool, t *Totals) (seen map[string]bool, failed error) {
-	q := sinks.SweepQuery{Filter: m.filter, Rows: maps.Clone(rows), Partial: len(m.where) > 0, Erase: erase}
+	q := sinks.SweepQuery{Filter: m.filter, Rows: maps.Clone(rows), Partial: m.needsRecords(), Erase: erase}
 	maps.DeleteFunc(q.Rows, func(p record.Partition, _ sinks.Sought) bool { return !s.Includes(p) })
 	seen = map[string]bool{}
 	for _, sink := range w.opt.Sinks {
@@ -28,6 +28,7 @@ func (w *Worker) sweep(ctx context.Context, s *Selection, m *matcher, rows map[r
 			return seen, err
 		}
 		q.Reported = left.others
+		q.Decide = w.decideInSweep(ctx, sink, m, rows)
 		got, err := sweeper.Sweep(ctx, q)
 		if err != nil {
 			failed = errors.Join(failed, &sinkError{sink.Name, err})

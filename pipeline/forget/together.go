@@ -22,9 +22,13 @@ type gathering struct {
 	pause      func(*call) // of the coroutine that is running; nil if none is
 }
 
-// call is a call of Erase, or of Search if query is set, or of io if that is set.
+// call is a call of Erase, or of Search if query is set, or of io or trace if that is set.
 type call struct {
 	io func(context.Context) error
+
+	// trace is called once for the records of all such calls of a topic. traced is its result.
+	trace  func(context.Context, offsetsByPartition) ([]string, error)
+	traced []string
 
 	sink      Sink
 	partition record.Partition
@@ -119,12 +123,20 @@ func answer(ctx context.Context, calls []*call) {
 	}
 	var kinds []kind
 	byKind := map[kind][]*call{}
+	traces := map[string][]*call{}
 	for _, c := range calls {
+		if c.trace != nil {
+			traces[c.partition.Topic] = append(traces[c.partition.Topic], c)
+			continue
+		}
 		k := kind{c.sink.Name, c.query != nil, c.query != nil && !c.query.Erase}
 		if byKind[k] == nil {
 			kinds = append(kinds, k)
 		}
 		byKind[k] = append(byKind[k], c)
+	}
+	for _, same := range traces {
+		traceTogether(ctx, same)
 	}
 	for _, k := range kinds {
 		same := byKind[k]
@@ -134,6 +146,22 @@ func answer(ctx context.Context, calls []*call) {
 				c.repeatAlone(ctx, !k.counts)
 			}
 		}
+	}
+}
+
+func traceTogether(ctx context.Context, same []*call) {
+	erased := offsetsByPartition{}
+	for _, c := range same {
+		var offsets spanList
+		for _, r := range c.records {
+			offsets.add(r.Offset)
+		}
+		erased[c.partition] = offsets.set()
+	}
+	traced, err := same[0].trace(ctx, erased)
+	for _, c := range same {
+		c.traced = traced
+		c.err = err
 	}
 }
 

@@ -41,6 +41,7 @@ func ParseCondition(text string) (Condition, error) {
 // condition is a compiled Condition.
 type condition struct {
 	path   *regexp.Regexp // matches names that are each preceded by a dot
+	roots  []string       // the first name of the path, and its synonyms
 	text   string
 	number *big.Rat // nil unless text is a JSON number
 	near   float64  // number, rounded
@@ -59,6 +60,13 @@ func (c Condition) compile(synonyms ...[]string) condition {
 		}
 	}
 	out := condition{path: regexp.MustCompile(pattern + "$"), text: c.Value}
+	root, _, _ := strings.Cut(c.Field, ".")
+	out.roots = []string{root}
+	for _, group := range synonyms {
+		if slices.Contains(group, root) {
+			out.roots = append(out.roots, group...)
+		}
+	}
 	if jsonNumber.MatchString(c.Value) {
 		out.number, _ = new(big.Rat).SetString(c.Value)
 		out.near, _ = strconv.ParseFloat(c.Value, 64)

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/sinks"
@@ -41,6 +42,10 @@ type Sink struct {
 	Problem func() string
 	// Files is nil unless the sink writes files.
 	Files *Files
+	// Rows is nil unless the sink can be read back.
+	Rows *Rows
+	// Replaced names the lists of package replaced that apply to a replica.
+	Replaced []string
 
 	gathering *gathering // the worker's
 }
@@ -71,6 +76,20 @@ type Options struct {
 	// Definitions makes conditions match all names that a column has had. It may be nil.
 	Definitions *tabledef.Catalog
 
+	// Changes says that the records are change events.
+	Changes bool
+
+	// RowKeys, if set, returns the keys under which the earlier records of an erased key are found.
+	// Totals.Earlier counts those in ReportedLists.
+	RowKeys       func() []replaced.Key
+	ReportedLists []string
+
+	// Logs is nil if raw has no logs, or if they are left to expire.
+	Logs *Logs
+
+	// FormerPlaces, if set, returns the earlier locations of each sink that may still have rows.
+	FormerPlaces func(context.Context) (map[string][]string, error)
+
 	// Unerasable names other destinations that may have the records. They are reported like sinks
 	// without an Eraser.
 	Unerasable []string
@@ -99,6 +118,7 @@ type Options struct {
 type Worker struct {
 	opt       Options
 	gathering *gathering
+	replaced  *replaced.Store
 	// calling is held by a search while it uses anything but raw, since several partitions are searched at once.
 	calling guard.LongLock
 
@@ -114,6 +134,7 @@ type job struct {
 	*matcher
 	problems map[string]string             // the stored ones, by key
 	done     map[record.Partition]Progress // finished partitions, which need not be read again
+	purge    purge
 }
 
 // NewWorker does no I/O.
@@ -135,7 +156,7 @@ func NewWorker(opt Options) *Worker {
 	for i := range opt.Sinks {
 		opt.Sinks[i].gathering = g
 	}
-	return &Worker{opt: opt, gathering: g, ended: history{read: map[string]bool{}}}
+	return &Worker{opt: opt, gathering: g, replaced: &replaced.Store{Bucket: opt.Bucket, Stream: opt.Stream}, ended: history{read: map[string]bool{}}}
 }
 
 // Run works until ctx ends.
@@ -163,7 +184,7 @@ func (w *Worker) Run(ctx context.Context) {
 	}
 }
 
-// Finish does all that is possible without waiting for a sink, another node or raw's logs, and reports
+// Finish does all that is possible without waiting for a sink or another node, and reports
 // whether a request is still open. It may be called while Run is running.
 func (w *Worker) Finish(ctx context.Context) (open bool, err error) {
 	for {
@@ -209,6 +230,10 @@ func (w *Worker) Work(ctx context.Context) error {
 	known := w.open
 	w.open = map[string]*job{}
 	for _, r := range requests {
+		if r.corrupt {
+			err = errors.Join(err, w.endCorrupt(ctx, r))
+			continue
+		}
 		if r.Select == nil {
 			err = errors.Join(err, fmt.Errorf("request %s is corrupt or needs a newer version of twgd", r.ID))
 			continue
@@ -217,6 +242,7 @@ func (w *Worker) Work(ctx context.Context) error {
 		if j == nil {
 			Announce(w.opt.Notices, w.opt.Stream) // other nodes may be relying on this one's poll
 			j = &job{Request: r, matcher: newMatcher(r.Select), done: map[record.Partition]Progress{}}
+			j.purge.passed = map[record.Partition]Step{}
 		}
 		ended, one := w.request(ctx, j, len(w.open) == 0)
 		if err = errors.Join(err, one); !ended {
@@ -233,6 +259,9 @@ var errUnfinished = errors.New("a partition is not done")
 // records of a later one from raw, and not yet from the sinks.
 func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, err error) {
 	if err := w.listProblems(ctx, r); err != nil {
+		return false, err
+	}
+	if err := w.tryPurge(ctx, r); err != nil {
 		return false, err
 	}
 	w.gathering.each(ctx, slices.SortedFunc(maps.Keys(w.opt.Owned(ctx)), record.Partition.Compare), func(p record.Partition) {
@@ -306,7 +335,7 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 			}
 			return err
 		}
-		if is.Step == Searching || is.Step == Found { // they change only raw's bucket, and hold no records afterwards
+		if is.Step == Searching && !is.hasRowsToSearch() || is.Step == Found && !is.Untraced { // they change only raw's bucket, and hold no records afterwards
 			err = w.gathering.overlap(ctx, 0, advance)
 		} else {
 			err = advance(ctx)
@@ -338,6 +367,9 @@ func (w *Worker) progress(ctx context.Context, r *job, p record.Partition) (is P
 		is, err = ProgressOf(ctx, w.opt.Bucket, w.opt.Stream, r.ID, p)
 		return err
 	})
+	if is.corrupt {
+		return w.restart(ctx, r, p)
+	}
 	if err == nil && is.Step == Done {
 		r.done[p] = is
 	}
@@ -351,8 +383,14 @@ func (w *Worker) progress(ctx context.Context, r *job, p record.Partition) (is P
 func (w *Worker) step(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
 	switch is.Step {
 	case Searching:
+		if is.hasRowsToSearch() {
+			return true, w.batchOlder(ctx, r, p, is)
+		}
 		return true, w.search(ctx, r, p, is)
 	case Found:
+		if is.Untraced {
+			return true, w.traceBatch(ctx, r, p, is)
+		}
 		return w.eraseRaw(ctx, r, p, is)
 	case Raw:
 		return w.eraseNext(ctx, r, p, is)
@@ -378,18 +416,24 @@ const bytesPerFound = 256
 // batch reads the records of batch n, counted from 1.
 func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, is *Progress, n int) (offsets record.SpanSet, out []sinks.Erased, written map[string][]record.Span, err error) {
 	var b batch
-	if err := w.gathering.overlap(ctx, is.Records, func(ctx context.Context) error {
+	key := batchKey(w.opt.Stream, r.ID, p, n)
+	err = w.gathering.overlap(ctx, is.Records, func(ctx context.Context) error {
 		if err := guard.Claim(ctx, min(is.Records, int64(w.opt.Batch))*bytesPerFound); err != nil {
 			return err
 		}
-		return get(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, n), &b)
-	}); err != nil {
+		return get(ctx, w.opt.Bucket, key, &b)
+	})
+	if isCorrupt(err) {
+		is.skip(corruptState(key))
+		return offsets, nil, nil, nil
+	} else if err != nil {
 		return offsets, nil, nil, err
 	}
 	for _, f := range b.Found {
 		id, err := record.ParseID(f.ID)
 		if err != nil {
-			return offsets, nil, nil, err
+			is.skip(corruptState(key))
+			continue
 		}
 		offsets.Add(record.Span{From: f.Offset, To: f.Offset + 1})
 		out = append(out, sinks.Erased{Offset: f.Offset, ID: id})
@@ -434,7 +478,7 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 	if err != nil {
 		return err
 	}
-	if head.Genesis > is.Next {
+	if !r.narrow(p, record.Span{From: is.Next, To: head.Genesis}).Empty() {
 		is.Older = min(head.Genesis, is.End)
 	}
 	ledger, err := restore.Load(ctx, w.opt.Raw, p)
@@ -442,11 +486,17 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 		return err
 	}
 	is.Next, is.Older = next, max(is.Older, ledger.OrphanedEnd())
-	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 && !w.unchecked(ledger) {
+	if is.Records += int64(len(records)); is.Records == 0 && is.Older == 0 && is.Batches == 0 && !w.unchecked(ledger) {
 		is.Step = Done
 		return nil
 	}
 	is.Step = Found
+	is.ByRows = w.searchesRows(r.matcher, is, ledger)
+	is.Untraced = len(records) > 0 && len(w.keysToTrace(r.Select, r.matcher)) > 0
+	return w.storeBatch(ctx, r, p, is, records)
+}
+
+func (w *Worker) storeBatch(ctx context.Context, r *job, p record.Partition, is *Progress, records []found) error {
 	is.Batches++
 	written, err := w.written(ctx, p)
 	if err != nil {
@@ -481,7 +531,7 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 	if err != nil {
 		return false, err
 	}
-	expected, final := offsets.Clone(), is.Next == is.End
+	expected, final := offsets.Clone(), is.Next == is.End && !is.hasRowsToSearch()
 	offsets.Add(record.Span{To: is.Older})
 	if final {
 		expected = offsets
@@ -511,6 +561,11 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 	if slices.ContainsFunc(w.opt.Sinks, pending) {
 		return false, err
 	}
+	for _, s := range w.opt.Sinks {
+		if done, err := w.eraseEarlier(ctx, r, s, is); !done {
+			return false, err
+		}
+	}
 	if len(records) > 0 {
 		if err := w.quarantine(ctx, records); err != nil {
 			return false, err
@@ -530,18 +585,18 @@ const settle = 15 * time.Second
 // eraseLate waits until no log has the records. It then removes the rows once more, because a
 // process that held records while they were removed may have written them since.
 func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	if at := is.At.Add(settle); time.Now().Before(at) {
+		if at.After(w.settled) && time.Until(at) <= settle { // otherwise another node's clock was ahead
+			w.settled = at
+		}
+		return false, nil
+	}
 	var waits bool
 	if err := w.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
 		waits, err = w.opt.Raw.Erasing(ctx, is.Left)
 		return err
 	}); waits || err != nil {
 		return false, err
-	}
-	if at := is.At.Add(settle); time.Now().Before(at) {
-		if at.After(w.settled) && time.Until(at) <= settle { // otherwise another node's clock was ahead
-			w.settled = at
-		}
-		return false, nil
 	}
 	for n := range is.Batches {
 		_, records, _, err := w.batch(ctx, r, p, is, n+1)
@@ -556,6 +611,9 @@ func (w *Worker) eraseLate(ctx context.Context, r *job, p record.Partition, is *
 	}
 	for _, s := range w.opt.Sinks {
 		if err := s.eraseOlder(ctx, p, r.matcher, is); err != nil {
+			return false, err
+		}
+		if done, err := w.eraseEarlier(ctx, r, s, is); !done {
 			return false, err
 		}
 	}

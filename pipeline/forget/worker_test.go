@@ -107,7 +107,7 @@ func (d *desk) put(from, to int64) {
 	d.Helper()
 	b := &record.Batch{Partition: orders, First: from, Next: to}
 	for o := from; o < to; o++ {
-		b.Records = append(b.Records, record.Record{Offset: o, Timestamp: o, Key: fmt.Append(nil, o%5), Value: []byte("v")})
+		b.Records = append(b.Records, record.Record{Offset: o, Timestamp: o, Key: fmt.Append(nil, o%5), Value: []byte{1}})
 	}
 	for _, r := range b.Records {
 		d.rows[r.Offset] = r

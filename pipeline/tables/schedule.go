@@ -71,7 +71,10 @@ func (t *Tap) readSchedule(ctx context.Context, p record.Partition) (*schedule, 
 	if err != nil || len(list) == 0 {
 		return new(schedule), err
 	}
-	key := list[len(list)-1].Key
+	return t.readScheduleAt(ctx, p, list[len(list)-1].Key)
+}
+
+func (t *Tap) readScheduleAt(ctx context.Context, p record.Partition, key string) (*schedule, error) {
 	body, err := t.graph.bucket.Read(ctx, key)
 	if err != nil {
 		return nil, err

@@ -140,7 +140,10 @@ func (s *Sink) search(ctx context.Context, p record.Partition, q sinks.Query, se
 // filterSQL returns the SQL for rows without metadata, and for rows that match.
 func filterSQL(t *table, f sinks.Filter) (bare, matches string) {
 	key, timestamp := t.layout[colKey] != 0, t.layout[colTimestamp] != 0
-	if !key && (len(f.Keys) > 0 || !timestamp) || !timestamp && f.Timed() {
+	if len(f.Keys) == 0 && !f.Timed() {
+		return "false", "true"
+	}
+	if !key && len(f.Keys) > 0 || !timestamp && f.Timed() {
 		return "true", "false"
 	}
 	matches = "true"

@@ -113,6 +113,9 @@ func (s *Sweep) candidates(ctx context.Context, v tablesink.Finder, in tablesink
 // false match costs at most history.
 func (s *Sweep) search(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) (found []int64, doubtful bool, err error) {
 	reported := s.reported(in.Location)
+	if s.Query.Decide != nil && !reported {
+		return s.searchValues(ctx, v, in, current)
+	}
 	c, err := s.candidates(ctx, v, in, current, reported)
 	if len(c.all) == 0 || err != nil {
 		return nil, false, err
@@ -135,6 +138,42 @@ func (s *Sweep) search(ctx context.Context, v tablesink.Finder, in tablesink.Fil
 		found = slices.Compact(slices.Sorted(slices.Values(append(found, datafile.Positions(c.known)...))))
 	}
 	return found, doubtful, nil
+}
+
+// searchValues is search for a query with Decide. The caller has searched the visible rows, so current files matter only
+// in a replica, where they also have the replaced versions of rows.
+func (s *Sweep) searchValues(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) (found []int64, doubtful bool, _ error) {
+	for p, sought := range s.rows {
+		if current && (s.copied == nil || s.twins[p] || !s.Query.Erase) {
+			continue
+		}
+		wanted := record.NewSpanSet(record.Span{To: sought.Below})
+		if !current {
+			wanted.Union(sought.Offsets)
+		}
+		runs, err := v.Runs(ctx, in, datafile.OriginOf(p), wanted)
+		if err != nil {
+			return nil, false, err
+		}
+		if len(runs) == 0 {
+			continue
+		}
+		// This opens the file even without such rows, and so notices if only its cached index is left.
+		more, err := v.FilterRows(ctx, in, datafile.Within(runs, record.NewSpanSet(record.Span{To: sought.Below})), func(row sinks.StoredRow) (bool, error) {
+			selected, known, err := s.Query.Decide(p, row)
+			doubtful = doubtful || !known
+			return selected, err
+		})
+		if err != nil {
+			return nil, false, err
+		}
+		found = append(found, more...)
+		if !current {
+			found = append(found, datafile.Positions(datafile.Within(runs, sought.Offsets))...)
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found), doubtful, nil
 }
 
 // applyFilter returns the positions of the rows in runs that pass the filter. blind means that the file lacks

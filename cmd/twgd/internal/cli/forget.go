@@ -31,6 +31,8 @@ import (
 type forgetFlags struct {
 	keyFlags
 	where, dropped []string
+	records        []string
+	earlier        string
 	request, file  string
 	from, to       string
 	reason         string
@@ -40,10 +42,10 @@ type forgetFlags struct {
 func (prog *Program) forgetCommand() *cobra.Command {
 	var f forgetFlags
 	cmd := prog.readingWith(&cobra.Command{
-		Use: "forget -c FILE [--key K | --keys FILE | --where FIELD=VALUE | --file NAME] [--yes]", Short: "Erase a person's records from raw, the sinks and the quarantine",
+		Use: "forget -c FILE [--key K | --keys FILE | --where FIELD=VALUE | --file NAME | --record RECORD] [--yes]", Short: "Erase a person's records from raw, the sinks and the quarantine",
 		Long: "Erases the matching records from raw, the sinks and the quarantine. Without --yes it is a dry run.\n" +
 			"The running nodes do the work, so the command is safe to interrupt. Without a selection it lists all requests.\n\n" +
-			"Exits with code 3 if rows may be left, or if a key, --where or --file matched nothing.",
+			"Exits with code 3 if rows may be left, or if a key, --where, --file or --record matched nothing.",
 		Example: "  twgd forget -c twgd.yaml --stream orders --key customer-17 --reason \"request 4711\" --yes\n" +
 			"  twgd forget -c twgd.yaml --keys customers.txt --key-format avro\n" +
 			"  twgd forget -c twgd.yaml --where customer.email=jo@example.com",
@@ -52,9 +54,11 @@ func (prog *Program) forgetCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.where, "where", nil, "only records whose decoded value has `FIELD=VALUE`; a.b is a nested field, *.b one at any depth; if repeated, all must match")
 	flags.StringVar(&f.file, "file", "", "only records that were read from the file with this `NAME`, relative to the source's location")
+	flags.StringArrayVar(&f.records, "record", nil, "only "+recordUsage)
+	flags.StringVar(&f.earlier, "earlier", "", "only the earlier records of the keys whose latest record the request with this `ID` has erased")
 	flags.StringVar(&f.from, "from", "", "only records at or after this time, such as 2026-01-31 or 2026-01-31T12:00:00Z")
 	flags.StringVar(&f.to, "to", "", "only records before this time")
-	flags.StringSliceVar(&f.dropped, "dropped-sink", nil, "a former sink whose data you have deleted; it is not reported")
+	flags.StringSliceVar(&f.dropped, "dropped-sink", nil, "a former sink, location or table whose data you have deleted; it is not reported")
 	flags.StringVar(&f.reason, "reason", "", "reason for the request; kept for audits, so do not name the person")
 	flags.BoolVar(&f.yes, "yes", false, "erase the records; this cannot be undone")
 	flags.BoolVar(&f.noWaiting, "no-wait", false, "with --yes: store the request and exit without its result")
@@ -95,8 +99,14 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 	if err := addOtherTopics(cmd, r, s); err != nil {
 		return err
 	}
+	if err := f.addRecords(cmd, r, s, partitions); err != nil {
+		return err
+	}
 	if !f.yes {
 		return countForgotten(cmd, r, s, keys)
+	}
+	if err := r.DismissPlaces(cmd.Context(), f.dropped); err != nil {
+		return err
 	}
 	request, err := addRequest(cmd.Context(), r, f.reason, *s)
 	if err != nil {
@@ -110,6 +120,35 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		_, err := fmt.Fprintf(to, "request %s is stored; for its result run `%s` with --request %[1]s\n", request.ID, cmd.CommandPath())
 		return err
 	})
+}
+
+// addRecords limits a selection to the records that --record or --earlier names.
+func (f *forgetFlags) addRecords(cmd *cobra.Command, r *pipeline.RawReader, s *forget.Selection, partitions []record.Partition) error {
+	records, err := parseRecords(f.records, partitions)
+	if err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	if cmd.Flags().Changed("earlier") {
+		if len(records) > 0 {
+			return exit.With(exit.Usage, errors.New("--earlier cannot be combined with --record"))
+		}
+		for _, p := range partitions {
+			records[p], err = r.EarlierRecords(cmd.Context(), f.earlier, p)
+			if err != nil {
+				return err
+			}
+		}
+		if records.count() == 0 {
+			return exit.With(exit.Usage, fmt.Errorf("--earlier: no request %q has left earlier records; `%s` without a selection lists all requests", f.earlier, cmd.CommandPath()))
+		}
+	}
+	s.Records = map[string][]record.Span{}
+	for p, offsets := range records {
+		if offsets.Len() > 0 {
+			s.Records[p.Path()] = offsets.Spans()
+		}
+	}
+	return nil
 }
 
 // addOtherTopics extends the selection of a person in one table to the table's other names.
@@ -161,9 +200,9 @@ func (f *forgetFlags) selection(cmd *cobra.Command, keys []keylist.Entry) (s *fo
 	if !s.From.IsZero() && !s.To.IsZero() && !s.From.Before(s.To) {
 		return nil, false, errors.New("--from must be before --to")
 	}
-	asked = len(s.Encoded)+len(s.Where) > 0 || s.File != "" || !s.From.IsZero() || !s.To.IsZero()
+	asked = len(s.Encoded)+len(s.Where)+len(f.records) > 0 || cmd.Flags().Changed("earlier") || s.File != "" || !s.From.IsZero() || !s.To.IsZero()
 	if f.yes && !asked {
-		return nil, false, errors.New("--yes requires a selection: --key, --keys, --where, --file, --from or --to")
+		return nil, false, errors.New("--yes requires a selection: --key, --keys, --where, --file, --record, --earlier, --from or --to")
 	}
 	return s, asked, nil
 }
@@ -177,6 +216,7 @@ type forgotten struct {
 	forget.Totals
 	Steps  map[forget.Step][]string `json:"steps,omitempty"`       // the partitions, while it is open
 	Errors []string                 `json:"errors,omitempty"`      // what delays it
+	Silent []string                 `json:"silent,omitempty"`      // the processes for which it waits
 	Absent []string                 `json:"absent_keys,omitempty"` // known only to the command that made the request
 
 	sole bool // the stream has no raw
@@ -185,7 +225,8 @@ type forgotten struct {
 func readForgotten(ctx context.Context, r *pipeline.RawReader, q *forget.Request, partitions []record.Partition) (forgotten, error) {
 	sum, steps, err := q.Status(ctx, r.Bucket, r.Config.Name, partitions)
 	problems, perr := q.Problems(ctx, r.Bucket, r.Config.Name)
-	return forgotten{ID: q.ID, Created: q.Created, Ended: q.Ended, Reason: q.Reason, Totals: sum, Steps: steps, Errors: problems, sole: r.Config.Sole()}, errors.Join(err, perr)
+	silent, serr := q.Silent(ctx, r.Bucket, r.Config.Name)
+	return forgotten{ID: q.ID, Created: q.Created, Ended: q.Ended, Reason: q.Reason, Totals: sum, Steps: steps, Errors: problems, Silent: silent, sole: r.Config.Sole()}, errors.Join(err, perr, serr)
 }
 
 func showForgotten(cmd *cobra.Command, r *pipeline.RawReader, partitions []record.Partition) error {
@@ -221,6 +262,8 @@ func rowsBySink(rows map[string]int64) string {
 	return cmp.Or(strings.Join(parts, ", "), "-")
 }
 
+const firstPass = "first pass complete: readers of raw, the sinks and the quarantine no longer get the records; "
+
 // state says what the request waits for.
 func (f *forgotten) state() string {
 	if !f.Ended.IsZero() {
@@ -255,8 +298,11 @@ func (f *forgotten) state() string {
 		return "waiting for earlier requests to finish, then searching the quarantine and copied files"
 	case f.sole:
 		return "first pass complete; waiting for late writes"
+	case len(f.Silent) > 0:
+		return firstPass + "waiting for " + termtext.Line(strings.Join(f.Silent, " and ")) + ", which may be suspended in the middle of a write; " +
+			"start it again, or the request ends when raw's logs expire, after two to three raw.fold periods"
 	}
-	return "first pass complete; waiting for late writes (seconds) and, if raw is shared or on object storage, for its logs to be deleted (two to three days)"
+	return firstPass + "waiting for late writes and, if raw is shared or on object storage, for the nodes to delete its logs"
 }
 
 // followForgotten shows how far a request is until it has ended. It polls less often as time
@@ -333,6 +379,7 @@ func (f *forgotten) write(to io.Writer) error {
 		fmt.Fprintf(to, "%s removed from raw, and their rows from the sinks: %s%s\n", plural.Phrase(f.Records, "record was", "records were"), rowsBySink(f.Rows), older)
 	}
 	writeUnmatched(to, "", f.Totals, f.Absent)
+	writeEarlier(to, f.Earlier, "`twgd forget --earlier "+f.ID+"` selects them")
 	writeRemaining(to, "", f.Totals, f.sole)
 	return nil
 }

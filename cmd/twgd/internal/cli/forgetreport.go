@@ -26,7 +26,7 @@ type forgetCount struct {
 	Absent     []string         `json:"absent_keys,omitempty"`   // without a match
 	Formats    map[string]int64 `json:"other_formats,omitempty"` // further records, by the key format that matches them
 
-	byTime bool // no keys, conditions or file are given
+	byTime bool // no keys, conditions, file or records are given
 	sole   bool // the stream has no raw
 }
 
@@ -39,7 +39,7 @@ func countForgotten(cmd *cobra.Command, r *pipeline.RawReader, s *forget.Selecti
 		return damagedExit(err)
 	}
 	count := forgetCount{Totals: preview.Totals, Partitions: preview.Partitions, Keys: len(keys),
-		Absent: keyNames(keys, preview.Unmatched), Formats: hints.Records, byTime: len(keys)+len(s.Where) == 0 && s.File == "", sole: r.Config.Sole()}
+		Absent: keyNames(keys, preview.Unmatched), Formats: hints.Records, byTime: len(keys)+len(s.Where)+len(s.Records) == 0 && s.File == "", sole: r.Config.Sole()}
 	return cmp.Or(show(cmd, count, count.write), preview.Failed, forgetOutcome(&count.Totals))
 }
 
@@ -61,6 +61,7 @@ func (c *forgetCount) write(to io.Writer) error {
 		older = fmt.Sprintf(", plus rows older than raw (%s; the quarantine is not counted)", rowsBySink(c.Rows))
 	}
 	fmt.Fprintf(to, "%s would be removed%s; nothing was changed. Add --yes to remove them permanently\n", found, older)
+	writeEarlier(to, c.Earlier, "select the keys instead, or use --earlier afterwards")
 	writeRemaining(to, "", c.Totals, c.sole)
 	return nil
 }
@@ -74,7 +75,7 @@ func forgetOutcome(t *forget.Totals) error {
 		return exit.With(exit.Audit, fmt.Errorf("no match for %d of %s; check the spelling and --key-format (a dry run suggests one), "+
 			"or use --where if the person is in the value, as with a source whose `key` option is unset", len(t.Unmatched), plural.Count(t.Keys, "key")))
 	case t.NoMatch:
-		return exit.With(exit.Audit, errors.New("no match for --where or --file; compare the field and value, or the header __twg_origin, with `twgd raw cat --decode`"))
+		return exit.With(exit.Audit, errors.New("no match for --where, --file or --record; compare the field and value, or the header __twg_origin, with `twgd raw cat --decode`"))
 	}
 	return nil
 }
@@ -94,6 +95,14 @@ func writeUnmatched(to io.Writer, prefix string, t forget.Totals, names []string
 		list += fmt.Sprintf(" and %d more (-o json lists all)", n-shown)
 	}
 	fmt.Fprintf(to, "%sno match for %d of %s: %s\n", prefix, n, plural.Count(t.Keys, "key"), list)
+}
+
+// writeEarlier points out the records that may be the same person's, with another value.
+func writeEarlier(to io.Writer, records int64, remedy string) {
+	if records > 0 {
+		fmt.Fprintf(to, "%s of the same keys did not match. Replicas leave such records out, but raw and the other sinks keep them; %s\n",
+			plural.Count(records, "earlier record"), remedy)
+	}
 }
 
 // writeRemaining lists what the operator has to remove.
@@ -128,17 +137,29 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.FormerSink:
 		return fmt.Sprintf("former sink %s is no longer configured and was not searched; remove the rows manually, "+
 			"or pass --dropped-sink %[1]s if its data has been deleted", u.Sink)
+	case forget.FormerPlace:
+		return fmt.Sprintf("sink %s has written to %s before, which was not searched; remove the rows there, or pass --dropped-sink %s if its data has been deleted",
+			u.Sink, u.Object, termtext.ShellWord(u.Object))
+	case forget.LaggingReplica:
+		return fmt.Sprintf("replica %s had not received the erased records, so it may still show an earlier row of their keys in %s; repeat the request with the key", u.Sink, place)
+	case forget.CorruptState:
+		return fmt.Sprintf("%s is corrupt, so records may have been missed; repeat the request, and then run `twgd audit --values` and `twgd apply`", u.Object)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
-		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
+		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search, because no sink has the field unchanged; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
 	case forget.Archived:
 		return fmt.Sprintf("raw segment %s (%s) is archived, so its records and their rows were not searched; restore it and repeat the request", u.Object, place)
 	case forget.SharedTopic:
 		return fmt.Sprintf("the table has also been named %s, which was not searched because another table has had that name too; "+
 			"repeat the request with --topic %s, and use --from or --to to spare the other table's rows", u.Partition, termtext.ShellWord(u.Partition))
 	case forget.Undecodable:
-		return fmt.Sprintf("%s in %s could not be decoded or searched; see `twgd raw cat --decode` or `twgd quarantine cat`", plural.Count(u.Count, "record"), place)
+		if u.Object != "" {
+			return fmt.Sprintf("record %s could not be decoded or searched by field, and its bytes have a value of the request; review it with `twgd raw cat` or `twgd quarantine cat`. "+
+				"If it is this person's, `twgd forget --record %s` selects it", u.Object, termtext.ShellWord(u.Object))
+		}
+		return fmt.Sprintf("%s in %s could not be decoded or searched; see `twgd raw cat --decode` or `twgd quarantine cat`, "+
+			"and then use `twgd forget --record` or `twgd quarantine dismiss`", plural.Count(u.Count, "record"), place)
 	}
 	return fmt.Sprintf("sink %s cannot be searched in %s: the rows %slack identifying columns (see `metadata`); remove them manually", u.Sink, place, olderAnd)
 }

@@ -1,0 +1,175 @@
+package forget
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// This file deletes raw's log objects early. They mix all partitions of a node, and normally stay for two periods of
+// folding. Once no sink has the records of a request:
+//
+//  1. Each node folds all of its partitions, and stores an answer when its earlier commits have ended.
+//  2. When all nodes have answered, the folded objects are deleted, which lets the request take its last step.
+//
+// A process that does not answer may be suspended in the middle of a write. The objects then expire as usual, so that
+// the last step comes as late as possible.
+
+// Logs is what a worker needs to delete the logs of a shared raw store.
+type Logs struct {
+	Raw  *raw.Store
+	Node string // node.id
+	// Committing reports whether a commit to a sink that began before a time is still running.
+	Committing func(before time.Time) bool
+}
+
+const (
+	answerTime   = 2 * time.Minute // after which a silent process is shown
+	longestPause = 5 * time.Minute // between two attempts
+	// abandonedLease is the age from which the lease of a rebuild is no sign of a suspended process.
+	abandonedLease = 48 * time.Hour
+)
+
+// purge is the state of these steps for one request.
+type purge struct {
+	passed   map[record.Partition]Step // the partitions that have reached Sinks or Done
+	began    time.Time                 // when all had; zero before
+	retryAt  time.Time
+	answered bool
+	shown    []string
+}
+
+// silence names the processes that have not answered.
+type silence struct {
+	Version   int      `json:"version"`
+	Processes []string `json:"processes,omitempty"`
+}
+
+func answerDir(stream, request string) string { return batchDir(stream, request) + "answers/" }
+func silenceKey(stream, request string) string {
+	return batchDir(stream, request) + "silent" + suffix
+}
+
+// Silent names the processes for which an open request is waiting.
+func (r *Request) Silent(ctx context.Context, bucket objstore.Bucket, stream string) ([]string, error) {
+	if !r.Ended.IsZero() {
+		return nil, nil
+	}
+	var s silence
+	err := get(ctx, bucket, silenceKey(stream, r.ID), &s)
+	if errors.Is(err, objstore.ErrNotFound) || isCorrupt(err) {
+		return nil, nil
+	}
+	return s.Processes, err
+}
+
+// tryPurge takes the steps that are due. A failure is only shown, because the logs also expire.
+func (w *Worker) tryPurge(ctx context.Context, r *job) error {
+	if w.opt.Logs == nil || time.Now().Before(r.purge.retryAt) {
+		return nil
+	}
+	failed := w.purgeLogs(ctx, r)
+	if !r.purge.began.IsZero() {
+		r.purge.retryAt = time.Now().Add(min(time.Since(r.purge.began)/4, longestPause))
+	}
+	return w.noteProblem(ctx, r, "logs-"+w.opt.Logs.Node, failed)
+}
+
+func (w *Worker) purgeLogs(ctx context.Context, r *job) error {
+	if r.purge.began.IsZero() {
+		due, err := w.awaitsLogs(ctx, r)
+		if !due || err != nil {
+			return err
+		}
+		r.purge.began = time.Now()
+	}
+	if err := w.foldAndAnswer(ctx, r); err != nil {
+		return err
+	}
+	silent, err := w.findSilent(ctx, r)
+	if err != nil {
+		return err
+	}
+	if time.Since(r.purge.began) >= answerTime && !slices.Equal(silent, r.purge.shown) {
+		if err := put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{version, silent}); err != nil {
+			return err
+		}
+		r.purge.shown = silent
+	}
+	if len(silent) > 0 {
+		return nil
+	}
+	return w.opt.Logs.Raw.DeleteFolded(ctx)
+}
+
+// awaitsLogs reports whether all partitions have finished their first pass, and some are not done.
+func (w *Worker) awaitsLogs(ctx context.Context, r *job) (bool, error) {
+	all, err := w.opt.Raw.Partitions(ctx)
+	if err != nil {
+		return false, err
+	}
+	unknown := slices.DeleteFunc(slices.Clone(all), func(p record.Partition) bool { return r.purge.passed[p] != "" })
+	err = eachProgress(ctx, w.opt.Bucket, w.opt.Stream, r.ID, unknown, func(p record.Partition, is Progress) error {
+		if is.Step != Sinks && is.Step != Done {
+			return errUnfinished
+		}
+		r.purge.passed[p] = is.Step
+		return nil
+	})
+	if errors.Is(err, errUnfinished) {
+		return false, nil
+	}
+	return slices.ContainsFunc(all, func(p record.Partition) bool { return r.purge.passed[p] == Sinks }), err
+}
+
+// foldAndAnswer folds again after the answer, since this node may have taken partitions over.
+func (w *Worker) foldAndAnswer(ctx context.Context, r *job) error {
+	logs := w.opt.Logs
+	if err := logs.Raw.FoldThrough(ctx, r.purge.began); err != nil {
+		return fmt.Errorf("compacting raw's logs: %w", err)
+	}
+	if r.purge.answered || logs.Committing(r.purge.began) {
+		return nil
+	}
+	err := put(ctx, w.opt.Bucket, answerDir(w.opt.Stream, r.ID)+logs.Node+suffix, silence{Version: version})
+	r.purge.answered = err == nil
+	return err
+}
+
+// findSilent returns the processes that may still write what they had read before the erasure. A node that has stopped
+// in order has no presence, and one that was killed days ago has no log.
+func (w *Worker) findSilent(ctx context.Context, r *job) (silent []string, _ error) {
+	present, err := control.Store{Bucket: w.opt.Bucket, Stream: w.opt.Stream}.Presences(ctx)
+	if err != nil {
+		return nil, err
+	}
+	writers, err := w.opt.Logs.Raw.NodesWithLogs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dir := answerDir(w.opt.Stream, r.ID)
+	answers, err := w.opt.Bucket.List(ctx, dir, "", 0)
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range writers {
+		running := slices.ContainsFunc(present, func(p control.Presence) bool { return p.Node == node })
+		answered := slices.ContainsFunc(answers, func(e objstore.Entry) bool { return e.Key == dir+node+suffix })
+		if running && !answered {
+			silent = append(silent, "node "+node)
+		}
+	}
+	until, err := permit.LeasedUntil(ctx, w.opt.Bucket, w.opt.Stream)
+	if time.Since(until) < abandonedLease {
+		silent = append(silent, "an unfinished apply or rebuild")
+	}
+	return silent, err
+}

@@ -1,0 +1,122 @@
+package forget_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/quarantine"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// member is a node without sinks whose log has a record of each of its partitions.
+type member struct {
+	*desk
+	committing bool
+}
+
+func newMember(t *testing.T, b *storetest.FaultBucket, node string, partitions ...int32) *member {
+	m := &member{desk: &desk{T: t, bucket: b}}
+	var err error
+	m.store, err = raw.Open(t.Context(), raw.Options{Bucket: b, Stream: "s", Node: node, Codec: "null", Fold: 24 * time.Hour})
+	m.must(err)
+	m.must(b.Replace(t.Context(), "s/_rebuild/nodes/"+node+"~1.json", fmt.Appendf(nil, `{"version":1,"node":%q}`, node)))
+	for _, n := range partitions {
+		p := record.Partition{Cluster: "c", Topic: "orders", Number: n}
+		_, err = m.store.Begin(t.Context(), p, func(context.Context) (int64, error) { return 0, nil })
+		m.must(err)
+		batch := &record.Batch{Partition: p, Next: 1, Records: []record.Record{{Key: fmt.Append(nil, "person-", n)}}}
+		_, err = m.store.Append(t.Context(), p, []*record.Batch{batch.Weigh(nil)})
+		m.must(err)
+	}
+	m.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: b, Raw: m.store, Owns: m.store.Owns,
+		Owned:      func(context.Context) map[record.Partition]record.Span { return m.store.Owned() },
+		Quarantine: func(context.Context, func(*quarantine.Row) bool) error { return nil },
+		Logs:       &forget.Logs{Raw: m.store, Node: node, Committing: func(time.Time) bool { return m.committing }}})
+	return m
+}
+
+func (m *member) bucketHas(text string) bool {
+	return slices.ContainsFunc(m.bucket.Keys(), func(key string) bool {
+		body, err := m.bucket.Read(m.Context(), key)
+		m.must(err)
+		return bytes.Contains(body, []byte(text))
+	})
+}
+
+func TestLogsAreDeletedWithinMinutesOnceAllProcessesHaveAnswered(t *testing.T) {
+	for _, silent := range []string{"", "node a", "an unfinished apply or rebuild"} {
+		synctest.Test(t, func(t *testing.T) {
+			const lease = "s/_rebuild/lease.json"
+			bucket := storetest.NewFaultBucket()
+			a := newMember(t, bucket, "a", 0, 1)
+			b := newMember(t, bucket, "b", 2) // it cleans the logs
+			r, err := forget.AddUpToEnds(t.Context(), bucket, a.store, "s", "", forget.Selection{Keys: [][]byte{[]byte("person-1")}})
+			a.must(err)
+			work := func(d time.Duration) {
+				for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(15 * time.Second) {
+					a.must(a.worker.Work(t.Context()))
+					b.must(b.worker.Work(t.Context()))
+				}
+				r, err = forget.Get(t.Context(), bucket, "s", r.ID)
+				a.must(err)
+			}
+			a.committing = silent == "node a"
+			if strings.HasSuffix(silent, "rebuild") {
+				a.must(bucket.Replace(t.Context(), lease, fmt.Appendf(nil, `{"version":1,"until":%q}`, time.Now().Format(time.RFC3339))))
+			}
+			work(3 * time.Minute)
+			if silent != "" {
+				work(time.Hour)
+				if got, err := r.Silent(t.Context(), bucket, "s"); !slices.Equal(got, []string{silent}) {
+					t.Errorf("it waits for %q, %v; want %s", got, err, silent)
+				}
+				a.committing = false
+				a.must(bucket.Delete(t.Context(), lease))
+				work(12 * time.Minute)
+			}
+			if r.Ended.IsZero() || a.bucketHas("person-1") || !a.bucketHas("person-2") || b.keys() != "person-0" {
+				t.Errorf("%q: the request has ended at %v, and the bucket has %q", silent, r.Ended, bucket.Keys())
+			}
+		})
+	}
+}
+
+func TestACorruptObjectDoesNotKeepARequestOpen(t *testing.T) {
+	for folder, incomplete := range map[string]bool{"progress": false, "erased": false, "ended": false, "found": true, "open": true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := storetest.NewFaultBucket()
+			d := newDesk(t, b)
+			r := d.request("")
+			d.must(b.Replace(t.Context(), "s/_forget/ended/19990101T000000Z-00.json", []byte(`{"version":2}`)))
+			d.covers = false
+			d.must(d.worker.Work(t.Context()))
+			d.step(r, forget.Raw) // only the batch still knows its records
+			for _, key := range b.Keys() {
+				if strings.Contains(key, "/_forget/"+folder+"/") {
+					d.must(b.Replace(t.Context(), key, []byte("{")))
+				}
+			}
+			d.covers = true
+			d.must(d.worker.Work(t.Context()))
+			d.expireLogs()
+			d.must(d.worker.Work(t.Context()))
+			all, err := forget.List(t.Context(), b, "s")
+			d.must(err)
+			if all[1].Ended.IsZero() || all[1].Totals.Incomplete() != incomplete {
+				t.Errorf("%s: %+v", folder, all[1])
+			}
+			if !incomplete {
+				d.ends(r, "[33] [33]")
+			}
+		})
+	}
+}

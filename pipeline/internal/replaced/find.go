@@ -1,0 +1,166 @@
+package replaced
+
+import (
+	"context"
+	"math"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Key is one definition of which records share a row. Without Columns, the bytes of the record's key decide.
+type Key struct {
+	sinks.Keying
+	// Identify returns a text that is equal for the records of one row, or "" if the record cannot have a row.
+	Identify func(context.Context, record.Partition, *record.Record) (row string, deletes bool, err error)
+}
+
+// Search describes the records of one topic that are about to be erased.
+type Search struct {
+	Partitions []record.Partition // all of the topic, since a key can be in several
+	Erased     map[record.Partition]record.SpanSet
+	Rejected   map[record.Partition]record.SpanSet // these records have replaced nothing
+	Read       func(context.Context, record.Partition, record.Span, func(*record.Record) error) error
+}
+
+// position orders the records of a row as replicas do.
+type position struct {
+	partition         *record.Partition
+	offset, timestamp int64
+}
+
+// after reports whether a replaces b. The zero value replaces nothing, and any other replaces it.
+func (a position) after(b position) bool {
+	switch {
+	case a.partition == nil || b.partition == nil:
+		return a.partition != nil
+	case a.partition == b.partition:
+		return a.offset > b.offset
+	case a.timestamp != b.timestamp:
+		return a.timestamp > b.timestamp
+	}
+	return a.partition.Compare(*b.partition) > 0
+}
+
+func (a *position) advance(to position) {
+	if to.after(*a) {
+		*a = to
+	}
+}
+
+// history has the latest records of a row, by their kind.
+type history struct{ erasedWrite, erasedDelete, keptWrite position }
+
+// listOf returns the list to which a kept record of the row belongs, or "". If a kept record follows the erased ones,
+// the row stays, and may need unchanged values of the earlier records.
+func (h *history) listOf(at position, name string) string {
+	switch {
+	case h.erasedWrite.after(h.keptWrite) && h.erasedWrite.after(at):
+		return name
+	case h.erasedDelete.after(h.keptWrite) && h.erasedDelete.after(at):
+		return name + byDelete
+	}
+	return ""
+}
+
+// Find returns the records that the erased ones have replaced. For each key, it reads the erased records, then the
+// whole topic for their successors, and then their predecessors. Its memory grows only with the erased records and the
+// result.
+func (s *Search) Find(ctx context.Context, keys []Key) (map[record.Partition]Lists, error) {
+	found := map[record.Partition]Lists{}
+	for _, key := range keys {
+		f := &finder{Search: s, key: key, rows: map[string]*history{}, recordKeys: map[string]bool{}, earlier: map[record.Partition]record.Span{}, found: found}
+		for _, pass := range []func(context.Context, *record.Partition) error{f.readErased, f.readKept, f.listEarlier} {
+			for i := range s.Partitions {
+				if err := pass(ctx, &s.Partitions[i]); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// finder is the search for one Key.
+type finder struct {
+	*Search
+	key        Key
+	rows       map[string]*history              // of the erased records
+	recordKeys map[string]bool                  // of the same
+	earlier    map[record.Partition]record.Span // bounds the kept records that may be replaced
+	found      map[record.Partition]Lists
+}
+
+func only(offset int64) record.Span { return record.Span{From: offset, To: offset + 1} }
+
+func (f *finder) readErased(ctx context.Context, p *record.Partition) error {
+	erased := f.Erased[*p].Difference(f.Rejected[*p])
+	spans := erased.Spans()
+	if len(spans) == 0 {
+		return nil
+	}
+	return f.Read(ctx, *p, spans[0].Hull(spans[len(spans)-1]), func(r *record.Record) error {
+		if !erased.Overlaps(only(r.Offset)) || len(f.key.Columns) == 0 && r.Key == nil {
+			return nil
+		}
+		row, deletes, err := f.key.Identify(ctx, *p, r)
+		if row == "" || err != nil {
+			return err
+		}
+		if f.rows[row] == nil {
+			f.rows[row] = &history{}
+			f.recordKeys[string(r.Key)] = true
+		}
+		latest := &f.rows[row].erasedWrite
+		if deletes {
+			latest = &f.rows[row].erasedDelete
+		}
+		latest.advance(position{p, r.Offset, r.Timestamp})
+		return nil
+	})
+}
+
+func (f *finder) readKept(ctx context.Context, p *record.Partition) error {
+	return f.eachKept(ctx, p, record.Span{To: math.MaxInt64}, func(h *history, at position) {
+		if !f.Rejected[*p].Overlaps(only(at.offset)) {
+			h.keptWrite.advance(at)
+		}
+		if h.erasedWrite.after(at) || h.erasedDelete.after(at) {
+			f.earlier[*p] = f.earlier[*p].Hull(only(at.offset))
+		}
+	})
+}
+
+func (f *finder) listEarlier(ctx context.Context, p *record.Partition) error {
+	name := NameOf(f.key.Keying)
+	return f.eachKept(ctx, p, f.earlier[*p], func(h *history, at position) {
+		list := h.listOf(at, name)
+		if list == "" {
+			return
+		}
+		if f.found[*p] == nil {
+			f.found[*p] = Lists{}
+		}
+		set := f.found[*p][list]
+		set.Add(only(at.offset))
+		f.found[*p][list] = set
+	})
+}
+
+// eachKept visits the records that stay in raw and write one of the rows. Deletes cannot bring a row back.
+func (f *finder) eachKept(ctx context.Context, p *record.Partition, span record.Span, visit func(*history, position)) error {
+	if len(f.rows) == 0 || span.Empty() {
+		return nil
+	}
+	erased := f.Erased[*p]
+	return f.Read(ctx, *p, span, func(r *record.Record) error {
+		if len(f.key.Columns) == 0 && !f.recordKeys[string(r.Key)] || erased.Overlaps(only(r.Offset)) {
+			return nil
+		}
+		row, deletes, err := f.key.Identify(ctx, *p, r)
+		if err == nil && !deletes && f.rows[row] != nil {
+			visit(f.rows[row], position{p, r.Offset, r.Timestamp})
+		}
+		return err
+	})
+}

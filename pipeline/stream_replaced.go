@@ -1,0 +1,88 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// This file connects replicas to package replaced.
+
+// rowKeying returns the key of a replica with the names of the stream's fields. A column that a query computes is "".
+func (s *Config) rowKeying(c *SinkConfig) sinks.Keying {
+	k, _ := sinks.KeyingOf(c.Options)
+	if k.FromValue {
+		k.Columns = s.traitsOf(c).Sources(k.Columns)
+	} else if !s.Decode.Key.Given() || slices.Contains(k.Columns, "__kafka_key") {
+		k.Columns = nil
+	}
+	return k
+}
+
+// replacedLists names the lists of the records that a sink must leave out. It is nil unless the sink is a replica.
+func (s *Config) replacedLists(c *SinkConfig) []string {
+	if !sinks.KeepsLatest(c.Options) || s.Sole() {
+		return nil
+	}
+	return replaced.ListsFor(s.rowKeying(c), s.Decode.Value.Unwrap == "debezium")
+}
+
+// reportedLists names the lists of all replicas or, if there is none, those of a replica with the default key.
+func (s *Config) reportedLists() (names []string) {
+	for i := range s.Sinks {
+		names = append(names, s.replacedLists(&s.Sinks[i])...)
+	}
+	if len(names) == 0 {
+		return replaced.ListsFor(sinks.Keying{}, false)
+	}
+	return names
+}
+
+// rowKeys returns the keys of all replicas, and the default key for those that are added later.
+func (s *Config) rowKeys(bucket objstore.Bucket) []replaced.Key {
+	var decode *schema.Values
+	if s.Decode.Value.Given() {
+		decode = s.Decode.Values(objstore.Overlay(bucket), s.Name).ForReplica(nil)
+	}
+	keys := []replaced.Key{audit.RowKey(decode, sinks.Keying{})}
+	for i := range s.Sinks {
+		k := s.rowKeying(&s.Sinks[i])
+		known := slices.ContainsFunc(keys, func(other replaced.Key) bool { return replaced.NameOf(other.Keying) == replaced.NameOf(k) })
+		if sinks.KeepsLatest(s.Sinks[i].Options) && !known {
+			keys = append(keys, audit.RowKey(decode, k))
+		}
+	}
+	return keys
+}
+
+// leaveOutReplaced adds the replaced records to those that a lane leaves out when it reads raw.
+func (s *Config) leaveOutReplaced(bucket objstore.Bucket, c *SinkConfig, duplicates lane.Duplicates) lane.Duplicates {
+	store := &replaced.Store{Bucket: bucket, Stream: s.Name}
+	lists := s.replacedLists(c)
+	return func(ctx context.Context, p record.Partition, span record.Span) (func(int64, record.ID) bool, error) {
+		offsets, err := store.Offsets(ctx, p, lists)
+		if err != nil {
+			return nil, err
+		}
+		isDuplicate, err := duplicates(ctx, p, span)
+		if err != nil || !offsets.Overlaps(span) {
+			return isDuplicate, err
+		}
+		return func(offset int64, id record.ID) bool {
+			return offsets.Overlaps(record.Span{From: offset, To: offset + 1}) || isDuplicate != nil && isDuplicate(offset, id)
+		}, nil
+	}
+}
+
+// EarlierRecords returns the offsets of the earlier records of the keys whose latest record a request has erased.
+func (s *RawReader) EarlierRecords(ctx context.Context, request string, p record.Partition) (record.SpanSet, error) {
+	store := &replaced.Store{Bucket: s.Bucket, Stream: s.Config.Name}
+	return store.OfRequest(ctx, request, p, s.Config.reportedLists())
+}
