@@ -92,10 +92,10 @@ func newByteSource(p []byte) source { return source{bytes.NewReader(p), int64(le
 
 func (b *blobBucket) put(ctx context.Context, op, key string, src source, m mode) error {
 	if b.s3 != nil {
-		return b.s3.put(ctx, op, key, src, m)
+		return b.withPrivilege(b.s3.put(ctx, op, key, src, m))
 	}
 	if b.cloud != nil {
-		return b.putCloud(ctx, op, key, src, m)
+		return b.withPrivilege(b.putCloud(ctx, op, key, src, m))
 	}
 	ctx, cancel := limit(ctx, b.timeout)
 	defer cancel()
@@ -127,7 +127,7 @@ func (b *blobBucket) wrap(ctx context.Context, op, key string, err error) error 
 		err = response // without the library's prefix, which says only "code=Unknown"
 	}
 	err = withCause(ctx, err)
-	return &Error{Op: op, Key: key, Kind: b.kind(err), Err: err}
+	return b.withPrivilege(&Error{Op: op, Key: key, Kind: b.kind(err), Err: err})
 }
 
 // withCause adds the context's cause, which distinguishes our own timeout from the caller's.

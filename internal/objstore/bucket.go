@@ -199,6 +199,9 @@ type Error struct {
 	// ErrLocked. If it is nil, nothing was done and the call may be retried.
 	Kind error
 	Err  error // the cause; nil if the kind says all
+
+	// Privilege is what the request needs, if the store has denied it: "s3:PutObject on s3://shop/raw/".
+	Privilege string
 }
 
 // The kinds of errors. After an error without a kind nothing was changed, and the call may be
@@ -235,7 +238,7 @@ func (e *Error) Error() string {
 	if e.Err != nil {
 		b.WriteString(": " + e.Err.Error())
 	}
-	return b.String()
+	return b.String() + e.advice()
 }
 
 // Unwrap returns the kind and the cause.
@@ -333,7 +336,7 @@ func (e *Error) describe() string {
 	if e.Err != nil {
 		parts = append(parts, cause(e.Err))
 	}
-	return strings.Join(parts, ": ")
+	return strings.Join(parts, ": ") + e.advice()
 }
 
 // explanation returns the server's message for errors in which it names a missing permission or a

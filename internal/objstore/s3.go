@@ -355,10 +355,11 @@ func (u *s3Uploads) complete(ctx context.Context, key string, id *string, parts 
 
 // abort is best effort, and runs even if the caller's context has ended. The bucket's lifecycle
 // rule for incomplete uploads removes what is left.
-func (u *s3Uploads) abort(ctx context.Context, key string, id *string) {
+func (u *s3Uploads) abort(ctx context.Context, key string, id *string) error {
 	ctx, cancel := limit(context.WithValue(context.WithoutCancel(ctx), outcomeKey{}, nil), u.timeout)
 	defer cancel()
-	u.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &u.bucket, Key: aws.String(u.prefix + key), UploadId: id})
+	_, err := u.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &u.bucket, Key: aws.String(u.prefix + key), UploadId: id})
+	return err
 }
 
 // neverSent reports whether a request has failed before there was a connection.
