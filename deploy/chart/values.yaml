@@ -55,6 +55,12 @@ service:
   clusterIP: ""                 # None, for clients that balance by DNS
   annotations: {}
 
+# Admits only the release's own pods, and anyone to the ports of NAME-ingest. The kubelet's probes and
+# "kubectl port-forward" still work. Prometheus needs a rule for port 7480; see examples/five-nodes.yaml.
+networkPolicy:
+  enabled: false
+  ingress: []                   # further rules
+
 # Runs "twgd validate" in a Job before each upgrade, so that an invalid change fails it. Turn it off
 # if the configuration needs files on the nodes' volumes, or to move a raw store.
 validate: true

@@ -18,6 +18,7 @@ import (
 	autoscaling "k8s.io/api/autoscaling/v2"
 	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -61,6 +62,7 @@ type objects struct {
 	scaling  *scaledObject
 	monitor  *monitoring.PodMonitor
 	alerts   *monitoring.PrometheusRule
+	network  *networking.NetworkPolicy
 	notes    string
 
 	hook       *batch.Job
@@ -133,6 +135,8 @@ func (o *objects) decode(t *testing.T, name, document string) {
 		err = into(&o.nodes, document)
 	case "policy/v1 PodDisruptionBudget":
 		err = into(&o.budget, document)
+	case "networking.k8s.io/v1 NetworkPolicy":
+		err = into(&o.network, document)
 	case "apps/v1 Deployment":
 		err = into(&o.recovery, document)
 	case "keda.sh/v1alpha1 ScaledObject":

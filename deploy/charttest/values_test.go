@@ -61,7 +61,7 @@ func TestJoinNamesEachPod(t *testing.T) {
 
 func TestSecretsGetValidVolumeNames(t *testing.T) {
 	long := strings.Repeat("a", 252)
-	secrets := []any{"twgd-kafka", "db.credentials", "db-credentials", "db-credentials", long + "x", long + "y", "123"}
+	secrets := []any{"twgd-http", "twgd-kafka", "db.credentials", "db-credentials", "db-credentials", long + "x", long + "y", "123"}
 	o := threeNodes(t, map[string]any{"secrets": secrets})
 	pod := o.nodes.Spec.Template
 	checkPod(t, o, pod, []string{"data"})
@@ -113,5 +113,31 @@ func TestVersionIsWrittenOnlyIfItIsSet(t *testing.T) {
 		if got := strings.TrimSpace(o.config.Data["version.yaml"]); got != want {
 			t.Errorf("version %d gives the file %q, want %q", version, got, want)
 		}
+	}
+}
+
+func TestExamplesProtectTheStatusPage(t *testing.T) {
+	hooks := map[string]any{"source": map[string]any{"http": map[string]any{"listen": "0.0.0.0:8080"}}, "raw": map[string]any{"to": "s3://bucket/raw"}}
+	for _, size := range sizes {
+		o, err := render(t, size.example, map[string]any{"streams": map[string]any{"hooks": hooks}})
+		if err != nil || o.network == nil || !strings.Contains(o.config.Data["node.yaml"], "http_password: ${file:") {
+			t.Fatalf("%s lacks a password or a NetworkPolicy (%v)", size.example, err)
+		}
+		rules := o.network.Spec.Ingress
+		selects(t, "NetworkPolicy", &o.network.Spec.PodSelector, o.nodes.Spec.Template, true)
+		selects(t, "the rule for peers", rules[0].From[0].PodSelector, o.nodes.Spec.Template, true)
+		if len(rules[1].Ports) != 1 || rules[1].Ports[0].Port.IntVal != 8080 {
+			t.Errorf("%s opens %v to everyone", size.example, rules[1].Ports)
+		}
+		if size.recovery {
+			selects(t, "the rule for peers", rules[0].From[0].PodSelector, o.recovery.Spec.Template, true)
+			if len(rules) != 3 || o.monitor.Spec.PodMetricsEndpoints[0].BasicAuth == nil {
+				t.Errorf("%s locks Prometheus out", size.example)
+			}
+		}
+	}
+	o, err := render(t, "", clustered("replicas", 1))
+	if err != nil || o.network != nil || !strings.Contains(o.notes, "networkPolicy.enabled") {
+		t.Errorf("earlier values get the policy %v and the notes %q (%v)", o.network, o.notes, err)
 	}
 }

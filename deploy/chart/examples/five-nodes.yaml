@@ -6,6 +6,12 @@ cluster:
   secretName: twgd-cluster
   config: {backup: {to: "s3://bucket/twgd?region=eu-central-1"}}
 sharedQuarantine: true
+node: {http_password: "${file:/etc/twgd/secrets/twgd-http/password}"}
+networkPolicy:
+  enabled: true
+  ingress: # for Prometheus
+    - from: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+      ports: [{port: 7480}]
 streams:
   orders:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
@@ -21,7 +27,11 @@ streams:
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 serviceAccount: {name: twgd} # its IAM role grants access to the bucket
+secrets: [twgd-http]
 env:
   - {name: PG_DSN, valueFrom: {secretKeyRef: {name: twgd-db, key: dsn}}}
 recovery: {enabled: true, keda: {enabled: true}}
-podMonitor: {enabled: true}
+podMonitor:
+  enabled: true
+  endpoint:
+    basicAuth: {username: {name: twgd-http, key: username}, password: {name: twgd-http, key: password}}

@@ -3,6 +3,8 @@ version: 2
 replicas: 1
 cluster: {size: 0}
 storage: {size: 100Gi}
+node: {http_password: "${file:/etc/twgd/secrets/twgd-http/password}"}
+networkPolicy: {enabled: true}
 streams:
   orders:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
@@ -10,5 +12,6 @@ streams:
     rollback: wait
     sinks:
       - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
+secrets: [twgd-http]
 env:
   - {name: PG_DSN, valueFrom: {secretKeyRef: {name: twgd-db, key: dsn}}}

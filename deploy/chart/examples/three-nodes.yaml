@@ -6,6 +6,8 @@ cluster:
   secretName: twgd-cluster
   config: {backup: {to: "s3://bucket/twgd?region=eu-central-1"}}
 sharedQuarantine: true
+node: {http_password: "${file:/etc/twgd/secrets/twgd-http/password}"}
+networkPolicy: {enabled: true}
 streams:
   orders:
     source:
@@ -19,6 +21,6 @@ streams:
     rollback: wait
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
-secrets: [twgd-kafka]
+secrets: [twgd-http, twgd-kafka]
 envFrom:
   - {secretRef: {name: twgd-s3}} # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY

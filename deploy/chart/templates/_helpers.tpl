@@ -82,6 +82,22 @@ data:
 {{- regexFind `^v?0\.[123]\.` .Values.image.tag }}
 {{- end }}
 
+{{/* The ports on which sources accept connections from other pods, as the keys of a JSON object. */}}
+{{- define "twgd.sourcePorts" -}}
+{{- $ports := dict }}
+{{- range $stream := .Values.streams }}
+{{- range $source := get (default dict $stream) "source" | default dict }}
+{{- if kindIs "map" $source }}
+{{- $listen := get $source "listen" | toString }}
+{{- if and (regexMatch `:[1-9][0-9]*$` $listen) (not (regexMatch `^(127\.|localhost:|\[::1\])` $listen)) }}
+{{- $_ := set $ports (regexFind `[0-9]+$` $listen) true }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toJson $ports }}
+{{- end }}
+
 {{- define "twgd.scheme" -}}
 {{- if get .Values.node "http_tls" }}, scheme: HTTPS{{ end -}}
 {{- end }}

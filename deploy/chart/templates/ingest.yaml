@@ -1,15 +1,4 @@
-{{- /* The ports on which sources accept connections from other pods. */}}
-{{- $ports := dict }}
-{{- range $stream := .Values.streams }}
-{{- range $source := get (default dict $stream) "source" | default dict }}
-{{- if kindIs "map" $source }}
-{{- $listen := get $source "listen" | toString }}
-{{- if and (regexMatch `:[1-9][0-9]*$` $listen) (not (regexMatch `^(127\.|localhost:|\[::1\])` $listen)) }}
-{{- $_ := set $ports (regexFind `[0-9]+$` $listen) true }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
+{{- $ports := include "twgd.sourcePorts" . | fromJson }}
 {{- $service := get .Values "service" | default dict }}
 {{- if $ports -}}
 apiVersion: v1
