@@ -6,7 +6,7 @@
 #
 # ${NAME} expands to a variable from /etc/twgd/env, ${file:/etc/twgd/NAME} to the contents of a file.
 version: 2                                   # applies to all files in this directory
-node: {data_dir: /var/lib/twgd}
+node: {data_dir: /var/lib/twgd, http_hosts: [localhost]}
 streams:
   - name: orders
     source: {kafka: {brokers: [localhost:9092], topics: [orders], group: twgd-orders}}

@@ -19,6 +19,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -30,6 +33,7 @@ type Options struct {
 	Address  string                               // host:port to listen on; empty: only the socket is served
 	TLS      *tls.Config                          // nil: plain HTTP
 	Password string                               // of everything but the answers of /live and /ready; empty: none
+	Hosts    []string                             // the names that requests may have in Host, besides IP addresses; empty: any
 	DataDir  string                               // an existing directory; the socket in it is twgd.sock
 	Live     func() error                         // why the process should be restarted, or nil
 	Ready    func() []string                      // reasons why it is not ready; empty if it is
@@ -195,20 +199,31 @@ func (s *Server) counted(h http.Handler) http.Handler {
 	})
 }
 
-// guarded asks for the password, if there is one. Probes have none: they get the code of /live and /ready,
+// guarded checks the host name and the password. Probes may lack both: they get the code of /live and /ready,
 // and not the reasons.
 func (s *Server) guarded(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case s.admits(r):
+		case s.knowsHost(r.Host) && s.admits(r):
 			h.ServeHTTP(w, r)
 		case r.URL.Path == "/live" || r.URL.Path == "/ready":
 			h.ServeHTTP(codeOnly{w}, r)
+		case !s.knowsHost(r.Host):
+			http.Error(w, "this host name is not in node.http_hosts; add it there, or use the IP address", http.StatusForbidden)
 		default:
 			w.Header().Set("WWW-Authenticate", `Basic realm="twgd", charset="UTF-8"`)
 			http.Error(w, "log in with any user name and node.http_password", http.StatusUnauthorized)
 		}
 	})
+}
+
+// knowsHost keeps out a web page that has pointed its own name at this address. Such a page cannot send an IP address as Host.
+func (s *Server) knowsHost(header string) bool {
+	host := (&url.URL{Host: header}).Hostname()
+	if _, err := netip.ParseAddr(host); err == nil || len(s.options.Hosts) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(s.options.Hosts, func(name string) bool { return strings.EqualFold(name, strings.TrimSuffix(host, ".")) })
 }
 
 // codeOnly is an answer without its body.

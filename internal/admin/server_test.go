@@ -250,6 +250,23 @@ func TestCloseWithoutRun(t *testing.T) {
 	}
 }
 
+func TestOnlyListedHostNamesAreServed(t *testing.T) {
+	o := options(t)
+	o.Hosts = []string{"localhost"}
+	o.Ready = func() []string { return []string{"orders: starting"} }
+	s, _ := start(t, o)
+	for host, want := range map[string]int{"localhost:7480": 200, "LocalHost.": 200, "127.0.0.1:7480": 200, "[::1]:7480": 200,
+		"other.test:7480": 403, "localhost.other.test": 403, "127.0.0.1.other.test": 403} {
+		for path, code := range map[string]int{"/status": want, "/ready": 503} {
+			w := httptest.NewRecorder()
+			s.webHandler().ServeHTTP(w, httptest.NewRequest("GET", "http://"+host+path, nil))
+			if w.Code != code || want == 403 && strings.Contains(w.Body.String(), "orders") {
+				t.Errorf("%s%s: %d %s", host, path, w.Code, w.Body)
+			}
+		}
+	}
+}
+
 func TestPassword(t *testing.T) {
 	o := options(t)
 	o.Password = "s3cr3t"

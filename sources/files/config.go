@@ -33,6 +33,7 @@ type Config struct {
 	Format    string             `yaml:"format" default:"" enum:"|ndjson|json|csv|xml|parquet|avro|arrow" doc:"Format of all files. If empty, each file's extension decides, and XML is read only if from names one .xml file. ndjson also reads arrays and indented JSON that it recognizes, and json never reads by line. gzip and zstd are always detected."`
 	Include   []string           `yaml:"include" example:"#['*.csv']" doc:"Read only files whose name, path or directory matches one of these patterns. ** stands for any number of directories."`
 	Exclude   []string           `yaml:"exclude" example:"#[archive]" doc:"Ignore files whose name, path or directory matches one of these patterns."`
+	Links     string             `yaml:"links" default:"any" enum:"any|inside" example:"#inside" doc:"Which symbolic links to files are followed in a directory. inside refuses those that lead out of it, or out of the directory of a single file."`
 	Topic     string             `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
 	Key       string             `yaml:"key" default:"" doc:"Top-level field that becomes the record key, for twgd forget --key."`
 	RateLimit int                `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
@@ -76,6 +77,9 @@ func (c *Config) Check(report sources.Report) {
 	} else if c.XML.Records != "" && c.format() != format.XML {
 		report("xml.records", c.XML.Records, "requires format: xml")
 	}
+	if c.confined() && c.From != "" && c.From.Scheme() != "file" {
+		report("links", c.Links, "a bucket has no symbolic links; remove this key")
+	}
 	if c.Snapshot && c.OnError == "skip" {
 		report("on_error", c.OnError, "the rows before an error would replace a complete snapshot without blocking the stream; remove this key")
 	}
@@ -113,7 +117,17 @@ func (c *Config) Ranges(context.Context) (map[record.Partition]record.Span, erro
 
 // Describe implements sources.Described.
 func (c *Config) Describe() sources.Description {
-	return sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true, XML: c.format() == format.XML, Snapshots: c.Snapshot}
+	d := sources.Description{Traits: traits, Position: sources.PositionInRaw, Passive: true, XML: c.format() == format.XML, Snapshots: c.Snapshot}
+	if c.From.Scheme() == "file" && !c.confined() {
+		d.Note = "symbolic links may lead out of from, so whoever can write there can have twgd load any file that it can read; set links: inside"
+	}
+	return d
+}
+
+func (c *Config) confined() bool { return c.Links == "inside" }
+
+func (c *Config) open(ctx context.Context) (folder.Folder, error) {
+	return folder.Open(ctx, string(c.From), c.confined())
 }
 
 // Unshard implements sources.Sharded.
@@ -124,7 +138,7 @@ func (c *Config) Unordered() bool { return c.Shards > 1 }
 
 // New implements sources.Config.
 func (c *Config) New(deps sources.Deps) (sources.Source, error) {
-	f, err := folder.Open(context.Background(), string(c.From))
+	f, err := c.open(context.Background())
 	if err != nil {
 		return nil, err
 	}
@@ -158,9 +172,9 @@ func (c *Config) poll(f folder.Folder) time.Duration {
 	return cmp.Or(time.Duration(c.Poll), 10*time.Second)
 }
 
-// Probe implements sources.Config. It lists the files, and reads a byte of the first one.
+// Probe implements sources.Config. It lists the files, and reads a byte of the first one and of each link.
 func (c *Config) Probe(ctx context.Context) error {
-	f, err := folder.Open(ctx, string(c.From))
+	f, err := c.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -184,6 +198,11 @@ func (c *Config) Probe(ctx context.Context) error {
 		if selection.Matches(e) && e.Size > 0 && selection.FormatOf(e.Name) != "" {
 			if err := tables.Check(e.Name); err != nil {
 				return fmt.Errorf("%s: %w", e.Name, err)
+			}
+			if e.Link {
+				if err := readByte(ctx, f, e); err != nil {
+					return err
+				}
 			}
 			first = cmp.Or(first, &listing.Entries[i])
 		}

@@ -44,7 +44,7 @@ type review struct {
 
 // Review implements sources.Reviewable.
 func (c *Config) Review(ctx context.Context, r sources.Review) error {
-	f, err := folder.Open(ctx, string(c.From))
+	f, err := c.open(ctx)
 	if err != nil {
 		return err
 	}

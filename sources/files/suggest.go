@@ -29,7 +29,7 @@ type Suggestion struct {
 // Suggest examines the first files, for `twgd init`. With its options applied, it may find further ones. It skips
 // files that cannot be opened, which reading them reports.
 func (c *Config) Suggest(ctx context.Context) ([]Suggestion, error) {
-	dir, err := folder.Open(ctx, string(c.From))
+	dir, err := c.open(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -98,8 +98,9 @@ func TestCommandsReachTheNodeWithoutSecrets(t *testing.T) {
 
 func TestNotesOfTheHTTPPort(t *testing.T) {
 	for node, want := range map[string]string{
-		`http: "127.0.0.1:0"`:                 "",
-		`http: "localhost:0"`:                 "",
+		`http: "127.0.0.1:0"`:                          "set node.http_hosts",
+		`http: "127.0.0.1:0", http_password: x`:        "",
+		`http: "localhost:0", http_hosts: [localhost]`: "",
 		`http: ":0"`:                          "set node.http_password",
 		`http: "0.0.0.0:0", http_password: x`: "set node.http_tls",
 		`http: ":0", http_password: x, http_tls: {cert_file: c, key_file: k}`: "",

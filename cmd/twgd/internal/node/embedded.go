@@ -30,7 +30,7 @@ func (n *Node) ignoredKeys(cfg *nodeconfig.Config) (warnings []string) {
 		ignored("the program supplies the logger", "node.log")
 	}
 	if !cfg.Given("node.http") {
-		ignored("an embedded node serves HTTP only if node.http is set", "node.http_tls", "node.http_password")
+		ignored("an embedded node serves HTTP only if node.http is set", "node.http_tls", "node.http_password", "node.http_hosts")
 	}
 	return warnings
 }

@@ -172,6 +172,7 @@ func (n *Node) listen() (_ *admin.Server, err error) {
 		return admin.Listen(o)
 	}
 	o.Address, o.Password = string(c.HTTP), string(c.HTTPPassword)
+	o.Hosts = c.HTTPHosts
 	if c.HTTPTLS.CertFile != "" {
 		if o.TLS, err = c.HTTPTLS.Files().Serve(func(err error) {
 			o.Log.Warn("cannot reload the node.http_tls certificate; using the previous one", "error", err)

@@ -45,6 +45,7 @@ type Node struct {
 	HTTP          config.Address  `yaml:"http" default:"127.0.0.1:7480" doc:"Address of /live, /ready, /metrics, /status and the status page."`
 	HTTPTLS       HTTPTLS         `yaml:"http_tls" doc:"TLS for node.http. Certificates are reloaded without a restart."`
 	HTTPPassword  config.Secret   `yaml:"http_password" default:"" secret:"true" empty:"refused" example:"#${file:/etc/twgd/http_password}" doc:"Password for HTTP basic authentication, with any user name. Without it, /live and /ready respond but omit details."`
+	HTTPHosts     []string        `yaml:"http_hosts" pattern:"^[A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*$" form:"a host name without a port" example:"#[localhost]" doc:"Host names under which node.http may be requested, besides IP addresses. This keeps web pages from reading it through a browser. If empty, any name is accepted."`
 	MemoryLimit   config.Size     `yaml:"memory_limit" default:"0B" example:"#512MiB" doc:"Memory of the process; budgets and queues are scaled down to fit. The cgroup's limit or GOMEMLIMIT applies if it is lower, or if this is 0B."`
 	Flow          Flow            `yaml:"flow" doc:"Thresholds of flow control."`
 	ShutdownGrace config.Duration `yaml:"shutdown_grace" default:"25s" min:"1s" max:"1h" doc:"Graceful shutdown timeout."`
@@ -74,6 +75,8 @@ type Traces struct {
 // Notes returns advice on a valid configuration: who can read what node.http shows.
 func (n *Node) Notes() []string {
 	switch {
+	case n.HTTP.Loopback() && n.HTTPPassword == "" && len(n.HTTPHosts) == 0:
+		return []string{"node.http accepts any host name, so a web page in a browser on this machine can read the status: set node.http_hosts: [localhost]"}
 	case n.HTTP.Loopback():
 		return nil
 	case n.HTTPPassword == "":

@@ -53,7 +53,7 @@ func (d *draft) render() string {
 	y.comment(0, fmt.Sprintf("Save this as twgd.yaml. Load what is there with `%s run --once`, or omit --once to keep loading.", d.Program))
 	y.line(0, "version: 2")
 	state, _ := url.Parse(string(d.state))
-	y.line(0, "node: {data_dir: %s} # beside another node on this machine, add http: 127.0.0.1:7490", scalar(state.Path+"/node"))
+	y.line(0, "node: {data_dir: %s, http_hosts: [localhost]} # beside another node on this machine, add http: 127.0.0.1:7490", scalar(state.Path+"/node"))
 	d.renderRegistry(&y)
 	y.line(0, "streams:")
 	y.line(1, "- name: %s", scalar(d.Name))
@@ -127,6 +127,9 @@ func (d *draft) storeID() string {
 
 func (d *draft) fileSettings() settings {
 	all := settings{{key: "from", value: scalar(string(d.files.from))}}
+	if d.files.from.Scheme() == "file" {
+		all = append(all, setting{key: "links", value: "inside"})
+	}
 	if len(d.files.include) > 0 {
 		all = append(all, setting{key: "include", value: list(d.files.include...)})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,11 +16,14 @@ import (
 
 // directory is a local directory or file.
 type directory struct {
-	root   string
-	single atomic.Bool // root was a file when it last existed
+	root     string
+	confined bool
+	single   atomic.Bool // root was a file when it last existed
 }
 
-func newDirectory(root string) *directory { return &directory{root: filepath.Clean(root)} }
+func newDirectory(root string, confined bool) *directory {
+	return &directory{root: filepath.Clean(root), confined: confined}
+}
 
 func (d *directory) Local() bool  { return true }
 func (d *directory) Close() error { return nil }
@@ -99,8 +103,8 @@ func (w *walk) add(name string, e fs.DirEntry) error {
 	case !info.Mode().IsRegular():
 		return nil
 	}
-	entry := Entry{Name: name, Stat: statOf(info), Sibling: w.Single && name != w.only}
-	if e.Type()&fs.ModeSymlink != 0 && name != w.only {
+	entry := Entry{Name: name, Stat: statOf(info), Sibling: w.Single && name != w.only, Link: e.Type()&fs.ModeSymlink != 0}
+	if entry.Link && name != w.only {
 		w.links = append(w.links, entry)
 	} else {
 		w.Entries = append(w.Entries, entry)
@@ -144,7 +148,7 @@ func statOf(info fs.FileInfo) Stat {
 }
 
 func (d *directory) Open(_ context.Context, name string, _ Stat) (File, error) {
-	f, err := os.Open(filepath.Join(d.base(), name))
+	f, err := d.open(name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, ErrChanged
 	}
@@ -152,6 +156,25 @@ func (d *directory) Open(_ context.Context, name string, _ Stat) (File, error) {
 		return nil, err
 	}
 	return localFile{f}, nil
+}
+
+func (d *directory) open(name string) (*os.File, error) {
+	if !d.confined {
+		return os.Open(filepath.Join(d.base(), name))
+	}
+	base, err := filepath.EvalSymlinks(d.base())
+	if err != nil {
+		return nil, err
+	}
+	target, err := filepath.EvalSymlinks(filepath.Join(base, name)) // OpenInRoot refuses all absolute links
+	if err != nil {
+		return nil, err
+	}
+	inside, err := filepath.Rel(base, target)
+	if err != nil || !filepath.IsLocal(inside) {
+		return nil, fmt.Errorf("%w: a symbolic link leads out of %s; remove or exclude the link, or set links: any", fs.ErrPermission, d.base())
+	}
+	return os.OpenInRoot(base, inside) // the link may have been changed meanwhile
 }
 
 type localFile struct{ *os.File }

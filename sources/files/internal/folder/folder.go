@@ -27,6 +27,7 @@ type Entry struct {
 	Stat
 	// Sibling marks a file beside the configured single file, which it may have been renamed to.
 	Sibling bool
+	Link    bool // it is a symbolic link
 }
 
 // Listing is the content of a Folder.
@@ -62,8 +63,8 @@ func NeedsOperator(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, objstore.ErrPermission)
 }
 
-// Open does not access the location.
-func Open(ctx context.Context, location string) (Folder, error) {
+// Open does not access the location. A confined directory refuses to open a symbolic link that leads out of it.
+func Open(ctx context.Context, location string, confined bool) (Folder, error) {
 	if err := objstore.Check(location); err != nil {
 		return nil, err
 	}
@@ -72,7 +73,7 @@ func Open(ctx context.Context, location string) (Folder, error) {
 		return nil, err
 	}
 	if u.Scheme == "file" {
-		return newDirectory(u.Path), nil // objstore would create it, and does not know inodes
+		return newDirectory(u.Path, confined), nil // objstore would create it, and does not know inodes
 	}
 	return openBucket(ctx, u)
 }
