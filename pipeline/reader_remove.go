@@ -28,6 +28,8 @@ type RemoveOptions struct {
 	SkipSource bool // leave what exists at the source
 	// Confirm is called before anything is deleted. An error ends the removal.
 	Confirm func(items []removal.Item, warnings []string) error
+	// Left, if not nil, is told what has stayed of an item that was to be deleted, and why.
+	Left func(text string)
 }
 
 // Remove deletes what exists for the stream. The caller ensures that no node runs it on a shared store. Raw is deleted
@@ -65,7 +67,12 @@ func (s *RawReader) Remove(ctx context.Context, o RemoveOptions) (err error) {
 		if item.Kept != "" {
 			continue
 		}
-		if err := item.Delete(ctx); err != nil {
+		err := item.Delete(ctx)
+		left, partly := errors.AsType[removal.Left](err)
+		if partly && o.Left != nil {
+			o.Left(string(left))
+		}
+		if err != nil && !partly {
 			return fmt.Errorf("deleting %s: %w; fix the cause, and repeat the command", item.What, err)
 		}
 	}
@@ -78,6 +85,8 @@ type remover struct {
 	topics []string
 	items  []removal.Item
 	open   []io.Closer
+
+	versioned []string // the stores that keep deleted objects
 }
 
 func (r *remover) close() {
@@ -105,6 +114,9 @@ func (r *remover) list(ctx context.Context) error {
 			return err
 		}
 	}
+	if objstore.Versioned(ctx, r.Bucket) {
+		r.versioned = append(r.versioned, r.Config.storeKey())
+	}
 	r.items = append(r.items, removal.Item{What: "the " + r.Config.storeKey() + " store " + r.folderIn(r.Config.Raw.To), Delete: r.deleteRaw})
 	return nil
 }
@@ -122,6 +134,9 @@ func (r *remover) listSink(ctx context.Context, i int) error {
 			if items, err = lister.Removals(ctx, r.topics); err != nil {
 				return err
 			}
+		}
+		if sinkVersioned(ctx, sink) {
+			r.versioned = append(r.versioned, "sink "+c.DisplayName())
 		}
 	}
 	for _, item := range items {
@@ -163,6 +178,9 @@ func (r *remover) listQuarantine(ctx context.Context, at config.Location) error 
 	if err != nil || len(files) == 0 {
 		return err
 	}
+	if objstore.Versioned(ctx, bucket) {
+		r.versioned = append(r.versioned, "the quarantine")
+	}
 	prefix, ours := r.Config.Name+"/", map[string]bool{}
 	for _, f := range files {
 		ours[f.Key] = true
@@ -192,6 +210,9 @@ func (r *remover) warnings(ctx context.Context) (out []string) {
 	}
 	if slices.ContainsFunc(r.items, func(item removal.Item) bool { return item.Sink != "" && item.Kept != "" }) {
 		out = append(out, "twgd can no longer audit or erase the rows that stay")
+	}
+	for _, store := range r.versioned {
+		out = append(out, "the bucket of "+store+" is versioned, so the records remain in noncurrent versions until a lifecycle rule expires them")
 	}
 	if requests, _ := forget.List(ctx, r.Bucket, r.Config.Name); len(requests) > 0 {
 		out = append(out, "the stream has "+plural.Count(int64(len(requests)), "erasure request")+"; if it starts over, it loads the erased records that the source still has")

@@ -22,6 +22,12 @@ type Item struct {
 	Delete func(context.Context) error `json:"-"`
 }
 
+// Left is the error of a Delete that has done all that it may. The removal continues, and reports the text, which
+// says what stays and why.
+type Left string
+
+func (l Left) Error() string { return string(l) }
+
 // Lister is implemented by the sinks, and the options of the sources, that create something. A sink need not be open.
 type Lister interface {
 	// Removals lists what exists for a stream with these topics. It changes nothing.

@@ -2,10 +2,15 @@ package iceberg
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/plural"
 	teardown "github.com/stream-arrow/twgd/internal/removal"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
@@ -30,17 +35,107 @@ func (s *Sink) Removals(ctx context.Context, topics []string) (items []teardown.
 			stream, _, _ := strings.Cut(strings.TrimPrefix(key, coveragePrefix), ".")
 			writers = append(writers, stream)
 		}
-		items = append(items, teardown.Item{What: "the table " + t.name.String() + ", whose files the catalog is asked to purge",
+		items = append(items, teardown.Item{What: "the table " + t.name.String() + " with its files",
 			Kept: teardown.KeepsTable(s.deps.Stream, s.config.Create, writers), Delete: t.dropTable})
 	}
 	return items, nil
 }
 
+// dropTable drops the table last, because it shows whose table of deleted keys this is.
 func (t *table) dropTable(ctx context.Context) error {
-	if t.deletedKeys != nil {
-		if err := t.deletedKeys.dropTable(ctx); err != nil {
+	var left []string
+	for _, each := range []*table{t.deletedKeys, t} {
+		if each == nil {
+			continue
+		}
+		err := t.sink.catalog.Purge(ctx, each.name)
+		if errors.Is(err, catalog.ErrRefused) { // by Glue, and by Polaris unless purges are enabled
+			err = each.dropWithoutPurge(ctx)
+		}
+		if errors.As(err, new(teardown.Left)) {
+			left = append(left, err.Error())
+		} else if err != nil {
 			return err
 		}
 	}
-	return t.sink.catalog.Purge(ctx, t.name)
+	if len(left) > 0 {
+		return teardown.Left(strings.Join(left, "; "))
+	}
+	return nil
+}
+
+// dropWithoutPurge drops the table, and then deletes its files. In the other order, a refusal would leave a broken table.
+func (t *table) dropWithoutPurge(ctx context.Context) error {
+	v, err := t.load(ctx)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := t.sink.catalog.Unregister(ctx, t.name); err != nil {
+		return err
+	}
+	if v.mayDelete() {
+		err = v.deleteOwnFiles(ctx)
+	}
+	var rest []objstore.Entry
+	if err == nil {
+		rest, err = v.files.List(ctx, v.folder())
+	}
+	switch {
+	case err != nil:
+		return teardown.Left(fmt.Sprintf("table %s is dropped, but files stay in %s: %s", t.name, v.folder(), objstore.Describe(err)))
+	case len(rest) > 0:
+		return teardown.Left(fmt.Sprintf("table %s is dropped, but %s still has %s that other tables may use, such as %s", t.name, v.folder(), plural.Count(len(rest), "file"), rest[0].Key))
+	}
+	return nil
+}
+
+// folder returns the table's location with a trailing slash.
+func (v *view) folder() string { return strings.TrimRight(v.meta.Location, "/") + "/" }
+
+// deleteOwnFiles deletes what the table's metadata names, and that metadata. The folder may be shared with other tables.
+func (v *view) deleteOwnFiles(ctx context.Context) error {
+	var all []int64
+	for _, s := range v.meta.Snapshots {
+		all = append(all, s.ID)
+	}
+	files, err := v.unreferenced(ctx, all)
+	if err != nil {
+		return err
+	}
+	for _, list := range v.purgeLists() {
+		if err := v.deleteListed(ctx, list); err != nil {
+			return err
+		}
+	}
+	versions, err := v.metadataFiles(ctx)
+	if err != nil {
+		return err
+	}
+	files = slices.DeleteFunc(append(files, versions...), func(file string) bool { return !v.meta.Owns(file) })
+	const parallel = 16
+	return objstore.Ahead(ctx, parallel, parallel, files, func(string) int64 { return 1 },
+		func(ctx context.Context, file string) (string, error) { return file, v.files.Delete(ctx, file) }, func(string) error { return nil })
+}
+
+// metadataFiles finds the catalog's files of this table by its UUID.
+func (v *view) metadataFiles(ctx context.Context) (files []string, _ error) {
+	entries, err := v.files.List(ctx, v.meta.MetadataPath())
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Key, ".metadata.json") {
+			continue
+		}
+		content, err := v.files.Read(ctx, e.Key)
+		if err != nil {
+			return nil, err
+		}
+		var table struct {
+			UUID string `json:"table-uuid"`
+		}
+		if json.Unmarshal(content, &table) == nil && table.UUID == v.meta.UUID {
+			files = append(files, e.Key)
+		}
+	}
+	return files, err
 }

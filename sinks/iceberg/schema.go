@@ -50,6 +50,8 @@ func (t *table) loadOrCreate(ctx context.Context) (*view, error) {
 		return v, err
 	case !t.sink.config.Create:
 		return nil, blocked("it does not exist; create it, or set create: true")
+	case t.sink.unreadable(t.sink.config.FormatVersion):
+		return nil, blocked("%s cannot read the delete files that keep: latest writes with format_version: 2; remove that key, or set it to 3", t.sink.known.Title)
 	case t.sink.deps.ReadOnly:
 		if _, err := t.sink.catalog.NewLocation(ctx, t.name); err != nil {
 			return nil, err

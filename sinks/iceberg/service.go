@@ -20,6 +20,9 @@ func (c *Config) adoptService(given func(key string) bool) {
 	} else if c.Types == "" {
 		c.Types = "native"
 	}
+	if service.NoDeleteFiles && c.KeepsLatest() && !given("format_version") {
+		c.FormatVersion = 3
+	}
 	if service.Compacts && !given("compact") {
 		c.Compact = false
 	}
@@ -54,6 +57,32 @@ func (c *Config) checkService(report config.Report) {
 			report(fmt.Sprintf("partition_by[%d]", i), text, service.Title+" has no partition transforms; name a column, or remove the item")
 		}
 	}
+}
+
+// unreadable reports whether the service's engines cannot read the sink's table if it has this format version.
+func (s *Sink) unreadable(formatVersion int) bool {
+	return s.known.NoDeleteFiles && s.KeepsLatest() && formatVersion < 3
+}
+
+// Warnings implements sinks.Warner. It names the existing tables that the service cannot read.
+func (s *Sink) Warnings() (out []string) {
+	for _, t := range s.shared.Seen() {
+		if s.unreadable(t.(*table).known().meta.FormatVersion) {
+			out = append(out, fmt.Sprintf("table %s has format version 2, whose delete files %s cannot read; set its property format-version to 3, and rebuild the sink", t.Name(), s.known.Title))
+		}
+	}
+	return out
+}
+
+// partitionWarnings names the items of partition_by that the service may refuse.
+func (s *Sink) partitionWarnings() (out []string) {
+	service := s.catalog.Service()
+	for _, term := range s.terms {
+		if service.FlatPartitions && strings.Contains(term.Column, ".") {
+			out = append(out, fmt.Sprintf("partition_by: %s is reported to refuse partitions by a nested field such as %s; select it as a column in a query", service.Title, term.Column))
+		}
+	}
+	return out
 }
 
 // columnsOf returns the columns of a table, or of one that does not exist yet if m is nil.

@@ -85,7 +85,12 @@ func (c *Config) deleteGroup(ctx context.Context, w *wire) error {
 		return err
 	}
 	for _, g := range resp.Groups {
-		if err := kerr.ErrorForCode(g.ErrorCode); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		err := kerr.ErrorForCode(g.ErrorCode)
+		if errors.Is(err, kerr.GroupAuthorizationFailed) {
+			return removal.Left("the consumer group " + c.Group + " stays, because deleting it needs DELETE on the group (kafka-cluster:DeleteGroup on MSK); " +
+				"to start the stream over, have it deleted or use another group")
+		}
+		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			return err
 		}
 	}

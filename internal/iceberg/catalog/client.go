@@ -148,7 +148,7 @@ func (c *Client) Create(ctx context.Context, name Name, schema *iceberg.Schema, 
 	if err != nil {
 		return nil, err
 	}
-	return c.table(ctx, http.MethodPost, name.Namespace(), "/tables", struct {
+	t, err := c.table(ctx, http.MethodPost, name.Namespace(), "/tables", struct {
 		Name       string                `json:"name"`
 		Location   string                `json:"location,omitempty"`
 		Schema     *iceberg.Schema       `json:"schema"`
@@ -156,6 +156,13 @@ func (c *Client) Create(ctx context.Context, name Name, schema *iceberg.Schema, 
 		Stage      bool                  `json:"stage-create"`
 		Properties map[string]string     `json:"properties"`
 	}{name.Table(), location, schema, spec, false, properties})
+	if errors.Is(err, ErrNotFound) { // ensureNamespace may have been refused the answer
+		path, _ := c.namespacePath(ctx, name.Namespace()) // it has succeeded before
+		if denied := c.call(ctx, http.MethodGet, path, nil, nil); errors.Is(denied, ErrRefused) {
+			return nil, fmt.Errorf("namespace %s does not exist, and cannot be looked up: %w", Name(name.Namespace()), denied)
+		}
+	}
+	return t, err
 }
 
 func (c *Client) ensureNamespace(ctx context.Context, levels []string) error {
@@ -182,15 +189,6 @@ func (c *Client) ensureNamespace(ctx context.Context, levels []string) error {
 		return fmt.Errorf("create namespace %s: %w", Name(levels), err)
 	}
 	return nil
-}
-
-// Unregister removes a table from the catalog, and leaves its files.
-func (c *Client) Unregister(ctx context.Context, name Name) error {
-	path, err := c.namespacePath(ctx, name.Namespace())
-	if err != nil {
-		return err
-	}
-	return c.call(ctx, http.MethodDelete, path+"/tables/"+escape(name.Table()), nil, nil)
 }
 
 // Commit applies a change if the table still meets its requirements, and returns the new state.
@@ -236,10 +234,14 @@ func (c *Client) call(ctx context.Context, method, path string, request, reply a
 	case err != nil:
 		return transportError(err)
 	case r.status/100 != 2:
-		if c.signer != nil && r.status == http.StatusForbidden {
+		err := responseError(r.status, r.header, r.body, append(c.headerValues(), r.secret)...)
+		if r.status != http.StatusForbidden {
+			return err
+		}
+		if c.signer != nil {
 			c.signer.Forget()
 		}
-		return responseError(r.status, r.header, r.body, append(c.headerValues(), r.secret)...)
+		return fmt.Errorf("%w: %s", err, c.needs(operationOf(method, path)))
 	case len(r.body) > maxResponse:
 		return refused("the catalog's response exceeds %d MiB; expire the table's snapshots", maxResponse>>20)
 	case reply == nil:

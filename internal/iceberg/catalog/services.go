@@ -27,6 +27,8 @@ type Service struct {
 	LowerCase      bool           // a column with a capital letter hides the table from query engines
 	PortableTypes  bool           // it has no uuid, fixed or time, and no required nested fields
 	NoTransforms   bool           // tables are partitioned only by the values of columns
+	FlatPartitions bool           // partitioning by a nested field is reported to fail
+	NoDeleteFiles  bool           // its engines read deletion vectors, but not the position delete files of format version 2
 	ExtraFiles     string         // the only extension that files in metadata/ may have if Iceberg does not define them
 
 	Compacts      bool // it merges small files
@@ -46,12 +48,12 @@ var services = []Service{
 		Compacts: true, DeletesFiles: true, metadataLimit: 50_000_000},
 	{Key: "glue", Title: "Glue",
 		address: regexp.MustCompile(`(?m)^host=(.*\.)?glue[.-].*amazonaws\.com|^sigv4=glue$`), reply: regexp.MustCompile(`^rest\.signing-name=glue$`),
-		NeedsLocation: true, FlatNamespaces: true, metadataLimit: 20_000_000},
+		NeedsLocation: true, FlatNamespaces: true, FlatPartitions: true, metadataLimit: 20_000_000},
 	{Key: "unity", Title: "Unity Catalog",
 		address:   regexp.MustCompile(`(?m)^path=.*/unity-catalog/iceberg-rest$`),
 		tokenPath: "/oidc/v1/token", scope: "all-apis",
 		ForcesLocation: true, FlatNamespaces: true, notInName: regexp.MustCompile(`[. /[:cntrl:]]`), PortableTypes: true, NoTransforms: true,
-		Compacts: true, Expires: true},
+		NoDeleteFiles: true, Compacts: true, Expires: true},
 	{Key: "biglake", Title: "BigLake",
 		address: regexp.MustCompile(`(?m)^host=biglake\.(.*\.)?googleapis\.com$`), reply: regexp.MustCompile(`^prefix=projects/[^/]+/catalogs/`),
 		metadataLimit: 1_000_000},

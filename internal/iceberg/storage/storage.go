@@ -252,3 +252,28 @@ func (f *Files) Versioned(ctx context.Context, location string) bool {
 	r, err := f.request(ctx, location, false)
 	return err == nil && objstore.Versioned(r.ctx, r.bucket)
 }
+
+// Rules returns the bucket's rules for a folder, given with a trailing slash.
+func (f *Files) Rules(ctx context.Context, folder string) objstore.Rules {
+	r, err := f.request(ctx, folder, false)
+	if err != nil {
+		return objstore.Rules{Unread: []string{"the bucket's rules: " + objstore.Describe(err)}}
+	}
+	return objstore.ReadRules(r.ctx, r.bucket, r.key)
+}
+
+// DeleteFolder removes a folder, given with a trailing slash, with everything in it.
+func (f *Files) DeleteFolder(ctx context.Context, folder string) error {
+	r, err := f.request(ctx, folder, false)
+	if err != nil {
+		return err
+	}
+	if r.bucket == nil {
+		return localError("delete", r.key, os.RemoveAll(r.key))
+	}
+	entries, err := f.List(ctx, folder)
+	for i := 0; err == nil && i < len(entries); i++ {
+		err = f.Delete(ctx, entries[i].Key)
+	}
+	return err
+}

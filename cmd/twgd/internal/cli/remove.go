@@ -73,6 +73,10 @@ func removeStream(cmd *cobra.Command, nodes *streamNodes, o pipeline.RemoveOptio
 		}
 		return nodes.checkStopped(ctx, othersStopped) // one may have started while the user was reading
 	}
+	o.Left = func(text string) {
+		r.Warnings = append(r.Warnings, text)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", termtext.Line(text))
+	}
 	err := nodes.checkStopped(ctx, othersStopped)
 	if err == nil {
 		err = nodes.raw.Remove(ctx, o)
