@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/preflight"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
@@ -36,6 +38,18 @@ type Probe struct {
 	Unsampled *bool
 	// NotChecked, if not nil, is set by Try: what else its success does not prove.
 	NotChecked *[]string
+	// Warnings, if not nil, is set by Try: what works now, and may not later.
+	Warnings *[]string
+}
+
+// report adds findings to the probe's results, and returns their faults.
+func (p Probe) report(f preflight.Findings) error {
+	*p.NotChecked = append(*p.NotChecked, f.NotChecked...)
+	*p.Warnings = append(*p.Warnings, f.Warnings...)
+	if len(f.Faults) == 0 {
+		return nil
+	}
+	return &sinks.Error{Kind: sinks.Blocked, Reason: strings.Join(f.Faults, "; ")}
 }
 
 // TopicPlace says where a field of a topic's values goes in a sink with rows: typed.
@@ -50,7 +64,7 @@ func (s *Config) Probes() (out []Probe) {
 		out = append(out, Probe{What: what, Try: func(ctx context.Context) ([]TopicPlace, error) { return nil, try(ctx) }})
 	}
 	add("source", s.probeSource)
-	out = append(out, s.rawProbe(), bucketProbe("quarantine", string(s.Quarantine.To)))
+	out = append(out, s.rawProbe(), s.bucketProbe("quarantine", string(s.Quarantine.To), preflight.Need{Expendable: true}))
 	out = append(out, s.forwardProbes()...)
 	switch v := &s.Decode.Value; {
 	case v.Registry != "":
@@ -76,7 +90,7 @@ func (s *Config) Probes() (out []Probe) {
 }
 
 func (s *Config) sinkProbe(what string, c *SinkConfig) Probe {
-	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string)}
+	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string), Warnings: new([]string)}
 	p.Try = func(ctx context.Context) ([]TopicPlace, error) { return s.probeSink(ctx, c, p) }
 	return p
 }
@@ -107,7 +121,7 @@ func (s *Config) probeSource(ctx context.Context) error {
 
 // rawProbe also opens the store, which a node refuses in another layout or format, or during a migration.
 func (s *Config) rawProbe() Probe {
-	probe := bucketProbe(s.storeKey(), string(s.Raw.To))
+	probe := s.bucketProbe(s.storeKey(), string(s.Raw.To), preflight.Need{})
 	tryBucket := probe.Try
 	probe.Try = func(ctx context.Context) ([]TopicPlace, error) {
 		if _, err := tryBucket(ctx); err != nil {
@@ -122,13 +136,13 @@ func (s *Config) rawProbe() Probe {
 	return probe
 }
 
-func bucketProbe(what, url string) Probe {
-	versioned := new(bool)
-	try := func(ctx context.Context) ([]TopicPlace, error) { return nil, probeBucket(ctx, url, versioned) }
-	return Probe{What: what, Try: try, Versioned: versioned}
+func (s *Config) bucketProbe(what, url string, need preflight.Need) Probe {
+	p := Probe{What: what, Versioned: new(bool), NotChecked: new([]string), Warnings: new([]string)}
+	p.Try = func(ctx context.Context) ([]TopicPlace, error) { return nil, s.probeBucket(ctx, url, need, p) }
+	return p
 }
 
-func probeBucket(ctx context.Context, url string, versioned *bool) error {
+func (s *Config) probeBucket(ctx context.Context, url string, need preflight.Need, p Probe) error {
 	b, err := objstore.Open(ctx, url, objstore.Options{})
 	if err != nil {
 		return err
@@ -137,7 +151,10 @@ func probeBucket(ctx context.Context, url string, versioned *bool) error {
 	var failed *objstore.Error
 	unlisted := errors.As(err, &failed) && failed.Op == "list" // the bucket may not even exist
 	if err == nil || errors.Is(err, objstore.ErrPermission) && !unlisted {
-		*versioned = objstore.Versioned(ctx, b)
+		*p.Versioned = objstore.Versioned(ctx, b)
+	}
+	if err == nil {
+		err = p.report(preflight.Check(ctx, b, s.Name+"/", need))
 	}
 	return errors.Join(err, b.Close())
 }
@@ -184,6 +201,9 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 		if partly != nil {
 			*p.NotChecked = append(*p.NotChecked, partly.NotProbed()...)
 		}
+	}
+	if checker := ability.Of(sink).Preflighter; checker != nil && err == nil {
+		err = p.report(checker.Preflight(ctx, time.Duration(c.ExpectRowsFor)))
 	}
 	return places, err
 }

@@ -29,6 +29,7 @@ type Sink struct {
 	ColumnNamer   sinks.ColumnNamer
 	PartlyProbed  sinks.PartlyProbed
 	IDOmitter     IDOmitter
+	Preflighter   Preflighter
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -82,6 +83,7 @@ func Of(sink any) (can Sink) {
 	can.ColumnNamer, _ = sink.(sinks.ColumnNamer)
 	can.PartlyProbed, _ = sink.(sinks.PartlyProbed)
 	can.IDOmitter, _ = sink.(IDOmitter)
+	can.Preflighter, _ = sink.(Preflighter)
 	can.RowReader, _ = sink.(sinks.RowReader)
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)
@@ -121,6 +123,7 @@ type Options struct {
 	VolatileChecker sinks.VolatileChecker
 	Inspectable     sinks.Inspectable
 	PartlyProbed    sinks.PartlyProbed
+	Rehearsable     Rehearsable
 }
 
 // OfOptions returns the abilities of a sink's options, which may be nil.
@@ -131,6 +134,7 @@ func OfOptions(options sinks.Config) (can Options) {
 	can.VolatileChecker, _ = options.(sinks.VolatileChecker)
 	can.Inspectable, _ = options.(sinks.Inspectable)
 	can.PartlyProbed, _ = options.(sinks.PartlyProbed)
+	can.Rehearsable, _ = options.(Rehearsable)
 	return can
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/topicname"
@@ -94,6 +95,9 @@ func (c *Config) Typed() bool { return c.Rows == "typed" }
 func (c *Config) CommitAt() sinks.Roll {
 	return sinks.Roll{Rows: int64(c.Roll.Rows), Bytes: int64(c.Roll.Bytes), Age: c.RollAge()}
 }
+
+// Scratch implements ability.Rehearsable.
+func (c *Config) Scratch(name string) ability.Scratch { return lake.Scratch(c.To, name, "format") }
 
 // New implements sinks.Config.
 func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {

@@ -18,7 +18,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/events", "internal/termtext"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/httpretry internal/scratch"},
-	{"internal/removal", "internal/objstore internal/httpretry internal/scratch"},
+	{"internal/removal internal/preflight", "internal/plural internal/objstore internal/httpretry internal/scratch"},
 	{"internal/awsapi", "internal/httpretry"},
 	{"internal/oauth", "internal/httpretry internal/tlsfiles"},
 	{"internal/pulsarconn", "internal/config internal/httpretry internal/oauth internal/record internal/tlsfiles"},
@@ -50,7 +50,7 @@ var rules = []struct{ packages, allowed string }{
 	{"cmd/twgd/internal/exit", ""},
 	{"cmd/twgd/internal/nodeconfig", "cmd/twgd/internal/exit " + libraries},
 	{"cmd/twgd/internal/node cmd/twgd/internal/starter", "cmd/twgd/internal/exit cmd/twgd/internal/nodeconfig cmd/twgd/internal/rollout cmd/twgd/internal/migrate/** " + libraries},
-	{"cmd/twgd/internal/cli cmd/twgd/internal/lambda", "cmd/twgd/internal/** " + libraries},
+	{"cmd/twgd/internal/cli cmd/twgd/internal/lambda cmd/twgd/internal/rehearsal", "cmd/twgd/internal/** " + libraries},
 	{"cmd/twgd/internal/**", "cmd/twgd/internal/migrate/** " + libraries},
 	{"cmd/twgd cmd/twgd/app", "cmd/twgd/** " + libraries},
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/rehearsal"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -30,17 +31,22 @@ import (
 
 func (prog *Program) validateCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "validate -c FILE [--connect]", Short: "Check a configuration and, with --connect, its connections",
+		Use: "validate -c FILE [--connect | --rehearse]", Short: "Check a configuration and, with --connect, its connections",
 		Long: "Lists all mistakes with their positions, and type-checks the queries and rules of tables. It exits with code 6 if a\n" +
-			"query names columns that are not known yet. Without --connect it reads only local files.",
-		Example: "  twgd validate -c twgd.yaml --connect",
+			"query names columns that are not known yet. Without --connect it reads only local files.\n\n" +
+			"--rehearse also takes a scratch table beside each Parquet, files, Postgres, Iceberg and Delta sink through its life:\n" +
+			"create, append, add a column, update a key, compact, expire, change a type, erase, audit and drop. It changes no existing table,\n" +
+			"consumer group or slot, and cleans up after a failure or Ctrl-C too.",
+		Example: "  twgd validate -c twgd.yaml --connect\n  twgd validate -c twgd.yaml --rehearse",
 		Args:    usage(cobra.NoArgs),
 	}
 	file := configFlag(cmd)
 	connect := cmd.Flags().Bool("connect", false, "test brokers, databases, registries and storage permissions; creates missing directories and the table _twg_coverage")
+	rehearse := cmd.Flags().Bool("rehearse", false, "create, change, erase and drop a scratch table beside each sink; implies --connect")
 	previous := cmd.Flags().String("previous", "", "the configuration that is running; fail if a reload would refuse the change from it")
 	allowUnchecked := cmd.Flags().Bool("allow-unchecked", false, "exit with code 0 instead of 6 if a query names columns that are not known yet, or the previous configuration cannot be loaded")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		*connect = *connect || *rehearse
 		cfg, err := prog.loadConfig(*file)
 		if problems := (config.Problems)(nil); errors.As(err, &problems) {
 			return invalid(cmd, err, problems)
@@ -82,18 +88,28 @@ func (prog *Program) validateCommand() *cobra.Command {
 		}
 		refused := checkStoredFormat(cmd.Context(), cfg, *connect)
 		out.Connections = append(out.Connections, refused...)
-		if err := show(cmd, out, func(to io.Writer) error { return out.text(to, *file) }); err != nil {
+		if *connect && !*rehearse {
+			out.Notes = append(out.Notes, rehearsalNotes(cfg)...)
+		}
+		if !asJSON(cmd) { // before the rehearsal, which prints its steps as they end
+			if err := show(cmd, nil, out.text); err != nil {
+				return err
+			}
+		}
+		var unfinished error
+		if *rehearse {
+			out.Rehearsals, unfinished = prog.rehearse(cmd, *file)
+		}
+		failure := cmp.Or(unfinished, out.failure(*file, len(refused) > 0, *connect))
+		err = show(cmd, out, func(to io.Writer) error {
+			if failure != nil || len(out.unchecked()) > 0 { // the error that follows is the verdict
+				return nil
+			}
+			_, err := fmt.Fprintln(to, out.verdict(*file))
 			return err
-		}
-		if n := out.failed(); len(refused) > 0 {
-			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but a node would refuse the stored data", *file))
-		} else if n > 0 && !*connect {
-			return exit.With(exit.Failed, fmt.Errorf("%s names a schema file that cannot be used", *file))
-		} else if n > 0 {
-			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but %d of %d connections failed", *file, n, len(out.Connections)))
-		}
-		if i := slices.IndexFunc(out.Tables, func(t checkedTable) bool { return t.unusable }); i >= 0 {
-			return exit.With(exit.Failed, fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", *file, out.Tables[i].Table))
+		})
+		if err != nil || failure != nil {
+			return exit.With(exit.Failed, cmp.Or(err, failure))
 		}
 		if streams := out.unchecked(); len(streams) > 0 && !*allowUnchecked {
 			return exit.With(exit.Incomplete, fmt.Errorf("%s is well formed, but not all queries of %s were type-checked", *file, strings.Join(streams, ", ")))
@@ -101,6 +117,24 @@ func (prog *Program) validateCommand() *cobra.Command {
 		return nil
 	}
 	return cmd
+}
+
+// failure returns why a well-formed configuration does not pass, or nil.
+func (v *validation) failure(file string, dataRefused, connected bool) error {
+	unusable := slices.IndexFunc(v.Tables, func(t checkedTable) bool { return t.unusable })
+	switch n := v.failed(); {
+	case dataRefused:
+		return fmt.Errorf("%s is well formed, but a node would refuse the stored data", file)
+	case n > 0 && !connected:
+		return fmt.Errorf("%s names a schema file that cannot be used", file)
+	case n > 0:
+		return fmt.Errorf("%s is well formed, but %d of %d connections failed", file, n, len(v.Connections))
+	case unusable >= 0:
+		return fmt.Errorf("%s is well formed, but table %s needs a function that cannot be loaded", file, v.Tables[unusable].Table)
+	case len(v.failedRehearsals()) > 0:
+		return fmt.Errorf("%s is well formed, but the rehearsal failed for %s", file, strings.Join(v.failedRehearsals(), ", "))
+	}
+	return nil
 }
 
 // checkChange refuses what a reload from the configuration at previous would. If that cannot be loaded, allowUnchecked
@@ -154,11 +188,12 @@ func invalid(cmd *cobra.Command, err error, problems config.Problems) error {
 
 // validation is the result of `validate`.
 type validation struct {
-	Problems    config.Problems `json:"problems"`
-	Notes       []string        `json:"notes"` // advice on a valid configuration
-	Connections []connection    `json:"connections"`
-	Guarantees  []guarantee     `json:"guarantees,omitempty"`
-	Tables      []checkedTable  `json:"tables,omitempty"`
+	Problems    config.Problems    `json:"problems"`
+	Notes       []string           `json:"notes"` // advice on a valid configuration
+	Connections []connection       `json:"connections"`
+	Guarantees  []guarantee        `json:"guarantees,omitempty"`
+	Tables      []checkedTable     `json:"tables,omitempty"`
+	Rehearsals  []rehearsal.Report `json:"rehearsals,omitempty"`
 }
 
 // guarantee says how often the records of a stream's source reach raw.
@@ -185,6 +220,8 @@ type connection struct {
 	Unsampled *bool `json:"unsampled,omitempty"`
 	// NotChecked says what a connection without an error does not prove.
 	NotChecked []string `json:"not_checked,omitempty"`
+	// Warnings say what works now, and may not later.
+	Warnings []string `json:"warnings,omitempty"`
 	// Columns of a sink with rows: typed.
 	Columns []plannedColumn `json:"columns,omitempty"`
 }
@@ -220,14 +257,13 @@ func (v *validation) failed() (n int) {
 	return n
 }
 
-func (v *validation) text(to io.Writer, file string) error {
-	partly := 0
+func (v *validation) text(to io.Writer) error {
 	for _, c := range v.Connections {
 		state := "ok"
 		if c.Error != "" {
 			state = termtext.Line(c.Error)
 		} else if len(c.NotChecked) > 0 {
-			state, partly = "ok, but not fully checked", partly+1
+			state = "ok, but not fully checked"
 		}
 		fmt.Fprintf(to, "%s: %s: %s\n", c.whose(), c.What, state)
 		for _, step := range c.Steps {
@@ -235,6 +271,9 @@ func (v *validation) text(to io.Writer, file string) error {
 		}
 		if c.Versioned != nil && *c.Versioned {
 			fmt.Fprintln(to, "  warning:", versionedAdvice)
+		}
+		for _, warning := range c.Warnings {
+			fmt.Fprintln(to, "  warning:", termtext.Line(warning))
 		}
 		for _, what := range c.NotChecked {
 			fmt.Fprintln(to, "  not checked:", termtext.Line(what))
@@ -254,15 +293,30 @@ func (v *validation) text(to io.Writer, file string) error {
 	for _, n := range v.Notes {
 		fmt.Fprintln(to, n)
 	}
-	if v.failed() > 0 || len(v.unchecked()) > 0 { // the error that follows is the verdict
-		return nil
+	return nil
+}
+
+// verdict is the last line about a configuration that has passed.
+func (v *validation) verdict(file string) string {
+	var partly, rehearsed int
+	for _, c := range v.Connections {
+		if len(c.NotChecked) > 0 {
+			partly++
+		}
+	}
+	for _, r := range v.Rehearsals {
+		if len(r.Steps) > 0 {
+			rehearsed++
+		}
 	}
 	verdict := file + " is a valid configuration"
 	if partly > 0 {
 		verdict += ", but " + plural.Phrase(int64(partly), "connection was", "connections were") + " not fully checked"
 	}
-	_, err := fmt.Fprintln(to, verdict)
-	return err
+	if len(v.Rehearsals) > 0 {
+		verdict += fmt.Sprintf("; the rehearsal passed for %d of %s", rehearsed, plural.Count(len(v.Rehearsals), "sink"))
+	}
+	return verdict
 }
 
 // connectPatience limits the time for all connections.
@@ -274,7 +328,7 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 	defer cancel()
 	var out []connection
 	var tries []func(context.Context) ([]pipeline.TopicPlace, error)
-	notChecked := map[int]*[]string{} // by index in out
+	probes := map[int]pipeline.Probe{} // by index in out
 	add := func(stream, what string, f func(context.Context) ([]pipeline.TopicPlace, error)) {
 		out, tries = append(out, connection{Stream: stream, What: what}), append(tries, f)
 	}
@@ -291,15 +345,18 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 		for _, p := range cfg.Streams[i].Probes() {
 			add(cfg.Streams[i].Name, p.What, p.Try)
 			out[len(out)-1].Versioned, out[len(out)-1].Unsampled = p.Versioned, p.Unsampled
-			notChecked[len(out)-1] = p.NotChecked
+			probes[len(out)-1] = p
 		}
 	}
 	var trying sync.WaitGroup
 	for i, f := range tries {
 		trying.Go(func() {
 			places, err := f(ctx)
-			if err == nil && notChecked[i] != nil {
-				out[i].NotChecked = *notChecked[i]
+			if err == nil && probes[i].NotChecked != nil {
+				out[i].NotChecked = *probes[i].NotChecked
+			}
+			if probes[i].Warnings != nil {
+				out[i].Warnings = *probes[i].Warnings
 			}
 			err = out[i].acceptOwnListener(ctx, cfg.Node.DataDir, err)
 			if setup, ok := errors.AsType[*sources.SetupError](err); ok {

@@ -28,9 +28,9 @@ type abilities struct {
 
 const (
 	anyOptions   = "Completer Deriving "
-	tableOptions = anyOptions + "Folder Keyed ValueKeyed "
-	fileSink     = "Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover IDOmitter "
-	tableSink    = "Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
+	tableOptions = anyOptions + "Folder Keyed ValueKeyed Rehearsable "
+	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover IDOmitter "
+	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
@@ -39,15 +39,21 @@ const (
 var lakeAbilities = abilities{options: tableOptions + "VolatileChecker", sink: lakeSink, perTopic: lakeSink + "PerTopic TableNamer",
 	rewriter: "Replacement", latestWriter: "Replacement RejectNoter", latestSnapshot: "RowScanner UnorderedSnapshot"}
 
+func (a abilities) with(more string) abilities {
+	a.sink += more
+	a.perTopic += more
+	return a
+}
+
 var builtInSinks = map[string]struct {
 	yaml string
 	want abilities
 }{
-	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink + "ColumnNamer AccessChecker", writer: "Spiller"}},
-	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker", sink: fileSink, writer: "Spiller"}},
+	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink + "ColumnNamer AccessChecker", writer: "Spiller"}},
+	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
-	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities},
+	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities.with(" Warner")},
 	"delta":   {`to: "file://DIR/out/TABLE"`, lakeAbilities},
 	"kafka":   {`brokers: ["HOST"], topic: copy`, abilities{options: anyOptions, sink: brokerSink + "Resender"}},
 	"pulsar":  {`url: "pulsar://HOST", topic: copy`, abilities{options: anyOptions + "VolatileChecker Inspectable PartlyProbed", sink: brokerSink + "Tailer"}},

@@ -1,0 +1,51 @@
+package ability
+
+import (
+	"context"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/preflight"
+	"github.com/stream-arrow/twgd/internal/removal"
+)
+
+// Preflighter is implemented by sinks that need more of their destination later than Open shows.
+type Preflighter interface {
+	// Preflight is called by `twgd validate --connect` after Open. It may create and delete objects of its own.
+	// rowsFor is the sink's expect_rows_for.
+	Preflight(ctx context.Context, rowsFor time.Duration) preflight.Findings
+}
+
+// Rehearsable is implemented by the options of sinks that `twgd validate --rehearse` can try.
+type Rehearsable interface {
+	// Scratch describes a new table beside the sink's own. name is unique, consists of a-z, 0-9 and _, and is also
+	// that of the scratch stream and its topic. It does no I/O.
+	Scratch(name string) Scratch
+}
+
+// ScratchPartition is a column of a rehearsal's rows. A table that compacts is partitioned by it, so that a few
+// commits write many files.
+const ScratchPartition = "part"
+
+// Scratch is the destination of a rehearsal. Its options are named by paths, such as snapshots.keep.
+type Scratch struct {
+	Place string // for people
+
+	Inherit  []string            // the options that it takes from the sink, as the user has written them
+	Set      map[string]string   // options with one value
+	Lists    map[string][]string // options with several
+	Expiring map[string]string   // further options that make old snapshots expire at once
+	NotTried []string            // what the sink does and the scratch table does not
+
+	// Observe returns the state of a table that has snapshots. It is nil for other destinations.
+	Observe func(context.Context) (TableState, error)
+	// Remains lists everything that a rehearsal may have created, however far it came. The caller then removes the
+	// stream, and calls each item's Delete once.
+	Remains func(context.Context) []removal.Item
+}
+
+// TableState shows whether maintenance has taken effect.
+type TableState struct {
+	Files, Snapshots  int  // current data files, and all snapshots
+	Compacts, Expires bool // twgd does that, and not the service
+	KeepsFiles        bool // twgd is not meant to delete the files that have left the table
+}

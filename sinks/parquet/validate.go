@@ -1,0 +1,53 @@
+package parquet
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/url"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/preflight"
+	"github.com/stream-arrow/twgd/internal/removal"
+	"github.com/stream-arrow/twgd/sinks/internal/glue"
+	"github.com/stream-arrow/twgd/sinks/internal/lake"
+)
+
+// Preflight implements ability.Preflighter.
+func (s *Sink) Preflight(ctx context.Context, rowsFor time.Duration) preflight.Findings {
+	f := s.lake.Preflight(ctx, rowsFor)
+	if s.catalog != nil {
+		f.NotChecked = append(f.NotChecked, "reading and changing Glue's tables and partitions")
+	}
+	return f
+}
+
+// Scratch implements ability.Rehearsable.
+func (c *Config) Scratch(name string) ability.Scratch {
+	scratch := lake.Scratch(c.To, name, "types")
+	if c.Glue.Database == "" {
+		return scratch
+	}
+	if !c.Glue.Manage {
+		scratch.NotTried = []string{"Glue, because glue.manage is false"}
+		return scratch
+	}
+	table := removal.Item{What: "the Glue table " + c.Glue.Database + "." + name, Delete: func(ctx context.Context) error { return c.dropGlueTable(ctx, name) }}
+	files := scratch.Remains
+	scratch.Place += " and " + table.What
+	scratch.Inherit = append(scratch.Inherit, "glue.database", "glue.catalog_id", "glue.aws")
+	scratch.Set = map[string]string{"glue.table": name}
+	scratch.Remains = func(ctx context.Context) []removal.Item { return append(files(ctx), table) }
+	return scratch
+}
+
+func (c *Config) dropGlueTable(ctx context.Context, name string) error {
+	to, err := url.Parse(string(c.To))
+	if err != nil {
+		return err
+	}
+	options := c.Glue
+	options.AWS.Region = cmp.Or(options.AWS.Region, to.Query().Get("region"))
+	return glue.New(options, slog.New(slog.DiscardHandler)).Drop(ctx, name)
+}
