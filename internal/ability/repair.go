@@ -2,6 +2,7 @@ package ability
 
 import (
 	"context"
+	"errors"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -16,7 +17,7 @@ type Repairer interface {
 	// for a destination that is sound or was never written. An error means that it could not be examined.
 	Inspect(context.Context, Goal) (Condition, error)
 
-	// Mend prepares a rewrite in place, so that Open succeeds. It is called if Inspect has found damage or changes,
+	// Mend prepares a rewrite in place, so that Open succeeds. It is called if Inspect has found damage, changes or chores,
 	// and has not asked for a replacement. It can be repeated.
 	Mend(context.Context, Goal) error
 }
@@ -29,6 +30,12 @@ type Goal struct {
 	Columns map[string]*column.Shape
 	// Retyped names the columns that must get exactly their type in Columns. For a derived table, all must.
 	Retyped []string
+	// Former has the names of the types that retyped columns have had, as far as they are known.
+	Former map[string]string
+	// Convert returns what gives stored values the type of a field. If it is nil, rows older than raw are not converted.
+	Convert func(column.Field) (ValueConverter, error)
+	// Cleared names the columns whose values must be removed from all rows, including those older than raw.
+	Cleared []string
 	// Obsolete names the fields that the sink has stored before it took a query, and that the query lacks.
 	Obsolete []string
 	// Reshaped means that from or unnest was added or removed.
@@ -42,6 +49,8 @@ type Goal struct {
 	AllowLoss bool
 	// Whole means that all rows will be rewritten for an edit, so a replacement costs no more.
 	Whole bool
+	// Recomputed means that a query may have changed, so a stored value need not convert to the new type of its column.
+	Recomputed bool
 	// Verify means that a rebuild follows, so Inspect may read rows.
 	Verify bool
 	// Erased returns the offsets whose records were erased. A replacement with keep: latest must not get the rows that
@@ -66,7 +75,26 @@ type Condition struct {
 	Replace bool
 	// Covered is the destination's coverage, as far as it is readable. It is needed only with Replace.
 	Covered map[sinks.Partition]sinks.SpanSet
+	// Carried counts the rows that a replacement converts from their stored values, because raw cannot reproduce them.
+	Carried int64
+
+	// Chores is work for Mend that changes no rows, such as deleting an abandoned replacement.
+	Chores []string
+	// Notes says what else an edit means for the destination's owner and readers.
+	Notes []string
+
+	// Try returns those of some rows that the destination would reject after the rebuild. It changes nothing. A Blocked
+	// error means that the rebuild would fail. Try may be nil.
+	Try func(context.Context, []*sinks.Batch) ([]sinks.Reject, error)
+	// Dependents describes the values that raw never had, and that would be deleted with the rows of some records. Its
+	// texts have no counts, so that they are equal in each plan. It may be nil.
+	Dependents func(context.Context, sinks.Partition, []sinks.Erased) ([]string, error)
+	// MergedInto returns a file outside the stream's folder that has rows at some of these offsets, or "". It may be nil.
+	MergedInto func(context.Context, map[sinks.Partition]sinks.SpanSet) (string, error)
 }
+
+// ErrLoss is wrapped by the error of a Swap that would lose more than its goal allows.
+var ErrLoss = errors.New("the loss was not allowed")
 
 // Replacer is implemented by a Repairer that can write a second copy of its tables, out of the sight of readers.
 type Replacer interface {
