@@ -370,10 +370,7 @@ func (t *table) find(field string) (found, bool) {
 
 // planned returns the plan for a load. It adds the columns that the table lacks, if it may.
 func (s *Sink) planned(ctx context.Context, l *load) (*table, *plan, error) {
-	var shapes []*column.Shape
-	for _, v := range l.values {
-		shapes = append(shapes, v.Shape())
-	}
+	shapes := l.shapes()
 	t := s.table()
 	p := t.planFor(shapes, s.opts.Create)
 	if len(p.missing) > 0 && t.latest != nil {
@@ -384,6 +381,11 @@ func (s *Sink) planned(ctx context.Context, l *load) (*table, *plan, error) {
 	if len(p.missing) > 0 {
 		if err := s.addColumns(ctx, t, p.missing, p.fullNames); err != nil {
 			return nil, nil, err
+		}
+		for _, hint := range p.renameHints() {
+			if l.rewrite == nil {
+				s.opts.Log.Warn("added a column; "+hint, "table", t.name.String(), "event", true)
+			}
 		}
 		if err := s.Open(ctx); err != nil {
 			return nil, nil, err
@@ -429,4 +431,12 @@ func addColumnsSQL(t *table, columns []target) string {
 		parts = append(parts, "ADD COLUMN IF NOT EXISTS "+quote(c.name)+" "+c.sqlType)
 	}
 	return "ALTER TABLE " + t.name.sql() + " " + strings.Join(parts, ", ")
+}
+
+// shapes returns those of the load's rows.
+func (l *load) shapes() (all []*column.Shape) {
+	for _, v := range l.values {
+		all = append(all, v.Shape())
+	}
+	return all
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 var (
@@ -40,8 +41,14 @@ type diagnosis struct {
 
 }
 
+// diagnoses are those of all tables of a sink.
+type diagnoses []*diagnosis
+
+// exists reports whether the sink has written the table, and it is still there.
+func (d *diagnosis) exists() bool { return d.table != nil && !d.missing }
+
 // diagnose examines the table of each topic once.
-func (r repairer) diagnose(ctx context.Context, g ability.Goal) (all []*diagnosis, _ error) {
+func (r repairer) diagnose(ctx context.Context, g ability.Goal) (all diagnoses, _ error) {
 	byName := map[name]*diagnosis{}
 	for _, p := range g.Partitions {
 		s := r(p.Topic)
@@ -70,8 +77,24 @@ func (d *diagnosis) with(ctx context.Context, verb string, f func(context.Contex
 func (r repairer) Inspect(ctx context.Context, g ability.Goal) (c ability.Condition, _ error) {
 	all, err := r.diagnose(ctx, g)
 	c.Replace, c.Covered = slices.ContainsFunc(all, func(d *diagnosis) bool { return d.Replace }), map[record.Partition]record.SpanSet{}
+	if !c.Replace && g.Whole && g.Recomputed && err == nil {
+		err = all.preferReplacement(ctx, &c)
+	}
+	c.Try = all.try
+	c.Dependents = all.dependents
 	for _, d := range all {
-		if c.Replace && d.table != nil && !d.missing {
+		if d.exists() && d.Refusal == "" && g.Migration == nil && len(d.retypings()) > 0 {
+			err := d.with(ctx, "try the new types of", d.tryTypes)
+			if err != nil && sinks.KindOf(err) != sinks.Blocked {
+				return c, err
+			} else if err != nil {
+				d.Refusal = err.Error()
+			}
+		}
+		if !c.Replace { // a new stage replaces the others
+			c.Chores = append(c.Chores, d.Chores...)
+		}
+		if c.Replace && d.exists() {
 			if err := d.with(ctx, "inspect", d.checkReplaceable); err != nil {
 				return c, err
 			}
@@ -105,9 +128,13 @@ func (d *diagnosis) examine(ctx context.Context, ss *session) error {
 		return nil
 	}
 	oid := string(rows[0][0])
-	results, err := ss.batch(ctx, sql(columnsSQL, oid), sql(ownerSQL, oid), sql("SELECT 1 FROM "+t.name.sql()+" LIMIT 1"))
+	results, err := ss.batch(ctx, sql(columnsSQL, oid), sql(ownerSQL, oid), sql("SELECT 1 FROM "+t.name.sql()+" LIMIT 1"),
+		sql(stagesSQL, t.name.schema, stagePrefix(t.name)))
 	if err != nil {
 		return err
+	}
+	for _, stage := range results[3].Rows {
+		d.Chores = append(d.Chores, fmt.Sprintf("table %s, an abandoned replacement of %s, is dropped", stage[0], t.name))
 	}
 	t.others, t.owned, d.hasRows = columnsIn(results[0].Rows), len(results[1].Rows) > 0, len(results[2].Rows) > 0
 	if d.primary, d.unique, err = uniqueIndexes(ctx, ss, t); err != nil {
@@ -268,10 +295,42 @@ func (d *diagnosis) compare() {
 		if !o.Create || !t.owned {
 			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
 		}
+		if !d.goal.Whole {
+			d.Damage = append(d.Damage, t.planFor(d.shapes(), true).renameHints()...)
+		}
+	}
+	for _, c := range d.cleared() {
+		if c.notNull {
+			d.Refusal = fmt.Sprintf("column %s of table %s cannot be cleared, because it is NOT NULL; drop the column or that constraint", c.name, t.name)
+		}
 	}
 	if len(d.unmarked()) > 0 {
 		d.Changes = []string{fmt.Sprintf("table %s now takes a query, and the columns of fields that it omits become null", t.name)}
 	}
+}
+
+// cleared returns the columns whose values the goal removes.
+func (d *diagnosis) cleared() (columns []found) {
+	for _, field := range d.goal.Cleared {
+		if c, ok := d.table.find(field); ok {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+// clear removes those values from the rows of the sink's topics.
+func (d *diagnosis) clear(ctx context.Context, ss *session) error {
+	if _, err := ss.batch(ctx, beginErase(ss.timeout)...); err != nil {
+		return err
+	}
+	for _, c := range d.cleared() {
+		update := fmt.Sprintf("UPDATE %s SET %[2]s = NULL WHERE num_nonnulls(%[2]s) > 0 AND __kafka_topic = ANY ($1::text[])", d.table.name.sql(), quote(c.name))
+		if _, err := ss.scan(ctx, sql(update, array(record.TopicNames(d.partitions)))); err != nil {
+			return err
+		}
+	}
+	return ss.exec(ctx, "COMMIT")
 }
 
 // unmarked returns the columns that fields filled before the sink took a query. obsoleteColumns must know them, for
@@ -333,6 +392,9 @@ func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
 	all, err := r.diagnose(ctx, g)
 	for i := 0; i < len(all) && err == nil; i++ {
 		err = all[i].mend(ctx)
+		if err == nil && all[i].exists() && len(g.Cleared) > 0 {
+			err = all[i].with(ctx, "clear columns of", all[i].clear)
+		}
 	}
 	return err
 }
@@ -340,7 +402,7 @@ func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
 // mend creates what was dropped. The sink's coverage stays, and tells the rebuild which rows to write. The other
 // writers of a dropped table lose theirs, as they would with an older backup.
 func (d *diagnosis) mend(ctx context.Context) error {
-	if !d.missing && len(d.lacks)+len(d.unmarked()) == 0 {
+	if !d.missing && len(d.lacks)+len(d.unmarked())+len(d.Chores) == 0 {
 		return nil
 	}
 	s, t := d.sink, d.table
@@ -360,6 +422,9 @@ func (d *diagnosis) mend(ctx context.Context) error {
 	}
 	err := s.openSession(ctx, func(ss *session) error {
 		if _, err := s.lockSchema(ctx, ss); err != nil {
+			return err
+		}
+		if _, err := ss.dropStages(ctx, t.name, ""); err != nil {
 			return err
 		}
 		return ss.exec(ctx, script+"COMMIT")

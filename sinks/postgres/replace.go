@@ -63,7 +63,8 @@ func (s *staged) Coverage(ctx context.Context, p record.Partition) (record.SpanS
 
 func (s *staged) Swap(ctx context.Context) error {
 	for _, one := range s.swaps {
-		if err := one.with(ctx, "replace the rows of", one.run); err != nil {
+		err := one.sink.exclusively(ctx, "replace the rows of "+one.sink.shownName(), func(ss *session) error { return one.run(ctx, ss) })
+		if err != nil {
 			return err
 		}
 	}
@@ -157,9 +158,11 @@ func (d *diagnosis) ownsPrimary() bool {
 const tablesSQL = `SELECT c.relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = $1 AND c.relkind = 'r' AND `
 
+const stagesSQL = tablesSQL + "starts_with(c.relname, $2)"
+
 // dropStages drops the stages of a table except one, and reports whether that exists.
 func (s *session) dropStages(ctx context.Context, table name, except string) (exists bool, _ error) {
-	rows, err := s.query(ctx, tablesSQL+"starts_with(c.relname, $2)", table.schema, stagePrefix(table))
+	rows, err := s.query(ctx, stagesSQL, table.schema, stagePrefix(table))
 	for i := 0; i < len(rows) && err == nil; i++ {
 		if stage := (name{table.schema, string(rows[i][0])}); stage.table == except {
 			exists = true

@@ -5,10 +5,13 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
@@ -129,12 +132,13 @@ func (w *swap) checkLosses(ctx context.Context, ss *session) error {
 	if w.goal.AllowLoss {
 		return nil
 	}
-	const next = "; it is unchanged, and --allow-loss discards them"
-	if len(w.Losses) > 0 {
-		return w.sink.blocks("%s"+next, w.Losses[0])
+	refuse := func(loss string) error {
+		return &sinks.Error{Kind: sinks.Blocked, Reason: loss + "; it is unchanged, and --allow-loss discards them", Err: ability.ErrLoss}
 	}
-	ordinary, err := ss.query(ctx, "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped"+
-		" AND attidentity = '' AND attgenerated = ''", w.table.name.sql())
+	if len(w.Losses) > 0 {
+		return refuse(w.Losses[0])
+	}
+	ordinary, err := ss.query(ctx, ordinarySQL, w.table.name.sql())
 	if err != nil {
 		return err
 	}
@@ -150,7 +154,31 @@ func (w *swap) checkLosses(ctx context.Context, ss *session) error {
 	}
 	n, err := ss.number(ctx, sql("SELECT count(*) FROM "+w.leaving()+" AND ("+valuable+")"))
 	if n > 0 {
-		return w.sink.blocks("table %s would lose %s with values that twgd did not write"+next, w.table.name, plural.Count(n, "row"))
+		return refuse(fmt.Sprintf("table %s would lose %s with values that twgd did not write", w.table.name, plural.Count(n, "row")))
 	}
 	return err
+}
+
+// preferReplacement chooses a replacement for a query that changes a type, if that loses nothing. In place, the values
+// that the type cannot hold would be null until their rows are rewritten.
+func (all diagnoses) preferReplacement(ctx context.Context, c *ability.Condition) error {
+	existing := slices.DeleteFunc(slices.Clone(all), func(d *diagnosis) bool { return !d.exists() })
+	if !slices.ContainsFunc(existing, func(d *diagnosis) bool { return len(d.retypings()) > 0 }) {
+		return nil
+	}
+	for _, d := range existing {
+		trial := *d
+		if err := trial.with(ctx, "inspect", trial.checkReplaceable); err != nil {
+			return err
+		}
+		if trial.Refusal != "" || len(trial.Losses) > 0 {
+			c.Notes = append(c.Notes, "the table is altered first, so a value that does not fit its column's new type is null until its row is rewritten")
+			return nil
+		}
+	}
+	for _, d := range existing {
+		d.Replace = true
+	}
+	c.Replace = true
+	return nil
 }

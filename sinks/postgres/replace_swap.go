@@ -36,7 +36,7 @@ func (w *swap) lock(ctx context.Context, ss *session) error {
 	if _, err := w.sink.coverageOfTable(ctx, ss, w.table, "FOR UPDATE"); err != nil {
 		return err
 	}
-	return ss.exec(ctx, "SET LOCAL lock_timeout = '5s'; LOCK TABLE "+w.table.name.sql()+", "+w.stage.name.sql())
+	return ss.exec(ctx, exclusiveWait+"; LOCK TABLE "+w.table.name.sql()+", "+w.stage.name.sql())
 }
 
 func (w *swap) readStage(ctx context.Context, ss *session) error {
@@ -63,7 +63,7 @@ func (w *swap) isStaged(c found) bool { return w.columns[c.name].name != "" }
 func (w *swap) isStale(c found) bool {
 	former := w.ownsPrimary() && slices.Contains(w.primary, c.name) ||
 		(w.sink.opts.Derived || w.otherRows()) && slices.Contains(w.table.columnNames(w.goal.Obsolete), c.name)
-	return !w.isStaged(c) && !reservedColumn(c.name) && !c.filled && (c.added || former)
+	return !w.isStaged(c) && !reservedColumn(c.name) && !c.filled && (c.added || former || slices.Contains(w.table.columnNames(w.goal.Cleared), c.name))
 }
 
 func (w *swap) isUsers(c found) bool {

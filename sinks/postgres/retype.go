@@ -30,10 +30,10 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 		return "", nil
 	}
 	change, _ := s.table().retyping(f)
-	err = s.sessionFor(ctx, maintenance, "alter "+change.table.name.String(), func(ss *session) (err error) {
+	err = s.exclusively(ctx, "alter "+change.table.name.String(), func(ss *session) (err error) {
 		if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL statement_timeout = 0"), sql("SET LOCAL row_security = off"),
 			sql("SET LOCAL extra_float_digits = 3"), sql("SET LOCAL TimeZone = 'UTC'"), sql("SET LOCAL DateStyle = 'ISO'"),
-			sql("SET LOCAL lock_timeout = '5s'"), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
+			sql(exclusiveWait), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
 			return err
 		}
 		statement, err = s.prepareRetype(ctx, ss, change, f)
@@ -43,17 +43,20 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 		if err := ss.alterTypes(ctx, change.table.name, statement, change.column.name); err != nil {
 			return err
 		}
-		return ss.exec(ctx, "DROP FUNCTION IF EXISTS "+convertedFunc+"(jsonb); COMMIT")
+		if err := ss.restoreMisfits(ctx, change, f.Type.Kind); err != nil {
+			return err
+		}
+		return ss.exec(ctx, dropConversions+"COMMIT")
 	})
 	if err != nil {
-		return "", fmt.Errorf("%w; alter the column yourself and try again, for example with: %s", err, change.castSQL())
+		return "", fmt.Errorf("column %s cannot become %s: %w", change.column.name, change.to, err)
 	}
 	return statement, s.Open(ctx)
 }
 
 // prepareRetype returns the statement that changes the type, after it has saved the values that would be lost.
 func (s *Sink) prepareRetype(ctx context.Context, ss *session, c retyping, f column.Field) (string, error) {
-	exact, err := ss.castsExactly(ctx, c)
+	exact, err := ss.castsExactly(ctx, c, f.Type)
 	if err != nil || exact {
 		return c.castSQL(), err
 	}
@@ -65,7 +68,7 @@ func (s *Sink) prepareRetype(ctx context.Context, ss *session, c retyping, f col
 }
 
 // castsExactly reports whether castSQL keeps the text of every value. It is much faster than convertValues.
-func (s *session) castsExactly(ctx context.Context, c retyping) (bool, error) {
+func (s *session) castsExactly(ctx context.Context, c retyping, to column.Type) (bool, error) {
 	name := quote(c.column.name)
 	changes := fmt.Sprintf("%[1]s::text::%[2]s::text <> %[1]s::text", name, c.to)
 	switch c.column.sqlType {
@@ -73,6 +76,9 @@ func (s *session) castsExactly(ctx context.Context, c retyping) (bool, error) {
 		return false, nil
 	case "jsonb": // a string would keep its quotes
 		changes += " OR jsonb_typeof(" + name + ") = 'string'"
+	}
+	if to.Kind == column.Decimal && to.Scale != column.Number().Scale { // a numeric column keeps the scale of each value
+		changes += fmt.Sprintf(" OR scale(%s::text::numeric) <> %d", name, to.Scale)
 	}
 	changed, err := s.scan(ctx, sql("SELECT 1 FROM "+c.table.name.sql()+" WHERE "+changes+" LIMIT 1"))
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && class(e) == "22" { // a value cannot be cast
@@ -106,13 +112,15 @@ type retyping struct {
 	column found
 	field  string
 	to     string // SQL type
+
+	ofMisfits bool // the values to convert are those in the column _extra
 }
 
 // retyping returns false if the field has no column, or its column already has a suitable type.
 func (t *table) retyping(f column.Field) (retyping, bool) {
 	for _, name := range slices.Concat([]string{f.Name}, f.Aliases) {
 		if c, ok := t.find(name); ok {
-			return retyping{t, c, f.Name, sqlTypeFor(f.Type)}, !suitsType(c.sqlType, f.Type)
+			return retyping{table: t, column: c, field: f.Name, to: sqlTypeFor(f.Type)}, !suitsType(c.sqlType, f.Type)
 		}
 	}
 	return retyping{}, false

@@ -17,10 +17,15 @@ const (
 	convertedTable = "pg_temp._twg_conversions"
 	// convertedFunc reads that table, because a USING clause cannot have a subquery.
 	convertedFunc = "pg_temp._twg_converted"
+
+	dropConversions = "DROP FUNCTION IF EXISTS " + convertedFunc + "(jsonb); DROP TABLE IF EXISTS " + convertedTable + "; "
 )
 
 // jsonSQL is the column's value as a JSON record would have it.
 func (c retyping) jsonSQL() string {
+	if c.ofMisfits {
+		return "(_extra -> " + literal(c.field) + ")"
+	}
 	if c.column.sqlType == "bytea" {
 		return `to_jsonb(replace(encode(` + quote(c.column.name) + `, 'base64'), E'\n', ''))`
 	}
@@ -59,7 +64,7 @@ func (s *session) castValues(ctx context.Context, c retyping) error {
 
 // decodeValues fills convertedTable with the results of convert, and reports whether it has accepted every value.
 func (s *session) decodeValues(ctx context.Context, c retyping, kind column.Kind, convert ability.ValueConverter) (complete bool, _ error) {
-	err := s.exec(ctx, "DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+quote(c.column.name)+" IS NOT NULL")
+	err := s.exec(ctx, "DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+c.jsonSQL()+" IS NOT NULL")
 	if err != nil {
 		return false, err
 	}
@@ -95,4 +100,21 @@ func convertedRows(stored [][][]byte, kind column.Kind, convert ability.ValueCon
 		data = appendTyped(data, homes[kind].takes[0], value, &document{kind: kind})
 	}
 	return append(data, copyTrailer...)
+}
+
+// restoreMisfits moves the values that an earlier type could not hold back into their column, once that has the new type.
+func (s *session) restoreMisfits(ctx context.Context, c retyping, kind column.Kind) error {
+	convert := ability.ConverterOf(ctx)
+	if convert == nil || c.table.others[column.Extra].sqlType != "jsonb" {
+		return nil
+	}
+	c.ofMisfits = true
+	if err := s.exec(ctx, dropConversions); err != nil {
+		return err
+	}
+	if _, err := s.convertValues(ctx, c, kind, convert); err != nil {
+		return err
+	}
+	return s.execLong(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = _twg_new, _extra = nullif(_extra - %s, '{}') FROM %s WHERE %[2]s IS NULL AND _twg_stored = %[5]s::text",
+		c.table.name.sql(), quote(c.column.name), literal(c.field), convertedTable, c.jsonSQL()))
 }
