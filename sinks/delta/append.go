@@ -1,6 +1,7 @@
 package delta
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -23,6 +24,7 @@ type tableLoad struct {
 	writer       writer
 	restrictions string  // of the columns for which the rows were converted
 	upload       *upload // nil until files are stored
+	mark         string  // for the names of the files; empty for ownMark
 }
 
 // Begin implements sinks.Sink.
@@ -174,7 +176,9 @@ func (l *tableLoad) addRows(ctx context.Context, u *upload, wanted tablesink.Spa
 		fit, err := u.definition.Columns.Fit(f.Layout.Schema())
 		if err == nil && len(wanted) > 0 {
 			err = l.Split(ctx, f, tablesink.Target{Columns: u.definition.Columns, Fit: fit, Spec: u.definition.Spec}, wanted,
-				func(s *datafile.Spool, at datafile.Placement) error { return u.addNew(ctx, s, at, ownMark) })
+				func(s *datafile.Spool, at datafile.Placement) error {
+					return u.addNew(ctx, s, at, cmp.Or(l.mark, ownMark))
+				})
 		}
 		if err != nil {
 			return err

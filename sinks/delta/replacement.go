@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
@@ -105,6 +106,25 @@ func (t *table) createAs(ctx context.Context, d *definition.Definition) error {
 			return nil, nil
 		}
 		return &change{operation: "CREATE TABLE", definition: d}, nil
+	})
+}
+
+// AddRows implements lakehouse.Table.
+func (t *table) AddRows(ctx context.Context, rows *tablesink.Part, foreign bool) error {
+	l := &tableLoad{Part: rows, table: t}
+	if foreign {
+		l.mark = copyMark
+	}
+	defer func() { l.upload.abandon() }()
+	return t.transact(ctx, func(v *view) (*change, error) {
+		if !v.exists() {
+			return nil, lakehouse.ErrStale
+		}
+		if c, err := v.evolve(l.Files); c != nil || err != nil || l.upload.done() {
+			return c, err
+		}
+		err := l.store(v, "all rows", func(u *upload) error { return l.addRows(ctx, u, l.Rows) })
+		return &change{operation: "WRITE", upload: l.upload}, err
 	})
 }
 

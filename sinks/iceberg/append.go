@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,8 @@ import (
 // tableLoad is the part of a load that becomes one snapshot.
 type tableLoad struct {
 	*tablesink.Part
-	table *table
+	table  *table
+	prefix string // for the names of the files; empty for filePrefix
 
 	upload    *upload // nil until files are stored
 	uploadFor string  // the schema, partitioning and offsets for which upload was made
@@ -120,6 +122,6 @@ func (l *tableLoad) store(ctx context.Context, v *view, f *tablesink.Encoded, wa
 	}
 	spec, _ := v.meta.Spec(v.meta.DefaultSpecID)
 	return l.Split(ctx, f, tablesink.Target{Columns: v.columns, Fit: fit, Spec: spec}, wanted, func(s *datafile.Spool, at datafile.Placement) error {
-		return l.upload.add(ctx, filePrefix, s, at)
+		return l.upload.add(ctx, cmp.Or(l.prefix, filePrefix), s, at)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // Properties of a replacement that its table does not get.
@@ -134,6 +135,26 @@ func (s *stage) seed(ctx context.Context, change *catalog.Change, lastID, reserv
 		return strings.HasPrefix(key, coveragePrefix) || strings.HasPrefix(key, commitPrefix)
 	})
 	return s.store(ctx, m)
+}
+
+// AddRows implements lakehouse.Table.
+func (t *table) AddRows(ctx context.Context, rows *tablesink.Part, foreign bool) error {
+	l := &tableLoad{Part: rows, table: t}
+	if foreign {
+		l.prefix = copyPrefix
+	}
+	return t.transact(ctx, t.load, func(v *view) (*catalog.Change, error) {
+		if change, err := v.evolve(l.Files); change != nil || err != nil || l.upload.committed(v) {
+			return change, err
+		}
+		l.upload = &upload{view: v} // the swap deletes the files of a failed attempt
+		for _, f := range l.Files {
+			if err := l.store(ctx, v, f, l.Rows); err != nil {
+				return nil, err
+			}
+		}
+		return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, statement{})
+	})
 }
 
 // Swap implements lakehouse.Table.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/glue"
@@ -87,9 +88,7 @@ func (s *Sink) syncColumns(ctx context.Context, t *catalogTable, p record.Partit
 		return nil
 	}
 	c := s.catalog
-	want := &glue.Table{Name: c.TableName(s.options.Stream, p.Topic, p.ShortTopicID()), Location: c.root + s.lake.TopicFolder(p), Keys: s.by.Keys()}
-	var leftOut []string
-	want.Columns, leftOut = glue.ColumnsOf(l.Schema())
+	want, leftOut := s.glueTable(p, l)
 	stored, err := c.Sync(ctx, want)
 	if err != nil {
 		return err
@@ -154,4 +153,33 @@ func (s *Sink) storedPeriods(ctx context.Context, topic, below string, depth int
 		out = append(out, more...)
 	}
 	return out, nil
+}
+
+// glueTable describes the files of p's topic that have a layout, and names the fields that Glue cannot express.
+func (s *Sink) glueTable(p record.Partition, l *layout) (_ *glue.Table, leftOut []string) {
+	c := s.catalog
+	t := &glue.Table{Name: c.TableName(s.options.Stream, p.Topic, p.ShortTopicID()), Location: c.root + s.lake.TopicFolder(p), Keys: s.by.Keys()}
+	t.Columns, leftOut = glue.ColumnsOf(l.Schema())
+	return t, leftOut
+}
+
+// Retype implements lake.Catalog.
+func (f format) Retype(ctx context.Context, g ability.Goal, dry bool) (changes []string, _ error) {
+	s := f.sink
+	for _, p := range record.Topics(g.Partitions) {
+		if s.catalog == nil || len(g.Retyped) == 0 || g.Columns[p.Topic] == nil {
+			continue
+		}
+		l, err := s.lake.LayoutFor(g.Columns[p.Topic])
+		if err != nil {
+			return nil, err
+		}
+		want, _ := s.glueTable(p, l.(*layout))
+		more, err := s.catalog.Retype(ctx, want, g.Retyped, dry)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, more...)
+	}
+	return changes, nil
 }

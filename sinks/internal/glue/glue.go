@@ -1,5 +1,5 @@
-// Package glue describes folders of Parquet files as tables of the AWS Glue Data Catalog. It only adds
-// and widens, so any number of nodes may work on one table.
+// Package glue describes folders of Parquet files as tables of the AWS Glue Data Catalog. Nodes only add
+// and widen, so any number of them may work on one table. An apply also changes types.
 package glue
 
 import (
@@ -56,11 +56,16 @@ type request struct {
 	VersionID          string   `json:"VersionId,omitempty"`
 	TableInput         object   `json:",omitempty"`
 	PartitionInputList []object `json:",omitempty"`
+	Entries            []object `json:",omitempty"`
+	NextToken          string   `json:",omitempty"`
+	MaxResults         int      `json:",omitempty"`
 }
 
 type response struct {
-	Table  object
-	Errors []struct {
+	Table      object
+	Partitions []object
+	NextToken  string
+	Errors     []struct {
 		PartitionValues []string
 		ErrorDetail     struct{ ErrorCode, ErrorMessage string }
 	}
@@ -163,7 +168,7 @@ func (c *Catalog) sync(ctx context.Context, t *Table) (object, error) {
 
 func (c *Catalog) update(ctx context.Context, t *Table, existing object) (object, error) {
 	input, needs := t.evolve(existing)
-	advice := "change the column, or delete the table so that twgd creates it again"
+	advice := "if you have edited its type, run `twgd apply`; otherwise change the column, or delete the table so that twgd creates it again"
 	if !c.Manage {
 		needs.conflicts, advice = append(needs.conflicts, needs.widened...), "change the column"
 	}

@@ -53,9 +53,20 @@ func (s *Sink) conversionKey() string { return s.options.Stream + "/" + formatMa
 // Converting reports whether this process converts the folder, whose files then determine nothing.
 func (s *Sink) Converting() bool { return s.conversion != nil }
 
+// Catalog is implemented by a Format whose files may be registered in a catalog.
+type Catalog interface {
+	// Retype gives the registered columns the new types of a goal, and describes the changes. A dry run only describes
+	// them. The error is Blocked if the sink may not make them.
+	Retype(ctx context.Context, g ability.Goal, dry bool) ([]string, error)
+}
+
 // Inspect implements ability.Repairer.
 func (s *Sink) Inspect(ctx context.Context, g ability.Goal) (ability.Condition, error) {
 	c, _, err := s.inspect(ctx, g)
+	c.MergedInto = s.mergedInto
+	if catalog, ok := s.format.(Catalog); ok && err == nil && c.Refusal == "" {
+		c.Chores, err = catalog.Retype(ctx, g, true)
+	}
 	return c, err
 }
 
@@ -141,6 +152,9 @@ func (s *Sink) parseAnyKey(key string) (partition string, span record.Span, ok b
 func (s *Sink) Mend(ctx context.Context, g ability.Goal) error {
 	s.Resumes = nil
 	c, lost, err := s.inspect(ctx, g)
+	if catalog, ok := s.format.(Catalog); ok && err == nil {
+		_, err = catalog.Retype(ctx, g, false)
+	}
 	if err != nil || len(c.Changes) == 0 {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -66,7 +67,7 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 	case *load:
 		l.erased, w = erased[undated], &replacement{l}
 	}
-	return &rewrite{w, old, s.options.Bucket}, rows, nil
+	return &rewrite{Writer: w, old: old, files: files, sink: s}, rows, nil
 }
 
 // remains returns the files that a range still has, and whether it has a manifest.
@@ -155,8 +156,9 @@ func (o *oldRows) add(g Group) {
 // rewrite is the Writer of a range that has been written before.
 type rewrite struct {
 	sinks.Writer
-	old    oldRows
-	bucket objstore.Bucket
+	old   oldRows
+	files []Entry // that it replaces
+	sink  *Sink
 }
 
 // ReplacedID returns the id of the row that it overwrites at an offset.
@@ -174,13 +176,23 @@ func (r *rewrite) Replaced() (unreadable, foreign bool) {
 	return r.old.unreadable || slices.ContainsFunc(r.old.ids, storedID.unknown), r.old.foreign
 }
 
+// ReplacedRows yields the rows that it overwrites at some offsets, in their order.
+func (r *rewrite) ReplacedRows(ctx context.Context, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
+	return func(yield func(sinks.StoredRow, error) bool) {
+		err := r.sink.format.MergeRows(ctx, r.files, nil, nil, offsets, func(row sinks.StoredRow) bool { return yield(row, nil) })
+		if err != nil {
+			yield(sinks.StoredRow{}, Classify("read the stored rows", err))
+		}
+	}
+}
+
 // Commit implements sinks.Writer.
 func (r *rewrite) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
 	receipt, err := r.Writer.Commit(ctx, report)
 	if err != nil {
 		return receipt, err
 	}
-	return receipt, deleteAll(ctx, r.bucket, r.old.formerKeys)
+	return receipt, deleteAll(ctx, r.sink.options.Bucket, r.old.formerKeys)
 }
 
 func deleteAll(ctx context.Context, bucket objstore.Bucket, keys []string) error {

@@ -27,11 +27,13 @@ type Layout struct {
 	Repartition bool
 	Partial     bool // the fields of the records are not known yet
 
-	keyColumns []string     // of the table as it is
-	required   []string     // changes that need a replacement
-	optional   []string     // changes that rows can do without
-	managed    map[int]bool // the table's columns whose values come from raw, or are removed on purpose
-	unfit      error        // why rows do not fit the table even so; Schema is then nil
+	keyColumns []string              // of the table as it is
+	required   []string              // changes that need a replacement
+	optional   []string              // changes that rows can do without
+	managed    map[int]bool          // the table's columns whose values come from raw, or are removed on purpose
+	unfit      error                 // why rows do not fit the table even so; Schema is then nil
+	converted  []iceberg.NestedField // the columns that get another type, or are cleared
+	carries    bool                  // the change needs all rows to be written again, and their stored values suffice
 }
 
 // reservedIDs is the number of columns that can be added to a table during its replacement.
@@ -57,6 +59,7 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 		l.Key = ""
 	}
 	l.keyColumns = key.Columns
+	sameForm := len(l.required) == 0
 	shapes := r.shapes(&l)
 	fresh, unfit := r.extend(have.WithColumns(nil, l.Reserved), shapes)
 	if unfit != nil {
@@ -83,6 +86,8 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	} else if l.Repartition {
 		l.optional = append(l.optional, repartitioned)
 	}
+	sameKey := !slices.ContainsFunc(l.converted, l.ofKey) && !slices.Contains(r.goal.Retyped, column.Key)
+	l.carries = sameForm && sameKey && len(l.converted)+len(l.required) > 0
 	target, unfit := r.extend(have.WithColumns(kept, l.Reserved), shapes)
 	if unfit == nil {
 		unfit = r.checkMigrated(target)
@@ -97,7 +102,23 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	default:
 		l.Schema = orderedLike(target.Schema(), fresh.Schema())
 	}
+	l.keepComments()
 	return l, nil
+}
+
+// keepComments gives the columns with new types the comments of those that they replace.
+func (l *Layout) keepComments() {
+	if l.Schema == nil {
+		return
+	}
+	columns := slices.Clone(l.Schema.Fields())
+	for _, old := range l.converted {
+		i := slices.IndexFunc(columns, func(c iceberg.NestedField) bool { return c.Name == old.Name })
+		if i >= 0 {
+			columns[i].Doc = cmp.Or(columns[i].Doc, old.Doc)
+		}
+	}
+	l.Schema = iceberg.NewSchemaWithIdentifiers(l.Schema.ID, l.Schema.IdentifierFieldIDs, columns...)
 }
 
 const repartitioned = "its partitioning differs from partition_by"
@@ -139,11 +160,22 @@ func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedFiel
 	ofKey := l.ofKey(c)
 	implied := ofKey || metacol.Own(name) || slices.Contains(envelope, name) // the first rows add it again if they have it
 	l.managed[c.ID] = len(fields) > 0 || implied || have.GeneratorOf(c) != nil
+	cleared := slices.Contains(r.goal.Cleared, name)
+	if cleared {
+		l.managed[c.ID] = true
+		l.converted = append(l.converted, c)
+	}
 	switch {
 	case !alters || have.Predates(c) && !metacol.Own(c.Name):
 		return true, nil
 	case len(fields) > 0:
-		return r.planType(l, c, fields), nil
+		stays = r.planType(l, c, fields)
+		if !stays {
+			l.converted = append(l.converted, c)
+		}
+		return stays, nil
+	case r.older != nil && !cleared: // the carried rows may have values in it
+		return true, nil
 	case !removes || fresh.Has(name) || ofKey && l.Key != "" || l.Partial && !tablesink.ShowsForm(c.Name):
 		return true, nil
 	}

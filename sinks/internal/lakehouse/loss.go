@@ -142,7 +142,7 @@ func (r *repair) readableLosses(ctx context.Context, in reach, exact bool) (s st
 	return s, nil
 }
 
-// outsideIn counts the visible rows of a file that are outside the reach, or have values from there. It also returns
+// outsideIn counts the visible rows of a file that are outside the reach, or have values from there, and are not carried. It also returns
 // the user's own columns in which the other rows have values.
 func (r *repair) outsideIn(ctx context.Context, in reach, f tablesink.File) (rows int64, filled []string, _ error) {
 	if f.Format != "" {
@@ -185,5 +185,6 @@ func (r *repair) outsideIn(ctx context.Context, in reach, f tablesink.File) (row
 			filled = append(filled, c.Name)
 		}
 	}
-	return file.NumRows() - int64(len(deleted)+len(inside)), filled, nil
+	carried, err := r.carriedIn(ctx, r.survey, f, r.older)
+	return file.NumRows() - int64(len(deleted)+len(inside)) - countRuns(carried), filled, err
 }

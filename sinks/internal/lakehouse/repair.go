@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -28,7 +29,10 @@ type repair struct {
 	layout         Layout
 	lost, lostKeys []string // data files, in ascending order
 	foreignDelete  string
-	swapping       []Place // replacements that may have committed only their deleted keys
+	staging        bool            // its replacement has begun
+	swapping       []Place         // replacements that may have committed only their deleted keys
+	abandoned      []Place         // the other earlier replacements
+	older          tablesink.Spans // the offsets before raw; nil unless a replacement carries their rows
 }
 
 // repairs returns one for each table of a goal. They have read nothing yet.
@@ -51,9 +55,17 @@ func (r *repair) read(ctx context.Context) (err error) {
 	if r.unloadable, _ = errors.AsType[*Unloadable](err); r.unloadable != nil {
 		return nil
 	}
-	if r.survey != nil && err == nil {
-		r.layout, err = r.planLayout(ctx)
+	if r.survey == nil || err != nil {
+		return err
 	}
+	r.layout, err = r.planLayout(ctx)
+	if err != nil || r.staging { // the carried rows are chosen once
+		return err
+	}
+	if err := r.planCarry(ctx); r.older == nil || err != nil {
+		return err
+	}
+	r.layout, err = r.planLayout(ctx)
 	return err
 }
 
@@ -65,7 +77,7 @@ func (r *repair) examine(ctx context.Context) (err error) {
 	if err := r.findLost(ctx, false); err != nil {
 		return err
 	}
-	if err := r.findSwapping(ctx); err != nil {
+	if err := r.findEarlierStages(ctx); err != nil {
 		return err
 	}
 	commit, err := r.survey.ForeignDelete(ctx)
@@ -233,6 +245,16 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 	} else if r.mendsPartitioning() {
 		add(&c.Changes, repartitioned)
 	}
+	if !c.Replace && len(r.abandoned) > 0 {
+		add(&c.Chores, "the files of an abandoned replacement are deleted")
+	}
+	if c.Replace && r.older != nil {
+		rows, err := r.countCarried(ctx, r.survey, r.older, math.MaxInt64)
+		if err != nil {
+			return err
+		}
+		c.Carried += rows
+	}
 	return r.check(ctx, c.Replace)
 }
 
@@ -297,6 +319,10 @@ func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Con
 		}
 		return r.describe(ctx, &c, fmt.Sprintf("table %s: ", r.table.Name()))
 	})
+	c.Notes = editNotes(&c)
+	c.Try = func(_ context.Context, rows []*sinks.Batch) ([]sinks.Reject, error) {
+		return tryRows(repairs, rows), nil
+	}
 	return c, err
 }
 
@@ -311,6 +337,11 @@ func (r *repair) mend(ctx context.Context) error {
 	}
 	if r.unloadable != nil {
 		return r.create(ctx)
+	}
+	for _, p := range r.abandoned {
+		if err := r.discard(ctx, p); err != nil {
+			return err
+		}
 	}
 	if err := r.findLost(ctx, true); err != nil || len(r.damage()) == 0 && !r.mendsPartitioning() {
 		return err

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -92,6 +93,10 @@ func (r *replacement) start(ctx context.Context, id string) error {
 	if err := r.check(ctx, true); err != nil {
 		return err
 	}
+	r.staging = true
+	if r.older != nil { // if raw has lost more records since an interruption, more rows must be carried
+		id += fmt.Sprint(r.older)
+	}
 	r.place = r.placeOf(StagedMark + digest(r.dir(), id, r.survey.Identity))
 	r.stage.StageAt(r.place)
 	resumes, err := r.intact(ctx)
@@ -107,6 +112,9 @@ func (r *replacement) start(ctx context.Context, id string) error {
 	if !resumes && err == nil {
 		if err = r.survey.Seed(ctx, r.stage, r.layout); err == nil {
 			err = r.inheritErased(ctx)
+		}
+		if err == nil {
+			err = r.carry(ctx)
 		}
 		if err == nil {
 			err = r.place.Bucket.Replace(ctx, r.place.Dir+seededKey, nil)
@@ -129,15 +137,19 @@ func (p Place) has(ctx context.Context, key string) (bool, error) {
 	return len(found) > 0, err
 }
 
-// findSwapping sets r.swapping.
-func (r *repair) findSwapping(ctx context.Context) error {
-	if r.shared.Keeper == nil {
-		return nil
-	}
+// findEarlierStages sets r.swapping and r.abandoned.
+func (r *repair) findEarlierStages(ctx context.Context) error {
 	stored, err := r.goal.Scratch.List(ctx, r.dir(), "", 0)
+	swapping := map[string]bool{}
 	for _, e := range stored {
-		if tag, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, r.dir()), "/"+swappingKey); ok {
+		tag, name, _ := strings.Cut(strings.TrimPrefix(e.Key, r.dir()), "/")
+		swapping[tag] = swapping[tag] || name == swappingKey
+	}
+	for _, tag := range slices.Sorted(maps.Keys(swapping)) {
+		if swapping[tag] && r.shared.Keeper != nil {
 			r.swapping = append(r.swapping, r.placeOf(tag))
+		} else if strings.HasPrefix(tag, StagedMark) {
+			r.abandoned = append(r.abandoned, r.placeOf(tag))
 		}
 	}
 	return err
@@ -211,6 +223,9 @@ func (r *replacement) prepare(ctx context.Context) error {
 	if err := r.checkLosses(ctx, true); err != nil {
 		return err
 	}
+	if err := r.confirmCarried(ctx); err != nil {
+		return err
+	}
 	if err := r.removeReplaced(ctx); err != nil {
 		return err
 	}
@@ -225,15 +240,11 @@ func (r *replacement) coverExpired(ctx context.Context) error {
 	}
 	defer w.Discard()
 	for _, p := range r.partitions {
-		inRaw, err := r.goal.InRaw(ctx, p)
+		before, err := r.coveredBeforeRaw(ctx, p)
 		if err != nil {
 			return err
 		}
-		before := tablesink.AllOffsets
-		if inRaw.Len() > 0 {
-			before.To = inRaw.Spans()[0].From
-		}
-		for _, span := range r.survey.Covered[p].Within(before).Spans() {
+		for _, span := range before.Spans() {
 			if err := w.Add(&sinks.Batch{Partition: p, Span: span}); err != nil {
 				return err
 			}

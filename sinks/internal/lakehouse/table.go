@@ -35,6 +35,9 @@ type Table interface {
 	Evolve(context.Context, *tablesink.Encoded) error
 	// StageAt turns an unused table of Shared.Twin into the replacement at a place.
 	StageAt(Place)
+	// AddRows commits the files of a load to a replacement, without coverage and without comparing keys. foreign says
+	// that another engine may have written their rows.
+	AddRows(ctx context.Context, rows *tablesink.Part, foreign bool) error
 	// Swap gives the table the definition, rows and coverage of a replacement in one commit, after its deleted keys.
 	// That commit applies only to a version that admit has accepted.
 	Swap(ctx context.Context, stage Table, admit func(*Survey) error) error

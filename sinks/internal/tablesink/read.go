@@ -69,6 +69,15 @@ func (s *Scan) groupsOf(ctx context.Context, view rowView, offsets Spans, shared
 	if len(found) == 0 || err != nil {
 		return nil, err
 	}
+	return s.groupsWith(ctx, view, found, shared)
+}
+
+// GroupsAt is RowGroups for some rows of one file.
+func (s *Scan) GroupsAt(ctx context.Context, e File, rows map[record.Partition][]datafile.Run) ([]sinks.RowGroup, error) {
+	return s.groupsWith(ctx, rowView{file: e, table: s.Columns}, rows, nil)
+}
+
+func (s *Scan) groupsWith(ctx context.Context, view rowView, found located, shared map[record.Partition]bool) (groups []sinks.RowGroup, _ error) {
 	f, err := s.Open(ctx, view.file)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,8 @@
 package upsert
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"slices"
 
@@ -8,9 +10,11 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -74,4 +78,40 @@ func writeNotes(g file.SerialRowGroupWriter, rows []Deletion) error {
 	}
 	_, err = to.(*file.ByteArrayColumnChunkWriter).WriteBatch(notes, defined, nil)
 	return errors.Join(err, to.Close())
+}
+
+// ReadDeleted passes the rows of a file of that table whose records have these offsets to visit, one row group at a time.
+func ReadDeleted(ctx context.Context, v tablesink.Finder, in tablesink.File, offsets tablesink.Spans, visit func([]Deletion) error) error {
+	wanted := map[log]record.SpanSet{}
+	for p, set := range offsets {
+		wanted[logFor(p)] = set
+	}
+	f, err := v.Open(ctx, in)
+	for i := 0; err == nil && i < f.NumRowGroups(); i++ {
+		var rows []Deletion
+		rows, err = readDeletions(f, i, v.Columns)
+		if err == nil {
+			err = visit(slices.DeleteFunc(rows, func(d Deletion) bool { return !wanted[logOf(&d.Version)].Overlaps(offsetOf(&d.Version)) }))
+		}
+	}
+	return err
+}
+
+func readDeletions(f *parquetfile.File, group int, columns *mapping.Table) (rows []Deletion, err error) {
+	defer f.Damaged(&err)
+	read := func(name string, set func(d *Deletion, value []byte)) error {
+		row := 0
+		return datafile.Walk(f.RowGroup(group), columns.Leaf(f.MetaData().Schema, name), func(_, _ int16, value []byte) {
+			if row == len(rows) {
+				rows = append(rows, Deletion{})
+			}
+			set(&rows[row], value)
+			row++
+		})
+	}
+	err = errors.Join(
+		read(datafile.KeyHash, func(d *Deletion, value []byte) { copy(d.Key[:], value) }),
+		read(datafile.Version, func(d *Deletion, value []byte) { copy(d.Version[:], value) }),
+		read(datafile.Unchanged, func(d *Deletion, value []byte) { d.note = bytes.Clone(value) }))
+	return rows, err
 }

@@ -21,6 +21,7 @@ const EnableVectors = "delta.enableDeletionVectors"
 func (d *Definition) Replaced(columns *iceberg.Schema, unpartition bool) (*Definition, error) {
 	m, e := d.metadata(), evolution{Definition: d, protocol: d.Protocol, lastID: d.lastID}
 	root := deltaschema.Type{Name: "struct", Fields: e.fields(columns.Fields(), true)}
+	keepComments(root.Fields, d.schema.Fields)
 	for _, f := range d.schema.Fields {
 		if d.period(f.Name) != "" && !unpartition {
 			root.Fields = append(root.Fields, f)
@@ -43,6 +44,20 @@ func (d *Definition) Replaced(columns *iceberg.Schema, unpartition bool) (*Defin
 		}
 	}
 	return withSchema(e.protocol, m, root)
+}
+
+// keepComments gives the fields with new types the comments of those that they replace.
+func keepComments(fields, former []deltaschema.Field) {
+	for _, old := range former {
+		i := slices.IndexFunc(fields, func(f deltaschema.Field) bool { return f.Name == old.Name })
+		if i < 0 {
+			continue
+		}
+		if old.Metadata["comment"] != nil && fields[i].Metadata["comment"] == nil {
+			fields[i].Metadata["comment"] = old.Metadata["comment"]
+		}
+		keepComments(fields[i].Type.Fields, old.Type.Fields)
+	}
 }
 
 // Without returns the definition without a property.
