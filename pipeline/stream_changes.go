@@ -6,16 +6,18 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
 // settings returns the options that decide the rows of each sink.
 func (s *Config) settings(derived apply.Tables) map[string]change.Settings {
-	all := map[string]change.Settings{}
+	all := map[string]change.Settings{change.WholeStream: s.forwardSettings()}
 	for i := range s.Sinks {
 		c := &s.Sinks[i]
 		var decode any
@@ -30,6 +32,27 @@ func (s *Config) settings(derived apply.Tables) map[string]change.Settings {
 			settings[change.Unnest] = "true"
 		}
 		all[c.Name] = settings
+	}
+	return all
+}
+
+// forwardSettings returns the options whose edits only new rows follow.
+func (s *Config) forwardSettings() change.Settings {
+	all := change.Settings{"source": s.Source.Kind}
+	all.AddForward(change.OfStream, "", reflect.ValueOf(s))
+	all.AddForward(change.OfSource, "source.", reflect.ValueOf(s.Source.Options))
+	for path, c := range map[string]*schema.ValueConfig{"decode.value.": &s.Decode.Value, "decode.key.": &s.Decode.Key} {
+		all.AddForward(change.OfDecode, path, reflect.ValueOf(c))
+		if c.Schema != "" {
+			text, _ := config.ReadText(strings.TrimPrefix(c.Schema, "file://")) // the decoder reports an unreadable file
+			all.AddDigest(path+"schema", text)
+		}
+	}
+	for _, c := range s.Sinks {
+		path := "sinks." + c.Name
+		all[path] = c.Kind
+		all.AddForward(change.OfSink, path+".", reflect.ValueOf(c))
+		all.AddForward(change.OfSink, path+".", reflect.ValueOf(c.Options))
 	}
 	return all
 }
@@ -82,6 +105,9 @@ func (s *Stream) notePending(ctx context.Context, o *openStream) (*change.Facts,
 // recordSettings stores the settings and the place of each sink before it gets a row, unless they are known.
 func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 	f, err := s.notePending(ctx, o)
+	if err == nil && !f.Forward.Loaded() {
+		err = s.cfg.forApply().Changes(o.bucket).Record(ctx, change.WholeStream, f.Forward.Settings)
+	}
 	for i := 0; err == nil && i < len(f.Sinks); i++ {
 		k := &f.Sinks[i]
 		if o.session.Waits(k.Name) {

@@ -11,7 +11,9 @@ import (
 type Plan struct {
 	Stream string `json:"stream"`
 	Steps  []Step `json:"steps"`
-	Hooks  `json:"-"`
+	// Notes lists the rows that do not follow earlier edits. They are not pending.
+	Notes []string `json:"notes,omitempty"`
+	Hooks `json:"-"`
 }
 
 // Hooks is the work of a plan that belongs to no single step.

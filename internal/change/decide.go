@@ -25,7 +25,7 @@ func Decide(f *Facts, o *Options) []Step {
 		if f.isNew(k) && (!o.Nodes.Running || len(edit.Retyped) == 0) {
 			edit = Edit{}
 		}
-		if edit.Pending() && (o.NewRowsOnly || k.AppendOnly || f.NoRaw) {
+		if edit.Pending() && (o.NewRowsOnly || edit.NewRows || k.AppendOnly || f.NoRaw) {
 			steps, edit = append(steps, f.keep(k, edit)), Edit{}
 		}
 		rewrite := f.rewrite(k, edit, o)
@@ -40,7 +40,7 @@ func Decide(f *Facts, o *Options) []Step {
 	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), isRewrite))
 	for i := range steps {
 		if s := &steps[i]; len(s.Loss) > 0 && !o.AllowLoss {
-			s.Blocked = cmp.Or(s.Blocked, "raw cannot reproduce what this step discards; to accept that, add --allow-loss")
+			s.Blocked = cmp.Or(s.Blocked, "this step loses data; correct the cause, or add --allow-loss to accept the loss")
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.Phase, b.Phase) })
@@ -53,6 +53,9 @@ func (f *Facts) isNew(k *Sink) bool {
 }
 
 func (f *Facts) retypes(o *Options) (steps []Step) {
+	for _, name := range f.Undeclared {
+		steps = append(steps, Step{Kind: Retype, Text: "stop filling column " + name, Meanwhile: "it is still filled"})
+	}
 	for _, c := range f.Columns {
 		if !c.waits() {
 			continue
@@ -100,12 +103,13 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	}
 	e.Range = cmp.Or(o.Range, e.Range)
 	for _, text := range k.Changes {
-		e.add(text, true)
+		e.addConversion(text, true)
 	}
 	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Loss: k.Losses, Meanwhile: k.meanwhile(e)}
 	f.addRepairs(&s, k)
 	if e.Pending() {
 		s.Spans = nil
+		k.describeEffects(&s)
 	}
 	ranged := e.Range != period.Range{}
 	if s.Text = "rewrite the records of the range from raw"; !ranged {
@@ -124,18 +128,28 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		}
 	case k.Paused:
 		s.Blocked = "the sink is paused; run `twgd sink resume` first"
-	case ranged && (e.Whole || len(e.Retyped) > 0):
+	case ranged && (e.Whole || len(e.Retyped)+len(e.Cleared) > 0):
 		s.Blocked = "this edit concerns all rows; omit --from and --to"
 	case len(k.Obstacles) > 0 && e.Pending() && !ranged && !o.Partial:
 		s.Blocked = "some rows cannot follow the edit; to leave them as they are, add --partial"
-		if len(e.Retyped) > 0 {
-			s.Blocked += " (Postgres converts their values, and moves those that do not fit the new type to _extra)"
-		}
+
 	}
 	if s.Optional && (s.Blocked != "" || len(s.Loss) > 0) {
 		return Step{}
 	}
 	return s
+}
+
+// describeEffects adds what the edit of a step does to the rows.
+func (k *Sink) describeEffects(s *Step) {
+	k.Effect.addTo(s)
+	if k.Older && len(k.Losses) == 0 && len(s.Edit.Retyped)+len(s.Edit.Former) > 0 {
+		s.Effects = append(s.Effects, "rows older than raw get the new type from their stored values; a value that does not fit moves to _extra")
+	}
+	s.Effects = append(s.Effects, k.Notes...)
+	for _, name := range s.Edit.Cleared {
+		s.Loss = appendNew(s.Loss, "the stored values of column "+name+" are removed")
+	}
 }
 
 // addRepairs adds the findings of audits, an interrupted rewrite, and the rewrites that others have asked for.
@@ -150,6 +164,7 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 	if k.Unfinished || k.Begun != nil {
 		s.Reasons = appendNew(s.Reasons, "a rewrite has not finished")
 	}
+	s.Reasons = appendNew(s.Reasons, k.Chores...)
 	s.Optional = len(s.Reasons) == 0 && k.Refusal == ""
 	for _, other := range f.Found {
 		if other.Kind == Rewrite && other.Sink == k.Name {

@@ -2,6 +2,7 @@ package change
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,7 +16,12 @@ type Facts struct {
 	Raw     map[record.Partition]record.Span
 	Columns []Column
 	Sinks   []Sink
+	Forward Forward
 	Found   []Step // by other parts of the program; a Rewrite among them joins the pass of its sink
+
+	// Undeclared names the stored columns that an apply stops filling, because others: ignore excludes them now.
+	Undeclared []string
+	Clears     bool // the user permits removing their values
 }
 
 // Column is a declaration that the stored columns of a topic do not follow.
@@ -70,6 +76,10 @@ type Destination struct {
 	Refusal                 string
 	Unfinished              bool
 	Offsets                 int64
+	Chores, Notes           []string
+	Older                   bool // it may have rows that are older than raw
+
+	Effect *Effect // nil unless its edit was tried
 }
 
 // Edit sums up how the configuration differs from that of a sink's rows.
@@ -80,12 +90,41 @@ type Edit struct {
 	Whole   bool         `json:"whole,omitempty"` // it cannot apply to only some rows
 	Range   period.Range `json:"range,omitzero"`
 	Topic   string       `json:"-"` // set if only the rows of this topic are concerned
+
+	Former  map[string]string `json:"former,omitempty"`  // the names of the types that columns had before
+	Cleared []string          `json:"cleared,omitempty"` // columns whose values are removed
+	// Converts means that it only changes types or clears columns, which rows can follow without their records.
+	Converts bool `json:"converts,omitempty"`
+	NewRows  bool `json:"-"` // it only stops the filling of columns
+}
+
+// noteFormer adds the former types of columns, unless they are known.
+func (e *Edit) noteFormer(types map[string]string) {
+	if len(types) > 0 {
+		types = maps.Clone(types)
+		maps.Copy(types, e.Former)
+		e.Former = types
+	}
+}
+
+// continuing returns the edit that also finishes one which an earlier apply has begun.
+func (e Edit) continuing(begun *Edit) Edit {
+	both := Edit{Reasons: appendNew(begun.Reasons, e.Reasons...), Retyped: appendNew(begun.Retyped, e.Retyped...), Rekeyed: begun.Rekeyed || e.Rekeyed,
+		Whole: begun.Whole || e.Whole, Range: begun.Range, Former: e.Former, Converts: begun.Converts && e.Converts}
+	both.noteFormer(begun.Former)
+	return both
 }
 
 // Pending reports whether anything was edited.
 func (e Edit) Pending() bool { return len(e.Reasons) > 0 }
 
+// add adds a change that rows can follow only if raw has their records.
 func (e *Edit) add(reason string, whole bool) {
+	e.addConversion(reason, whole)
+	e.Converts = false
+}
+
+func (e *Edit) addConversion(reason string, whole bool) {
 	e.Reasons, e.Whole = appendNew(e.Reasons, reason), e.Whole || whole
 }
 
@@ -101,6 +140,7 @@ func appendNew(list []string, more ...string) []string {
 // EditOf compares the configuration with the stored state of a sink. It adds what the found rewrites ask for,
 // which does not make the edit pending.
 func (f *Facts) EditOf(k *Sink) (e Edit) {
+	e.Converts = true
 	for _, c := range f.Columns {
 		switch {
 		case !k.Typed, c.From == "" && len(k.Written) > 0: // the settings show a new column
@@ -110,12 +150,13 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 			e.add(c.String(), c.waits())
 			e.Retyped = appendNew(e.Retyped, "_key", c.Name)
 		default:
-			e.add(c.String(), c.waits())
+			e.addConversion(c.String(), c.waits())
+			e.noteFormer(map[string]string{c.Name: c.From})
 			e.Retyped = appendNew(e.Retyped, c.Name)
 		}
 	}
 	for _, old := range k.Written {
-		f.compare(&e, old, k.Settings)
+		f.compare(&e, old, k)
 	}
 	switch {
 	case k.Reshaped && !k.switchesTable():
@@ -126,8 +167,13 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	for _, key := range k.Corrupt {
 		e.add(key+" is corrupt", false)
 	}
-	if b := k.Begun; b != nil {
-		e = Edit{appendNew(b.Reasons, e.Reasons...), appendNew(b.Retyped, e.Retyped...), b.Rekeyed || e.Rekeyed, b.Whole || e.Whole, b.Range, ""}
+	if k.Begun != nil {
+		e = e.continuing(k.Begun)
+	}
+	f.addUnfilled(&e, k)
+	e.Converts = e.Converts && e.Pending()
+	if k.Effect != nil {
+		e.noteFormer(k.Effect.Former)
 	}
 	var topics []string
 	for _, s := range f.Found {
@@ -141,17 +187,23 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	return e
 }
 
-func (f *Facts) compare(e *Edit, old, now Settings) {
+func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
+	now := k.Settings
 	for _, path := range now.Differences(old) {
 		if now["keep"] == "latest" && (path == "key" || path == "key_from" || strings.HasPrefix(path, "decode.key.")) {
 			e.Rekeyed, e.Whole = true, true
 		}
 		implied := path == Query && old[From] != now[From] || slices.ContainsFunc(f.Columns, func(c Column) bool { return c.From != "" && c.declaredAt(path) })
-		if implied {
+		if implied || declaresAny(path, f.Unfilled(k)) {
 			continue
 		}
-		e.add(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
 		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+		retyped := isColumn && old[path] != "" && now[path] != ""
+		if retyped || k.Begun != nil && declaresAny(path, k.Begun.Retyped) {
+			e.addConversion(describe(path, old[path], now[path]), false)
+		} else {
+			e.add(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
+		}
 		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
 			e.Retyped = appendNew(e.Retyped, name, top)
 		}

@@ -3,6 +3,7 @@ package change
 import (
 	"crypto/sha256"
 	"fmt"
+	"github.com/stream-arrow/twgd/internal/config"
 	"maps"
 	"reflect"
 	"slices"
@@ -25,15 +26,16 @@ var (
 	layoutKeys = []string{From, Unnest, "rows", "format", "value_as", "keep", "key", "key_from", "partition_by"}
 	// rowKeys are the other options of sinks that change rows.
 	rowKeys = []string{"deletes", "nul"}
-	// inertKeys are the options below decode that change no existing row.
-	inertKeys = []string{"registry", "schema", "import_paths", "mask", "nano_timestamps", "infer_numbers", "infer_times", "infer_from_tables"}
 )
 
 // SettingsOf reads the options of a sink, and the section decode, which is nil if the sink stores bytes.
 func SettingsOf(sink, decode any) Settings {
 	s := Settings{}
 	s.add("", reflect.ValueOf(sink), "", func(key string) bool { return slices.Contains(layoutKeys, key) || slices.Contains(rowKeys, key) })
-	s.add("decode", reflect.ValueOf(decode), "", func(key string) bool { return !slices.Contains(inertKeys, key) })
+	s.add("decode", reflect.ValueOf(decode), "", func(key string) bool {
+		reach := ReachOf(OfDecode, key)
+		return reach == Planned || reach == Unclassified // which is a key below another
+	})
 	return s
 }
 
@@ -45,6 +47,11 @@ func (s Settings) add(path string, v reflect.Value, byDefault string, wanted fun
 			if key := field.Tag.Get("yaml"); key != "" && wanted(key) {
 				s.add(strings.TrimPrefix(path+"."+key, "."), value, field.Tag.Get("default"), wanted)
 			}
+		}
+	case v.Type() == reflect.TypeFor[config.Secret]():
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		for i := range v.Len() {
+			s.add(fmt.Sprint(path, ".", i), v.Index(i), "", wanted)
 		}
 	case v.Kind() == reflect.Map:
 		for key, value := range v.Seq2() {
@@ -100,7 +107,7 @@ func describe(path, from, to string) string {
 	case isColumn && from == "":
 		return fmt.Sprintf("column %s is declared as %s", name, to)
 	case isColumn && to == "":
-		return fmt.Sprintf("column %s is no longer declared, but stays", name)
+		return fmt.Sprintf("column %s is no longer declared", name)
 	case isColumn:
 		path = "column " + name
 	case from == "":

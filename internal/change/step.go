@@ -50,6 +50,11 @@ type Step struct {
 	Meanwhile string   `json:"meanwhile,omitempty"`     // what holds until it has run
 	Outcome   string   `json:"outcome,omitempty"`       // set once it has run
 
+	Rows     *RowCounts `json:"rows,omitempty"`      // of a Rewrite whose edit was tried
+	Effects  []string   `json:"effects,omitempty"`   // on the rows and their readers, without values
+	Untried  string     `json:"not_tried,omitempty"` // why its edit could not be tried
+	Examples []string   `json:"-"`                   // they have values, so they are only for a terminal
+
 	InFolder bool `json:"-"` // its sink is a local directory
 
 	Phase  Phase   `json:"-"`

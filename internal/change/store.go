@@ -23,6 +23,7 @@ type State struct {
 	Written  []Settings // all with which it may have rows
 	Begun    *Edit      // of an apply that has not finished
 	Kept     bool       // an apply has left rows as they were
+	Remains  Remains
 	Findings []Finding
 	Corrupt  []string // the keys of objects that cannot be read
 }
@@ -33,6 +34,7 @@ type object struct {
 	Settings Settings  `json:"settings,omitzero"`
 	Edit     *Edit     `json:"edit,omitempty"`
 	Kept     bool      `json:"kept,omitempty"`
+	Remains  *Remains  `json:"remains,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
 	Place    string    `json:"place,omitempty"`
 }
@@ -42,11 +44,15 @@ const (
 
 	stepName     = "step.json"
 	keptName     = "kept.json"
+	remainsName  = "remains.json"
 	findingsName = "findings.json"
 )
 
 // folder returns that of a sink, or that of raw for "".
 func (s Store) folder(sink string) string {
+	if sink == WholeStream {
+		return s.Stream + "/_changes/" + WholeStream + "/"
+	}
 	if sink == "" {
 		return s.Stream + "/_changes/raw/"
 	}
@@ -98,6 +104,8 @@ func (s Store) read(ctx context.Context, key string, into *State) error {
 		into.Corrupt = append(into.Corrupt, key)
 	case o.Settings != nil:
 		into.Written = append(into.Written, o.Settings)
+	case o.Remains != nil:
+		into.Remains = *o.Remains
 	case o.Edit != nil:
 		into.Begun = o.Edit
 	default:
@@ -128,10 +136,19 @@ func (s Store) Begin(ctx context.Context, sink string, e Edit) error {
 	return s.write(ctx, s.folder(sink)+stepName, object{Edit: &e})
 }
 
+// SetRemains stores what applies have left in the rows of a sink.
+func (s Store) SetRemains(ctx context.Context, sink string, r Remains) error {
+	key := s.folder(sink) + remainsName
+	if len(r.Edits)+len(r.Columns) == 0 {
+		return s.Bucket.Delete(ctx, key)
+	}
+	return s.write(ctx, key, object{Remains: &r})
+}
+
 // Settle records that no edit of a sink is pending. kept says that some rows were left as they are.
 func (s Store) Settle(ctx context.Context, sink string, settings Settings, kept bool) error {
 	folder := s.folder(sink)
-	stay := []string{s.settingsKey(sink, settings), folder + findingsName}
+	stay := []string{s.settingsKey(sink, settings), folder + findingsName, folder + remainsName}
 	err := s.Record(ctx, sink, settings)
 	if err == nil && kept {
 		stay = append(stay, folder+keptName)

@@ -11,6 +11,7 @@ import (
 	planner "github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
 
 // Redeclare gives the stored columns of all topics their declared types, adds the declared ones that a decoder would add,
@@ -22,19 +23,15 @@ func (v *Values) Redeclare(ctx context.Context) (changed []planner.Column, err e
 	if err != nil || len(v.Columns) == 0 {
 		return changed, err
 	}
-	entries, err := v.Bucket.List(ctx, v.Stream+"/_columns/", "", 0)
+	folders, err := v.topicFolders(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list the stored columns: %w", err)
-	}
-	var folders []string
-	for _, e := range entries {
-		folders = append(folders, path.Base(path.Dir(e.Key)))
+		return nil, err
 	}
 	adds, err := v.addsDeclared(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range slices.Compact(folders) {
+	for _, folder := range folders {
 		more, err := v.redeclareTopic(ctx, folder, adds)
 		if err != nil {
 			return nil, err
@@ -93,4 +90,71 @@ func (v *Values) redeclared(topic string, have *column.Shape, adds bool) (_ []co
 		have, changed = grown, append(changed, edit)
 	}
 	return have.Fields, changed
+}
+
+// DropUndeclared removes the stored columns that others: ignore excludes, and returns their names. Decoders that are
+// created afterwards no longer fill them. It does nothing if a schema supplies columns too.
+func (v *Values) DropUndeclared(ctx context.Context) (names []string, err error) {
+	declaredOnly := v.Others == json.Ignore && len(v.Columns) > 0
+	if declaredOnly && v.Registry == "" {
+		s, unusable := v.Source.Schema(ctx, Ref{})
+		declaredOnly = unusable == nil && v.Unwrap.schemaless(s)
+	}
+	if declaredOnly {
+		err = v.EachStored(ctx, func(s Schema) { declaredOnly = declaredOnly && v.Unwrap.schemaless(s) })
+	}
+	if !declaredOnly || err != nil {
+		return nil, err
+	}
+	folders, err := v.topicFolders(ctx)
+	for _, folder := range folders {
+		more, err := v.dropUndeclaredIn(ctx, columnsIn(v.Bucket, v.Stream, folder))
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, more...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+func (v *Values) dropUndeclaredIn(ctx context.Context, stored columns) ([]string, error) {
+	for {
+		have, err := stored.newest(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var names []string
+		next := &column.Shape{Version: have.Version + 1}
+		for _, f := range have.Fields {
+			if v.declares(f.Name) || slices.ContainsFunc(f.Aliases, v.declares) || f.Name == column.Extra || f.Name == column.RecordType {
+				next.Fields = append(next.Fields, f)
+			} else {
+				names = append(names, f.Name)
+			}
+		}
+		if len(names) == 0 {
+			return nil, nil
+		}
+		last := highestID(have.Fields)
+		if len(next.Fields) > 0 && highestID(next.Fields) < last { // a later column must not get the id of a removed one
+			next.Fields[len(next.Fields)-1].ID = last + 1
+		}
+		err = stored.create(ctx, stored.dir, next)
+		if !errors.Is(err, objstore.ErrExists) {
+			return names, err
+		}
+	}
+}
+
+// topicFolders returns those of the topics that have stored columns.
+func (v *Values) topicFolders(ctx context.Context) (folders []string, _ error) {
+	listed, err := v.Bucket.List(ctx, v.Stream+"/_columns/", "", 0)
+	if err != nil {
+		return nil, fmt.Errorf("list the stored columns: %w", err)
+	}
+	for _, e := range listed {
+		folders = append(folders, path.Base(path.Dir(e.Key)))
+	}
+	return slices.Compact(folders), nil
 }

@@ -45,6 +45,7 @@ func (s *Reader) Retype(ctx context.Context, to column.Field, allowMisfits bool,
 		return Result{}, err
 	}
 	q.Retyped, q.KeepPlans = []string{to.Name}, true
+	q.Converts = true
 	if q.Token != "" {
 		q.Token = fmt.Sprintln(q.Token, to.Name, schema.DescribeType(to.Type))
 	}
@@ -116,6 +117,8 @@ func (a *executor) directPass(k *change.Sink) pass {
 	p.Rekeyed = a.facts.EditOf(k).Rekeyed
 	if k.Begun != nil {
 		p.Retyped, p.KeepPlans = slices.Concat(p.Retyped, k.Begun.Retyped), false
+		p.Converts = p.Converts && k.Begun.Converts
+		p.Former = k.Begun.Former
 	}
 	p.kept = k.Kept && p.KeepPlans && !slices.ContainsFunc(k.Written, func(old change.Settings) bool { return old[change.Query] != k.Settings[change.Query] })
 	return p
@@ -133,6 +136,7 @@ func (a *executor) planRetype(ctx context.Context, to column.Field, allowMisfits
 	if err != nil {
 		return err
 	}
+	a.direct.Former = map[string]string{to.Name: schema.TypeName(stored[0].Type)}
 	a.declare = func(ctx context.Context, bucket objstore.Bucket) ([]change.Column, error) {
 		return a.Config.storeType(ctx, bucket, stored, to.Type)
 	}

@@ -1,14 +1,18 @@
 package apply
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/infer"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -44,4 +48,32 @@ func (s *Reader) formatOf(f column.Field) json.Format {
 		format.Codes = map[string]func([]byte) bool{f.Name: infer.Spelling{}.Codes(f.Name)}
 	}
 	return format
+}
+
+// shapeOfRows is the value of rebuild.Job.Shape.
+func (r *rebuilder) shapeOfRows(ctx context.Context, p record.Partition) (*column.Shape, error) {
+	shape, _, err := r.Config.Decode.Known(ctx, r.Bucket, r.Config.Name, p, false)
+	if err != nil || !r.job.Table.Derives() {
+		return shape, err
+	}
+	return r.job.Table.Shape(ctx, shape)
+}
+
+// derivedShape returns the columns of the sink's query, without those that decoding adds. The query may read them.
+func (r *rebuilder) derivedShape(ctx context.Context, p record.Partition, stored *column.Shape) (*column.Shape, error) {
+	shape, err := r.job.Table.Shape(ctx, stored)
+	if !errors.As(err, new(*tables.TableError)) {
+		return shape, err
+	}
+	all, _, err := r.Config.Decode.Known(ctx, r.Bucket, r.Config.Name, p, false)
+	if err != nil {
+		return nil, err
+	}
+	added := column.Shape{Fields: slices.DeleteFunc(all.Fields, func(f column.Field) bool { return f.ID < column.FirstAddedID })}
+	shape, err = r.job.Table.Shape(ctx, &column.Shape{Version: all.Version, Fields: slices.Concat(stored.Fields, added.Fields)})
+	if err != nil {
+		return nil, err
+	}
+	own := slices.DeleteFunc(slices.Clone(shape.Fields), func(f column.Field) bool { return added.Index(f.Name) >= 0 })
+	return &column.Shape{Version: shape.Version, Fields: own}, nil
 }

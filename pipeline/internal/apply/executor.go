@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
@@ -30,6 +31,8 @@ type executor struct {
 	revisions map[string]revision // of the sinks to which it applies them
 	unfilled  []string            // sinks that were changed, and may have a backlog
 	result    Result              // of all steps so far
+
+	settleForward func(context.Context) error // stores the Forward settings; nil unless it is the plan of a user
 }
 
 // policy has all that differs between a plan and the commands that rewrite without one.
@@ -54,6 +57,9 @@ func (a *executor) sink(name string) *change.Sink {
 }
 
 func (a *executor) Begin(ctx context.Context) error {
+	if err := a.noteUndeclared(ctx); err != nil {
+		return err
+	}
 	for _, s := range a.steps {
 		if s.Kind != change.Rewrite || !s.Edit.Pending() {
 			continue
@@ -91,6 +97,9 @@ func (a *executor) declareColumns(ctx context.Context) (bool, error) {
 	}
 	columns, err := a.declare(ctx, a.Bucket)
 	a.result.Columns = columns
+	if err == nil && len(a.facts.Undeclared) > 0 {
+		_, err = a.Config.dropUndeclared(ctx, a.Bucket)
+	}
 	return retypes, err
 }
 
@@ -134,7 +143,11 @@ func (a *executor) alterTables(ctx context.Context) error {
 
 func (a *executor) Finish(ctx context.Context) error {
 	defer a.opt.Nodes.SyncCounts(ctx)
-	return a.fill(ctx, a.unfilled)
+	err := a.fill(ctx, a.unfilled)
+	if err != nil || a.settleForward == nil {
+		return err
+	}
+	return a.settleForward(ctx)
 }
 
 func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err error) {
@@ -151,7 +164,7 @@ func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err
 		})
 		return outcome, err
 	case change.Keep:
-		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink))
+		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink), s.Edit)
 	case change.Fill:
 		outcome, err = plural.Count(s.Records, "record")+" loaded", a.fill(ctx, []string{s.Sink})
 	case change.Retype, revisionKind: // Declare has done these
@@ -163,7 +176,7 @@ func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err
 	return outcome, nil
 }
 
-func (a *executor) keep(ctx context.Context, k *change.Sink) error {
+func (a *executor) keep(ctx context.Context, k *change.Sink, e change.Edit) error {
 	if k.Reshaped {
 		if err := a.switchTable(ctx, k.Name); err != nil {
 			return err
@@ -173,7 +186,11 @@ func (a *executor) keep(ctx context.Context, k *change.Sink) error {
 		}
 		a.unfilled = append(a.unfilled, k.Name)
 	}
-	return a.Config.Changes(a.Bucket).Settle(ctx, k.Name, k.Settings, true)
+	remains := k.Remains
+	if !e.NewRows && !k.AppendOnly {
+		remains = remains.With(e.Reasons)
+	}
+	return a.settle(ctx, k, remains, true)
 }
 
 // switchTable unblocks a sink that cannot be rewritten, after from or unnest was added or removed.
@@ -200,6 +217,7 @@ func (a *executor) switchTable(ctx context.Context, sink string) error {
 func requestFor(e change.Edit, o *change.Options) Request {
 	return Request{Retyped: e.Retyped, Rekeyed: e.Rekeyed, KeepPlans: !e.Pending(), InNode: o.Task != nil, RejectsRemedy: "use --allow-loss",
 		Topic: e.Topic, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
+		FewRejects: e.Pending() && !o.AllowLoss, Former: e.Former, Cleared: e.Cleared, Converts: e.Converts,
 		Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Reopen: o.Nodes.Reopen, Log: o.Log}
 }
 
@@ -220,6 +238,9 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if err != nil {
 		err = errors.Join(err, a.reportIfOvertaken(ctx, s.Sink))
 	}
+	if errors.Is(err, ability.ErrLoss) && a.direct == nil {
+		err = fmt.Errorf("%w: %w", change.ErrIncomplete, err)
+	}
 	a.result.add(result)
 	outcome = result.outcome(p.accepted)
 	problems := result.causes.Without(p.accepted)
@@ -237,7 +258,8 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 		err = changes.UpdateFindings(ctx, s.Sink, func(f change.Finding) bool { return !f.At.After(a.began) }, nil)
 	}
 	if err == nil && p.settles {
-		err = changes.Settle(ctx, s.Sink, a.sink(s.Sink).Settings, p.kept)
+		k := a.sink(s.Sink)
+		err = a.settle(ctx, k, p.remains(k.Remains, s.Edit, result), p.kept)
 	}
 	return outcome, err
 }

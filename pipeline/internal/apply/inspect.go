@@ -30,7 +30,12 @@ func (s *Reader) inspectSink(ctx context.Context, sink string, q Request) (found
 		return found, err
 	}
 	defer r.close()
-	if written, err := r.hasWritten(ctx); err != nil || !written && len(q.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
+	return r.preview(ctx)
+}
+
+// preview is inspectSink for a rebuilder that only reads.
+func (r *rebuilder) preview(ctx context.Context) (found rebuild.Inspection, err error) {
+	if written, err := r.hasWritten(ctx); err != nil || !written && len(r.opt.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
 		return rebuild.Inspection{Supported: r.job.Supported()}, err
 	}
 	if found, err = r.inspect(ctx); found.Opened {
@@ -114,16 +119,18 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 	var eta estimate
 	j := &rebuild.Job{Stream: r.Config.Name, Name: c.Name, Bucket: r.Bucket, Raw: r.Raw, Sink: sink, Ranges: r.Config.Ranges(r.Bucket, r.Raw, sink, c.Name),
 		MaxRecord: c.MaxRecord, Window: r.Config.Window, Topic: q.Topic, Partitions: partitions, Partial: q.Partial, AllowRejects: q.AllowRejects,
-		RejectsRemedy: q.RejectsRemedy, Erasures: r.erasures,
+		FewRejects: q.FewRejects, Converts: q.Converts, RejectsRemedy: q.RejectsRemedy, Erasures: r.erasures,
 		Progress: func(done, total int64) {
 			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets%s", c.Name, done, total, eta.after(total-done, time.Now())))
 		}}
 	j.Goal = ability.Goal{Partitions: r.partitions, Retyped: slices.Clone(q.Retyped), Rekeyed: q.Rekeyed, InRaw: j.Reproducible, AllowLoss: q.AllowLoss, Verify: !readOnly,
-		Whole:   !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
-		Erased:  r.erasedOffsets,
+		Whole:  !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
+		Erased: r.erasedOffsets,
+		Former: q.Former, Convert: r.converterFor,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	if c.Options.Typed() {
 		j.Values, j.Table = Following(r.Config.Values(r.Bucket, c.Name), sink, r.Config.Catalog(r.Bucket)), r.derived.Tap(c.Name)
+		j.Shape = r.shapeOfRows
 	}
 	if q.Token != "" {
 		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
@@ -246,16 +253,18 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.allRows = reshaped || len(g.Retyped) > 0; reshaped {
+	if r.allRows = reshaped || len(g.Retyped)+len(r.opt.Cleared) > 0; reshaped {
 		g.Reshaped = true
 		r.opt.KeepPlans, j.Topic, j.Partitions = false, "", r.partitions
 	}
 	g.Columns = map[string]*column.Shape{}
+	g.Cleared = slices.Clone(r.opt.Cleared)
+	g.Recomputed = (r.replans() || r.formerTable) && !r.opt.Converts
 	for _, p := range record.Topics(r.partitions) {
 		stored, err := r.topicColumns(ctx, p)
 		shape := stored
 		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
-			shape, err = j.Table.Shape(ctx, stored)
+			shape, err = r.derivedShape(ctx, p, stored)
 		}
 		switch invalid := errors.As(err, new(*tables.TableError)); {
 		case invalid && j.Topic != "" && j.Topic != p.Topic:
@@ -274,6 +283,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 			continue
 		}
 		g.Columns[p.Topic] = shape
+		g.Cleared = slices.DeleteFunc(g.Cleared, func(name string) bool { return shape.Index(name) >= 0 }) // a query computes it
 		for _, f := range shape.Fields {
 			if r.replans() || r.formerTable || j.Table.Derives() && r.allRows {
 				g.Retyped = append(g.Retyped, f.Name)

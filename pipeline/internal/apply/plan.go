@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -53,7 +54,8 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
 		}
 	}
-	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Hooks: a}, nil
+	notes, err := a.notes(ctx)
+	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Hooks: a}, err
 }
 
 func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Options) (*change.Facts, error) {
@@ -83,6 +85,13 @@ func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Opti
 	if f.Columns, err = s.Config.Redeclare(ctx, redeclared.Bucket); err != nil {
 		return nil, err
 	}
+	f.Clears = o.AllowLoss && !o.NewRowsOnly && o.Range == period.Range{}
+	if f.Undeclares() {
+		f.Undeclared, err = s.Config.dropUndeclared(ctx, redeclared.Bucket)
+		if err != nil {
+			return nil, err
+		}
+	}
 	paused, err := pause.List(ctx, s.Bucket, s.Config.Name)
 	if err != nil {
 		return nil, err
@@ -96,7 +105,7 @@ func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Opti
 		_, k.Paused = paused[k.Name]
 		err := s.readSchedules(ctx, f, k, derived.Tap(k.Name))
 		if err == nil {
-			err = redeclared.readDestination(ctx, f, i, o)
+			err = redeclared.readDestination(ctx, s, f, i, o)
 		}
 		if err == nil {
 			err = s.findRelocations(ctx, f, i)
@@ -161,10 +170,13 @@ func AppendOnly(sink sinks.Sink) bool {
 	return can.FileRewriter == nil && can.TableRewriter == nil
 }
 
-// readDestination sets the Destination of sink i.
-func (s *Reader) readDestination(ctx context.Context, f *change.Facts, i int, o *change.Options) error {
+// readDestination sets the Destination of sink i. s is a dry run of stored that has the declared columns.
+func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.Facts, i int, o *change.Options) error {
 	k := &f.Sinks[i]
 	edit := f.EditOf(k)
+	if edit.NewRows {
+		edit = change.Edit{}
+	}
 	if f.NoRaw && !edit.Pending() || k.Paused && !edit.Pending() {
 		return nil
 	}
@@ -175,14 +187,24 @@ func (s *Reader) readDestination(ctx context.Context, f *change.Facts, i int, o 
 	} else if !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 {
 		q.Spans = f.Suspect(k)
 	}
-	in, err := s.inspectSink(ctx, k.Name, q)
+	r, err := s.newRebuilder(ctx, k.Name, q, true)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	in, err := r.preview(ctx)
 	if err != nil {
 		return err
 	}
 	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
-		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets}
+		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older}
 	if f.NoRaw {
 		return nil
+	}
+	if edit.Pending() && in.Supported && in.Refusal == "" && o.Task == nil && !o.NewRowsOnly {
+		if err := r.tryEdit(ctx, stored, k, in, cmp.Or(o.Range, edit.Range)); err != nil {
+			return err
+		}
 	}
 	if in.Opened {
 		for p, span := range f.Raw {

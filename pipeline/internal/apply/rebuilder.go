@@ -58,6 +58,7 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	defer r.opt.SyncCounts(ctx)
 	done, err := r.job.Run(ctx, lease)
 	r.result.Sinks, r.result.causes = []rebuild.Result{done}, r.job.Problems
+	r.result.older = found.Older && (!found.Replace || found.Carried > 0)
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func (r *rebuilder) prepare(ctx context.Context, found rebuild.Inspection) error
 
 // mend opens the sink for a rewrite in place, and gives the columns of its tables their types.
 func (r *rebuilder) mend(ctx context.Context, found rebuild.Inspection) error {
-	if repairer := ability.Of(r.job.Sink).Repairer; repairer != nil && (found.Unsound || found.Reshapes()) {
+	if repairer := ability.Of(r.job.Sink).Repairer; repairer != nil && (found.Unsound || found.Reshapes() || len(found.Chores)+len(r.job.Goal.Cleared) > 0) {
 		if err := repairer.Mend(ctx, r.job.Goal); err != nil {
 			return err
 		}
@@ -177,7 +178,7 @@ func (r *rebuilder) resume(ctx context.Context, found rebuild.Inspection) error 
 	if found.Reshapes() {
 		return r.opt.Reopen(ctx)
 	}
-	if len(found.Damage) > 0 {
+	if len(found.Damage)+len(found.Chores) > 0 {
 		if err := r.opt.Reopen(ctx); err != nil {
 			r.opt.Log.Info("a blocked sink resumes at its next retry", "sink", r.sink.Name, "error", err)
 		}

@@ -22,6 +22,9 @@ func (a *executor) decide(ctx context.Context) (err error) {
 	}
 	a.steps = append([]change.Step{}, change.Decide(a.facts, a.opt)...)
 	a.planRevisions()
+	if len(a.facts.Raw) > 0 {
+		a.planForward()
+	}
 	return errors.Join(a.blockUnfitTypes(ctx), a.blockDuringErasure(ctx))
 }
 

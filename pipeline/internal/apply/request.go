@@ -24,6 +24,7 @@ type Request struct {
 	Partial       bool   // start even if some rows cannot be rebuilt
 	AllowLoss     bool   // discard rows that raw cannot reproduce, if they are in the way
 	AllowRejects  bool   // remove rows whose records are now rejected
+	FewRejects    bool   // as in rebuild.Job
 	RejectsRemedy string // tells the user how to set AllowRejects
 
 	Retyped   []string // columns whose stored type was changed
@@ -33,6 +34,11 @@ type Request struct {
 	InNode    bool     // it gives way to commands
 	Migrates  bool     // it is that of a migrator
 	Token     string   // an interrupted pass with the same one is continued
+
+	// These are as in change.Edit.
+	Former   map[string]string
+	Cleared  []string
+	Converts bool
 
 	// These are as in change.Options and change.Nodes, and may be zero.
 	SpoolDir   string
@@ -88,6 +94,7 @@ type Result struct {
 	Problems   []string // in addition to those of the sinks
 
 	causes change.Problems // of Problems, and of those of the sinks
+	older  bool            // the sink of one pass may still have rows that are older than raw
 }
 
 func (r *Result) problem(format string, args ...any) {
@@ -117,6 +124,9 @@ func (r *Result) outcome(announced change.Problems) string {
 	}
 	if s.Rejected > 0 {
 		text += fmt.Sprintf(", %s rejected (%d had a row)", plural.Count(s.Rejected, "record"), s.Removed)
+	}
+	if s.Filtered > 0 {
+		text += ", " + plural.Count(s.Filtered, "record") + " filtered out"
 	}
 	if s.Misfits > 0 {
 		text += ", " + plural.Count(s.Misfits, "value") + " without a matching column"

@@ -2,12 +2,14 @@ package apply
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/permit"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
 // revisionKind is that of a step which only stores the revision of a sink.
@@ -34,8 +36,12 @@ func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
 	}
 	a.revisions = map[string]revision{}
 	for _, k := range a.facts.Sinks {
+		earlier, err := a.earlierSettings(ctx, &k, state.Sinks[k.Name])
+		if err != nil {
+			return err
+		}
 		var digests []string
-		for _, settings := range append([]change.Settings{k.Settings}, k.Written...) {
+		for _, settings := range slices.Concat([]change.Settings{k.Settings}, earlier, k.Written) {
 			digest, err := derived.Revision(ctx, settings)
 			if err != nil {
 				return err
@@ -45,6 +51,21 @@ func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
 		a.revisions[k.Name] = revision{digests[0], digests[1:], state.Sinks[k.Name]}
 	}
 	return nil
+}
+
+// earlierSettings returns the settings of a sink with each query that it has had, if rollback: wait is not stored yet.
+// Releases up to 0.4.0 did not record the revisions that they replaced.
+func (a *executor) earlierSettings(ctx context.Context, k *change.Sink, stored control.Revisions) (all []change.Settings, _ error) {
+	if !a.Config.Strict || stored.Strict || k.Settings[change.Query] == "" {
+		return nil, nil
+	}
+	plans, err := tables.EarlierPlans(ctx, a.Bucket, a.Config.Name, k.Name)
+	for _, plan := range plans {
+		settings := maps.Clone(k.Settings)
+		settings[change.Query] = plan
+		all = append(all, settings)
+	}
+	return all, err
 }
 
 const rolledBack = "this undoes an earlier apply, so check that the files are not outdated"
@@ -61,7 +82,7 @@ func (a *executor) planRevisions() {
 			a.steps[i].Reasons = append(slices.Clip(a.steps[i].Reasons), rolledBack)
 		case r.replaced():
 			step.Text, step.Reasons = "return to earlier settings", []string{rolledBack}
-		case i >= 0 || len(r.stored.Replaced) == 0:
+		case i >= 0 || len(r.stored.Apply(r.digest, r.written, nil).Replaced) == 0:
 		case a.Config.Strict && !r.stored.Strict:
 			step.Text, step.Meanwhile = "store rollback: wait", "older files without it are followed"
 		case !a.Config.Strict && r.stored.Strict:

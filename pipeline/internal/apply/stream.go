@@ -57,7 +57,7 @@ type Parts interface {
 	Ranges(bucket objstore.Bucket, store *raw.Store, sink sinks.Sink, name string) sinks.FileRanges
 	// Catalog returns nil unless the source stores the definitions of its tables.
 	Catalog(objstore.Bucket) *tabledef.Catalog
-	// Settings returns the options that decide the rows of each sink.
+	// Settings returns the options that decide the rows of each sink, and the Forward ones under change.WholeStream.
 	Settings(Tables) map[string]change.Settings
 
 	// Emptied reports whether an audit misses the rows of a sink that looks empty.
@@ -95,7 +95,7 @@ func (s *Config) Changes(bucket objstore.Bucket) change.Store {
 func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derived Tables) (*change.Facts, []change.Finding, error) {
 	settings := s.Settings(derived)
 	states, err := s.Changes(bucket).Load(ctx, settings)
-	f := &change.Facts{NoRaw: s.Sole}
+	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], State: states[change.WholeStream]}}
 	for _, c := range s.Sinks {
 		f.Sinks = append(f.Sinks, change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], State: states[c.Name]})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -28,6 +29,7 @@ type fileGroup struct {
 
 	rewritten record.SpanSet // rows of its files so far that later ones may have too
 	outcomes  []fileOutcome
+	shape     *column.Shape // of a file that begins before raw
 }
 
 // fileOutcome describes a file that was replaced, or kept if load is nil.

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -26,6 +28,12 @@ func (g *fileGroup) rewriteFile(ctx context.Context, sink sinks.FileRewriter, s 
 	err := errNewColumns
 	for errors.Is(err, errNewColumns) {
 		err = g.tryFile(ctx, sink, s, endTurn)
+	}
+	if s.From < g.first && (errors.Is(err, errUnconvertible) || errors.Is(err, objstore.ErrArchived)) {
+		if g.Partial {
+			return endTurn()
+		}
+		err = kept(err.Error() + "; restore the file, or add --partial to leave it as it is")
 	}
 	if why, ok := errors.AsType[kept](err); ok {
 		g.outcomes = append(g.outcomes, fileOutcome{text: fmt.Sprintf("%v: file for offsets %v: %s", g.p, s, why)})
@@ -83,7 +91,7 @@ func (g *fileGroup) tryFile(ctx context.Context, sink sinks.FileRewriter, s reco
 func (f *fileLoad) fill(ctx context.Context, l *load, skip record.SpanSet) error {
 	var checked *sinks.Batch
 	var claimed int64
-	return f.read(ctx, f.turn, f.span, skip, func(part slice) error {
+	add := func(part slice) error {
 		if !l.takes(part.Rows) {
 			return errNewColumns
 		}
@@ -99,6 +107,20 @@ func (f *fileLoad) fill(ctx context.Context, l *load, skip record.SpanSet) error
 		more := max(l.Size().Held-claimed, 0)
 		claimed += more
 		return guard.Claim(ctx, more)
+	}
+	if f.span.From >= f.first {
+		return f.read(ctx, f.turn, f.span, skip, add)
+	}
+	err := f.addOldRows(ctx, l, f.span.Intersect(record.Span{To: f.first}), add)
+	if err != nil || f.span.To <= f.first {
+		return err
+	}
+	return f.read(ctx, f.turn, record.Span{From: f.first, To: f.span.To}, skip, func(part slice) (err error) {
+		part.Rows, err = f.conform(part.Rows)
+		if err != nil {
+			return err
+		}
+		return add(part)
 	})
 }
 
@@ -114,6 +136,8 @@ type replacer interface {
 	ReplacedID(offset int64) (record.ID, bool)
 	// Replaced reports whether some rows could not be read, and whether some lack an id or an offset.
 	Replaced() (unreadable, foreign bool)
+	// ReplacedRows yields the rows at some offsets, in their order.
+	ReplacedRows(context.Context, record.SpanSet) iter.Seq2[sinks.StoredRow, error]
 }
 
 // lose keeps the file, unless losses are allowed.
@@ -239,7 +263,11 @@ func (f *fileLoad) checkRows(l *load, had record.SpanSet) error {
 			return err
 		}
 	}
-	if removed := l.rejected.Intersection(had); removed.Len() > 0 && !f.AllowRejects {
+	removed := l.rejected.Intersection(had)
+	if removed.Overlaps(record.Span{To: f.first}) {
+		return fmt.Errorf("%w: the sink refuses one of them", errUnconvertible)
+	}
+	if !f.mayRemove(l, removed.Len()) && removed.Len() > 0 {
 		return kept(l.nowRejected(removed, f.RejectsRemedy))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/asof"
@@ -29,6 +30,7 @@ type Inspection struct {
 	Missing Offsets // that the sink has written, and no longer covers
 	Unsound bool    // there is other damage, which may affect any row
 	Opened  bool    // the sink is an open table
+	Older   bool    // it has written offsets that raw no longer has
 }
 
 // Reshapes reports whether the destination changes in a way that running nodes must learn of.
@@ -48,11 +50,15 @@ func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
 		return found, err
 	}
 	found.Supported, found.Unfinished = true, earlier != nil
-	written, err := j.written(ctx) // before the destination, which is then never behind it
+	written, older, err := j.written(ctx) // before the destination, which is then never behind it
 	if err == nil && can.Repairer != nil {
 		found.Condition, err = can.Repairer.Inspect(ctx, j.Goal)
 	}
 	found.Written = sum(written)
+	found.Older = older || found.Carried > 0
+	if found.Carried > 0 && !j.Converts && !j.OnlyRepairs {
+		found.Obstacles = change.Problems{{Kind: change.Expired, Count: found.Carried, Text: plural.Phrase(found.Carried, "row has", "rows have") + " values that are no longer in raw"}}
+	}
 	if err != nil || found.Refusal != "" {
 		return found, err
 	}
@@ -110,24 +116,29 @@ func sum(offsets Offsets) (n int64) {
 	return n
 }
 
-// written returns the offsets in raw that the stream remembers having written to the sink.
-func (j *Job) written(ctx context.Context) (Offsets, error) {
+// written returns the offsets in raw that the stream remembers having written to the sink, and whether it has
+// written others too.
+func (j *Job) written(ctx context.Context) (Offsets, bool, error) {
+	var older atomic.Bool
 	sets, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 		noted, err := j.noted(ctx, p)
 		if err != nil {
 			return noted, err
 		}
 		inRaw, err := j.Reproducible(ctx, p)
+		if noted.Difference(inRaw).Len() > 0 {
+			older.Store(true)
+		}
 		return noted.Intersection(inRaw), err
 	})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	all := Offsets{}
 	for i, p := range j.Partitions {
 		all[p] = sets[i]
 	}
-	return all, nil
+	return all, older.Load(), nil
 }
 
 // noted is empty for a table that cannot be repaired.
@@ -196,6 +207,13 @@ func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspectio
 	copies, err := j.copies(ctx, found.Missing)
 	if len(copies) > 0 {
 		found.Missing = nil
+	}
+	if len(copies) > 0 || err != nil || found.MergedInto == nil {
+		return err
+	}
+	file, err := found.MergedInto(ctx, found.Missing)
+	if file != "" {
+		found.Refusal = fmt.Sprintf("%q has rows of the missing files, so writing those again would double them; move it out of the sink's location, or into the folder that they were in", file)
 	}
 	return err
 }

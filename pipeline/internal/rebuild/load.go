@@ -39,6 +39,10 @@ type load struct {
 	entries  []rejects.Entry // for the rejected offsets
 	filtered []sinks.Erased  // records for which a query yields no row
 	misfits  misfits.Counts
+
+	refused    []sinks.Erased // records that a replica is told to reject or filter out
+	inheriting record.SpanSet // records whose rows in a replica take values from earlier ones
+	tallied    struct{ kept, rejected int64 }
 }
 
 func newLoad(w sinks.Writer) *load { return &load{Writer: w, misfits: misfits.Counts{}} }
@@ -135,6 +139,9 @@ func (w *partitionRun) add(l *load, s slice) error {
 	}
 	for i := range rows.Records {
 		l.rows.Add(only(rows.Records[i].Offset))
+	}
+	if rows.Values != nil && sinks.KeepsLatest(w.Sink) {
+		l.noteReplicaRows(rows)
 	}
 	w.reject(l, s.Rejects)
 	return l.Add(rows)

@@ -137,10 +137,14 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	}
 	out.hidden, out.orphaned = ledger.Hidden(j.Name), ledger.Orphaned(j.Name)
 	wanted, expired := withOverlaps(j.required(p), files), 0
+	out.first = raw.From
 	for _, f := range files {
-		if f.Intersect(raw) == f {
+		inRaw := f.Intersect(raw) == f
+		rewritten := inRaw || j.rewritesOld(f, raw)
+		if rewritten {
 			out.spans = append(out.spans, f)
-		} else if wanted.Overlaps(f) {
+		}
+		if !inRaw && wanted.Overlaps(f) && !(rewritten && j.Converts) {
 			expired++
 		}
 	}
@@ -245,6 +249,9 @@ func (j *Job) planTable(ctx context.Context, coverage coverageFunc, p record.Par
 	out := plan{partition: p, first: raw.From, hidden: ledger.Hidden(j.Name), spans: fromRaw.Intersection(wanted).Spans(),
 		inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw).Intersection(wanted),
 		lost: noted.Within(raw).Difference(covered)}
+	if j.Converts && (len(j.Goal.Cleared) == 0 || ability.Of(j.Sink).BulkRewriter == nil) { // the table alters all of its rows
+		out.expired = record.SpanSet{}
+	}
 	if out.fill = out.lost.Intersection(wanted); j.Sink.Traits().Ordered {
 		out.fill = record.NewSpanSet(covered.Missing(raw.Intersect(upTo(out.fill)))...)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -57,6 +58,12 @@ type Job struct {
 	Partial bool
 	// AllowRejects permits removing rows whose records are now rejected.
 	AllowRejects bool
+	// FewRejects limits AllowRejects to a run in which most records keep their rows.
+	FewRejects bool
+	// Converts is as in change.Edit. Rows older than raw are then no obstacle.
+	Converts bool
+	// Shape returns all columns of the rows of a partition, without reading a record. It is nil for rows of bytes.
+	Shape func(context.Context, record.Partition) (*column.Shape, error)
 	// RejectsRemedy tells the user how to set AllowRejects.
 	RejectsRemedy string
 	Progress      func(done, total int64) // in offsets
@@ -93,6 +100,7 @@ type run struct {
 	repairs    rejects.Repairs
 	misfits    misfits.Counts
 	result     Result
+	tally      tally
 	partitions map[record.Partition]*partitionRun
 	staged     ability.Staged       // nil unless the tables are replaced
 	problems   int                  // unforeseen ones, including those that are not listed
@@ -122,7 +130,7 @@ func (j *Job) Run(ctx context.Context, lease *permit.Lease) (Result, error) {
 		err = r.confirmDone(ctx)
 	}
 	if err == nil {
-		err = r.publish(ctx, r.rewriteWithRecordTypes(ctx))
+		err = r.publish(ctx, r.rewriteUnlessRejected(ctx))
 	}
 	if errors.Is(err, errUnpublished) {
 		return r.result, nil

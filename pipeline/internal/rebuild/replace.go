@@ -89,6 +89,14 @@ func (r *run) fill(ctx context.Context, t *transactions, plans []plan) error {
 
 // publish ends a replacement or a conversion, given the outcome of its writes.
 func (r *run) publish(ctx context.Context, err error) error {
+	if loss, ok := errors.AsType[unannounced](err); ok {
+		if r.staged != nil {
+			r.result = Result{Sink: r.Name}
+		}
+		r.clearProblems()
+		r.problem(loss.Error())
+		return errUnpublished
+	}
 	if why, ok := errors.AsType[kept](err); ok {
 		r.result = Result{Sink: r.Name}
 		r.clearProblems()

@@ -334,6 +334,9 @@ func (t *transactions) flush(ctx context.Context) error {
 	replacement := ability.OfWriter(t.open).Replacement
 	filtered := map[record.Partition][]sinks.Erased{}
 	for _, s := range t.shares {
+		if err := t.checkDependents(ctx, s, slices.Concat(s.filtered, s.refused)); err != nil {
+			return err
+		}
 		if replacement != nil {
 			replacement.Remove(s.p, s.filtered)
 		} else if len(s.filtered) > 0 {
@@ -386,6 +389,7 @@ func (t *transactions) commitNew(ctx context.Context) error {
 	for _, s := range t.shares {
 		t.result.Rejected += s.rejected.Len()
 		t.result.Removed += hadRows(s).Len()
+		t.mayRemove(s.load, hadRows(s).Len()) // a replacement is judged before it is swapped in
 	}
 	return nil
 }
@@ -412,9 +416,13 @@ func (t *transactions) settleRejects(ctx context.Context) error {
 	doomed, rows := map[record.Partition][]sinks.Erased{}, int64(0)
 	for i, s := range t.shares {
 		var kept record.SpanSet
+		allowed := t.mayRemove(s.load, stale[i].Len())
 		switch t.result.Rejected += s.rejected.Len() - stale[i].Len(); {
 		case stale[i].Len() == 0:
-		case t.AllowRejects:
+		case allowed:
+			if err := t.checkDependents(ctx, s, records[i]); err != nil {
+				return err
+			}
 			doomed[s.p], rows = records[i], rows+stale[i].Len()
 		default:
 			kept = stale[i]

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
@@ -17,7 +19,6 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/rollout"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/period"
-	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -25,7 +26,8 @@ import (
 func (prog *Program) planCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan -c FILE [--check]", Short: "Show what it takes for existing tables to follow the configuration",
-		Long: "Compares the configuration with the stored state, the destinations and the findings of audits. It changes nothing.\n\n" +
+		Long: "Compares the configuration with the stored state, the destinations and the findings of audits, and tries\n" +
+			"each edit on a sample of raw. It changes nothing. Example values are shown only on a terminal.\n\n" +
 			"Exit codes: 0 the configuration can be applied, 5 it cannot. With --check, 3 if steps are pending.",
 		Example: "  twgd plan\n  twgd plan -c twgd.yaml --check -o json",
 		Args:    usage(cobra.NoArgs),
@@ -33,7 +35,7 @@ func (prog *Program) planCommand() *cobra.Command {
 	c := prog.newPlanning(cmd)
 	check := cmd.Flags().Bool("check", false, "exit with code 3 if steps are pending")
 	cmd.RunE = c.with(func(r *planReport) error {
-		if err := show(cmd, r, func(to io.Writer) error { return r.write(to, " Run `"+c.applyLine()+"`.") }); err != nil {
+		if err := show(cmd, r, func(to io.Writer) error { return r.write(to, " Run `"+c.applyLine()+"`.", c.showsValues()) }); err != nil {
 			return err
 		}
 		switch {
@@ -98,9 +100,15 @@ func (prog *Program) newPlanning(cmd *cobra.Command) *planning {
 	f.StringVar(&c.to, "to", "", period.ToHelp)
 	f.BoolVar(&c.options.NewRowsOnly, "new-rows-only", false, "apply edits to new rows, and leave existing rows as they are")
 	f.BoolVar(&c.options.Partial, "partial", false, "apply edits even if some rows cannot be rewritten, and keep those rows")
-	f.BoolVar(&c.options.AllowLoss, "allow-loss", false, "permit steps that discard rows which raw cannot reproduce")
+	f.BoolVar(&c.options.AllowLoss, "allow-loss", false, "permit steps that remove most rows, or values that raw cannot reproduce")
 	f.BoolVar(&c.nodes.othersStopped, "others-stopped", false, "confirm that all nodes of release 0.4.0 or earlier which this command cannot reach are stopped")
 	return c
+}
+
+// showsValues reports whether a person reads the output. A log would keep the values that a mask is meant to hide,
+// and some CI services give their jobs a terminal.
+func (c *planning) showsValues() bool {
+	return !asJSON(c.cmd) && term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("CI") == ""
 }
 
 // applyLine returns the command that runs this plan.
@@ -187,9 +195,8 @@ func (c *planning) planStream(ctx context.Context, cfg *pipeline.Config, r *plan
 	c.nodes.followed = c.nodes.followed && s.Followed()
 	r.Streams = append(r.Streams, s.Plan)
 	r.Reload = slices.Compact(slices.Sorted(slices.Values(append(r.Reload, s.Stale()...))))
-	if _, ok := cfg.Source.Options.(tabledef.Source); ok {
-		r.sourceTables = true
-	}
+
+	r.remote = r.remote || len(s.Remote()) > 0
 	if s.Unfinished() {
 		r.Unfinished = append(r.Unfinished, s.Plan.Stream)
 	}
@@ -225,7 +232,7 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	if asJSON(c.cmd) {
 		out = c.cmd.ErrOrStderr()
 	}
-	if err := r.write(termtext.NewWriter(out), ""); err != nil {
+	if err := r.write(termtext.NewWriter(out), "", c.showsValues()); err != nil {
 		return err
 	}
 	a := c.rollout(r)

@@ -26,7 +26,8 @@ type planReport struct {
 	Notes        []string       `json:"notes,omitempty"`
 
 	lossy, optional int
-	sourceTables    bool // a stream reads database tables, which a plan does not inspect
+	remote          bool // some nodes are reached only through raw
+
 }
 
 func (r *planReport) count() {
@@ -56,7 +57,7 @@ func (r *planReport) add(later *planReport) {
 }
 
 // write shows the plan. next follows the summary of one that can be applied.
-func (r *planReport) write(to io.Writer, next string) error {
+func (r *planReport) write(to io.Writer, next string, showValues bool) error {
 	var text strings.Builder
 	lines := func(prefix string, all ...string) {
 		for _, line := range all {
@@ -67,16 +68,22 @@ func (r *planReport) write(to io.Writer, next string) error {
 	}
 	lines("reload ", strings.Join(r.Reload, ", "))
 	for _, p := range r.Streams {
-		if len(p.Steps) > 0 {
+		if len(p.Steps)+len(p.Notes) > 0 {
 			lines("stream ", p.Stream)
 		}
 		for _, s := range p.Steps {
 			lines("  "+stepSign(s)+" "+stepSubject(s), s.Text)
 			lines("      ", s.Reasons...)
+			lines("      ", s.Effects...)
+			if showValues {
+				lines("      for example, ", s.Examples...)
+			}
+			lines("      not tried: ", s.Untried)
 			lines("      not rewritten: ", s.Stays...)
 			lines("      loss: ", s.Loss...)
 			lines("      refused: ", s.Blocked)
 		}
+		lines("  note: ", p.Notes...)
 		if p.Preliminary() {
 			lines("  ", "The sinks are planned after that.")
 		}
@@ -84,30 +91,44 @@ func (r *planReport) write(to io.Writer, next string) error {
 	lines("not answering: ", strings.Join(r.Unreachable, ", "))
 	lines("a confirmed apply has not ended (see `twgd status`): ", strings.Join(r.Unfinished, ", "))
 	lines("before an apply: ", r.NodeProblems...)
+	if r.remote {
+		lines("not checked: ", "the secrets and the list of streams on other machines; after editing those, run `twgd reload --all` on a node")
+	}
 	switch steps := plural.Count(r.Pending, "step"); {
 	case r.Blocked > 0:
 		lines("", fmt.Sprintf("%s, of which %d cannot run.", steps, r.Blocked))
 	case r.lossy > 0:
-		lines("", fmt.Sprintf("%s, of which %d will lose rows.%s", steps, r.lossy, next))
+		lines("", fmt.Sprintf("%s, of which %d will lose data.%s", steps, r.lossy, next))
+	case r.has(func(s change.Step) bool { return s.Untried != "" }):
+		lines("", steps+". An edit could not be tried, so its effect is unknown."+next)
+	case r.has(func(s change.Step) bool {
+		return s.Rows != nil && (s.Rows.After < s.Rows.Before || s.Rows.Rejected > 0)
+	}):
+		lines("", steps+". Some rows will be removed; their records stay in raw."+next)
 	case r.Pending > 0:
-		lines("", steps+". Nothing is lost that raw cannot reproduce."+next)
+		lines("", steps+". No data will be lost."+next)
 	case len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
 		lines("", "The configuration may not be in effect on all nodes.")
+	case r.has(func(s change.Step) bool { return s.Kind == change.Keep }):
+		lines("", "Nothing is pending. Nodes follow these edits when they load the files."+next)
 	case r.optional > 0:
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
 	default:
 		lines("", "Nothing to do. The rows were not read; `twgd audit --values` compares them with raw.")
-		if r.sourceTables {
-			lines("", "Edits of the source's options are not planned. The next run or reload follows them, and may copy tables.")
-		}
+
 	}
 	_, err := io.WriteString(to, text.String())
 	return err
 }
 
+// has reports whether a step of any stream matches.
+func (r *planReport) has(matches func(change.Step) bool) bool {
+	return slices.ContainsFunc(r.Streams, func(p *change.Plan) bool { return slices.ContainsFunc(p.Steps, matches) })
+}
+
 func stepSign(s change.Step) string {
 	switch {
-	case s.Optional:
+	case s.Optional && s.Kind != change.Keep:
 		return "?"
 	case s.Kind == change.Rewrite && !s.Edit.Pending():
 		return "!"

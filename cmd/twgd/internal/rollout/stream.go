@@ -168,3 +168,13 @@ func (s *Stream) Holding(ctx context.Context, what string, work func(context.Con
 	}
 	return errors.Join(permit.Explain(ctx, err), s.hold.Release(ctx, "", nil))
 }
+
+// Remote returns the running nodes that this process reaches only through raw. It cannot compare their secrets.
+func (s *Stream) Remote() (nodes []string) {
+	for _, p := range s.present {
+		if !slices.Contains(s.Local.Running, p.Node) {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
+}

@@ -64,33 +64,6 @@ func (w *world) inRaw() []bool {
 	return stored
 }
 
-// besideExpiredRows returns the ids of the rows in those files of Parquet sinks that raw may no longer have in full.
-func (w *world) besideExpiredRows() map[int]bool {
-	synctest.Wait()
-	ids := map[int]bool{}
-	for _, t := range slices.DeleteFunc(w.current().Tables(), func(t table) bool { return t.Delta }) {
-		for _, key := range w.reader.parquetFiles(t) {
-			rows := w.reader.read(key).rows
-			if slices.ContainsFunc(rows, func(r row) bool { return w.mayHaveExpired(w.ledger[r.id], time.Now()) }) {
-				for _, r := range rows {
-					ids[r.id] = true
-				}
-			}
-		}
-	}
-	return ids
-}
-
-// hasOutdatedRows reports whether a record in raw has a row of an earlier query in a Parquet sink. `apply --partial` leaves
-// those in a file that begins before raw does, and an audit rightly reports them.
-func (w *world) hasOutdatedRows() bool {
-	synctest.Wait()
-	stored := w.inRaw()
-	return slices.ContainsFunc(w.current().Tables(), func(t table) bool {
-		return !t.Delta && w.outdated(t, must(w.reader.rows(t)), stored)
-	})
-}
-
 // inspectRaw checks that no acknowledgement is ahead of its record.
 func (w *world) inspectRaw() *violation {
 	stored := w.inRaw()
@@ -162,9 +135,6 @@ func (o *operator) settle(stopProducers func()) {
 	o.insist("an empty plan", func() bool { return o.twgd(o.anyMachine(), "plan --check") == 0 })
 	o.insist("a complete audit", func() bool {
 		code := o.audit()
-		if code == exit.Audit && o.hasOutdatedRows() {
-			return true
-		}
 		if code == exit.Audit || code == exit.Damaged {
 			o.fail(falseAlarm, "the audit has findings, although the tables agree with the model")
 		}

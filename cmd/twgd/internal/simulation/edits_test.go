@@ -21,19 +21,16 @@ func (o *operator) change(s settings) {
 func edit(o *operator) { o.change(o.edited()) }
 
 func retype(o *operator) {
-	if s := o.current(); s.Retain == 0 { // see retypeAfterRetention
-		s.Type = o.otherType()
-		o.change(s)
-	}
+	s := o.current()
+	s.Type = o.otherType()
+	o.change(s)
 }
 
 // revert returns to the query and the type of an earlier revision.
 func revert(o *operator) {
 	s, earlier := o.current(), pick(o, o.revisions)
 	s.Masked, s.Factor, s.Skip = earlier.Masked, earlier.Factor, earlier.Skip
-	if s.Retain == 0 {
-		s.Type = earlier.Type
-	}
+	s.Type = earlier.Type
 	o.change(s)
 }
 
@@ -145,7 +142,7 @@ func applyWithoutWaiting(o *operator) {
 // awaitStoredApply expects the nodes to apply the latest revision without another command.
 func (o *operator) awaitStoredApply() {
 	o.insist("the nodes to finish an apply", func() bool { return o.twgd(o.anyMachine(), "plan --check") == 0 })
-	o.confirm(o.latest(), time.Now(), o.besideExpiredRows())
+	o.confirm(o.latest(), time.Now())
 	o.verify(running)
 }
 

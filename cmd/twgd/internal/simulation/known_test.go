@@ -16,8 +16,7 @@ type knownFault struct {
 }
 
 var knownFaults = []knownFault{
-	{name: "a bad cast empties the tables", action: "apply a bad cast", kinds: []kind{lost}, quick: true},
-	{name: "rows older than raw prevent a new type", action: "retype after a retention", kinds: []kind{refused}},
+
 	{name: "a new replica brings an erased person back", action: "forget an address", with: []string{"add a sink"}, kinds: []kind{resurrected}},
 }
 

@@ -15,7 +15,7 @@ func TestModelReportsEachKindOfWrongTable(t *testing.T) {
 	deployMask := func(m *model) { m.revisions = append(m.revisions, settings{Masked: true, Factor: 1, Type: "bigint"}) }
 	applyMask := func(m *model) {
 		deployMask(m)
-		m.confirm(1, time.Now(), nil)
+		m.confirm(1, time.Now())
 	}
 	eraseSecond := func(m *model) { m.ledger[1].erasure = &erasure{complete: true} }
 	for name, c := range map[string]struct {

@@ -102,12 +102,11 @@ func (m *model) mayHaveExpired(e *entry, now time.Time) bool {
 	return retain > 0 && now.Sub(e.sent) >= retain
 }
 
-// confirm records that the apply of a revision has succeeded. Rows that are older than raw may stay as they were, and so
-// may those that share a file with one.
-func (m *model) confirm(revision int, now time.Time, sharesFile map[int]bool) {
+// confirm records that the apply of a revision has succeeded. Rows that are older than raw may stay as they were.
+func (m *model) confirm(revision int, now time.Time) {
 	m.applied = max(m.applied, revision)
 	for _, e := range m.ledger {
-		if !m.mayHaveExpired(e, now) && !sharesFile[e.ID] {
+		if !m.mayHaveExpired(e, now) {
 			e.oldest = m.applied
 		}
 	}
@@ -188,18 +187,4 @@ func (m *model) compare(t table, rows []row, due func(*entry) bool) *violation {
 		}
 	}
 	return nil
-}
-
-// outdated reports whether a table that keeps all rows differs from the current query for one of the selected ids.
-func (m *model) outdated(t table, rows []row, selected []bool) bool {
-	s, found := m.current(), map[int]bool{}
-	for _, r := range rows {
-		found[r.id] = true
-		if selected[r.id] && !s.yields(m.ledger[r.id], r) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(m.ledger, func(e *entry) bool {
-		return e.stream == t.Stream && selected[e.ID] && !found[e.ID] && e.erasure == nil && !s.drops(e)
-	})
 }

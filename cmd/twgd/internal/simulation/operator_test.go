@@ -126,7 +126,7 @@ func (w *world) follow(m *machine, apply *command) int {
 	if w.revisions[revision].invalid() {
 		w.fail(falseSuccess, "revision %d was applied, although its query is invalid", revision)
 	}
-	w.confirm(revision, time.Now(), w.besideExpiredRows())
+	w.confirm(revision, time.Now())
 	for t := range damaged {
 		delete(w.damaged, t)
 	}

@@ -29,6 +29,9 @@ type Comparer struct {
 	// RequireIDs makes a row without a record id a difference, even if it looks like one of metadata: offset.
 	RequireIDs bool
 
+	// Unfilled names the columns whose values a derived table can no longer compute.
+	Unfilled []string
+
 	config      *schema.Values
 	hide        bool
 	decoder     *decoder        // nil until the first typed row

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/datum"
@@ -234,7 +235,7 @@ func (p *pair) blame(f *field, columns []int, inExtra bool) {
 func (p *pair) leftovers() {
 	for i := range p.layout.Columns {
 		switch c, got := &p.layout.Columns[i], &p.row.Values[i]; {
-		case p.used[i] || got.Kind == datum.Null:
+		case p.used[i] || got.Kind == datum.Null || slices.Contains(p.Unfilled, c.Name):
 		case c.HasDefault:
 			p.result.Add(Defaulted, c.Name, p.record.Offset)
 		case p.layout.UserDefined && !p.declared[c.Name] && !p.result.Fed(c.Name):
