@@ -23,8 +23,13 @@ var (
 )
 
 // measureApply compares five edits with one, an interrupted apply with a whole one, and the memory at two sizes.
-func measureApply(ctx context.Context, b *bench) (err error) {
-	small, err := b.produceFlatInput(ctx, b.applyRecords, b.partitions)
+func measureApply(ctx context.Context, b *bench) error {
+	return b.atTwoSizes(ctx, b.applyRecords, b.applyTo)
+}
+
+// atTwoSizes measures each kind of table with some records, and with ten times -apply-records.
+func (b *bench) atTwoSizes(ctx context.Context, records int, measure func(ctx context.Context, sink sinkUnderCommand, small, large commandInput) error) (err error) {
+	small, err := b.produceFlatInput(ctx, records, b.partitions)
 	if err != nil {
 		return err
 	}
@@ -45,7 +50,7 @@ func measureApply(ctx context.Context, b *bench) (err error) {
 			return fmt.Sprintf("postgres: {dsn: %q, table: t%s, rows: typed}", b.dsn, strings.ToLower(rand.Text()))
 		}},
 	} {
-		if err := b.applyTo(ctx, sink, small, large); err != nil {
+		if err := measure(ctx, sink, small, large); err != nil {
 			return fmt.Errorf("%s: %w", sink.name, err)
 		}
 	}
@@ -82,11 +87,7 @@ func (b *bench) applyTo(ctx context.Context, sink sinkUnderCommand, small, large
 
 // applyEdits edits the configuration and applies it. If killAt is not 0, a first attempt is killed at that CPU time.
 func (b *bench) applyEdits(ctx context.Context, s loadedSink, edits []string, killAt time.Duration) (u used, err error) {
-	file := filepath.Join(s.dir, "twgd.yaml")
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, []byte(strings.NewReplacer(edits...).Replace(string(text))), 0o600)
-	}
+	file, err := s.edit(edits...)
 	if err == nil && killAt > 0 {
 		killAt, err = b.killApply(ctx, file, killAt)
 	}
@@ -98,6 +99,16 @@ func (b *bench) applyEdits(ctx context.Context, s loadedSink, edits []string, ki
 		_, _, err = b.runOn(ctx, s, auditValues)
 	}
 	return u, err
+}
+
+// edit replaces pairs of old and new text in the configuration, and returns its file.
+func (s loadedSink) edit(edits ...string) (string, error) {
+	file := filepath.Join(s.dir, "twgd.yaml")
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return file, err
+	}
+	return file, os.WriteFile(file, []byte(strings.NewReplacer(edits...).Replace(string(text))), 0o600)
 }
 
 func (b *bench) killApply(ctx context.Context, file string, at time.Duration) (cpu time.Duration, err error) {

@@ -23,6 +23,8 @@ def read(kind, place):
     if kind == "parquet":
         paths = files(place, ".parquet")
         return typed([pq.ParquetFile(p).read() for p in paths], periods(paths))
+    if kind == "arrow":
+        return typed([pa.ipc.open_file(p).read_all() for p in files(place, ".arrow")], [])
     if kind == "files":
         paths = files(place, ".ndjson")
         return [json.loads(line) for p in paths for line in open(p)], periods(paths)
@@ -57,6 +59,35 @@ def contents(kind, place):
     rows = read(kind, place)[0]
     yield " ".join(sorted({name for row in rows for name in row if name.startswith(("_twg_", "__kafka_"))}))
     yield from sorted(f"{row['id']} {row['person']}" for row in rows)
+
+
+def snapshot(sinks):
+    """Yields the rows of each sink, as sorted lines that start with the id and the quantity."""
+    for sink in sinks:
+        rows = read(sink["kind"], sink["applied"])[0]
+        yield "\n".join(sorted(f"{row['id']} {float(row['qty'])} {sorted(row.items())}" for row in rows))
+
+
+def comment(iceberg, delta):
+    """Gives the column qty a comment, and the Delta table a constraint."""
+    from deltalake import DeltaTable
+    with catalog().load_table(iceberg).update_schema() as update:
+        update.update_column("qty", doc="pieces")
+    DeltaTable(delta).alter.set_column_metadata("qty", {"comment": "pieces"})
+    DeltaTable(delta).alter.add_constraint({"known": "region <> 'none'"})
+    return []
+
+
+def history(iceberg, delta):
+    """Yields a lost comment, and each version in which a reader could have seen a null quantity."""
+    from deltalake import DeltaTable
+    table, log = catalog().load_table(iceberg), DeltaTable(delta)
+    comments = table.schema().find_field("qty").doc, next(f for f in log.schema().fields if f.name == "qty").metadata.get("comment")
+    if comments != ("pieces", "pieces"):
+        yield f"the comments are {comments}"
+    versions = [table.scan(snapshot_id=s.snapshot_id).to_arrow() for s in table.snapshots()]
+    versions += [DeltaTable(delta, version=v).to_pyarrow_table() for v in range(log.version() + 1)]
+    yield from (f"version {i} has nulls" for i, rows in enumerate(versions) if len(rows) and rows["qty"].null_count)
 
 
 def data_files(kind, place):

@@ -68,19 +68,26 @@ type editWalk struct {
 
 	columns map[string]string
 	query   int
+	sql     string // takes the place of that query
+	others  string // empty for the default
 	sinks   []editedSink
 	erased  []string // people, who send nothing afterwards
 }
 
 func newEditWalk(t *testing.T, house *lakehouse, seed uint64) *editWalk {
+	w := newEmptyWalk(t, house, seed)
+	w.send()
+	w.load()
+	return w
+}
+
+func newEmptyWalk(t *testing.T, house *lakehouse, seed uint64) *editWalk {
 	w := &editWalk{T: t, dice: rand.New(rand.NewPCG(seed, 0)), house: house, dir: harness.Dir(t), dsn: suite.Database(t), topic: suite.Topic(t, 2, nil), erased: []string{},
 		columns: map[string]string{"id": "bigint", "person": "text", "region": "text", "email": "text", "qty": "bigint", "items": "json"}}
 	for _, kind := range tableKinds {
 		w.sinks = append(w.sinks, editedSink{name: kind, kind: kind})
 	}
 	w.producer, w.node = suite.Producer(t, w.topic), suite.Node(t, "a", w.stream("applied"))
-	w.send()
-	w.load()
 	return w
 }
 
@@ -104,12 +111,12 @@ func (w *editWalk) place(load string, k editedSink) string {
 func (w *editWalk) stream(load string) harness.Stream {
 	s := suite.Stream(w.topic, "file://"+filepath.Join(w.dir, load, "raw"))
 	s.Source.Kafka = harness.Kafka{Brokers: s.Source.Kafka.Brokers, Partitions: map[string][]int32{w.topic.Name: {0, 1}}}
-	s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": maps.Clone(w.columns)}}
-	s.Tables = []harness.Table{{Name: "clean", SQL: editedQueries[w.query]},
+	s.Decode = map[string]any{"value": map[string]any{"format": "json", "others": cmp.Or(w.others, "extra"), "columns": maps.Clone(w.columns)}}
+	s.Tables = []harness.Table{{Name: "clean", SQL: cmp.Or(w.sql, editedQueries[w.query])},
 		{Name: "lines", SQL: "select id, person, region, i->>'sku' as sku from s, unnest(json_elements(items)) as i"}}
 	for _, k := range w.sinks {
 		sink := harness.Sink{Name: k.name, From: k.from}
-		text, err := yaml.Marshal(map[string]any{k.kind: w.options(load, k)})
+		text, err := yaml.Marshal(map[string]any{strings.Replace(k.kind, "arrow", "files", 1): w.options(load, k)})
 		harness.Must(w, errors.Join(err, yaml.Unmarshal(text, &sink)))
 		s.Sinks = append(s.Sinks, sink)
 	}
@@ -126,6 +133,8 @@ func (w *editWalk) options(load string, k editedSink) map[string]any {
 		o = map[string]any{"catalog": map[string]any{"uri": w.house.gateway.URL}, "table": place, "roll": roll}
 	case "files":
 		o["format"], partitioning = "ndjson", "day"
+	case "arrow":
+		o["format"] = "arrow"
 	case "parquet":
 		partitioning = "day"
 	}

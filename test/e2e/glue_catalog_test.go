@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,14 @@ print(json.dumps({"Rows": [r[0] for r in duckdb.execute("select concat_ws(' ', i
     "Columns": " ".join(c["Name"] + ":" + c["Type"] for c in table["Columns"][12:])}))
 `
 
+// glueTypes lists the type of the column n in the table and in each partition.
+const glueTypes = `
+import boto3, json
+glue = boto3.client("glue")
+all = [glue.get_table(DatabaseName="sales", Name="orders")["Table"]] + glue.get_partitions(DatabaseName="sales", TableName="orders")["Partitions"]
+print(json.dumps([c["Type"] for one in all for c in one["StorageDescriptor"]["Columns"] if c["Name"] == "n"]))
+`
+
 func TestGlueCatalog(t *testing.T) {
 	t.Parallel()
 	moto, err := servers.Moto(t.Context())
@@ -79,5 +88,20 @@ func TestGlueCatalog(t *testing.T) {
 	b.compare("the Glue table", got.Rows, b.wanted())
 	if want := "dt__2:string id:bigint n:bigint _extra:string price:decimal(38,2)"; got.Columns != want {
 		t.Errorf("the table has the columns %s, want %s", got.Columns, want)
+	}
+
+	b.columns["n"] = "double"
+	lake.Glue["manage"] = false
+	if code, out := b.node.Ask("apply", "--yes"); code != 5 || !strings.Contains(out, "glue.manage is false") {
+		t.Errorf("without manage, apply exits with code %d:\n%s", code, out)
+	}
+	lake.Glue["manage"] = true
+	if code, out := b.node.Ask("apply", "--yes"); code != 0 {
+		t.Fatalf("apply exits with code %d:\n%s", code, out)
+	}
+	var types []string
+	harness.Must(t, moto.Python(t.Context(), glueTypes, nil, &types))
+	if len(types) < 3 || slices.ContainsFunc(types, func(name string) bool { return name != "double" }) {
+		t.Errorf("the table and its partitions have the types %v", types)
 	}
 }

@@ -186,6 +186,12 @@ func marksRowsOlderThanRaw(b *pgBed) {
 	b.twgd(0, "run --once --strict")
 	p.has(markedRow, "1 a 5001 true, 2 b 5002 true, 3 c 5003 true, 4 d false")
 	b.twgd(0, "audit --end-to-end")
+
+	b.node.Streams[0].Decode = map[string]any{"value": map[string]any{"columns": map[string]string{"body": "bigint"}}}
+	b.twgd(0, "apply --yes --allow-loss") // the bodies move to _extra
+	b.node.Streams[0].Decode = map[string]any{"value": map[string]any{"columns": map[string]string{"body": "text"}}}
+	b.twgd(0, "apply --yes")
+	p.has(markedRow, "1 a 5001 true, 2 b 5002 true, 3 c 5003 true, 4 d false")
 }
 
 func marksWithoutAPrimaryKey(b *pgBed) {
