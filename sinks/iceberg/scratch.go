@@ -65,8 +65,11 @@ func (c *Config) remains(ctx context.Context) []teardown.Item {
 			failed = err
 		}
 	}
-	if len(tables) > 1 {
-		item.What += " and the table " + tables[1].Name()
+	for i, v := range tables {
+		if i > 0 {
+			item.What += " and the table " + v.Name()
+		}
+		item.What += " with its files in " + v.folder()
 	}
 	item.Delete = func(ctx context.Context) error {
 		defer s.Close()

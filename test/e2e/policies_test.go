@@ -127,10 +127,19 @@ var catalogActions = map[string]map[string]string{
 func TestEachMissingPrivilegeOfACatalogIsNamed_Long(t *testing.T) {
 	t.Parallel()
 	catalog := referenceCatalog(t)
+	// Unlike the services, the reference catalog would create a table in a missing namespace.
+	strict := intercepted(t, catalog.URL, func(w http.ResponseWriter, r *http.Request) bool {
+		namespace, creates := strings.CutSuffix(strings.TrimPrefix(r.URL.Path, "/v1/namespaces/"), "/tables")
+		missing := creates && !strings.Contains(catalogListing(t, catalog, "namespaces"), namespace)
+		if missing {
+			http.NotFound(w, r)
+		}
+		return missing
+	})
 	for service, actions := range catalogActions {
 		policy := inManual(t, "iceberg-catalogs.md", service, `(glue|s3tables):[A-Z]\w+|(NAMESPACE|TABLE)_\w+`)
 		withoutEach(t, policy, func(t *testing.T, missing string, denied func(string) bool) {
-			uri := denying(t, catalog.URL, func(r *http.Request) bool {
+			uri := denying(t, strict, func(r *http.Request) bool {
 				parts := strings.Split(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 				resource := []string{parts[0], "namespaces/*", "tables", "tables/*"}[len(parts)-1]
 				purges := r.URL.Query().Get("purgeRequested") == "true"
@@ -218,6 +227,12 @@ func TestEachMissingPrivilegeOfPostgresIsNamed_Long(t *testing.T) {
 func TestRehearsalFailsIfMaintenanceIsRefused_Long(t *testing.T) {
 	t.Parallel()
 	catalog := referenceCatalog(t)
+	t.Run("delete files", func(t *testing.T) {
+		t.Parallel()
+		endpoint := denying(t, suite.S3.Endpoint(), func(r *http.Request) bool { return s3Action(r) == "s3:DeleteObject" })
+		s := newSite(t, localRaw, fmt.Sprintf(`name: a, iceberg: {catalog: {uri: %q, storage: "endpoint=%s"}, table: sales.orders}`, catalog.URL, endpoint))
+		s.says(1, "validate --rehearse", "check s3:DeleteObject", "left: ")
+	})
 	for step, commit := range map[string]string{"compact": `"operation":"replace"`, "expire snapshots": "remove-snapshots", "change a type": `"type":"double"`} {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()

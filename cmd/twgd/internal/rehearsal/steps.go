@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -196,14 +197,15 @@ func (t *trial) load(ctx context.Context, rows []row) error {
 	return nil
 }
 
-// command runs a command on the scratch stream. The error includes its output, where a plan or an audit gives the reason.
+// command runs a command on the scratch stream. If a plan or an audit objects, the reason is in its output, so the error includes that.
 func (t *trial) command(ctx context.Context, args ...string) (string, error) {
 	out, err := t.Command(ctx, append(args, "-c", t.stream.file())...)
 	if err == nil {
 		return out, nil
 	}
 	text := t.cause(err)
-	if out != "" {
+	verdict, ok := errors.AsType[*exit.Error](err)
+	if ok && verdict.Code != exit.Failed && out != "" {
 		text += "; it printed: " + strings.Join(strings.Fields(out), " ")
 	}
 	return out, errors.New(text)
