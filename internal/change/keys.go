@@ -43,7 +43,7 @@ var reaches = map[Section]map[Reach]string{
 			max_message max_batch max_uploads max_request max_response copy_connections`,
 		NewRecords: `topics topics_regex namespace queue table branch include exclude path paths command ticket subscribe start from_version isolation
 			on_gap on_error on_delete on_expired accept_loss resume drop_repeats identity_header last_line max_line
-			omits_empty pages next param more trust_paging trust_order ignore_errors delta watermark id body
+			links omits_empty pages first_page last_record done next param more trust_paging trust_order ignore_errors delta watermark id body
 			copy copy_mode recopy migrations keep_expired`,
 		NewRows:      "topic key key_header key_value headers format records encoding csv json xml snapshot sample_types folder_columns deletes",
 		SourceTables: "publication tables exclude_tables exclude_columns include_columns numeric text_columns",
