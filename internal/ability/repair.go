@@ -86,11 +86,32 @@ type Condition struct {
 	// Try returns those of some rows that the destination would reject after the rebuild. It changes nothing. A Blocked
 	// error means that the rebuild would fail. Try may be nil.
 	Try func(context.Context, []*sinks.Batch) ([]sinks.Reject, error)
-	// Dependents describes the values that raw never had, and that would be deleted with the rows of some records. Its
+	// Dependents describes the values that raw never had, and that would be deleted with some rows. Its
 	// texts have no counts, so that they are equal in each plan. It may be nil.
-	Dependents func(context.Context, sinks.Partition, []sinks.Erased) ([]string, error)
+	Dependents func(context.Context, sinks.Partition, Leaving) ([]string, error)
 	// MergedInto returns a file outside the stream's folder that has rows at some of these offsets, or "". It may be nil.
 	MergedInto func(context.Context, map[sinks.Partition]sinks.SpanSet) (string, error)
+}
+
+// Leaving selects the rows of some records of one partition.
+type Leaving struct {
+	Records []sinks.Erased
+	Except  map[int64][]int32 // by offset, the indexes of unnested rows that stay
+}
+
+// AddUnnested adds the records of some unnested rows, except for those rows themselves. Other rows add nothing.
+func (l *Leaving) AddUnnested(rows *sinks.Batch) {
+	index := rows.Index()
+	for i := range index {
+		offset := rows.Records[i].Offset
+		if l.Except == nil {
+			l.Except = map[int64][]int32{}
+		}
+		if l.Except[offset] == nil {
+			l.Records = append(l.Records, sinks.Erased{Offset: offset, ID: rows.IDs[i]})
+		}
+		l.Except[offset] = append(l.Except[offset], index[i])
+	}
 }
 
 // ErrLoss is wrapped by the error of a Swap that would lose more than its goal allows.

@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
 
 // RegistryConfig is one entry of registries. Package config explains the tags.
@@ -265,7 +264,7 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.InferFromTables, out.Lenient = v.InferFromTables, v.Lenient
 	out.Frame, out.TruncateNanos = v.frame(), v.Nanoseconds == "truncate"
 	out.NanoTimestamps = v.NanoTimestamps == "timestamp"
-	out.Others = map[string]json.Others{"": json.Extra, "extra": json.Extra, "infer": json.Infer, "ignore": json.Ignore}[v.Others]
+	out.Others = othersByName[v.Others]
 	out.XML, out.Unwrap, out.Key = v.xmlMapping(), v.unwrapping(), c.keyValues(raw, stream)
 	if out.Unwrap.Connect { // the records of a translated schema have generated names
 		out.RecordType = "never"

@@ -5,11 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
@@ -73,11 +74,11 @@ func (d *diagnosis) listDependents(ctx context.Context, ss *session) (all []depe
 }
 
 // dependents is the value of ability.Condition.Dependents.
-func (all diagnoses) dependents(ctx context.Context, p record.Partition, records []sinks.Erased) (losses []string, err error) {
+func (all diagnoses) dependents(ctx context.Context, p record.Partition, leaving ability.Leaving) (losses []string, err error) {
 	for _, d := range all {
 		if d.exists() && d.hasOffsets() && slices.Contains(d.partitions, p) {
 			err = d.with(ctx, "inspect", func(ctx context.Context, ss *session) (err error) {
-				losses, err = d.findDependents(ctx, ss, p, records)
+				losses, err = d.findDependents(ctx, ss, p, leaving)
 				return err
 			})
 		}
@@ -85,7 +86,7 @@ func (all diagnoses) dependents(ctx context.Context, p record.Partition, records
 	return losses, err
 }
 
-func (d *diagnosis) findDependents(ctx context.Context, ss *session, p record.Partition, records []sinks.Erased) (losses []string, _ error) {
+func (d *diagnosis) findDependents(ctx context.Context, ss *session, p record.Partition, leaving ability.Leaving) (losses []string, _ error) {
 	kinds, err := d.listDependents(ctx, ss)
 	if len(kinds) == 0 {
 		return nil, err
@@ -95,13 +96,25 @@ func (d *diagnosis) findDependents(ctx context.Context, ss *session, p record.Pa
 		stored.latest = &Latest{}
 	}
 	var handles, tests []string
-	for _, r := range records {
+	for _, r := range leaving.Records {
 		handles = append(handles, stored.handleOf(p, r))
 	}
 	for _, kind := range kinds {
 		tests = append(tests, "bool_or("+kind.condition+")")
 	}
-	rows, err := ss.scan(ctx, sql("SELECT "+strings.Join(tests, ", ")+" FROM "+d.table.name.sql()+" r, "+stored.handledSQL(p), array(handles)))
+	var offsets, indexes []string
+	for at, staying := range leaving.Except {
+		for _, index := range staying {
+			offsets = append(offsets, offset(at))
+			indexes = append(indexes, strconv.Itoa(int(index)))
+		}
+	}
+	index := "0"
+	if d.has(column.RowIndex) {
+		index = "r." + column.RowIndex
+	}
+	rows, err := ss.scan(ctx, sql("SELECT "+strings.Join(tests, ", ")+" FROM "+d.table.name.sql()+" r, "+stored.handledSQL(p)+
+		" AND NOT EXISTS (SELECT FROM unnest($2::bigint[], $3::integer[]) s (at, n) WHERE s.at = r.__kafka_offset AND s.n = "+index+")", array(handles), array(offsets), array(indexes)))
 	if err != nil {
 		return nil, err
 	}

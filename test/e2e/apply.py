@@ -78,6 +78,16 @@ def comment(iceberg, delta):
     return []
 
 
+def rename(place):
+    with catalog().load_table(place).update_schema() as update:
+        update.rename_column("qty", "quantity")
+    return []
+
+
+def quantities(place):
+    return sorted(str(row["quantity"]) for row in read("iceberg", place)[0])
+
+
 def history(iceberg, delta):
     """Yields a lost comment, and each version in which a reader could have seen a null quantity."""
     from deltalake import DeltaTable

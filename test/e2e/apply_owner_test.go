@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/stream-arrow/twgd/test/harness"
+	"github.com/stream-arrow/twgd/test/servers"
 )
 
 // newOwnedTable loads 20 orders into the Postgres table applied_t. With a key, they are those of ten people.
@@ -74,6 +76,37 @@ func TestAFilterDoesNotDeleteTheOwnersValues(t *testing.T) {
 	w.selects("SELECT count(note) + (SELECT count(*) FROM calls) FROM applied_t", "2")
 	w.says(0, "apply --yes --allow-loss")
 	w.selects("SELECT count(*) FROM applied_t", "10")
+}
+
+func TestFewerUnnestedRowsDoNotDeleteTheOwnersValues(t *testing.T) {
+	t.Parallel()
+	w := newOwnedTable(t, 0)
+	w.sql = "select id, part from s, unnest(string_to_array(email, '@')) as part"
+	w.says(0, "apply --yes")
+	w.exec("ALTER TABLE applied_t ADD note text; UPDATE applied_t SET note = 'called' WHERE part = 'p3'")
+	w.sql += " where part <> 'p4'"
+	w.says(0, "apply --yes", "40 rows -> 39")
+	w.sql += " and part <> 'p3'"
+	w.says(5, "apply --yes", "values in column note")
+	w.says(3, "sink rebuild s/t", "stopped before a loss")
+	w.selects("SELECT count(note) FROM applied_t", "1")
+}
+
+func TestARetypedIcebergColumnKeepsItsNewName_Long(t *testing.T) {
+	t.Parallel()
+	w := newOwnedWalk(t, newLakehouse(t, servers.IcebergOptions{}), 0)
+	w.sinks = w.sinks[3:4]
+	w.configure()
+	w.add(2)
+	table := map[string]any{"place": w.place("applied", w.sinks[0])}
+	w.python("rename", table)
+	w.columns["qty"] = "double"
+	w.says(0, "apply --yes")
+	w.add(1)
+	if got := w.python("quantities", table); !slices.Equal(got, []string{"1.0", "2.0", "3.0"}) {
+		t.Errorf("the renamed column has %v", got)
+	}
+	w.says(0, "audit --values --strict")
 }
 
 func TestApplyWaitsForAReaderAndDropsAnAbandonedStage_Long(t *testing.T) {

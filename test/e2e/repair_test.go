@@ -202,7 +202,7 @@ func TestTypeIsNotStoredIfItsTableCannotBeAltered(t *testing.T) {
 	before := l.twgd(0, "columns", "show")
 	for _, command := range []string{"columns retype --column k", "apply --yes"} {
 		out := l.twgd(1, strings.Fields(command)...)
-		if after := l.twgd(0, "columns", "show"); after != before || !strings.Contains(out, "alter the column yourself") {
+		if after := l.twgd(0, "columns", "show"); after != before || !strings.Contains(out, "column k cannot become text") {
 			t.Fatalf("%s prints\n%s\nand leaves\n%s", command, out, after)
 		}
 	}

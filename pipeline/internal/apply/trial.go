@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"maps"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/period"
@@ -24,6 +25,11 @@ func (r *rebuilder) tryEdit(ctx context.Context, stored *Reader, k *change.Sink,
 		return err
 	}
 	defer former.close()
+	for _, earlier := range k.Written {
+		if former.job.Values != nil && !maps.Equal(earlier, k.Settings) {
+			former.job.Values = former.job.Values.Unedited(earlier)
+		}
+	}
 	before, err := former.currentRows(ctx)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -40,8 +41,8 @@ type load struct {
 	filtered []sinks.Erased  // records for which a query yields no row
 	misfits  misfits.Counts
 
-	refused    []sinks.Erased // records that a replica is told to reject or filter out
-	inheriting record.SpanSet // records whose rows in a replica take values from earlier ones
+	leaving    ability.Leaving // rows that the sink itself removes: those that a replica refuses, and surplus unnested ones
+	inheriting record.SpanSet  // records whose rows in a replica take values from earlier ones
 	tallied    struct{ kept, rejected int64 }
 }
 
@@ -142,6 +143,8 @@ func (w *partitionRun) add(l *load, s slice) error {
 	}
 	if rows.Values != nil && sinks.KeepsLatest(w.Sink) {
 		l.noteReplicaRows(rows)
+	} else if rows.Values != nil && w.found.Dependents != nil {
+		l.leaving.AddUnnested(rows)
 	}
 	w.reject(l, s.Rejects)
 	return l.Add(rows)

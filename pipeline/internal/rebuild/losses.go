@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -69,12 +70,12 @@ func (e unannounced) Error() string {
 
 const inheritedLoss = "removed rows, such as marked deletes, have values from earlier records that raw may no longer have"
 
-// checkDependents fails if values that raw never had would be deleted with the rows of these records.
-func (t *transactions) checkDependents(ctx context.Context, s share, leaving []sinks.Erased) error {
-	if t.Goal.AllowLoss || len(leaving) == 0 {
+// checkDependents fails if values that raw never had would be deleted with these rows.
+func (t *transactions) checkDependents(ctx context.Context, s share, leaving ability.Leaving) error {
+	if t.Goal.AllowLoss || len(leaving.Records) == 0 {
 		return nil
 	}
-	heirs := slices.DeleteFunc(slices.Clone(leaving), func(r sinks.Erased) bool { return !s.inheriting.Overlaps(only(r.Offset)) })
+	heirs := slices.DeleteFunc(slices.Clone(leaving.Records), func(r sinks.Erased) bool { return !s.inheriting.Overlaps(only(r.Offset)) })
 	if len(heirs) > 0 && t.found.Older && !t.OnlyRepairs {
 		stored, err := t.withRows(ctx, []record.Partition{s.p}, [][]sinks.Erased{heirs})
 		if err != nil {
@@ -99,7 +100,7 @@ func (l *load) noteReplicaRows(rows *sinks.Batch) {
 	for i := range rows.Records {
 		offset := rows.Records[i].Offset
 		if refusalOf(rows.Values, i) != "" {
-			l.refused = append(l.refused, sinks.Erased{Offset: offset, ID: rows.IDs[i]})
+			l.leaving.Records = append(l.leaving.Records, sinks.Erased{Offset: offset, ID: rows.IDs[i]})
 		}
 		if inherits(rows.Values, i) {
 			l.inheriting.Add(only(offset))

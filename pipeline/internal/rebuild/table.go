@@ -334,7 +334,8 @@ func (t *transactions) flush(ctx context.Context) error {
 	replacement := ability.OfWriter(t.open).Replacement
 	filtered := map[record.Partition][]sinks.Erased{}
 	for _, s := range t.shares {
-		if err := t.checkDependents(ctx, s, slices.Concat(s.filtered, s.refused)); err != nil {
+		s.leaving.Records = append(s.leaving.Records, s.filtered...)
+		if err := t.checkDependents(ctx, s, s.leaving); err != nil {
 			return err
 		}
 		if replacement != nil {
@@ -420,7 +421,7 @@ func (t *transactions) settleRejects(ctx context.Context) error {
 		switch t.result.Rejected += s.rejected.Len() - stale[i].Len(); {
 		case stale[i].Len() == 0:
 		case allowed:
-			if err := t.checkDependents(ctx, s, records[i]); err != nil {
+			if err := t.checkDependents(ctx, s, ability.Leaving{Records: records[i]}); err != nil {
 				return err
 			}
 			doomed[s.p], rows = records[i], rows+stale[i].Len()

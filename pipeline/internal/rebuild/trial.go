@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -257,7 +258,12 @@ func (t *Trial) askDestination(ctx context.Context) error {
 func (t *Trial) count(ctx context.Context) error {
 	e := &t.effect
 	for _, p := range slices.SortedFunc(maps.Keys(t.outcomes), record.Partition.Compare) {
-		var leaving []sinks.Erased
+		var leaving ability.Leaving
+		for _, rows := range t.held {
+			if rows.Partition == p {
+				leaving.AddUnnested(rows)
+			}
+		}
 		for _, o := range t.outcomes[p] {
 			e.Before += int64(o.before)
 			e.After += int64(o.after)
@@ -265,7 +271,8 @@ func (t *Trial) count(ctx context.Context) error {
 				e.Kept++
 				continue
 			}
-			leaving = append(leaving, o.Erased)
+			leaving.Records = append(leaving.Records, o.Erased)
+			delete(leaving.Except, o.Offset)
 			if o.before > 0 && o.reject != nil {
 				noteReject(e, o.reject)
 			}
@@ -273,7 +280,7 @@ func (t *Trial) count(ctx context.Context) error {
 				e.Dependents = append(e.Dependents, inheritedLoss)
 			}
 		}
-		if len(leaving) == 0 || t.Found.Dependents == nil {
+		if len(leaving.Records) == 0 || t.Found.Dependents == nil {
 			continue
 		}
 		found, err := t.Found.Dependents(ctx, p, leaving)

@@ -102,20 +102,30 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	default:
 		l.Schema = orderedLike(target.Schema(), fresh.Schema())
 	}
-	l.keepComments()
+	l.keepNamesAndComments(have)
 	return l, nil
 }
 
-// keepComments gives the columns with new types the comments of those that they replace.
-func (l *Layout) keepComments() {
+// keepNamesAndComments gives the columns with new types what the owner has given those that they replace. Iceberg
+// needs the comment of a new column to name its field, so a renamed column with a comment gets its first name back.
+func (l *Layout) keepNamesAndComments(have *mapping.Table) {
 	if l.Schema == nil {
 		return
 	}
 	columns := slices.Clone(l.Schema.Fields())
-	for _, old := range l.converted {
-		i := slices.IndexFunc(columns, func(c iceberg.NestedField) bool { return c.Name == old.Name })
-		if i >= 0 {
-			columns[i].Doc = cmp.Or(columns[i].Doc, old.Doc)
+	for i, c := range columns {
+		mark := mapping.Mark(mapping.FieldOf(c))
+		old, exists := have.Column(mapping.FieldOf(c))
+		switch {
+		case !exists || !slices.ContainsFunc(l.converted, func(c iceberg.NestedField) bool { return c.ID == old.ID }):
+		case old.Name != c.Name && cmp.Or(old.Doc, mark) == mark:
+			columns[i].Name = old.Name
+			columns[i].Doc = mark
+		case old.Name != c.Name:
+			l.optional = append(l.optional, "column "+old.Name+" is named "+c.Name+" again")
+			fallthrough
+		default:
+			columns[i].Doc = cmp.Or(c.Doc, old.Doc)
 		}
 	}
 	l.Schema = iceberg.NewSchemaWithIdentifiers(l.Schema.ID, l.Schema.IdentifierFieldIDs, columns...)

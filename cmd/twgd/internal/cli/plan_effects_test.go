@@ -180,3 +180,10 @@ func TestAQueryOnTheKeyCanBeEdited(t *testing.T) {
 	e.apply("", "column n: 1 value would change")
 	e.has("lake", "n", "1=6")
 }
+
+func TestPlanCountsTheValuesThatAColumnOptionChanges(t *testing.T) {
+	t.Parallel()
+	e := newQueried(t, threeOrders, "qty: bigint", "qty: timestamp", "format: json,", "format: json, column_options: {qty: {epoch: s}},")
+	e.replace("epoch: s", "epoch: ms")
+	e.run(exit.Done, "plan", "column qty: 3 values would change")
+}
