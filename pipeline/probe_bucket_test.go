@@ -7,14 +7,15 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/preflight"
 )
 
 func TestMissingBucketIsNotReportedAsVersioned(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	var versioned bool
-	err := probeBucket(t.Context(), "gs://missing/raw?anonymous=true&endpoint="+server.URL, &versioned)
-	if !errors.Is(err, objstore.ErrPermission) || versioned {
-		t.Errorf("error %v, versioned %v", err, versioned)
+	probe := new(Config).bucketProbe("raw", "gs://missing/raw?anonymous=true&endpoint="+server.URL, preflight.Need{})
+	_, err := probe.Try(t.Context())
+	if !errors.Is(err, objstore.ErrPermission) || *probe.Versioned {
+		t.Errorf("error %v, versioned %v", err, *probe.Versioned)
 	}
 }

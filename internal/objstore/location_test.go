@@ -128,7 +128,7 @@ func TestDescribe(t *testing.T) {
 func TestDescribeS3(t *testing.T) {
 	onS3(t, func(t *testing.T, s *fakeS3, b objstore.Bucket) {
 		s.fault = always("put", denied)
-		if got := objstore.Describe(b.Create(t.Context(), "k", nil)); got != "create k: refused: AccessDenied (HTTP 403): as the test wants it" {
+		if got := objstore.Describe(b.Create(t.Context(), "k", nil)); got != "create k: refused: AccessDenied (HTTP 403): as the test wants it; check s3:PutObject on s3://bucket/some/prefix/" {
 			t.Error(got)
 		}
 	})

@@ -42,7 +42,7 @@ func TestRefusalNamesTheMissingPermission(t *testing.T) {
 			w.WriteHeader(403)
 			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
 		})
-		if got := objstore.Describe(b.Create(t.Context(), "k", nil)); strings.HasSuffix(got, message) != shown {
+		if got := objstore.Describe(b.Create(t.Context(), "k", nil)); strings.Contains(got, message) != shown {
 			t.Errorf("%s: %s", code, got)
 		}
 	}

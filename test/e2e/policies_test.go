@@ -175,7 +175,8 @@ func TestEachMissingPrivilegeOfGlueForParquetIsNamed_Long(t *testing.T) {
 	harness.Must(t, moto.Python(t.Context(), `import boto3; boto3.client("glue").create_database(DatabaseInput={"Name": "sales"}); print(0)`, nil, new(int)))
 	withoutEach(t, inManual(t, "parquet.md", "Privileges", `\b[A-Z]\w+(Database|Table|Partitions?)\b`), func(t *testing.T, missing string, denied func(string) bool) {
 		endpoint := denying(t, moto.URL(), func(r *http.Request) bool {
-			return denied(strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "AWSGlue."))
+			operation := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "AWSGlue.")
+			return denied(operation) || operation == "BatchUpdatePartition" && denied("UpdatePartition") // the manual grants both
 		})
 		s := newSite(t, localRaw, fmt.Sprintf("name: a, parquet: {to: %q, partition_by: day, glue: {database: sales, aws: {endpoint: %q, region: %s}}}",
 			suite.Bucket(t, "lake"), endpoint, servers.MotoRegion))
