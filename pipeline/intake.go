@@ -201,7 +201,7 @@ func (st *Status) addPartitions(snap *intake.Snapshot, store string) {
 		ps.Position, ps.Committed, ps.End, ps.Lag, ps.Held = Count(p.Read), Count(p.Committed), Count(p.End), Count(p.Lag), p.Held
 		st.Partitions = append(st.Partitions, ps)
 		if p.WriteError != "" {
-			st.hinder(cause{"blocked", "writes to " + store + " are failing; retrying: " + p.WriteError, p.FailingSince}, snap.At)
+			st.hinder(cause{state: "blocked", reason: "writes to " + store + " are failing; retrying: " + p.WriteError, diagnosis: p.Diagnosis, since: p.FailingSince}, snap.At)
 		} else if p.Held == "" {
 			st.reads++
 		}
@@ -212,7 +212,7 @@ func (st *Status) addPartitions(snap *intake.Snapshot, store string) {
 // addHolds adds the reasons for which parts of the source are not read.
 func (st *Status) addHolds(snap *intake.Snapshot) {
 	for _, h := range snap.Holds {
-		why := cause{"blocked", h.Reason, h.Since}
+		why := cause{state: "blocked", reason: h.Reason, since: h.Since}
 		if h.Passing {
 			why.state = "waiting"
 		}

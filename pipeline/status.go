@@ -47,6 +47,8 @@ type Status struct {
 	Tables []tables.Status `json:"tables,omitempty"` // derived tables
 	Audit  *AuditStatus    `json:"audit,omitempty"`  // of raw and the source; nil if audits are off
 
+	// Summary gives the place, the cause and the next step if Reason is an ordinary incident. The verdict then has it instead.
+	Summary string `json:"summary,omitempty"`
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
 	// Apply describes a confirmed apply that is not finished.
@@ -116,6 +118,10 @@ type SinkStatus struct {
 	LeftOut   []string `json:"left_out,omitempty"` // fields of decoded values that the table has no column for
 	Warnings  []string `json:"warnings,omitempty"` // settings of the destination that weaken the guarantee
 
+	// Summary is to LastError what Status.Summary is to Reason.
+	Summary string `json:"summary,omitempty"`
+	// Rejecting is nil unless the sink has rejected records in the last minutes.
+	Rejecting *Rejecting `json:"rejecting,omitempty"`
 	// Lost counts offsets of other nodes' partitions that the sink had and has lost. Their owners may not know yet.
 	Lost int64 `json:"lost_records,omitempty"`
 
@@ -212,6 +218,7 @@ func (c Count) String() string {
 // cause is why a stream or a part of it does not run.
 type cause struct {
 	state, reason string
+	diagnosis     string    // see package diagnosis; may be empty
 	since         time.Time // zero if unknown
 }
 
@@ -222,6 +229,7 @@ func (st *Status) hinder(by cause, now time.Time) {
 		return
 	}
 	st.State, st.Reason, st.For = by.state, by.reason, nil
+	st.Summary = by.diagnosis
 	if !by.since.IsZero() {
 		st.For = seconds(now.Sub(by.since))
 	}
@@ -260,6 +268,7 @@ func (s *Stream) Status() Status {
 		}
 	}
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()
+	s.cfg.addPlaces(&st, o)
 	s.cfg.showNames(&st)
 	st.Settling = time.Since(s.created).Seconds() < settling
 	st.Verdict = st.verdict()
@@ -319,7 +328,9 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		if o.session.Waits(l.Name()) {
 			st.Sinks[i].State, st.Sinks[i].LastError = "waiting", control.ErrReplaced.Error()
+			st.Sinks[i].Summary = ""
 		}
+		st.Sinks[i].Rejecting = o.rejects.recent.of(l.Name(), time.Now())
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
 		st.Sinks[i].Audit = s.auditStatus(o, l.Name())
@@ -346,7 +357,7 @@ func (o *openStream) scanned() []PartitionStatus {
 func (k *SinkStatus) id() string { return cmp.Or(k.ID, k.Name) }
 
 func newSinkStatus(st lane.Status) SinkStatus {
-	out := SinkStatus{Name: st.Name, State: st.State, Covered: Unknown, Behind: Unknown, LastError: st.Reason, Backoff: st.Backoff.Seconds(), LeftOut: st.LeftOut, Warnings: st.Warnings,
+	out := SinkStatus{Name: st.Name, State: st.State, Covered: Unknown, Behind: Unknown, LastError: st.Reason, Summary: st.Diagnosis, Backoff: st.Backoff.Seconds(), LeftOut: st.LeftOut, Warnings: st.Warnings,
 		Misfits: misfitStatuses(st.Misfits), SinkGaps: &SinkGaps{Unknown, Unknown}}
 	if !st.Since.IsZero() {
 		out.For = seconds(time.Since(st.Since))

@@ -106,6 +106,7 @@ const idleAfter = 10 * time.Second
 func (s *Stream) NotReady() string {
 	o, why := s.state()
 	st := s.reading(o, why)
+	s.cfg.addPlaces(&st, o)
 	switch {
 	case st.State == "stopped", st.Reason != "" && st.reads == 0 && st.State != "paused":
 		return st.verdict().Text

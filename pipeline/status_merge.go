@@ -47,7 +47,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 			out.join(n, i == 0, len(all) > 1, alone)
 		}
 		for j := range n.Sinks {
-			out.joinSink(&n.Sinks[j], n, len(all) > 1)
+			out.joinSink(&n.Sinks[j], n)
 		}
 		out.SourceWarnings = union(out.SourceWarnings, n.SourceWarnings)
 		out.Apply = cmp.Or(out.Apply, n.Apply)
@@ -56,6 +56,9 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		}
 		out.Tables = tables.Merge(out.Tables, n.Tables)
 		out.Audit = mergeAudits(out.Audit, n.Audit)
+	}
+	if len(all) > 1 {
+		out.addExtents(all)
 	}
 	for i := range out.Sinks {
 		out.Sinks[i].doubtIfUnfed(all)
@@ -93,9 +96,7 @@ func (st *Status) join(n *NodeStatus, first, several, alone bool) {
 	unknown := (st.State == "starting" || st.State == "stopped") && st.Reason == ""
 	if first || !idle && (slices.Index(States, n.State) > slices.Index(States, st.State) || unknown) {
 		st.State, st.Reason, st.For = n.State, n.Reason, n.For
-		if several && n.Reason != "" {
-			st.Reason = n.Node + ": " + n.Reason
-		}
+		st.Summary = n.Summary
 	}
 	for _, p := range n.Partitions {
 		if several || !alone {
@@ -156,17 +157,16 @@ func (st *Status) joinDedup(d *DedupStatus) {
 
 // joinSink adds what a node does for a sink. One that reads no source counts what is left for all, and
 // only its rate is new.
-func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
+func (st *Status) joinSink(k *SinkStatus, n *NodeStatus) {
 	i := slices.IndexFunc(st.Sinks, func(s SinkStatus) bool { return s.id() == k.id() })
 	if i < 0 {
 		st.Sinks = append(st.Sinks, *k)
-		i = len(st.Sinks) - 1
-		st.Sinks[i].name(n, several)
 		return
 	}
 	to := &st.Sinks[i]
 	to.Rate, to.Lost = to.Rate+k.Rate, max(to.Lost, k.Lost)
 	to.Merged += k.Merged
+	to.Rejecting = to.Rejecting.plus(k.Rejecting)
 	to.Misfits = mergeMisfits(to.Misfits, k.Misfits)
 	to.Audit = mergeAudits(to.Audit, k.Audit)
 	if n.Recovers {
@@ -177,7 +177,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus, several bool) {
 	to.Delay, to.Done = longer(to.Delay, k.Delay), later(to.Done, k.Done)
 	if worse(k.State, to.State) {
 		to.State, to.LastError, to.For, to.Backoff = k.State, k.LastError, k.For, k.Backoff
-		to.name(n, several)
+		to.Summary = k.Summary
 	}
 	to.LeftOut, to.Warnings = union(to.LeftOut, k.LeftOut), union(to.Warnings, k.Warnings)
 }
@@ -194,13 +194,6 @@ func (k *SinkStatus) doubtIfUnfed(all []NodeStatus) {
 		if worse("behind", k.State) {
 			k.State = "behind"
 		}
-	}
-}
-
-// name says which node has the error of a sink.
-func (k *SinkStatus) name(n *NodeStatus, several bool) {
-	if several && k.LastError != "" && k.State != "paused" {
-		k.LastError = n.Node + ": " + k.LastError
 	}
 }
 

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -38,6 +39,9 @@ func (st *Status) verdict() Verdict {
 	if st.Dedup != nil && st.Dedup.Passing && (v.Level == good || v.Level == work) {
 		return Verdict{warn, join("records reach the sinks without a duplicate check", st.Dedup.Reason) + "; " + v.Text}
 	}
+	if rejects := st.rejectSummary(); rejects != "" && (v.Level == good || v.Level == work) {
+		return Verdict{warn, rejects + "; " + v.Text}
+	}
 	for _, k := range st.Sinks {
 		if k.Merged > 0 && (v.Level == good || v.Level == work) {
 			return Verdict{warn, fmt.Sprintf("the key of sink %s does not identify a row (merged rows: %d); %s", k.Name, k.Merged, v.Text)}
@@ -55,9 +59,9 @@ func (st *Status) ofFlow() Verdict {
 	case st.State == "stopped":
 		return Verdict{warn, join("stopped", st.Reason)}
 	case st.State == "blocked":
-		return Verdict{bad, lasting(st.Reason, st.For)}
+		return Verdict{bad, lasting(cmp.Or(st.Summary, st.Reason), st.For)}
 	case st.State == "waiting":
-		return Verdict{warn, lasting(st.Reason, st.For)}
+		return Verdict{warn, lasting(cmp.Or(st.Summary, st.Reason), st.For)}
 	}
 	if v, ok := st.ofSinks("blocked", bad, "blocked"); ok {
 		return v
@@ -145,7 +149,7 @@ func (st *Status) ofWaitingSinks() (Verdict, bool) {
 }
 
 func (st *Status) ofSink(k *SinkStatus, level, what string) Verdict {
-	text := lasting(join("sink "+k.Name+" "+what, k.LastError), k.For)
+	text := lasting(join("sink "+k.Name+" "+what, cmp.Or(k.Summary, k.LastError)), k.For)
 	if k.Behind > 0 {
 		text += "; " + records(k.Behind) + st.pending()
 	}

@@ -118,7 +118,7 @@ func (s *Stream) Run(ctx context.Context) error {
 		s.log.Error("stream stopped because of a bug in twgd; please report it. Other streams continue; restart the node to resume this one", "panic", p.Value, "stack", string(p.Stack))
 		if fault == nil {
 			fault = p
-			s.ended = cause{"stopped", p.Error(), time.Now()}
+			s.ended = cause{state: "stopped", reason: p.Error(), since: time.Now()}
 		}
 		end()
 	})
@@ -126,7 +126,7 @@ func (s *Stream) Run(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err = errors.Join(fault, err); err != nil {
-		s.ended = cause{"stopped", err.Error(), time.Now()}
+		s.ended = cause{state: "stopped", reason: err.Error(), since: time.Now()}
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
@@ -127,6 +128,7 @@ func (s *Stream) postpone(state, reason string, err error) {
 		s.waiting.since = time.Now()
 	}
 	s.waiting.state, s.waiting.reason = state, reason
+	s.waiting.diagnosis = diagnosis.Of(err)
 	s.mu.Unlock()
 	if changed {
 		s.log.Error("the stream cannot start yet; retrying", "error", err)

@@ -30,6 +30,7 @@ type rejectLog struct {
 	repairs      rejects.Repairs
 	sinks        []string
 	open         unresolved.Counter
+	recent       recentRejects
 	duplicates   *raw.DuplicateLog
 	quarantine   *quarantine.Quarantine
 	bucket       objstore.Bucket       // of the quarantine
@@ -86,9 +87,10 @@ func (r *rejectLog) report(ctx context.Context, sink string, list []sinks.Reject
 	}
 	r.index.Add(entries...)
 	r.open.Add(fresh)
+	r.recent.add(sink, fresh, now)
 	r.remember(sink, fresh)
 	for _, e := range r.unlogged(sink, list) {
-		r.log.Warn("sink rejected a record; further rejects with this reason are not logged. They stay in "+r.origin+"; see `twgd quarantine cat`",
+		r.log.Warn("sink rejected a record; further rejects with this reason are not logged. They stay in "+r.origin+"; see `twgd quarantine causes`",
 			"sink", sink, "partition", e.Partition.String(), "offset", e.Offset, "reason", e.Reason, "detail", e.Detail)
 	}
 	how, _ := ctx.Value(replayKey{}).(replay)

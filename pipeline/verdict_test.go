@@ -49,7 +49,7 @@ func TestStatusShowsTheWorstReason(t *testing.T) {
 	var st Status
 	f := func(state, reason string, ago time.Duration, want string) {
 		t.Helper()
-		st.hinder(cause{state, reason, now.Add(-ago)}, now)
+		st.hinder(cause{state: state, reason: reason, since: now.Add(-ago)}, now)
 		if got := st.State + ": " + lasting(st.Reason, st.For); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}

@@ -30,6 +30,7 @@ type Event struct {
 	Text  string            `json:"text"`
 	About map[string]string `json:"about,omitempty"` // stream, sink, error and whatever else the line has
 	Node  string            `json:"node,omitempty"`
+	Nodes []string          `json:"nodes,omitempty"` // all that have logged it, if they are several; Node was the last
 }
 
 const (

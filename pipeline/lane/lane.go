@@ -185,11 +185,12 @@ type Lane struct {
 
 // health is how the destination answers.
 type health struct {
-	state   string // live, waiting, blocked
-	reason  string
-	since   time.Time // when it stopped taking rows
-	backoff time.Duration
-	carried bool // recovery saw the fault, not the lane itself
+	state     string // live, waiting, blocked
+	reason    string
+	diagnosis string
+	since     time.Time // when it stopped taking rows
+	backoff   time.Duration
+	carried   bool // recovery saw the fault, not the lane itself
 }
 
 // pause is a backoff with the moment it lasts until.

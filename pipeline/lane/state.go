@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -157,7 +158,7 @@ const tellAgain = time.Minute
 
 // show makes a fault visible in status, log and metrics.
 func (l *Lane) show(err error, wait time.Duration) {
-	h := health{state: stateOf(err), reason: reasonOf(err), backoff: wait}
+	h := health{state: stateOf(err), reason: reasonOf(err), diagnosis: diagnosis.Of(err), backoff: wait}
 	l.mu.Lock()
 	now, old := time.Now(), l.mu.health
 	changed := old.state != h.state || l.mu.told.reason != h.reason && now.Sub(l.mu.told.at) >= tellAgain
@@ -291,6 +292,7 @@ func (l *Lane) next(now time.Time) time.Time {
 // Status is how one sink does.
 type Status struct {
 	Name, State, Reason string
+	Diagnosis           string    // the cause and the next step, if Reason is an ordinary incident
 	Since               time.Time // when the sink stopped taking rows; zero if it takes them
 	Backoff             time.Duration
 	QueueBytes          int64
@@ -336,6 +338,9 @@ func (l *Lane) Status() Status {
 		st.Reason = st.Behind.fault
 	}
 	l.showPause(&st)
+	if st.Reason == h.reason {
+		st.Diagnosis = h.diagnosis
+	}
 	if s := ability.Of(l.opt.Sink).Selective; s != nil {
 		st.LeftOut = s.LeftOut()
 	}

@@ -233,7 +233,7 @@ func (m *logs) abandoned(table *ownerTable, claim share) bool {
 	seen, _ := m.claims.Load(claim.Term)
 	waited := time.Since(seen.(*seenClaim).at)
 	if waited > claimSlow && !seen.(*seenClaim).told.Swap(true) {
-		m.warn("a process exited during a partition takeover; waiting up to a minute to confirm the end offsets", "log", claim.Log)
+		m.warn("a partition takeover is slow, or its process has exited; waiting up to a minute to confirm the end offsets", "log", claim.Log)
 	}
 	return waited > abandoned
 }

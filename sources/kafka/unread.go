@@ -68,7 +68,7 @@ func (s *Source) unanswered(err error) {
 		s.hinder(refused, cmp.Or(s.hindered[refused], refusal.Error()))
 		return
 	}
-	s.hinder(unreachable, cmp.Or(s.hindered[unreachable], fmt.Sprintf("Kafka unreachable; retrying: %v", err)))
+	s.hinder(unreachable, cmp.Or(s.hindered[unreachable], fmt.Sprintf("Kafka unreachable; retrying: %v; check the brokers and the network", err)))
 	s.hinder(refused, "")
 }
 

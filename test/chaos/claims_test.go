@@ -58,7 +58,10 @@ func (o overview) stream(name string) streamStatus {
 	return streamStatus{}
 }
 
-func (st streamStatus) saysCaughtUp() bool { return strings.HasPrefix(st.Verdict.Text, "caught up") }
+func (st streamStatus) saysCaughtUp() bool {
+	_, afterRejects, _ := strings.Cut(st.Verdict.Text, "`twgd quarantine causes`; ")
+	return strings.HasPrefix(st.Verdict.Text, "caught up") || strings.HasPrefix(afterRejects, "caught up")
+}
 
 // claims reports whether the status tells an operator that a sink lacks nothing: in words, or by a
 // good verdict with nothing behind. The words appear only after a minute without records.

@@ -50,7 +50,7 @@ var scenes = []scene{
 	{name: "cluster", parts: 24, nodes: 3, sentence: "orders: keeping up with the source at 48,201 records/s."},
 	{name: "many", parts: 2000, nodes: 3, sentence: "orders: keeping up with the source at 48,201 records/s."},
 	{name: "sink-down", parts: 24, nodes: 3, level: "warn", down: 196, up: 240,
-		sentence: "orders: sink db unavailable; retrying: node-1: connection refused (for 11m); 31,812,000 records pending, safe in raw.",
+		sentence: "orders: sink db unavailable; retrying: all 3 nodes: connection refused (for 11m); 31,812,000 records pending, safe in raw.",
 		stream: func(s *pipeline.Status) {
 			s.Sinks[1].State, s.Sinks[1].LastError, s.Sinks[1].For, s.Sinks[1].Behind, s.Sinks[1].Delay, s.Sinks[1].Rate, s.Sinks[1].Done = "waiting", "connection refused", sec(660), 10_604_000, sec(660), 0, nil
 			s.Sinks[1].Backoff = 10

@@ -46,7 +46,7 @@ var rules = []struct{ packages, allowed string }{
 	{"pipeline/codec/**",
 		"pipeline/codec pipeline/codec/avro pipeline/codec/column pipeline/codec/json pipeline/codec/protobuf pipeline/codec/xml pipeline/codec/internal/**"},
 	{"pipeline/internal/intake",
-		"pipeline/lane pipeline/dedup pipeline/schema/** pipeline/tables/** pipeline/codec/** pipeline/tracing pipeline/internal/misfits pipeline/internal/migration pipeline/internal/sourcestore internal/** dedupset sources sinks sinks/raw"},
+		"pipeline/lane pipeline/dedup pipeline/schema/** pipeline/tables/** pipeline/codec/** pipeline/tracing pipeline/internal/diagnosis pipeline/internal/misfits pipeline/internal/migration pipeline/internal/sourcestore internal/** dedupset sources sinks sinks/raw"},
 	{"pipeline/**", "pipeline/** internal/** lease dedupset sources sinks sinks/raw sinks/fileranges"},
 	{"cmd/twgd/internal/exit", ""},
 	{"cmd/twgd/internal/nodeconfig", "cmd/twgd/internal/exit " + libraries},

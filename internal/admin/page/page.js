@@ -26,6 +26,9 @@ function show(now) {
   else document.getElementById("sentence").ariaLive = "off";
   document.getElementById("sentence").dataset.words = words(said.text);
   set("sentence", said.text, said.level === "good" ? "" : said.level);
+  const errors = problemsFirst(now.streams).flatMap(errorDetails);
+  document.getElementById("errors").hidden = errors.length === 0;
+  set("error-texts", errors.join("\n"));
   const silent = now.nodes.filter(n => n.error);
   const unapplied = now.nodes.find(n => n.config_unapplied);
   const files = unapplied ? `. Configuration not applied on ${unapplied.id}: ${unapplied.config_unapplied}` : "";

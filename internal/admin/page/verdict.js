@@ -33,6 +33,12 @@ function whole(streams) {
   return {level: worst.verdict.level, text, rest: flow + rest};
 }
 
+// errorDetails returns the errors of a stream that its verdict only summarizes.
+function errorDetails(s) {
+  const ofSinks = s.sinks.filter(k => k.summary).map(k => `${s.name}, sink ${k.name}: ${k.last_error}`);
+  return s.summary ? [`${s.name}: ${s.reason}`, ...ofSinks] : ofSinks;
+}
+
 // intakeLabel names the stage between the source and the sinks.
 const intakeLabel = (sole) => sole ? "read" : "raw";
 
@@ -59,8 +65,8 @@ const inWords = (text) => text.replace(/^disk_(?=\w+:)/, "disk ");
 function summarize(e) {
   const about = e.about || {}, given = (...keys) => keys.filter(k => about[k]);
   const [, summary, rest] = inWords(e.text).match(/^(.*?)(?:(?:[:;.] |, (?=so ))(.*))?$/s);
-  const details = [e.node && `node ${e.node}`, given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", "), rest,
-    ...given("key", "field", "reason", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k])];
+  const details = [e.nodes ? `nodes ${e.nodes.join(", ")}` : e.node && `node ${e.node}`, given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", "), rest,
+    ...given("key", "field", "reason", "detail", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k])];
   return {summary: summary + (e.count > 1 ? ` (${e.count} times)` : ""), details: details.filter(d => d).join(" · ")};
 }
 

@@ -47,13 +47,14 @@ type partition struct {
 	steady   bool            // raw accepts overlapping commits, and has stored the last one exactly as it was sent
 	ahead    bool            // store the open segment now, even if a commit is in progress
 
-	backoff retry.Backoff
-	retryAt time.Time // no retry before this time, after a failed commit
-	failed  string    // why the last commit failed, empty after a success
-	since   time.Time // when commits began to fail
-	early   bool      // store the open segment soon: the budget is nearly full, or a lone sender waits
-	urgent  bool      // store the open segment now: the partition is revoked, or the process stops
-	closed  bool      // admit nothing until the next assignment
+	backoff   retry.Backoff
+	retryAt   time.Time // no retry before this time, after a failed commit
+	failed    string    // why the last commit failed, empty after a success
+	diagnosis string    // of that failure; see package diagnosis
+	since     time.Time // when commits began to fail
+	early     bool      // store the open segment soon: the budget is nearly full, or a lone sender waits
+	urgent    bool      // store the open segment now: the partition is revoked, or the process stops
+	closed    bool      // admit nothing until the next assignment
 
 	inherited bool // an earlier assignment has stored records, and this one has not yet
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
@@ -202,6 +203,7 @@ func (c *ingest) segmentFailed(p *partition, err error, now time.Time) {
 		c.opt.Log.Error("write to raw failed; retrying. Offsets are committed only after it succeeds", "partition", p.id.String(), "error", err)
 	}
 	c.opt.Metrics.gateFailed(c.opt.Stream)
+	p.diagnosis = diagnosis.Of(err)
 	p.failed, p.retryAt = objstore.Describe(err), now.Add(p.backoff.Next(jitter()))
 	p.unstored()
 }

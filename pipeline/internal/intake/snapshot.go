@@ -44,6 +44,7 @@ type PartitionState struct {
 	Held      string      // why it is not read
 
 	WriteError   string // why the last commit to raw failed
+	Diagnosis    string // of WriteError, if there is one
 	FailingSince time.Time
 }
 
@@ -101,7 +102,7 @@ func (c *ingest) snapshot(now time.Time) Snapshot {
 
 func (c *ingest) partition(p *partition) PartitionState {
 	st := PartitionState{Partition: p.id, Raw: record.Span{From: p.head.Genesis, To: p.tracker.Position()}, Read: p.tracker.End(),
-		Committed: unknown, End: unknown, Lag: unknown, Held: c.held[p.id].Reason, WriteError: p.failed, FailingSince: p.since}
+		Committed: unknown, End: unknown, Lag: unknown, Held: c.held[p.id].Reason, WriteError: p.failed, Diagnosis: p.diagnosis, FailingSince: p.since}
 	if last, ok := c.points.LastCommitted(p.id); ok {
 		st.Committed = last
 	}

@@ -21,7 +21,7 @@ func TestFirstRejectIsLogged(t *testing.T) {
 	if len(lines) != 1 {
 		t.Fatalf("%d lines, want one:\n%s", len(lines), strings.Join(lines, ""))
 	}
-	for _, want := range []string{"level=WARN", "stream=orders", "sink=lake", "partition=orders/0", "offset=1", "reason=oversize", "602 bytes", "quarantine cat"} {
+	for _, want := range []string{"level=WARN", "stream=orders", "sink=lake", "partition=orders/0", "offset=1", "reason=oversize", "602 bytes", "quarantine causes"} {
 		if !strings.Contains(lines[0], want) {
 			t.Errorf("%q is missing in %s", want, lines[0])
 		}

@@ -91,6 +91,8 @@ func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error 
 const shownEvents = 5
 
 func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, terminal bool) error {
+	streams := problemsFirst(st.Streams)
+	writeHeadline(to, streams)
 	fmt.Fprintf(to, "node %s, twgd %s, up %s\n", st.Node.ID, st.Version, time.Duration(st.Node.Uptime)*time.Second)
 	if st.Node.Memory != nil {
 		fmt.Fprintln(to, " ", st.Node.Memory)
@@ -108,7 +110,6 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, termi
 			fmt.Fprintf(to, "  %s: configuration not applied: %s\n", n.ID, termtext.Line(n.Unapplied))
 		}
 	}
-	streams := problemsFirst(st.Streams)
 	if err := writeStreamSummary(to, streams); err != nil {
 		return err
 	}
@@ -127,6 +128,9 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, termi
 	for i := range streams {
 		s := &streams[i]
 		fmt.Fprintf(to, "\nstream %s: %s\n  %s\n", s.Name, s.State, termtext.Line(s.Verdict.Text))
+		if s.Summary != "" {
+			fmt.Fprintln(to, "  details:", termtext.Line(s.Reason))
+		}
 		if err := writePartitions(to, s, len(st.Nodes) > 1); err != nil {
 			return err
 		}
@@ -156,7 +160,9 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, termi
 // eventText is an event as one line.
 func eventText(e *events.Event, several bool) string {
 	text := termtext.Line(e.String())
-	if several {
+	if len(e.Nodes) > 0 {
+		text = strings.Join(e.Nodes, ", ") + ": " + text
+	} else if several {
 		text = e.Node + ": " + text
 	}
 	if e.Count > 1 {

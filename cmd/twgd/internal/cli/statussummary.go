@@ -27,6 +27,29 @@ func problemsFirst(streams []pipeline.Status) []pipeline.Status {
 	})
 }
 
+// writeHeadline prints the worst problem of the sorted streams, if there is one.
+func writeHeadline(to io.Writer, streams []pipeline.Status) {
+	if len(streams) == 0 {
+		return
+	}
+	if v := streams[0].Verdict; v.Level == "bad" || v.Level == "warn" {
+		fmt.Fprintf(to, "%s: %s: %s\n\n", health[v.Level].word, streams[0].Name, termtext.Line(v.Text))
+	}
+}
+
+// errorDetails returns the errors that the verdict only summarizes.
+func errorDetails(s *pipeline.Status) (lines []string) {
+	if s.Summary != "" {
+		lines = append(lines, s.Reason)
+	}
+	for _, k := range s.Sinks {
+		if k.Summary != "" {
+			lines = append(lines, "sink "+k.Name+": "+k.LastError)
+		}
+	}
+	return lines
+}
+
 // writeStreamSummary prints one line for each stream, if there are several.
 func writeStreamSummary(to io.Writer, streams []pipeline.Status) error {
 	if len(streams) < 2 {

@@ -28,7 +28,7 @@ s3      ok       7         good`
 		if err := writeStatus(&out, &st, nil, terminal); err != nil {
 			t.Fatal(err)
 		}
-		if got := out.String(); strings.Split(got, "\n\n")[1] != want || strings.Count(got, "rejected rows:") != details {
+		if got := out.String(); !strings.HasPrefix(got, `ERROR: s4: two\nlines`) || strings.Split(got, "\n\n")[2] != want || strings.Count(got, "rejected rows:") != details {
 			t.Errorf("terminal %t: got\n%s\nwant the details of %d streams after\n%s", terminal, got, details, want)
 		}
 	}

@@ -149,6 +149,11 @@ func (v *topView) lines() (out []string) {
 		for _, k := range s.Sinks {
 			add("", "  %-16.16s %-9s %12.0f %10s %10s  %s", k.Name, k.State, k.Rate, duration(k.Delay), v.done(k.Behind, k.Done, k.State == "live"), v.plot(s.Name, k.Name))
 		}
+		for _, line := range errorDetails(s) {
+			for _, part := range wrapped("details: "+line, v.width-2) {
+				add("quiet", "  %s", part)
+			}
+		}
 		for _, line := range auditLines(s) {
 			for _, part := range wrapped(line.Text, v.width-2) {
 				add(line.Level, "  %s", part)

@@ -169,7 +169,9 @@ func (n *Node) allEvents(ctx context.Context) any {
 			all = append(all, e)
 		}
 	})
-	slices.SortStableFunc(all, func(a, b events.Event) int { return cmp.Compare(b.Time.UnixNano(), a.Time.UnixNano()) })
+	if n.part != nil { // a single node's are sorted and merged already
+		all = events.Merge(all)
+	}
 	return all[:min(len(all), mostEvents)]
 }
 
