@@ -144,7 +144,7 @@ func TestArgumentsBecomeSettingsWithoutTheirPasswords(t *testing.T) {
 			`from: "s3://in/events/?region=eu-west-1"`, `include: ["2026-*/**/*.csv"]`, `raw: {to: "s3://out/lake-twgd/raw?region=eu-west-1"}`}},
 		{"s3://in/sales/y=2026/m=1/*.csv", "s3://out", []string{"name: sales\n", `include: ["y=2026/m=1/*.csv"]`}},
 		{"s3://in", "s3://out", []string{"name: in\n", "s3://out/in-twgd/raw"}},
-		{dir, dir + "/my lake", []string{`exclude: ["my lake", "my lake-twgd"]`, `/my%20lake",`, `/my lake-twgd/node"}`}},
+		{dir, dir + "/my lake", []string{`exclude: ["my lake", "my lake-twgd"]`, `/my%20lake",`, `/my lake-twgd/node", http_hosts: [localhost]}`}},
 	} {
 		d, err := newDraft(options(c.from, c.to))
 		if err == nil {
