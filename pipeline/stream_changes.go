@@ -113,10 +113,8 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 		if o.session.Waits(k.Name) {
 			continue
 		}
-		if place := s.cfg.Sinks[i].place(); place != "" {
-			if err := s.cfg.forApply().Changes(o.bucket).RecordPlace(ctx, k.Name, place); err != nil {
-				return err
-			}
+		if err := s.cfg.recordPlace(ctx, o.bucket, &s.cfg.Sinks[i]); err != nil {
+			return err
 		}
 		if slices.ContainsFunc(k.Written, func(old change.Settings) bool { return maps.Equal(old, k.Settings.InEffect(old, f.Columns)) }) {
 			continue

@@ -42,6 +42,7 @@ type SinkConfig struct {
 	Name, Kind       string
 	Place            string // its directory or bucket, if it has one
 	Options          sinks.Config
+	Replaced         []string // see rebuild.Job
 	Queue, MaxRecord int64
 	ExpectRowsFor    time.Duration
 }

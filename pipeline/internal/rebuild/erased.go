@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -65,6 +66,17 @@ func NewErasure(bucket objstore.Bucket, stream string, known []forget.Request) f
 		all, err := forget.List(ctx, bucket, stream)
 		return len(all) > len(known), err
 	}
+}
+
+// erasedOffsets returns the records that must get no row because of an erasure.
+func (j *Job) erasedOffsets(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	erased, err := forget.ErasedIn(ctx, j.Bucket, j.Stream, j.Erasures, p)
+	if err != nil || len(j.Erasures) == 0 {
+		return erased.Offsets, err
+	}
+	earlier, err := (&replaced.Store{Bucket: j.Bucket, Stream: j.Stream}).Offsets(ctx, p, j.Replaced)
+	earlier.Union(erased.Offsets)
+	return earlier, err
 }
 
 // removeErased deletes the rows of erased records, which a restored backup of a table brings back.

@@ -68,6 +68,7 @@ type Job struct {
 	RejectsRemedy string
 	Progress      func(done, total int64) // in offsets
 	Erasures      []forget.Request        // the result of ErasuresBeside before raw was first read
+	Replaced      []string                // for a replica, the lists of package replaced whose records count as erased
 
 	// Problems is set by Run. It has all obstacles, and the first unforeseen problems.
 	Problems change.Problems
@@ -192,12 +193,12 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
-		erased, err := forget.ErasedIn(ctx, r.Bucket, r.Stream, r.Erasures, p)
+		erased, err := r.erasedOffsets(ctx, p)
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
 		return &partitionRun{run: r, p: p, first: plan.first, reasons: rejected[p], logged: rejected[p].All(), repaired: repaired,
-			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased.Offsets}, nil
+			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased}, nil
 	}, func(plan plan, w *partitionRun) error {
 		r.partitions[w.p] = w
 		r.total += record.NewSpanSet(plan.spans...).Len() + plan.fill.Len()

@@ -15,10 +15,7 @@ type knownFault struct {
 	quick  bool     // it is also searched for with -short
 }
 
-var knownFaults = []knownFault{
-
-	{name: "a new replica brings an erased person back", action: "forget an address", with: []string{"add a sink"}, kinds: []kind{resurrected}},
-}
+var knownFaults []knownFault
 
 func TestKnownFaultsAreStillFound(t *testing.T) {
 	t.Parallel()
