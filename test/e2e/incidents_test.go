@@ -39,6 +39,7 @@ func TestHeadlineGivesExtentPlaceCauseAndNextStep_Long(t *testing.T) {
 	s.Decode = map[string]any{"value": map[string]any{"format": "json", "columns": map[string]string{"qty": "bigint"}}}
 	s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn), harness.ToParquet("lake", bucket(&lakeDenied))}
 	s.Sinks[0].Postgres.Rows = "typed"
+	s.Sinks[1].Deadline = "10m"
 	nodes := []*harness.Node{suite.Node(t, "a", s), suite.Node(t, "b", s), suite.Node(t, "c", s)}
 	harness.Gather(t, nodes)
 	for _, n := range nodes {
