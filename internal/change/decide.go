@@ -144,7 +144,7 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 func (k *Sink) describeEffects(s *Step) {
 	k.Effect.addTo(s)
 	if k.Older && len(k.Losses) == 0 && len(s.Edit.Retyped)+len(s.Edit.Former) > 0 {
-		s.Effects = append(s.Effects, "rows older than raw get the new type from their stored values; a value that does not fit moves to _extra")
+		s.Effects = append(s.Effects, "rows older than raw get the new type from their stored values; a value that does not fit moves to _extra, and one that is rounded stays so")
 	}
 	s.Effects = append(s.Effects, k.Notes...)
 	for _, name := range s.Edit.Cleared {

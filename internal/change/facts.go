@@ -93,7 +93,7 @@ type Edit struct {
 
 	Former  map[string]string `json:"former,omitempty"`  // the names of the types that columns had before
 	Cleared []string          `json:"cleared,omitempty"` // columns whose values are removed
-	// Converts means that it only changes types or clears columns, which rows can follow without their records.
+	// Converts means that it only changes types or partitions, or clears columns, which rows can follow without their records.
 	Converts bool `json:"converts,omitempty"`
 	NewRows  bool `json:"-"` // it only stops the filling of columns
 }
@@ -199,11 +199,8 @@ func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 		}
 		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
 		retyped := isColumn && old[path] != "" && now[path] != ""
-		if retyped || k.Begun != nil && declaresAny(path, k.Begun.Retyped) {
-			e.addConversion(describe(path, old[path], now[path]), false)
-		} else {
-			e.add(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
-		}
+		e.addConversion(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
+		e.Converts = e.Converts && (retyped || path == "partition_by" || k.Begun != nil && declaresAny(path, k.Begun.Retyped))
 		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
 			e.Retyped = appendNew(e.Retyped, name, top)
 		}

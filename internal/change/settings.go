@@ -107,7 +107,7 @@ func describe(path, from, to string) string {
 	case isColumn && from == "":
 		return fmt.Sprintf("column %s is declared as %s", name, to)
 	case isColumn && to == "":
-		return fmt.Sprintf("column %s is no longer declared", name)
+		return fmt.Sprintf("column %s is no longer declared, but is still filled", name)
 	case isColumn:
 		path = "column " + name
 	case from == "":

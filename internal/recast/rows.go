@@ -22,10 +22,18 @@ import (
 // ErrNoExtra means that a row needs the column _extra, which the shape lacks. See WithExtra.
 var ErrNoExtra = errors.New("a value fits no column")
 
+// With returns a shape with one more field. The index of unnested rows stays the last one, as sinks expect.
+func With(s *column.Shape, f column.Field) *column.Shape {
+	at := s.Index(column.RowIndex)
+	if at < 0 {
+		at = len(s.Fields)
+	}
+	return &column.Shape{Version: s.Version, Fields: slices.Insert(slices.Clone(s.Fields), at, f)}
+}
+
 // WithExtra returns a shape that also has the column _extra.
 func WithExtra(s *column.Shape) *column.Shape {
-	extra := column.Field{ID: column.FirstAddedID - 1, Name: column.Extra, Type: column.Type{Kind: column.JSON}}
-	return &column.Shape{Version: s.Version, Fields: append(slices.Clip(s.Fields), extra)}
+	return With(s, column.Field{ID: column.FirstAddedID - 1, Name: column.Extra, Type: column.Type{Kind: column.JSON}})
 }
 
 // Rows collects converted rows. It is not safe for concurrent use.
@@ -133,15 +141,23 @@ func (r *Rows) addValues(extra []datum.Value, fromJSON bool) error {
 		former, retyped := r.goal.Former[f.Name]
 		// If _extra has the field too, that is the whole value, of which a struct column has only a part.
 		misfit := slices.IndexFunc(extra, func(v datum.Value) bool { return v.Name == f.Name })
-		if retyped && misfit >= 0 && r.stored[i].Kind == datum.Null && r.convert(to, f, extra[misfit], true) {
+		restorable := retyped && misfit >= 0 && (r.stored[i].Kind == datum.Null || r.stored[i].Nested())
+		if restorable && r.convert(to, f, extra[misfit], true) {
 			extra = slices.Delete(extra, misfit, misfit+1)
 			continue
 		}
 		v := asFormer(r.stored[i], former, fromJSON)
-		if r.convert(to, f, v, fromJSON) {
+		if restorable && extra[misfit].Nested() && r.convert(to, f, declaredPart(extra[misfit], f.Type), true) {
 			continue
 		}
-		to.AppendNull()
+		// A text is a JSON string, unless an interrupted rewrite has made it one already.
+		plain := fromJSON || former == "text" && !strings.HasPrefix(v.Text, `"`)
+		if r.convert(to, f, v, plain) {
+			continue
+		}
+		if !v.Nested() || !r.convert(to, f, declaredPart(v, f.Type), plain) {
+			to.AppendNull()
+		}
 		if misfit < 0 {
 			extra = append(extra, v.Named(f.Name))
 		}

@@ -49,7 +49,8 @@ func TestValuesAreConvertedExactlyOrMoveToExtra(t *testing.T) {
 		{"text", column.Type{Kind: column.Timestamp}, datum.OfText("1969-12-31T23:59:59.5Z"), `{"v":"1969-12-31T23:59:59.5Z"}`},
 		{"json", column.Type{Kind: column.Text}, datum.OfText(`"a"`), `{"v":"a"}`},
 		{"json", column.ListOf(point), datum.OfText(`[{"x":1},null]`), `{"v":[{"x":1},null]}`},
-		{"json", column.ListOf(point), datum.OfText(`[{"x":1},{"y":2}]`), `{"_extra":{"v":[{"x":1},{"y":2}]}}`},
+		{"json", column.ListOf(point), datum.OfText(`[{"x":1},{"y":2}]`), `{"v":[{"x":1},{}],"_extra":{"v":[{"x":1},{"y":2}]}}`},
+		{"text", column.Type{Kind: column.JSON}, datum.OfText("123"), `{"v":"123"}`},
 	} {
 		got := convertOne(t, c.former, c.to, c.stored, datum.Value{})
 		if got != c.want {

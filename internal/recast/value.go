@@ -224,3 +224,21 @@ func floatOf(v datum.Value, bits int) (float64, bool) {
 	}
 	return f, err == nil && isNumeric(v) && datum.SameNumber(text, strconv.FormatFloat(f, 'g', -1, bits))
 }
+
+// declaredPart returns a value without the members that its structs lack in a type.
+func declaredPart(v datum.Value, t column.Type) datum.Value {
+	part := datum.Value{Kind: v.Kind, Name: v.Name}
+	switch {
+	case t.Kind == column.Struct && v.Kind == datum.Object:
+		for _, f := range t.Fields {
+			part.Items = append(part.Items, declaredPart(v.Member(f.Name), f.Type).Named(f.Name))
+		}
+	case t.Kind == column.List && v.Kind == datum.List:
+		for _, item := range v.Items {
+			part.Items = append(part.Items, declaredPart(item, t.Fields[0].Type))
+		}
+	default:
+		return v
+	}
+	return part
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	planner "github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/infer"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
@@ -101,7 +102,9 @@ func (v *Values) DropUndeclared(ctx context.Context) (names []string, err error)
 		declaredOnly = unusable == nil && v.Unwrap.schemaless(s)
 	}
 	if declaredOnly {
-		err = v.EachStored(ctx, func(s Schema) { declaredOnly = declaredOnly && v.Unwrap.schemaless(s) })
+		err = v.EachStored(ctx, func(s Schema) {
+			declaredOnly = declaredOnly && (v.Unwrap.schemaless(s) || v.sampled && strings.HasPrefix(s.Text, infer.SampledSchema))
+		})
 	}
 	if !declaredOnly || err != nil {
 		return nil, err

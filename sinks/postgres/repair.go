@@ -324,8 +324,15 @@ func (d *diagnosis) clear(ctx context.Context, ss *session) error {
 	if _, err := ss.batch(ctx, beginErase(ss.timeout)...); err != nil {
 		return err
 	}
+	var changes []string
 	for _, c := range d.cleared() {
-		update := fmt.Sprintf("UPDATE %s SET %[2]s = NULL WHERE num_nonnulls(%[2]s) > 0 AND __kafka_topic = ANY ($1::text[])", d.table.name.sql(), quote(c.name))
+		changes = append(changes, fmt.Sprintf("%[1]s = NULL WHERE num_nonnulls(%[1]s) > 0", quote(c.name)))
+	}
+	if d.table.others[column.Extra].sqlType == "jsonb" {
+		changes = append(changes, fmt.Sprintf("_extra = nullif(_extra - %[1]s::text[], '{}') WHERE _extra ?| %[1]s::text[]", literal(array(d.goal.Cleared))))
+	}
+	for _, change := range changes {
+		update := "UPDATE " + d.table.name.sql() + " SET " + change + " AND __kafka_topic = ANY ($1::text[])"
 		if _, err := ss.scan(ctx, sql(update, array(record.TopicNames(d.partitions)))); err != nil {
 			return err
 		}

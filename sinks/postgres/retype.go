@@ -20,7 +20,11 @@ func (s *Sink) PlanRetype(f column.Field) sinks.Alteration {
 	if !needed {
 		return sinks.Alteration{}
 	}
-	return sinks.Alteration{Statement: change.castSQL(), Manual: !s.opts.Create || !change.managed()}
+	a := sinks.Alteration{Statement: change.castSQL(), Manual: !s.opts.Create || !change.managed()}
+	if change.column.filled {
+		a.Statement += " /* drop the column's default first, and set it again afterwards */"
+	}
+	return a
 }
 
 // Retype implements sinks.TableRewriter. PostgreSQL locks and rewrites the table, so only ctx limits the

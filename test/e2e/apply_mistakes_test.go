@@ -254,8 +254,10 @@ func TestRowsOlderThanRawGetANewType_Long(t *testing.T) {
 	}
 
 	w.columns["price"] = "bigint" // no value fits
+	w.columns["at"] = "timestamp_ntz"
 	w.says(0, "apply --yes --allow-loss")
 	w.columns["price"] = "text"
+	w.columns["at"] = "timestamp"
 	w.says(0, "apply --yes")
 	w.compare("reverted")
 
@@ -263,6 +265,26 @@ func TestRowsOlderThanRawGetANewType_Long(t *testing.T) {
 	w.says(5, "apply --yes", "add --partial")
 	w.says(0, "apply --yes --partial", "earlier versions of the table keep the old values")
 	w.says(0, "plan --check", "sink delta: some rows do not follow an earlier edit")
+	w.twgd(0, "audit", "--values")
+}
+
+func TestUnnestedRowsOlderThanRawKeepAValueThatDoesNotFit_Long(t *testing.T) {
+	t.Parallel()
+	w := newOwnedWalk(t, newLakehouse(t, servers.IcebergOptions{}), 0)
+	w.sql = "select id, person, region, qty, email, part from s, unnest(string_to_array(email, '@')) as part"
+	w.configure()
+	w.add(4)
+	w.expire()
+	w.sinks[4].partitioned = true
+	w.says(0, "apply --yes")
+	before := w.snapshot()
+	w.sql = strings.Replace(w.sql, "email,", "length(email) as email,", 1)
+	w.says(0, "apply --yes --partial")
+	for i, rows := range w.snapshot() {
+		if strings.Count(rows, "p0@example.com") != 2 || strings.Count(rows, "\n") != strings.Count(before[i], "\n") {
+			t.Errorf("sink %s has\n%s", w.sinks[i].name, rows)
+		}
+	}
 	w.twgd(0, "audit", "--values")
 }
 
@@ -274,6 +296,7 @@ func TestAnUndeclaredColumnIsClearedInRowsOlderThanRaw_Long(t *testing.T) {
 	w.configure()
 	w.add(10)
 	w.expire()
+	w.exec("UPDATE applied_postgres SET _extra = jsonb_build_object('email', email), email = NULL WHERE id = 0") // as a type leaves a value that does not fit
 	before := w.snapshot()
 	delete(w.columns, "email")
 	w.says(0, "apply --yes", "stop filling column email")
@@ -286,4 +309,10 @@ func TestAnUndeclaredColumnIsClearedInRowsOlderThanRaw_Long(t *testing.T) {
 	w.twgd(0, "audit", "--values")
 	w.says(0, "apply --yes --allow-loss")
 	w.compare("fresh")
+
+	w.exec("ALTER TABLE applied_postgres ALTER qty SET NOT NULL")
+	w.columns["qty"] = "double"
+	w.says(5, "apply --yes", "without NOT NULL or a default")
+	w.exec("ALTER TABLE applied_postgres ALTER qty DROP NOT NULL")
+	w.says(0, "apply --yes")
 }

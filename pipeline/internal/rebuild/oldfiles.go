@@ -88,24 +88,24 @@ func (f *fileLoad) conform(rows *sinks.Batch) (*sinks.Batch, error) {
 		return &out, nil
 	}
 	own := rows.Values.Shape()
-	fields := slices.Clone(f.shape.Fields)
+	both := &column.Shape{Version: own.Version, Fields: slices.Clone(f.shape.Fields)}
 	for _, field := range own.Fields {
-		i := f.shape.Index(field.Name)
+		i := both.Index(field.Name)
 		if i < 0 {
-			fields = append(fields, field)
+			both = recast.With(both, field)
 		} else {
-			fields[i].Type = field.Type
+			both.Fields[i].Type = field.Type
 		}
 	}
-	if !reflect.DeepEqual(fields, f.shape.Fields) {
-		f.shape = &column.Shape{Version: own.Version, Fields: fields}
+	if !reflect.DeepEqual(both.Fields, f.shape.Fields) {
+		f.shape = both
 		return nil, errNewColumns
 	}
 	all := make([]int32, len(rows.Records))
 	for i := range all {
 		all[i] = int32(i)
 	}
-	for i, field := range fields {
+	for i, field := range both.Fields {
 		from := own.Index(field.Name)
 		if from >= 0 {
 			out.Values.Column(i).Take(rows.Values.Column(from), all)

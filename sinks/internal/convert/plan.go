@@ -258,3 +258,11 @@ func (c *Converter) connectKey(p *plan) {
 		}
 	}
 }
+
+// ForStored is New for rows that a table has had. Their column.Extra has values that were kept out of their columns on
+// purpose, so it stays as it is.
+func ForStored(shape *column.Shape, table *mapping.Table, alters bool) *Converter {
+	c := &Converter{shape: shape, table: table, alters: alters}
+	c.plan = c.newPlan(nil, false)
+	return c
+}

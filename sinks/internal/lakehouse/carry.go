@@ -202,6 +202,7 @@ const (
 
 func (c *carrier) begin() {
 	c.load = c.shared.Encoder.Begin(func(string) tablesink.Table { return c.stage }, false)
+	c.load.Stored = true
 	c.foreign = false
 }
 
@@ -265,7 +266,7 @@ func (c *carrier) rowsFor(l *sinks.RowLayout, extra bool) *recast.Rows {
 		case stays:
 			f, known := fieldOf(staged, stored.Name)
 			if known {
-				shape.Fields = append(shape.Fields, c.asDeclared(f))
+				shape = recast.With(shape, c.asDeclared(f))
 				names = append(names, f.Name)
 			}
 		}

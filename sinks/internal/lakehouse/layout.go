@@ -180,7 +180,8 @@ func (r *repair) planColumn(ctx context.Context, l *Layout, c iceberg.NestedFiel
 		return true, nil
 	case len(fields) > 0:
 		stays = r.planType(l, c, fields)
-		if !stays {
+		reread := r.goal.Former[name] != "" && c.Type.Equals(iceberg.PrimitiveTypes.String) // as from text to json
+		if !stays || reread {
 			l.converted = append(l.converted, c)
 		}
 		return stays, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
 )
@@ -13,7 +14,8 @@ import (
 // conversions is what a load remembers of converting its rows to the types of their tables.
 type conversions struct {
 	used    map[*convert.Converter]Table
-	misfits map[sinks.Misfit]int64 // the keys have no count
+	misfits map[sinks.Misfit]int64               // the keys have no count
+	stored  map[*column.Shape]*convert.Converter // with Load.Stored
 }
 
 // maxMisfitFields bounds the fields that a load counts separately, since producers choose their names.
@@ -21,7 +23,7 @@ const maxMisfitFields = 1000
 
 // convert returns the rows of b in the types of the table's columns, without those that it rejects.
 func (l *Load) convert(t Table, b *sinks.Batch) *sinks.Batch {
-	c, converter := &l.conversions, l.converters.Get(b.Values.Shape(), t.Columns(), l.Alters)
+	c, converter := &l.conversions, l.converterFor(t, b.Values.Shape())
 	if c.used == nil {
 		c.used, c.misfits = map[*convert.Converter]Table{}, map[sinks.Misfit]int64{}
 	}
@@ -43,6 +45,20 @@ func (l *Load) convert(t Table, b *sinks.Batch) *sinks.Batch {
 		l.rejects.Add(b, i, sinks.ReasonSink, result.Rejects[b.Records[i].Offset])
 	}
 	return good
+}
+
+func (l *Load) converterFor(t Table, shape *column.Shape) *convert.Converter {
+	if !l.Stored {
+		return l.converters.Get(shape, t.Columns(), l.Alters)
+	}
+	c := &l.conversions
+	if c.stored == nil {
+		c.stored = map[*column.Shape]*convert.Converter{}
+	}
+	if c.stored[shape] == nil {
+		c.stored[shape] = convert.ForStored(shape, t.Columns(), l.Alters)
+	}
+	return c.stored[shape]
 }
 
 func (c *conversions) misfitList() (out []sinks.Misfit) {

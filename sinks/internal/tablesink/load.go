@@ -35,6 +35,8 @@ type Load struct {
 	*Encoder
 	// Serial commits one table at a time. A rebuild needs that, because the stored files decide how much memory it takes.
 	Serial bool
+	// Stored means that the rows were read from the one table that they are for. See convert.ForStored.
+	Stored bool
 
 	tableOf  func(topic string) Table
 	perTopic bool

@@ -128,14 +128,30 @@ func TestAnUndeclaredColumnIsNoLongerFilled(t *testing.T) {
 	}
 }
 
-func TestPlanListsAnEditOfTheSourceWithoutCountingIt(t *testing.T) {
-	t.Parallel()
+// newFromCSV returns a stopped stream that has loaded one file.
+func newFromCSV(t *testing.T, edits ...string) *edited {
 	e := &edited{lab: newLab(t)}
 	e.file = e.config("one", "", "")
 	e.must(os.Mkdir(filepath.Join(e.dir, "in"), 0o755))
 	e.must(os.WriteFile(filepath.Join(e.dir, "in", "a.csv"), []byte("id,city\n1,\xa3\xf3d\x9f\n"), 0o644))
 	e.replace(fmt.Sprintf("kafka: {brokers: [%q], partitions: {orders: [0]}}", e.broker.ListenAddrs()[0]), `files: {from: "file://`+e.dir+`/in", encoding: windows-1252, settle: 0s}`)
+	e.replace(edits...)
 	e.run(exit.Done, "run --once")
+	return e
+}
+
+func TestAnUndeclaredColumnOfAFileIsCleared(t *testing.T) {
+	t.Parallel()
+	e := newFromCSV(t, "parquet: {", "files: {format: ndjson, ", "settle: 0s", "settle: 0s, sample_types: true",
+		"    sinks:", "    decode: {value: {others: ignore, columns: {id: bigint, city: text}}}\n    sinks:")
+	e.replace(", city: text", "")
+	e.apply("--allow-loss", "stop filling column city")
+	e.has("lake", "city", "1=<nil>")
+}
+
+func TestPlanListsAnEditOfTheSourceWithoutCountingIt(t *testing.T) {
+	t.Parallel()
+	e := newFromCSV(t)
 	e.run(exit.Done, "plan --check", "Nothing to do")
 	e.replace("1252", "1250")
 	e.run(exit.Done, "plan --check", "source.encoding: windows-1252 -> windows-1250", "keep the values that were read before", "Nothing is pending")

@@ -108,7 +108,7 @@ func (t Table) Next(added []infer.Column, nextFile uint64) Table {
 
 // Avro returns the columns as the schema of a record.
 func (t Table) Avro() string {
-	b := []byte(`{"type":"record","name":"row","fields":[`)
+	b := []byte(infer.SampledSchema)
 	for i, c := range t.Columns {
 		if i > 0 {
 			b = append(b, ',')
