@@ -147,7 +147,7 @@ func (s *survey) checkDeletes(ctx context.Context) error {
 		if _, err := s.hidden.Hidden(ctx, e); snapshots.Damaged(err) || err != nil && sinks.KindOf(err) == sinks.Blocked {
 			s.result.Damage, s.result.Ruined = append(s.result.Damage, "a delete file is missing or corrupt"), true
 			s.hidden = new(deletes.Cache).Set(s.files, nil)
-		} else if err != nil {
+		} else if err != nil && !errors.Is(err, objstore.ErrArchived) {
 			return err
 		}
 	}

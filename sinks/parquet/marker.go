@@ -3,6 +3,7 @@ package parquet
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -75,7 +76,7 @@ func (s *Sink) markedTypes(ctx context.Context) (marked typeSet, err error) {
 }
 
 // typesOfFiles returns the type set of a folder without a marker, or 0 if it has no rows from twgd.
-// Corrupt and compacted files do not state their types. They count as native, because a sink
+// Corrupt, archived and compacted files do not state their types. They count as native, because a sink
 // with portable types creates its marker before its first file.
 func (s *Sink) typesOfFiles(ctx context.Context) (found typeSet, err error) {
 	root := s.options.Stream + "/"
@@ -97,7 +98,7 @@ func (s *Sink) typesOfFiles(ctx context.Context) (found typeSet, err error) {
 		for _, e := range listed {
 			stated, ours, err := s.typesOfFile(ctx, e)
 			switch {
-			case err != nil && !parquetfile.Unreadable(err):
+			case err != nil && !parquetfile.Unreadable(err) && !errors.Is(err, objstore.ErrArchived):
 				return 0, lake.Classify("read "+e.Key, err)
 			case stated != 0:
 				return stated, nil

@@ -76,6 +76,13 @@ func Unavailable() S3Action {
 	}}
 }
 
+// Forbidden answers 403 with an error code, such as AccessDenied, or InvalidObjectState for an archived object.
+func Forbidden(code string) S3Action {
+	return S3Action{"forbidden", func(_ *S3Faults, w http.ResponseWriter, r *http.Request) int {
+		return errorDocument(w, r, http.StatusForbidden, code)
+	}}
+}
+
 // ErrorInOK answers 200 with an error document of that code, as S3 does when completing a multipart
 // upload fails late; the server sees nothing.
 func ErrorInOK(code string) S3Action {

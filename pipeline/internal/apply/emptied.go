@@ -130,6 +130,9 @@ func hasRow(ctx context.Context, sink sinks.Sink, p record.Partition, end int64)
 			continue
 		}
 		for _, err := range ability.Of(sink).RowReader.ReadRows(ctx, p, record.NewSpanSet(span)) {
+			if errors.Is(err, objstore.ErrArchived) { // the table has a data file
+				return true, nil
+			}
 			return err == nil, IgnoreNotCreated(err)
 		}
 	}

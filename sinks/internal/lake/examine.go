@@ -83,7 +83,7 @@ func (s *Sink) isForeign(ctx context.Context, e Entry) (bool, error) {
 		return true, nil
 	}
 	err := s.eachGroup(ctx, e, func(g Group) error { _, err := rowsOf(g, nil); return err })
-	if errors.Is(err, objstore.ErrNotFound) || Unreadable(err) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || Unreadable(err) {
 		return Unreadable(err), nil
 	}
 	return false, err

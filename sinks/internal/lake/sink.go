@@ -179,26 +179,12 @@ func (s *Sink) compareForm(ctx context.Context) error {
 	if s.Converting() {
 		return nil
 	}
-	compare := func(e objstore.Entry) (more bool, _ error) {
-		span, ok := s.SpanOf(e.Key)
-		if !ok {
-			return true, nil
+	compare := func(e objstore.Entry) (bool, error) {
+		more, err := s.compareFile(ctx, e)
+		if errors.Is(err, objstore.ErrArchived) {
+			return false, s.compareNewest(ctx)
 		}
-		form, err := s.formOf(ctx, Entry{e.Key, span, e.Size})
-		if err != nil && sinks.KindOf(err) != sinks.Blocked {
-			return false, Classify("read "+e.Key, err)
-		}
-		if forms := map[bool]string{false: "bytes", true: "typed"}; err == nil && !form.Unknown && form.Typed != s.options.Typed {
-			return false, Differs("the existing files use rows: %s, not %s", forms[form.Typed], forms[s.options.Typed])
-		}
-		if err != nil || !form.Unknown && form.Indexed == s.options.Indexed {
-			return false, nil
-		}
-		if form.Empty { // it may have been written before the columns were known
-			return true, nil
-		}
-		return false, Differs("the rows of the existing files are identified by %s, not %s, because unnest was added or removed",
-			sinks.RowKey(form.Indexed), sinks.RowKey(s.options.Indexed))
+		return more, err
 	}
 	if s.by != 0 { // manifests would fill the sample
 		return s.sampleTopics(ctx, compare)
@@ -213,6 +199,47 @@ func (s *Sink) compareForm(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// compareFile compares the form of a file with the options. more means that the file does not show one.
+func (s *Sink) compareFile(ctx context.Context, e objstore.Entry) (more bool, _ error) {
+	span, ok := s.SpanOf(e.Key)
+	if !ok {
+		return true, nil
+	}
+	form, err := s.formOf(ctx, Entry{e.Key, span, e.Size})
+	if err != nil && sinks.KindOf(err) != sinks.Blocked {
+		return false, Classify("read "+e.Key, err)
+	}
+	if forms := map[bool]string{false: "bytes", true: "typed"}; err == nil && !form.Unknown && form.Typed != s.options.Typed {
+		return false, Differs("the existing files use rows: %s, not %s", forms[form.Typed], forms[s.options.Typed])
+	}
+	if err != nil || !form.Unknown && form.Indexed == s.options.Indexed {
+		return false, nil
+	}
+	if form.Empty { // it may have been written before the columns were known
+		return true, nil
+	}
+	return false, Differs("the rows of the existing files are identified by %s, not %s, because unnest was added or removed",
+		sinks.RowKey(form.Indexed), sinks.RowKey(s.options.Indexed))
+}
+
+// compareNewest compares the newest file. If even that is archived, the markers must suffice.
+func (s *Sink) compareNewest(ctx context.Context) error {
+	var newest objstore.Entry
+	err := s.each(ctx, s.options.Stream+"/", func(e objstore.Entry) error {
+		if _, own := s.SpanOf(e.Key); own && !e.Time.Before(newest.Time) {
+			newest = e
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = s.compareFile(ctx, newest)
+	}
+	if errors.Is(err, objstore.ErrArchived) {
+		return nil
+	}
+	return err
 }
 
 func (s *Sink) formOf(ctx context.Context, e Entry) (Form, error) {
