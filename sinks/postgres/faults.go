@@ -178,8 +178,14 @@ func blocked(doing, reason string, err error) *sinks.Error {
 	return &sinks.Error{Kind: sinks.Blocked, Reason: reason, Err: fmt.Errorf("postgres: %s: %w", doing, err)}
 }
 
+// serverError is what may be shown of a server's error. Audits tell a denial from damage by its code.
+type serverError struct{ text, code string }
+
+func (e serverError) Error() string    { return e.text }
+func (e serverError) SQLState() string { return e.code }
+
 func (s *Sink) serverFailure(doing string, e *pgconn.PgError) error {
-	err := errors.New(s.hide(message(e)))
+	err := serverError{text: s.hide(message(e)), code: e.Code}
 	switch class := class(e); {
 	case class == "28" && s.opts.PasswordFile != "":
 		return blocked(doing, s.hide(message(e))+"; if "+s.opts.PasswordFile+" holds a token, it may have expired", err)

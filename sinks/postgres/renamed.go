@@ -35,7 +35,7 @@ func (s *Sink) followRename(ctx context.Context, ss *session, t *table, from, to
 		return err
 	case !renamed:
 		return s.blocks("%s says that this sink writes to %s: restore the setting, or rename the table with ALTER TABLE %s RENAME TO %s; to fill a second table, add a sink; to split it by {topic}, run %w",
-			t.coverage, from, from.sql(), quote(to.table), remedy.ErrApply)
+			t.coverage, from, from.sql(), quote(to.table), remedy.ErrConvert)
 	case t.readOnly || s.opts.ReadOnly:
 		return nil
 	}

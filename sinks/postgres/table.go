@@ -344,7 +344,7 @@ func columnsIn(rows [][][]byte) map[string]found {
 }
 
 // errConvertible ends the error for a table of another form. Only one that the sink has written can be converted.
-var errConvertible = fmt.Errorf("if this sink wrote the table, undo the edit, or run %w to convert it", remedy.ErrApply)
+var errConvertible = fmt.Errorf("if this sink wrote the table, undo the edit, or run %w to convert it", remedy.ErrConvert)
 
 func (s *Sink) fit(t *table, rows [][][]byte) error {
 	columns := columnsIn(rows)

@@ -20,7 +20,7 @@ import (
 // table, and partial that the layout lacks the columns of values.
 func (e *Encoder) Fit(columns *mapping.Table, written bool, l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
 	if conflicts := e.Conflicts(columns, written); len(conflicts) > 0 {
-		return mapping.Fit{}, Blocked("%s; run %w to rewrite it, or undo the edit", conflicts[0], remedy.ErrApply)
+		return mapping.Fit{}, Blocked("%s; run %w to rewrite it, or undo the edit", conflicts[0], remedy.ErrConvert)
 	}
 	fit, err := columns.Fit(l.Schema())
 	switch {

@@ -62,7 +62,7 @@ func (k *Keeper) CheckKey(stored Key) error {
 		return nil
 	}
 	return tablesink.Blocked("its rows have the key (%s) from the record's %s; run %w to rewrite them with the new key, or restore key and key_from",
-		stored.list(), map[bool]string{false: "key", true: "value"}[stored.FromValue], remedy.ErrApply)
+		stored.list(), map[bool]string{false: "key", true: "value"}[stored.FromValue], remedy.ErrConvert)
 }
 
 // keyFor returns the Key of a table. If that has none yet, it is chosen from a shape and its rows, which may be nil.
