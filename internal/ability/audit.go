@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -20,6 +21,7 @@ type Examination struct {
 	Damage       []string // as in Condition
 	ForeignRows  int64    // that no stream has written
 	ForeignFiles int64    // whose rows name no record
+	SkippedFiles int      // that could not be listed, and are left to later audits
 	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped
 }
 
@@ -29,6 +31,19 @@ func Examine(ctx context.Context, s sinks.Sink, partitions []sinks.Partition, th
 		return e.Examine(ctx, partitions, thorough)
 	}
 	return Examination{}, nil
+}
+
+// FileMemoizer is implemented by a sink whose data files mix the rows of several partitions.
+type FileMemoizer interface {
+	// UseFileMemo makes a read-only sink skip the files that a memo excludes, and add those that it reads to the memo.
+	// It is called while no other method runs.
+	UseFileMemo(*filememo.Memo)
+}
+
+// FileMemoizerOf returns nil for a sink that needs no memo.
+func FileMemoizerOf(s sinks.Sink) FileMemoizer {
+	memoizer, _ := s.(FileMemoizer)
+	return memoizer
 }
 
 // Seeker is implemented by a database sink, whose Count and ReadRows may scan a whole table.

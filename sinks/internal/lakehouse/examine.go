@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -15,10 +16,14 @@ import (
 // examinedRows limits the rows of other engines' files that a quick examination reads.
 const examinedRows = 1_000_000
 
+// UseFileMemo implements ability.FileMemoizer.
+func (f *Front) UseFileMemo(m *filememo.Memo) { f.shared.Indexes.Memo = m }
+
 // Examine implements ability.Examiner. It compares the files of each table with one listing.
 func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thorough bool) (found ability.Examination, err error) {
 	found.AddsColumns = f.shared.Encoder.Alters
 	repairs := f.shared.repairs(ability.Goal{Partitions: partitions})
+	current := map[filememo.ID]bool{}
 	err = forEach(repairs, "examine", func(r *repair) (err error) {
 		r.survey, err = r.table.Survey(ctx)
 		r.unloadable, _ = errors.AsType[*Unloadable](err)
@@ -27,6 +32,12 @@ func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thor
 		}
 		if err := r.findUnlisted(ctx); err != nil {
 			return err
+		}
+		for s := r.survey; s != nil; s = s.Keys {
+			found.SkippedFiles += s.skipped
+			for _, file := range s.Rows.Files {
+				current[file.ID()] = true
+			}
 		}
 		for _, text := range r.damage() {
 			if len(repairs) > 1 {
@@ -41,6 +52,9 @@ func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thor
 		found.ForeignRows += rows
 		return err
 	})
+	if err == nil {
+		f.shared.Indexes.Memo.Retain(current)
+	}
 	return found, err
 }
 
@@ -72,6 +86,9 @@ func (v *Survey) foreignRows(ctx context.Context, thorough bool) (rows int64, _ 
 			break
 		}
 		n, err := v.rowsOutside(ctx, f, covered)
+		if isArchived(err) && !thorough {
+			continue
+		}
 		if err != nil {
 			return rows, err
 		}

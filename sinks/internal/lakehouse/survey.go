@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
@@ -45,6 +46,7 @@ type Survey struct {
 	Shared   bool     // with Unlisted: other programs have committed to it
 
 	trustsListing bool // however few files there are
+	skipped       int  // files that findLost has left to later audits
 }
 
 // Surveyed has the operations on the version that a Survey describes.
@@ -84,14 +86,12 @@ const maxProbed = 1000
 // findLost returns the locations of the data files that are missing or corrupt, or whose deleted rows are unknown.
 // If rewritten is not nil, it also decodes what a rewrite of those rows in place would read.
 func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string, _ error) {
-	sizes, verify := map[string]int64{}, rewritten != nil
+	verify := rewritten != nil
+	doubtful := v.Rows.Files
 	if (v.trustsListing || len(v.Rows.Files) > maxProbed) && !verify {
-		listed, err := v.List(ctx)
-		if err != nil && !errors.Is(err, objstore.ErrPermission) {
+		var err error
+		if doubtful, err = v.unlisted(ctx); err != nil {
 			return nil, err
-		}
-		for _, f := range listed {
-			sizes[path.Base(f.Key)] = f.Size
 		}
 	}
 	parallel := 16
@@ -99,15 +99,20 @@ func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string,
 		parallel = 2
 	}
 	probe := func(ctx context.Context, f tablesink.File) (location string, err error) {
-		if f.Format == "" && sizes[path.Base(f.Location)] != f.Size {
+		if f.Format == "" {
 			err = v.decode(ctx, f, rewritten)
 		}
 		if isLost(err) {
 			return f.Location, nil
 		}
+		// An archived file exists, which is enough unless its rows are to be rewritten.
+		if err == nil || isArchived(err) && (!verify || !rewritten.touches(f)) {
+			v.Rows.Indexes.Memo.Checked(f.ID())
+			return "", nil
+		}
 		return "", err
 	}
-	err := objstore.Ahead(ctx, parallel, int64(parallel), v.Rows.Files, func(tablesink.File) int64 { return 1 }, probe, func(location string) error {
+	err := objstore.Ahead(ctx, parallel, int64(parallel), doubtful, func(tablesink.File) int64 { return 1 }, probe, func(location string) error {
 		if location != "" {
 			lost = append(lost, location)
 		}
@@ -119,13 +124,37 @@ func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string,
 	for _, f := range v.Rows.Files {
 		if _, err := deletedIn(ctx, f); isLost(err) {
 			lost = append(lost, f.Location)
-		} else if err != nil {
+		} else if err != nil && !isArchived(err) {
 			return nil, err
 		}
 	}
 	slices.Sort(lost)
 	return slices.Compact(lost), nil
 }
+
+// unlisted returns the files that a listing does not show with their size. If the store refuses to list, as S3 Tables
+// does, it returns those that are due for a check.
+func (v *Survey) unlisted(ctx context.Context) ([]tablesink.File, error) {
+	files := slices.Clone(v.Rows.Files)
+	listed, err := v.List(ctx)
+	if errors.Is(err, objstore.ErrPermission) {
+		ids := make([]filememo.ID, len(files))
+		for i, f := range files {
+			ids[i] = f.ID()
+		}
+		due := v.Rows.Indexes.Memo.Due(ids)
+		files = slices.DeleteFunc(files, func(f tablesink.File) bool { return !due[f.ID()] })
+		v.skipped = len(ids) - len(files)
+		return files, nil
+	}
+	sizes := map[string]int64{}
+	for _, f := range listed {
+		sizes[path.Base(f.Key)] = f.Size
+	}
+	return slices.DeleteFunc(files, func(f tablesink.File) bool { return sizes[path.Base(f.Location)] == f.Size }), err
+}
+
+func isArchived(err error) bool { return errors.Is(err, objstore.ErrArchived) }
 
 // ErrOutside is wrapped by the error about a file that the sink has no access to, and that may well be sound.
 var ErrOutside = errors.New("the file is outside the table")

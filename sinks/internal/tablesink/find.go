@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 
+	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
@@ -33,6 +34,9 @@ type File struct {
 	// Constants returns the named values that readers take from the table's metadata for all rows. It may be nil.
 	Constants func() []sinks.Value
 }
+
+// ID identifies the file in a memo.
+func (f File) ID() filememo.ID { return filememo.IDOf(f.Location, f.Size) }
 
 func (f File) deleted(ctx context.Context) ([]int64, error) {
 	if f.Deleted == nil {
@@ -65,7 +69,7 @@ func (v Finder) Runs(ctx context.Context, e File, o datafile.Origin, offsets rec
 		return nil, nil
 	}
 	runs, known := v.Indexes.runs(e.Location, o, offsets)
-	if !known {
+	if !known && !v.Indexes.lacks(e, o, offsets) {
 		index, err := v.readIndex(ctx, e)
 		if runs = index[o]; err != nil {
 			return nil, err
@@ -100,6 +104,7 @@ func (v Finder) readIndex(ctx context.Context, e File) (datafile.Index, error) {
 		return nil, err
 	}
 	v.Indexes.put(e.Location, index)
+	v.Indexes.memoize(e, index)
 	return index, nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/extsort"
+	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 )
@@ -20,6 +21,9 @@ const (
 // IndexCache saves reading a data file again for each of its source partitions. The zero value is empty. It is safe
 // for concurrent use. If its temporary file fails, indexes are read again.
 type IndexCache struct {
+	// Memo outlasts the cache. It is nil unless an audit has opened the sink.
+	Memo *filememo.Memo
+
 	mu      sync.Mutex
 	held    int // runs in memory
 	indexes map[string]datafile.Index
@@ -46,6 +50,23 @@ func (c *IndexCache) Close() {
 func (c *IndexCache) reset() {
 	_ = c.file.Close() // nothing reads it again
 	c.held, c.indexes, c.directories, c.last, c.directory = 0, nil, nil, "", nil
+}
+
+// lacks reports whether the memo shows that a file has no row of an origin at the offsets.
+func (c *IndexCache) lacks(f File, o datafile.Origin, offsets record.SpanSet) bool {
+	return c.Memo != nil && c.Memo.Lacks(f.ID(), filememo.Origin(o), offsets)
+}
+
+// memoize adds the ranges of an index to the memo.
+func (c *IndexCache) memoize(f File, index datafile.Index) {
+	if c.Memo == nil {
+		return
+	}
+	ranges := filememo.Ranges{}
+	for o, runs := range index {
+		ranges[filememo.Origin(o)] = hull(datafile.Spans(runs))
+	}
+	c.Memo.Learn(f.ID(), ranges)
 }
 
 // runs returns at least those rows of an origin that have the offsets.
