@@ -130,9 +130,10 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 			return audit.Report{}, fmt.Errorf("sink %s: %w", c.Name, err)
 		}
 		defer sink.Close()
+		pending := stored.EditOf(k).Pending()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
-			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || stored.EditOf(k).Pending()})
+			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
 	}
 	report, err := audit.Run(ctx, o)
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {

@@ -21,6 +21,9 @@ type AuditStatus struct {
 	Findings int       `json:"findings"`
 	Foreign  int64     `json:"foreign"` // rows and files that twgd did not write
 	Text     string    `json:"text"`    // all of that in a sentence, with the cause and the next step
+
+	// CompletePass is when the last comparison of all rows of a replica began. It is zero for other sinks.
+	CompletePass time.Time `json:"complete_pass,omitzero"`
 }
 
 // auditStatus returns that of a sink or of verdicts.Raw, or nil if audits are off.
@@ -39,15 +42,21 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 		text = join(text, v.Reason)
 	case sink != verdicts.Raw:
 		text += fmt.Sprintf(" (%v%% of %s)", math.Floor(1000*v.Share)/10, s.cfg.auditedPart(sink))
+		if !v.CompletePass.IsZero() && v.CompletePass.Before(v.At) {
+			text += "; last complete pass " + plural.Span(time.Since(v.CompletePass).Seconds()) + " ago"
+		}
 	}
 	if v.Foreign > 0 {
 		text += "; rows or files of other writers: " + grouped(v.Foreign)
 	}
-	return &AuditStatus{v.State, v.At, v.Share, v.Findings, v.Foreign, text}
+	return &AuditStatus{v.State, v.At, v.Share, v.Findings, v.Foreign, text, v.CompletePass}
 }
 
 // auditedPart names the whole of which the verified share of a sink is a part.
 func (s *Config) auditedPart(sink string) string {
+	if s.Audit.MaxAge > 0 {
+		return "raw within audit.max_age"
+	}
 	if slices.ContainsFunc(s.Sinks, func(c SinkConfig) bool { return c.Name == sink && c.ExpectRowsFor > 0 }) {
 		return "raw within expect_rows_for"
 	}

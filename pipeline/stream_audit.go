@@ -27,6 +27,9 @@ func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 		Node: s.opt.client(), Preferred: !s.opt.Ingest, Log: s.log, Input: o.rawDigest}
 	options.Audit = func(ctx context.Context, sinks []string) (audit.Report, error) {
 		a := audit.Options{Incremental: true, Budget: schedule.Budget(), HideValues: true, SkipSource: !s.cfg.Audit.EndToEnd, EndToEnd: s.cfg.Audit.EndToEnd}
+		if age := time.Duration(s.cfg.Audit.MaxAge); age > 0 {
+			a.Since = time.Now().Add(-age)
+		}
 		for _, l := range o.lanes {
 			if paused, _ := l.Paused(); paused || !slices.Contains(sinks, l.Name()) {
 				a.SkipSinks = append(a.SkipSinks, l.Name())

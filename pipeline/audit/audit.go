@@ -58,6 +58,7 @@ type Sink struct {
 	ExpectRowsFor time.Duration // rows of older records may have been deleted; 0 if none may
 	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
 	Edited        bool          // it has rows that were written with other settings
+	AwaitsApply   bool          // and an apply has yet to rewrite them
 }
 
 // Options configures the audit of one stream.
@@ -135,6 +136,8 @@ type auditor struct {
 // problems are in the report.
 func Run(ctx context.Context, o Options) (Report, error) {
 	a := newAuditor(o)
+	memos := a.loadMemos(ctx)
+	defer a.saveMemos(ctx, memos)
 	if err := a.gather(ctx); err != nil {
 		return Report{}, err
 	}
@@ -393,7 +396,7 @@ func (a *auditor) askSinks(ctx context.Context) {
 	for i, s := range a.Sinks {
 		a.Progress("connecting to sink " + s.Name)
 		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil,
-			edited: s.Edited, soundAtFirst: a.first != nil && !a.suspect(i)}
+			edited: s.Edited, awaitsApply: s.AwaitsApply, soundAtFirst: a.first != nil && !a.suspect(i)}
 		if s.Sink != nil {
 			f.Ordered, f.Unreadable = s.Sink.Traits().Ordered, s.Sink.Traits().Unreadable
 			can := ability.Of(s.Sink)
@@ -417,6 +420,8 @@ func (f *SinkFacts) fault(err error) {
 	case sinks.KindOf(err) == sinks.Blocked, errors.Is(err, avrofile.ErrDamaged):
 		f.Refuse, f.denied = reason(err), isDenied(err)
 		f.mendable = errors.Is(err, remedy.ErrApply)
+		f.awaitsApply = f.awaitsApply || errors.Is(err, remedy.ErrConvert)
+		f.damaged = errors.Is(err, avrofile.ErrDamaged) || isDropped(err)
 	default:
 		f.Away = reason(err)
 	}
@@ -532,7 +537,10 @@ func (a *auditor) noteCoverage(ctx context.Context, i int, f *PartitionFacts, se
 		h.Coverage = set
 		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
 			h.unusable, h.mendable = reason(err), errors.Is(err, remedy.ErrApply)
-			a.updateSink(i, func(s *SinkFacts) { s.lacksTable = true })
+			a.updateSink(i, func(s *SinkFacts) {
+				s.lacksTable = true
+				s.awaitsApply = s.awaitsApply || errors.Is(err, remedy.ErrConvert)
+			})
 		} else {
 			a.sinkFault(i, err)
 		}

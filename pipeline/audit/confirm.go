@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // mayPass reports whether a commit, a compaction, a rebuild or an erasure during the audit can cause a finding.
@@ -109,14 +112,42 @@ func (j *judge) harmlessCause(f Finding) string {
 		return "the reject log or the duplicate log is unreadable"
 	case j.facts.inNode && s.denied:
 		return "twgd may not read the sink"
+	case j.facts.inNode && s.awaitsApply && (f.Kind == "sink" || f.Kind == "unreadable" && s.Refuse != ""):
+		return "the sink is blocked until `twgd apply` has applied an edit"
+	case j.facts.inNode && f.Kind == "sink" && s.Refuse != "" && !s.mendable && !s.damaged:
+		return "the sink is blocked"
 	case j.facts.inNode && s.edited && f.Kind == "value":
 		return "some rows were written with earlier settings"
 	}
 	return ""
 }
 
+// blames reports whether the error that has stopped a comparison shows damage to a sink.
+func (j *judge) blames(sink string, err error) bool {
+	switch {
+	case sinks.KindOf(err) != sinks.Blocked, errors.Is(err, objstore.ErrArchived):
+		return false
+	case j.facts.inNode:
+		edited := errors.Is(err, remedy.ErrConvert) || j.sinkNamed(sink).awaitsApply && errors.Is(err, remedy.ErrApply)
+		return !edited && !isDenied(err)
+	}
+	return true
+}
+
 // isDenied reports whether a store or a database has refused access.
 func isDenied(err error) bool {
+	return errors.Is(err, objstore.ErrPermission) || sqlState(err) == "42501" || strings.HasPrefix(sqlState(err), "28")
+}
+
+// isDropped reports whether a database, a schema or a table is missing.
+func isDropped(err error) bool {
+	return slices.Contains([]string{"3D000", "3F000", "42P01"}, sqlState(err))
+}
+
+func sqlState(err error) string {
 	var database interface{ SQLState() string }
-	return errors.Is(err, objstore.ErrPermission) || errors.As(err, &database) && (database.SQLState() == "42501" || database.SQLState() == "28P01")
+	if !errors.As(err, &database) {
+		return ""
+	}
+	return database.SQLState()
 }

@@ -56,6 +56,9 @@ func (j *judge) examinations() {
 		default:
 			j.unchecked(Finding{Kind: "sink", Sink: s.Name}, "sink %s was not searched for missing files and foreign rows: %s", s.Name, reason(err))
 		}
+		if n := s.examination.SkippedFiles; n > 0 {
+			j.note("sink %s may not list its files, so %s left to later audits; `twgd audit` checks that all exist", s.Name, plural.Phrase(n, "file was", "files were"))
+		}
 		for _, text := range s.examination.Damage {
 			j.report.Findings = append(j.report.Findings, Finding{Kind: "unreadable", Sink: s.Name, Text: "sink " + s.Name + ": " + text})
 		}

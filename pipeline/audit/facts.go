@@ -112,8 +112,12 @@ type SinkFacts struct {
 	keysCounted  bool            // instead of its rows
 	denied       bool            // it has refused access
 	edited       bool            // as in Sink
+	awaitsApply  bool            // likewise
+	damaged      bool            // Refuse is due to a loss that no apply corrects
 	rewriting    bool            // a rebuild has run during the audit
 	soundAtFirst bool            // this is a second look, for another sink
+
+	passes map[string]proof.Pass // of a replica's tables, including this audit
 }
 
 // PartitionFacts are the facts about one partition.
@@ -174,7 +178,7 @@ type Holding struct {
 	tables        tables.Tally
 	misfitQuery   error       // see tryQueries
 	tap           *tables.Tap // set by tryQueries
-	underivable   error       // why the rows of a derived table could not be computed for counting
+	underivable   error       // why rows were not counted: a query has failed, or a file is archived
 	sharesOffsets bool        // with another chain, so that only record ids can tell their rows apart
 	unexpected    int64       // the end of the offsets that Sink.ExpectRowsFor excludes
 	progress      proof.Progress

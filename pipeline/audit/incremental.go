@@ -84,6 +84,9 @@ func (a *auditor) saveCheckpoints(ctx context.Context, r *Report) (err error) {
 			at.Verified, at.Suspect = h.verified(o, at.Verified).Within(kept).Spans(), suspect.Within(kept).Spans()
 			c.Partitions[f.Partition.Path()] = at
 		}
+		if s.passes != nil {
+			c.Passes = s.passes
+		}
 		err = errors.Join(err, a.proofs().Save(ctx, s.Name, c))
 	}
 	return err
@@ -142,7 +145,7 @@ func (s *sinkValues) compareInRounds(ctx context.Context, all []*partitionValues
 	for _, p := range all {
 		at := &p.Sinks[s.sink].progress
 		suspect, verified := record.NewSpanSet(at.Suspect...).Intersection(p.covered), record.NewSpanSet(at.Verified...)
-		rest := p.covered.Difference(suspect)
+		rest := p.covered.Within(record.Span{From: p.since, To: Never}).Difference(suspect)
 		r := &rotation{rest.Difference(verified), rest.Intersection(verified), &at.Recheck}
 		rotations[p], wanted[p.Partition], p.values.ranges = r, suspect, record.SpanSet{}
 		fresh, old = fresh+r.fresh.Len(), old+r.old.Len()

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/sinks"
@@ -188,6 +189,34 @@ func TestNodeNeitherScansNorBlamesATableThatItCannotRead(t *testing.T) {
 	prints(t, h.wants("no index", "incomplete", 0, 99), "create an index")
 	h.fault = &sinks.Error{Kind: sinks.Blocked, Reason: "denied", Err: refusal{}}
 	h.wants("denied", "incomplete", 0, 99)
+}
+
+func TestNodeBlamesABlockedSinkOnlyForDamage(t *testing.T) {
+	h := newHistory(t, 100)
+	h.opt.Budget = time.Hour
+	h.open = &sinks.Error{Kind: sinks.Blocked, Reason: "the certificate has expired"}
+	prints(t, h.wants("refused", "incomplete", 0, 0), "the certificate has expired")
+	unfit := &sinks.Error{Kind: sinks.Blocked, Reason: "column missing", Err: remedy.ErrApply}
+	h.open = unfit
+	h.wants("damaged", "unaccounted; sink", 0, 0)
+	h.opt.Sinks[0].AwaitsApply = true
+	h.wants("edited", "incomplete", 0, 0)
+	h.open = nil
+	h.fault = unfit
+	h.wants("edited, and refused when it is read", "incomplete", 0, 0)
+	h.fault = nil
+	h.lacks = set(5, 6)
+	h.wants("edited, and damaged", "unaccounted; rows_missing [5, 6)", 100, 99)
+}
+
+func TestIncrementalAuditSkipsRecordsBeyondItsAge(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	w.lake(except(3, 24))
+	w.opt.Incremental = true
+	r := w.run(func(o *Options) { o.Since = w.wrote.Add(-6 * time.Minute) })
+	if v := r.Sinks[0]; r.Verdict != Accounted || v.Compared != 70 || v.Share != 1 {
+		t.Errorf("%s, %+v", inShort(r), v)
+	}
 }
 
 func TestPlainAuditLooksUpBothEndsOfATable(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -29,6 +30,8 @@ type latestTable struct {
 	team       *compare.Team
 	partitions []*latestPartition
 	shared     bool // they have several topics
+	name       string
+	window     *replicaWindow // nil while the records up to the end are compared
 
 	snapshot sinks.Snapshot
 	keying   sinks.Keying
@@ -72,7 +75,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		}
 		name := ability.TableName(a.Sinks[i].Sink, f.Partition.Topic)
 		if tables[name] == nil {
-			tables[name] = &latestTable{auditor: a, sink: i, team: team}
+			tables[name] = &latestTable{auditor: a, sink: i, team: team, name: name}
 		}
 		t := tables[name]
 		f.Sinks[i].values = &valueFacts{}
@@ -80,7 +83,9 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		t.shared = t.shared || f.Partition.Topic != t.partitions[0].Partition.Topic
 	}
 	began, allowed := time.Now(), a.timeFor(i)
+	a.facts.Sinks[i].passes = map[string]proof.Pass{}
 	for name, t := range tables {
+		t.setPass(a.checkpoints[i].Passes[name])
 		if t.reuse() {
 			continue
 		}
@@ -186,6 +191,11 @@ func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]re
 			return err
 		}
 	}
+	if t.window != nil && !t.window.lacksKeys() {
+		if err := t.window.addOtherRows(ctx); err != nil {
+			return err
+		}
+	}
 	t.Progress("sorting the keys of sink " + t.Sinks[t.sink].Name)
 	if err := t.keys.Fold(ctx); err != nil {
 		return err
@@ -198,6 +208,12 @@ func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]re
 		values[at.Partition].Add(compare.Untruncated, "", at.Offset)
 	}
 	if err := t.keys.Merges(ctx, func(at fold.Position) { values[at.Partition].Add(compare.Merged, "", at.Offset) }); err != nil {
+		return err
+	}
+	if t.window.lacksKeys() {
+		return nil
+	}
+	if err := t.window.reportSuperseded(ctx); err != nil {
 		return err
 	}
 	return t.keys.Rejected(ctx, func(at fold.Position) { values[at.Partition].Add(compare.Stale, "", at.Offset) })
@@ -227,6 +243,9 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	covered = covered.Difference(p.Sinks[t.sink].Trail[restored])
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
 	p.covered, p.values.expired = covered.Within(record.Span{From: max(first, p.from), To: Never}), covered.Within(record.Span{To: first}).Len()
+	if t.window != nil {
+		p.covered = covered.Within(record.Span{From: max(first, p.values.window.From), To: p.values.window.To})
+	}
 	var told time.Time
 	for _, s := range p.covered.Spans() {
 		err := t.Raw.Read(ctx, p.Partition, s, func(b *record.Batch) error {
@@ -375,7 +394,7 @@ func (p *latestPartition) compareRows(ctx context.Context, rows rowSource) error
 // withoutRow notes a record that has no row, if it is the latest of its key.
 func (p *latestPartition) withoutRow(r *record.Record) error {
 	key, err := p.table.winners.At(&p.Partition, r.Offset)
-	if key == nil || isStale(key) {
+	if key == nil || isStale(key) || p.table.window.lacksKeys() {
 		return err
 	}
 	return p.rowless.Add(spool.AppendRecord(nil, r))
@@ -418,6 +437,9 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 	}
 	suppliers := map[fold.Position]compare.Record{} // read now, because the comparison may be postponed
 	for _, at := range key.Suppliers() {
+		if t.window != nil && at.Partition != &p.Partition { // a record after its window may have changed the value
+			continue
+		}
 		by := compare.Record{Partition: *at.Partition}
 		if by.Record, err = p.suppliers.get(ctx, r.Offset, at); err != nil {
 			return fmt.Errorf("offset %d: %w", r.Offset, err)
@@ -429,5 +451,5 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 		return suppliers[at]
 	}
 	swept := t.keys.Swept(fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp})
-	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier, Swept: swept}, &p.values.Result)
+	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier, Swept: swept, MayBeSwept: t.window != nil}, &p.values.Result)
 }

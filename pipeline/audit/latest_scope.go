@@ -7,13 +7,14 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 )
 
 // assumedRate is the number of a replica's offsets that are compared in a second, until that has been measured.
 const assumedRate = 5000
 
-// compareScoped compares a replica from some offset of each partition on. It cannot stop before the end, because any
-// later record may replace a row.
+// compareScoped compares a replica from some offset of each partition to the end, because any later record may replace
+// a row. If it cannot afford to start at the beginning, it continues a pass over the earlier offsets.
 func (t *latestTable) compareScoped(ctx context.Context, allowed time.Duration) error {
 	topic, c := t.partitions[0].Partition.Topic, &t.checkpoints[t.sink]
 	if how, err := t.lookup(ctx, t.sink, topic); err != nil {
@@ -21,13 +22,29 @@ func (t *latestTable) compareScoped(ctx context.Context, allowed time.Duration) 
 	} else if how != ability.ByOffset && t.avoidsScans() {
 		return errNeedsIndex
 	}
-	t.scope(ctx, max(leastRound, int64(allowed.Seconds()*float64(cmp.Or(c.Rate, assumedRate)))))
+	affordable := max(leastRound, int64(allowed.Seconds()*float64(cmp.Or(c.Rate, assumedRate))))
+	whole := t.scope(ctx, affordable)
+	pass := t.pass()
+	var windowErr error
+	if t.inScope() >= whole && (t.Incremental || t.readsAll() && t.Values) {
+		pass = proof.Pass{Complete: t.facts.At.UTC()}
+	} else if t.Incremental && whole > affordable {
+		pass, windowErr = t.continuePass(ctx, max(leastRound, affordable/2), allowed)
+	}
 	began := time.Now()
-	err := t.compareTopic(ctx, topic)
-	if n := t.inScope(); n >= leastRound && err == nil {
+	if err := cmp.Or(t.compareTopic(ctx, topic), windowErr); err != nil {
+		return err
+	}
+	if n := t.inScope(); n >= leastRound {
 		c.Rate = n * 1000 / max(time.Since(began).Milliseconds(), 1)
 	}
-	return err
+	for _, p := range t.partitions {
+		if p.values.keysUnknown == nil {
+			p.values.ranges.Add(p.values.window)
+		}
+	}
+	t.setPass(pass)
+	return nil
 }
 
 // reuse takes the results of the first look, if none of them needs a second one.
@@ -41,6 +58,7 @@ func (t *latestTable) reuse() bool {
 		h, _ := t.seen(p.Partition, t.sink)
 		p.Sinks[t.sink].adopt(h)
 	}
+	t.setPass(t.first.facts.Sinks[t.sink].passes[t.name])
 	return true
 }
 
@@ -56,9 +74,15 @@ func (t *latestTable) inScope() (n int64) {
 }
 
 // scope sets the first offset of each partition. A second look reads everything if it can afford to, because a
-// skipped record of another partition may explain a missing row.
-func (t *latestTable) scope(ctx context.Context, affordable int64) {
-	whole := t.inScope()
+// skipped record of another partition may explain a missing row. It returns the number of offsets in a complete pass.
+func (t *latestTable) scope(ctx context.Context, affordable int64) (whole int64) {
+	retained := t.inScope()
+	if t.Incremental {
+		for _, p := range t.partitions {
+			p.from = p.since
+		}
+	}
+	whole = t.inScope()
 	switch {
 	case t.suspect(t.sink) && whole <= affordable:
 	case t.Incremental:
@@ -72,10 +96,11 @@ func (t *latestTable) scope(ctx context.Context, affordable int64) {
 			p.from = p.since
 		}
 	}
-	partial := t.inScope() < whole
+	partial := t.inScope() < retained
 	for _, p := range t.partitions {
 		p.values.partial, p.values.ambiguous = partial, partial && len(t.partitions) > 1 && t.suspect(t.sink)
 	}
+	return whole
 }
 
 // recent returns where the last few offsets of each partition start. It returns the end of an idle one, such as that
@@ -107,20 +132,20 @@ func (t *latestTable) scopeIncrement(whole, affordable int64, recent map[*latest
 	for _, p := range t.partitions {
 		at, covered := p.Sinks[t.sink].progress, p.scoped()
 		verified := record.NewSpanSet(at.Verified...)
-		if whole > affordable { // what earlier audits have skipped is out of reach
+		if whole > affordable { // what earlier audits have skipped is left to the pass
 			verified.Add(record.Span{To: hull(verified).To})
 		}
 		wanted := covered.Difference(verified)
 		wanted.Union(record.NewSpanSet(at.Suspect...))
 		wanted.Add(only(recent[p]))
-		p.from = hull(wanted).From
+		p.from = max(hull(wanted).From, p.since)
 	}
 	wanted, credit := t.inScope(), &t.partitions[0].Sinks[t.sink].progress.Credit
 	*credit += max(leastRound, wanted/newPerOld)
 	recheck := wanted+*credit >= whole && whole <= affordable
 	for _, p := range t.partitions {
 		if recheck {
-			p.from, *credit = 0, 0
+			p.from, *credit = p.since, 0
 		} else if wanted > affordable {
 			p.from = max(p.from, hull(last(p.scoped(), portion(affordable, p.scoped().Len(), wanted))).From)
 		}

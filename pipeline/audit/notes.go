@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -324,6 +325,9 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 	rows := c.whole()
 	if err := a.count(ctx, f.Partition, i, rows); errors.Is(err, errors.ErrUnsupported) {
 		a.updateSink(i, func(s *SinkFacts) { s.Uncountable = true })
+		return
+	} else if errors.Is(err, objstore.ErrArchived) {
+		h.underivable = err
 		return
 	} else if err != nil && !s.Files && a.facts.hasTwin(f.Partition.Topic, f.Partition.Number) {
 		h.sharesOffsets = true

@@ -11,11 +11,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/merged"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // ValuesReport summarizes the comparison of values over all sinks.
@@ -86,10 +86,15 @@ func (j *judge) values(p record.Partition, sink string, v *valueFacts) *Compared
 		if text := fmt.Sprintf("no row of sink %s was looked up: %s", sink, reason(v.err)); !slices.Contains(j.report.Notes, text) {
 			j.note("%s", text)
 		}
-	case sinks.KindOf(v.err) == sinks.Blocked && !v.erasing && !(j.facts.inNode && isDenied(v.err)): // erasure replaces files
+	case j.blames(sink, v.err) && !v.erasing: // erasure replaces files
 		j.found(p, "unreadable", sink, nil, stopped, sink, p, plural.Count(v.Rows, "row"), reason(v.err))
+	case j.facts.inNode && errors.Is(v.err, objstore.ErrArchived):
+		j.unchecked(findingAt(p, "values", sink), stopped+"; set audit.max_age below the age at which files are archived", sink, p, plural.Count(v.Rows, "row"), reason(v.err))
 	default:
 		j.unchecked(findingAt(p, "values", sink), stopped, sink, p, plural.Count(v.Rows, "row"), reason(v.err))
+	}
+	if v.keysUnknown != nil {
+		j.unchecked(findingAt(p, "values", sink), "sink %s: offsets %v of %v were not searched for missing rows, because %s; run `twgd audit --values`", sink, v.window, p, reason(v.keysUnknown))
 	}
 	sum := j.report.Values
 	if sum == nil {
@@ -133,7 +138,7 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "cannot decode the record: "+t.Detail))
 	case unpaired(t) && v.erasing:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "raw and the sink differ while a forget request is in progress; audit again when it has finished"))
-	case o == compare.NoRow && v.ambiguous && (v.Rows > 0 || t.Count < probedOffsets):
+	case o == compare.NoRow && v.ambiguous && !v.window.Overlaps(only(t.Offsets[0])) && (v.Rows > 0 || t.Count < probedOffsets):
 		j.report.Unchecked = append(j.report.Unchecked, finding("values", "the record has no row, which an earlier record of another partition may explain; run `twgd audit --values`"))
 	case o == compare.Merged:
 		j.merged(finding(rowsMerged, "the record replaces or deletes the row of another source row, such as one with another key or topic"))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -29,6 +30,9 @@ type SinkVerdict struct {
 	Expired        int64 `json:"expired,omitempty"`         // offsets that it has written, and raw no longer has
 	ExpiredCounted int64 `json:"expired_counted,omitempty"` // of those, the ones whose rows were counted
 
+	// CompletePass is when the last comparison of a whole replica began. It may have taken several audits.
+	CompletePass time.Time `json:"complete_pass,omitzero"`
+
 	Unexpected int64 `json:"unexpected,omitempty"` // offsets in raw that were skipped, because they are older than expect_rows_for
 
 	ForeignRows  int64 `json:"foreign_rows,omitempty"`  // of a table, that no stream has written
@@ -38,7 +42,7 @@ type SinkVerdict struct {
 func (j *judge) sinkVerdicts() {
 	j.report.Sinks = []SinkVerdict{}
 	for i, s := range j.facts.Sinks {
-		v := SinkVerdict{Name: s.Name, Verdict: Accounted, Share: 1}
+		v := SinkVerdict{Name: s.Name, Verdict: Accounted, Share: 1, CompletePass: oldestPass(s.passes)}
 		for n, f := range j.facts.Partitions {
 			if f.Chain != nil {
 				j.addOffsets(&v, &f, &f.Sinks[i], j.report.Partitions[n].Sinks[i].Rows != nil)
@@ -67,12 +71,16 @@ func (j *judge) sinkVerdicts() {
 }
 
 func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counted bool) {
-	written, due := h.Noted.Clone(), record.NewSpanSet(h.expected(f.Chain))
+	expected := h.expected(f.Chain)
+	if j.facts.incremental { // no later audit will compare the older ones either
+		expected.From = max(expected.From, f.since)
+	}
+	written, due := h.Noted.Clone(), record.NewSpanSet(expected)
 	for _, set := range h.Trail {
 		written, due = written.Difference(set), due.Difference(set)
 	}
 	written.Union(h.Coverage)
-	written = written.Within(h.expected(f.Chain))
+	written = written.Within(expected)
 	o := j.report.outcomes[sinkPartition{v.Name, f.Partition}]
 	var earlier []record.Span
 	if j.facts.incremental {

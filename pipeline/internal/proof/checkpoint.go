@@ -32,7 +32,15 @@ type Checkpoint struct {
 	Rewriting    bool      `json:"rewriting,omitempty"`
 	LossAccepted time.Time `json:"loss_accepted,omitzero"` // earlier row counts no longer apply
 
-	Rate int64 `json:"rate,omitempty"` // offsets of a replica that are compared in a second
+	Rate   int64           `json:"rate,omitempty"`   // offsets of a replica that are compared in a second
+	Passes map[string]Pass `json:"passes,omitempty"` // of a replica, by table
+}
+
+// Pass is the comparison of a whole replica, which may take many audits.
+type Pass struct {
+	Below    map[string]int64 `json:"below,omitempty"`   // by partition path, the end of the offsets that are left
+	Began    time.Time        `json:"began,omitzero"`    // zero if a check was skipped, so that the pass cannot be complete
+	Complete time.Time        `json:"complete,omitzero"` // when the last complete pass began
 }
 
 // Progress is the part of a checkpoint for one partition.
@@ -41,7 +49,10 @@ type Progress struct {
 	Suspect  []record.Span `json:"suspect,omitempty"` // had differences, and are compared by each audit
 	Recheck  int64         `json:"recheck,omitempty"` // the rotation continues below this offset
 	Recount  int64         `json:"recount,omitempty"` // the same for row counts
-	Credit   int64         `json:"credit,omitempty"`  // offsets saved up for the recheck of a whole replica
+	Credit   int64         `json:"credit,omitempty"`  // offsets saved up for the recheck of a replica
+
+	// Erased has the missing rows that were attributed to erasures, by the first offset of their Count.
+	Erased map[int64]int64 `json:"erased,omitempty"`
 }
 
 // Invalidate makes audits compare some offsets again.

@@ -36,6 +36,8 @@ type Verdict struct {
 	Repairable bool      `json:"repairable,omitempty"`
 	Obstacle   string    `json:"obstacle,omitempty"` // why nodes do not repair it
 
+	CompletePass time.Time `json:"complete_pass,omitzero"` // as in audit.SinkVerdict
+
 	Suspect bool   `json:"suspect,omitempty"` // it has failed, and has not been verified since
 	Input   string `json:"input,omitempty"`   // a digest of the ends of raw
 	Settled bool   `json:"settled,omitempty"` // another audit of the same input would verify nothing new
@@ -61,6 +63,7 @@ func verdictOf(r *audit.Report, sink string) Verdict {
 			continue
 		}
 		v.Share, v.Foreign, v.Reason = k.Share, k.ForeignRows+k.ForeignFiles, k.Reason
+		v.CompletePass = k.CompletePass
 		switch {
 		case k.Verdict != audit.Accounted:
 		case k.Share == 0 && k.Offsets == 0:

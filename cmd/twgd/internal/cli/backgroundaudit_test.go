@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
@@ -77,6 +78,8 @@ func TestAuditOptionsWithoutEffectAreRefused(t *testing.T) {
 		{"raw", "every: hourly", "auto, never or a duration"},
 		{"raw", "every: 0s", "between 1s and 30d"},
 		{"raw", "every: never, repair: true", "need audits"},
+		{"raw", "every: never, max_age: 1d", "need audits"},
+		{"raw", "max_age: 1h", "twice the time"},
 		{"state", "every: 1h", "add end_to_end: true"},
 		{"state", "end_to_end: true, repair: true", "nothing to repair from"},
 	} {
@@ -106,4 +109,17 @@ func TestWithdrawnFindingLeavesNoPendingStepInTheStatus(t *testing.T) {
 	if out := e.wants(exit.Done, nil, "status", "-c", e.file); strings.Contains(out, "pending: ") {
 		t.Errorf("the status has a pending step:\n%s", out)
 	}
+}
+
+func TestANodeDoesNotReadFilesBeyondMaxAge(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t, "    sinks:", "    audit: {every: 1s, max_age: 2s}\n    sinks:")
+	auditAfter := func(at time.Time) {
+		e.until("another audit", func() bool { return e.status().Sinks[0].Audit.At.After(at) })
+	}
+	auditAfter(time.Now().Add(2 * time.Second))
+	e.alterEmail()
+	auditAfter(time.Now())
+	e.auditSays("verified", "of raw within audit.max_age")
+	e.run(exit.Audit, "audit --since last", "email")
 }

@@ -22,6 +22,8 @@ type Latest struct {
 	Earlier func(field string) Record
 	// Swept means that a repeated copy has marked the row as deleted since its record.
 	Swept bool
+	// MayBeSwept means that the later records were not read, so such a mark is accepted if the row has it.
+	MayBeSwept bool
 }
 
 // Identity says which row a record belongs to. Its keys are equal for the records that share a row.
@@ -289,7 +291,7 @@ func (p *pair) latestFields(ctx context.Context, fields []field, change Change) 
 		}
 		fields = append(fields, f...)
 	}
-	if p.latest.Swept {
+	if p.latest.Swept || p.latest.MayBeSwept {
 		return p.marked(ctx, fields)
 	}
 	return fields, nil

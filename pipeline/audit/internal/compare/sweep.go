@@ -36,10 +36,13 @@ func (p *pair) marked(ctx context.Context, fields []field) ([]field, error) {
 	if err != nil {
 		return nil, err
 	}
-	if effect.Unknown {
+	if effect.Unknown && p.latest.Swept {
 		return fields, p.reportUnmarked(ctx)
 	}
 	for _, name := range effect.Marks {
+		if !p.latest.Swept && p.stored(name).Plain() != "true" {
+			continue
+		}
 		marker := datum.OfBool(true).Named(name)
 		_, hasColumn := p.index[name]
 		if i := fieldNamed(fields, name); i >= 0 {
