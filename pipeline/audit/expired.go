@@ -1,9 +1,9 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
@@ -19,9 +19,9 @@ const oldRowsMissing = "old_rows_missing"
 type expiredFacts struct {
 	offsets int64       // that the sink has written, and raw no longer has
 	counted int64       // of those
-	missing int64       // rows
+	missing int64       // rows that no erasure explains
 	span    record.Span // in which they are missing
-	erased  int64       // rows that forget requests may have removed from the whole sink since
+	erased  int64       // rows that are missing too, and that forget requests may have removed
 	err     error
 }
 
@@ -68,32 +68,57 @@ func (a *auditor) compareCounts(ctx context.Context, f *PartitionFacts, i int, c
 	for _, set := range h.Trail {
 		excused.Union(set)
 	}
+	var short []shortfall
 	for _, c := range counts {
 		needed, covered := c.Rows[s.Name], h.Coverage.Within(c.Span).Len()
 		if s.Table == nil {
 			needed -= excused.Within(c.Span).Len()
 		}
 		rows, counted := found[c.Span]
+		lacks := h.progress.Erased[c.From] // as of its last count, so that an erased row is not used twice in a rotation
 		switch {
 		case counted:
 			h.expired.counted += c.Len()
+			lacks = needed - rows
 		case s.Table == nil || covered == 0:
-			rows = covered
-		default:
-			continue
+			lacks = max(lacks, needed-covered)
 		}
-		if e := &h.expired; rows < needed {
-			erased := a.erasedSince(s.Name, c.Counted)
-			e.missing, e.span, e.erased = e.missing+needed-rows, e.span.Hull(c.Span), max(e.erased, erased)
-			if counted && needed-rows > erased { // the next audit counts it again
-				h.progress.Recount = c.To
-			}
+		if lacks > 0 {
+			short = append(short, shortfall{Count: c, missing: lacks, counted: counted})
+		}
+	}
+	if err := a.explain(ctx, f, i, short); err != nil {
+		h.expired.err = err
+		return
+	}
+	h.noteShortfalls(short)
+}
+
+// noteShortfalls stores the result for the report and the checkpoint.
+func (h *Holding) noteShortfalls(all []shortfall) {
+	erased := map[int64]int64{}
+	for _, s := range all {
+		h.expired.erased += s.erased
+		h.expired.missing += s.missing - s.erased
+		erased[s.From] = s.missing
+	}
+	if h.expired.missing == 0 {
+		h.progress.Erased = erased
+		return
+	}
+	for _, s := range all { // any of them may have the lost rows
+		h.expired.span = h.expired.span.Hull(s.Span)
+		if s.counted && s.missing > h.progress.Erased[s.From] { // the next audit counts it again
+			h.progress.Recount = s.To
 		}
 	}
 }
 
 // recount returns the rows of all spans, of the next ones in the rotation, or of none, depending on the kind of audit.
 func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts []proof.Count) (map[record.Span]int64, error) {
+	if a.Incremental {
+		counts = slices.DeleteFunc(slices.Clone(counts), func(c proof.Count) bool { return c.Stored.Before(a.Since) })
+	}
 	if len(counts) == 0 || !a.readsAll() && !a.Incremental || a.facts.Sinks[i].Fresh != "" {
 		return nil, nil
 	}
@@ -110,7 +135,12 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 			spans, *below = append(spans, c.Span), c.From
 		}
 	}
-	slices.Reverse(spans)
+	for _, c := range counts { // a second look relies on no earlier count
+		if a.suspect(i) && f.Sinks[i].progress.Erased[c.From] > 0 && !slices.Contains(spans, c.Span) {
+			spans = append(spans, c.Span)
+		}
+	}
+	slices.SortFunc(spans, func(x, y record.Span) int { return cmp.Compare(x.From, y.From) })
 	rows, err := a.Sinks[i].Sink.Count(ctx, f.Partition, spans)
 	if err != nil {
 		return nil, err
@@ -125,33 +155,23 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 	return found, nil
 }
 
-// erasedSince returns how many rows forget requests may have removed from a sink after a time.
-func (a *auditor) erasedSince(sink string, t time.Time) (rows int64) {
-	const skew = time.Minute
-	for _, e := range a.erasures {
-		if e.Ended.IsZero() || e.Ended.After(t.Add(-skew)) {
-			rows += e.Totals.Rows[sink]
-		}
-	}
-	return rows
-}
-
-// expiredRows reports missing rows that are older than raw. Nothing tells which of them were erased, so their number decides.
+// expiredRows reports missing rows that are older than raw.
 func (j *judge) expiredRows() {
 	for i, s := range j.facts.Sinks {
 		var missing, erased int64
 		for _, f := range j.facts.Partitions {
-			missing, erased = missing+f.Sinks[i].expired.missing, max(erased, f.Sinks[i].expired.erased)
+			missing += f.Sinks[i].expired.missing
+			erased += f.Sinks[i].expired.erased
 		}
-		if missing > 0 && erased > 0 {
-			j.note("sink %s lacks %s older than raw, and `twgd forget` has erased up to %d of them", s.Name, plural.Count(missing, "row"), min(missing, erased))
+		if erased > 0 {
+			j.note("sink %s lacks %s older than raw, and `twgd forget` has erased up to %d of them", s.Name, plural.Count(missing+erased, "row"), erased)
 		}
 		for _, f := range j.facts.Partitions {
 			e := f.Sinks[i].expired
 			if e.err != nil {
 				j.unchecked(findingAt(f.Partition, "sink", s.Name), "the rows of %v in sink %s that are older than raw were not counted: %s", f.Partition, s.Name, reason(e.err))
 			}
-			if e.missing > 0 && missing > erased {
+			if e.missing > 0 {
 				j.found(f.Partition, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
 					"or set the sink's expect_rows_for if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition)
 			}

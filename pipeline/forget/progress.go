@@ -46,6 +46,9 @@ type Progress struct {
 	ByRows    bool     `json:"by_rows,omitempty"`    // records below Older are found by the values of their rows
 	NextRow   int64    `json:"next_row,omitempty"`   // where that search continues
 
+	// Located counts, by sink, those of Rows that belonged to the records of the batches.
+	Located map[string]int64 `json:"located,omitempty"`
+
 	corrupt bool // the stored object is
 }
 

@@ -648,7 +648,7 @@ func (w *Worker) erase(ctx context.Context, s Sink, p record.Partition, records 
 	if err != nil {
 		return &sinkError{s.Name, err}
 	}
-	is.AddSink(s.Name, p, got)
+	is.addErased(s.Name, p, got)
 	return nil
 }
 

@@ -135,3 +135,24 @@ func TestOldRowsAreStillCountedAfterAnEditThatLeavesThem(t *testing.T) {
 	l.must(os.RemoveAll(filepath.Join(l.dir, "lake", "orders")))
 	l.wants(exit.Audit, []string{"old_rows_missing: sink lake"}, "audit", "-c", file)
 }
+
+func TestErasingARecentRecordExcusesNoOldRow(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file, chain := l.retaining("retain: 2s", "")
+	stop := l.start(file)
+	l.produce("lost")
+	l.covered(1)
+	oldest := l.parquet()[0]
+	l.until("its record is deleted", func() bool { l.produce("kept"); return chain().Genesis > 0 })
+	stop()
+	l.edited(file, "retain: 2s", "retain: 1d")
+	stop = l.start(file)
+	l.produce("kept", "erased")
+	l.until("the record is in raw", func() bool { return strings.Contains(l.wants(exit.Done, nil, "raw", "cat", "-c", file), "erased") })
+	l.wants(exit.Done, nil, "forget", "--key", "k1", "--yes", "-c", file)
+	stop()
+	l.wants(exit.Done, nil, "audit", "--values", "--strict", "-c", file)
+	l.must(os.Remove(oldest))
+	l.wants(exit.Audit, []string{"old_rows_missing: sink lake is missing 1 row"}, "audit", "--values", "--strict", "-c", file)
+}

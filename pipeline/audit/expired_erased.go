@@ -1,0 +1,73 @@
+package audit
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+)
+
+// clockSkew is allowed between the node that has counted a span and the one that has ended an erasure.
+const clockSkew = time.Minute
+
+// shortfall is a span older than raw in which a sink has too few rows.
+type shortfall struct {
+	proof.Count
+	missing int64
+	erased  int64 // of those
+	counted bool  // by this audit
+}
+
+// removal is a forget.Removal with the end of its request, which is zero while that is open.
+type removal struct {
+	forget.Removal
+	ended time.Time
+}
+
+// explain attributes the shortfalls of a partition in sink i to erasures. It reads nothing if all were explained before.
+func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []shortfall) error {
+	explained := f.Sinks[i].progress.Erased
+	if !slices.ContainsFunc(all, func(s shortfall) bool { return s.missing > explained[s.From] }) {
+		for n := range all {
+			all[n].erased = all[n].missing
+		}
+		return nil
+	}
+	sink := a.Sinks[i]
+	var exact, rough []removal
+	for _, r := range a.erasures {
+		if r.Totals.Rows[sink.Name] == 0 {
+			continue
+		}
+		located, older, err := r.RemovedFrom(ctx, a.Bucket, a.Stream, sink.Name, f.Partition)
+		if err != nil {
+			return fmt.Errorf("some are missing, and forget request %s cannot be read: %w", r.ID, err)
+		}
+		exact = append(exact, removal{located, r.Ended})
+		rough = append(rough, removal{older, r.Ended})
+	}
+	attribute(all, append(exact, rough...), sink.Table != nil)
+	return nil
+}
+
+// attribute uses each removed row for at most one missing row in its range. It starts with the latest span, which the
+// fewest removals reach. derived means that an offset may have several rows.
+func attribute(all []shortfall, removals []removal, derived bool) {
+	for _, r := range removals {
+		for n, s := range slices.Backward(all) {
+			offsets := r.Offsets.Within(s.Span).Len()
+			if offsets == 0 || !r.ended.IsZero() && r.ended.Before(s.Counted.Add(-clockSkew)) { // then the count omits its rows
+				continue
+			}
+			rows := min(r.Rows, s.missing-s.erased)
+			if !derived {
+				rows = min(rows, offsets)
+			}
+			all[n].erased += rows
+			r.Rows -= rows
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package audit
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// storeErasure stores an ended request that has removed one row from the sink db.
+func (w *world) storeErasure(id string, progress forget.Progress) {
+	progress.Step = forget.Done
+	progress.Rows = map[string]int64{"db": 1}
+	request := forget.Request{Version: 2, Created: w.wrote, Ended: w.wrote.Add(time.Hour), Totals: progress.Totals}
+	for key, object := range map[string]any{"ended/" + id: request, "progress/" + id + "/" + part.Path(): progress} {
+		body, err := json.Marshal(object)
+		w.check(err)
+		w.check(w.bucket.Replace(context.Background(), "orders/_forget/"+key+".json", body))
+	}
+}
+
+func TestErasureExcusesOnlyRowsOfItsOwnRange(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	w.lake(except(44))
+	w.opt.Sinks[0].Name = "db"
+	w.change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 50); return err })
+	rows, err := w.opt.Sinks[0].Sink.Count(t.Context(), part, []record.Span{{From: 20, To: 50}})
+	w.check(err)
+	count := proof.Count{Span: record.Span{From: 20, To: 50}, Counted: w.wrote, Rows: map[string]int64{"db": rows[0] + 1}}
+	w.check(proof.Store{Bucket: w.bucket, Stream: "orders"}.AddCount(t.Context(), part, nil, count))
+	const missing = "unaccounted; old_rows_missing [20, 50)"
+	w.storeErasure("a", forget.Progress{Older: 50, Located: map[string]int64{"db": 1}})
+	w.wants("the erased record was in raw", nil, missing)
+	w.storeErasure("b", forget.Progress{Older: 20})
+	w.wants("the erased row was before the span", nil, missing)
+	w.storeErasure("c", forget.Progress{Older: 50})
+	w.wants("it may have been in the span", nil, "accounted")
+}
+
+func TestErasedRowIsUsedOnceInARotation(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	const size = proof.SmallCount
+	w.storeErasure("a", forget.Progress{Older: 2 * size})
+	w.opt.Incremental = true
+	w.opt.Sinks = []Sink{{Name: "db", Sink: &scripted{rows: func(record.Span) int64 { return size - 1 }}}}
+	a := newAuditor(w.opt)
+	a.facts.Sinks = []SinkFacts{{Name: "db"}}
+	a.readForgotten(t.Context())
+	rows := map[string]int64{"db": size}
+	counts := []proof.Count{{Span: record.Span{To: size}, Rows: rows}, {Span: record.Span{From: size, To: 2 * size}, Rows: rows}}
+	f := &PartitionFacts{Partition: part, Sinks: []Holding{{Coverage: set(0, 2*size)}}}
+	for audit, missing := range []int64{0, 1, 1} {
+		f.Sinks[0].expired = expiredFacts{}
+		a.compareCounts(t.Context(), f, 0, counts)
+		if e := f.Sinks[0].expired; e.missing != missing || e.erased != 1 || e.counted != size || e.err != nil {
+			t.Errorf("audit %d: %+v, want %d missing", audit, e, missing)
+		}
+	}
+}
