@@ -16,6 +16,7 @@ const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/*
 var rules = []struct{ packages, allowed string }{
 	{"internal/avrofile internal/refill internal/tablecopy internal/tabledef", "internal/record"},
 	{"internal/events", "internal/termtext"},
+	{"internal/filememo", "internal/binenc internal/record"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/httpretry internal/scratch"},
 	{"internal/removal internal/preflight", "internal/plural internal/objstore internal/httpretry internal/scratch"},

@@ -100,6 +100,9 @@ func (r *repair) mayLackRows(ctx context.Context) (bool, error) {
 		}
 		wanted := r.survey.Covered[p].Intersection(inRaw)
 		found, err := r.survey.Rows.Offsets(ctx, datafile.OriginOf(p), wanted)
+		if isArchived(err) { // only an audit of the restored file can tell
+			continue
+		}
 		if err != nil && !isLost(err) {
 			return false, err
 		}
