@@ -34,6 +34,9 @@ func (st *Status) verdict() Verdict {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}
 	if failure := st.auditFailure(); failure != "" {
+		if v.Level == bad { // what stops the stream is more urgent, and may be the cause
+			return Verdict{bad, v.Text + "; " + failure}
+		}
 		return Verdict{bad, failure + "; " + v.Text}
 	}
 	if st.Dedup != nil && st.Dedup.Passing && (v.Level == good || v.Level == work) {

@@ -41,3 +41,10 @@ func TestAnAuditCannotHoldUpOrStopItsStream(t *testing.T) {
 		})
 	}
 }
+
+func TestStoppageComesBeforeAFailedAudit(t *testing.T) {
+	st := Status{State: "blocked", Reason: "disk full", Audit: &AuditStatus{State: "failed"}}
+	if got := st.verdict(); got != (Verdict{bad, "disk full; the audit of the stream has failed"}) {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -48,7 +48,7 @@ func TestErasedRowIsUsedOnceInARotation(t *testing.T) {
 	w.storeErasure("a", forget.Progress{Older: 2 * size})
 	w.opt.Incremental = true
 	w.opt.Sinks = []Sink{{Name: "db", Sink: &scripted{rows: func(record.Span) int64 { return size - 1 }}}}
-	a := newAuditor(w.opt)
+	a := &auditor{Options: w.opt}
 	a.facts.Sinks = []SinkFacts{{Name: "db"}}
 	a.readForgotten(t.Context())
 	rows := map[string]int64{"db": size}
