@@ -132,7 +132,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		defer sink.Close()
 		pending := stored.EditOf(k).Pending()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
-			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
+			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table, Replaced: s.Config.replacedLists(c),
 			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
 	}
 	report, err := audit.Run(ctx, o)

@@ -55,6 +55,8 @@ type Sink struct {
 	WriteOnly bool   // see sinks.Traits
 	Table     *Table // nil unless the sink takes a derived table
 
+	Replaced []string // for a replica, the lists of package replaced whose records have no rows
+
 	ExpectRowsFor time.Duration // rows of older records may have been deleted; 0 if none may
 	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
 	Edited        bool          // it has rows that were written with other settings

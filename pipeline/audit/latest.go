@@ -48,6 +48,7 @@ type latestPartition struct {
 	values  *valueFacts
 	from    int64          // earlier records are not read
 	covered record.SpanSet // within raw
+	ignored record.SpanSet // see ignoredRecords
 	cursor  string         // of the last covered commit
 	rowless extsort.Sorter // latest records for which the snapshot has no row
 
@@ -246,6 +247,10 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	if t.window != nil {
 		p.covered = covered.Within(record.Span{From: max(first, p.values.window.From), To: p.values.window.To})
 	}
+	p.ignored, err = t.ignoredRecords(ctx, p.Partition, rejected)
+	if err != nil {
+		return err
+	}
 	var told time.Time
 	for _, s := range p.covered.Spans() {
 		err := t.Raw.Read(ctx, p.Partition, s, func(b *record.Batch) error {
@@ -272,6 +277,9 @@ func hull(set record.SpanSet) (all record.Span) {
 
 func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, rejected record.SpanSet) error {
 	records := b.Records
+	if p.ignored.Overlaps(b.Span()) {
+		records = slices.DeleteFunc(slices.Clone(records), func(r record.Record) bool { return p.ignored.Overlaps(only(r.Offset)) })
+	}
 	if d := p.table.definitionsFor(p.table.sink).Of(p.Partition.Topic); d != nil && p.table.keying.Typed {
 		records = slices.DeleteFunc(slices.Clone(records), func(r record.Record) bool { return d.Supersedes(&r) })
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -58,6 +59,21 @@ func (a *auditor) findDismissed(ctx context.Context, f *PartitionFacts, i int) {
 	offsets = intersect(h.rejected(), offsets)
 	h.closeRejects(offsets)
 	h.misses(map[string]record.SpanSet{dismissed: offsets})
+}
+
+// ignoredRecords returns those that must have no effect on a replica: the earlier records of erased keys, and dismissed rejects.
+func (t *latestTable) ignoredRecords(ctx context.Context, p record.Partition, rejected record.SpanSet) (record.SpanSet, error) {
+	s := &t.Sinks[t.sink]
+	ignored, err := (&replaced.Store{Bucket: t.Bucket, Stream: t.Stream}).Offsets(ctx, p, s.Replaced)
+	if err != nil || rejected.Len() == 0 {
+		return ignored, err
+	}
+	_, offsets, err := rejects.Repairs{Bucket: t.Bucket, Stream: t.Stream}.Closed(ctx, s.Name, p)
+	if errors.Is(err, rejects.ErrCorrupt) { // findDismissed reports it
+		return ignored, nil
+	}
+	ignored.Union(intersect(rejected, offsets))
+	return ignored, err
 }
 
 // appliedSweeps returns the sweeps among some rejected records that a rebuild with an edited query has applied. They
