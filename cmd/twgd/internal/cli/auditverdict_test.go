@@ -136,23 +136,26 @@ func TestOldRowsAreStillCountedAfterAnEditThatLeavesThem(t *testing.T) {
 	l.wants(exit.Audit, []string{"old_rows_missing: sink lake"}, "audit", "-c", file)
 }
 
-func TestErasingARecentRecordExcusesNoOldRow(t *testing.T) {
+func TestErasureExcusesOnlyItsOwnRows(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	file, chain := l.retaining("retain: 2s", "")
+	l.edited(file, "parquet: {", "parquet: {rows: typed, ")
+	l.edited(file, "    sinks:", "    decode: {value: {format: json, columns: {name: text}}}\n    sinks:")
 	stop := l.start(file)
-	l.produce("lost")
+	l.produce(`{"name":"lost"}`)
 	l.covered(1)
 	oldest := l.parquet()[0]
-	l.until("its record is deleted", func() bool { l.produce("kept"); return chain().Genesis > 0 })
+	l.produce(`{"name":"erased"}`)
+	l.until("both records are deleted", func() bool { l.produce(`{"name":"kept"}`); return chain().Genesis > 1 })
 	stop()
 	l.edited(file, "retain: 2s", "retain: 1d")
 	stop = l.start(file)
-	l.produce("kept", "erased")
+	l.produce(`{"name":"erased"}`)
 	l.until("the record is in raw", func() bool { return strings.Contains(l.wants(exit.Done, nil, "raw", "cat", "-c", file), "erased") })
-	l.wants(exit.Done, nil, "forget", "--key", "k1", "--yes", "-c", file)
+	l.wants(exit.Done, nil, "forget", "--where", "name=erased", "--yes", "-c", file)
 	stop()
-	l.wants(exit.Done, nil, "audit", "--values", "--strict", "-c", file)
+	l.wants(exit.Done, []string{"has erased up to 1 "}, "audit", "--values", "--strict", "-c", file)
 	l.must(os.Remove(oldest))
 	l.wants(exit.Audit, []string{"old_rows_missing: sink lake is missing 1 row"}, "audit", "--values", "--strict", "-c", file)
 }
