@@ -171,7 +171,11 @@ func (s *Sink) failure(doing string, err error) error {
 	case errors.As(err, &cert):
 		return blocked(doing, "the server's certificate cannot be verified: "+cert.Error(), cert)
 	}
-	return &sinks.Error{Kind: sinks.Retry, Reason: "postgres: " + doing + ": " + s.cause(err), Err: errors.New(s.hide(err.Error()))}
+	shown := errors.New(s.hide(err.Error()))
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && op.Addr != nil && !op.Timeout() { // it has only an address
+		shown = op
+	}
+	return &sinks.Error{Kind: sinks.Retry, Reason: "postgres: " + doing + ": " + s.cause(err), Err: shown}
 }
 
 func blocked(doing, reason string, err error) *sinks.Error {
