@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/forget"
@@ -180,13 +181,14 @@ func TestShortRunsFinishAnErasure(t *testing.T) {
 		s.loads(10)
 		r, err := forget.Add(s.Context(), s.bucket, "s", "", forget.Selection{})
 		s.must(err)
-		if _, local := s.bucket.Local(); !local { // the logs have the records for two more periods
-			if p := s.loads(10); !p.ErasureOpen {
-				s.Error("the request has ended while logs have its records")
-			}
-			time.Sleep(3 * period)
-		}
+		logs, err := s.bucket.List(s.Context(), "s/logs/", "", 0)
+		s.must(err)
 		p := s.loads(10)
+		for _, object := range logs {
+			if _, err := s.bucket.Read(s.Context(), object.Key); !errors.Is(err, objstore.ErrNotFound) {
+				s.Errorf("%s may still have the records: %v", object.Key, err)
+			}
+		}
 		if is, err := forget.ProgressOf(s.Context(), s.bucket, "s", r.ID, orders); err != nil || p.ErasureOpen || is.Step != forget.Done || is.Records != 9 {
 			s.Errorf("open: %v, progress: %+v, %v", p.ErasureOpen, is, err)
 		}
