@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
@@ -123,7 +124,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		var table *audit.Table
 		if tap := derived.Tap(c.Name); tap.Derives() {
 			table = &audit.Table{Tap: tap, Values: s.Config.valuesFor(objstore.Overlay(s.Bucket), c), // it stores no columns
-				MaxRecord: int64(c.MaxRecord)}
+				MaxRecord: int64(c.MaxRecord), Unfilled: stored.Unfilled(k)}
 		}
 		sink, err := s.NewSink(ctx, i)
 		if err != nil {
@@ -136,6 +137,11 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
 	}
 	report, err := audit.Run(ctx, o)
+	for _, k := range o.Sinks {
+		if k.Table != nil && len(k.Table.Unfilled) > 0 {
+			report.Notes = append(report.Notes, fmt.Sprintf("sink %s: the values of undeclared columns are not compared: %s", k.Name, strings.Join(k.Table.Unfilled, ", ")))
+		}
+	}
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {
 		former, _ := s.FormerRows(ctx) // the report names what is unreachable
 		report.Notes = append(report.Notes, former...)

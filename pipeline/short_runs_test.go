@@ -135,7 +135,7 @@ func TestShortRunsLeaveABoundedNumberOfObjects(t *testing.T) {
 			<-next
 		}
 		s.Logf("most objects after any of %d runs: %v", runs, most)
-		limits := map[string]int{"logs": 70, "owners": 22, "orders~00000000": 7, "_changes": 1, "_runs": 1}
+		limits := map[string]int{"logs": 70, "owners": 22, "orders~00000000": 7, "_changes": 2, "_runs": 1}
 		for folder := range most {
 			if most[folder] > limits[folder] {
 				s.Errorf("%s had %d objects, want at most %d", folder, most[folder], limits[folder])

@@ -351,6 +351,10 @@ func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection)
 	err := r.eachRetyped(ctx, func(c retypedColumn) error {
 		p := change.Problem{Kind: change.ManualAlteration, Subject: c.Statement,
 			Text: fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)}
+		if found.Older { // the statement knows no column options, and no rewrite would correct those rows
+			p.Text = fmt.Sprintf("twgd cannot give column %s the type %s, and the table has rows older than raw; convert it yourself, or let twgd do so: "+
+				"that needs create: true, and a column as twgd creates it, without NOT NULL or a default.", c.Name, c.Type.Declared())
+		}
 		if !c.Manual {
 			r.allRows = true
 		} else if !r.job.Table.Derives() && slices.Contains(r.opt.Retyped, c.Name) && !slices.Contains(r.manual, p) {

@@ -45,7 +45,7 @@ func TestAFileIsLoadedAgainInPlaceOfItsRows(t *testing.T) {
 	l.must(os.WriteFile(csv, []byte("id,mail\n1,right-second\n2,kept\n"), 0o644))
 	replaced := time.Now().Truncate(time.Millisecond).Format(time.RFC3339Nano)
 	l.wants(exit.Done, []string{"1 file was read again"}, "run", "--once", "-c", file)
-	l.wants(exit.Audit, []string{"no match for --where or --file"}, "forget", "-c", file, "--file", "people")
+	l.wants(exit.Audit, []string{"no match for --where, --file or --record"}, "forget", "-c", file, "--file", "people")
 	l.wants(exit.Done, []string{"4 records would be removed"}, "forget", "-c", file, "--file", "people.csv")
 
 	stop := l.start(file)
