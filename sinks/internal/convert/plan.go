@@ -23,6 +23,7 @@ type Converter struct {
 	table  *mapping.Table
 	alters bool // the sink may add and widen columns
 	open   bool // records may have fields that the shape lacks, in column.Extra
+	stored bool // see ForStored
 
 	mu   sync.Mutex
 	plan *plan
@@ -262,7 +263,7 @@ func (c *Converter) connectKey(p *plan) {
 // ForStored is New for rows that a table has had. Their column.Extra has values that were kept out of their columns on
 // purpose, so it stays as it is.
 func ForStored(shape *column.Shape, table *mapping.Table, alters bool) *Converter {
-	c := &Converter{shape: shape, table: table, alters: alters}
-	c.plan = c.newPlan(nil, false)
+	c := New(shape, table, alters)
+	c.stored = true
 	return c
 }

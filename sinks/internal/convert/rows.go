@@ -63,7 +63,7 @@ func (c *Converter) Convert(b *sinks.Batch) Result {
 // wanted returns the names in a batch for which the plan must grow.
 func (c *Converter) wanted(p *plan, values *column.Batch) (out []string) {
 	seen := map[string]bool{}
-	if c.open && (p.vacant || slices.ContainsFunc(p.slots, func(s slot) bool { return s.roomy && !s.loose || s.field < 0 })) {
+	if c.open && !c.stored && (p.vacant || slices.ContainsFunc(p.slots, func(s slot) bool { return s.roomy && !s.loose || s.field < 0 })) {
 		extra := values.Column(c.shape.Index(column.Extra))
 		for row := range values.Rows() {
 			for name, value := range json.Members(extra.Value(row).Bytes()) {
