@@ -119,12 +119,16 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	if err != nil {
 		return audit.Report{}, err
 	}
+	o.Replaced = map[string][]string{}
+	o.Unfilled = map[string][]string{}
 	for i := range s.Config.Sinks {
 		c, k := &s.Config.Sinks[i], &stored.Sinks[i]
+		o.Replaced[c.Name] = s.Config.replacedLists(c)
 		var table *audit.Table
 		if tap := derived.Tap(c.Name); tap.Derives() {
 			table = &audit.Table{Tap: tap, Values: s.Config.valuesFor(objstore.Overlay(s.Bucket), c), // it stores no columns
-				MaxRecord: int64(c.MaxRecord), Unfilled: stored.Unfilled(k)}
+				MaxRecord: int64(c.MaxRecord)}
+			o.Unfilled[c.Name] = stored.Unfilled(k)
 		}
 		sink, err := s.NewSink(ctx, i)
 		if err != nil {
@@ -133,13 +137,13 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		defer sink.Close()
 		pending := stored.EditOf(k).Pending()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
-			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table, Replaced: s.Config.replacedLists(c),
+			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
 			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
 	}
 	report, err := audit.Run(ctx, o)
 	for _, k := range o.Sinks {
-		if k.Table != nil && len(k.Table.Unfilled) > 0 {
-			report.Notes = append(report.Notes, fmt.Sprintf("sink %s: the values of undeclared columns are not compared: %s", k.Name, strings.Join(k.Table.Unfilled, ", ")))
+		if len(o.Unfilled[k.Name]) > 0 {
+			report.Notes = append(report.Notes, fmt.Sprintf("sink %s: the values of undeclared columns are not compared: %s", k.Name, strings.Join(o.Unfilled[k.Name], ", ")))
 		}
 	}
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {

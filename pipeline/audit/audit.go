@@ -55,8 +55,6 @@ type Sink struct {
 	WriteOnly bool   // see sinks.Traits
 	Table     *Table // nil unless the sink takes a derived table
 
-	Replaced []string // for a replica, the lists of package replaced whose records have no rows
-
 	ExpectRowsFor time.Duration // rows of older records may have been deleted; 0 if none may
 	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
 	Edited        bool          // it has rows that were written with other settings
@@ -107,6 +105,12 @@ type Options struct {
 
 	Now      func() time.Time
 	Progress func(what string) // called with the current step
+
+	// Replaced names, for each replica, the lists of package replaced whose records have no rows.
+	Replaced map[string][]string
+	// Unfilled names, for each sink of a derived table, the columns that are no longer decoded. Their values in
+	// existing rows are not compared.
+	Unfilled map[string][]string
 }
 
 // auditor is a running audit.

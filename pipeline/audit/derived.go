@@ -19,8 +19,6 @@ type Table struct {
 	Tap       *tables.Tap
 	Values    *schema.Values
 	MaxRecord int64
-	// Unfilled names the columns that are no longer decoded. Their values in existing rows are not compared.
-	Unfilled []string
 }
 
 // derivation runs the recorded plans of one sink over the records of one partition.

@@ -117,7 +117,7 @@ type SinkFacts struct {
 	rewriting    bool            // a rebuild has run during the audit
 	soundAtFirst bool            // this is a second look, for another sink
 
-	passes map[string]proof.Pass // of a replica's tables, including this audit
+	passes *tablePasses // nil unless it is a replica; a pointer keeps SinkFacts comparable
 }
 
 // PartitionFacts are the facts about one partition.

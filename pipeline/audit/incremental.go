@@ -85,7 +85,7 @@ func (a *auditor) saveCheckpoints(ctx context.Context, r *Report) (err error) {
 			c.Partitions[f.Partition.Path()] = at
 		}
 		if s.passes != nil {
-			c.Passes = s.passes
+			c.Passes = s.passes.byTable
 		}
 		err = errors.Join(err, a.proofs().Save(ctx, s.Name, c))
 	}

@@ -84,7 +84,7 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 		t.shared = t.shared || f.Partition.Topic != t.partitions[0].Partition.Topic
 	}
 	began, allowed := time.Now(), a.timeFor(i)
-	a.facts.Sinks[i].passes = map[string]proof.Pass{}
+	a.facts.Sinks[i].passes = &tablePasses{byTable: map[string]proof.Pass{}}
 	for name, t := range tables {
 		t.setPass(a.checkpoints[i].Passes[name])
 		if t.reuse() {

@@ -10,9 +10,22 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 )
 
-func (t *latestTable) pass() proof.Pass { return t.facts.Sinks[t.sink].passes[t.name] }
+// tablePasses holds the passes over a replica's tables, including this audit.
+type tablePasses struct {
+	byTable map[string]proof.Pass
+}
 
-func (t *latestTable) setPass(p proof.Pass) { t.facts.Sinks[t.sink].passes[t.name] = p }
+// all accepts a nil receiver.
+func (p *tablePasses) all() map[string]proof.Pass {
+	if p == nil {
+		return nil
+	}
+	return p.byTable
+}
+
+func (t *latestTable) pass() proof.Pass { return t.facts.Sinks[t.sink].passes.all()[t.name] }
+
+func (t *latestTable) setPass(p proof.Pass) { t.facts.Sinks[t.sink].passes.byTable[t.name] = p }
 
 // oldestPass returns the time since which all tables of a replica have been compared completely, or zero.
 func oldestPass(tables map[string]proof.Pass) time.Time {

@@ -58,7 +58,7 @@ func (t *latestTable) reuse() bool {
 		h, _ := t.seen(p.Partition, t.sink)
 		p.Sinks[t.sink].adopt(h)
 	}
-	t.setPass(t.first.facts.Sinks[t.sink].passes[t.name])
+	t.setPass(t.first.facts.Sinks[t.sink].passes.all()[t.name])
 	return true
 }
 

@@ -64,7 +64,7 @@ func (a *auditor) findDismissed(ctx context.Context, f *PartitionFacts, i int) {
 // ignoredRecords returns those that must have no effect on a replica: the earlier records of erased keys, and dismissed rejects.
 func (t *latestTable) ignoredRecords(ctx context.Context, p record.Partition, rejected record.SpanSet) (record.SpanSet, error) {
 	s := &t.Sinks[t.sink]
-	ignored, err := (&replaced.Store{Bucket: t.Bucket, Stream: t.Stream}).Offsets(ctx, p, s.Replaced)
+	ignored, err := (&replaced.Store{Bucket: t.Bucket, Stream: t.Stream}).Offsets(ctx, p, t.Replaced[s.Name])
 	if err != nil || rejected.Len() == 0 {
 		return ignored, err
 	}

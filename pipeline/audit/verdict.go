@@ -42,7 +42,7 @@ type SinkVerdict struct {
 func (j *judge) sinkVerdicts() {
 	j.report.Sinks = []SinkVerdict{}
 	for i, s := range j.facts.Sinks {
-		v := SinkVerdict{Name: s.Name, Verdict: Accounted, Share: 1, CompletePass: oldestPass(s.passes)}
+		v := SinkVerdict{Name: s.Name, Verdict: Accounted, Share: 1, CompletePass: oldestPass(s.passes.all())}
 		for n, f := range j.facts.Partitions {
 			if f.Chain != nil {
 				j.addOffsets(&v, &f, &f.Sinks[i], j.report.Partitions[n].Sinks[i].Rows != nil)
