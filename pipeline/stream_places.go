@@ -14,15 +14,15 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
-// table returns the sink's option table, or "".
-func (c *SinkConfig) table() string {
+// table identifies the sink's table with its database or catalog. It is empty if the sink has no such option.
+func (c *SinkConfig) table(stream string) string {
 	options := reflect.Indirect(reflect.ValueOf(c.Options))
 	if options.Kind() != reflect.Struct {
 		return ""
 	}
 	for field, value := range options.Fields() {
 		if field.Tag.Get("yaml") == "table" && value.Kind() == reflect.String {
-			return value.String()
+			return strings.ReplaceAll(c.Options.Target(stream), ",", "+") // --dropped-sink splits at commas
 		}
 	}
 	return ""
@@ -34,8 +34,8 @@ func (s *Config) recordPlace(ctx context.Context, bucket objstore.Bucket, c *Sin
 	switch {
 	case c.place() != "":
 		return store.RecordPlace(ctx, c.Name, c.place())
-	case c.table() != "":
-		return store.RememberPlace(ctx, c.Name, c.table())
+	case c.table(s.Name) != "":
+		return store.RememberPlace(ctx, c.Name, c.table(s.Name))
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (s *Config) formerPlaces(ctx context.Context, bucket objstore.Bucket) (map[
 	former := map[string][]string{}
 	for i := range s.Sinks {
 		c := &s.Sinks[i]
-		places, err := change.Store{Bucket: bucket, Stream: s.Name}.FormerPlaces(ctx, c.Name, cmp.Or(c.place(), c.table()))
+		places, err := change.Store{Bucket: bucket, Stream: s.Name}.FormerPlaces(ctx, c.Name, cmp.Or(c.place(), c.table(s.Name)))
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func (s *RawReader) DismissPlaces(ctx context.Context, places []string) error {
 	for i := range s.Config.Sinks {
 		c := &s.Config.Sinks[i]
 		for _, place := range places {
-			if place == cmp.Or(c.place(), c.table()) {
+			if place == cmp.Or(c.place(), c.table(s.Config.Name)) {
 				continue
 			}
 			if err := store.DismissPlace(ctx, c.Name, place); err != nil {

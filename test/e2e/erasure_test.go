@@ -5,6 +5,7 @@ package e2e
 import (
 	_ "embed"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -103,8 +104,21 @@ func TestErasedCustomersStayErasedAfterEditsRepairsAndNewSinks_Long(t *testing.T
 	c.expect("latest", "kept", "kept")
 
 	stream.Sinks[1].Postgres.Table = "moved"
-	c.forget(3, "--key 4", "sink db-history has written to history before", "--dropped-sink history")
-	c.forget(0, "--key 4 --dropped-sink history")
+	c.reportsFormerTable()
+	stream.Sinks[1].Postgres.Table = "history"
+	stream.Sinks[1].Postgres.DSN = suite.Database(t)
+	c.reportsFormerTable()
+}
+
+// reportsFormerTable checks that a dry run names the table history, and passes with the flag that it suggests.
+func (c customerTables) reportsFormerTable() {
+	c.Helper()
+	code, out := c.node.Ask("forget", "--key", "4")
+	suggested := regexp.MustCompile(`--dropped-sink '?(postgres://[^\s']+history)`).FindStringSubmatch(out)
+	if code != 3 || suggested == nil {
+		c.Fatalf("the former table is not reported; exit code %d:\n%s", code, out)
+	}
+	c.forget(0, "--key 4 --dropped-sink "+suggested[1])
 }
 
 func TestWhereErasesRowsOlderThanRawFromPostgresAndIceberg_Long(t *testing.T) {

@@ -138,7 +138,7 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 		return fmt.Sprintf("former sink %s is no longer configured and was not searched; remove the rows manually, "+
 			"or pass --dropped-sink %[1]s if its data has been deleted", u.Sink)
 	case forget.FormerPlace:
-		return fmt.Sprintf("sink %s has written to %s before, which was not searched; remove the rows there, or pass --dropped-sink %s if its data has been deleted",
+		return fmt.Sprintf("sink %s has written to %s before, which was not searched; remove the rows there, or pass --dropped-sink %s if its data has been deleted or only its address has changed",
 			u.Sink, u.Object, termtext.ShellWord(u.Object))
 	case forget.LaggingReplica:
 		return fmt.Sprintf("replica %s had not received the erased records, so it may still show an earlier row of their keys in %s; repeat the request with the key", u.Sink, place)
