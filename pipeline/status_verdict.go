@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/flow"
 	"github.com/stream-arrow/twgd/internal/plural"
@@ -62,9 +63,9 @@ func (st *Status) ofFlow() Verdict {
 	case st.State == "stopped":
 		return Verdict{warn, join("stopped", st.Reason)}
 	case st.State == "blocked":
-		return Verdict{bad, lasting(cmp.Or(st.Summary, st.Reason), st.For)}
+		return Verdict{bad, lasting(cmp.Or(st.Summary, st.Reason), st.For) + st.otherFailingSinks("")}
 	case st.State == "waiting":
-		return Verdict{warn, lasting(cmp.Or(st.Summary, st.Reason), st.For)}
+		return Verdict{warn, lasting(cmp.Or(st.Summary, st.Reason), st.For) + st.otherFailingSinks("")}
 	}
 	if v, ok := st.ofSinks("blocked", bad, "blocked"); ok {
 		return v
@@ -156,7 +157,21 @@ func (st *Status) ofSink(k *SinkStatus, level, what string) Verdict {
 	if k.Behind > 0 {
 		text += "; " + records(k.Behind) + st.pending()
 	}
-	return Verdict{level, text}
+	return Verdict{level, text + st.otherFailingSinks(k.Name)}
+}
+
+// otherFailingSinks names the sinks that are blocked or unavailable, except the one that the verdict explains.
+func (st *Status) otherFailingSinks(explained string) string {
+	var names []string
+	for _, k := range st.Sinks {
+		if k.Name != explained && (k.State == "blocked" || k.State == "waiting" && k.Backoff > 0) {
+			names = append(names, "sink "+k.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; also failing: " + strings.Join(names, ", ")
 }
 
 // settling is how many seconds a stream may take until its first partition is assigned.

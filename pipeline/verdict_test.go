@@ -25,7 +25,7 @@ func TestVerdictSummarizesTheStream(t *testing.T) {
 	f(Status{State: "stopped"}, warn, "stopped")
 	f(Status{State: "stopped", Reason: "a bug"}, warn, "stopped: a bug")
 	f(Status{State: "waiting", Reason: "no broker", For: sec(35.2)}, warn, "no broker (for 35s)")
-	f(Status{State: "blocked", Reason: "retention took records", For: sec(7300), Sinks: lake("blocked", 0, nil)}, bad, "retention took records (for 2h2m)")
+	f(Status{State: "blocked", Reason: "retention took records", For: sec(7300), Sinks: lake("blocked", 0, nil)}, bad, "retention took records (for 2h2m); also failing: sink lake")
 	f(Status{State: "running", Partitions: one, Sinks: []SinkStatus{{Name: "db", State: "blocked", LastError: "no table", For: sec(0.1), Behind: Unknown}}}, bad, "sink db blocked: no table")
 	f(Status{State: "starting", Sinks: []SinkStatus{{Name: "db", State: "waiting", LastError: "refused", For: sec(70), Backoff: 2, Behind: 13331}}}, warn,
 		"sink db unavailable; retrying: refused (for 1m10s); 13,331 records pending, safe in raw")
@@ -73,4 +73,19 @@ func TestPeriodicLogLineHasTheFigures(t *testing.T) {
 	}
 	f(Verdict{good, "fine"}, "level=INFO msg=fine")
 	f(Verdict{warn, "away"}, "level=WARN msg=away")
+}
+
+func TestVerdictNamesAllFailingSinks(t *testing.T) {
+	st := Status{State: "running", Sinks: []SinkStatus{
+		{Name: "db", State: "blocked", LastError: "no table"},
+		{Name: "lake", State: "waiting", Backoff: 1},
+		{Name: "rebuilt", State: "waiting"},
+	}}
+	if got, want := st.verdict().Text, "sink db blocked: no table; also failing: sink lake"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	st.State, st.Reason = "blocked", "no topic"
+	if got, want := st.verdict().Text, "no topic; also failing: sink db, sink lake"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
