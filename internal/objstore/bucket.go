@@ -202,6 +202,8 @@ type Error struct {
 
 	// Privilege is what the request needs, if the store has denied it: "s3:PutObject on s3://shop/raw/".
 	Privilege string
+
+	missingBucket string // the bucket's name, if it does not exist
 }
 
 // The kinds of errors. After an error without a kind nothing was changed, and the call may be

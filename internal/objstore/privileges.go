@@ -24,9 +24,12 @@ var privileges = map[string]privilege{
 	"abort":   {s3: "s3:AbortMultipartUpload"},
 }
 
-// withPrivilege sets Error.Privilege if the store has denied the request.
+// withPrivilege sets Error.Privilege if the store has denied the request, and notes a missing bucket.
 func (b *blobBucket) withPrivilege(err error) error {
 	failed, ok := errors.AsType[*Error](err)
+	if ok && b.s3 != nil && NoSuchBucket(err) {
+		failed.missingBucket = b.s3.bucket
+	}
 	if !ok || failed.Kind != ErrPermission || !denied(err) {
 		return err
 	}
@@ -56,6 +59,9 @@ func denied(err error) bool {
 
 // advice returns the end of the error's text.
 func (e *Error) advice() string {
+	if e.missingBucket != "" {
+		return "; create the bucket " + e.missingBucket + ", or correct the location"
+	}
 	if e.Privilege == "" {
 		return ""
 	}

@@ -291,7 +291,7 @@ func TestValidateTriesAnIcebergTablesStorageAndService_Long(t *testing.T) {
 		s.configure(localRaw, sink)
 		s.says(code, "validate --connect", texts...)
 	}
-	validates(1, sink("auto", direct, "location: s3://missing/tables"), "NoSuchBucket")
+	validates(1, sink("auto", direct, "location: s3://missing/tables"), "create the bucket missing")
 	validates(0, sink("glue", direct, "partition_by: [m.c], location: "+catalog.Warehouse), "warning: partition_by: Glue")
 	validates(1, sink("unity", direct, "format_version: 2"), "set it to 3")
 	validates(0, sink("auto", direct, ""), "not checked: whether the catalog lets", "not checked: the table's storage")
@@ -347,5 +347,15 @@ func TestRemoveDeletesTheFilesIfAPurgeIsRefused_Long(t *testing.T) {
 	s.says(0, "remove --stream orders --tables --yes --others-stopped", "that other tables may use", "the bucket of raw is versioned")
 	if after := fmt.Sprint(suite.Objects(t, warehouseOf(catalog))); after != before || strings.Contains(catalogListing(t, catalog, "namespaces/sales/tables"), "orders") {
 		t.Errorf("the table is not dropped, or the bucket has %s, want %s", after, before)
+	}
+}
+
+func TestRehearsalLeavesNothingInAMissingBucket_Long(t *testing.T) {
+	t.Parallel()
+	_, parameters, _ := strings.Cut(suite.Bucket(t, "data"), "?")
+	s := newSite(t, suite.Bucket(t, "raw"), fmt.Sprintf("name: a, parquet: {to: %q}", "s3://missing/lake?"+parameters))
+	out := s.says(1, "validate --rehearse", "create the bucket missing")
+	if strings.Contains(out, "left:") {
+		t.Errorf("a remainder is reported:\n%s", out)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/removal"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -184,7 +185,7 @@ func (t *trial) drop(ctx context.Context) (failed error) {
 		cancel()
 		if errors.As(err, new(removal.Left)) {
 			t.report.Left = append(t.report.Left, err.Error())
-		} else if err != nil {
+		} else if err != nil && !objstore.NoSuchBucket(err) {
 			t.report.Left = append(t.report.Left, item.What+", if it exists; remove it yourself")
 			failed = errors.New(t.Describe(err))
 		}
