@@ -10,9 +10,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 )
 
-// clockSkew is allowed between the node that has counted a span and the one that has ended an erasure.
-const clockSkew = time.Minute
-
 // shortfall is a span older than raw in which a sink has too few rows.
 type shortfall struct {
 	proof.Count
@@ -25,6 +22,12 @@ type shortfall struct {
 type removal struct {
 	forget.Removal
 	ended time.Time
+}
+
+// omittedBy reports whether a count was taken after the request, and therefore does not include its rows. A span that
+// had expired before the request was counted before it too, even if the clocks disagree.
+func (r removal) omittedBy(c proof.Count) bool {
+	return c.From >= r.Older && !r.ended.IsZero() && r.ended.Before(c.Counted)
 }
 
 // explain attributes the shortfalls of a partition in sink i to erasures. It reads nothing if all were explained before.
@@ -59,7 +62,7 @@ func attribute(all []shortfall, removals []removal, derived bool) {
 	for _, r := range removals {
 		for n, s := range slices.Backward(all) {
 			offsets := r.Offsets.Within(s.Span).Len()
-			if offsets == 0 || !r.ended.IsZero() && r.ended.Before(s.Counted.Add(-clockSkew)) { // then the count omits its rows
+			if offsets == 0 || r.omittedBy(s.Count) {
 				continue
 			}
 			rows := min(r.Rows, s.missing-s.erased)

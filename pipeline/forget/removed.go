@@ -12,6 +12,7 @@ import (
 type Removal struct {
 	Offsets record.SpanSet
 	Rows    int64
+	Older   int64 // the offsets below it had already expired from raw
 }
 
 // RemovedFrom returns what a request has removed from a partition in a sink: the rows of the records in its batches,
@@ -23,8 +24,8 @@ func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, strea
 		return located, older, err
 	}
 	erased, err := ErasedIn(ctx, bucket, stream, []Request{*r}, p)
-	located = Removal{Offsets: erased.Offsets, Rows: progress.Located[sink]}
-	older = Removal{Offsets: record.NewSpanSet(record.Span{To: progress.Older}), Rows: rows - located.Rows}
+	located = Removal{Offsets: erased.Offsets, Rows: progress.Located[sink], Older: progress.Older}
+	older = Removal{Offsets: record.NewSpanSet(record.Span{To: progress.Older}), Rows: rows - located.Rows, Older: progress.Older}
 	if progress.Located == nil { // releases up to 0.4.0 did not count the two kinds separately
 		older.Offsets.Union(erased.Offsets)
 		older.Offsets.Add(record.Span{To: erased.Below})
