@@ -76,6 +76,7 @@ func (w *Worker) sumEarlier(ctx context.Context, r *job, erased map[record.Parti
 	var paths []string
 	for _, is := range r.done {
 		paths = append(paths, is.EarlierIn...)
+		sum.EarlierUnchecked = sum.EarlierUnchecked || is.Older > 0
 	}
 	earlier, err := w.earlierOf(ctx, r, paths, w.opt.ReportedLists, sum)
 	for p, offsets := range earlier {

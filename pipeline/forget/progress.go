@@ -71,6 +71,8 @@ type Totals struct {
 	NoMatch   bool     `json:"no_match,omitempty"`  // a key, or the conditions, matched nothing
 	// Earlier counts the records that stay in raw, although conditions have selected the latest record of their key.
 	Earlier int64 `json:"earlier,omitempty"`
+	// EarlierUnchecked says that such records may also be older than raw, where they are not looked for.
+	EarlierUnchecked bool `json:"earlier_unchecked,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.

@@ -379,7 +379,7 @@ func (f *forgotten) write(to io.Writer) error {
 		fmt.Fprintf(to, "%s removed from raw, and their rows from the sinks: %s%s\n", plural.Phrase(f.Records, "record was", "records were"), rowsBySink(f.Rows), older)
 	}
 	writeUnmatched(to, "", f.Totals, f.Absent)
-	writeEarlier(to, f.Earlier, "`twgd forget --earlier "+f.ID+"` selects them")
+	writeEarlier(to, f.Totals, "`twgd forget --earlier "+f.ID+"` selects them")
 	writeRemaining(to, "", f.Totals, f.sole)
 	return nil
 }

@@ -61,7 +61,7 @@ func (c *forgetCount) write(to io.Writer) error {
 		older = fmt.Sprintf(", plus rows older than raw (%s; the quarantine is not counted)", rowsBySink(c.Rows))
 	}
 	fmt.Fprintf(to, "%s would be removed%s; nothing was changed. Add --yes to remove them permanently\n", found, older)
-	writeEarlier(to, c.Earlier, "select the keys instead, or use --earlier afterwards")
+	writeEarlier(to, c.Totals, "select the keys instead, or use --earlier afterwards")
 	writeRemaining(to, "", c.Totals, c.sole)
 	return nil
 }
@@ -98,10 +98,13 @@ func writeUnmatched(to io.Writer, prefix string, t forget.Totals, names []string
 }
 
 // writeEarlier points out the records that may be the same person's, with another value.
-func writeEarlier(to io.Writer, records int64, remedy string) {
-	if records > 0 {
+func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
+	if t.Earlier > 0 {
 		fmt.Fprintf(to, "%s of the same keys did not match. Replicas leave such records out, but raw and the other sinks keep them; %s\n",
-			plural.Count(records, "earlier record"), remedy)
+			plural.Count(t.Earlier, "earlier record"), remedy)
+	}
+	if t.EarlierUnchecked {
+		fmt.Fprintln(to, "not checked: rows older than raw that have the same keys and another value. If the value may have changed, also erase by --key, or by --where on the key's column")
 	}
 }
 
@@ -147,7 +150,7 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
-		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search, because no sink has the field unchanged; select them by key or remove them manually", u.Sink, plural.Count(u.Count, "row"), older, place)
+		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search, because no sink has the field unchanged; select them by key or remove them manually. --where also works on any column that a sink stores unchanged", u.Sink, plural.Count(u.Count, "row"), older, place)
 	case forget.Archived:
 		return fmt.Sprintf("raw segment %s (%s) is archived, so its records and their rows were not searched; restore it and repeat the request", u.Object, place)
 	case forget.SharedTopic:
@@ -155,7 +158,7 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 			"repeat the request with --topic %s, and use --from or --to to spare the other table's rows", u.Partition, termtext.ShellWord(u.Partition))
 	case forget.Undecodable:
 		if u.Object != "" {
-			return fmt.Sprintf("record %s could not be decoded or searched by field, and its bytes have a value of the request; review it with `twgd raw cat` or `twgd quarantine cat`. "+
+			return fmt.Sprintf("record %s could not be decoded or searched by field, and its bytes have a value of the request; review it with `twgd raw cat` or `twgd quarantine cat --all`. "+
 				"If it is this person's, `twgd forget --record %s` selects it", u.Object, termtext.ShellWord(u.Object))
 		}
 		return fmt.Sprintf("%s in %s could not be decoded or searched; see `twgd raw cat --decode` or `twgd quarantine cat`, "+
