@@ -33,6 +33,7 @@ type followed struct {
 
 	relation *pgoutput.Relation
 	encoder  *envelope.Encoder // for relation; nil until a change needs it
+	enums    []shape.Enum      // of relation and shape, while encoder is set
 
 	commit  pgoutput.LSN // of its latest change
 	changes int64        // in that commit
@@ -131,6 +132,19 @@ func (t *translator) checkOmissions(f *followed, oid uint32) error {
 	return nil
 }
 
+// unknownValue returns a value in the new row of a change that its enum did not have at the last inspection, or nil.
+func (f *followed) unknownValue(m *pgoutput.Message) *shape.EnumValue {
+	if m.Kind != pgoutput.Insert && m.Kind != pgoutput.Update {
+		return nil
+	}
+	for _, e := range f.enums {
+		if v := m.New[e.Position]; v.Kind == pgoutput.Text && !e.Has(v.Text) {
+			return &shape.EnumValue{Column: e.Name, Text: string(v.Text)}
+		}
+	}
+	return nil
+}
+
 // advance moves the cursor past the table's latest change.
 func (f *followed) advance(oid uint32) {
 	f.cursor.OID, f.cursor.Copy = oid, f.copy
@@ -213,6 +227,7 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 		if f.shape != nil && f.shape.Misplaced(f.relation) != "" {
 			return sighting{table: oid, Sighting: shape.Sighting{Commit: f.commit, Relation: f.relation}}
 		}
+		f.enums = f.shape.Enums(f.relation.Columns)
 		if f.encoder, err = t.newEncoder(ctx, f); err != nil {
 			return err
 		}
@@ -220,8 +235,11 @@ func (t *translator) addNew(ctx context.Context, oid uint32) (err error) {
 	if columns := f.encoder.Undefined(f.commit); columns != nil {
 		return sighting{table: oid, columns: columns}
 	}
-	f.advance(oid)
 	m := &t.message
+	if value := f.unknownValue(m); value != nil {
+		return sighting{table: oid, Sighting: shape.Sighting{Commit: f.commit, Value: value}}
+	}
+	f.advance(oid)
 	switch {
 	case m.Kind == pgoutput.Truncate:
 		return t.add(ctx, f, envelope.Change{Op: 't'})

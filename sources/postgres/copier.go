@@ -110,6 +110,9 @@ func (r *receiver) reachInspection(ctx context.Context) error {
 	for _, c := range r.copies {
 		state := r.mark.Tables[c.name]
 		c.shape = state.expected()
+		if c.relation != nil {
+			c.enums = c.shape.Enums(c.relation.Columns)
+		}
 		if err := r.prepareRows(ctx, c); err != nil {
 			return err
 		}

@@ -70,7 +70,7 @@ type Witness interface {
 	Position() pgoutput.LSN
 }
 
-// Sighting is a change in the log that has a column or a partition of which a Shape expects none. It reveals what has
+// Sighting is a change in the log that has a column, a value or a partition of which a Shape expects none. It reveals what has
 // come and gone between two inspections.
 type Sighting struct {
 	Commit pgoutput.LSN
@@ -78,6 +78,8 @@ type Sighting struct {
 	Part   uint32
 	// Relation is set if its columns are Misplaced.
 	Relation *pgoutput.Relation
+	// Value is set if its enum lacks it.
+	Value *EnumValue
 }
 
 // Of returns the shape of a table whose rows are read now. The partitions in empty have none.
@@ -304,6 +306,8 @@ func (s *Shape) explain(seen Sighting) string {
 		return fmt.Sprintf("column %s was added, and then renamed or dropped", seen.Column)
 	case seen.Relation != nil && s.Misplaced(seen.Relation) != "":
 		return fmt.Sprintf("another column has had the name %s", s.Misplaced(seen.Relation))
+	case seen.Value != nil && !s.enum(seen.Value.Column).Has([]byte(seen.Value.Text)):
+		return fmt.Sprintf("a value of the type of column %s was renamed", seen.Value.Column)
 	case seen.Part == 0:
 	case !exists:
 		return partitionGone
