@@ -279,3 +279,15 @@ func FuzzConvert(f *testing.F) {
 		}
 	})
 }
+
+func TestJSONElementsKeepTheirQuotesInADeltaListThatTwgdHasAdded(t *testing.T) {
+	for doc, want := range map[string]string{mapping.Mark("x"): `"123" 123`, "": "123 123"} {
+		list := &iceberg.ListType{ElementID: 2, Element: iceberg.PrimitiveTypes.String}
+		table := mapping.OfDelta(iceberg.NewSchema(0, iceberg.NestedField{ID: 1, Name: "x", Type: list, Doc: doc}), 2, mapping.Delta{})
+		b := decode(t, []column.Field{field("x", column.List, field("element", column.JSON)), extra}, `{"x":["123",123]}`)
+		elements := New(b.Values.Shape(), table, true).Convert(b).Values.Column(0).Child(0)
+		if got := fmt.Sprintf("%s %s", elements.Value(0).Bytes(), elements.Value(1).Bytes()); got != want {
+			t.Errorf("with the mark %q, the elements are %s, want %s", doc, got, want)
+		}
+	}
+}

@@ -26,9 +26,18 @@ func unchanged(t column.Type) target {
 	return out
 }
 
+// columnsBelow returns the members of a struct, or the parts of a list or map. Those parts have no metadata in Delta, so
+// they take the mark by which mapping.Table.Predates recognizes a column that twgd has added.
 func columnsBelow(c iceberg.NestedField) []iceberg.NestedField {
-	if nested, ok := c.Type.(iceberg.NestedType); ok {
+	switch nested := c.Type.(type) {
+	case *iceberg.StructType:
 		return nested.Fields()
+	case iceberg.NestedType:
+		parts := slices.Clone(nested.Fields())
+		for i := range parts {
+			parts[i].Doc = c.Doc
+		}
+		return parts
 	}
 	return nil
 }
