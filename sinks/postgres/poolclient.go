@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +38,10 @@ func newPoolClient(config *pgconn.Config, opts Options) *poolClient {
 			return nil, err
 		}
 		return shared.track(c)
+	}
+	otherServer := func(f *pgconn.FallbackConfig) bool { return f.Host != config.Host || f.Port != config.Port }
+	if config.ValidateConnect == nil && slices.ContainsFunc(config.Fallbacks, otherServer) && !strings.Contains(opts.DSN, "target_session_attrs") {
+		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, opts.ConnectTimeout)
 	config.RuntimeParams["application_name"] = applicationName(opts.Stream, opts.Sink)
