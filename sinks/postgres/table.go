@@ -131,6 +131,9 @@ func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, er
 		return nil, err
 	}
 	if t.latest != nil {
+		if err := s.checkTriggers(ctx, ss, t); err != nil {
+			return nil, err
+		}
 		return t, s.adopt(ctx, ss, t)
 	}
 	if err := s.knowRows(ctx, ss, t); err != nil {
@@ -217,12 +220,11 @@ func (s *Sink) ensureTable(ctx context.Context, ss *session, t *table) error {
 	if err != nil || len(rows) > 0 {
 		return err
 	}
-	held, err := ss.query(ctx, "SELECT 1 FROM "+t.coverage.sql()+" WHERE stream = $1 AND sink = $2 AND stream_id = $3 AND table_name = $4 AND spans <> '{}' LIMIT 1",
-		s.opts.Stream, s.opts.Sink, t.stream, t.name.table)
+	held, err := s.hasWritten(ctx, ss, t)
 	if err != nil {
 		return err
 	}
-	if len(held) > 0 {
+	if held {
 		return s.blocks("table missing: %s (it previously held rows; restore it, or run %w to write it again from raw)", t.name, remedy.ErrApply)
 	}
 	if s.opts.Create && !t.readOnly {
@@ -233,6 +235,13 @@ func (s *Sink) ensureTable(ctx context.Context, ss *session, t *table) error {
 		missing.Err = sinks.ErrNotCreated
 	}
 	return missing
+}
+
+// hasWritten reports whether the sink has committed any offset to the table.
+func (s *Sink) hasWritten(ctx context.Context, ss *session, t *table) (bool, error) {
+	rows, err := ss.query(ctx, "SELECT 1 FROM "+t.coverage.sql()+" WHERE stream = $1 AND sink = $2 AND stream_id = $3 AND table_name = $4 AND spans <> '{}' LIMIT 1",
+		s.opts.Stream, s.opts.Sink, t.stream, t.name.table)
+	return len(rows) > 0, err
 }
 
 // tableDDL makes the target.
