@@ -22,7 +22,7 @@ func Decide(f *Facts, o *Options) []Step {
 		}
 		edit := f.EditOf(k)
 		// After the reload, a node would begin to fill a new sink with the old types.
-		if f.isNew(k) && (!o.Nodes.Running || len(edit.Retyped) == 0) {
+		if f.IsNew(k) && (!o.Nodes.Running || len(edit.Retyped) == 0) {
 			edit = Edit{}
 		}
 		if edit.Pending() && (o.NewRowsOnly || edit.NewRows || k.AppendOnly || f.NoRaw) {
@@ -39,16 +39,21 @@ func Decide(f *Facts, o *Options) []Step {
 	}
 	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), isRewrite))
 	for i := range steps {
-		if s := &steps[i]; len(s.Loss) > 0 && !o.AllowLoss {
-			s.Blocked = cmp.Or(s.Blocked, "this step loses data; correct the cause, or add --allow-loss to accept the loss")
-		}
+		steps[i].BlockLoss(o.AllowLoss)
 	}
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.Phase, b.Phase) })
 	return steps
 }
 
-// isNew reports whether nothing shows that a sink was ever written.
-func (f *Facts) isNew(k *Sink) bool {
+// BlockLoss blocks a step that loses data, unless that is allowed.
+func (s *Step) BlockLoss(allowed bool) {
+	if len(s.Loss) > 0 && !allowed {
+		s.Blocked = cmp.Or(s.Blocked, "this step loses data; correct the cause, or add --allow-loss to accept the loss")
+	}
+}
+
+// IsNew reports whether nothing shows that a sink was ever written.
+func (f *Facts) IsNew(k *Sink) bool {
 	return len(k.Written)+len(k.Corrupt)+len(k.Damage) == 0 && k.Begun == nil && !k.OtherQuery && !k.Reshaped && k.Lacks == f.size(nil, k)
 }
 

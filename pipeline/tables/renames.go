@@ -30,6 +30,8 @@ type Rename struct {
 
 	// Blocks means that the name is newer, and that the plan is known to be meant for the topic.
 	Blocks bool
+	// Loses is the same for an older name, so that a rewrite would read null for the earlier records.
+	Loses bool
 }
 
 // String describes the effect and the remedy.
@@ -59,7 +61,8 @@ func (p *plan) renames(table *tabledef.Table) (out []Rename) {
 		named := slices.IndexFunc(names, p.names)
 		for i, name := range names {
 			if named >= 0 && !p.names(name) {
-				out = append(out, Rename{topic: table.Topic, named: names[named], lacked: name, newer: i < named, Blocks: i < named && p.takes(table.Topic)})
+				out = append(out, Rename{topic: table.Topic, named: names[named], lacked: name, newer: i < named,
+					Blocks: i < named && p.takes(table.Topic), Loses: i > named && p.takes(table.Topic)})
 			}
 		}
 	}

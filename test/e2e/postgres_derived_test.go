@@ -40,7 +40,7 @@ func TestDerivedHistoryWithARenamedColumn_Long(t *testing.T) {
 		b.exec("ALTER TABLE people RENAME status TO state; INSERT INTO people VALUES (2, 'secret', 'on')")
 		b.twgd(1, "run --once", "renamed to state", "coalesce(state, status)")
 		b.deriveInto("all", "select id from s where state = 'on'")
-		b.twgd(0, "plan", "older records have as status")
+		b.twgd(5, "apply --yes", "older records have as status", "--allow-loss")
 		b.deriveInto("all", "select id from s where coalesce(state, status) = 'on'")
 		b.twgd(0, "apply --yes")
 		b.twgd(0, "run --once --strict")

@@ -61,7 +61,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		if err := a.noteRenames(ctx, step, derived.Tap(step.Sink)); err != nil {
 			return nil, err
 		}
-		if step.Kind == change.Fill && len(a.sink(step.Sink).Written) == 0 {
+		if step.Kind == change.Fill && len(a.sink(step.Sink).Written) == 0 || step.Kind == change.Rewrite && a.facts.IsNew(a.sink(step.Sink)) {
 			if text := s.Config.LateSinkWarning(a.facts.Raw); text != "" {
 				step.Effects = append(step.Effects, "warning: "+text)
 			}

@@ -9,7 +9,8 @@ import (
 )
 
 // noteRenames warns of a step that loads a history whose query lacks a name of a renamed column. It blocks a rewrite
-// that would write the records which the sink's lane holds back for that reason.
+// that would write the records which the sink's lane holds back for that reason, and lists a loss for an edit that
+// would lose the values of earlier records.
 func (a *executor) noteRenames(ctx context.Context, step *change.Step, tap *tables.Tap) error {
 	if !tap.Derives() || step.Kind != change.Fill && step.Kind != change.Rewrite {
 		return nil
@@ -20,9 +21,13 @@ func (a *executor) noteRenames(ctx context.Context, step *change.Step, tap *tabl
 	}
 	for _, table := range catalog.All() {
 		for _, r := range tap.Renames(table) {
-			if r.Blocks && step.Kind == change.Rewrite && a.sink(step.Sink).Lacks > 0 {
+			switch {
+			case r.Blocks && step.Kind == change.Rewrite && a.sink(step.Sink).Lacks > 0:
 				step.Blocked = cmp.Or(step.Blocked, r.String())
-			} else {
+			case r.Loses && step.Kind == change.Rewrite && step.Edit.Pending():
+				step.Loss = append(step.Loss, r.String())
+				step.BlockLoss(a.opt.AllowLoss)
+			default:
 				step.Effects = append(step.Effects, "warning: "+r.String())
 			}
 		}
