@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/extsort"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
@@ -397,32 +396,6 @@ func (p *latestPartition) compareRows(ctx context.Context, rows rowSource) error
 		return err
 	}
 	return errors.Join(p.reportRowless(ctx), p.noteUnfinishedCopy(ctx))
-}
-
-// withoutRow notes a record that has no row, if it is the latest of its key.
-func (p *latestPartition) withoutRow(r *record.Record) error {
-	key, err := p.table.winners.At(&p.Partition, r.Offset)
-	if key == nil || isStale(key) || p.table.window.lacksKeys() {
-		return err
-	}
-	return p.rowless.Add(spool.AppendRecord(nil, r))
-}
-
-// reportRowless reports the latest records without a row, unless the table remembers a later record that
-// raw no longer has. The snapshot can only be asked after its rows have been read.
-func (p *latestPartition) reportRowless(ctx context.Context) error {
-	t, c := p.table, p.rowless.Cursor(ctx)
-	for c.Next() {
-		r := spool.Record(binenc.NewReader(c.Entry()))
-		id, err := t.team.First().Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
-		if err != nil && !compare.IsUndecodable(err) { // otherwise it was rejected, and its key deleted later
-			return err
-		}
-		if !p.replacedByLost(id.Row, r.Offset) && !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...) {
-			p.values.Add(compare.NoRow, "", r.Offset)
-		}
-	}
-	return c.Err()
 }
 
 // compareRow compares a row with its record, and with the earlier ones that have its unchanged values.

@@ -21,7 +21,8 @@ type Position struct {
 	Deleted           bool
 }
 
-func (p Position) after(q Position) bool {
+// After reports whether the record at p replaces the one at q, if both have the same key.
+func (p Position) After(q Position) bool {
 	if p.Partition == nil || q.Partition == nil {
 		return p.Partition != nil
 	}
@@ -95,7 +96,7 @@ func (k *Key) Suppliers() (out []Position) {
 
 // add applies a record. Records may come in any order.
 func (k *Key) add(c change) {
-	if !c.at.after(k.latest) {
+	if !c.at.After(k.latest) {
 		k.addEarlier(c)
 		return
 	}
@@ -114,12 +115,12 @@ func (k *Key) add(c change) {
 }
 
 func (k *Key) addEarlier(c change) {
-	if k.written != nil && !c.rejected && c.at.after(*k.written) {
+	if k.written != nil && !c.rejected && c.at.After(*k.written) {
 		k.written = &c.at
 	}
 	for i, s := range k.unchanged {
 		switch {
-		case !c.at.after(s.by):
+		case !c.at.After(s.by):
 		case !slices.Contains(c.unchanged, s.field):
 			k.unchanged[i] = supplied{s.field, c.at, nil}
 		case c.other != nil:

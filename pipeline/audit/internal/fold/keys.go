@@ -39,7 +39,7 @@ type truncate struct {
 }
 
 func (t truncate) removes(at Position) bool {
-	return t.at.Partition.Topic == at.Partition.Topic && t.at.after(at)
+	return t.at.Partition.Topic == at.Partition.Topic && t.at.After(at)
 }
 
 // change is a call of Add or Leave.
@@ -106,14 +106,14 @@ func (ks *Keys) Truncate(at Position, applied bool) {
 	i := slices.IndexFunc(ks.truncates, func(t truncate) bool { return t.at.Partition == at.Partition })
 	if i < 0 {
 		ks.truncates = append(ks.truncates, truncate{at: at, applied: applied})
-	} else if at.after(ks.truncates[i].at) {
+	} else if at.After(ks.truncates[i].at) {
 		ks.truncates[i].at = at
 	}
 }
 
 // Sweep notes an event that marks the earlier rows of its topic as deleted.
 func (ks *Keys) Sweep(at Position) {
-	ks.sweeps = slices.DeleteFunc(ks.sweeps, func(t truncate) bool { return t.at.Partition == at.Partition && at.after(t.at) })
+	ks.sweeps = slices.DeleteFunc(ks.sweeps, func(t truncate) bool { return t.at.Partition == at.Partition && at.After(t.at) })
 	ks.sweeps = append(ks.sweeps, truncate{at: at})
 }
 
@@ -167,7 +167,7 @@ func (ks *Keys) apply(f *folding, c change) {
 	case slices.ContainsFunc(ks.truncates, func(t truncate) bool { return t.applied && t.removes(c.at) }):
 	case !c.leaves:
 		f.add(c)
-	case ks.moves && f.latest.Partition != nil && !f.latest.Deleted && c.at.after(f.latest):
+	case ks.moves && f.latest.Partition != nil && !f.latest.Deleted && c.at.After(f.latest):
 		if f.left != nil && (f.left.newKey != nil || c.other != nil) { // most deletes are no change of the key
 			ks.storeDeparture(f)
 		}
@@ -233,7 +233,7 @@ func (ks *Keys) resolve(key hash, s supplied) supplied {
 				return
 			}
 			sameTime := d.at.Timestamp == s.by.Timestamp && *d.at.Partition != *s.by.Partition
-			if (d.newKey == nil || *d.newKey == key) && (sameTime || s.by.after(d.at)) {
+			if (d.newKey == nil || *d.newKey == key) && (sameTime || s.by.After(d.at)) {
 				last = &d
 			}
 		})

@@ -1,0 +1,100 @@
+package audit
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/binenc"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// This file decides whether a replica should have a row for the latest record that raw has of a key.
+
+// rowlessAtOnce bounds the keys that one search of the rows older than raw holds in memory.
+const rowlessAtOnce = 100_000
+
+// withoutRow notes a record that has no row, if it is the latest of its key.
+func (p *latestPartition) withoutRow(r *record.Record) error {
+	key, err := p.table.winners.At(&p.Partition, r.Offset)
+	if key == nil || isStale(key) || p.table.window.lacksKeys() {
+		return err
+	}
+	return p.rowless.Add(spool.AppendRecord(nil, r))
+}
+
+// reportRowless reports the latest records without a row, unless the table has or remembers a later record that
+// raw no longer has. The snapshot can only be asked after its rows have been read.
+func (p *latestPartition) reportRowless(ctx context.Context) error {
+	t, c := p.table, p.rowless.Cursor(ctx)
+	doubtful := map[string]fold.Position{}
+	for c.Next() {
+		r := spool.Record(binenc.NewReader(c.Entry()))
+		id, err := t.team.First().Identify(ctx, compare.Record{Record: r, Partition: p.Partition}, t.keying)
+		if err != nil && !compare.IsUndecodable(err) { // otherwise it was rejected, and its key deleted later
+			return err
+		}
+		if !p.replacedByLost(id.Row, r.Offset) && !t.snapshot.DeletedAfter(p.Partition, r, id.Fields...) {
+			doubtful[id.Row] = fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp}
+		}
+		if len(doubtful) == rowlessAtOnce {
+			if err := p.reportUnreplaced(ctx, doubtful); err != nil {
+				return err
+			}
+			clear(doubtful)
+		}
+	}
+	if c.Err() != nil {
+		return c.Err()
+	}
+	return p.reportUnreplaced(ctx, doubtful)
+}
+
+// reportUnreplaced reports the records, by key, that no expired record of another partition has replaced. Retention
+// keeps the last segment of an idle partition, so raw can lose a later record before an earlier one.
+func (p *latestPartition) reportUnreplaced(ctx context.Context, doubtful map[string]fold.Position) error {
+	t := p.table
+	expired := offsets{}
+	for _, other := range t.partitions {
+		if other != p && other.Chain.Genesis > 0 {
+			expired[other.Partition] = record.NewSpanSet(record.Span{To: other.Chain.Genesis})
+		}
+	}
+	if len(doubtful) > 0 && len(expired) > 0 && t.window == nil { // a window has added those rows to the keys
+		err := eachRow(ctx, t.snapshot, expired, func(of record.Partition, row sinks.StoredRow) error {
+			key := compare.RowKey(row, t.keying)
+			at, found := doubtful[key]
+			if found && !row.Layout.Shared && expired[of].Overlaps(only(row.Offset)) && positionOf(of, row).After(at) {
+				delete(doubtful, key)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var missing []int64
+	for _, at := range doubtful {
+		missing = append(missing, at.Offset)
+	}
+	slices.Sort(missing)
+	for _, offset := range missing {
+		p.values.Add(compare.NoRow, "", offset)
+	}
+	return nil
+}
+
+// positionOf returns the position of a row's record. If the row does not show its timestamp, it counts as having none.
+func positionOf(p record.Partition, row sinks.StoredRow) fold.Position {
+	at := fold.Position{Partition: &p, Offset: row.Offset, Timestamp: -1}
+	for i, c := range row.Layout.Columns {
+		if v := row.Values[i]; c.Name == "__kafka_timestamp" && v.Kind != sinks.ValueNull {
+			at.Timestamp = time.Unix(v.Int, int64(v.Nanos)).UnixMilli()
+		}
+	}
+	return at
+}
