@@ -97,6 +97,10 @@ type EraseResult struct {
 
 	// Keys has the distinct keys of the rows that a Search by key has found.
 	Keys map[string]bool
+
+	// Offsets has the offsets of all rows that a Search has removed, in any order. If a sink leaves it
+	// empty, audits know only the number of those rows.
+	Offsets []Span
 }
 
 // CopyFinder is implemented by file sinks, whose rows other programs may copy into files of their own.

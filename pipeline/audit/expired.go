@@ -24,7 +24,8 @@ type expiredFacts struct {
 	erased  int64       // rows that are missing too, and that forget requests may have removed
 	err     error
 
-	returned []int64 // erased offsets that have rows again
+	returned  []int64 // erased offsets that have rows again
+	unlocated bool    // the offsets of some erased rows are unknown
 }
 
 func (a *auditor) countExpired(ctx context.Context) {
@@ -160,8 +161,8 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 
 // expiredRows reports the missing and the returned rows that are older than raw.
 func (j *judge) expiredRows() {
-	j.unlocatedErasures()
 	for i, s := range j.facts.Sinks {
+		j.unlocatedErasures(i)
 		var missing, erased int64
 		for _, f := range j.facts.Partitions {
 			missing += f.Sinks[i].expired.missing

@@ -24,6 +24,7 @@ type shortfall struct {
 type removal struct {
 	forget.Removal
 	ended time.Time
+	exact bool // it has removed all rows at its offsets
 }
 
 // omittedBy reports whether a count was taken after the request, and therefore does not include its rows. A span that
@@ -53,9 +54,9 @@ func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []s
 			return fmt.Errorf("some are missing, and forget request %s cannot be read: %w", r.ID, err)
 		}
 		for _, one := range located {
-			exact = append(exact, removal{one, r.Ended})
+			exact = append(exact, removal{Removal: one, ended: r.Ended, exact: true})
 		}
-		rough = append(rough, removal{older, r.Ended})
+		rough = append(rough, removal{Removal: older, ended: r.Ended})
 	}
 	attribute(all, append(exact, rough...), sink.Table != nil)
 	return nil
@@ -72,8 +73,11 @@ func attribute(all []shortfall, removals []removal, derived bool) {
 				continue
 			}
 			rows := min(r.Rows, s.missing-s.erased)
+			if derived && r.exact && offsets.Difference(reached[n]).Len() == 0 {
+				continue
+			}
+			reached[n].Union(offsets)
 			if !derived {
-				reached[n].Union(offsets)
 				rows = min(rows, offsets.Len(), reached[n].Len()-s.erased)
 			}
 			all[n].erased += rows

@@ -22,7 +22,7 @@ func TestErasureExcusesOnlyRowsThatWereCounted(t *testing.T) {
 	} {
 		all := []shortfall{{Count: proof.Count{Span: record.Span{To: 10}, Counted: ended.Add(c.countedAfter)}, missing: 1}}
 		removed := forget.Removal{Offsets: record.NewSpanSet(record.Span{To: 2}), Rows: 2, Older: c.older}
-		attribute(all, []removal{{removed, ended}}, false)
+		attribute(all, []removal{{Removal: removed, ended: ended}}, false)
 		if all[0].erased != c.excused {
 			t.Errorf("%s: %d rows are excused, want %d", c.name, all[0].erased, c.excused)
 		}
@@ -30,10 +30,12 @@ func TestErasureExcusesOnlyRowsThatWereCounted(t *testing.T) {
 }
 
 func TestARowThatWasErasedTwiceExcusesOnlyItself(t *testing.T) {
-	all := []shortfall{{Count: proof.Count{Span: record.Span{To: 10}}, missing: 2}}
-	removed := removal{Removal: forget.Removal{Offsets: record.NewSpanSet(record.Span{To: 1}), Rows: 1, Older: 10}}
-	attribute(all, []removal{removed, removed}, false)
-	if all[0].erased != 1 {
-		t.Errorf("%d rows are excused", all[0].erased)
+	for _, derived := range []bool{false, true} {
+		all := []shortfall{{Count: proof.Count{Span: record.Span{To: 10}}, missing: 2}}
+		removed := removal{Removal: forget.Removal{Offsets: record.NewSpanSet(record.Span{To: 1}), Rows: 1, Older: 10}, exact: true}
+		attribute(all, []removal{removed, removed}, derived)
+		if all[0].erased != 1 {
+			t.Errorf("derived %v: %d rows are excused", derived, all[0].erased)
+		}
 	}
 }

@@ -68,7 +68,6 @@ type Facts struct {
 
 	restored int64 // when raw was last found to have gone back, in Unix milliseconds; 0 if never
 
-	unlocated    bool     // see unlocatedErasures
 	possibleGaps []string // in the histories of the source's tables
 	stale        []string // source tables whose rows may have changed without change events
 

@@ -25,16 +25,18 @@ func (a *auditor) findReturned(ctx context.Context, f *PartitionFacts) {
 	if !a.readsAll() || len(ended) == 0 {
 		return
 	}
-	a.facts.unlocated = a.facts.unlocated || slices.ContainsFunc(ended, func(r forget.Request) bool { return a.hasUnlocated(ctx, r, f.Partition) })
 	erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, ended, f.Partition)
 	// Below that end, a restore of raw may have given an offset to another record.
-	offsets := erased.Offsets.Within(record.Span{From: f.restore.OrphanedEnd(), To: f.Chain.Genesis})
+	expired := record.Span{From: f.restore.OrphanedEnd(), To: f.Chain.Genesis}
 	for i, s := range a.Sinks {
 		e := &f.Sinks[i].expired
 		reader := ability.Of(s.Sink).RowReader
 		if e.offsets == 0 || reader == nil || ability.Of(s.Sink).Eraser == nil || a.facts.Sinks[i].Fresh != "" {
 			continue
 		}
+		e.unlocated = erased.Unlocated[s.Name]
+		offsets := erased.Offsets.Within(expired)
+		offsets.Union(erased.Searched[s.Name].Within(expired))
 		var readErr error
 		e.returned, readErr = offsetsWithRows(ctx, reader, f.Partition, offsets)
 		e.err = cmp.Or(e.err, err, readErr)
@@ -69,16 +71,10 @@ func (j *judge) returnedRows(p record.Partition, sink string, offsets []int64) {
 		"repeat the erasures since that backup, or run `%s --yes`", sink, plural.Count(len(offsets), "erased record"), p, command)
 }
 
-// unlocatedErasures reports that findReturned cannot check the rows that sinks have found by their key or time.
-func (j *judge) unlocatedErasures() {
-	if j.facts.unlocated {
-		j.note("`twgd forget` has removed rows older than raw by their key or time, so audits know only their number; " +
-			"if you have restored a sink from an earlier backup, repeat such requests, and note that a row that was erased twice can hide the loss of another")
+// unlocatedErasures reports that findReturned cannot check all erased rows of sink i.
+func (j *judge) unlocatedErasures(i int) {
+	if slices.ContainsFunc(j.facts.Partitions, func(f PartitionFacts) bool { return f.Sinks[i].expired.unlocated }) {
+		j.note("`twgd forget` has removed rows older than raw from sink %s, and has stored only their number; "+
+			"if you have restored the sink from an earlier backup, repeat those requests, and note that a row that was erased twice can hide the loss of another", j.facts.Sinks[i].Name)
 	}
-}
-
-// hasUnlocated reports whether a request has removed rows of a partition without storing their offsets.
-func (a *auditor) hasUnlocated(ctx context.Context, r forget.Request, p record.Partition) bool {
-	progress, _ := forget.ProgressOf(ctx, a.Bucket, a.Stream, r.ID, p) // findReturned reports the error
-	return progress.Older > 0 && slices.ContainsFunc(a.Sinks, func(s Sink) bool { return progress.Rows[s.Name] > progress.Located[s.Name] })
 }

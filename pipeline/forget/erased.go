@@ -71,6 +71,23 @@ type Erased struct {
 	Others, Below int64
 	// InReplica has, by ReplicaID, the offsets that a replica is known to have received before they were erased.
 	InReplica map[string]record.SpanSet
+	// Searched has, by sink, the offsets of rows older than raw that it has removed by their key or time.
+	Searched map[string]record.SpanSet
+	// Unlocated has the sinks that have removed such rows at unknown offsets.
+	Unlocated map[string]bool
+}
+
+// addSearches adds the rows that the sinks have found for one request.
+func (e *Erased) addSearches(is *Progress) {
+	for sink, rows := range is.Rows {
+		searched := is.Searched[sink]
+		offsets := e.Searched[sink]
+		offsets.Union(record.NewSpanSet(searched.Offsets...))
+		e.Searched[sink] = offsets
+		if is.Older > 0 && rows > is.Located[sink]+searched.Rows {
+			e.Unlocated[sink] = true
+		}
+	}
 }
 
 // End returns an offset before which all erased records are, or 0 if there are none.
@@ -92,7 +109,7 @@ func (e Erased) UnknownTo(replicas ...string) int64 {
 
 // ErasedIn returns what the requests have removed from a partition, or are about to.
 func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, requests []Request, p record.Partition) (out Erased, err error) {
-	out.InReplica = map[string]record.SpanSet{}
+	out = Erased{InReplica: map[string]record.SpanSet{}, Searched: map[string]record.SpanSet{}, Unlocated: map[string]bool{}}
 	for _, r := range requests {
 		progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
 		if err != nil {
@@ -105,6 +122,7 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 			}
 			progress.Batches = len(stored)
 		}
+		out.addSearches(&progress)
 		others := progress.Records
 		for n := range progress.Batches {
 			var kept erasedOffsets

@@ -42,14 +42,7 @@ func (w *Worker) searchesRows(m *matcher, is *Progress, ledger restore.Ledger) b
 // spanList collects offsets in any order.
 type spanList []record.Span
 
-func (l *spanList) add(offset int64) {
-	last := len(*l) - 1
-	if last >= 0 && (*l)[last].To == offset {
-		(*l)[last].To++
-	} else {
-		*l = append(*l, only(offset))
-	}
-}
+func (l *spanList) add(offset int64) { *l = record.AppendOffset(*l, offset) }
 
 func (l spanList) set() record.SpanSet {
 	slices.SortFunc(l, func(a, b record.Span) int { return cmp.Compare(a.From, b.From) })
@@ -63,6 +56,7 @@ type olderRows struct {
 	span               record.Span         // shrinks if it has more matches than a batch
 	matches            map[int64]record.ID // the id is zero if no row has shown it
 	decided, undecided map[string]spanList // the offsets of the rows, by sink
+	rekeyed            bool                // see Totals.Rekeyed
 }
 
 // limit keeps the first n matches.
@@ -112,6 +106,7 @@ func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition,
 	o.limit(w.opt.Batch)
 	o.report(p, &is.Totals)
 	is.NextRow = o.span.To
+	is.Rekeyed = is.Rekeyed || o.rekeyed
 	is.Matched = m.numbers(is.Matched, seen)
 	return o, nil
 }
@@ -139,6 +134,7 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 			continue
 		}
 		o.matches[row.Offset] = cmp.Or(o.matches[row.Offset], idOf(row))
+		o.rekeyed = o.rekeyed || m.missesOtherKey(recordOf(row))
 		if len(m.filter.Keys) > 0 {
 			seen[string(recordOf(row).Key)] = true
 		}

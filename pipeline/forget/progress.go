@@ -51,6 +51,8 @@ type Progress struct {
 	Located map[string]int64 `json:"located,omitempty"`
 	// LocatedOlder counts those of Located whose records had expired from raw.
 	LocatedOlder map[string]int64 `json:"located_older,omitempty"`
+	// Searched has, by sink, those of Rows that it has found by their key or time, as far as their offsets are known.
+	Searched map[string]searchedRows `json:"searched,omitempty"`
 
 	corrupt bool // the stored object is
 }
@@ -70,6 +72,10 @@ type Totals struct {
 	Keyless int64 `json:"keyless,omitempty"`
 	// Tombstones counts those in raw whose key is the value of a condition. They have no field to match it.
 	Tombstones int64 `json:"tombstones,omitempty"`
+	// Rekeyed says that a selected change event has updated the key of its row, whose other events may not match.
+	Rekeyed bool `json:"rekeyed,omitempty"`
+	// RestoresUnchecked names the sinks that were not searched completely for the rows of earlier erasures.
+	RestoresUnchecked []string `json:"restores_unchecked,omitempty"`
 
 	// The following are set when the request ends.
 	Versioned []string `json:"versioned,omitempty"` // stores that keep old versions: raw, quarantine, sink NAME
@@ -148,6 +154,7 @@ func (t *Totals) add(more Totals) {
 	t.Records += more.Records
 	t.Tombstones += more.Tombstones
 	t.Keyless += more.Keyless
+	t.Rekeyed = t.Rekeyed || more.Rekeyed
 	t.EarlierUnchecked = t.EarlierUnchecked || more.EarlierUnchecked
 	for sink, n := range more.Rows {
 		if t.Rows == nil {
@@ -155,6 +162,7 @@ func (t *Totals) add(more Totals) {
 		}
 		t.Rows[sink] += n
 	}
+	t.RestoresUnchecked = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.RestoresUnchecked, more.RestoresUnchecked))))
 	t.Others = append(t.Others, more.Others...)
 	slices.Sort(t.Others)
 	t.Others = slices.Compact(t.Others)

@@ -2,6 +2,7 @@ package forget
 
 import (
 	"context"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -15,9 +16,8 @@ type Removal struct {
 	Older   int64 // the offsets below it had already expired from raw
 }
 
-// RemovedFrom returns what a request has removed from a partition in a sink: the rows of the records in its batches,
-// and those that the sink has found by their key or time, whose exact offsets are unknown. bulk says that the sink is a
-// sinks.BulkEraser.
+// RemovedFrom returns what a request has removed from a partition in a sink: the rows whose offsets are known, and
+// the others, which the sink has found by their key or time. bulk says that the sink is a sinks.BulkEraser.
 func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, stream, sink string, bulk bool, p record.Partition) (located []Removal, older Removal, _ error) {
 	progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
 	rows := progress.Rows[sink]
@@ -29,11 +29,13 @@ func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, strea
 	}
 	erased, err := ErasedIn(ctx, bucket, stream, []Request{*r}, p)
 	expired := erased.Offsets.Within(record.Span{To: progress.Older})
+	searched := progress.Searched[sink]
 	located = []Removal{
 		{Offsets: erased.Offsets.Difference(expired), Rows: progress.Located[sink] - progress.LocatedOlder[sink], Older: progress.Older},
 		{Offsets: expired, Rows: progress.LocatedOlder[sink], Older: progress.Older},
+		{Offsets: record.NewSpanSet(searched.Offsets...), Rows: searched.Rows, Older: progress.Older},
 	}
-	older = Removal{Offsets: record.NewSpanSet(record.Span{To: progress.Older}), Rows: rows - progress.Located[sink], Older: progress.Older}
+	older = Removal{Offsets: record.NewSpanSet(record.Span{To: progress.Older}), Rows: rows - progress.Located[sink] - searched.Rows, Older: progress.Older}
 	if progress.Located == nil { // releases up to 0.4.0 did not count the two kinds separately
 		older.Offsets.Union(erased.Offsets)
 		older.Offsets.Add(record.Span{To: erased.Below})
@@ -55,4 +57,30 @@ func (is *Progress) addErased(sink string, p record.Partition, got sinks.EraseRe
 		is.LocatedOlder = map[string]int64{}
 	}
 	is.LocatedOlder[sink] += got.Rows
+}
+
+// searchedRows are rows that a sink has found and removed by their key or time.
+type searchedRows struct {
+	Rows    int64         `json:"rows"`
+	Offsets []record.Span `json:"offsets"`
+}
+
+// mostSearchedSpans limits the size of a Progress. Beyond it, only the number of rows is kept.
+const mostSearchedSpans = 10_000
+
+// addSearched adds the result of a sink's search.
+func (is *Progress) addSearched(sink string, p record.Partition, got sinks.EraseResult) {
+	is.AddSink(sink, p, got)
+	if got.Rows == 0 || len(got.Offsets) == 0 {
+		return
+	}
+	before := is.Searched[sink]
+	offsets := spanList(slices.Concat(before.Offsets, got.Offsets)).set().Spans()
+	if len(offsets) > mostSearchedSpans {
+		return
+	}
+	if is.Searched == nil {
+		is.Searched = map[string]searchedRows{}
+	}
+	is.Searched[sink] = searchedRows{Rows: before.Rows + got.Rows, Offsets: offsets}
 }

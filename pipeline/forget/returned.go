@@ -46,7 +46,7 @@ func (w *Worker) eraseReturned(ctx context.Context, m *matcher, p record.Partiti
 			return false, s.problem()
 		}
 		seen := map[string]bool{}
-		records, err := w.returnedTo(ctx, s, p, offsets, seen)
+		records, err := w.returnedTo(ctx, s, p, offsets, seen, &is.Totals)
 		is.Matched = m.numbers(is.Matched, seen)
 		if err == nil {
 			err = w.erase(ctx, s, p, records, is)
@@ -58,19 +58,23 @@ func (w *Worker) eraseReturned(ctx context.Context, m *matcher, p record.Partiti
 	return true, nil
 }
 
-// returnedTo is recordsAt for erased offsets. It scans a large table only if a request has missed some sink.
-func (w *Worker) returnedTo(ctx context.Context, s Sink, p record.Partition, offsets record.SpanSet, seen map[string]bool) ([]sinks.Erased, error) {
+// returnedTo is recordsAt for erased offsets. It scans a large table only if a request has missed some sink. It
+// reports in t if it leaves rows out.
+func (w *Worker) returnedTo(ctx context.Context, s Sink, p record.Partition, offsets record.SpanSet, seen map[string]bool, t *Totals) ([]sinks.Erased, error) {
+	unchecked := Totals{RestoresUnchecked: []string{s.Name}}
 	if s.Rows.Lookup != nil && !w.ended.missedPlace {
 		how, err := s.Rows.Lookup(ctx, p.Topic)
 		if err != nil {
 			return nil, &sinkError{s.Name, err}
 		}
 		if how != ability.ByOffset {
+			t.add(unchecked)
 			return nil, nil
 		}
 	}
 	records, err := s.recordsAt(ctx, p, offsets, seen)
 	if errors.Is(err, objstore.ErrArchived) { // an unrelated request must not wait for old files
+		t.add(unchecked)
 		return nil, nil
 	}
 	return records, err
@@ -83,7 +87,7 @@ func (d *dryRun) countReturned(ctx context.Context, erased offsetsByPartition, t
 			if s.Rows == nil || offsets.Len() == 0 {
 				continue
 			}
-			records, err := d.returnedTo(ctx, s, p, offsets, seen)
+			records, err := d.returnedTo(ctx, s, p, offsets, seen, t)
 			if err != nil {
 				return err
 			}

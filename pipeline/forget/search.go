@@ -101,6 +101,11 @@ func (m *matcher) otherFile(r *record.Record) bool {
 	return string(origin[:max(bytes.LastIndexByte(origin, ':'), 0)]) != m.file
 }
 
+// missesOtherKey reports whether a selected record updates the key of its row, and a person is being selected.
+func (m *matcher) missesOtherKey(r *record.Record) bool {
+	return len(m.where)+len(m.filter.Keys) > 0 && (r.Header("__debezium.oldkey") != nil || r.Header("__debezium.newkey") != nil)
+}
+
 // numbers adds the numbers of the keys that were seen to a sorted set.
 func (m *matcher) numbers(set []int, seen map[string]bool) []int {
 	for key := range seen {
@@ -166,6 +171,7 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 		if len(m.filter.Keys) > 0 && !seen[string(r.Key)] {
 			seen[string(r.Key)] = true
 		}
+		is.Rekeyed = is.Rekeyed || m.missesOtherKey(r)
 		return f(r)
 	})
 	return cmp.Or(w.reportUndecodable(ctx, p, &undecoded, &is.Totals), err)
@@ -285,6 +291,6 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows})
 		got.Rows = 0
 	}
-	is.AddSink(s.Name, p, got)
+	is.addSearched(s.Name, p, got)
 	return nil
 }

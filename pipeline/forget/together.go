@@ -188,6 +188,7 @@ func (c *call) repeatAlone(ctx context.Context, removed bool) {
 		maps.Copy(keys, before.Keys)
 		maps.Copy(keys, c.result.Keys)
 		c.result.Rows, c.result.Keys = c.result.Rows+before.Rows, keys
+		c.result.Offsets = append(c.result.Offsets, before.Offsets...)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -33,7 +34,7 @@ const (
   coalesce(min(at) FILTER (WHERE unsure), 0), coalesce(max(at) FILTER (WHERE unsure) + 1, 0))
 FROM found`
 	foundKeysSQL = "SELECT DISTINCT encode(key, 'hex') FROM found WHERE NOT unsure"
-	idsSQL       = "SELECT id FROM found WHERE NOT unsure LIMIT %d"
+	idsSQL       = "SELECT id, at::bigint FROM found WHERE NOT unsure ORDER BY 2 LIMIT %d"
 )
 
 // Search implements sinks.Eraser. Like Count, it reads the whole table unless an operator has
@@ -72,6 +73,11 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 		ids := make([]string, len(rows))
 		for i, row := range rows {
 			ids[i] = string(row[0])
+			at, err := strconv.ParseInt(string(row[1]), 10, 64)
+			if err != nil {
+				return out, s.failure("read the offsets of "+p.String(), err)
+			}
+			out.Offsets = record.AppendOffset(out.Offsets, at)
 		}
 		deleted, err := s.eraseIDs(ctx, p, ids)
 		if out.Rows += deleted; err != nil {

@@ -83,6 +83,11 @@ func testSearch(t *testing.T, s *suite) {
 			if err != nil || got.Rows != int64(len(gone)) || !got.Unsearched.Empty() {
 				t.Fatalf("erase %v: %+v, %v, want the offsets %v", erase, got, err, gone)
 			}
+			offsets := record.NewSpanSet(got.Offsets...)
+			unlisted := func(offset int64) bool { return !offsets.Covers(span(offset, offset+1)) }
+			if offsets.Len() > 0 && (offsets.Len() != got.Rows || slices.ContainsFunc(gone, unlisted)) {
+				t.Fatalf("erase %v: found the offsets %v, want %v", erase, got.Offsets, gone)
+			}
 			want := map[string]bool{}
 			for _, r := range rows {
 				if len(filter.Keys) > 0 && slices.Contains(gone, r.Offset) {

@@ -169,6 +169,22 @@ func Without(runs []Run, positions []int64) (out []Run) {
 	return out
 }
 
+// Only returns the rows of runs at these positions, which must ascend without repeats.
+func Only(runs []Run, positions []int64) (out []Run) {
+	for _, r := range runs {
+		first, _ := slices.BinarySearch(positions, r.Position)
+		for i := first; i < len(positions) && positions[i] < r.Position+r.Len(); i++ {
+			if i > first && positions[i] == positions[i-1]+1 {
+				out[len(out)-1].To++
+				continue
+			}
+			offset := r.From + positions[i] - r.Position
+			out = append(out, Run{record.Span{From: offset, To: offset + 1}, positions[i]})
+		}
+	}
+	return out
+}
+
 // Rows returns the rows of runs that are among the n rows from a position on, with indices relative to it.
 func Rows(runs []Run, position, n int64) (out []parquetfile.RowAt) {
 	for _, r := range runs {

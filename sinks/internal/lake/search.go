@@ -29,6 +29,11 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 		} else if q.Erase && n > 0 {
 			n, err = s.eraseFrom(ctx, f, found)
 		}
+		if q.Erase && err == nil {
+			for _, offset := range found {
+				out.Offsets = record.AppendOffset(out.Offsets, offset)
+			}
+		}
 		out.Rows += n
 		out.Unsearched = out.Unsearched.Hull(unsearched)
 		if err != nil && sinks.KindOf(err) != sinks.Blocked {

@@ -83,9 +83,9 @@ func (e *Selection) search(ctx context.Context, v Finder, in File, _ bool) ([]in
 	return positions, err
 }
 
-// Count returns the rows that readers see in the matches of Find, by partition.
-func (e *Selection) Count(ctx context.Context, s *Scan, matches []Match) (map[record.Partition]int64, error) {
-	rows := map[record.Partition]int64{}
+// Count returns the number and the offsets of the rows that readers see in the matches of Find, by partition.
+func (e *Selection) Count(ctx context.Context, s *Scan, matches []Match) (map[record.Partition]sinks.EraseResult, error) {
+	counts := map[record.Partition]sinks.EraseResult{}
 	for _, m := range matches {
 		found, err := s.locateVisible(ctx, s.Files[m.File], e.offsets)
 		if err != nil {
@@ -93,18 +93,21 @@ func (e *Selection) Count(ctx context.Context, s *Scan, matches []Match) (map[re
 		}
 		left := m.Visible // a recreated topic has the same origin as its predecessor
 		for _, p := range inOrder(found) {
-			n := min(left, countRows(found[p])-countRows(datafile.Without(found[p], m.Drop)))
-			rows[p] += n
+			matching := datafile.Only(found[p], m.Drop)
+			n := min(left, countRows(matching))
+			counts[p] = sinks.EraseResult{Rows: counts[p].Rows + n, Offsets: append(counts[p].Offsets, datafile.Spans(matching)...)}
 			left -= n
 		}
 	}
-	return rows, nil
+	return counts, nil
 }
 
 // AddRows adds counts to the results of their partitions.
-func (e *Selection) AddRows(rows map[record.Partition]int64) {
-	for p, n := range rows {
-		e.Results[p].Rows += n
+func (e *Selection) AddRows(counts map[record.Partition]sinks.EraseResult) {
+	for p, count := range counts {
+		result := e.Results[p]
+		result.Rows += count.Rows
+		result.Offsets = append(result.Offsets, count.Offsets...)
 	}
 }
 

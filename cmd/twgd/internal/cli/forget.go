@@ -365,7 +365,7 @@ func (f *forgotten) headline() string {
 		return "no match; ended"
 	case f.NoMatch:
 		return "no match for some keys; ended"
-	case f.EarlierUnchecked:
+	case f.EarlierUnchecked || f.Rekeyed:
 		return "matches removed, earlier records of their keys not checked; ended"
 	case f.Earlier > 0:
 		return "matches removed, earlier records of their keys kept; ended"

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -174,4 +176,20 @@ func FuzzRecordFlag(f *testing.F) {
 			t.Errorf("%q selects %v", text, records)
 		}
 	})
+}
+
+func TestErasurePointsOutAnUpdateOfTheKey(t *testing.T) {
+	l := newRestoreLab(t, true)
+	moved := &kgo.Record{Key: []byte("7"), Value: []byte(`{"id":1,"k":7}`), Headers: []kgo.RecordHeader{{Key: "__debezium.oldkey", Value: []byte("1")}}}
+	l.must(l.client.ProduceSync(t.Context(), moved, kgo.KeyStringRecord("2", `{"id":2,"k":2}`)).FirstErr())
+	l.ok("run", "--once")
+	const hint = "the key of a selected row was updated"
+	if out := l.ok("forget", "--key", "2"); strings.Contains(out, hint) {
+		t.Errorf("another row gets the hint:\n%s", out)
+	}
+	l.says(exit.Done, hint, "forget", "--where", "k=7")
+	l.says(exit.Done, "__debezium.oldkey", "raw", "cat")
+	id := l.request("--key", "7")
+	l.ok("run", "--once")
+	l.says(exit.Done, hint, "forget", "--request", id)
 }

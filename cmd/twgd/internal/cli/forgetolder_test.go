@@ -130,17 +130,53 @@ func TestCorruptQuarantineFileDoesNotKeepARequestOpen(t *testing.T) {
 }
 
 func TestAuditFindsErasedOldRowsThatABackupHasBroughtBack(t *testing.T) {
+	t.Parallel()
+	for _, selection := range []string{"--where=email=a@x", "--key=1"} {
+		t.Run(selection[2:5], func(t *testing.T) {
+			l := newMaskLab(t, "", "")
+			others := l.expire(2, 10)
+			l.replace("backup", "people")
+			l.request(selection)
+			l.ok("run", "--once")
+			l.ok("audit", "--values")
+			l.replace("people", "backup")
+			out := l.wants(exit.Audit, []string{"sink people has rows of at least 1 erased record"}, "audit", "--values", "-c", l.file)
+			command := regexp.MustCompile("(forget -c .*?)`").FindStringSubmatch(out)[1]
+			l.wants(exit.Done, nil, strings.Fields(strings.ReplaceAll(command, "'", "")+" --no-wait")...)
+			l.ok("run", "--once")
+			l.has("2"+others, "people")
+			l.ok("audit", "--values")
+		})
+	}
+}
+
+func TestKeyThatIsErasedAgainAfterARestoreExcusesNoLostRow(t *testing.T) {
+	l := newPeopleLab(t)
+	l.write("a", person(1, 1, "a@x"))
+	l.ok("run", "--once")
+	lost, err := filepath.Glob(l.dir + "/lake/orders/*/*/*.parquet")
+	l.must(err)
+	l.write("b", person(2, 2, "gone@x"), person(3, 3, "c@x"))
+	l.ok("run", "--once")
+	l.expire(3, 10)
+	l.replace("backup", "lake")
+	for range 2 {
+		l.replace("lake", "backup")
+		l.request("--key", "2")
+		l.ok("run", "--once")
+		l.ok("audit", "--values")
+	}
+	l.must(os.Remove(lost[0]))
+	l.says(exit.Audit, "sink lake is missing 1 row", "audit", "--values")
+}
+
+func TestPlanWarnsOfALateSinkBesideANewType(t *testing.T) {
 	l := newMaskLab(t, "", "")
-	others := l.expire(2, 10)
-	l.replace("backup", "people")
-	l.request("--where", "email=a@x")
-	l.ok("run", "--once")
-	l.ok("audit", "--values")
-	l.replace("people", "backup")
-	out := l.wants(exit.Audit, []string{"sink people has rows of at least 1 erased record"}, "audit", "--values", "-c", l.file)
-	command := regexp.MustCompile("(forget -c .*?)`").FindStringSubmatch(out)[1]
-	l.wants(exit.Done, nil, strings.Fields(strings.ReplaceAll(command, "'", "")+" --no-wait")...)
-	l.ok("run", "--once")
-	l.has("2"+others, "people")
-	l.ok("audit", "--values")
+	l.expire(2, 10)
+	l.edited(l.file, "raw: {", "raw: {retain: 90d, ")
+	l.start(l.file)
+	l.addSink(`{name: late, delta: {to: "file://` + l.dir + `/late"}}`)
+	l.edited(l.file, "id: bigint", "id: text")
+	l.says(exit.Done, "sink late: rewrite", "plan")
+	l.says(exit.Done, "a new sink gets no rows for the records that retention has deleted", "plan")
 }

@@ -126,6 +126,14 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	if t.Tombstones > 0 {
 		fmt.Fprintf(to, "%s this value as the key, and no fields to match; also erase with --key\n", plural.Phrase(t.Tombstones, "tombstone has", "tombstones have"))
 	}
+	if t.Rekeyed {
+		fmt.Fprintln(to, "not checked: the key of a selected row was updated, and its events under the other key count as those of another row; erase that key too. "+
+			"`twgd raw cat` shows the update, with the headers __debezium.oldkey and __debezium.newkey")
+	}
+	for _, sink := range t.RestoresUnchecked {
+		fmt.Fprintf(to, "not checked: whether sink %s has rows of earlier erasures again, because it has archived files or no index on __kafka_offset; "+
+			"if you have restored it from a backup, `twgd audit --values` finds such rows\n", sink)
+	}
 	if t.EarlierUnchecked {
 		fmt.Fprintln(to, "not checked: some records or rows older than raw, whose key cannot be determined, or those of other topics in the same replica. They may have the same keys with another value. If the value may have changed, also erase by --key, or by --where on the key's column")
 	}
