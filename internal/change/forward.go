@@ -105,6 +105,8 @@ func consequence(path string, reach Reach) string {
 		return "tables whose columns get another type may be copied again; raw and the histories keep the earlier values"
 	case reach == SourceTables:
 		return "added tables are copied unless copy is false; the rows of removed tables remain in raw and in all sinks"
+	case strings.HasPrefix(path, "dedup"):
+		return "with mode: drop, a record that the new settings take for a duplicate never reaches the sinks, even if you undo the edit"
 	case key == "retain":
 		return "nodes delete the files of this sink that are older than retain, including existing ones"
 	case key == "schema":
