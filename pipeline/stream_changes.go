@@ -115,7 +115,7 @@ func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.F
 	}
 	r := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
 	extents, _ := r.Extents(ctx) // the partition's reader reports the error
-	if text := r.Config.LateSinkWarning(extents); text != "" {
+	if text := r.Config.LateSinkWarning(extents, added...); text != "" {
 		s.log.Warn("a new sink may lack older rows", "sinks", added, "reason", text)
 	}
 }

@@ -29,6 +29,10 @@ type StoredRow struct {
 	// Missing names the columns of a table with one row per key whose values the row's record leaves
 	// unchanged, and for which the table has received no earlier record.
 	Missing []string
+
+	// Timestamp is that of the row's record, if a table with one row per key stores it apart from the
+	// columns. Otherwise it is 0.
+	Timestamp int64
 }
 
 // RowLayout describes the table or file that a row was read from.

@@ -3,8 +3,8 @@ package audit
 import (
 	"context"
 	"slices"
-	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/binenc"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
@@ -68,7 +68,8 @@ func (p *latestPartition) reportUnreplaced(ctx context.Context, doubtful map[str
 		err := eachRow(ctx, t.snapshot, expired, func(of record.Partition, row sinks.StoredRow) error {
 			key := compare.RowKey(row, t.keying)
 			at, found := doubtful[key]
-			if found && !row.Layout.Shared && expired[of].Overlaps(only(row.Offset)) && positionOf(of, row).After(at) {
+			stored := fold.Position{Partition: &of, Offset: row.Offset, Timestamp: ability.TimestampOf(row)}
+			if found && !row.Layout.Shared && expired[of].Overlaps(only(row.Offset)) && stored.After(at) {
 				delete(doubtful, key)
 			}
 			return nil
@@ -86,15 +87,4 @@ func (p *latestPartition) reportUnreplaced(ctx context.Context, doubtful map[str
 		p.values.Add(compare.NoRow, "", offset)
 	}
 	return nil
-}
-
-// positionOf returns the position of a row's record. If the row does not show its timestamp, it counts as having none.
-func positionOf(p record.Partition, row sinks.StoredRow) fold.Position {
-	at := fold.Position{Partition: &p, Offset: row.Offset, Timestamp: -1}
-	for i, c := range row.Layout.Columns {
-		if v := row.Values[i]; c.Name == "__kafka_timestamp" && v.Kind != sinks.ValueNull {
-			at.Timestamp = time.Unix(v.Int, int64(v.Nanos)).UnixMilli()
-		}
-	}
-	return at
 }

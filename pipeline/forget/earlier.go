@@ -105,7 +105,12 @@ func (w *Worker) findEarlier(ctx context.Context, s *Selection, m *matcher, topi
 		} else if err != nil {
 			return found, fmt.Errorf("finding the earlier records of erased keys: %w", err)
 		}
-		found.keys = append(found.keys, name)
+		if search.Unordered {
+			found.unchecked = true
+		}
+		if !search.Unordered || w.hasReplica() { // a replica shows the timestamp unless a later record has replaced the row
+			found.keys = append(found.keys, name)
+		}
 	}
 	for _, lists := range found.lists {
 		var reported record.SpanSet
@@ -129,6 +134,10 @@ func (w *Worker) sharesReplica(topic string, all []record.Partition) bool {
 		sameTable := func(p record.Partition) bool { return p.Topic != topic && s.Rows.Table(p.Topic) == s.Rows.Table(topic) }
 		return len(s.Replaced) > 0 && s.Rows != nil && slices.ContainsFunc(all, sameTable)
 	})
+}
+
+func (w *Worker) hasReplica() bool {
+	return slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return len(s.Replaced) > 0 })
 }
 
 // isMainKey reports whether a list has a replica's own key. Without replicas, the only key counts.

@@ -2,9 +2,10 @@ package forget
 
 import (
 	"context"
+	"slices"
 	"strings"
-	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
@@ -35,7 +36,7 @@ func (t *rowTracer) read(ctx context.Context, key replaced.Key, p record.Partiti
 		return nil
 	}
 	var identified, unidentified record.SpanSet
-	for _, s := range t.opt.Sinks {
+	for _, s := range replicasFirst(t.opt.Sinks) {
 		rest := record.NewSpanSet(span).Difference(identified)
 		if s.Rows == nil || rest.Len() == 0 {
 			continue
@@ -54,6 +55,19 @@ func (t *rowTracer) read(ctx context.Context, key replaced.Key, p record.Partiti
 	return ctx.Err()
 }
 
+// replicasFirst orders sinks for a search. The rows of a replica always show the timestamps that order a key's records
+// across partitions.
+func replicasFirst(all []Sink) (ordered []Sink) {
+	for _, s := range all {
+		if len(s.Replaced) > 0 {
+			ordered = slices.Insert(ordered, 0, s)
+		} else {
+			ordered = append(ordered, s)
+		}
+	}
+	return ordered
+}
+
 // identifyRows visits the rows that show their key, and returns the offsets of those and of the others.
 func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Partition, span record.Span, visit func(replaced.Write)) (known, unknown spanList, err error) {
 	var sources sourceOf
@@ -67,10 +81,7 @@ func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Parti
 		if err != nil {
 			return known, unknown, err
 		}
-		w := replaced.Write{Offset: row.Offset, Timestamp: -1, Deletes: isDelete(row)}
-		if at, _ := cell(row, "__kafka_timestamp"); at.Kind != sinks.ValueNull {
-			w.Timestamp = time.Unix(at.Int, int64(at.Nanos)).UnixMilli()
-		}
+		w := replaced.Write{Offset: row.Offset, Timestamp: ability.TimestampOf(row), Deletes: isDelete(row)}
 		w.Row = key.IdentifyRow(func(field string) sinks.Value { return unchangedField(row, sources, field) })
 		_, hasKeyColumn := cell(row, "__kafka_key")
 		keyless := w.Deletes || hasKeyColumn && len(key.Columns) == 0

@@ -9,7 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/latesttest"
 )
 
@@ -68,4 +70,22 @@ func TestLatestFollowsModel(t *testing.T) {
 	run("RecordsWithoutRows", func(t *testing.T, d *database) {
 		latesttest.RecordsWithoutRows(t, d.modelFixture(""), latesttest.Size{Keys: 6, Steps: 30, Load: 12})
 	})
+}
+
+func TestRowsOfAReplicaHaveTheTimestampOfTheirVersion(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, server)
+	s := d.modelFixture("body text").Sink().(*Sink)
+	version := keyed.VersionOf(orders0).With(&record.Record{Timestamp: 1234})
+	d.exec("INSERT INTO orders (id, __kafka_topic, __kafka_partition, __kafka_offset, _twg_version) VALUES (1, $1, 0, 0, $2), (2, $1, 0, 1, NULL)", orders0.Topic, version[:])
+	var got []int64
+	for row, err := range s.ReadRows(t.Context(), orders0, sinks.Prefix(2)) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, row.Timestamp)
+	}
+	if fmt.Sprint(got) != "[1234 0]" {
+		t.Errorf("the timestamps are %v", got)
+	}
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"iter"
@@ -14,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 var _ sinks.RowReader = (*Sink)(nil)
@@ -136,7 +138,7 @@ func (r *rowScan) query() statement {
 		selected = append(selected, "pg_catalog.to_json(r."+quote(c.Name)+")")
 	}
 	if r.table.latest != nil {
-		selected = append(selected, "r."+unchangedColumn)
+		selected = append(selected, "encode(substr(r."+versionColumn+", 1, 8), 'hex')", "r."+unchangedColumn)
 	}
 	for _, s := range r.spans {
 		within = append(within, fmt.Sprintf("__kafka_offset >= %d AND __kafka_offset < %d", s.From, s.To))
@@ -186,6 +188,11 @@ func (r *rowScan) parse(row *sinks.StoredRow, cells [][]byte) (err error) {
 		}
 	}
 	if row.Missing = nil; r.table.latest != nil {
+		var version keyed.Version
+		row.Timestamp = 0
+		if n, _ := hex.Decode(version[:], cells[len(cells)-2]); n == keyed.VersionLog { // a row from before a takeover has none
+			row.Timestamp = version.Timestamp()
+		}
 		for name, from := range lineagesOf(cells[len(cells)-1]) {
 			if from.unknown() {
 				row.Missing = append(row.Missing, name)

@@ -62,7 +62,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 			return nil, err
 		}
 		if step.Kind == change.Fill && len(a.sink(step.Sink).Written) == 0 || step.Kind == change.Rewrite && a.facts.IsNew(a.sink(step.Sink)) {
-			if text := s.Config.LateSinkWarning(a.facts.Raw); text != "" {
+			if text := s.Config.LateSinkWarning(a.facts.Raw, step.Sink); text != "" {
 				step.Effects = append(step.Effects, "warning: "+text)
 			}
 		}
@@ -74,9 +74,13 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Hooks: a}, err
 }
 
-// LateSinkWarning describes what a sink lacks that is added while raw has these offsets, or returns "".
-func (s *Config) LateSinkWarning(raw map[record.Partition]record.Span) string {
-	const text = "a new sink gets no rows for the records that retention has deleted from raw"
+// LateSinkWarning describes what the sinks lack that are added while raw has these offsets, or returns "".
+func (s *Config) LateSinkWarning(raw map[record.Partition]record.Span, added ...string) string {
+	text := "a new sink gets no rows for the records that retention has deleted from raw"
+	isReplica := func(c SinkConfig) bool { return slices.Contains(added, c.Name) && sinks.KeepsLatest(c.Options) }
+	if slices.ContainsFunc(s.Sinks, isReplica) && hasPartitionedTopic(raw) {
+		text += "; " + outdatedRows
+	}
 	_, copies := s.Source.(tabledef.Source) // whose offsets begin at 0
 	for _, span := range raw {
 		if span.From > 0 && copies {

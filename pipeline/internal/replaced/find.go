@@ -36,6 +36,9 @@ type Search struct {
 	Read       func(context.Context, record.Partition, record.Span, func(*record.Record) error) error
 	// ReadOlder, if set, visits the records that have expired from raw, in any order and at least once.
 	ReadOlder func(context.Context, Key, record.Partition, record.Span, func(Write)) error
+
+	// Unordered is set by Find if an erased record without a timestamp has the key of a kept one in another partition.
+	Unordered bool
 }
 
 // position orders the records of a row as replicas do.
@@ -55,6 +58,11 @@ func (a position) after(b position) bool {
 		return a.timestamp > b.timestamp
 	}
 	return a.partition.Compare(*b.partition) > 0
+}
+
+// undatedBeside reports whether a lacks the timestamp that would order it and b.
+func (a position) undatedBeside(b position) bool {
+	return a.partition != nil && a.partition != b.partition && a.timestamp < 0
 }
 
 func (a *position) advance(to position) {
@@ -132,6 +140,7 @@ func (f *finder) readKept(ctx context.Context, p *record.Partition) error {
 		if !f.Rejected[*p].Overlaps(only(at.offset)) {
 			h.keptWrite.advance(at)
 		}
+		f.Unordered = f.Unordered || h.erasedWrite.undatedBeside(at) || h.erasedDelete.undatedBeside(at)
 		if h.erasedWrite.after(at) || h.erasedDelete.after(at) || h.erasedReject.after(at) {
 			f.earlier[*p] = f.earlier[*p].Hull(only(at.offset))
 		}

@@ -84,3 +84,23 @@ func TestReplicasLeaveOutOnlyWhatAnErasedLatestRecordHadReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestErasedRowWithoutATimestampIsUnorderedOnlyBesideAnotherPartition(t *testing.T) {
+	key := Key{Identify: func(_ context.Context, _ record.Partition, r *record.Record) (string, bool, error) {
+		return RowOfBytes(r.Key), false, nil
+	}}
+	for records, want := range map[string]bool{"a": false, "b1": false, "a1": true} {
+		s := searchOf(records)
+		s.Erased[s.Partitions[0]] = record.NewSpanSet(only(5))
+		s.ReadOlder = func(_ context.Context, _ Key, p record.Partition, _ record.Span, visit func(Write)) error {
+			if p == s.Partitions[0] {
+				visit(Write{Offset: 5, Timestamp: -1, Row: RowOfBytes([]byte("a"))})
+			}
+			return nil
+		}
+		err := s.Find(t.Context(), key, map[record.Partition]Lists{})
+		if err != nil || s.Unordered != want {
+			t.Errorf("beside %s: unordered is %v; %v", records, s.Unordered, err)
+		}
+	}
+}

@@ -47,6 +47,9 @@ func (v Version) At(offset int64) Version {
 // Offset returns that of the record.
 func (v *Version) Offset() int64 { return int64(binary.BigEndian.Uint64(v[versionOffset:])) }
 
+// Timestamp returns that of the record.
+func (v *Version) Timestamp() int64 { return int64(binary.BigEndian.Uint64(v[:]) ^ 1<<63) }
+
 // After reports whether v replaces w: by position within a partition, and otherwise by timestamp.
 func (v *Version) After(w *Version) bool {
 	if bytes.Equal(v[VersionLog:VersionPosition], w[VersionLog:VersionPosition]) {

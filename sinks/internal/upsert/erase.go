@@ -2,7 +2,6 @@ package upsert
 
 import (
 	"context"
-	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -41,7 +40,7 @@ func (e *Erasure) erases(o origin, framed bool) bool {
 	if !ok || !o.known() || o.fate == erased {
 		return false
 	}
-	offset, timestamp := offsetOf(&o.version), int64(binary.BigEndian.Uint64(o.version[:])^1<<63)
+	offset, timestamp := offsetOf(&o.version), o.version.Timestamp()
 	return sought.Offsets.Overlaps(offset) || offset.From < sought.Below && e.filter.First <= timestamp && timestamp <= e.filter.Last &&
 		(len(e.keys) == 0 || framed || e.keys[recordKeyOf(&o.version)])
 }

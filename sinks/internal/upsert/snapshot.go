@@ -146,7 +146,9 @@ func (r *rowReader) convert(in sinks.StoredRow) (out sinks.StoredRow, ours bool,
 		case !isState(c):
 			r.values = append(r.values, in.Values[i])
 		case c.Name == datafile.Version && len(text) == len(keyed.Version{}):
-			ours = logOf((*keyed.Version)([]byte(text))) == r.log
+			version := (*keyed.Version)([]byte(text))
+			ours = logOf(version) == r.log
+			out.Timestamp = version.Timestamp()
 		case c.Name == datafile.Unchanged && text != "":
 			l, err := parseLineage([]byte(text))
 			if err != nil {

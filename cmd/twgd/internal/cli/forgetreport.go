@@ -135,7 +135,7 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 			"if you have restored it from a backup, `twgd audit --values` finds such rows\n", sink)
 	}
 	if t.EarlierUnchecked {
-		fmt.Fprintln(to, "not checked: some records or rows older than raw, whose key cannot be determined, or those of other topics in the same replica. They may have the same keys with another value. If the value may have changed, also erase by --key, or by --where on the key's column")
+		fmt.Fprintln(to, "not checked: some records or rows older than raw, whose key or order cannot be determined, or those of other topics in the same replica. They may have the same keys with another value. If the value may have changed, also erase by --key, or by --where on the key's column")
 	}
 }
 
