@@ -251,14 +251,13 @@ func (j *Job) hasRecord(ctx context.Context, p record.Partition, s record.Span, 
 	if except.Covers(s) {
 		return false, nil
 	}
-	err := j.Raw.Read(ctx, p, s, func(b *record.Batch) error {
-		duplicates, _, err := j.duplicates(ctx, p, b.Span())
-		for i := 0; err == nil && i < len(b.Records); i++ {
+	err := j.readWithDuplicates(ctx, p, s, func(b *record.Batch, duplicates record.SpanSet) error {
+		for i := range b.Records {
 			if at := only(b.Records[i].Offset); !except.Overlaps(at) && !duplicates.Overlaps(at) {
 				return errFound
 			}
 		}
-		return err
+		return nil
 	})
 	if errors.Is(err, errFound) {
 		return true, nil

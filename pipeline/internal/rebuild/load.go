@@ -130,6 +130,26 @@ func (j *Job) duplicates(ctx context.Context, p record.Partition, s record.Span)
 	return offsets, records, err
 }
 
+// duplicatesAhead is the number of offsets whose duplicates are looked up together. In a bucket, each lookup takes
+// several requests, and a slow stream has a batch for each record.
+const duplicatesAhead = 100_000
+
+// readWithDuplicates calls f with the batches of a span, and with a set that includes their duplicates.
+func (j *Job) readWithDuplicates(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch, record.SpanSet) error) error {
+	var known record.Span
+	var duplicates record.SpanSet
+	return j.Raw.Read(ctx, p, s, func(b *record.Batch) (err error) {
+		if b.Next > known.To {
+			known = record.Span{From: b.First, To: min(b.Next+duplicatesAhead, s.To)}
+			duplicates, _, err = j.duplicates(ctx, p, known)
+		}
+		if err != nil {
+			return err
+		}
+		return f(b, duplicates)
+	})
+}
+
 // add adds a slice to a load.
 func (w *partitionRun) add(l *load, s slice) error {
 	rows := s.Rows

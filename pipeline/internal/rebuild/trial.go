@@ -135,11 +135,7 @@ func (t *Trial) read(ctx context.Context, p record.Partition, offsets record.Spa
 	}
 	ids := record.NewHasher(p)
 	for _, span := range offsets.Spans() {
-		err := t.Raw.Read(ctx, p, span, func(b *record.Batch) error {
-			duplicates, _, err := t.duplicates(ctx, p, b.Span())
-			if err != nil {
-				return err
-			}
+		err := t.readWithDuplicates(ctx, p, span, func(b *record.Batch, duplicates record.SpanSet) error {
 			rest, _ := sinks.FromRecords(b, ids.IDs(nil, b.Records)).Filter(func(r *record.Record) bool { return duplicates.Overlaps(only(r.Offset)) })
 			return visit(rest)
 		})
