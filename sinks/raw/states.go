@@ -306,6 +306,7 @@ func (m *files) noteState(c chainID, sink string, edit Edit) bool {
 	p := m.state.of(c)
 	p.Lock()
 	defer p.Unlock()
+	_ = p.load(context.Background(), m, c.dir) // a note may be lost, and the next reader reports the error
 	if next, changed := p.sinks.edited(sink, edit); p.known && changed {
 		p.sinks, p.noted = next, true
 	}
