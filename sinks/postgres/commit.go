@@ -79,6 +79,11 @@ func (l *load) attempt(ctx context.Context, report sinks.Report) (sinks.Receipt,
 	l.refit(t.layout)
 	var w *writer
 	err := s.sessionFor(ctx, committing, "commit to "+t.name.String(), func(ss *session) error {
+		if t.latest != nil && s.triggers.due() {
+			if err := s.checkTriggers(ctx, ss, t); err != nil {
+				return err
+			}
+		}
 		w = l.newWriter(ss, t, p)
 		err := w.commit(ctx, report)
 		if err != nil {

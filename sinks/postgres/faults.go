@@ -246,6 +246,9 @@ func (s *Sink) cause(err error) string {
 	case errors.Is(err, context.DeadlineExceeded) || pgconn.Timeout(err):
 		return "timed out waiting for " + at
 	case errors.As(err, &op) && op.Op == "dial":
+		if op.Addr != nil && s.pool.dialer.Config.ValidateConnect != nil { // it need not be the first of several servers
+			at = op.Addr.String()
+		}
 		return "cannot connect to " + at + ": " + op.Err.Error()
 	}
 	return "the connection to " + at + " failed: " + s.hide(err.Error())

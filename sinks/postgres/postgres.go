@@ -130,6 +130,8 @@ type Sink struct {
 
 	toldKept sync.Once // warns about columns that a rewrite leaves alone
 
+	triggers triggerWatch
+
 	mu struct {
 		sync.Mutex
 		table *table          // result of the last successful Open; nil before

@@ -5,6 +5,7 @@ package e2e
 import (
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/test/harness"
 )
@@ -26,10 +27,20 @@ func TestMirrorRefusesATriggerFromADumpOfTheSchema_Long(t *testing.T) {
 			b.exec("UPDATE items SET id = id")
 			b.twgd(0, "run --once --strict")
 			awaitRows(t, b.replica, "SELECT edits::text FROM items", edits)
-
-			harness.Exec(t, b.replica, `ALTER TABLE items ENABLE TRIGGER "Bump"`)
-			b.exec("INSERT INTO items VALUES (2, 0)")
-			b.twgd(0, "run --once", "a replica may differ from its source")
 		})
 	}
+}
+
+func TestMirrorWarnsOfATriggerThatAPartitionGetsLater_Long(t *testing.T) {
+	t.Parallel()
+	const schema = "CREATE TABLE items (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE rest PARTITION OF items DEFAULT;"
+	b := layMirror(t, logicalServer(t, false, nil), schema+"INSERT INTO items VALUES (0)", "public.items")
+	harness.Exec(t, b.replica, schema)
+	b.node.Start()
+	b.awaitMirror("public.items")
+	harness.Exec(t, b.replica, `CREATE FUNCTION book() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+		CREATE TRIGGER book AFTER INSERT ON rest FOR EACH ROW EXECUTE FUNCTION book()`)
+	b.exec("SELECT pg_sleep(11); INSERT INTO items VALUES (1)") // until the next check is due
+	b.node.Says(time.Minute, "ALTER TABLE public.rest DISABLE TRIGGER book")
+	b.awaitMirror("public.items")
 }
