@@ -63,6 +63,7 @@ var alterations = map[string]alteration{
 	"added_again":        {plainTable, []string{"ALTER TABLE @ DROP name"}, []string{"ALTER TABLE @ ADD name text"}, "trr"},
 	"added_again_unseen": {plainTable, []string{"ALTER TABLE @ ADD x int", "UPDATE @ SET x = 1 WHERE id = 1", "ALTER TABLE @ DROP x, ADD x int"}, nil, "utrr"},
 	"renamed_label":      {plainTable, []string{"ALTER TYPE @_mood RENAME VALUE 'sad' TO 'blue'"}, nil, "trr"},
+	"nested_label":       {plainTable + "; CREATE DOMAIN @_known AS @_mood; ALTER TABLE @ ALTER mood TYPE @_known[] USING ARRAY[mood]", []string{"ALTER TYPE @_mood RENAME VALUE 'sad' TO 'blue'"}, nil, "trr"},
 	"used_label":         {plainTable, []string{"ALTER TYPE @_mood ADD VALUE 'glad'", "UPDATE @ SET mood = 'glad' WHERE id = 1"}, nil, "u"},
 	"corrected_label":    {plainTable, []string{"ALTER TYPE @_mood ADD VALUE 'gald'", "UPDATE @ SET mood = 'gald' WHERE id = 1", "ALTER TYPE @_mood RENAME VALUE 'gald' TO 'glad'"}, nil, "utrr"},
 	"restored_label":     {plainTable, []string{"ALTER TYPE @_mood RENAME VALUE 'sad' TO 'blue'", "UPDATE @ SET n = 3 WHERE id = 1", "ALTER TYPE @_mood RENAME VALUE 'blue' TO 'sad'"}, nil, "utrr"},

@@ -185,7 +185,9 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	// SET SCHEMA updates the row in pg_depend that links a table to its schema.
 	const inSchema = `(SELECT s.oid || '@' || d.xmin::text FROM pg_publication_namespace s, pg_depend d WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid
 		AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid LIMIT 1)`
-	const labels = `FROM pg_type y JOIN pg_enum e ON enumtypid IN (y.oid, y.typelem, y.typbasetype) WHERE y.oid = a.atttypid`
+	// An enum can be below any number of domains and arrays. Smaller OIDs are those of built-in types.
+	const labels = `FROM pg_enum e WHERE a.atttypid >= 16384 AND enumtypid = ANY (ARRAY(WITH RECURSIVE below (oid) AS (SELECT a.atttypid
+		UNION ALL SELECT (SELECT coalesce(nullif(y.typbasetype, 0), y.typelem) FROM pg_type y WHERE y.oid = below.oid) FROM below WHERE oid <> 0) TABLE below))`
 	// A stored expression has the positions of its parts in the statement.
 	const restriction = `hashtextextended(nullif(concat(regexp_replace(entry.prqual::text, ':(location|list_start|list_end) -?[0-9]+', '', 'g'), entry.prattrs), '') COLLATE "C", 0)::text`
 	return query[Table](ctx, db, `SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
