@@ -64,6 +64,9 @@ type Default struct {
 // EpochHeader has the Epoch of a record in decimal, unless that is 0.
 const EpochHeader = "__twg_epoch"
 
+// RekeyedHeader marks the delete and the create that stand for an update of a row's key, unless they have Debezium's headers.
+const RekeyedHeader = "__twg_rekeyed"
+
 // NoEpoch is that of a record that fits no definition, because its table was gone before the source could inspect it again.
 const NoEpoch = -1
 

@@ -56,7 +56,7 @@ type olderRows struct {
 	span               record.Span         // shrinks if it has more matches than a batch
 	matches            map[int64]record.ID // the id is zero if no row has shown it
 	decided, undecided map[string]spanList // the offsets of the rows, by sink
-	rekeyed            bool                // see Totals.Rekeyed
+	rekeyed            string              // see Totals.Rekeyed
 }
 
 // limit keeps the first n matches.
@@ -106,7 +106,7 @@ func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition,
 	o.limit(w.opt.Batch)
 	o.report(p, &is.Totals)
 	is.NextRow = o.span.To
-	is.Rekeyed = is.Rekeyed || o.rekeyed
+	is.Rekeyed = cmp.Or(is.Rekeyed, o.rekeyed)
 	is.Matched = m.numbers(is.Matched, seen)
 	return o, nil
 }
@@ -134,7 +134,7 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 			continue
 		}
 		o.matches[row.Offset] = cmp.Or(o.matches[row.Offset], idOf(row))
-		o.rekeyed = o.rekeyed || m.missesOtherKey(recordOf(row))
+		o.rekeyed = cmp.Or(o.rekeyed, m.keyUpdate(p, recordOf(row)))
 		if len(m.filter.Keys) > 0 {
 			seen[string(recordOf(row).Key)] = true
 		}

@@ -1,6 +1,7 @@
 package forget
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,8 +73,8 @@ type Totals struct {
 	Keyless int64 `json:"keyless,omitempty"`
 	// Tombstones counts those in raw whose key is the value of a condition. They have no field to match it.
 	Tombstones int64 `json:"tombstones,omitempty"`
-	// Rekeyed says that a selected change event has updated the key of its row, whose other events may not match.
-	Rekeyed bool `json:"rekeyed,omitempty"`
+	// Rekeyed is the position of a selected change event that has updated the key of its row, whose other events may not match.
+	Rekeyed string `json:"rekeyed,omitempty"`
 	// RestoresUnchecked names the sinks that were not searched completely for the rows of earlier erasures.
 	RestoresUnchecked []string `json:"restores_unchecked,omitempty"`
 
@@ -154,7 +155,7 @@ func (t *Totals) add(more Totals) {
 	t.Records += more.Records
 	t.Tombstones += more.Tombstones
 	t.Keyless += more.Keyless
-	t.Rekeyed = t.Rekeyed || more.Rekeyed
+	t.Rekeyed = cmp.Or(t.Rekeyed, more.Rekeyed)
 	t.EarlierUnchecked = t.EarlierUnchecked || more.EarlierUnchecked
 	for sink, n := range more.Rows {
 		if t.Rows == nil {

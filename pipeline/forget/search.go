@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
+	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -101,9 +103,13 @@ func (m *matcher) otherFile(r *record.Record) bool {
 	return string(origin[:max(bytes.LastIndexByte(origin, ':'), 0)]) != m.file
 }
 
-// missesOtherKey reports whether a selected record updates the key of its row, and a person is being selected.
-func (m *matcher) missesOtherKey(r *record.Record) bool {
-	return len(m.where)+len(m.filter.Keys) > 0 && (r.Header("__debezium.oldkey") != nil || r.Header("__debezium.newkey") != nil)
+// keyUpdate returns the position of a selected record if it updates the key of its row, and a person is being selected.
+func (m *matcher) keyUpdate(p record.Partition, r *record.Record) string {
+	updates := r.Header(tabledef.RekeyedHeader) != nil || r.Header("__debezium.oldkey") != nil || r.Header("__debezium.newkey") != nil
+	if !updates || len(m.where)+len(m.filter.Keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%v@%d", p, r.Offset)
 }
 
 // numbers adds the numbers of the keys that were seen to a sorted set.
@@ -171,7 +177,7 @@ func (w *Worker) scan(ctx context.Context, m *matcher, p record.Partition, is *P
 		if len(m.filter.Keys) > 0 && !seen[string(r.Key)] {
 			seen[string(r.Key)] = true
 		}
-		is.Rekeyed = is.Rekeyed || m.missesOtherKey(r)
+		is.Rekeyed = cmp.Or(is.Rekeyed, m.keyUpdate(p, r))
 		return f(r)
 	})
 	return cmp.Or(w.reportUndecodable(ctx, p, &undecoded, &is.Totals), err)

@@ -260,7 +260,7 @@ func (t *translator) addUpdate(ctx context.Context, f *followed, before, after [
 	if f.encoder.SameKey(before, after) {
 		return t.add(ctx, f, envelope.Change{Op: 'u', Before: before, After: after})
 	}
-	remove, create := envelope.Change{Op: 'd', Before: before}, envelope.Change{Op: 'c', After: after}
+	remove, create := envelope.Change{Op: 'd', Before: before, Rekeyed: true}, envelope.Change{Op: 'c', After: after, Rekeyed: true}
 	if interleave.IsPartial(after) {
 		remove.Other, create.Other = after, before
 	}

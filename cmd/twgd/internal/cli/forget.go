@@ -108,6 +108,9 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 	if len(keys)+len(s.Where)+len(s.Records) == 0 {
 		warnOfReplicas(cmd, r.Config)
 	}
+	if len(keys) > 0 && r.Config.Raw.Retains() && r.Config.Decode.Value.Unwrap != "debezium" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw that have no key are neither selected nor counted; if this person may be in such rows, also erase with --where")
+	}
 	if !f.yes {
 		return countForgotten(cmd, r, s, keys)
 	}
@@ -365,7 +368,7 @@ func (f *forgotten) headline() string {
 		return "no match; ended"
 	case f.NoMatch:
 		return "no match for some keys; ended"
-	case f.EarlierUnchecked || f.Rekeyed:
+	case f.EarlierUnchecked || f.Rekeyed != "":
 		return "matches removed, earlier records of their keys not checked; ended"
 	case f.Earlier > 0:
 		return "matches removed, earlier records of their keys kept; ended"

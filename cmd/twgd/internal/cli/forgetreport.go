@@ -126,9 +126,9 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	if t.Tombstones > 0 {
 		fmt.Fprintf(to, "%s this value as the key, and no fields to match; also erase with --key\n", plural.Phrase(t.Tombstones, "tombstone has", "tombstones have"))
 	}
-	if t.Rekeyed {
-		fmt.Fprintln(to, "not checked: the key of a selected row was updated, and its events under the other key count as those of another row; erase that key too. "+
-			"`twgd raw cat` shows the update, with the headers __debezium.oldkey and __debezium.newkey")
+	if t.Rekeyed != "" {
+		fmt.Fprintf(to, "not checked: the key of a selected row was updated at %s, and its events under the other key count as those of another row; erase that key too. "+
+			"`twgd raw cat` shows the update as a delete and a create\n", termtext.Line(t.Rekeyed))
 	}
 	for _, sink := range t.RestoresUnchecked {
 		fmt.Fprintf(to, "not checked: whether sink %s has rows of earlier erasures again, because it has archived files or no index on __kafka_offset; "+

@@ -47,6 +47,7 @@ type Commit struct {
 type Change struct {
 	Op            byte // c, u, d, r, t or tablecopy.End
 	Before, After []pgoutput.Value
+	Rekeyed       bool // it is one half of an update that changes the key
 	// Other is the row on the other side of an update that changes the key. It is set on both halves if the
 	// new row has unchanged values, which a sink then takes from the old key.
 	Other []pgoutput.Value
@@ -153,6 +154,8 @@ func (e *Encoder) Append(ctx context.Context, to []byte, commit Commit, c *Chang
 		headers = append(headers, sources.Header{Key: newKeyHeader, Value: e.keyAsJSON(c.Other)})
 	} else if c.Other != nil {
 		headers = append(headers, sources.Header{Key: oldKeyHeader, Value: e.keyAsJSON(c.Other)})
+	} else if c.Rekeyed {
+		headers = append(slices.Clip(headers), sources.Header{Key: tabledef.RekeyedHeader, Value: []byte("1")})
 	}
 	return out, len(keyed) - len(to), e.withEpoch(headers, commit.LSN), nil
 }
