@@ -116,7 +116,7 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		s.Spans = nil
 		k.describeEffects(&s)
 	}
-	if k.Older && len(k.Damage) > 0 {
+	if k.Older && len(k.Damage)+len(k.Findings) > 0 {
 		s.Effects = append(s.Effects, "warning: rows older than raw cannot be written again; if the sink has lost those too, restore it from a backup first")
 	}
 	ranged := e.Range != period.Range{}

@@ -30,8 +30,6 @@ type Rename struct {
 
 	// Blocks means that the name is newer, and that the plan is known to be meant for the topic.
 	Blocks bool
-	// Loses is the same for an older name, so that a rewrite would read null for the earlier records.
-	Loses bool
 }
 
 // String describes the effect and the remedy.
@@ -52,6 +50,16 @@ func (t *Tap) Renames(table *tabledef.Table) []Rename {
 	return t.plan.renames(table)
 }
 
+// Drops reports whether the plan with a hash has the older name that the configured plan lacks. A rewrite would then
+// lose or expose the values of the earlier records.
+func (t *Tap) Drops(ctx context.Context, hash string, r Rename) (bool, error) {
+	if hash == "" || r.newer || !t.plan.takes(r.topic) {
+		return false, nil
+	}
+	former, err := t.graph.loadPlan(ctx, hash)
+	return err == nil && former.names(r.lacked), err
+}
+
 func (p *plan) renames(table *tabledef.Table) (out []Rename) {
 	for _, names := range table.Synonyms() {
 		if len(names) < 2 {
@@ -61,8 +69,7 @@ func (p *plan) renames(table *tabledef.Table) (out []Rename) {
 		named := slices.IndexFunc(names, p.names)
 		for i, name := range names {
 			if named >= 0 && !p.names(name) {
-				out = append(out, Rename{topic: table.Topic, named: names[named], lacked: name, newer: i < named,
-					Blocks: i < named && p.takes(table.Topic), Loses: i > named && p.takes(table.Topic)})
+				out = append(out, Rename{topic: table.Topic, named: names[named], lacked: name, newer: i < named, Blocks: i < named && p.takes(table.Topic)})
 			}
 		}
 	}

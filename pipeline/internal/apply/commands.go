@@ -26,6 +26,9 @@ func (s *Reader) Rebuild(ctx context.Context, sink string, q Request) (Result, e
 		if err := a.refuseOlderFiles(sink); err != nil {
 			return err
 		}
+		if err := a.refuseRenames(ctx, sink); err != nil {
+			return err
+		}
 		a.steps = []change.Step{{Kind: change.Rewrite, Sink: sink}}
 		revised := a.revisions[sink]
 		a.revisions = nil

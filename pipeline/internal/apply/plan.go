@@ -3,7 +3,6 @@ package apply
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -61,35 +59,13 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		if err := a.noteRenames(ctx, step, derived.Tap(step.Sink)); err != nil {
 			return nil, err
 		}
-		if step.Kind == change.Fill && len(a.sink(step.Sink).Written) == 0 || step.Kind == change.Rewrite && a.facts.IsNew(a.sink(step.Sink)) {
-			if text := s.Config.LateSinkWarning(a.facts.Raw, step.Sink); text != "" {
-				step.Effects = append(step.Effects, "warning: "+text)
-			}
-		}
+		a.warnOfRetention(step)
 		if step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
 		}
 	}
 	notes, err := a.notes(ctx)
 	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Hooks: a}, err
-}
-
-// LateSinkWarning describes what the sinks lack that are added while raw has these offsets, or returns "".
-func (s *Config) LateSinkWarning(raw map[record.Partition]record.Span, added ...string) string {
-	text := "a new sink gets no rows for the records that retention has deleted from raw"
-	isReplica := func(c SinkConfig) bool { return slices.Contains(added, c.Name) && sinks.KeepsLatest(c.Options) }
-	if slices.ContainsFunc(s.Sinks, isReplica) && hasPartitionedTopic(raw) {
-		text += "; " + outdatedRows
-	}
-	_, copies := s.Source.(tabledef.Source) // whose offsets begin at 0
-	for _, span := range raw {
-		if span.From > 0 && copies {
-			return fmt.Sprintf("%s; to give it all current rows, run `twgd source copy %s`", text, s.Label)
-		} else if span.From > 0 && s.Retains {
-			return text
-		}
-	}
-	return ""
 }
 
 // warnOfErasures adds a warning to a step that loads a replica whose key an erasure did not know.
