@@ -96,6 +96,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Accepts:      s.cfg.acceptRejects(o.bucket, c, sink),
 		Admit:        s.cfg.admits(o.bucket, c.Name, sink),
 		AdmitTopic:   s.cfg.admitsTopics(o, c, sink),
+		Missed:       s.recordsMissed(o, c),
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },

@@ -352,7 +352,7 @@ func (j *judge) expired(p record.Partition, s SinkFacts, h *Holding, within reco
 	case j.AcceptGaps:
 		j.note("sink %s will never receive %s of %v, which is accepted: retention deleted them from raw", s.Name, plural.Count(set.Len(), "offset"), p)
 	default:
-		j.found(p, rejects.Expired, s.Name, &spans[0], "sink %s will never receive %s of %v, starting with %v: they exceeded raw.retain_at_most and were deleted", s.Name, plural.Count(set.Len(), "offset"), p, spans[0])
+		j.found(p, rejects.Expired, s.Name, &spans[0], "sink %s will never receive %s of %v, starting with %v: they exceeded raw.retain_at_most and were deleted, or the sink was restored or added back after they had expired", s.Name, plural.Count(set.Len(), "offset"), p, spans[0])
 	}
 }
 

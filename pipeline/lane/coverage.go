@@ -216,8 +216,15 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 	l.mu.Lock()
 	c := l.of(p)
 	q, admitted := c.ask(links, time.Now()), c.known && c.set.Len() == 0
+	var first int64 // of raw, from before the answer
+	if g := l.mu.progress[p]; g != nil {
+		first = g.raw.From
+	}
 	l.mu.Unlock()
 	set, err := l.askOne(ctx, p, admitted)
+	if err == nil {
+		err = l.noteMissed(ctx, p, set, first)
+	}
 	l.mu.Lock()
 	if err == nil {
 		l.takeAnswer(c, q, &set)
@@ -230,6 +237,18 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 		l.tell(p)
 	}
 	return err
+}
+
+// noteMissed calls Options.Missed. That must precede the next commit, with which an ordered sink covers the hole.
+func (l *Lane) noteMissed(ctx context.Context, p record.Partition, covered record.SpanSet, first int64) error {
+	if l.opt.Missed == nil || covered.Len() == 0 {
+		return nil
+	}
+	missed := record.NewSpanSet(record.Span{From: covered.Spans()[0].From, To: first}).Difference(covered)
+	if missed.Len() == 0 {
+		return nil
+	}
+	return ofRanges(l.opt.Missed(ctx, p, missed))
 }
 
 // takeAnswer applies an answer. If it shows that the table has lost rows, the other partitions are

@@ -59,6 +59,9 @@ type Options struct {
 
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
+	// Missed, if not nil, records offsets that the sink lacks although it has earlier ones, and that raw has deleted. It
+	// may get them again.
+	Missed func(context.Context, record.Partition, record.SpanSet) error
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.
 	Gate *migration.Gate
 	// Session, if not nil, refuses the commits of a node that has missed a change.

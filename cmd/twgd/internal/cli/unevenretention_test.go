@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -42,10 +43,28 @@ func TestErasureFindsAnEarlierRecordThatHasOutlivedTheErasedOne(t *testing.T) {
 	const replica = "keep: latest, key: [k], key_from: value, deletes: ignore, "
 	l := newUnevenLab(t, replica)
 	l.ok("audit", "--values")
+	l.says(exit.Audit, "rows older than raw that have no key", "forget", "--key", "1")
 	id := l.request("--where", "email=new@x")
 	l.ok("run", "--once")
 	l.says(exit.Done, "1 earlier record", "forget", "--request", id)
 	l.addSink(`{name: late, delta: {to: "file://` + l.dir + `/late", ` + replica + `roll: {age: 1s}}}`)
 	l.says(exit.Done, "an outdated or deleted row", "apply", "--yes")
 	l.has("9", "people", "late")
+	l.must(os.RemoveAll(l.dir + "/people"))
+	l.says(exit.Done, "an outdated or deleted row", "apply", "--yes")
+	l.has("9", "people")
+}
+
+func TestAuditFindsAReplicaThatWasRestoredFromBeforeRaw(t *testing.T) {
+	l := newMaskLab(t, "", "keep: latest, ")
+	l.replace("backup", "people")
+	l.write("b", person(3, 1, "new@x"))
+	l.ok("run", "--once")
+	l.expire(3, 10)
+	l.edited(l.file, "raw: {", "raw: {retain: 90d, ")
+	l.ok("audit", "--values")
+	l.replace("people", "backup")
+	l.ok("run", "--once")
+	l.says(exit.Audit, "sink people will never receive", "audit", "--values")
+	l.ok("audit", "--values", "--accept-gaps")
 }
