@@ -38,6 +38,8 @@ type latestTable struct {
 	winners  *fold.Cursor           // at the row that is being compared
 	ahead    *fold.Cursor           // for suppliers
 	orphaned map[string]orphanedRow // by key
+
+	lacksRows bool // a missing row has been reported
 }
 
 // latestPartition is one of the partitions that share a table.

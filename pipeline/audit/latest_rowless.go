@@ -64,7 +64,9 @@ func (p *latestPartition) reportUnreplaced(ctx context.Context, doubtful map[str
 			expired[other.Partition] = record.NewSpanSet(record.Span{To: other.Chain.Genesis})
 		}
 	}
-	if len(doubtful) > 0 && len(expired) > 0 && t.window == nil { // a window has added those rows to the keys
+	// A window has added those rows to the keys, a partial comparison is repeated, and a table that fails needs no further scan.
+	scans := t.window == nil && !p.values.partial && !t.lacksRows
+	if len(doubtful) > 0 && len(expired) > 0 && scans {
 		err := eachRow(ctx, t.snapshot, expired, func(of record.Partition, row sinks.StoredRow) error {
 			key := compare.RowKey(row, t.keying)
 			at, found := doubtful[key]
@@ -78,6 +80,7 @@ func (p *latestPartition) reportUnreplaced(ctx context.Context, doubtful map[str
 			return err
 		}
 	}
+	t.lacksRows = t.lacksRows || len(doubtful) > 0
 	var missing []int64
 	for _, at := range doubtful {
 		missing = append(missing, at.Offset)
