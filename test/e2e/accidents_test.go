@@ -39,8 +39,8 @@ var accidents = map[string]string{
 }
 
 // TWGD_ACCIDENTS selects sinks by a regular expression, such as truncate_delta.
+// It does not run beside other tests, because auditing all its sinks every 20 seconds keeps two cores busy.
 func TestANodeReportsAccidentsAndOneApplyRepairsThem_Long(t *testing.T) {
-	t.Parallel()
 	for _, store := range []string{"directory", "bucket"} {
 		t.Run(store, func(t *testing.T) {
 			m := newAccidentMatrix(t, store == "bucket")
