@@ -108,9 +108,7 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 	if len(keys)+len(s.Where)+len(s.Records) == 0 {
 		warnOfReplicas(cmd, r.Config)
 	}
-	if len(keys) > 0 && r.Config.Raw.Retains() && r.Config.Decode.Value.Unwrap != "debezium" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw that have no key are neither selected nor counted; if this person may be in such rows, also erase with --where")
-	}
+	noteOldKeys(cmd, r.Config, s)
 	if !f.yes {
 		return countForgotten(cmd, r, s, keys)
 	}

@@ -114,6 +114,18 @@ func warnOfReplicas(cmd *cobra.Command, c *pipeline.Config) {
 	}
 }
 
+// noteOldKeys says what a search of raw points out about a person's keys, and one of older rows cannot.
+func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
+	byKey := len(s.Keys)+len(s.Encoded) > 0
+	switch {
+	case !c.Raw.Retains():
+	case c.Decode.Value.Unwrap == "debezium" && (byKey || len(s.Where) > 0):
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw need not show that their key was updated; if this person has had another key, erase that too")
+	case byKey:
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw that have no key are neither selected nor counted; if this person may be in such rows, also erase with --where")
+	}
+}
+
 // writeEarlier points out the records that may be the same person's, with another value or without a key.
 func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	if t.Earlier > 0 {
