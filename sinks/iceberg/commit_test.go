@@ -46,6 +46,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"InterruptedExpiry":            testInterruptedExpiry,
 	"EraseLeavesNoCopy":            testEraseLeavesNoCopy,
 	"EraseReportsSnapshots":        testEraseReportsSnapshots,
+	"SweepDeletesOwnManifests":     testSweepDeletesOwnManifests,
 	"SweepDeletesOwnOrphans":       testSweepDeletesOwnOrphans,
 	"SweepFencesWriters":           testSweepFencesWriters,
 	"SweepReportsOtherOrphans":     testSweepReportsOtherOrphans,

@@ -204,11 +204,19 @@ func (s *sweeper) deleteOrphans(ctx context.Context, v *view, locations []string
 		if known.has(location) {
 			return fmt.Errorf("%s was committed during the search", location)
 		}
-		if err := v.files.Delete(ctx, location); errors.Is(err, objstore.ErrPermission) {
-			s.Report(location, -1, v.whyUndeleted())
-		} else if err != nil {
+		if err := s.deleteOrphan(ctx, v, location); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// deleteOrphan reports a file that the store refuses to delete.
+func (s *sweeper) deleteOrphan(ctx context.Context, v *view, location string) error {
+	err := v.files.Delete(ctx, location)
+	if errors.Is(err, objstore.ErrPermission) {
+		s.Report(location, -1, v.whyUndeleted())
+		return nil
+	}
+	return err
 }

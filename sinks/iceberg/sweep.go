@@ -49,6 +49,9 @@ func (s *sweeper) run(ctx context.Context) error {
 	if err == nil {
 		err = s.sweepOrphans(ctx)
 	}
+	if err == nil {
+		err = s.sweepManifests(ctx)
+	}
 	if err == nil && s.table.deletionRefused.recent() {
 		for _, list := range s.table.known().purgeLists() {
 			s.Report(list, -1, "it lists files of expired snapshots, including manifests that can have erased values; the store refuses to delete them")

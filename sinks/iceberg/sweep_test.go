@@ -79,6 +79,28 @@ func testSweepDeletesOwnOrphans(t *testing.T, l *lake) {
 	l.covers(p0, 0, 6)
 }
 
+func testSweepDeletesOwnManifests(t *testing.T, l *lake) {
+	s := l.sink()
+	l.write(s, rows(p0, 0, 2))
+	before := l.stored("metadata")
+	_, w, late := l.crash(rows(p0, 2, 4))
+	left := slices.DeleteFunc(l.stored("metadata"), func(f string) bool { return slices.Contains(before, f) })
+	foreign := local(l.meta().MetadataPath()) + "/0b9c4a4e-0000-4000-8000-000000000000-m0.avro"
+	must(0, os.WriteFile(foreign, nil, 0o644))
+	l.names(l.sweep(s, byKey(50)))
+	if len(left) != 2 || slices.ContainsFunc(l.stored("metadata"), func(f string) bool { return slices.Contains(left, f) }) {
+		t.Fatalf("the interrupted commit has left %v, and the sweep %v", left, l.stored("metadata"))
+	}
+	for _, needed := range append(before, foreign) {
+		must(os.Stat(local(needed)))
+	}
+	if status := late(); status != http.StatusConflict {
+		t.Fatalf("the delayed commit got HTTP %d", status)
+	}
+	must(0, l.try(w))
+	l.holds(rows(p0, 0, 4))
+}
+
 // A writer that was only slow must not commit a file that a sweep has deleted.
 func testSweepFencesWriters(t *testing.T, l *lake) {
 	s := l.sink()

@@ -20,11 +20,14 @@ def decoded(path):
     return str(gzip.decompress(data) if data.startswith(b"\x1f\x8b") else data)
 
 
-rows, stored = {}, set()
+rows, stored, others = {}, set(), []
 for name in sys.argv[1:]:
     table = catalog().load_table(("sales", name))
     rows[name] = sorted(email for email in table.scan().to_arrow()["email"].to_pylist() if email)
     for path in pathlib.Path(urlparse(table.location()).path).rglob("*"):
         if path.is_file():
-            stored.update(re.findall(r"[a-z]+@x\.org", decoded(path)))
-print(json.dumps({"rows": rows, "stored": sorted(stored)}))
+            found = re.findall(r"[a-z]+@x\.org", decoded(path))
+            stored.update(found)
+            if set(found) - set(rows[name]):
+                others.append(path.name)
+print(json.dumps({"rows": rows, "stored": sorted(stored), "others": others}))

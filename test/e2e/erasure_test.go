@@ -47,12 +47,13 @@ func (c customerTables) expect(table, rows, stored string) {
 	var lake struct {
 		Rows   map[string][]string
 		Stored []string
+		Others []string // the files with an address that no row has
 	}
 	harness.Must(c, c.lake.catalog.Python(c.Context(), erasureReader, nil, &lake, table))
 	db := harness.Query[string](c, c.dsn, "SELECT email FROM "+table+" WHERE email IS NOT NULL ORDER BY 1")
 	got := strings.ReplaceAll(fmt.Sprint(db, lake.Rows[table], lake.Stored), "@x.org", "")
 	if want := fmt.Sprintf("[%s] [%[1]s] [%s]", rows, stored); got != want {
-		c.Errorf("%s: Postgres, Iceberg and its files have %s, want %s", table, got, want)
+		c.Errorf("%s: Postgres, Iceberg and its files have %s, want %s; see %v", table, got, want, lake.Others)
 	}
 }
 

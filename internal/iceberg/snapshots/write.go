@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/apache/iceberg-go"
-	"github.com/google/uuid"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 )
@@ -79,7 +78,7 @@ func (t Tree) Write(ctx context.Context, m *catalog.Metadata, edit Edit) (Draft,
 	if err != nil {
 		return w.Draft, fmt.Errorf("encode the manifest list: %w", err)
 	}
-	s.ManifestList, s.Summary = fmt.Sprintf("%ssnap-%d-1-%s.avro", m.MetadataPath(), s.ID, uuid.New()), w.summary(edit)
+	s.ManifestList, s.Summary = fmt.Sprintf("%ssnap-%d-1-%s.avro", m.MetadataPath(), s.ID, newFileID(m)), w.summary(edit)
 	err = w.store(ctx, s.ManifestList, list)
 	return w.Draft, err
 }
@@ -160,7 +159,7 @@ func (w *writer) manifest(ctx context.Context, specID int32, content iceberg.Man
 	if err := fill(out); err != nil {
 		return nil, err
 	}
-	m, encoded, err := out.finish(w.table.MetadataPath() + uuid.NewString() + suffix)
+	m, encoded, err := out.finish(w.table.MetadataPath() + newFileID(w.table) + suffix)
 	if err != nil {
 		return nil, fmt.Errorf("encode a manifest: %w", err)
 	}
