@@ -115,9 +115,9 @@ func TestEachMissingPrivilegeOfS3IsNamed_Long(t *testing.T) {
 
 // catalogActions has what each service's documentation requires for a request.
 var catalogActions = map[string]map[string]string{
-	"Glue": {"GET config": "glue:GetCatalog", "GET namespaces/*": "glue:GetDatabase", "POST namespaces": "glue:CreateDatabase",
+	"Glue": {"GET config": "glue:GetCatalog", "GET namespaces/*": "glue:GetDatabase", "POST namespaces": "glue:CreateDatabase", "DELETE namespaces/*": "glue:DeleteDatabase",
 		"POST tables": "glue:CreateTable", "GET tables/*": "glue:GetTable", "POST tables/*": "glue:UpdateTable", "DELETE tables/*": "glue:DeleteTable"},
-	"S3 Tables": {"GET config": "s3tables:GetTableBucket", "GET namespaces/*": "s3tables:GetNamespace", "POST namespaces": "s3tables:CreateNamespace",
+	"S3 Tables": {"GET config": "s3tables:GetTableBucket", "GET namespaces/*": "s3tables:GetNamespace", "POST namespaces": "s3tables:CreateNamespace", "DELETE namespaces/*": "s3tables:DeleteNamespace",
 		"POST tables": "s3tables:CreateTable s3tables:PutTableData", "GET tables/*": "s3tables:GetTableMetadataLocation s3tables:GetTableData",
 		"POST tables/*": "s3tables:UpdateTableMetadataLocation s3tables:PutTableData s3tables:GetTableData", "DELETE tables/*": "s3tables:DeleteTable"},
 	"Polaris": {"GET namespaces/*": "NAMESPACE_READ_PROPERTIES", "POST namespaces": "NAMESPACE_CREATE", "POST tables": "TABLE_CREATE TABLE_WRITE_DATA",
@@ -143,10 +143,13 @@ func TestEachMissingPrivilegeOfACatalogIsNamed_Long(t *testing.T) {
 				parts := strings.Split(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 				resource := []string{parts[0], "namespaces/*", "tables", "tables/*"}[len(parts)-1]
 				purges := r.URL.Query().Get("purgeRequested") == "true"
-				return slices.ContainsFunc(strings.Fields(actions[r.Method+" "+resource]), denied) || r.Method == http.MethodDelete && purges != (service == "S3 Tables")
+				return slices.ContainsFunc(strings.Fields(actions[r.Method+" "+resource]), denied) || r.Method == http.MethodDelete && resource == "tables/*" && purges != (service == "S3 Tables")
 			})
 			namespace, location := "n"+strings.ToLower(rand.Text()), map[string]string{"Glue": catalog.Warehouse}[service]
-			s := newSite(t, localRaw, fmt.Sprintf("name: a, iceberg: {catalog: {uri: %q, service: %s}, table: %s.orders, location: %q}",
+			if missing == actions["DELETE namespaces/*"] { // a rehearsal drops only a namespace that is named after it
+				namespace += "_{topic}"
+			}
+			s := newSite(t, localRaw, fmt.Sprintf("name: a, iceberg: {catalog: {uri: %q, service: %s}, table: '%s.orders', location: %q}",
 				uri, strings.ToLower(strings.ReplaceAll(service, " ", "")), namespace, location))
 			var out string
 			if missing == "nothing" {
