@@ -24,7 +24,7 @@ var plantedBugs = []struct {
 	},
 	{
 		name:    "no late erasure",
-		edits:   planted.Edits{"pipeline/forget/worker.go": {{"	for n := range is.Batches {\n		_, records,", "	for n := range 0 {\n		_, records,"}}},
+		edits:   planted.Edits{"pipeline/forget/steps.go": {{"	for n := range is.Batches {\n		_, records,", "	for n := range 0 {\n		_, records,"}}},
 		actions: []string{"forget behind a rebuild"}, kinds: []kind{resurrected},
 	},
 	{
