@@ -10,7 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// A replica that is restored from a backup older than raw misses changes for good. Audits cannot count its old rows, as
+// A replica that is restored from a backup older than raw never gets some changes. Audits cannot count its old rows, as
 // they do for other sinks, so the node logs those offsets as expired.
 
 // recordsMissed returns the lane.Options.Missed of a sink.
