@@ -89,7 +89,8 @@ type Part struct {
 	Name   string
 	Parent uint32 // 0 for the table
 	Link   string // changes when it is attached to its parent again
-	// Born means that it was created as a partition. It may also be false for one whose columns were all altered.
+	// Born means that it was created as a partition. It may also be false for one whose columns were all altered, and
+	// after a crash or failover for one without an index or a TOAST table.
 	Born bool
 	File uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
 	// Toast is the OID of its TOAST table, or 0. A rewrite by ALTER TABLE replaces that, and TRUNCATE does not.
@@ -177,11 +178,19 @@ func (db *DB) Tables(ctx context.Context, publication string, names, patterns []
 		OR n.nspname || '.' || c.relname LIKE ANY (ARRAY[`+strings.Join(like, ",")+`]::text[]) AND `+userTable+`)`)
 }
 
+// born is the expression for Part.Born of the row l of pg_class, whose row in pg_inherits is i.
+//
+// ATTACH PARTITION adds i and updates the row of every user column in one command, and never updates those of the system
+// columns. However, crash recovery and standbys reset most command numbers to 0. The order of OIDs is therefore the better
+// evidence, where it exists: only PARTITION OF creates the indexes before the TOAST table.
+const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin
+	WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped AND (i.cmin = '0' OR NOT a.cmin = i.cmin) AND coalesce(
+		(SELECT bool_or(x.indexrelid < l.reltoastrelid) FROM pg_index x, pg_attribute toast
+			WHERE x.indrelid = l.oid AND x.xmin = s.xmin AND toast.attrelid = l.reltoastrelid AND toast.attnum = -1 AND toast.xmin = s.xmin),
+		s.cmin = a.cmin AND NOT (i.cmin = '0' OR l.xmin = s.xmin AND l.cmin = '0')))`
+
 func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
 	const identity = `FROM pg_index i WHERE i.indrelid = l.oid AND i.indisvalid AND i.indimmediate`
-	// ATTACH PARTITION updates the row of every user column, and never those of the system columns.
-	const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin AND s.cmin = a.cmin
-		WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped)`
 	// SET SCHEMA updates the row in pg_depend that links a table to its schema.
 	const inSchema = `(SELECT s.oid || '@' || d.xmin::text FROM pg_publication_namespace s, pg_depend d WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid
 		AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass AND d.refobjid = n.oid LIMIT 1)`
