@@ -31,6 +31,9 @@ func (st *Status) verdict() Verdict {
 	v := st.ofFlow()
 	if st.Apply != "" {
 		v.Text += "; " + st.Apply
+		if v.Level == good { // it may have replaced a table, whose newest rows the nodes have yet to write again
+			v.Level = work
+		}
 	} else if len(st.Pending) > 0 {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}

@@ -89,3 +89,12 @@ func TestVerdictNamesAllFailingSinks(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStreamIsBusyDuringAnApply(t *testing.T) {
+	st := Status{State: "running", Partitions: []PartitionStatus{{}}, Sinks: []SinkStatus{{Name: "db", State: "live"}}}
+	before := st.verdict()
+	st.Apply = "an apply is running"
+	if during := st.verdict(); before.Level != good || during.Level != work {
+		t.Errorf("the verdict is %+v before an apply, and %+v during it", before, during)
+	}
+}
