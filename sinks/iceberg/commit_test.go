@@ -32,6 +32,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"LargeCoverage":                testLargeCoverage,
 	"DroppedTable":                 testDroppedTable,
 	"OtherWriter":                  testOtherWriter,
+	"SearchReturnsCertainOffsets":  testSearchReturnsCertainOffsets,
 	"RecreatedTopic":               testRecreatedTopic,
 	"TablePerTopic":                testTablePerTopic,
 	"ConcurrentTables":             testConcurrentTables,
@@ -47,6 +48,7 @@ var scenarios = map[string]func(*testing.T, *lake){
 	"EraseLeavesNoCopy":            testEraseLeavesNoCopy,
 	"EraseReportsSnapshots":        testEraseReportsSnapshots,
 	"SweepDeletesOwnManifests":     testSweepDeletesOwnManifests,
+	"SweepReportsOtherManifests":   testSweepReportsOtherManifests,
 	"SweepDeletesOwnOrphans":       testSweepDeletesOwnOrphans,
 	"SweepFencesWriters":           testSweepFencesWriters,
 	"SweepReportsOtherOrphans":     testSweepReportsOtherOrphans,
@@ -337,4 +339,20 @@ func testOpenWithoutCreating(t *testing.T, l *lake) {
 	l.sink()
 	l.config.Rows = "typed"
 	l.blocked(l.unopened("lake").Open(t.Context()), "rows: bytes")
+}
+
+func testSearchReturnsCertainOffsets(t *testing.T, l *lake) {
+	s, twin := l.sink(), p0
+	twin.TopicID[0]++
+	search := func(offset int64) sinks.EraseResult {
+		return must(s.Search(t.Context(), p0, sinks.Query{Filter: byKey(offset).Filter, Below: 5, Erase: true}))
+	}
+	l.write(s, rows(p0, 0, 3))
+	if got := search(1); !slices.Equal(got.Offsets, []record.Span{{From: 1, To: 2}}) {
+		t.Errorf("the erasure of offset 1 gave %+v", got)
+	}
+	l.write(s, rows(twin, 0, 5))
+	if got := search(4); len(got.Offsets) > 0 {
+		t.Errorf("the row of a recreated topic counts as one of its predecessor: %+v", got)
+	}
 }

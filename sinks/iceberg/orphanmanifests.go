@@ -10,30 +10,48 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
-// An interrupted commit leaves its manifests and their list. Their bounds and partition values can be those of erased
-// rows, so an erasure deletes all of them.
+// Interrupted commits, and engines that expire snapshots without deleting their files, leave manifests and manifest lists.
+// Their bounds and partition values can be those of erased rows.
 
-// sweepManifests deletes the sink's own manifests and manifest lists that no snapshot references.
+// sweepManifests deletes the sink's own manifests and manifest lists that no snapshot references, and searches the others.
 func (s *sweeper) sweepManifests(ctx context.Context) error {
 	v := s.table.known()
-	if !s.Query.Erase || !v.mayDelete() || !v.purges() {
-		return nil
-	}
-	files, err := v.files.List(ctx, v.meta.MetadataPath())
+	listed, err := v.files.List(ctx, v.meta.MetadataPath())
 	if errors.Is(err, objstore.ErrPermission) {
-		s.Report(v.meta.MetadataPath(), -1, "orphan files in it; the folder cannot be listed")
+		if !v.sink.catalog.Service().DeletesFiles { // such a service hides the data folder too, which is reported
+			s.Report(v.meta.MetadataPath(), -1, "orphan files in it; the folder cannot be listed")
+		}
 		return nil
 	} else if err != nil {
 		return err
 	}
-	v, files, err = s.table.orphanManifests(ctx, files)
-	if err != nil || len(files) == 0 {
+	v, orphans, err := s.table.orphanManifests(ctx, listed)
+	if err != nil {
 		return err
+	}
+	var own, others []objstore.Entry
+	for _, f := range orphans {
+		if snapshots.WrittenFor(v.meta, f.Key) && v.mayDelete() && v.purges() {
+			own = append(own, f)
+		} else if f.Size > 0 {
+			others = append(others, f)
+		}
+	}
+	if err := s.deleteManifests(ctx, v, own); err != nil {
+		return err
+	}
+	return s.reportManifests(ctx, v, others)
+}
+
+// deleteManifests deletes files that were listed before v was loaded, unless a commit comes first.
+func (s *sweeper) deleteManifests(ctx context.Context, v *view, files []objstore.Entry) error {
+	if !s.Query.Erase || len(files) == 0 {
+		return nil
 	}
 	if err := v.fence(ctx); err != nil {
 		return err
 	}
-	v, files, err = s.table.orphanManifests(ctx, files) // a commit may have come first
+	v, files, err := s.table.orphanManifests(ctx, files)
 	if err != nil {
 		return err
 	}
@@ -45,8 +63,57 @@ func (s *sweeper) sweepManifests(ctx context.Context) error {
 	return nil
 }
 
-// orphanManifests loads the table, and returns those of the listed files that twgd has written for it and that it does
-// not reference.
+// reportManifests reports the orphans that have values of a deleted file. Nothing shows any more whose rows that file had,
+// whereas the files that still exist have been searched.
+func (s *sweeper) reportManifests(ctx context.Context, v *view, orphans []objstore.Entry) error {
+	if len(orphans) == 0 {
+		return nil
+	}
+	existing, err := v.existingFiles(ctx) // after the orphans were listed, since writers store their manifests last
+	if err != nil {
+		return err
+	}
+	deleted := func(location string) bool { return !existing.has(location) }
+	for _, lists := range []bool{false, true} { // a list summarizes the values of its manifests
+		for _, f := range orphans {
+			if snapshots.IsList(f.Key) != lists {
+				continue
+			}
+			described, err := v.tree.Described(ctx, f.Key)
+			switch {
+			case errors.Is(err, objstore.ErrNotFound):
+			case errors.Is(err, snapshots.ErrCorrupt) || unsearchable(err):
+				s.Report(f.Key, -1, v.whyUnreferenced()+"; it cannot be read")
+			case err != nil:
+				return err
+			case slices.ContainsFunc(described, deleted):
+				s.Report(f.Key, -1, "the column bounds or partition values of deleted files; "+v.whyUnreferenced())
+				delete(existing, fileID(f.Key))
+			}
+		}
+	}
+	return nil
+}
+
+// existingFiles returns the files that the table references, and those in its folders that can be listed.
+func (v *view) existingFiles(ctx context.Context) (fileSet, error) {
+	_, existing, err := v.referenced(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range append(v.dataFolders(), v.meta.MetadataPath()) {
+		listed, err := v.files.List(ctx, folder)
+		if err != nil && !errors.Is(err, objstore.ErrPermission) {
+			return nil, err
+		}
+		for _, f := range listed {
+			existing[fileID(f.Key)] = true
+		}
+	}
+	return existing, nil
+}
+
+// orphanManifests loads the table, and returns those of the listed manifests and manifest lists that it does not reference.
 func (t *table) orphanManifests(ctx context.Context, listed []objstore.Entry) (*view, []objstore.Entry, error) {
 	v, err := t.load(ctx)
 	if err != nil {
@@ -65,5 +132,5 @@ func (t *table) orphanManifests(ctx context.Context, listed []objstore.Entry) (*
 			used[path.Base(m.FilePath())] = true
 		}
 	}
-	return v, slices.DeleteFunc(listed, func(f objstore.Entry) bool { return used[path.Base(f.Key)] || !snapshots.WrittenFor(v.meta, f.Key) }), nil
+	return v, slices.DeleteFunc(listed, func(f objstore.Entry) bool { return used[path.Base(f.Key)] || path.Ext(f.Key) != ".avro" }), nil
 }

@@ -101,6 +101,25 @@ func testSweepDeletesOwnManifests(t *testing.T, l *lake) {
 	l.holds(rows(p0, 0, 4))
 }
 
+func testSweepReportsOtherManifests(t *testing.T, l *lake) {
+	s := l.sink()
+	l.write(s, rows(p0, 0, 3))
+	stored := l.stored("metadata")
+	own := stored[slices.IndexFunc(stored, func(f string) bool { return strings.HasSuffix(f, "-m0.avro") })]
+	foreign := l.meta().MetadataPath() + "0b9c4a4e-0000-4000-8000-000000000000-m0.avro"
+	must(0, os.WriteFile(local(foreign), must(os.ReadFile(local(own))), 0o644))
+	l.write(s, rows(p0, 3, 6))
+	l.names(l.forget(s, 4)) // in another data file
+	l.names(l.forget(s, 2), foreign)
+	l.names(l.sweep(s, byKey(2)), foreign)
+
+	must(0, os.Truncate(local(foreign), 10))
+	l.names(l.sweep(s, byKey(2)), foreign)
+	must(0, os.Remove(local(foreign)))
+	l.names(l.sweep(s, byKey(2)))
+	l.holds(rows(p0, 0, 2), rows(p0, 3, 4), rows(p0, 5, 6))
+}
+
 // A writer that was only slow must not commit a file that a sweep has deleted.
 func testSweepFencesWriters(t *testing.T, l *lake) {
 	s := l.sink()

@@ -173,7 +173,7 @@ func TestErasedBytesAreGone(t *testing.T) {
 func searches(t *testing.T, s *Sink, below, rows int64, unsearched record.Span) {
 	t.Helper()
 	got, err := s.Search(t.Context(), orders0, sinks.Query{Filter: sinks.NewFilter([]byte("k")), Below: below, Erase: true})
-	if err != nil || got.Rows != rows || got.Unsearched != unsearched {
+	if err != nil || got.Rows != rows || record.NewSpanSet(got.Offsets...).Len() != rows || got.Unsearched != unsearched {
 		t.Errorf("%+v, %v, want %d rows and %v unsearched", got, err, rows, unsearched)
 	}
 }

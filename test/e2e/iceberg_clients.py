@@ -73,6 +73,10 @@ def repartition():
             spec.add_field("__kafka_timestamp", DayTransform(), "day")
 
 
+def partition_by(column):
+    catalog().load_table(TABLE).update_spec().add_identity(column).commit()
+
+
 def drop():
     catalog().drop_table(TABLE)
 
@@ -104,6 +108,13 @@ def stored_keys():
     folder = catalog().load_table(TABLE).location().removeprefix("file://")
     files = glob.glob(folder + "/data/**/*.parquet", recursive=True)
     return sorted(key.decode() for f in files for key in pq.read_table(f)["__kafka_key"].to_pylist())
+
+
+def manifests_with(text):
+    """Returns the manifests and manifest lists of a table in a directory that have a text, whether it references them or not."""
+    import fastavro
+    folder = catalog().load_table(TABLE).location().removeprefix("file://")
+    return [f for f in glob.glob(folder + "/metadata/*.avro") if text in str(list(fastavro.reader(open(f, "rb"))))]
 
 
 def nessie_commit():

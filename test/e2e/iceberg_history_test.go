@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -110,6 +111,39 @@ func TestIcebergForgetsItsNewestRow_Long(t *testing.T) {
 	p.load("d")
 	p.has("after the erasure", "a", "b", "d")
 	p.auditsClean()
+}
+
+// deleteReportedManifests follows the advice of a request that must leave manifests, and returns them.
+func (p people) deleteReportedManifests(key string) []string {
+	p.Helper()
+	code, out := p.node.Ask("forget", "--key", key, "--yes")
+	reported := regexp.MustCompile(`\w+:/\S+\.avro`).FindAllString(out, -1)
+	if code != 3 || len(reported) == 0 {
+		p.Fatalf("no manifest is reported; exit code %d:\n%s", code, out)
+	}
+	p.lake.call(nil, "delete_files", reported...)
+	return reported
+}
+
+func TestErasureReportsTheManifestsThatPyicebergHasExpired_Long(t *testing.T) {
+	t.Parallel()
+	l := newLakehouse(t, servers.IcebergOptions{})
+	p := layPeople(t, l, nil)
+	p.node.Start()
+	p.load("bob", "zacharias")
+	l.call(nil, "partition_by", "__kafka_key")
+	l.hideHistory()
+	l.hideHistory()
+	p.forget(3, "--key zacharias --yes", "column bounds or partition values")
+	if len(l.texts("manifests_with", "zacharias")) == 0 {
+		t.Fatal("pyiceberg has left no manifest with the key")
+	}
+	reported := p.deleteReportedManifests("zacharias")
+	if left := l.texts("manifests_with", "zacharias"); len(left) > 0 {
+		t.Errorf("the key is still in %v; reported were %v", left, reported)
+	}
+	p.forget(3, "--key zacharias --yes", "no records matched in raw or the sinks")
+	p.has("after the erasure", "bob")
 }
 
 func TestIcebergKeepsTheTablesHistory_Long(t *testing.T) {
@@ -240,6 +274,7 @@ func TestNessie_Long(t *testing.T) {
 	if got := l.texts("keys_at", commit); got != nil {
 		t.Errorf("the earlier commit still has the keys %q", got)
 	}
+	p.deleteReportedManifests("ann")
 	p.forget(3, "--key ann --yes", "no records matched in raw or the sinks")
 	p.load("cy")
 	p.has("at the end", "bob", "cy")

@@ -35,12 +35,16 @@ func (t Tree) HasDeletedValues(ctx context.Context, s *catalog.Snapshot) (found 
 			continue
 		}
 		err = t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
-			f := e.DataFile()
-			found = found || e.Status() == iceberg.EntryStatusDELETED && len(f.Partition())+len(f.LowerBoundValues())+len(f.UpperBoundValues()) > 0
+			found = found || e.Status() == iceberg.EntryStatusDELETED && hasValues(e.DataFile())
 			return nil
 		})
 	}
 	return found, err
+}
+
+// hasValues reports whether the entry of a file shows any value of its rows.
+func hasValues(f iceberg.DataFile) bool {
+	return len(f.Partition())+len(f.LowerBoundValues())+len(f.UpperBoundValues()) > 0
 }
 
 // dropDeleted replaces the manifests that list removed files with copies that have only the live ones.

@@ -99,6 +99,15 @@ func (e *Selection) Count(ctx context.Context, s *Scan, matches []Match) (map[re
 			left -= n
 		}
 	}
+	for p, count := range counts {
+		ambiguous, err := s.HasTwin(ctx, p, hull(e.offsets[p].Spans()))
+		if err != nil {
+			return nil, err
+		}
+		if ambiguous { // the same offset of the other topic may be another person's record
+			counts[p] = sinks.EraseResult{Rows: count.Rows}
+		}
+	}
 	return counts, nil
 }
 
