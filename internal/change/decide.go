@@ -52,6 +52,12 @@ func (s *Step) BlockLoss(allowed bool) {
 	}
 }
 
+// Warn adds a way in which the step may leave rows wrong or missing.
+func (s *Step) Warn(text string) {
+	s.Effects = append(s.Effects, "warning: "+text)
+	s.Warned = true
+}
+
 // IsNew reports whether nothing shows that a sink was ever written.
 func (f *Facts) IsNew(k *Sink) bool {
 	return len(k.Written)+len(k.Corrupt)+len(k.Damage) == 0 && k.Begun == nil && !k.OtherQuery && !k.Reshaped && k.Lacks == f.size(nil, k)
@@ -117,7 +123,7 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		k.describeEffects(&s)
 	}
 	if k.Older && len(k.Damage)+len(k.Findings) > 0 {
-		s.Effects = append(s.Effects, "warning: rows older than raw cannot be written again; if the sink has lost those too, restore it from a backup first")
+		s.Warn("rows older than raw cannot be written again; if the sink has lost those too, restore it from a backup first")
 	}
 	ranged := e.Range != period.Range{}
 	if s.Text = "rewrite the records of the range from raw"; !ranged {

@@ -77,7 +77,9 @@ func (e *Effect) addTo(s *Step) {
 	if e.Rejected > 0 {
 		s.Effects = append(s.Effects, fmt.Sprintf("%s would be rejected (%s)", e.count(e.Rejected, "record"), e.Cause))
 	}
-	s.Effects = append(s.Effects, e.Warnings...)
+	for _, text := range e.Warnings {
+		s.Warn(text)
+	}
 	if e.Detail != "" {
 		s.Examples = append(s.Examples, e.Detail)
 	}

@@ -55,6 +55,7 @@ type Step struct {
 	Untried  string     `json:"not_tried,omitempty"` // why its edit could not be tried
 	Examples []string   `json:"-"`                   // they have values, so they are only for a terminal
 
+	Warned   bool `json:"-"` // Effects has a warning
 	InFolder bool `json:"-"` // its sink is a local directory
 
 	Phase  Phase   `json:"-"`

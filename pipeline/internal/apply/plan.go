@@ -76,7 +76,7 @@ func (s *Reader) warnOfErasures(step *change.Step, erasures func() ([]forget.Req
 	}
 	requests, err := erasures()
 	if text := forget.UntracedWarning(requests, s.Config.Sinks[i].Replaced); text != "" {
-		step.Effects = append(step.Effects, "warning: "+text)
+		step.Warn(text)
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (a *executor) noteRenames(ctx context.Context, step *change.Step, tap *tabl
 				step.Loss = append(step.Loss, r.String())
 				step.BlockLoss(a.opt.AllowLoss)
 			default:
-				step.Effects = append(step.Effects, "warning: "+r.String())
+				step.Warn(r.String())
 			}
 		}
 	}

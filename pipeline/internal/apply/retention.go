@@ -28,7 +28,7 @@ func (a *executor) warnOfRetention(step *change.Step) {
 		text = outdatedRows
 	}
 	if text != "" {
-		step.Effects = append(step.Effects, "warning: "+text)
+		step.Warn(text)
 	}
 }
 

@@ -104,7 +104,7 @@ func (t *Trial) Run(ctx context.Context) (_ *change.Effect, refusal string, _ er
 		t.effect.NoneLeft, err = t.keepsNothing(ctx, all)
 	}
 	for _, field := range tap.NeverArrived() {
-		t.effect.Warnings = append(t.effect.Warnings, "warning: "+field.String())
+		t.effect.Warnings = append(t.effect.Warnings, field.String())
 	}
 	t.effect.BeforeGuessed = t.Before == nil
 	return &t.effect, "", err

@@ -105,6 +105,8 @@ func (r *planReport) write(to io.Writer, next string, showValues bool) error {
 		return s.Rows != nil && (s.Rows.After < s.Rows.Before || s.Rows.Rejected > 0)
 	}):
 		lines("", steps+". Some rows will be removed; their records stay in raw."+next)
+	case r.Pending > 0 && r.has(func(s change.Step) bool { return s.Warned }):
+		lines("", steps+". Rows may be wrong or missing afterwards; read the warnings."+next)
 	case r.Pending > 0:
 		lines("", steps+". No data will be lost."+next)
 	case len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
