@@ -142,8 +142,7 @@ func (w *Worker) hasReplica() bool {
 
 // isMainKey reports whether a list has a replica's own key. Without replicas, the only key counts.
 func (w *Worker) isMainKey(name string) bool {
-	replicas := slices.DeleteFunc(slices.Clone(w.opt.Sinks), func(s Sink) bool { return len(s.Replaced) == 0 })
-	return len(replicas) == 0 || slices.ContainsFunc(replicas, func(s Sink) bool { return s.Replaced[0] == name })
+	return !w.hasReplica() || slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return len(s.Replaced) > 0 && s.Replaced[0] == name })
 }
 
 // rejectedByReplicas returns the records that all replicas have rejected and still lack.

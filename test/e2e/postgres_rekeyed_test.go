@@ -14,6 +14,5 @@ func TestErasurePointsOutAnUpdatedPrimaryKey_Long(t *testing.T) {
 		b.twgd(0, "forget --where _key.id="+id, "the key of a selected row was updated at public.people/0@")
 	}
 	b.twgd(0, "audit --end-to-end")
-	b.node.Streams[0].Raw.Retain = "90d"
 	b.twgd(0, "forget --where _key.id=7", "need not show that their key was updated")
 }

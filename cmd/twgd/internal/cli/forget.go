@@ -370,6 +370,8 @@ func (f *forgotten) headline() string {
 		return "matches removed, earlier records of their keys not checked; ended"
 	case f.Earlier > 0:
 		return "matches removed, earlier records of their keys kept; ended"
+	case len(f.RestoresUnchecked) > 0:
+		return "matches removed, rows of earlier erasures not checked; ended"
 	}
 	return "removed everywhere"
 }

@@ -114,14 +114,13 @@ func warnOfReplicas(cmd *cobra.Command, c *pipeline.Config) {
 	}
 }
 
-// noteOldKeys says what a search of raw points out about a person's keys, and one of older rows cannot.
+// noteOldKeys names the rows of a person that a search can neither select nor point out.
 func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
 	byKey := len(s.Keys)+len(s.Encoded) > 0
 	switch {
-	case !c.Raw.Retains():
 	case c.Decode.Value.Unwrap == "debezium" && (byKey || len(s.Where) > 0):
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw need not show that their key was updated; if this person has had another key, erase that too")
-	case byKey:
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: change events need not show that their key was updated; if this person has had another key, erase that too")
+	case byKey && c.Raw.Retains():
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows older than raw that have no key are neither selected nor counted; if this person may be in such rows, also erase with --where")
 	}
 }

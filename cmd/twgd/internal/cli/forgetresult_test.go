@@ -98,6 +98,14 @@ func TestForgetResults(t *testing.T) {
 	}
 }
 
+func TestListOfRequestsSaysThatASinkWasNotChecked(t *testing.T) {
+	var f forgotten
+	f.Records, f.RestoresUnchecked = 1, []string{"db"}
+	if got := f.headline(); !strings.Contains(got, "not checked") {
+		t.Errorf("the request is listed as %q", got)
+	}
+}
+
 // archivingBucket serves a directory as a read-only, versioned S3 bucket with archived objects.
 func archivingBucket(dir fs.FS, archived ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
