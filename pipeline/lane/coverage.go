@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/missed"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -241,14 +242,11 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 
 // noteMissed calls Options.Missed. That must precede the next commit, with which an ordered sink covers the hole.
 func (l *Lane) noteMissed(ctx context.Context, p record.Partition, covered record.SpanSet, first int64) error {
-	if l.opt.Missed == nil || covered.Len() == 0 {
+	offsets := missed.Offsets(covered, first)
+	if l.opt.Missed == nil || offsets.Len() == 0 {
 		return nil
 	}
-	missed := record.NewSpanSet(record.Span{From: covered.Spans()[0].From, To: first}).Difference(covered)
-	if missed.Len() == 0 {
-		return nil
-	}
-	return ofRanges(l.opt.Missed(ctx, p, missed))
+	return ofRanges(l.opt.Missed(ctx, p, offsets))
 }
 
 // takeAnswer applies an answer. If it shows that the table has lost rows, the other partitions are

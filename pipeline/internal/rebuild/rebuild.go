@@ -132,6 +132,9 @@ func (j *Job) Run(ctx context.Context, lease *permit.Lease) (Result, error) {
 		err = r.confirmDone(ctx)
 	}
 	if err == nil {
+		err = r.logMissed(ctx)
+	}
+	if err == nil {
 		err = r.publish(ctx, r.rewriteUnlessRejected(ctx))
 	}
 	if errors.Is(err, errUnpublished) {

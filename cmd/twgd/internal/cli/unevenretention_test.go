@@ -48,6 +48,7 @@ func TestErasureFindsAnEarlierRecordThatHasOutlivedTheErasedOne(t *testing.T) {
 	l.ok("run", "--once")
 	l.says(exit.Done, "1 earlier record", "forget", "--request", id)
 	l.addSink(`{name: late, delta: {to: "file://` + l.dir + `/late", ` + replica + `roll: {age: 1s}}}`)
+	l.says(exit.Done, "1 step. Rows may be wrong or missing afterwards", "plan")
 	l.says(exit.Done, "an outdated or deleted row", "apply", "--yes")
 	l.has("9", "people", "late")
 	l.must(os.RemoveAll(l.dir + "/people"))
@@ -56,6 +57,17 @@ func TestErasureFindsAnEarlierRecordThatHasOutlivedTheErasedOne(t *testing.T) {
 }
 
 func TestAuditFindsAReplicaThatWasRestoredFromBeforeRaw(t *testing.T) {
+	t.Run("after a run", func(t *testing.T) { restoredReplica(t).hasMissedChangesAfter("run", "--once") })
+	t.Run("after a repair", func(t *testing.T) { restoredReplica(t).hasMissedChangesAfter("apply", "--yes") })
+	t.Run("after a replacement", func(t *testing.T) {
+		l := restoredReplica(t)
+		l.edited(l.file, "id: bigint", "id: text")
+		l.hasMissedChangesAfter("apply", "--yes")
+	})
+}
+
+// restoredReplica returns a lab whose replica lacks a change that has expired from raw.
+func restoredReplica(t *testing.T) *restoreLab {
 	l := newMaskLab(t, "", "keep: latest, ")
 	l.replace("backup", "people")
 	l.write("b", person(3, 1, "new@x"))
@@ -64,6 +76,11 @@ func TestAuditFindsAReplicaThatWasRestoredFromBeforeRaw(t *testing.T) {
 	l.edited(l.file, "raw: {", "raw: {retain: 90d, ")
 	l.ok("audit", "--values")
 	l.replace("people", "backup")
+	return l
+}
+
+func (l *restoreLab) hasMissedChangesAfter(command ...string) {
+	l.ok(command...)
 	l.ok("run", "--once")
 	l.says(exit.Audit, "sink people will never receive", "audit", "--values")
 	l.ok("audit", "--values", "--accept-gaps")
