@@ -106,7 +106,10 @@ func TestIcebergForgetsItsNewestRow_Long(t *testing.T) {
 	p.node.Start()
 	p.load("a", "b", "c")
 	l.hideHistory()
-	p.forget(0, "--key c --yes")
+	p.deleteReportedManifests("c") // pyiceberg's entries of deleted files keep their bounds
+	if left := l.texts("manifests_with", "b'c'"); len(left) > 0 {
+		t.Errorf("the key is still in %v", left)
+	}
 	l.hideHistory()
 	p.load("d")
 	p.has("after the erasure", "a", "b", "d")
