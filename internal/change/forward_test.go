@@ -1,0 +1,14 @@
+package change
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestPlanSaysThatAnEditOfDedupCannotBeUndone(t *testing.T) {
+	w := Forward{Settings: Settings{"dedup.fields": "[city]"}, State: State{Written: []Settings{{"dedup.fields": "[id]"}}}}
+	step, _ := w.Step(func(string) bool { return false })
+	if got := strings.Join(step.Effects, "\n"); !strings.Contains(got, "even if you undo the edit") {
+		t.Errorf("the effects are %q", got)
+	}
+}
