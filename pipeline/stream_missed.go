@@ -10,14 +10,15 @@ import (
 )
 
 // recordsMissed returns the lane.Options.Missed of a sink.
-func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet) error {
+func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, int64) error {
 	if !sinks.KeepsLatest(c.Options) || s.cfg.Sole() {
 		return nil
 	}
 	var handled sync.Map // of record.SpanSet, by partition
-	return func(ctx context.Context, p record.Partition, offsets record.SpanSet) error {
+	return func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error {
+		offsets := missed.Offsets(covered, firstInRaw)
 		known, ok := handled.Load(p)
-		if ok && offsets.Difference(known.(record.SpanSet)).Len() == 0 {
+		if offsets.Len() == 0 || ok && offsets.Difference(known.(record.SpanSet)).Len() == 0 {
 			return nil
 		}
 		logged, err := missed.Log(ctx, o.rejects.index, o.rejects.writer, c.Name, p, offsets)

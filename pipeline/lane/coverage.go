@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/internal/missed"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -223,8 +222,8 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 	}
 	l.mu.Unlock()
 	set, err := l.askOne(ctx, p, admitted)
-	if err == nil {
-		err = l.noteMissed(ctx, p, set, first)
+	if err == nil && l.opt.Missed != nil { // before the next commit, with which an ordered sink covers a hole
+		err = ofRanges(l.opt.Missed(ctx, p, set, first))
 	}
 	l.mu.Lock()
 	if err == nil {
@@ -238,15 +237,6 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 		l.tell(p)
 	}
 	return err
-}
-
-// noteMissed calls Options.Missed. That must precede the next commit, with which an ordered sink covers the hole.
-func (l *Lane) noteMissed(ctx context.Context, p record.Partition, covered record.SpanSet, first int64) error {
-	offsets := missed.Offsets(covered, first)
-	if l.opt.Missed == nil || offsets.Len() == 0 {
-		return nil
-	}
-	return ofRanges(l.opt.Missed(ctx, p, offsets))
 }
 
 // takeAnswer applies an answer. If it shows that the table has lost rows, the other partitions are

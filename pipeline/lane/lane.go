@@ -59,9 +59,8 @@ type Options struct {
 
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
-	// Missed, if not nil, records offsets that the sink lacks although it has earlier ones, and that raw has deleted. It
-	// may get them again.
-	Missed func(context.Context, record.Partition, record.SpanSet) error
+	// Missed, if set, gets the coverage that a table has reported, so that it can log the offsets before raw that the table lacks.
+	Missed func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.
 	Gate *migration.Gate
 	// Session, if not nil, refuses the commits of a node that has missed a change.
