@@ -4,6 +4,7 @@ package vnet
 
 import (
 	"context"
+	"errors"
 	"net"
 )
 
@@ -23,3 +24,14 @@ func From(ctx context.Context) Network {
 	n, _ := ctx.Value(key{}).(Network)
 	return n
 }
+
+// Undecided is the Network of a client that does not know its own yet. It reaches nothing.
+type Undecided struct{}
+
+var errUndecided = errors.New("the client has not been opened")
+
+// Listen implements Network.
+func (Undecided) Listen(string) (net.Listener, error) { return nil, errUndecided }
+
+// Dial implements Network.
+func (Undecided) Dial(context.Context, string) (net.Conn, error) { return nil, errUndecided }

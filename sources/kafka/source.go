@@ -28,6 +28,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/vnet"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -109,7 +110,8 @@ func New(o Options) (*Source, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	w, err := newWire(context.Background(), &o)
+	// An idle client refreshes its metadata after some minutes, which may be before Open has chosen the network.
+	w, err := newWire(vnet.With(context.Background(), vnet.Undecided{}), &o)
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
