@@ -162,6 +162,8 @@ func stalledGoroutines() string {
 	for stack := range strings.SplitSeq(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
 		state, _, _ := strings.Cut(stack, "\n")
 		switch {
+		case strings.Contains(state, "GC assist"), strings.Contains(state, "runnable"): // one that helps the collector leaves its bubble meanwhile
+			return ""
 		case !strings.Contains(state, "synctest bubble") || strings.Contains(state, "(durable)"):
 		case strings.Contains(state, "Mutex"):
 			stalled = append(stalled, stack)
