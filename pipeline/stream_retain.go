@@ -160,6 +160,9 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 	if _, whole := o.dropped.Load(p); first == c.First && (whole || first == 0) {
 		return out, nil
 	}
+	if o.session.Applying() { // between its steps it has no lease, but still needs the records that its plan has seen
+		return out, nil
+	}
 	if first > max(c.Have, c.First) {
 		if noted, err := s.giveUp(ctx, o, p, record.Span{From: c.First, To: first}); err != nil || !noted {
 			return out, err

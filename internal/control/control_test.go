@@ -171,3 +171,27 @@ func TestANodeTakesARequestOnlyFromASilentHolder(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newStore()
+		s := join(t, store, new(host))
+		go s.Run(t.Context())
+		expect := func(want bool, q *Request) {
+			t.Helper()
+			update(t, store, func(s *State) { s.Request = q })
+			s.Wake()
+			synctest.Wait()
+			if s.Applying() != want {
+				t.Errorf("with the request %+v, Applying returns %v", q, !want)
+			}
+		}
+		later := time.Now().Add(time.Hour)
+		expect(true, &Request{Attempts: 1, RetryAt: later})
+		expect(false, &Request{Attempts: hopefulAttempts, RetryAt: later})
+		expect(false, &Request{Stopped: true})
+		update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", Since: time.Now()} })
+		expect(true, new(Request))
+		expect(false, nil)
+	})
+}

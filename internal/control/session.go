@@ -55,6 +55,7 @@ type Session struct {
 	waiting  map[string]bool // sinks
 	wake     chan struct{}
 	progress atomic.Pointer[string]
+	applying atomic.Bool
 
 	checking guard.LongLock
 	failure  error     // of the last check; guarded by checking
@@ -121,6 +122,9 @@ func (s *Session) Progress() string {
 	}
 	return *cmp.Or(s.progress.Load(), new(""))
 }
+
+// Applying reports whether a confirmed apply is running, or is expected to continue within minutes.
+func (s *Session) Applying() bool { return s != nil && s.applying.Load() }
 
 // Wake makes the session read the state now.
 func (s *Session) Wake() {
@@ -218,9 +222,10 @@ func (f *follower) act(ctx context.Context) error {
 		}
 		f.handled, f.changed = state, time.Now()
 	}
-	text, err := f.tend(ctx, state)
+	text, applying, err := f.tend(ctx, state)
 	if err == nil {
 		f.progress.Store(&text)
+		f.applying.Store(applying)
 	}
 	return err
 }
@@ -246,28 +251,31 @@ func (f *follower) handle(ctx context.Context, state State) error {
 	return nil
 }
 
+// hopefulAttempts is the number of failed attempts after which a request is no longer expected to continue soon.
+const hopefulAttempts = 3
+
 // tend offers an abandoned request to the node, and describes the state of the request.
-func (f *follower) tend(ctx context.Context, state State) (string, error) {
+func (f *follower) tend(ctx context.Context, state State) (text string, applying bool, _ error) {
 	q := state.Request
 	if q == nil {
-		return "", nil
+		return "", false, nil
 	}
 	vacant, err := f.watch.Vacant(ctx, f.opt.Store, state.Holder)
 	last := termtext.Line(cmp.Or(f.watch.Last.Text, "starting"))
 	switch {
 	case err != nil:
-		return "", err
+		return "", false, err
 	case !vacant:
-		return fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), nil
+		return fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), true, nil
 	case q.Stopped:
-		return "an apply has stopped: " + last + "; run `twgd apply`", nil
+		return "an apply has stopped: " + last + "; run `twgd apply`", false, nil
 	case time.Now().Before(q.RetryAt):
-		return fmt.Sprintf("an apply has failed, and is tried again at %s: %s", q.RetryAt.UTC().Format("15:04:05 UTC"), last), nil
+		return fmt.Sprintf("an apply has failed, and is tried again at %s: %s", q.RetryAt.UTC().Format("15:04:05 UTC"), last), q.Attempts < hopefulAttempts, nil
 	}
 	if why := f.opt.Host.Execute(state); why != "" {
-		return fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), nil
+		return fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), false, nil
 	}
-	return "an apply is starting", nil
+	return "an apply is starting", true, nil
 }
 
 // Leave ends the session once the run has made its last commit.
