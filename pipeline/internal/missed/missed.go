@@ -1,5 +1,5 @@
 // Package missed logs the changes that a replica never gets, because it was restored from a backup older than raw. Audits
-// cannot count its old rows, as they do for other sinks, so whoever writes to it next first logs those offsets as expired.
+// cannot count its old rows, as they do for other sinks, so a node or a rebuild logs those offsets as expired before it writes.
 package missed
 
 import (
