@@ -56,6 +56,9 @@ type Table struct {
 	UniqueIndex string
 
 	Parts []Part // the table itself and its partitions at all levels, by OID
+	// Recovery changes when the server recovers from a crash or is replaced, and when its shared statistics are reset.
+	// It is empty if the table is not partitioned.
+	Recovery string
 
 	// Unidentified names the table, or a partition, whose updates and deletes would fail if it were published.
 	Unidentified string
@@ -89,10 +92,12 @@ type Part struct {
 	Name   string
 	Parent uint32 // 0 for the table
 	Link   string // changes when it is attached to its parent again
-	// Born means that it was created as a partition. It may also be false for one whose columns were all altered, and
-	// after a crash or failover for one without an index or a TOAST table.
+	// Born means that the order of OIDs shows that it was created as a partition. That requires a primary key or
+	// unique constraint of its parent, and a TOAST table.
 	Born bool
-	File uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
+	// SeemsBorn means that command numbers show the same. They are reliable only until Table.Recovery changes.
+	SeemsBorn bool
+	File      uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
 	// Toast is the OID of its TOAST table, or 0. A rewrite by ALTER TABLE replaces that, and TRUNCATE does not.
 	Toast uint32
 }
@@ -178,16 +183,22 @@ func (db *DB) Tables(ctx context.Context, publication string, names, patterns []
 		OR n.nspname || '.' || c.relname LIKE ANY (ARRAY[`+strings.Join(like, ",")+`]::text[]) AND `+userTable+`)`)
 }
 
-// born is the expression for Part.Born of the row l of pg_class, whose row in pg_inherits is i.
+// The expressions for Part.Born and Part.SeemsBorn of the row l of pg_class, whose row in pg_inherits is i.
 //
 // ATTACH PARTITION adds i and updates the row of every user column in one command, and never updates those of the system
-// columns. However, crash recovery and standbys reset most command numbers to 0. The order of OIDs is therefore the better
-// evidence, where it exists: only PARTITION OF creates the indexes before the TOAST table.
-const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin
-	WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped AND (i.cmin = '0' OR NOT a.cmin = i.cmin) AND coalesce(
-		(SELECT bool_or(x.indexrelid < l.reltoastrelid) FROM pg_index x, pg_attribute toast
-			WHERE x.indrelid = l.oid AND x.xmin = s.xmin AND toast.attrelid = l.reltoastrelid AND toast.attnum = -1 AND toast.xmin = s.xmin),
-		s.cmin = a.cmin AND NOT (i.cmin = '0' OR l.xmin = s.xmin AND l.cmin = '0')))`
+// columns. However, crash recovery and standbys reset most command numbers to 0. The order of OIDs outlasts that: only
+// PARTITION OF creates an inherited constraint before the TOAST table. A table's own key keeps connoinherit when it is attached.
+const (
+	originalColumn = `SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin
+		WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped AND (i.cmin = '0' OR NOT a.cmin = i.cmin)`
+	born = `EXISTS (` + originalColumn + ` AND EXISTS (SELECT FROM pg_constraint k, pg_attribute toast
+		WHERE k.conrelid = l.oid AND k.contype IN ('p', 'u') AND NOT k.connoinherit AND k.xmin = s.xmin AND k.oid < l.reltoastrelid
+			AND toast.attrelid = l.reltoastrelid AND toast.attnum = -1 AND toast.xmin = s.xmin))`
+	seemsBorn = `EXISTS (` + originalColumn + ` AND s.cmin = a.cmin AND NOT (i.cmin = '0' OR l.xmin = s.xmin AND l.cmin = '0'))`
+)
+
+// recovery is the expression for Table.Recovery. Recovery discards the statistics, and a clean restart keeps them.
+const recovery = `(SELECT extract(epoch FROM stats_reset)::text FROM pg_stat_bgwriter)`
 
 func (db *DB) tables(ctx context.Context, publication, condition string) ([]Table, error) {
 	const identity = `FROM pg_index i WHERE i.indrelid = l.oid AND i.indisvalid AND i.indimmediate`
@@ -201,6 +212,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	const restriction = `hashtextextended(nullif(concat(regexp_replace(entry.prqual::text, ':(location|list_start|list_end) -?[0-9]+', '', 'g'), entry.prattrs), '') COLLATE "C", 0)::text`
 	return query[Table](ctx, db, `SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name, format('%I.%I', n.nspname, c.relname) AS sql, quote_ident(n.nspname) AS schema,
 		c.relkind = 'p' AS partitioned, c.relispartition AS partition, c.relreplident = 'f' AS full, c.relnatts AS width,
+		CASE WHEN c.relkind = 'p' THEN `+recovery+` END AS recovery,
 		concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END, CASE WHEN pubdelete THEN 'delete' END,
 			CASE WHEN pubtruncate THEN 'truncate' END) AS operations,
 		concat_ws('/', pubowner, pubviaroot, `+db.since(18, "pubgencols", "NULL")+`) AS options, p.xmin::text AS optionsversion,
@@ -231,7 +243,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	`+db.joinPublication(publication)+`,
 	LATERAL (SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.relname, 'parent', i.inhparent::int8, 'link', i.xmin::text, 'file', l.relfilenode::int8,
-			'toast', l.reltoastrelid::int8, 'born', `+born+`) ORDER BY l.oid) AS parts,
+			'toast', l.reltoastrelid::int8, 'born', `+born+`, 'seemsborn', `+seemsBorn+`) ORDER BY l.oid) AS parts,
 		(SELECT json_agg(DISTINCT attname) FROM pg_attribute WHERE attrelid IN (`+treeOf("c.oid")+`) AND atthasmissing) AS filled
 		FROM pg_class l LEFT JOIN pg_inherits i ON i.inhrelid = l.oid AND l.oid <> c.oid WHERE l.oid IN (`+treeOf("c.oid")+`)) tree,
 	LATERAL (SELECT bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,

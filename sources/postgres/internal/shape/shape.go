@@ -23,9 +23,10 @@ type Shape struct {
 	Key        []string `json:"key,omitempty"`
 	Operations string   `json:"operations"`
 	Options    Options  `json:"options"`
-	// PrimaryKey and Restriction are as in catalog.Table. Releases up to 0.4.0 did not store them.
+	// PrimaryKey, Restriction and Recovery are as in catalog.Table. Releases up to 0.4.0 did not store them.
 	PrimaryKey  uint32 `json:"primary_key,omitempty"`
 	Restriction string `json:"restriction,omitempty"`
+	Recovery    string `json:"recovery,omitempty"`
 	// Parts has the table and its partitions, by OID.
 	Parts map[uint32]Part `json:"parts"`
 }
@@ -85,7 +86,7 @@ type Sighting struct {
 // Of returns the shape of a table whose rows are read now. The partitions in empty have none.
 func Of(t *catalog.Table, empty []uint32) Shape {
 	s := Shape{Width: t.Width, Key: t.Key, Operations: t.Operations, Options: Options{t.Options, t.OptionsVersion},
-		PrimaryKey: t.PrimaryKey, Restriction: t.Restriction, Parts: map[uint32]Part{}}
+		PrimaryKey: t.PrimaryKey, Restriction: t.Restriction, Recovery: t.Recovery, Parts: map[uint32]Part{}}
 	for _, c := range t.Columns {
 		s.Columns = append(s.Columns, Column{c.Number, c.Name, c.Version, !c.Published, c.Labels, c.LabelVersions})
 	}
@@ -295,7 +296,10 @@ func (s *Shape) linked(t *catalog.Table, oid uint32) bool {
 
 // attached reports whether a partition has been outside the table since s, where its changes are not published.
 func (s *Shape) attached(t *catalog.Table, oid uint32) bool {
-	return slices.ContainsFunc(t.Path(oid), func(p catalog.Part) bool { return s.Parts[p.OID].Link != p.Link && !p.Born })
+	return slices.ContainsFunc(t.Path(oid), func(p catalog.Part) bool {
+		born := p.Born || p.SeemsBorn && s.Recovery == t.Recovery
+		return s.Parts[p.OID].Link != p.Link && !born
+	})
 }
 
 // explain updates s for a sighting, or describes the change that it reveals.
