@@ -94,6 +94,9 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		return exit.With(exit.Usage, errors.New("--file cannot be combined with dedup.mode: drop, because the file's rows may be the only copies of records that were dropped as duplicates; select them by key or --where"))
 	case cmd.Flags().Changed("request") && asked:
 		return exit.With(exit.Usage, errors.New("--request cannot be combined with a selection"))
+	}
+	noteIcebergLimits(cmd, r.Config)
+	switch {
 	case cmd.Flags().Changed("request"):
 		return followForgotten(cmd, r, f.request, nil)
 	case !asked:

@@ -125,6 +125,17 @@ func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
 	}
 }
 
+// noteIcebergLimits names the places near an Iceberg table that no request searches.
+func noteIcebergLimits(cmd *cobra.Command, c *pipeline.Config) {
+	for _, k := range c.Sinks {
+		if k.Kind == "iceberg" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "not checked in sink %s: unreferenced files outside its tables' data folders, such as those of a dropped table. "+
+				"If a table is partitioned by an erased value, other engines may also have left that value in partition statistics, "+
+				"earlier metadata files and directory names. Delete such files yourself\n", k.Name)
+		}
+	}
+}
+
 // writeEarlier points out the records that may be the same person's, with another value or without a key.
 func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	if t.Earlier > 0 {
