@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
@@ -32,6 +33,7 @@ type site struct {
 	bucket objstore.Bucket
 	table  *pipetest.Table
 	leases *lease.Client // nil without a cluster
+	host   control.Host  // nil if applies are ignored
 }
 
 const period = 5 * time.Minute // of folding
@@ -104,7 +106,7 @@ func (s *site) start(name string) *pipetest.Script {
 		Sinks:      []pipeline.SinkConfig{{Name: "t", Deadline: config.Duration(time.Minute), Queue: 1 << 20}}}
 	cfg.Source.Options, cfg.Sinks[0].Options = scriptOptions{script: script}, tableOptions{table: s.table}
 	stream := pipeline.New(cfg, pipeline.Options{Node: name, Instance: "1", Grace: time.Minute, Ingest: true, Recover: true,
-		Leases: s.leases, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
+		Leases: s.leases, Control: s.host, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
 		Log: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	var running sync.WaitGroup
 	running.Go(func() {

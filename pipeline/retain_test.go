@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/pipetest"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -42,6 +43,34 @@ func TestRetentionBeginsSoonAfterAStart(t *testing.T) {
 		time.Sleep(year)
 		s.raw.Retain = config.Duration(year)
 		s.reads(orders)
+		time.Sleep(2 * time.Minute)
+		s.begins(orders, 10)
+	})
+}
+
+// idleHost is a node that is never asked to reload or to run an apply.
+type idleHost struct{ control.Host }
+
+func (idleHost) Loaded() control.Files { return control.Files{} }
+func (idleHost) Restarting() bool      { return false }
+
+func TestRetentionWaitsForAnApplyUntilItStops(t *testing.T) {
+	onSites(t, "directory bucket", func(s *site) {
+		request := func(q control.Request) {
+			_, err := control.Store{Bucket: s.bucket, Stream: "s"}.Update(s.Context(), func(state *control.State) error {
+				state.Request = &q
+				return nil
+			})
+			s.must(err)
+		}
+		s.leave(orders, orders)
+		s.host = idleHost{}
+		request(control.Request{Attempts: 1, RetryAt: time.Now().Add(time.Hour)})
+		s.raw.RetainAtMost = config.Duration(2 * time.Minute)
+		s.reads(orders)
+		time.Sleep(10 * time.Minute)
+		s.begins(orders, 0)
+		request(control.Request{Stopped: true})
 		time.Sleep(2 * time.Minute)
 		s.begins(orders, 10)
 	})

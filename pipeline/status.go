@@ -51,8 +51,10 @@ type Status struct {
 	Summary string `json:"summary,omitempty"`
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
-	// Apply describes a confirmed apply that is not finished.
+	// Apply describes a confirmed apply that is not finished, or a running rebuild.
 	Apply string `json:"apply,omitempty"`
+	// ApplyStalled means that the apply has stopped, keeps failing, or cannot be run by the node that describes it.
+	ApplyStalled bool `json:"apply_stalled,omitempty"`
 
 	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.
 	SourceWarnings []string `json:"source_warnings,omitempty"`
@@ -255,7 +257,8 @@ func (s *Stream) Status() Status {
 		if pending := o.pending.Load(); pending != nil {
 			st.Pending = *pending
 		}
-		st.Apply = o.session.Progress()
+		progress := o.session.Progress()
+		st.Apply, st.ApplyStalled = progress.Text, progress.Stalled
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 		st.Audit = s.auditStatus(o, verdicts.Raw)
 	} else {

@@ -50,7 +50,9 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 			out.joinSink(&n.Sinks[j], n)
 		}
 		out.SourceWarnings = union(out.SourceWarnings, n.SourceWarnings)
-		out.Apply = cmp.Or(out.Apply, n.Apply)
+		if out.Apply == "" {
+			out.Apply, out.ApplyStalled = n.Apply, n.ApplyStalled
+		}
 		if len(n.Pending) > len(out.Pending) {
 			out.Pending = n.Pending
 		}

@@ -34,6 +34,9 @@ func (st *Status) verdict() Verdict {
 		if v.Level == good { // it may have replaced a table, whose newest rows the nodes have yet to write again
 			v.Level = work
 		}
+		if v.Level == work && st.ApplyStalled {
+			v.Level = warn
+		}
 	} else if len(st.Pending) > 0 {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}

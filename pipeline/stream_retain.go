@@ -160,7 +160,7 @@ func (s *Stream) trim(ctx context.Context, o *openStream, p record.Partition, su
 	if _, whole := o.dropped.Load(p); first == c.First && (whole || first == 0) {
 		return out, nil
 	}
-	if o.session.Applying() { // between its steps it has no lease, but still needs the records that its plan has seen
+	if o.session.Progress().Applying { // between its steps it has no lease, but still needs the records that its plan has seen
 		return out, nil
 	}
 	if first > max(c.Have, c.First) {

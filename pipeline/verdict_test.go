@@ -98,3 +98,12 @@ func TestStreamIsBusyDuringAnApply(t *testing.T) {
 		t.Errorf("the verdict is %+v before an apply, and %+v during it", before, during)
 	}
 }
+
+func TestClusterWarnsOfAStalledApply(t *testing.T) {
+	idle := Status{State: "running"}
+	stalled := Status{State: "running", Apply: "an apply has stopped", ApplyStalled: true}
+	merged := new(Merger).Merge(time.Now(), []NodeStatus{{Status: idle}, {Status: stalled}, {Status: idle}}, true)
+	if merged.Verdict.Level != warn {
+		t.Errorf("the verdict is %+v", merged.Verdict)
+	}
+}

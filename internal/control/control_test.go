@@ -162,8 +162,8 @@ func TestANodeTakesARequestOnlyFromASilentHolder(t *testing.T) {
 			must(t, store.Beat(t.Context(), "half done"))
 			time.Sleep(10 * time.Second)
 		}
-		if h.executions.Load() > 0 || !strings.HasSuffix(s.Progress(), "half done") {
-			t.Fatalf("%d executions; the status says %q", h.executions.Load(), s.Progress())
+		if h.executions.Load() > 0 || !strings.HasSuffix(s.Progress().Text, "half done") {
+			t.Fatalf("%d executions; the status says %q", h.executions.Load(), s.Progress().Text)
 		}
 		time.Sleep(AbandonedAfter + applyingPoll)
 		if h.executions.Load() == 0 || h.restarts.Load() > 0 {
@@ -182,8 +182,9 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 			update(t, store, func(s *State) { s.Request = q })
 			s.Wake()
 			synctest.Wait()
-			if s.Applying() != want {
-				t.Errorf("with the request %+v, Applying returns %v", q, !want)
+			got := s.Progress()
+			if got.Applying != want || got.Stalled != (q != nil && !want) {
+				t.Errorf("with the request %+v, the progress is %+v", q, got)
 			}
 		}
 		later := time.Now().Add(time.Hour)
@@ -193,5 +194,24 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 		update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", Since: time.Now()} })
 		expect(true, new(Request))
 		expect(false, nil)
+	})
+}
+
+func TestARebuildIsShownWhileItsProcessLives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newStore()
+		s := join(t, store, new(host))
+		go s.Run(t.Context())
+		update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", What: "a rebuild", Since: time.Now()} })
+		for range 100 {
+			must(t, store.Beat(t.Context(), ""))
+			time.Sleep(10 * time.Second)
+		}
+		during := s.Progress()
+		time.Sleep(AbandonedAfter + 2*usualPoll)
+		after := s.Progress()
+		if !strings.Contains(during.Text, "a rebuild") || after != (Progress{}) {
+			t.Errorf("the progress is %+v with heartbeats, and %+v without", during, after)
+		}
 	})
 }

@@ -54,8 +54,7 @@ type Session struct {
 	opened   int64
 	waiting  map[string]bool // sinks
 	wake     chan struct{}
-	progress atomic.Pointer[string]
-	applying atomic.Bool
+	progress atomic.Pointer[Progress]
 
 	checking guard.LongLock
 	failure  error     // of the last check; guarded by checking
@@ -115,16 +114,22 @@ var ErrReplaced = errors.New("an apply has replaced this node's query or setting
 // Waits reports whether this run must write nothing to a sink.
 func (s *Session) Waits(sink string) bool { return s != nil && s.waiting[sink] }
 
-// Progress describes an unfinished apply, or returns "".
-func (s *Session) Progress() string {
-	if s == nil {
-		return ""
-	}
-	return *cmp.Or(s.progress.Load(), new(""))
+// Progress describes an unfinished apply or rebuild. It is zero if there is none.
+type Progress struct {
+	Text string
+	// Applying means that a confirmed apply is running, or is expected to continue within minutes.
+	Applying bool
+	// Stalled means that a confirmed apply is not expected to do so.
+	Stalled bool
 }
 
-// Applying reports whether a confirmed apply is running, or is expected to continue within minutes.
-func (s *Session) Applying() bool { return s != nil && s.applying.Load() }
+// Progress returns the result of the last poll.
+func (s *Session) Progress() Progress {
+	if s == nil {
+		return Progress{}
+	}
+	return *cmp.Or(s.progress.Load(), new(Progress))
+}
 
 // Wake makes the session read the state now.
 func (s *Session) Wake() {
@@ -203,7 +208,7 @@ func (f *follower) interval(err error) (every time.Duration, view string) {
 		return quickPoll, ""
 	case err != nil, held && requested:
 		return applyingPoll, ""
-	case requested:
+	case requested, f.Progress().Text != "":
 		return usualPoll, ""
 	}
 	return usualPoll, strconv.FormatInt(f.handled.Number, 10)
@@ -222,10 +227,9 @@ func (f *follower) act(ctx context.Context) error {
 		}
 		f.handled, f.changed = state, time.Now()
 	}
-	text, applying, err := f.tend(ctx, state)
+	progress, err := f.tend(ctx, state)
 	if err == nil {
-		f.progress.Store(&text)
-		f.applying.Store(applying)
+		f.progress.Store(&progress)
 	}
 	return err
 }
@@ -254,28 +258,32 @@ func (f *follower) handle(ctx context.Context, state State) error {
 // hopefulAttempts is the number of failed attempts after which a request is no longer expected to continue soon.
 const hopefulAttempts = 3
 
-// tend offers an abandoned request to the node, and describes the state of the request.
-func (f *follower) tend(ctx context.Context, state State) (text string, applying bool, _ error) {
+// tend offers an abandoned request to the node, and describes the request or the holder.
+func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 	q := state.Request
-	if q == nil {
-		return "", false, nil
+	if q == nil && state.Holder == nil {
+		return Progress{}, nil
 	}
 	vacant, err := f.watch.Vacant(ctx, f.opt.Store, state.Holder)
 	last := termtext.Line(cmp.Or(f.watch.Last.Text, "starting"))
 	switch {
-	case err != nil:
-		return "", false, err
+	case err != nil, q == nil && vacant:
+		return Progress{}, err
+	case q == nil:
+		return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", state.Holder)}, nil
 	case !vacant:
-		return fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), true, nil
+		return Progress{Text: fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), Applying: true}, nil
 	case q.Stopped:
-		return "an apply has stopped: " + last + "; run `twgd apply`", false, nil
+		return Progress{Text: "an apply has stopped: " + last + "; run `twgd apply`", Stalled: true}, nil
 	case time.Now().Before(q.RetryAt):
-		return fmt.Sprintf("an apply has failed, and is tried again at %s: %s", q.RetryAt.UTC().Format("15:04:05 UTC"), last), q.Attempts < hopefulAttempts, nil
+		text := fmt.Sprintf("an apply has failed, and is tried again at %s: %s", q.RetryAt.UTC().Format("15:04:05 UTC"), last)
+		hopeful := q.Attempts < hopefulAttempts
+		return Progress{Text: text, Applying: hopeful, Stalled: !hopeful}, nil
 	}
 	if why := f.opt.Host.Execute(state); why != "" {
-		return fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), false, nil
+		return Progress{Text: fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), Stalled: true}, nil
 	}
-	return "an apply is starting", true, nil
+	return Progress{Text: "an apply is starting", Applying: true}, nil
 }
 
 // Leave ends the session once the run has made its last commit.

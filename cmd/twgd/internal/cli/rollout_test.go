@@ -117,6 +117,9 @@ func TestAStoredApplyWaitsForANodeWithItsFiles(t *testing.T) {
 	e.replace("qty: double", "qty: bigint")
 	e.start(e.file)
 	e.until("the reason", func() bool { return strings.Contains(e.status().Apply, "not the confirmed ones") })
+	if !e.status().ApplyStalled {
+		t.Error("the apply is not shown as stalled")
+	}
 	e.run(exit.Audit, "plan --check", "has not ended")
 	e.replace("qty: bigint", "qty: double")
 	e.until("the end", func() bool {
