@@ -27,7 +27,7 @@ var newPartitions = map[string]struct {
 	"like_with_key":  {partitionedTable, createTable + fillTable + attachTable, true, true},
 	"widened":        {partitionedTable, "CREATE TABLE @_new (id int PRIMARY KEY)" + fillTable + "ALTER TABLE @_new ADD name text; " + attachTable, true, true},
 	"narrow":         {narrowTable, createTable + fillTable + attachTable, true, true},
-	"checkpointed": {"CREATE TABLE @ (id int PRIMARY KEY, n int) PARTITION BY RANGE (id)",
+	"checkpointed": {"CREATE TABLE @ (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); CREATE TABLE @_a PARTITION OF @ FOR VALUES FROM (0) TO (10)",
 		createTable + fillTable + "CHECKPOINT; " + attachTable, true, true},
 }
 
