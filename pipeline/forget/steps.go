@@ -184,7 +184,8 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 	if err != nil {
 		return false, err
 	}
-	expected, final := offsets.Clone(), is.Next == is.End && !is.hasRowsToSearch()
+	batch := offsets.Clone()
+	expected, final := batch, is.Next == is.End && !is.hasRowsToSearch()
 	offsets.Add(record.Span{To: is.Older})
 	if final {
 		expected = offsets
@@ -198,14 +199,23 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 			err = errors.Join(err, s.problem())
 			continue
 		}
-		one := w.erase(ctx, s, p, records, is)
+		credited, one := s.credit(ctx, p, r.matcher, is, batch, final)
+		if credited {
+			return true, nil
+		}
+		before := is.expiredRows(s.Name)
+		if one == nil {
+			one = w.erase(ctx, s, p, records, is)
+		}
 		if one == nil && final {
 			one = s.eraseOlder(ctx, p, r.matcher, is)
 		}
+		is.redeem(s.Name, is.expiredRows(s.Name)-before)
 		if one == nil {
 			one = s.findMissing(ctx, p, expected, written[s.Name], is)
 		}
 		if one == nil {
+			delete(is.Credited, s.Name)
 			is.Erased = append(is.Erased, s.Name)
 			return true, nil
 		}
