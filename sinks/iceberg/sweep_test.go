@@ -155,13 +155,19 @@ func testSweepReportsOtherOrphans(t *testing.T, l *lake) {
 		t.Errorf("a new uncommitted file gave %v", err)
 	}
 	must(0, os.Chtimes(local(untagged), time.Time{}, time.Now().Add(-time.Hour)))
-	l.names(l.forget(s, 1), untagged, foreign)
-	l.names(l.sweep(s, byKey(1)), untagged, foreign)
-	l.names(l.sweep(s, byKey(5)), foreign)
+	hidden := strings.Replace(foreign, "day=1", "day=...", 1) // the result of a request is stored
+	l.names(l.forget(s, 1), untagged, hidden)
+	l.names(l.sweep(s, byKey(1)), untagged, hidden)
 	l.names(l.sweep(s, byKey(6)))
+	left := l.sweep(s, byKey(5))
+	l.names(left, hidden)
+
+	dryRun := byKey(6) // as a condition, which only an earlier report connects with the file
+	dryRun.Erase, dryRun.Partial, dryRun.Reported = false, true, left
+	l.names(l.sweep(s, dryRun), foreign)
 
 	must(0, os.Truncate(local(foreign), 10))
-	l.names(l.sweep(s, byKey(6)), foreign)
+	l.names(l.sweep(s, byKey(6)), hidden)
 }
 
 func testSweepTracksImportedFiles(t *testing.T, l *lake) {

@@ -3,7 +3,6 @@ package lakehouse
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -87,6 +86,7 @@ type Erasure struct {
 	find   tablesink.Selector
 	copied *upsert.Erasure // nil unless the table has one row per key
 	result *sinks.EraseResult
+	dryRun bool
 
 	selection *tablesink.Selection // nil in a sweep
 }
@@ -105,11 +105,6 @@ func (e *Erasure) Affected() tablesink.Selector {
 		return e.find
 	}
 	return e.copied.Also(e.find)
-}
-
-// Report adds a file that the erasure has to leave to its result. rows is -1 if it is unknown.
-func (e *Erasure) Report(location string, rows int64, why string) {
-	e.result.Others = append(e.result.Others, sinks.OthersFile{Key: fmt.Sprintf("%s (%s)", location, why), Rows: rows})
 }
 
 // ErrReplaced means that another commit has removed a file, or changed its deleted rows, while it was being copied.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -25,7 +24,7 @@ func (f *Front) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResul
 			}
 		}
 		s := &Sweep{Query: q, Doubtful: map[string]bool{}, rows: rows, twins: map[record.Partition]bool{}}
-		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result}
+		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result, dryRun: !q.Erase}
 		if err := t.Sweep(ctx, s); err != nil {
 			return result, t.Failure("search the files of", err)
 		}
@@ -185,10 +184,4 @@ func (s *Sweep) applyFilter(ctx context.Context, v tablesink.Finder, in tablesin
 	}
 	passed, err = v.Filter(ctx, in, runs, tablesink.Passes(s.Query.Filter, keys, func(parquetfile.RowAt) { blind = true }))
 	return passed, blind, err
-}
-
-// reported reports whether an earlier request has left a file.
-func (s *Sweep) reported(location string) bool {
-	i, _ := slices.BinarySearch(s.Query.Reported, location+" (")
-	return i < len(s.Query.Reported) && strings.HasPrefix(s.Query.Reported[i], location+" (")
 }
