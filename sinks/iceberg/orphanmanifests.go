@@ -63,8 +63,8 @@ func (s *sweeper) deleteManifests(ctx context.Context, v *view, files []objstore
 	return nil
 }
 
-// reportManifests reports the orphans that have values of a deleted file. Nothing shows any more whose rows that file had,
-// whereas the files that still exist have been searched.
+// reportManifests reports the orphans that have values of a reported or deleted file. Nothing shows any more whose rows a
+// deleted file had, whereas the files that still exist have been searched.
 func (s *sweeper) reportManifests(ctx context.Context, v *view, orphans []objstore.Entry) error {
 	if len(orphans) == 0 {
 		return nil
@@ -72,6 +72,9 @@ func (s *sweeper) reportManifests(ctx context.Context, v *view, orphans []objsto
 	existing, err := v.existingFiles(ctx) // after the orphans were listed, since writers store their manifests last
 	if err != nil {
 		return err
+	}
+	for _, location := range s.orphans {
+		delete(existing, fileID(location))
 	}
 	deleted := func(location string) bool { return !existing.has(location) }
 	for _, lists := range []bool{false, true} { // a list summarizes the values of its manifests
@@ -87,7 +90,7 @@ func (s *sweeper) reportManifests(ctx context.Context, v *view, orphans []objsto
 			case err != nil:
 				return err
 			case slices.ContainsFunc(described, deleted):
-				s.Report(f.Key, -1, "the column bounds or partition values of deleted files; "+v.whyUnreferenced())
+				s.Report(f.Key, -1, "the column bounds or partition values of deleted or listed files; "+v.whyUnreferenced())
 				delete(existing, fileID(f.Key))
 			}
 		}

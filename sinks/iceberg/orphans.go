@@ -170,6 +170,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 			return fmt.Errorf("%s has matching rows and is not committed; waiting for its writer", f.Key)
 		default:
 			s.Report(f.Key, int64(len(found)), v.whyUnreferenced())
+			s.orphans = append(s.orphans, f.Key)
 		}
 	}
 	if !s.Query.Erase {

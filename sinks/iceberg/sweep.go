@@ -34,7 +34,8 @@ func (t *table) Sweep(ctx context.Context, s *lakehouse.Sweep) error {
 // sweeper extends a sweep to the table's other snapshots, and to the files that no snapshot references.
 type sweeper struct {
 	*lakehouse.Sweep
-	table *table
+	table   *table
+	orphans []string // data files with selected rows, which the user is asked to delete
 }
 
 func (s *sweeper) run(ctx context.Context) error {
@@ -45,6 +46,9 @@ func (s *sweeper) run(ctx context.Context) error {
 	err = s.SearchCurrent(ctx, v.twinFinder())
 	if err == nil && !s.Query.Erase {
 		err = s.predict(ctx, v)
+	}
+	if err == nil && s.Query.Erase {
+		err = s.sweepExpiredEntries(ctx)
 	}
 	if err == nil {
 		err = s.sweepOrphans(ctx)

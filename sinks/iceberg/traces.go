@@ -4,20 +4,34 @@ import (
 	"context"
 	"slices"
 
+	ice "github.com/apache/iceberg-go"
+
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 )
 
 // traces returns the manifests of all snapshots in which erasures have left the partition values of removed files.
 func (v *view) traces(ctx context.Context) (all []string, err error) {
-	for _, s := range v.meta.Snapshots {
-		found, err := v.tree.Traces(ctx, &s)
-		if err != nil && !snapshots.Damaged(err) { // another client is expiring it, or a repair has replaced it
-			return nil, err
+	err = v.eachManifest(ctx, func(_ int64, m ice.ManifestFile) {
+		if snapshots.IsTrace(m) {
+			all = append(all, m.FilePath())
 		}
-		all = append(all, found...)
+	})
+	return slices.Compact(slices.Sorted(slices.Values(all))), err
+}
+
+// eachManifest calls f for each manifest of each snapshot.
+func (v *view) eachManifest(ctx context.Context, f func(snapshot int64, m ice.ManifestFile)) error {
+	for _, s := range v.meta.Snapshots {
+		manifests, err := v.tree.Manifests(ctx, &s)
+		if err != nil && !snapshots.Damaged(err) { // another client is expiring it, or a repair has replaced it
+			return err
+		}
+		for _, m := range manifests {
+			f(s.ID, m)
+		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(all))), nil
+	return nil
 }
 
 // dropDeletedValues commits a snapshot without the entries of removed files, if these have values of rows. The commit

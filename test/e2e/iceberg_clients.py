@@ -85,12 +85,21 @@ def delete_all():
     catalog().load_table(TABLE).delete()
 
 
+def delete_offset(offset):
+    from pyiceberg.expressions import EqualTo
+    catalog().load_table(TABLE).delete(EqualTo("__kafka_offset", int(offset)))
+
+
 def set_property(key, value):
     catalog().load_table(TABLE).transaction().set_properties({key: value}).commit_transaction()
 
 
 def snapshots():
     return len(catalog().load_table(TABLE).snapshots())
+
+
+def commits_with_rows():
+    return sum(int(s.summary["added-records"] or 0) > 0 for s in catalog().load_table(TABLE).snapshots())
 
 
 def data_files():

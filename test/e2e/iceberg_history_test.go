@@ -149,6 +149,32 @@ func TestErasureReportsTheManifestsThatPyicebergHasExpired_Long(t *testing.T) {
 	p.has("after the erasure", "bob")
 }
 
+func TestErasureRemovesTheEntryOfAFileThatPyicebergHasDeleted_Long(t *testing.T) {
+	t.Parallel()
+	for _, later := range [][]string{nil, {"cy", "dan"}} {
+		t.Run(fmt.Sprint(len(later), " later commits"), func(t *testing.T) {
+			t.Parallel()
+			l := newLakehouse(t, servers.IcebergOptions{})
+			p := layPeople(t, l, map[string]any{"lost_coverage": "trust", "partition_by": []string{"__kafka_key"}})
+			p.node.Start()
+			p.load("bob", "zacharias")
+			l.call(nil, "delete_offset", "1")
+			l.call(nil, "expire")
+			p.load(later...)
+			p.forget(0, "--key zacharias --yes")
+			if left := l.texts("manifests_with", "zacharias"); len(left) > 0 {
+				t.Errorf("the key is still in %v", left)
+			}
+			p.has("after the erasure", append(later, "bob")...)
+			var appends int
+			l.call(&appends, "commits_with_rows")
+			if appends != len(later) {
+				t.Errorf("%d of the later snapshots are left", appends)
+			}
+		})
+	}
+}
+
 func TestIcebergKeepsTheTablesHistory_Long(t *testing.T) {
 	t.Parallel()
 	l := newLakehouse(t, servers.IcebergOptions{})

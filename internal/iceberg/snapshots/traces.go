@@ -16,30 +16,33 @@ const (
 	erasureSuffix  = "-m410.avro"
 )
 
-// Traces returns the manifests of a snapshot in which an Edit with Erasure has left partition values.
-func (t Tree) Traces(ctx context.Context, s *catalog.Snapshot) (locations []string, err error) {
-	manifests, err := t.Manifests(ctx, s)
-	for _, m := range manifests {
-		if strings.HasSuffix(m.FilePath(), erasureSuffix) {
-			locations = append(locations, m.FilePath())
-		}
-	}
-	return locations, err
-}
+// IsTrace reports whether an Edit with Erasure has left partition values in a manifest.
+func IsTrace(m iceberg.ManifestFile) bool { return strings.HasSuffix(m.FilePath(), erasureSuffix) }
 
 // HasDeletedValues reports whether a snapshot lists a removed file with partition values or column bounds.
-func (t Tree) HasDeletedValues(ctx context.Context, s *catalog.Snapshot) (found bool, err error) {
+func (t Tree) HasDeletedValues(ctx context.Context, s *catalog.Snapshot) (bool, error) {
 	manifests, err := t.Manifests(ctx, s)
 	for _, m := range manifests {
-		if m.DeletedDataFiles() == 0 || found || err != nil {
-			continue
+		files, err := t.DeletedWithValues(ctx, m)
+		if len(files) > 0 || err != nil {
+			return len(files) > 0, err
 		}
-		err = t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
-			found = found || e.Status() == iceberg.EntryStatusDELETED && hasValues(e.DataFile())
-			return nil
-		})
 	}
-	return found, err
+	return false, err
+}
+
+// DeletedWithValues returns the removed files that a manifest lists with partition values or column bounds.
+func (t Tree) DeletedWithValues(ctx context.Context, m iceberg.ManifestFile) (files []string, _ error) {
+	if m.DeletedDataFiles() == 0 {
+		return nil, nil
+	}
+	err := t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
+		if e.Status() == iceberg.EntryStatusDELETED && hasValues(e.DataFile()) {
+			files = append(files, e.DataFile().FilePath())
+		}
+		return nil
+	})
+	return files, err
 }
 
 // hasValues reports whether the entry of a file shows any value of its rows.

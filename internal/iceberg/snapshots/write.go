@@ -43,7 +43,7 @@ type Edit struct {
 	Drop  []string // manifests, or the manifest list, whose files are removed without being read
 	Adopt *Staged  // whose files are added; Remove and Drop must leave no others
 
-	Erasure     bool // the files in Remove have erased rows; see Traces
+	Erasure     bool // the files in Remove have erased rows; see IsTrace
 	DropDeleted bool // only drop the entries of files that earlier snapshots have removed
 }
 
