@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -34,12 +35,11 @@ func (m *logs) allLogs(ctx context.Context, _ time.Time) ([]string, error) {
 // clean deletes what is not needed any more, and returns how many objects there were. It does
 // nothing if another process has to.
 func (m *logs) clean(ctx context.Context, now time.Time, period time.Duration, list logLister) (deleted int, err error) {
-	if err := m.owners.refresh(ctx, time.Now()); err != nil {
+	c, err := m.newCleaning(ctx, now.Add(-2*period))
+	if err != nil {
 		return 0, err
 	}
-	table, entry := m.owners.known()
-	c := &cleaning{m: m, before: now.Add(-2 * period), table: table, entry: entry, folded: make([]int64, len(table.Partitions)), owns: map[string]bool{}}
-	m.leftCleaning = !m.cleans(table)
+	m.leftCleaning = !m.cleans(c.table)
 	if m.leftCleaning {
 		return 0, nil
 	}
@@ -57,6 +57,36 @@ func (m *logs) clean(ctx context.Context, now time.Time, period time.Duration, l
 		}
 	}
 	return deleted, nil
+}
+
+func (m *logs) newCleaning(ctx context.Context, before time.Time) (*cleaning, error) {
+	if err := m.owners.refresh(ctx, time.Now()); err != nil {
+		return nil, err
+	}
+	table, entry := m.owners.known()
+	return &cleaning{m: m, before: before, table: table, entry: entry, folded: make([]int64, len(table.Partitions)), owns: map[string]bool{}}, nil
+}
+
+// lateCleaningTime limits cleanLate, which continues while the process stops.
+const lateCleaningTime = 5 * time.Second
+
+// cleanLate deletes the unneeded objects of this process's log, however young they are. It follows a commit that arrived
+// so late that an erasure of its records may have stopped waiting for this process.
+func (m *logs) cleanLate(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateCleaningTime)
+	defer cancel()
+	c, err := m.newCleaning(ctx, time.Now())
+	if err == nil {
+		err = c.look(ctx)
+	}
+	deleted := 0
+	if err == nil {
+		c.before = time.UnixMilli(math.MaxInt64) // the store's clock may be ahead
+		deleted, err = c.log(ctx, m.log.name)
+	}
+	if deleted == 0 || err != nil {
+		m.warn("an outdated commit may have records that were erased meanwhile; it expires after two to three raw.fold periods", "log", m.log.name, "error", err)
+	}
 }
 
 // cleans reports whether this process was the last one that has taken a partition over. If it ends,

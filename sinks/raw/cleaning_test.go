@@ -2,8 +2,10 @@ package raw_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -83,5 +85,43 @@ func TestAProcessCleansAsSoonAsItHasTakenAPartition(t *testing.T) {
 	listed = false
 	if err := b.Fold(t.Context()); err != nil || !listed {
 		t.Fatalf("Fold: %v; the logs were listed: %v", err, listed)
+	}
+}
+
+// An erasure waits for a suspended process only until its log has expired.
+func TestAProcessDeletesACommitThatArrivesAfterALongSuspension(t *testing.T) {
+	for _, folded := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := openBucket(t, memURL())
+			successor := openStore(t, raw.Options{Bucket: bucket, Fold: time.Minute})
+			armed, lateKey := false, ""
+			sleeper := openStore(t, raw.Options{Fold: time.Minute, Bucket: interruptedBucket{bucket, func(op, key string) {
+				if !armed || op != "create" {
+					return
+				}
+				armed, lateKey = false, key
+				successor.begin(10)
+				successor.put(10, 20)
+				time.Sleep(3 * time.Minute)
+				if !folded { // the log must stay, because it has the only copy of the first commit
+					return
+				}
+				if err := successor.Fold(t.Context()); err != nil {
+					t.Error(err)
+				}
+			}}})
+			sleeper.begin(0)
+			sleeper.put(0, 10)
+			armed = true
+			stored, _ := sleeper.Append(t.Context(), sleeper.p, batches(sleeper.p, 10, 20))
+			_, err := bucket.Read(t.Context(), lateKey)
+			if stored.Ours || errors.Is(err, objstore.ErrNotFound) != folded {
+				t.Errorf("folded %v: the commit gives %+v, and reading %s gives %v", folded, stored, lateKey, err)
+			}
+			successor.clean()
+			sleeper.begin(20)
+			sleeper.put(20, 30)
+			openStore(t, raw.Options{Bucket: bucket}).clean()
+		})
 	}
 }

@@ -29,16 +29,25 @@ func (l *nodeLog) confirm(ctx context.Context, number int64) error {
 	}
 	err := l.check(ctx)
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if err != nil {
 		l.markFailed()
-		return err
 	}
-	for due() {
+	late := false
+	for err == nil && due() {
+		late = late || slices.ContainsFunc(l.unconfirmed[0].members, l.cameLate)
 		l.acknowledge(l.unconfirmed[0])
 		l.unconfirmed = slices.Delete(l.unconfirmed, 0, 1)
 	}
-	return nil
+	l.mu.Unlock()
+	if late {
+		l.afterLate(ctx)
+	}
+	return err
+}
+
+// cameLate reports whether a member is a commit for afterLate. The wall clock counts, as in recheck. The mutex is held.
+func (l *nodeLog) cameLate(m *member) bool {
+	return m.edit == nil && m.held.lost && time.Since(m.block.written.Round(0)) > l.period
 }
 
 // markFailed ends overlapping until all objects stored so far are confirmed. The mutex is held.

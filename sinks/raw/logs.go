@@ -51,6 +51,7 @@ func newLogs(opt Options, codec avrofile.Codec) *logs {
 		name = opt.Node + "~" + name
 	}
 	m := &logs{folds: make(chan struct{}, 1), warn: opt.Log.Warn, owners: o, reader: r, log: newNodeLog(opt, name, codec, o, r)}
+	m.log.afterLate = m.cleanLate
 	if opt.Short {
 		m.cleaned = opt.Now()
 	}
