@@ -29,3 +29,8 @@ func TestReplacementKeepsAnUpdateOfAnOldRow(t *testing.T) {
 	l, x := repairable(t)
 	x.UpdateCarriedRow(l.rewriteFiles)
 }
+
+func TestRetentionDuringAnInspectionIsNoLoss(t *testing.T) {
+	_, x := repairable(t)
+	x.InspectDuringRetention()
+}

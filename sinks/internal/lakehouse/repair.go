@@ -295,11 +295,28 @@ func replaces(ctx context.Context, repairs []*repair) (bool, error) {
 
 // Inspect implements ability.Repairer. For a sound table, it reads only metadata and footers.
 func (f *Front) Inspect(ctx context.Context, g ability.Goal) (ability.Condition, error) {
-	c, err := inspect(ctx, f.shared.repairs(g), g.Verify)
+	c, err := inspect(ctx, f.shared.repairs(withFixedRaw(g)), g.Verify)
 	if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
 		c.Refusal, err = err.Error(), nil
 	}
 	return c, err
+}
+
+// withFixedRaw returns a goal that asks raw once for each partition. Retention continues during an inspection, and a row
+// that expired between two questions would count as neither carried nor written again. It is not safe for concurrent use.
+func withFixedRaw(g ability.Goal) ability.Goal {
+	ask, answers := g.InRaw, tablesink.Spans{}
+	g.InRaw = func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+		if _, known := answers[p]; !known {
+			set, err := ask(ctx, p)
+			if err != nil {
+				return set, err
+			}
+			answers[p] = set
+		}
+		return answers[p].Clone(), nil
+	}
+	return g
 }
 
 func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Condition, err error) {

@@ -1,11 +1,13 @@
 package repairtest
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -19,6 +21,17 @@ func (x *Table) loadOlderRows() {
 	x.Raw.From = 3
 	x.Goal.Whole = true
 	x.Goal.Convert = func(column.Field) (ability.ValueConverter, error) { return nil, errors.ErrUnsupported }
+}
+
+// InspectDuringRetention checks that the rows whose records expire during an inspection are not announced as lost.
+func (x *Table) InspectDuringRetention() {
+	x.loadOlderRows()
+	x.Retype(column.Text)
+	x.Goal.InRaw = func(context.Context, record.Partition) (record.SpanSet, error) {
+		x.Raw.From = min(x.Raw.From+1, x.Raw.To)
+		return record.NewSpanSet(x.Raw), nil
+	}
+	x.Inspect("column qty")
 }
 
 // DiscardUsersValues checks that rows older than raw stay as they are if newer rows lose the values in a column of the
