@@ -287,8 +287,6 @@ func (n *Node) Run(ctx context.Context) error {
 	defer n.events.Save()
 	defer n.unshareMetrics()
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	served := make(chan error, 1)
-	go func() { served <- n.server.Run(serving) }()
 	n.log.Info("twgd started", "version", n.options.Version, "node", n.instance, "http", n.server.URL(), "streams", len(n.cfg.Streams), "event", true)
 
 	moving, stop := context.WithCancel(ctx)
@@ -311,6 +309,9 @@ func (n *Node) Run(ctx context.Context) error {
 		leasing.Go(func() { send(serving) })
 	}
 	n.streams.startAll(moving)
+	// Commands need the streams. The listeners are already open, so earlier requests have waited in their queues.
+	served := make(chan error, 1)
+	go func() { served <- n.server.Run(serving) }()
 	notifying.Go(func() { n.watchFiles(moving) })
 	if started := n.options.Started; started != nil {
 		notifying.Go(func() { started(moving, n) })
