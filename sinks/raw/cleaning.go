@@ -70,21 +70,24 @@ func (m *logs) newCleaning(ctx context.Context, before time.Time) (*cleaning, er
 // lateCleaningTime limits cleanLate, which continues while the process stops.
 const lateCleaningTime = 5 * time.Second
 
-// cleanLate deletes the unneeded objects of this process's log, however young they are. It follows a commit that arrived
+// cleanLate deletes the unneeded objects of this process's log, however young they are. Object late has arrived
 // so late that an erasure of its records may have stopped waiting for this process.
-func (m *logs) cleanLate(ctx context.Context) {
+func (m *logs) cleanLate(ctx context.Context, late int64) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateCleaningTime)
 	defer cancel()
 	c, err := m.newCleaning(ctx, time.Now())
 	if err == nil {
 		err = c.look(ctx)
 	}
-	deleted := 0
 	if err == nil {
 		c.before = time.UnixMilli(math.MaxInt64) // the store's clock may be ahead
-		deleted, err = c.log(ctx, m.log.name)
+		_, err = c.log(ctx, m.log.name)
 	}
-	if deleted == 0 || err != nil {
+	var left []objstore.Item
+	if err == nil {
+		left, err = m.log.Between(ctx, late, late+1)
+	}
+	if len(left) > 0 || err != nil {
 		m.warn("an outdated commit may have records that were erased meanwhile; it expires after two to three raw.fold periods", "log", m.log.name, "error", err)
 	}
 }

@@ -3,6 +3,7 @@ package raw_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -93,9 +94,10 @@ func TestAProcessDeletesACommitThatArrivesAfterALongSuspension(t *testing.T) {
 	for _, folded := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			bucket := openBucket(t, memURL())
-			successor := openStore(t, raw.Options{Bucket: bucket, Fold: time.Minute})
+			successor := openStore(t, raw.Options{Bucket: bucket, Codec: "null", Fold: time.Minute})
 			armed, lateKey := false, ""
-			sleeper := openStore(t, raw.Options{Fold: time.Minute, Bucket: interruptedBucket{bucket, func(op, key string) {
+			var lines strings.Builder
+			sleeper := openStore(t, raw.Options{Codec: "null", Fold: time.Minute, Log: slog.New(slog.NewTextHandler(&lines, nil)), Bucket: interruptedBucket{bucket, func(op, key string) {
 				if !armed || op != "create" {
 					return
 				}
@@ -103,7 +105,7 @@ func TestAProcessDeletesACommitThatArrivesAfterALongSuspension(t *testing.T) {
 				successor.begin(10)
 				successor.put(10, 20)
 				time.Sleep(3 * time.Minute)
-				if !folded { // the log must stay, because it has the only copy of the first commit
+				if !folded { // the log must stay, because it has the only copy of a commit
 					return
 				}
 				if err := successor.Fold(t.Context()); err != nil {
@@ -111,12 +113,19 @@ func TestAProcessDeletesACommitThatArrivesAfterALongSuspension(t *testing.T) {
 				}
 			}}})
 			sleeper.begin(0)
-			sleeper.put(0, 10)
+			sleeper.put(0, 5)
+			if err := sleeper.FoldThrough(t.Context(), time.Now()); err != nil { // so that older objects can always be deleted
+				t.Fatal(err)
+			}
+			sleeper.put(5, 10)
 			armed = true
 			stored, _ := sleeper.Append(t.Context(), sleeper.p, batches(sleeper.p, 10, 20))
 			_, err := bucket.Read(t.Context(), lateKey)
 			if stored.Ours || errors.Is(err, objstore.ErrNotFound) != folded {
 				t.Errorf("folded %v: the commit gives %+v, and reading %s gives %v", folded, stored, lateKey, err)
+			}
+			if strings.Contains(lines.String(), "an outdated commit may have records") == folded {
+				t.Errorf("folded %v: the log has %q", folded, &lines)
 			}
 			successor.clean()
 			sleeper.begin(20)

@@ -32,15 +32,17 @@ func (l *nodeLog) confirm(ctx context.Context, number int64) error {
 	if err != nil {
 		l.markFailed()
 	}
-	late := false
+	late := int64(-1) // the number of the last late object
 	for err == nil && due() {
-		late = late || slices.ContainsFunc(l.unconfirmed[0].members, l.cameLate)
+		if slices.ContainsFunc(l.unconfirmed[0].members, l.cameLate) {
+			late = l.unconfirmed[0].number
+		}
 		l.acknowledge(l.unconfirmed[0])
 		l.unconfirmed = slices.Delete(l.unconfirmed, 0, 1)
 	}
 	l.mu.Unlock()
-	if late {
-		l.afterLate(ctx)
+	if late >= 0 {
+		l.afterLate(ctx, late)
 	}
 	return err
 }
