@@ -15,20 +15,23 @@ const (
 	fillTable   = "; INSERT INTO @_new VALUES (31); "
 )
 
-// newPartitions has transactions that add a partition with a row, and says when the table must be copied for it.
+// newPartitions has transactions that add a partition with a row, and says whether the table must be copied for it.
+// After a recovery, it always must.
 var newPartitions = map[string]struct {
-	table, transaction    string
-	copied, afterRecovery bool
+	table, transaction string
+	copied             bool
 }{
-	"created":        {partitionedTable, createPartition + fillTable, false, false},
-	"created_later":  {partitionedTable, "INSERT INTO @ VALUES (2); " + createPartition + fillTable, false, false},
-	"created_narrow": {narrowTable, createPartition + fillTable, false, true},
-	"like":           {partitionedTable, "CREATE TABLE @_new (LIKE @)" + fillTable + attachTable, true, true},
-	"like_with_key":  {partitionedTable, createTable + fillTable + attachTable, true, true},
-	"widened":        {partitionedTable, "CREATE TABLE @_new (id int PRIMARY KEY)" + fillTable + "ALTER TABLE @_new ADD name text; " + attachTable, true, true},
-	"narrow":         {narrowTable, createTable + fillTable + attachTable, true, true},
+	"created":        {partitionedTable, createPartition + fillTable, false},
+	"created_later":  {partitionedTable, "INSERT INTO @ VALUES (2); " + createPartition + fillTable, false},
+	"created_narrow": {narrowTable, createPartition + fillTable, false},
+	"like":           {partitionedTable, "CREATE TABLE @_new (LIKE @)" + fillTable + attachTable, true},
+	"like_with_key":  {partitionedTable, createTable + fillTable + attachTable, true},
+	"widened":        {partitionedTable, "CREATE TABLE @_new (id int PRIMARY KEY)" + fillTable + "ALTER TABLE @_new ADD name text; " + attachTable, true},
+	"narrow":         {narrowTable, createTable + fillTable + attachTable, true},
+	"reattached":     {partitionedTable, createPartition + "; ALTER TABLE @ DETACH PARTITION @_new" + fillTable + attachTable, true},
+	"parent_widened": {narrowTable, "CREATE TABLE @_new (LIKE @)" + fillTable + attachTable + "; ALTER TABLE @ ADD name text", true},
 	"checkpointed": {"CREATE TABLE @ (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); CREATE TABLE @_a PARTITION OF @ FOR VALUES FROM (0) TO (10)",
-		createTable + fillTable + "CHECKPOINT; " + attachTable, true, true},
+		createTable + fillTable + "CHECKPOINT; " + attachTable, true},
 }
 
 // Recovery resets the command numbers of catalog rows, except those in the image of a page that follows a checkpoint.
@@ -95,10 +98,7 @@ func addPartitionsBefore(t *testing.T, event string, version18 bool, names []str
 	b.twgd(0, "run --once --strict")
 	b.equal(tables...)
 	for i, name := range names {
-		want := newPartitions[name].afterRecovery
-		if event == "restart" {
-			want = newPartitions[name].copied
-		}
+		want := newPartitions[name].copied || event != "restart"
 		events := b.operations(tables[i])
 		if strings.HasSuffix(events, "r") != want {
 			t.Errorf("the events of %s are %s; a copy is expected: %v", name, events, want)

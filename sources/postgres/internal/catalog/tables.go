@@ -92,12 +92,9 @@ type Part struct {
 	Name   string
 	Parent uint32 // 0 for the table
 	Link   string // changes when it is attached to its parent again
-	// Born means that the order of OIDs shows that it was created as a partition. That requires a primary key or
-	// unique constraint of its parent, and a TOAST table.
+	// Born means that it was created as a partition. That is reliable only until Table.Recovery changes.
 	Born bool
-	// SeemsBorn means that command numbers show the same. They are reliable only until Table.Recovery changes.
-	SeemsBorn bool
-	File      uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
+	File uint32 // changes when it is truncated or rewritten; 0 if it stores no rows
 	// Toast is the OID of its TOAST table, or 0. A rewrite by ALTER TABLE replaces that, and TRUNCATE does not.
 	Toast uint32
 }
@@ -183,19 +180,13 @@ func (db *DB) Tables(ctx context.Context, publication string, names, patterns []
 		OR n.nspname || '.' || c.relname LIKE ANY (ARRAY[`+strings.Join(like, ",")+`]::text[]) AND `+userTable+`)`)
 }
 
-// The expressions for Part.Born and Part.SeemsBorn of the row l of pg_class, whose row in pg_inherits is i.
+// born is the expression for Part.Born of the row l of pg_class, whose row in pg_inherits is i.
 //
 // ATTACH PARTITION adds i and updates the row of every user column in one command, and never updates those of the system
-// columns. However, crash recovery and standbys reset most command numbers to 0. The order of OIDs outlasts that: only
-// PARTITION OF creates an inherited constraint before the TOAST table. A table's own key keeps connoinherit when it is attached.
-const (
-	originalColumn = `SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin
-		WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped AND (i.cmin = '0' OR NOT a.cmin = i.cmin)`
-	born = `EXISTS (` + originalColumn + ` AND EXISTS (SELECT FROM pg_constraint k, pg_attribute toast
-		WHERE k.conrelid = l.oid AND k.contype IN ('p', 'u') AND NOT k.connoinherit AND k.xmin = s.xmin AND k.oid < l.reltoastrelid
-			AND toast.attrelid = l.reltoastrelid AND toast.attnum = -1 AND toast.xmin = s.xmin))`
-	seemsBorn = `EXISTS (` + originalColumn + ` AND s.cmin = a.cmin AND NOT (i.cmin = '0' OR l.xmin = s.xmin AND l.cmin = '0'))`
-)
+// columns. Crash recovery and standbys reset most command numbers to 0, and nothing else tells the two statements apart.
+const born = `EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = l.oid AND s.attnum = -1 AND s.xmin = a.xmin
+	WHERE a.attrelid = l.oid AND a.attnum > 0 AND NOT a.attisdropped AND s.cmin = a.cmin
+		AND NOT (a.cmin = i.cmin OR i.cmin = '0' OR l.xmin = s.xmin AND l.cmin = '0'))`
 
 // recovery is the expression for Table.Recovery. Recovery discards the statistics, and a clean restart keeps them.
 const recovery = `(SELECT extract(epoch FROM stats_reset)::text FROM pg_stat_bgwriter)`
@@ -243,7 +234,7 @@ func (db *DB) tables(ctx context.Context, publication, condition string) ([]Tabl
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	`+db.joinPublication(publication)+`,
 	LATERAL (SELECT json_agg(json_build_object('oid', l.oid::int8, 'name', l.relname, 'parent', i.inhparent::int8, 'link', i.xmin::text, 'file', l.relfilenode::int8,
-			'toast', l.reltoastrelid::int8, 'born', `+born+`, 'seemsborn', `+seemsBorn+`) ORDER BY l.oid) AS parts,
+			'toast', l.reltoastrelid::int8, 'born', `+born+`) ORDER BY l.oid) AS parts,
 		(SELECT json_agg(DISTINCT attname) FROM pg_attribute WHERE attrelid IN (`+treeOf("c.oid")+`) AND atthasmissing) AS filled
 		FROM pg_class l LEFT JOIN pg_inherits i ON i.inhrelid = l.oid AND l.oid <> c.oid WHERE l.oid IN (`+treeOf("c.oid")+`)) tree,
 	LATERAL (SELECT bool_or(l.relpersistence <> 'p') AS unlogged, bool_or(l.reltoastrelid <> 0) AS toasted,

@@ -297,7 +297,7 @@ func (s *Shape) linked(t *catalog.Table, oid uint32) bool {
 // attached reports whether a partition has been outside the table since s, where its changes are not published.
 func (s *Shape) attached(t *catalog.Table, oid uint32) bool {
 	return slices.ContainsFunc(t.Path(oid), func(p catalog.Part) bool {
-		born := p.Born || p.SeemsBorn && s.Recovery == t.Recovery
+		born := p.Born && s.Recovery == t.Recovery
 		return s.Parts[p.OID].Link != p.Link && !born
 	})
 }

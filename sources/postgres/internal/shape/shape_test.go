@@ -61,7 +61,7 @@ func TestOnlyUnloggedChangesAreReported(t *testing.T) {
 	rewrite := func(i int) func(*catalog.Table) { return func(t *catalog.Table) { t.Parts[i].File = 9 } }
 	addPart := func(born bool) func(*catalog.Table) {
 		return func(t *catalog.Table) {
-			t.Parts = append(t.Parts, catalog.Part{OID: added, Parent: root, Link: "2", File: added, SeemsBorn: born})
+			t.Parts = append(t.Parts, catalog.Part{OID: added, Parent: root, Link: "2", File: added, Born: born})
 		}
 	}
 	drop := func(i int) func(*catalog.Table) {
@@ -99,7 +99,6 @@ func TestOnlyUnloggedChangesAreReported(t *testing.T) {
 		"emptied before use": {table: partitioned(), alter: rewrite(2), witness: witness{empty: true}, seen: Sighting{Commit: 100, Part: unused}},
 		"created":            {table: partitioned(), alter: addPart(true), seen: Sighting{Commit: 1, Part: added}},
 		"created, crashed":   {table: partitioned(), alter: func(t *catalog.Table) { addPart(true)(t); t.Recovery = "2" }, want: "attached"},
-		"with key, crashed":  {table: partitioned(), alter: func(t *catalog.Table) { addPart(false)(t); t.Recovery, t.Parts[3].Born = "2", true }},
 		"only crashed":       {table: partitioned(), alter: func(t *catalog.Table) { t.Recovery = "2" }},
 		"attached":           {table: partitioned(), alter: addPart(false), want: "attached"},
 		"attached empty":     {table: partitioned(), alter: addPart(false), witness: witness{empty: true}},
