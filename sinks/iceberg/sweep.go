@@ -47,7 +47,7 @@ func (s *sweeper) run(ctx context.Context) error {
 	if err == nil && !s.Query.Erase {
 		err = s.predict(ctx, v)
 	}
-	if err == nil && s.Query.Erase {
+	if err == nil {
 		err = s.sweepExpiredEntries(ctx)
 	}
 	if err == nil {
@@ -68,13 +68,18 @@ func (s *sweeper) run(ctx context.Context) error {
 	return err
 }
 
-// predict reports the files of the table's snapshots that an erasure would have to leave.
-func (s *sweeper) predict(ctx context.Context, v *view) error {
+// outlastsErasure returns a function that reports whether an erasure would have to leave the files of a snapshot.
+func (v *view) outlastsErasure() func(snapshot int64) bool {
 	pinned := snapshots.Pinned(v.meta)
 	expirable, _ := v.superseded()
-	staying, err := v.entriesOf(ctx, func(id int64) bool {
+	return func(id int64) bool {
 		return !v.mayExpire() || !v.purges() || pinned[id] || id != v.meta.CurrentSnapshotID && !slices.Contains(expirable, id)
-	})
+	}
+}
+
+// predict reports the files of the table's snapshots that an erasure would have to leave.
+func (s *sweeper) predict(ctx context.Context, v *view) error {
+	staying, err := v.entriesOf(ctx, v.outlastsErasure())
 	if err != nil {
 		return err
 	}

@@ -120,3 +120,40 @@ func TestRowsOfOtherEnginesComeWithTheFormerColumnNames(t *testing.T) {
 		t.Errorf("got the names %q", got)
 	}
 }
+
+func TestDryRunPredictsTheEntriesOfExpiredFilesThatMustStay(t *testing.T) {
+	for term, personal := range map[string]bool{"truncate(3, __kafka_key)": true, "year(__kafka_timestamp)": false} {
+		t.Run(term, func(t *testing.T) {
+			l := newLake(t, startFake(t))
+			l.config.PartitionBy = []string{term}
+			expiring := l.sink()
+			for i := range int64(compactAt) {
+				l.write(expiring, rows(p0, i, i+1))
+			}
+			if len(l.dataFiles()) != 1 {
+				t.Fatal("the table was not compacted")
+			}
+			table := expiring.tableOf("")
+			must(0, table.expire(t.Context(), (*view).superseded))
+			must(0, table.purge(t.Context()))
+			compacted := l.meta().CurrentSnapshotID
+			stranger, dryRun := byKey(99), byKey(99)
+			dryRun.Erase = false
+
+			l.names(l.sweep(expiring, dryRun))
+			l.config.Snapshots.Keep = 0
+			keeping := l.sink()
+			predicted := l.sweep(keeping, dryRun)
+			if l.meta().CurrentSnapshotID != compacted {
+				t.Error("the dry run has changed the table")
+			}
+			left := l.sweep(keeping, stranger)
+			if (len(left) > 0) != personal || !slices.Equal(left, predicted) {
+				t.Errorf("the request leaves %q, and the dry run has predicted %q", left, predicted)
+			}
+			l.names(l.sweep(expiring, stranger))
+			l.names(l.sweep(keeping, dryRun))
+			l.holds(rows(p0, 0, compactAt))
+		})
+	}
+}

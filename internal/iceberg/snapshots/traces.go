@@ -32,13 +32,13 @@ func (t Tree) HasDeletedValues(ctx context.Context, s *catalog.Snapshot) (bool, 
 }
 
 // DeletedWithValues returns the removed files that a manifest lists with partition values or column bounds.
-func (t Tree) DeletedWithValues(ctx context.Context, m iceberg.ManifestFile) (files []string, _ error) {
+func (t Tree) DeletedWithValues(ctx context.Context, m iceberg.ManifestFile) (files []iceberg.DataFile, _ error) {
 	if m.DeletedDataFiles() == 0 {
 		return nil, nil
 	}
 	err := t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
 		if e.Status() == iceberg.EntryStatusDELETED && hasValues(e.DataFile()) {
-			files = append(files, e.DataFile().FilePath())
+			files = append(files, e.DataFile())
 		}
 		return nil
 	})
