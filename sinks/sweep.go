@@ -26,7 +26,7 @@ type SweepQuery struct {
 	Decide func(p Partition, row StoredRow) (selected, known bool, err error)
 
 	// Reported has the keys of the files that earlier requests have left, in ascending order. Such a file
-	// counts as a match if its rows cannot be searched.
+	// counts as a match if its rows cannot be searched. The value in a directory name such as email=jo may be replaced with "...".
 	Reported []string
 
 	// Erase removes what it can. Otherwise nothing is changed: Others are the files that would remain, and

@@ -65,6 +65,11 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if r.Version == version { // nodes that worked on an older request may not have recorded matches
 		sum.countMatches(r.Select, r.numbers(matched, seen), sum.Empty() && len(seen) == 0)
 	}
+	sum.Unanswered, err = w.findUnanswered(ctx, r)
+	if err != nil {
+		return err
+	}
+	sum.hidePartitionValues()
 	ended := r.Request
 	ended.Traced = tracedKeys(r.Select, r.done)
 	ended.Version, ended.Select, ended.Ended, ended.Totals = version, nil, time.Now().UTC(), sum

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/control"
-	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -21,7 +18,7 @@ import (
 //  2. When all nodes have answered, the folded objects are deleted, which lets the request take its last step.
 //
 // A process that does not answer may be suspended in the middle of a write. The objects then expire as usual, so that
-// the last step comes as late as possible.
+// the last step comes as late as possible, and the result names that process.
 
 // Logs is what a worker needs to delete the logs of a shared raw store.
 type Logs struct {
@@ -34,8 +31,6 @@ type Logs struct {
 const (
 	answerTime   = 2 * time.Minute // after which a silent process is shown
 	longestPause = 5 * time.Minute // between two attempts
-	// abandonedLease is the age from which the lease of a rebuild is no sign of a suspended process.
-	abandonedLease = 48 * time.Hour
 )
 
 // purge is the state of these steps for one request.
@@ -45,30 +40,6 @@ type purge struct {
 	retryAt  time.Time
 	answered bool
 	shown    []string
-}
-
-// silence names the processes that have not answered.
-type silence struct {
-	Version   int      `json:"version"`
-	Processes []string `json:"processes,omitempty"`
-}
-
-func answerDir(stream, request string) string { return batchDir(stream, request) + "answers/" }
-func silenceKey(stream, request string) string {
-	return batchDir(stream, request) + "silent" + suffix
-}
-
-// Silent names the processes for which an open request is waiting.
-func (r *Request) Silent(ctx context.Context, bucket objstore.Bucket, stream string) ([]string, error) {
-	if !r.Ended.IsZero() {
-		return nil, nil
-	}
-	var s silence
-	err := get(ctx, bucket, silenceKey(stream, r.ID), &s)
-	if errors.Is(err, objstore.ErrNotFound) || isCorrupt(err) {
-		return nil, nil
-	}
-	return s.Processes, err
 }
 
 // tryPurge takes the steps that are due. A failure is only shown, because the logs also expire.
@@ -98,13 +69,13 @@ func (w *Worker) purgeLogs(ctx context.Context, r *job) error {
 	if err != nil {
 		return err
 	}
-	if time.Since(r.purge.began) >= answerTime && !slices.Equal(silent, r.purge.shown) {
-		if err := put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{version, silent}); err != nil {
+	if time.Since(r.purge.began) >= answerTime && !slices.Equal(silent.recent, r.purge.shown) {
+		if err := w.showSilent(ctx, r, silent.recent); err != nil {
 			return err
 		}
-		r.purge.shown = silent
+		r.purge.shown = silent.recent
 	}
-	if len(silent) > 0 {
+	if len(silent.recent) > 0 {
 		return nil
 	}
 	return w.opt.Logs.Raw.DeleteFolded(ctx)
@@ -142,33 +113,4 @@ func (w *Worker) foldAndAnswer(ctx context.Context, r *job) error {
 	err := put(ctx, w.opt.Bucket, answerDir(w.opt.Stream, r.ID)+logs.Node+suffix, silence{Version: version})
 	r.purge.answered = err == nil
 	return err
-}
-
-// findSilent returns the processes that may still write what they had read before the erasure. A node that has stopped
-// in order has no presence, and one that was killed days ago has no log.
-func (w *Worker) findSilent(ctx context.Context, r *job) (silent []string, _ error) {
-	running, err := control.Store{Bucket: w.opt.Bucket, Stream: w.opt.Stream}.Unstopped(ctx)
-	if err != nil {
-		return nil, err
-	}
-	writers, err := w.opt.Logs.Raw.NodesWithLogs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	dir := answerDir(w.opt.Stream, r.ID)
-	answers, err := w.opt.Bucket.List(ctx, dir, "", 0)
-	if err != nil {
-		return nil, err
-	}
-	for _, node := range writers {
-		answered := slices.ContainsFunc(answers, func(e objstore.Entry) bool { return e.Key == dir+node+suffix })
-		if slices.Contains(running, node) && !answered {
-			silent = append(silent, "node "+node)
-		}
-	}
-	until, err := permit.LeasedUntil(ctx, w.opt.Bucket, w.opt.Stream)
-	if time.Since(until) < abandonedLease {
-		silent = append(silent, "an unfinished apply or rebuild")
-	}
-	return silent, err
 }

@@ -87,6 +87,9 @@ func TestLogsAreDeletedWithinMinutesOnceAllProcessesHaveAnswered(t *testing.T) {
 			if r.Ended.IsZero() || a.bucketHas("person-1") || !a.bucketHas("person-2") || b.keys() != "person-0" {
 				t.Errorf("%q: the request has ended at %v, and the bucket has %q", silent, r.Ended, bucket.Keys())
 			}
+			if len(r.Totals.Unanswered) > 0 {
+				t.Errorf("%q: the result names %q", silent, r.Totals.Unanswered)
+			}
 		})
 	}
 }
@@ -150,6 +153,33 @@ func TestErasureWaitsForAFencedNodeUntilItHasStopped(t *testing.T) {
 		a.must(nodes.Withdraw(t.Context(), present[0].ID))
 		if !ends() {
 			t.Error("the request waits for a node that has stopped")
+		}
+	})
+}
+
+func TestResultNamesANodeThatHasNeverAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := storetest.NewFaultBucket()
+		newMember(t, bucket, "suspended", 0)
+		b := newMember(t, bucket, "b", 1)
+		_, err := b.store.Begin(t.Context(), orders, func(context.Context) (int64, error) { return 1, nil })
+		b.must(err)
+		request := func(key string) forget.Totals {
+			r, err := forget.AddUpToEnds(t.Context(), bucket, b.store, "s", "", forget.Selection{Keys: [][]byte{[]byte(key)}})
+			b.must(err)
+			for range 100 {
+				b.must(b.worker.Work(t.Context()))
+				b.fold()
+			}
+			r, err = forget.Get(t.Context(), bucket, "s", r.ID)
+			if err != nil || r.Ended.IsZero() || b.bucketHas(key) {
+				t.Fatalf("%s is not erased: %+v, %v", key, r, err)
+			}
+			return r.Totals
+		}
+		first, later := request("person-0"), request("person-1")
+		if !slices.Equal(first.Unanswered, []string{"node suspended"}) || len(later.Unanswered) > 0 {
+			t.Errorf("the request names %q, and one that is made days later %q", first.Unanswered, later.Unanswered)
 		}
 	})
 }

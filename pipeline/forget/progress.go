@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/pathmask"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -89,6 +90,8 @@ type Totals struct {
 	Earlier int64 `json:"earlier,omitempty"`
 	// EarlierUnchecked says that such records may have been missed, because the keys of some records or old rows are unknown.
 	EarlierUnchecked bool `json:"earlier_unchecked,omitempty"`
+	// Unanswered names the processes for which the request has waited in vain. A suspended one may still finish a write.
+	Unanswered []string `json:"unanswered,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.
@@ -170,6 +173,18 @@ func (t *Totals) add(more Totals) {
 	slices.Sort(t.Others)
 	t.Others = slices.Compact(t.Others)
 	t.Unsearched = append(t.Unsearched, more.Unsearched...)
+}
+
+// hidePartitionValues prepares totals for the store, which keeps them after the request has ended.
+func (t *Totals) hidePartitionValues() {
+	for i, file := range t.Others {
+		hidden := pathmask.Hide(file)
+		if hidden != file {
+			t.Others[i] = hidden + " (a dry run shows the whole path)"
+		}
+	}
+	slices.Sort(t.Others)
+	t.Others = slices.Compact(t.Others)
 }
 
 // AddSink adds the result of one sink for one partition.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/pathmask"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -149,25 +150,24 @@ func testSweepReportsOtherOrphans(t *testing.T, l *lake) {
 	untagged := l.meta().DataPath() + "twgd-ofanotherrelease.parquet"
 	must(0, os.Rename(local(crashed), local(untagged)))
 	l.write(s, rows(p0, 0, 6))
-	foreign := l.copyFiles(l.meta().DataPath() + "day=1/")[0]
+	foreign := l.copyFiles(l.meta().DataPath() + "email=jo/")[0]
 	l.maintain()
 	if _, err := s.Sweep(t.Context(), byKey(1)); err == nil || sinks.KindOf(err) != sinks.Retry {
 		t.Errorf("a new uncommitted file gave %v", err)
 	}
 	must(0, os.Chtimes(local(untagged), time.Time{}, time.Now().Add(-time.Hour)))
-	hidden := strings.Replace(foreign, "day=1", "day=...", 1) // the result of a request is stored
-	l.names(l.forget(s, 1), untagged, hidden)
-	l.names(l.sweep(s, byKey(1)), untagged, hidden)
+	l.names(l.forget(s, 1), untagged, foreign)
+	l.names(l.sweep(s, byKey(1)), untagged, foreign)
 	l.names(l.sweep(s, byKey(6)))
 	left := l.sweep(s, byKey(5))
-	l.names(left, hidden)
+	l.names(left, foreign)
 
 	dryRun := byKey(6) // as a condition, which only an earlier report connects with the file
-	dryRun.Erase, dryRun.Partial, dryRun.Reported = false, true, left
+	dryRun.Erase, dryRun.Partial, dryRun.Reported = false, true, []string{pathmask.Hide(left[0])}
 	l.names(l.sweep(s, dryRun), foreign)
 
 	must(0, os.Truncate(local(foreign), 10))
-	l.names(l.sweep(s, byKey(6)), hidden)
+	l.names(l.sweep(s, byKey(6)), foreign)
 }
 
 func testSweepTracksImportedFiles(t *testing.T, l *lake) {

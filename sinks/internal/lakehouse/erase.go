@@ -86,7 +86,6 @@ type Erasure struct {
 	find   tablesink.Selector
 	copied *upsert.Erasure // nil unless the table has one row per key
 	result *sinks.EraseResult
-	dryRun bool
 
 	selection *tablesink.Selection // nil in a sweep
 }

@@ -24,7 +24,7 @@ func (f *Front) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResul
 			}
 		}
 		s := &Sweep{Query: q, Doubtful: map[string]bool{}, rows: rows, twins: map[record.Partition]bool{}}
-		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result, dryRun: !q.Erase}
+		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result}
 		if err := t.Sweep(ctx, s); err != nil {
 			return result, t.Failure("search the files of", err)
 		}

@@ -113,6 +113,7 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 	}
 	noteOldKeys(cmd, r.Config, s)
 	if !f.yes {
+		warnOfExpiry(cmd, r.Config)
 		return countForgotten(cmd, r, s, keys)
 	}
 	if err := r.DismissPlaces(cmd.Context(), f.dropped); err != nil {
@@ -375,6 +376,8 @@ func (f *forgotten) headline() string {
 		return "matches removed, earlier records of their keys kept; ended"
 	case len(f.RestoresUnchecked) > 0:
 		return "matches removed, rows of earlier erasures not checked; ended"
+	case len(f.Unanswered) > 0:
+		return "matches removed, late writes of " + termtext.Line(strings.Join(f.Unanswered, " and ")) + " not checked; ended"
 	}
 	return "removed everywhere"
 }
@@ -398,6 +401,7 @@ func (f *forgotten) write(to io.Writer) error {
 	}
 	writeUnmatched(to, "", f.Totals, f.Absent)
 	writeEarlier(to, f.Totals, "`twgd forget --earlier "+f.ID+"` selects them")
+	writeUnanswered(to, f.Totals)
 	writeRemaining(to, "", f.Totals, f.sole)
 	return nil
 }

@@ -31,10 +31,15 @@ func TestARepeatedRequestFindsRowsWhoseRecordIsAlreadyErased(t *testing.T) {
 
 	files, err := filepath.Glob(l.dir + "/lake.backup/orders/*/*/*.parquet")
 	l.must(err)
-	l.must(os.Rename(files[0], l.dir+"/lake/orders/merged.parquet"))
+	l.must(os.Mkdir(l.dir+"/lake/orders/name=Zacharias", 0o755))
+	l.must(os.Rename(files[0], l.dir+"/lake/orders/name=Zacharias/merged.parquet"))
 	id = l.request("--where", "email=a@x")
 	l.ok("run", "--once")
-	l.says(exit.Audit, "merged.parquet may contain", "forget", "--request", id)
+	l.says(exit.Audit, "orders/name=.../merged.parquet (a dry run shows the whole path)", "forget", "--request", id)
+	l.says(exit.Audit, "orders/name=Zacharias/merged.parquet may contain", "forget", "--where", "email=a@x")
+	if kept := l.holding("Zacharias"); len(kept) > 0 {
+		t.Errorf("the partition value is in %q", kept)
+	}
 }
 
 const replicaByK = "keep: latest, key: [k], key_from: value, deletes: ignore, "

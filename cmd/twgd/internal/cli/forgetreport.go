@@ -136,6 +136,16 @@ func noteIcebergLimits(cmd *cobra.Command, c *pipeline.Config) {
 	}
 }
 
+// warnOfExpiry tells the user of a dry run that the request costs history, whatever the counts are.
+func warnOfExpiry(cmd *cobra.Command, c *pipeline.Config) {
+	for _, k := range c.Sinks {
+		if k.Kind == "iceberg" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: where twgd may expire snapshots, --yes ends time travel in the tables of sink %s that have a match. "+
+				"Even without a match, it expires the snapshots that still list values of deleted files\n", k.Name)
+		}
+	}
+}
+
 // writeEarlier points out the records that may be the same person's, with another value or without a key.
 func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	if t.Earlier > 0 {
@@ -158,6 +168,14 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	}
 	if t.EarlierUnchecked {
 		fmt.Fprintln(to, "not checked: some records or rows older than raw, whose key or order cannot be determined, or those of other topics in the same replica. They may have the same keys with another value. If the value may have changed, also erase by --key, or by --where on the key's column")
+	}
+}
+
+// writeUnanswered names the processes that may still write erased records.
+func writeUnanswered(to io.Writer, t forget.Totals) {
+	for _, process := range t.Unanswered {
+		fmt.Fprintf(to, "not checked: %s has not answered. If that process has ended, it has left nothing. "+
+			"If it is suspended, kill it instead of resuming it, because it could finish a write that has the erased records\n", termtext.Line(process))
 	}
 }
 

@@ -106,6 +106,16 @@ func TestListOfRequestsSaysThatASinkWasNotChecked(t *testing.T) {
 	}
 }
 
+func TestResultSaysThatASilentNodeWasNotChecked(t *testing.T) {
+	var f forgotten
+	f.Records, f.Unanswered = 1, []string{"node b"}
+	var text strings.Builder
+	err := f.write(&text)
+	if err != nil || !strings.Contains(text.String(), "not checked: node b has not answered") || !strings.Contains(f.headline(), "node b not checked") {
+		t.Errorf("the request is listed as %q, and its result is %q, %v", f.headline(), &text, err)
+	}
+}
+
 // archivingBucket serves a directory as a read-only, versioned S3 bucket with archived objects.
 func archivingBucket(dir fs.FS, archived ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

@@ -1,0 +1,111 @@
+package forget
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/permit"
+)
+
+// This file finds the processes that have not answered a request. They may be suspended in the middle of a write.
+
+// abandonedLease is the age from which a request no longer waits for the holder of a rebuild's lease.
+const abandonedLease = 48 * time.Hour
+
+// silence names the processes for which a request has had to wait.
+type silence struct {
+	Version   int      `json:"version"`
+	Processes []string `json:"processes,omitempty"` // it still waits for them
+	Awaited   []string `json:"awaited,omitempty"`   // they have been in Processes at some time
+}
+
+func answerDir(stream, request string) string { return batchDir(stream, request) + "answers/" }
+func silenceKey(stream, request string) string {
+	return batchDir(stream, request) + "silent" + suffix
+}
+
+func readSilence(ctx context.Context, bucket objstore.Bucket, stream, request string) (s silence, _ error) {
+	err := get(ctx, bucket, silenceKey(stream, request), &s)
+	if errors.Is(err, objstore.ErrNotFound) || isCorrupt(err) {
+		return silence{}, nil
+	}
+	return s, err
+}
+
+// Silent names the processes for which an open request is waiting.
+func (r *Request) Silent(ctx context.Context, bucket objstore.Bucket, stream string) ([]string, error) {
+	if !r.Ended.IsZero() {
+		return nil, nil
+	}
+	s, err := readSilence(ctx, bucket, stream, r.ID)
+	return s.Processes, err
+}
+
+// showSilent stores the processes for which a request is waiting now.
+func (w *Worker) showSilent(ctx context.Context, r *job, processes []string) error {
+	before, err := readSilence(ctx, w.opt.Bucket, w.opt.Stream, r.ID)
+	if err != nil {
+		return err
+	}
+	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before.Awaited, r.purge.shown, processes))))
+	return put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{version, processes, awaited})
+}
+
+// findUnanswered returns the processes for which an ending request has waited in vain.
+func (w *Worker) findUnanswered(ctx context.Context, r *job) ([]string, error) {
+	if w.opt.Logs == nil {
+		return nil, nil
+	}
+	s, err := readSilence(ctx, w.opt.Bucket, w.opt.Stream, r.ID)
+	if len(s.Awaited) == 0 || err != nil {
+		return nil, err
+	}
+	silent, err := w.findSilent(ctx, r)
+	return slices.DeleteFunc(s.Awaited, func(name string) bool { return !slices.Contains(silent.all, name) }), err
+}
+
+// silentProcesses have neither answered nor stopped in order.
+type silentProcesses struct {
+	all    []string
+	recent []string // those with a log or a young lease; the others were last seen days ago
+}
+
+func (s *silentProcesses) add(name string, recent bool) {
+	s.all = append(s.all, name)
+	if recent {
+		s.recent = append(s.recent, name)
+	}
+}
+
+// findSilent returns the processes that may still write what they had read before the erasure.
+func (w *Worker) findSilent(ctx context.Context, r *job) (silent silentProcesses, _ error) {
+	running, err := control.Store{Bucket: w.opt.Bucket, Stream: w.opt.Stream}.Unstopped(ctx)
+	if err != nil {
+		return silent, err
+	}
+	writers, err := w.opt.Logs.Raw.NodesWithLogs(ctx)
+	if err != nil {
+		return silent, err
+	}
+	dir := answerDir(w.opt.Stream, r.ID)
+	answers, err := w.opt.Bucket.List(ctx, dir, "", 0)
+	if err != nil {
+		return silent, err
+	}
+	slices.Sort(running)
+	for _, node := range slices.Compact(running) {
+		answered := slices.ContainsFunc(answers, func(e objstore.Entry) bool { return e.Key == dir+node+suffix })
+		if !answered {
+			silent.add("node "+node, slices.Contains(writers, node))
+		}
+	}
+	until, err := permit.LeasedUntil(ctx, w.opt.Bucket, w.opt.Stream)
+	if !until.IsZero() {
+		silent.add("an unfinished apply or rebuild", time.Since(until) < abandonedLease)
+	}
+	return silent, err
+}
