@@ -37,6 +37,7 @@ type view struct {
 	at time.Time
 }
 
+// watch starts a monitor, and waits until it knows the nodes and the voters.
 func watch(f *fleet.Fleet, clusterID string) *monitor {
 	m := &monitor{fleet: f, clusterID: clusterID, begin: time.Now(), ids: map[string]string{}, views: map[string]view{}, looked: map[string]time.Time{}, sums: fleet.Sums{}}
 	stop := make(chan struct{})
@@ -56,6 +57,11 @@ func watch(f *fleet.Fleet, clusterID string) *monitor {
 	}
 	m.stop = sync.OnceFunc(func() { close(stop); running.Wait() })
 	f.Cleanup(m.stop)
+	m.round(m.begin)
+	harness.Await(f, "a leader to name the voters", time.Minute, func() (string, bool) {
+		leader, _ := m.leader(m.begin, anybody)
+		return "no leader", leader != ""
+	})
 	return m
 }
 
