@@ -3,6 +3,7 @@
 package pathmask
 
 import (
+	"net/url"
 	"regexp"
 	"strings"
 )
@@ -16,10 +17,24 @@ func Hide(path string) string {
 	parts := strings.Split(path, "/")
 	for i, directory := range parts[:len(parts)-1] {
 		name, _, hasValue := strings.Cut(directory, "=")
-		startsRemark := strings.Contains(name, " (")
+		startsRemark := strings.Count(directory, " (") > strings.Count(directory, ")")
 		if hasValue && !startsRemark && !period.MatchString(name) {
 			parts[i] = name + "=..."
 		}
 	}
 	return strings.Join(parts, "/")
+}
+
+// shortestValue is the length below which a value would often occur in a path by chance.
+const shortestValue = 8
+
+// HideValues replaces the given values with "..." anywhere in a path, as in a file that is named after a person.
+func HideValues(path string, values []string) string {
+	for _, value := range values {
+		if len(value) >= shortestValue {
+			path = strings.ReplaceAll(path, value, "...")
+			path = strings.ReplaceAll(path, url.QueryEscape(value), "...")
+		}
+	}
+	return path
 }

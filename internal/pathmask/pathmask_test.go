@@ -14,6 +14,7 @@ func TestValuesAreHiddenExceptPeriodsOfTime(t *testing.T) {
 		"orders/dt=2026-03-02/hour=14/f.parquet":      "",
 		"t/created_day=2026-03-02/a=b.parquet":        "",
 		"t/f.parquet (gc.enabled=false in s3://b/t/)": "",
+		"t/a=b.parquet (not in s3://b/t)":             "",
 		"t/email=.../f.parquet":                       "",
 		"":                                            "",
 	} {
@@ -21,5 +22,12 @@ func TestValuesAreHiddenExceptPeriodsOfTime(t *testing.T) {
 		if got != cmp.Or(want, path) {
 			t.Errorf("%q becomes %q", path, got)
 		}
+	}
+}
+
+func TestLongValuesAreHiddenAnywhere(t *testing.T) {
+	got := HideValues("t/17/jo%40example.com/of-jo@example.com-17.parquet", []string{"17", "jo@example.com"})
+	if got != "t/17/.../of-...-17.parquet" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -69,7 +69,7 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err != nil {
 		return err
 	}
-	sum.hidePartitionValues()
+	sum.maskPaths(r.matcher)
 	ended := r.Request
 	ended.Traced = tracedKeys(r.Select, r.done)
 	ended.Version, ended.Select, ended.Ended, ended.Totals = version, nil, time.Now().UTC(), sum

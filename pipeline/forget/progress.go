@@ -175,10 +175,14 @@ func (t *Totals) add(more Totals) {
 	t.Unsearched = append(t.Unsearched, more.Unsearched...)
 }
 
-// hidePartitionValues prepares totals for the store, which keeps them after the request has ended.
-func (t *Totals) hidePartitionValues() {
+// maskPaths prepares totals for the store, which keeps them after the request has ended.
+func (t *Totals) maskPaths(m *matcher) {
+	if len(t.Others) == 0 {
+		return
+	}
+	values := m.values()
 	for i, file := range t.Others {
-		hidden := pathmask.Hide(file)
+		hidden := pathmask.HideValues(pathmask.Hide(file), values)
 		if hidden != file {
 			t.Others[i] = hidden + " (a dry run shows the whole path)"
 		}

@@ -349,7 +349,7 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 // storeProgress returns false if p has another owner now. A step can be long, and a new owner's progress must stay.
 func (w *Worker) storeProgress(ctx context.Context, r *job, p record.Partition, is *Progress) (ours bool, _ error) {
 	ours, is.Version = true, version
-	is.hidePartitionValues()
+	is.maskPaths(r.matcher)
 	err := w.gathering.overlap(ctx, 0, func(ctx context.Context) (err error) {
 		if w.opt.Owns != nil {
 			if ours, err = w.opt.Owns(ctx, p); !ours || err != nil {

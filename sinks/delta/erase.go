@@ -166,11 +166,12 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 		case len(found) > 0 && (own || removed[location]):
 			doomed = append(doomed, f.Key)
 		case len(found) > 0:
-			s.Report(location, int64(len(found)), "change data, or a file that another writer has not committed to "+s.name+"; VACUUM deletes it")
+			s.Report(location, int64(len(found)), "change data, or a file that another writer has not committed to "+s.name+"; a full VACUUM deletes it once it is older than the retention")
 		case doubtful:
 			s.Report(location, -1, "it is not in the current version of "+s.name+", and has rows that are older than raw and cannot be searched")
 		}
 	}
+	s.ReportUnlabeled(s.name)
 	return doomed, nil
 }
 

@@ -55,7 +55,8 @@ func (s *sweeper) reportExpiredEntries(ctx context.Context, v *view, affected ma
 	return v.eachManifest(ctx, func(snapshot int64, m ice.ManifestFile) {
 		if affected[m.FilePath()] && stays(snapshot) {
 			delete(affected, m.FilePath())
-			s.Report(m.FilePath(), -1, "a manifest with the column bounds or partition values of expired files, "+v.whyInHistory())
+			s.Report(m.FilePath(), -1, "do not delete it while a snapshot uses it: it is a manifest with the column bounds or partition values of expired files, "+
+				"which an erasure leaves "+v.whyInHistory())
 		}
 	})
 }

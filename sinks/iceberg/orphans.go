@@ -173,6 +173,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 			s.orphans = append(s.orphans, f.Key)
 		}
 	}
+	s.ReportUnlabeled(v.meta.Location)
 	if !s.Query.Erase {
 		return nil
 	}

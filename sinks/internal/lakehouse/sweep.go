@@ -42,6 +42,8 @@ type Sweep struct {
 
 	rows  map[record.Partition]sinks.Sought // those of the query that belong to the table
 	twins map[record.Partition]bool         // the partitions whose rows only their ids tell from another's
+
+	unlabeled []string // see noteUnlabeled
 }
 
 // SearchCurrent erases or counts the selected rows of the current version. hasTwin is as in tablesink.Scan.
@@ -67,6 +69,9 @@ func (s *Sweep) SearchUnused(ctx context.Context, v tablesink.Finder, in tablesi
 	found, doubtful, err = s.search(ctx, v, in, false)
 	if err == nil && len(found) == 0 && s.copied != nil {
 		found, err = s.copied.Select(ctx, v, in)
+	}
+	if err == nil && len(found) == 0 {
+		err = s.noteUnlabeled(ctx, v, in)
 	}
 	return found, doubtful, err
 }

@@ -112,6 +112,7 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		warnOfReplicas(cmd, r.Config)
 	}
 	noteOldKeys(cmd, r.Config, s)
+	noteForeignRows(cmd, r.Config)
 	if !f.yes {
 		warnOfExpiry(cmd, r.Config)
 		return countForgotten(cmd, r, s, keys)
@@ -311,7 +312,7 @@ func (f *forgotten) state() string {
 		return "first pass complete; waiting for late writes"
 	case len(f.Silent) > 0:
 		return firstPass + "waiting for " + termtext.Line(strings.Join(f.Silent, " and ")) + ", which may be suspended in the middle of a write; " +
-			"start it again, or the request ends when raw's logs expire, after two to three raw.fold periods"
+			"restart it, or the request ends when raw's logs expire, after two to three raw.fold periods"
 	}
 	return firstPass + "waiting for late writes and, if raw is shared or on object storage, for the nodes to delete its logs"
 }

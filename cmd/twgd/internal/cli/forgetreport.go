@@ -125,6 +125,16 @@ func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
 	}
 }
 
+// noteForeignRows points out that a request finds only the rows that name a record.
+func noteForeignRows(cmd *cobra.Command, c *pipeline.Config) {
+	isTable := func(k pipeline.SinkConfig) bool {
+		return k.Kind == "delta" || k.Kind == "iceberg" || k.Kind == "postgres"
+	}
+	if slices.ContainsFunc(c.Sinks, isTable) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows that other programs have added to the sinks' tables are not searched; `twgd audit --rows` counts them")
+	}
+}
+
 // noteIcebergLimits names the places near an Iceberg table that no request searches.
 func noteIcebergLimits(cmd *cobra.Command, c *pipeline.Config) {
 	for _, k := range c.Sinks {

@@ -1,0 +1,44 @@
+package lakehouse
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
+)
+
+// A sweep finds rows by their topic, partition and offset. A file without those, such as an export of some columns,
+// can have anyone's rows.
+
+// noteUnlabeled remembers a file outside the current version if none of its rows names a record.
+func (s *Sweep) noteUnlabeled(ctx context.Context, v tablesink.Finder, in tablesink.File) error {
+	index, err := v.Index(ctx, in, record.NewSpanSet(tablesink.AllOffsets))
+	if len(index) > 0 || err != nil {
+		return err
+	}
+	file, err := v.Open(ctx, in)
+	if err != nil {
+		return err
+	}
+	columns := file.MetaData().Schema
+	positionDeletes := columns.NumColumns() == 2 && columns.Column(0).Name() == "file_path" && columns.Column(1).Name() == "pos"
+	if file.NumRows() > 0 && !positionDeletes {
+		s.unlabeled = append(s.unlabeled, in.Location)
+	}
+	return nil
+}
+
+// ReportUnlabeled reports the files in the table's own folder that SearchUnused could not search for lack of metadata
+// columns. Such files in other folders may belong to other tables.
+func (s *Sweep) ReportUnlabeled(folder string) {
+	folder = strings.TrimRight(folder, "/") + "/"
+	files := slices.DeleteFunc(slices.Clone(s.unlabeled), func(location string) bool { return !strings.HasPrefix(location, folder) })
+	if len(files) > 0 {
+		s.Report(folder, -1, fmt.Sprintf("only %s outside the table's current version, such as %s, which cannot be searched without twgd's metadata columns",
+			plural.Count(len(files), "file"), slices.Min(files)))
+	}
+}
