@@ -1,4 +1,4 @@
-// Package pathmask hides the partition values in the paths that an erasure stores, because a directory name such as
+// Package pathmask hides personal values in the paths that an erasure stores, because a directory name such as
 // email=jo%40example.com can be the erased value.
 package pathmask
 

@@ -24,5 +24,5 @@ func TestOrphansWithoutMetadataAreReportedUnlessTheyArePositionDeletes(t *testin
 	store("file_path", "pos")
 	l.names(l.forget(s, 0))
 	store("email", "id")
-	l.names(l.forget(s, 1), l.meta().Location+"/")
+	l.names(l.forget(s, 1), l.meta().DataPath()+"email.parquet")
 }

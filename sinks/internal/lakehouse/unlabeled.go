@@ -2,11 +2,8 @@ package lakehouse
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -36,9 +33,9 @@ func (s *Sweep) noteUnlabeled(ctx context.Context, v tablesink.Finder, in tables
 // columns. Such files in other folders may belong to other tables.
 func (s *Sweep) ReportUnlabeled(folder string) {
 	folder = strings.TrimRight(folder, "/") + "/"
-	files := slices.DeleteFunc(slices.Clone(s.unlabeled), func(location string) bool { return !strings.HasPrefix(location, folder) })
-	if len(files) > 0 {
-		s.Report(folder, -1, fmt.Sprintf("only %s outside the table's current version, such as %s, which cannot be searched without twgd's metadata columns",
-			plural.Count(len(files), "file"), slices.Min(files)))
+	for _, location := range s.unlabeled {
+		if strings.HasPrefix(location, folder) {
+			s.Report(location, -1, "it is not in the current version of "+s.table.Name()+", and cannot be searched without twgd's metadata columns")
+		}
 	}
 }

@@ -34,10 +34,10 @@ func TestErasureReportsAnExportInATablesFolder(t *testing.T) {
 	l.ok("run", "--once")
 	export := l.dir + "/people/" + email + ".parquet"
 	l.export(export, email)
-	l.says(exit.Audit, export+", which cannot be searched", "forget", "--where", "email="+email)
+	l.says(exit.Audit, export+" (it is not in the current version", "forget", "--where", "email="+email)
 	id := l.request("--where", "email="+email)
 	l.ok("run", "--once")
-	l.says(exit.Audit, "/people/....parquet, which cannot be searched", "forget", "--request", id)
+	l.says(exit.Audit, "/people/....parquet (it is not in the current version", "forget", "--request", id)
 	l.must(os.Remove(export))
 	l.ok("forget", "--where", "email=a@x")
 }
