@@ -17,9 +17,15 @@ import (
 
 // conclude runs the searches that span all partitions, and stores the result of the request.
 func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
+	// This precedes the long searches, during which another node may end the request and delete its objects.
+	unanswered, err := w.findUnanswered(ctx, r)
+	if err != nil {
+		return err
+	}
+	sum.Unanswered = unanswered
 	var matched []int
 	rows, ends := map[record.Partition]sinks.Sought{}, map[record.Partition]int64{}
-	err := guard.Metered(ctx, guard.Requests, slices.Collect(maps.Keys(r.done)), func(ctx context.Context, p record.Partition) (all record.SpanSet, _ error) {
+	err = guard.Metered(ctx, guard.Requests, slices.Collect(maps.Keys(r.done)), func(ctx context.Context, p record.Partition) (all record.SpanSet, _ error) {
 		is := r.done[p]
 		for n := range is.Batches {
 			offsets, _, _, err := w.batch(ctx, r, p, &is, n+1)
@@ -64,10 +70,6 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	}
 	if r.Version == version { // nodes that worked on an older request may not have recorded matches
 		sum.countMatches(r.Select, r.numbers(matched, seen), sum.Empty() && len(seen) == 0)
-	}
-	sum.Unanswered, err = w.findUnanswered(ctx, r)
-	if err != nil {
-		return err
 	}
 	sum.maskPaths(r.matcher)
 	ended := r.Request
