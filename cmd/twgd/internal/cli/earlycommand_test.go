@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"log/slog"
 	"testing"
 	"time"
@@ -9,19 +8,18 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 )
 
-// slowStart is a log that delays a node after it has announced its start, as a busy machine can.
-type slowStart struct{}
-
-func (slowStart) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("twgd started")) {
+// delayStart delays a node while it announces its start, as a busy machine can. Unlike a slow writer, it does not hold
+// the log's mutex, which would delay commands too.
+func delayStart(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.MessageKey && a.Value.String() == "twgd started" {
 		time.Sleep(200 * time.Millisecond) // synctest cannot wait for a real socket
 	}
-	return len(line), nil
+	return a
 }
 
 func TestReloadWaitsForANodeThatIsStarting(t *testing.T) {
 	l := newLab(t)
-	l.log = slog.New(slog.NewTextHandler(slowStart{}, nil))
+	l.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{ReplaceAttr: delayStart}))
 	file := l.config("starting", "", "")
 	l.start(file)
 	l.wants(exit.Done, nil, "reload", "-c", file)
