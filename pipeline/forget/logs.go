@@ -36,10 +36,16 @@ const (
 // purge is the state of these steps for one request.
 type purge struct {
 	passed   map[record.Partition]Step // the partitions that have reached Sinks or Done
-	began    time.Time                 // when all had; zero before
+	passedAt time.Time                 // when the last of them did, if its progress says so
+	began    time.Time                 // when this process saw that all had; zero before
 	retryAt  time.Time
 	answered bool
 	shown    []string
+}
+
+// overdue reports whether each running process has had the time to answer. The wait may have begun in an earlier run.
+func (p *purge) overdue() bool {
+	return time.Since(p.began) >= answerTime || !p.passedAt.IsZero() && time.Since(p.passedAt) >= answerTime
 }
 
 // tryPurge takes the steps that are due. A failure is only shown, because the logs also expire.
@@ -69,8 +75,8 @@ func (w *Worker) purgeLogs(ctx context.Context, r *job) error {
 	if err != nil {
 		return err
 	}
-	if time.Since(r.purge.began) >= answerTime && !slices.Equal(silent.recent, r.purge.shown) {
-		if err := w.showSilent(ctx, r, silent.recent); err != nil {
+	if r.purge.overdue() && !slices.Equal(silent.recent, r.purge.shown) {
+		if err := w.showSilent(ctx, r, silent); err != nil {
 			return err
 		}
 		r.purge.shown = silent.recent
@@ -93,6 +99,9 @@ func (w *Worker) awaitsLogs(ctx context.Context, r *job) (bool, error) {
 			return errUnfinished
 		}
 		r.purge.passed[p] = is.Step
+		if is.At.After(r.purge.passedAt) {
+			r.purge.passedAt = is.At
+		}
 		return nil
 	})
 	if errors.Is(err, errUnfinished) {

@@ -38,11 +38,16 @@ func newMember(t *testing.T, b *storetest.FaultBucket, node string, partitions .
 		_, err = m.store.Append(t.Context(), p, []*record.Batch{batch.Weigh(nil)})
 		m.must(err)
 	}
-	m.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: b, Raw: m.store, Owns: m.store.Owns,
+	m.startWorker(node)
+	return m
+}
+
+// startWorker replaces the worker with one that remembers nothing, as in a new process.
+func (m *member) startWorker(node string) {
+	m.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: m.bucket, Raw: m.store, Owns: m.store.Owns,
 		Owned:      func(context.Context) map[record.Partition]record.Span { return m.store.Owned() },
 		Quarantine: func(context.Context, func(*quarantine.Row) bool) error { return nil },
 		Logs:       &forget.Logs{Raw: m.store, Node: node, Committing: func(time.Time) bool { return m.committing }}})
-	return m
 }
 
 func (m *member) bucketHas(text string) bool {
@@ -158,6 +163,21 @@ func TestErasureWaitsForAFencedNodeUntilItHasStopped(t *testing.T) {
 }
 
 func TestResultNamesANodeThatHasNeverAnswered(t *testing.T) {
+	t.Run("one process", func(t *testing.T) { namesSuspendedNode(t, func(*member) {}) })
+	t.Run("short runs", func(t *testing.T) { namesSuspendedNode(t, func(b *member) { b.startWorker("b") }) })
+	t.Run("corrupt list", func(t *testing.T) {
+		namesSuspendedNode(t, func(b *member) {
+			b.startWorker("b")
+			for _, key := range b.bucket.Keys() {
+				if strings.HasSuffix(key, "/silent.json") {
+					b.must(b.bucket.Replace(b.Context(), key, []byte("{")))
+				}
+			}
+		})
+	})
+}
+
+func namesSuspendedNode(t *testing.T, betweenSteps func(*member)) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := storetest.NewFaultBucket()
 		newMember(t, bucket, "suspended", 0)
@@ -170,6 +190,7 @@ func TestResultNamesANodeThatHasNeverAnswered(t *testing.T) {
 			for range 100 {
 				b.must(b.worker.Work(t.Context()))
 				b.fold()
+				betweenSteps(b)
 			}
 			r, err = forget.Get(t.Context(), bucket, "s", r.ID)
 			if err != nil || r.Ended.IsZero() || b.bucketHas(key) {

@@ -21,6 +21,16 @@ type silence struct {
 	Version   int      `json:"version"`
 	Processes []string `json:"processes,omitempty"` // it still waits for them
 	Awaited   []string `json:"awaited,omitempty"`   // they have been in Processes at some time
+
+	corrupt bool // the stored object is
+}
+
+// awaited returns s.Awaited. If that list is lost, any silent process may have been in it.
+func (s silence) awaited(silent silentProcesses) []string {
+	if s.corrupt {
+		return slices.Clone(silent.all)
+	}
+	return s.Awaited
 }
 
 func answerDir(stream, request string) string { return batchDir(stream, request) + "answers/" }
@@ -31,7 +41,7 @@ func silenceKey(stream, request string) string {
 func readSilence(ctx context.Context, bucket objstore.Bucket, stream, request string) (s silence, _ error) {
 	err := get(ctx, bucket, silenceKey(stream, request), &s)
 	if errors.Is(err, objstore.ErrNotFound) || isCorrupt(err) {
-		return silence{}, nil
+		return silence{corrupt: isCorrupt(err)}, nil
 	}
 	return s, err
 }
@@ -46,13 +56,13 @@ func (r *Request) Silent(ctx context.Context, bucket objstore.Bucket, stream str
 }
 
 // showSilent stores the processes for which a request is waiting now.
-func (w *Worker) showSilent(ctx context.Context, r *job, processes []string) error {
+func (w *Worker) showSilent(ctx context.Context, r *job, silent silentProcesses) error {
 	before, err := readSilence(ctx, w.opt.Bucket, w.opt.Stream, r.ID)
 	if err != nil {
 		return err
 	}
-	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before.Awaited, r.purge.shown, processes))))
-	return put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{version, processes, awaited})
+	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before.awaited(silent), r.purge.shown, silent.recent))))
+	return put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{Version: version, Processes: silent.recent, Awaited: awaited})
 }
 
 // findUnanswered returns the processes for which an ending request has waited in vain.
@@ -61,11 +71,11 @@ func (w *Worker) findUnanswered(ctx context.Context, r *job) ([]string, error) {
 		return nil, nil
 	}
 	s, err := readSilence(ctx, w.opt.Bucket, w.opt.Stream, r.ID)
-	if len(s.Awaited) == 0 || err != nil {
+	if len(s.Awaited) == 0 && !s.corrupt || err != nil {
 		return nil, err
 	}
 	silent, err := w.findSilent(ctx, r)
-	return slices.DeleteFunc(s.Awaited, func(name string) bool { return !slices.Contains(silent.all, name) }), err
+	return slices.DeleteFunc(s.awaited(silent), func(name string) bool { return !slices.Contains(silent.all, name) }), err
 }
 
 // silentProcesses have neither answered nor stopped in order.
