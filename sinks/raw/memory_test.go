@@ -108,6 +108,28 @@ func TestReadingInOrderReadsEachBlockOnce(t *testing.T) {
 	}
 }
 
+// The block is read once to find it, and once for its records.
+func TestANewProcessFindsAnOffsetWithoutReadingOtherBlocks(t *testing.T) {
+	p := record.Partition{Topic: "t"}
+	s, open, read, size := filled(t, p)
+	for offset := int64(0); offset < blocksOfOne*1000; offset += 1500 {
+		s.Close()
+		s = open()
+		*read = 0
+		var got []int64
+		err := s.Read(t.Context(), p, record.Span{From: offset, To: offset + 1}, func(b *record.Batch) error {
+			for _, r := range b.Records {
+				got = append(got, r.Offset)
+			}
+			return nil
+		})
+		blocks := *read / (size / blocksOfOne)
+		if err != nil || len(got) != 1 || got[0] != offset || blocks > 2 {
+			t.Errorf("offset %d: got %v from %d blocks, %v", offset, got, blocks, err)
+		}
+	}
+}
+
 // TestReadGivesItsMemoryBack reads far more than it may allocate, and checks that only who holds a
 // batch may keep it.
 func TestReadGivesItsMemoryBack(t *testing.T) {

@@ -186,7 +186,7 @@ func (s *segment) first(i int) (int64, bool) {
 }
 
 // find returns the index of the block that holds offset: from the index if it knows where that
-// block begins and ends, else by binary search over the blocks' own offsets. Damage counts as
+// block begins and ends, else by a guess and then a binary search over the blocks' own offsets. Damage counts as
 // behind offset, so that whoever reads on from the result meets it if it matters.
 func (s *segment) find(offset int64) (int, error) {
 	if offset <= s.name {
@@ -194,6 +194,11 @@ func (s *segment) find(offset int64) (int, error) {
 	}
 	var failed error
 	from, to := s.known.around(offset, len(s.frames))
+	if to-from > 1 {
+		got, _ := s.commit(s.estimate(offset, from-1, to-1)) // it only fills the index; the search reports errors
+		got.release()
+		from, to = s.known.around(offset, len(s.frames))
+	}
 	// The predicate compares first offsets only, so each step reads one block.
 	n := sort.Search(to-from, func(i int) bool {
 		if failed != nil {
@@ -207,6 +212,18 @@ func (s *segment) find(offset int64) (int, error) {
 		return err != nil || got.first > offset
 	})
 	return from + n - 1, failed
+}
+
+// estimate returns the block from i to last that holds offset if each offset has a record. It reads no block.
+func (s *segment) estimate(offset int64, i, last int) int {
+	next, _ := s.first(i)
+	for ; i < last; i++ {
+		next += s.frames[i].Count - 1 // the last entry is the cursor
+		if next > offset {
+			break
+		}
+	}
+	return i
 }
 
 // index caches the positions of blocks, so that reading a file window by window does not walk over
