@@ -51,9 +51,9 @@ type Status struct {
 	Summary string `json:"summary,omitempty"`
 	// Pending describes the steps that waited for `twgd apply` when the stream was opened or a command last changed it.
 	Pending []string `json:"pending_steps,omitempty"`
-	// Apply describes a confirmed apply that is not finished, or a running rebuild.
+	// Apply describes a confirmed apply or a rebuild that is not finished.
 	Apply string `json:"apply,omitempty"`
-	// ApplyStalled means that the apply has stopped, keeps failing, or cannot be run by the node that describes it.
+	// ApplyStalled means that it has stopped, keeps failing, or cannot be run by the node that describes it.
 	ApplyStalled bool `json:"apply_stalled,omitempty"`
 
 	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.

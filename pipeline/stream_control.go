@@ -3,9 +3,12 @@ package pipeline
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 )
 
@@ -28,7 +31,8 @@ func (s *Stream) joinControl(ctx context.Context, o *openStream, exclusive bool)
 	o.session, err = control.Join(ctx, control.Options{
 		Store: control.Store{Bucket: o.bucket, Stream: s.cfg.Name}, Host: s.opt.Control, Node: s.opt.Node, ID: s.opt.client(), Revisions: revisions,
 		Shared: !exclusive, NoRaw: s.cfg.Sole(), Clustered: s.opt.Shared, Strict: s.cfg.Rollback == rollbackWait, Notices: o.notices, Log: s.log,
-		Changed: func(ctx context.Context) { _ = s.SyncCounts(ctx) }, // the stream also does this periodically
+		Unfinished: func(ctx context.Context) ([]string, error) { return s.cfg.unfinishedRewrites(ctx, o.bucket) },
+		Changed:    func(ctx context.Context) { _ = s.SyncCounts(ctx) }, // the stream also does this periodically
 	})
 	for _, c := range s.cfg.Sinks {
 		if s.opt.Once && o.session.Waits(c.Name) {
@@ -37,6 +41,17 @@ func (s *Stream) joinControl(ctx context.Context, o *openStream, exclusive bool)
 		}
 	}
 	return err
+}
+
+// unfinishedRewrites returns the display names of the sinks whose rewrite has begun and has not ended.
+func (s *Config) unfinishedRewrites(ctx context.Context, bucket objstore.Bucket) (names []string, _ error) {
+	unfinished, err := rebuild.Unfinished(ctx, bucket, s.Name)
+	for _, c := range s.Sinks {
+		if slices.Contains(unfinished, c.Name) {
+			names = append(names, c.DisplayName())
+		}
+	}
+	return names, err
 }
 
 // holdReplaced pauses the lanes that must wait for this whole run, and returns the others.

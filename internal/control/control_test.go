@@ -215,3 +215,35 @@ func TestARebuildIsShownWhileItsProcessLives(t *testing.T) {
 		}
 	})
 }
+
+func TestARewriteIsShownFromTheDeathOfItsProcessUntilItHasFinished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newStore()
+		s := join(t, store, new(host))
+		var begun atomic.Bool
+		var lookups atomic.Int64
+		s.opt.Unfinished = func(context.Context) ([]string, error) {
+			lookups.Add(1)
+			if begun.Load() {
+				return []string{"lake"}, nil
+			}
+			return nil, nil
+		}
+		go s.Run(t.Context())
+		time.Sleep(time.Hour)
+		if s.Progress() != (Progress{}) || lookups.Load() != 1 {
+			t.Errorf("an idle stream shows %+v after %d lookups", s.Progress(), lookups.Load())
+		}
+		update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", What: "a rebuild", Since: time.Now()} })
+		begun.Store(true)
+		time.Sleep(AbandonedAfter + 2*usualPoll)
+		if got := s.Progress(); !got.Stalled || !strings.Contains(got.Text, "sink lake has not finished") {
+			t.Errorf("after the death of the holder, the progress is %+v", got)
+		}
+		begun.Store(false) // a node's repair adds no entry to the control log
+		time.Sleep(2 * usualPoll)
+		if got := s.Progress(); got != (Progress{}) {
+			t.Errorf("after the rewrite, the progress is %+v", got)
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,9 @@ type Options struct {
 	Clustered bool              // the node is a member of a cluster
 	NoRaw     bool              // the stream stores no records
 	Strict    bool              // each replaced revision waits
+
+	// Unfinished returns the sinks whose rewrite has begun and has not ended. It may be nil.
+	Unfinished func(context.Context) ([]string, error)
 
 	Changed func(context.Context) // is called when a holder has ended
 	Notices *notice.Board         // may be nil
@@ -119,7 +123,7 @@ type Progress struct {
 	Text string
 	// Applying means that a confirmed apply is running, or is expected to continue within minutes.
 	Applying bool
-	// Stalled means that a confirmed apply is not expected to do so.
+	// Stalled means that a confirmed apply is not expected to do so, or that a rewrite was left unfinished.
 	Stalled bool
 }
 
@@ -179,6 +183,7 @@ type follower struct {
 	handled State
 	changed time.Time // when that was handled
 	watch   Watch
+	settled bool // no rewrite was unfinished after that state's holder had ended
 }
 
 // Run follows the state until ctx ends.
@@ -226,6 +231,7 @@ func (f *follower) act(ctx context.Context) error {
 			return err
 		}
 		f.handled, f.changed = state, time.Now()
+		f.settled = false
 	}
 	progress, err := f.tend(ctx, state)
 	if err == nil {
@@ -262,13 +268,15 @@ const hopefulAttempts = 3
 func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 	q := state.Request
 	if q == nil && state.Holder == nil {
-		return Progress{}, nil
+		return f.describeUnfinished(ctx)
 	}
 	vacant, err := f.watch.Vacant(ctx, f.opt.Store, state.Holder)
 	last := termtext.Line(cmp.Or(f.watch.Last.Text, "starting"))
 	switch {
-	case err != nil, q == nil && vacant:
+	case err != nil:
 		return Progress{}, err
+	case q == nil && vacant:
+		return f.describeUnfinished(ctx)
 	case q == nil:
 		return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", state.Holder)}, nil
 	case !vacant:
@@ -284,6 +292,23 @@ func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 		return Progress{Text: fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), Stalled: true}, nil
 	}
 	return Progress{Text: "an apply is starting", Applying: true}, nil
+}
+
+// describeUnfinished names a rewrite that a killed, canceled or failed command has left. Once there is none, it makes
+// no request until the state changes.
+func (f *follower) describeUnfinished(ctx context.Context) (Progress, error) {
+	if f.settled || f.opt.Unfinished == nil {
+		return Progress{}, nil
+	}
+	sinks, err := f.opt.Unfinished(ctx)
+	if err != nil {
+		return Progress{}, err
+	}
+	if len(sinks) == 0 {
+		f.settled = true
+		return Progress{}, nil
+	}
+	return Progress{Text: "a rewrite of sink " + strings.Join(sinks, " and sink ") + " has not finished; `twgd apply` completes it", Stalled: true}, nil
 }
 
 // Leave ends the session once the run has made its last commit.

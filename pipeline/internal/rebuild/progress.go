@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -52,7 +53,22 @@ func newID() string {
 	return fmt.Sprintf("%x", id)
 }
 
-func (j *Job) progressKey() string { return j.Stream + "/_rebuild/sinks/" + j.Name + ".json" }
+func progressFolder(stream string) string { return stream + "/_rebuild/sinks/" }
+
+func (j *Job) progressKey() string { return progressFolder(j.Stream) + j.Name + ".json" }
+
+// Unfinished returns the sinks whose rebuild has begun and has not ended, including those that are no longer configured.
+func Unfinished(ctx context.Context, bucket objstore.Bucket, stream string) (names []string, _ error) {
+	folder := progressFolder(stream)
+	entries, err := bucket.List(ctx, folder, "", 0)
+	for _, e := range entries {
+		name, isProgress := strings.CutSuffix(e.Key[len(folder):], ".json")
+		if isProgress {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
 
 // readProgress returns nil if no rebuild is unfinished. An unreadable object stands for a rebuild of all offsets.
 func (j *Job) readProgress(ctx context.Context) (*progress, error) {

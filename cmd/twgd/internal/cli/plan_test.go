@@ -126,6 +126,26 @@ func TestApplyReloadsARunningNode(t *testing.T) {
 	}
 }
 
+func TestStatusNamesARebuildThatHasFailed(t *testing.T) {
+	e := newEdited(t)
+	files := e.contents("lake", ".ndjson")
+	for path, text := range files {
+		e.must(os.WriteFile(path, []byte(text+`{"id":99}`+"\n"), 0o644))
+	}
+	e.replace("format: ndjson", "format: arrow")
+	e.run(exit.Audit, "sink rebuild orders/lake", "rows that twgd did not write")
+	e.until("the warning", func() bool {
+		return strings.Contains(e.status().Apply, "a rewrite of sink lake has not finished; `twgd apply` completes it")
+	})
+	for path, text := range files {
+		e.must(os.WriteFile(path, []byte(text), 0o644))
+	}
+	e.replace("format: arrow", "format: ndjson")
+	e.apply("", "a rewrite has not finished")
+	e.until("the end of the warning", func() bool { return e.status().Apply == "" })
+	e.has("lake", "email", "1=a 3=c")
+}
+
 func TestApplyNamesANodeWithAnotherFile(t *testing.T) {
 	e := newEdited(t)
 	other := *e
