@@ -108,9 +108,26 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
 		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name)),
-			Rows: forgetRows(sink, derived.Tap(name).OrPlain(bucket, c.Name, name)), Replaced: c.replacedLists(&c.Sinks[i])})
+			Rows: forgetRows(sink, derived.Tap(name).OrPlain(bucket, c.Name, name)), Replaced: c.replacedLists(&c.Sinks[i]),
+			Examine: examineTables(sink, func() error { return nil })})
 	}
 	return opt
+}
+
+// examineTables returns nil for a sink without tables. The examination calls open first.
+func examineTables(sink sinks.Sink, open func() error) func(context.Context, []record.Partition) (ability.Examination, error) {
+	if ability.Of(sink).Eraser == nil || sink.Traits().Files {
+		return nil
+	}
+	return func(ctx context.Context, partitions []record.Partition) (none ability.Examination, _ error) {
+		err := open()
+		if errors.Is(err, sinks.ErrNotCreated) {
+			return none, nil
+		} else if err != nil {
+			return none, err
+		}
+		return ability.Examine(ctx, sink, partitions, false)
+	}
 }
 
 // forgetRows returns nil for a sink whose rows cannot be read and erased.
@@ -228,6 +245,7 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe
 			lazy := lazyEraser{*e, open}
 			*e = lazy
+			opt.Sinks[i].Examine = examineTables(sink, open)
 			if rows := opt.Sinks[i].Rows; rows != nil {
 				rows.RowReader = lazyReader{rows.RowReader, open}
 				rows.Lookup = lazyLookup(ability.SeekerOf(sink), open)

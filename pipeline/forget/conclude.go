@@ -68,6 +68,9 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err := errors.Join(w.findFormerPlaces(ctx, r.Select, &sum), w.sumEarlier(ctx, r, rows, &sum)); err != nil {
 		return err
 	}
+	if err := w.findForeignRows(ctx, r.Select, rows, &sum); err != nil {
+		return err
+	}
 	if r.Version == version { // nodes that worked on an older request may not have recorded matches
 		sum.countMatches(r.Select, r.numbers(matched, seen), sum.Empty() && len(seen) == 0)
 	}

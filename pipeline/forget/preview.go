@@ -72,6 +72,7 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 	}
 	out.Failed = errors.Join(out.Failed, err, d.findCopies(ctx, d.matcher, rows, &out.Totals), d.repeatUnerasable(ctx, s, ends, &out.Totals))
 	out.Failed = errors.Join(out.Failed, d.findFormerPlaces(ctx, s, &out.Totals), d.countEarlier(ctx, matches, &out.Totals))
+	out.Failed = errors.Join(out.Failed, d.findForeignRows(ctx, s, rows, &out.Totals))
 	out.countMatches(s, d.matcher.numbers(matched, swept), out.Empty() && len(swept) == 0)
 	return out, nil
 }

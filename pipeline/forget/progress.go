@@ -92,6 +92,10 @@ type Totals struct {
 	EarlierUnchecked bool `json:"earlier_unchecked,omitempty"`
 	// Unanswered names the processes for which the request has waited in vain. A suspended one may still finish a write.
 	Unanswered []string `json:"unanswered,omitempty"`
+	// Foreign names the sinks whose tables have rows of other programs, which were not searched.
+	Foreign []string `json:"foreign,omitempty"`
+	// ForeignUnchecked names those that may have such rows, because they are large or could not be read.
+	ForeignUnchecked []string `json:"foreign_unchecked,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -45,6 +46,8 @@ type Sink struct {
 	Rows *Rows
 	// Replaced names the lists of package replaced that apply to a replica.
 	Replaced []string
+	// Examine makes a quick examination of the sink's tables. It is nil for a sink without tables.
+	Examine func(ctx context.Context, partitions []record.Partition) (ability.Examination, error)
 
 	gathering *gathering // the worker's
 }

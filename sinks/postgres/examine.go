@@ -73,6 +73,7 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 	}
 	err = s.sessionFor(ctx, maintenance, "examine "+t.name.String(), func(ss *session) error {
 		if small, _, err := tableAccess(ctx, ss, t); err != nil || !small && !thorough {
+			found.Uncounted = true
 			return err
 		}
 		rows, err := ss.scan(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" r WHERE NOT EXISTS (SELECT FROM "+t.coverage.sql()+
@@ -107,13 +108,17 @@ func (m *topicTables) Examine(ctx context.Context, partitions []record.Partition
 			continue
 		}
 		seen[name] = true
-		if s, _ := m.existing(ctx, p.Topic); s != nil {
-			found, err := s.Examine(ctx, nil, thorough)
-			if err != nil {
-				return all, err
-			}
-			all.ForeignRows += found.ForeignRows
+		s, err := m.existing(ctx, p.Topic)
+		if s == nil {
+			all.Uncounted = all.Uncounted || err != nil
+			continue
 		}
+		found, err := s.Examine(ctx, nil, thorough)
+		if err != nil {
+			return all, err
+		}
+		all.ForeignRows += found.ForeignRows
+		all.Uncounted = all.Uncounted || found.Uncounted
 	}
 	return all, nil
 }

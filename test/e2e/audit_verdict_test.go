@@ -73,6 +73,31 @@ func TestForeignRowsAndIgnoredFilesFailAStrictAudit(t *testing.T) {
 	l.audits(3, "--end-to-end --strict", "1 ignored source file\n", "foreign: sink out", "foreign: sink lake", "ignored: ")
 }
 
+func TestErasureNamesATableThatMayHaveRowsOfOtherPrograms_Long(t *testing.T) {
+	l := newRepairLoad(t)
+	l.table("", "")
+	l.loadThree()
+	erases := func(id, want string) {
+		t.Helper()
+		dryRun := l.twgd(0, "forget", "--where", "id="+id)
+		request := strings.Fields(l.twgd(0, "forget", "--where", "id="+id, "--yes", "--no-wait"))
+		l.twgd(0, "run", "--once")
+		result := l.twgd(0, "forget", "--request", request[slices.Index(request, "--request")+1])
+		for _, got := range []string{dryRun, result} {
+			if !strings.Contains(got, want) || want == "" && strings.Contains(got, "other programs") {
+				t.Errorf("id %s: want %q in:\n%s", id, want, got)
+			}
+		}
+	}
+	erases("1", "")
+	l.exec(`create table more as select * from orders limit 1; update more set _twg_record_id = gen_random_uuid(), __kafka_topic = 'other';
+		insert into orders table more`)
+	erases("2", "sink out has rows that other programs have added")
+	l.exec(`alter table orders set (fillfactor = 10); insert into more select m.* from more m, generate_series(1, 12000);
+		update more set _twg_record_id = gen_random_uuid(), email = repeat('x', 900); insert into orders table more`)
+	erases("3", "whether other programs have added rows to sink out")
+}
+
 func TestLargeTableIsAuditedWithoutAScan_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")

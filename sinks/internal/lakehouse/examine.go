@@ -46,11 +46,10 @@ func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thor
 			found.Damage = append(found.Damage, text)
 		}
 		if len(r.damage()) > 0 {
+			found.Uncounted = true
 			return nil
 		}
-		rows, err := r.survey.foreignRows(ctx, thorough)
-		found.ForeignRows += rows
-		return err
+		return r.survey.countForeignRows(ctx, thorough, &found)
 	})
 	if err == nil {
 		f.shared.Indexes.Memo.Retain(current)
@@ -66,9 +65,9 @@ func (r *repair) findUnlisted(ctx context.Context) error {
 	return r.findLost(ctx, false)
 }
 
-// foreignRows counts the visible rows at offsets that no sink covers. It starts with the smallest files, because the
+// countForeignRows adds the visible rows at offsets that no sink covers. It starts with the smallest files, because the
 // large ones come from compaction.
-func (v *Survey) foreignRows(ctx context.Context, thorough bool) (rows int64, _ error) {
+func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *ability.Examination) error {
 	covered := map[datafile.Origin]record.SpanSet{}
 	for _, spans := range []tablesink.Spans{v.Covered, v.Others} {
 		for p, set := range spans {
@@ -77,24 +76,30 @@ func (v *Survey) foreignRows(ctx context.Context, thorough bool) (rows int64, _ 
 			covered[datafile.OriginOf(p)] = all
 		}
 	}
-	files := slices.DeleteFunc(slices.Clone(v.Rows.Files), func(f tablesink.File) bool { return !f.Foreign || f.Format != "" })
+	files := slices.DeleteFunc(slices.Clone(v.Rows.Files), func(f tablesink.File) bool { return !f.Foreign })
 	slices.SortFunc(files, func(a, b tablesink.File) int { return cmp.Compare(a.Size, b.Size) })
 	var read int64
 	for _, f := range files {
+		if f.Format != "" {
+			to.Uncounted = true
+			continue
+		}
 		read += max(f.Rows, examinedRows/100)
 		if read > examinedRows && !thorough {
+			to.Uncounted = true
 			break
 		}
 		n, err := v.rowsOutside(ctx, f, covered)
 		if isArchived(err) && !thorough {
+			to.Uncounted = true
 			continue
 		}
 		if err != nil {
-			return rows, err
+			return err
 		}
-		rows += n
+		to.ForeignRows += n
 	}
-	return rows, nil
+	return nil
 }
 
 func (v *Survey) rowsOutside(ctx context.Context, f tablesink.File, covered map[datafile.Origin]record.SpanSet) (int64, error) {

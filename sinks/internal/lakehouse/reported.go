@@ -16,6 +16,7 @@ func (e *Erasure) Report(location string, rows int64, why string) {
 
 // reported reports whether an earlier request has left a file. Only releases up to 0.4.0 have stored its partition
 // values. Engines give each file of a table a unique name, and a false match makes the result more cautious.
+// A path that had a selected value elsewhere is not recognized. Its rows are found by their erased offsets or their values.
 func (s *Sweep) reported(location string) bool {
 	listed := func(path string) bool {
 		i, _ := slices.BinarySearch(s.Query.Reported, path+" (")

@@ -112,7 +112,6 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		warnOfReplicas(cmd, r.Config)
 	}
 	noteOldKeys(cmd, r.Config, s)
-	noteForeignRows(cmd, r.Config)
 	if !f.yes {
 		warnOfExpiry(cmd, r.Config)
 		return countForgotten(cmd, r, s, keys)
@@ -379,6 +378,12 @@ func (f *forgotten) headline() string {
 		return "matches removed, rows of earlier erasures not checked; ended"
 	case len(f.Unanswered) > 0:
 		return "matches removed, late writes of " + termtext.Line(strings.Join(f.Unanswered, " and ")) + " not checked; ended"
+	case f.Tombstones > 0:
+		return "matches removed, tombstones with the value as their key kept; ended"
+	case f.Keyless > 0:
+		return "matches removed, records without a key not checked; ended"
+	case len(f.Foreign)+len(f.ForeignUnchecked) > 0:
+		return "matches removed, rows of other programs not checked; ended"
 	}
 	return "removed everywhere"
 }
@@ -402,6 +407,7 @@ func (f *forgotten) write(to io.Writer) error {
 	}
 	writeUnmatched(to, "", f.Totals, f.Absent)
 	writeEarlier(to, f.Totals, "`twgd forget --earlier "+f.ID+"` selects them")
+	writeForeign(to, f.Totals)
 	writeUnanswered(to, f.Totals)
 	writeRemaining(to, "", f.Totals, f.sole)
 	return nil

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -42,13 +45,52 @@ func TestErasureReportsAnExportInATablesFolder(t *testing.T) {
 	l.ok("forget", "--where", "email=a@x")
 }
 
-func TestErasureSaysHowToFindTheRowsOfOtherPrograms(t *testing.T) {
+func TestRepeatedErasureReportsACopyThatIsNamedAfterThePerson(t *testing.T) {
+	const email = "zacharias@example.com"
 	l := newMaskLab(t, "", "")
+	before := l.parquetFiles("people")
+	l.write("b", person(3, 3, email))
+	l.ok("run", "--once")
+	added := slices.DeleteFunc(l.parquetFiles("people"), func(path string) bool { return slices.Contains(before, path) })
+	l.must(os.Link(added[0], l.dir+"/people/"+email+".parquet"))
+	for range 2 {
+		id := l.request("--where", "email="+email)
+		l.ok("run", "--once")
+		l.says(exit.Audit, "/people/....parquet (", "forget", "--request", id)
+	}
+}
+
+// parquetFiles returns the paths of the data files in a table's folder.
+func (l *lab) parquetFiles(table string) (paths []string) {
+	l.must(filepath.WalkDir(filepath.Join(l.dir, table), func(path string, _ os.DirEntry, err error) error {
+		if filepath.Ext(path) == ".parquet" && !strings.Contains(path[len(l.dir):], "/_") {
+			paths = append(paths, path)
+		}
+		return err
+	}))
+	return paths
+}
+
+func TestErasureNamesTheSinksWithRowsOfOtherPrograms(t *testing.T) {
+	const line = "not checked: sink people has rows that other programs have added; `twgd audit --rows` counts them"
+	l := newMaskLab(t, "", "")
+	l.write("b", person(3, 3, "c@x"))
+	l.ok("run", "--once")
+	l.request("--where", "email=c@x")
+	l.ok("run", "--once")
+	l.says(exit.Done, "removed everywhere", "forget")
+
 	size := l.export(l.dir+"/people/backfill.parquet", "a@x")
 	commits, err := filepath.Glob(l.dir + "/people/_delta_log/*.json")
 	l.must(err)
+	last, err := strconv.Atoi(strings.TrimSuffix(filepath.Base(slices.Max(commits)), ".json"))
+	l.must(err)
 	add := fmt.Appendf(nil, `{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true}}`+"\n", size)
-	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, len(commits)), add, 0o644))
-	l.says(exit.Done, "`twgd audit --rows` counts them", "forget", "--where", "email=a@x")
+	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, last+1), add, 0o644))
+	l.says(exit.Done, line, "forget", "--where", "email=a@x")
+	id := l.request("--where", "email=a@x")
+	l.ok("run", "--once")
+	l.says(exit.Done, line, "forget", "--request", id)
+	l.says(exit.Done, "matches removed, rows of other programs not checked", "forget")
 	l.says(exit.Done, "sink people has 1 row that twgd has not written", "audit", "--rows")
 }

@@ -69,6 +69,7 @@ func (c *forgetCount) write(to io.Writer) error {
 		fmt.Fprintln(to, "not counted: deleted and replaced rows in the files of Delta and Iceberg tables; --yes erases those too, so use it even without a match")
 	}
 	writeEarlier(to, c.Totals, "select the keys instead, or use --earlier afterwards")
+	writeForeign(to, c.Totals)
 	writeRemaining(to, "", c.Totals, c.sole)
 	return nil
 }
@@ -125,16 +126,6 @@ func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
 	}
 }
 
-// noteForeignRows points out that a request finds only the rows that name a record.
-func noteForeignRows(cmd *cobra.Command, c *pipeline.Config) {
-	isTable := func(k pipeline.SinkConfig) bool {
-		return k.Kind == "delta" || k.Kind == "iceberg" || k.Kind == "postgres"
-	}
-	if slices.ContainsFunc(c.Sinks, isTable) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: rows that other programs have added to the sinks' tables are not searched; `twgd audit --rows` counts them")
-	}
-}
-
 // noteIcebergLimits names the places near an Iceberg table that no request searches.
 func noteIcebergLimits(cmd *cobra.Command, c *pipeline.Config) {
 	for _, k := range c.Sinks {
@@ -178,6 +169,18 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	}
 	if t.EarlierUnchecked {
 		fmt.Fprintln(to, "not checked: some records or rows older than raw, whose key or order cannot be determined, or those of other topics in the same replica. They may have the same keys with another value. If the value may have changed, also erase by --key, or by --where on the key's column")
+	}
+}
+
+// writeForeign names the sinks that have rows of other programs, or may have some.
+func writeForeign(to io.Writer, t forget.Totals) {
+	for _, sink := range t.Foreign {
+		fmt.Fprintf(to, "not checked: sink %s has rows that other programs have added; `twgd audit --rows` counts them. "+
+			"If this person may be in those rows, delete them with your query engine\n", sink)
+	}
+	for _, sink := range t.ForeignUnchecked {
+		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
+			"twgd does not erase such rows; `twgd audit --rows` counts them\n", sink)
 	}
 }
 
