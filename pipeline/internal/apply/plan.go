@@ -219,6 +219,14 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 	if err != nil {
 		return err
 	}
+	onlyUnfinished := in.Unfinished && len(in.Damage)+len(in.Changes)+len(k.Findings) == 0
+	if onlyUnfinished && q.Spans != nil && o.Range == (period.Range{}) { // the step rewrites all offsets, and meets their obstacles
+		q.Spans = nil
+		in, err = s.inspectSink(ctx, k.Name, q)
+		if err != nil {
+			return err
+		}
+	}
 	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
 		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older}
 	if f.NoRaw {

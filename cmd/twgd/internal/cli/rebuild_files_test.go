@@ -148,3 +148,15 @@ func TestRepairDoesNotExceedItsTopic(t *testing.T) {
 	l.rebuilds(exit.Refused, "`twgd sink rebuild orders/lake`", "lake", "--topic", "orders")
 	l.rebuilds(exit.Done, "rows rebuilt", "lake")
 }
+
+func TestApplyCompletesAnInterruptedRebuildBesideRowsOlderThanRaw(t *testing.T) {
+	l := newMaskLab(t, "", "")
+	others := l.expire(2, 10)
+	progress := filepath.Join(l.dir, "raw/orders/_rebuild/sinks/people.json")
+	l.must(os.MkdirAll(filepath.Dir(progress), 0o755))
+	l.must(os.WriteFile(progress, []byte(`{"version":1,"wanted":{},"done":{}}`), 0o644))
+	l.says(exit.Audit, "no longer in raw", "plan", "--check")
+	l.says(exit.Done, "a rewrite has not finished", "apply", "--yes")
+	l.ok("plan", "--check")
+	l.has("1 2"+others, "people")
+}
