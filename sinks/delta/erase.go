@@ -149,6 +149,7 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 		}
 		if !strings.HasSuffix(f.Key, ".parquet") { // Trino gives its files no extension
 			if magic, err := s.store.ReadRange(ctx, f.Key, 0, 4); err == nil && string(magic) != "PAR1" {
+				s.ReportExport(s.name, location)
 				continue
 			}
 		}

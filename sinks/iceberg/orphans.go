@@ -52,8 +52,8 @@ func (v *view) dataFolders() []string {
 }
 
 // storedFiles returns the data files in the table's folders, and the tracked ones elsewhere. It also returns
-// the folders that it may not list.
-func (v *view) storedFiles(ctx context.Context) (files []objstore.Entry, refused []string, err error) {
+// the folders that it may not list. It calls other for each further file that is not empty.
+func (v *view) storedFiles(ctx context.Context, other func(location string)) (files []objstore.Entry, refused []string, err error) {
 	for _, folder := range v.dataFolders() {
 		listed, err := v.files.List(ctx, folder)
 		if errors.Is(err, objstore.ErrPermission) {
@@ -61,7 +61,13 @@ func (v *view) storedFiles(ctx context.Context) (files []objstore.Entry, refused
 		} else if err != nil {
 			return nil, nil, err
 		}
-		files = append(files, slices.DeleteFunc(listed, func(f objstore.Entry) bool { return !v.isDataFile(f) })...)
+		for _, f := range listed {
+			if v.isDataFile(f) {
+				files = append(files, f)
+			} else if f.Size > 0 {
+				other(f.Key)
+			}
+		}
 	}
 	tracked, err := v.tracked()
 	return append(files, tracked...), refused, err
@@ -135,7 +141,7 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stored, refused, err := v.storedFiles(ctx)
+	stored, refused, err := v.storedFiles(ctx, func(location string) { s.ReportExport(v.meta.Location, location) })
 	if err != nil {
 		return err
 	}

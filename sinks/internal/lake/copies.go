@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"path"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/exportfile"
 )
 
 var _ sinks.CopyFinder = (*Sink)(nil)
@@ -43,7 +45,13 @@ func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Parti
 			if s.Converting() {
 				_, _, own = s.parseAnyKey(e.Key)
 			}
-			if own || !s.format.MayHave(name) || e.Size == 0 || s.isManifest(e.Key) {
+			if own || e.Size == 0 || s.isManifest(e.Key) {
+				continue
+			}
+			if !s.format.MayHave(name) {
+				if s.isExport(e.Key) {
+					out = append(out, sinks.OthersFile{Key: e.Key, Rows: -1})
+				}
 				continue
 			}
 			if !inPartition {
@@ -59,6 +67,12 @@ func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Parti
 		}
 		after = page[len(page)-1].Key
 	}
+}
+
+// isExport reports whether a file in another format may have rows, and is not that of a sink.
+func (s *Sink) isExport(key string) bool {
+	_, _, ofSink := s.parseAnyKey(key)
+	return !ofSink && exportfile.Is(strings.TrimPrefix(key, s.options.Stream+"/"))
 }
 
 // countCopies returns the number of selected rows in a file, or -1 if that cannot be determined.

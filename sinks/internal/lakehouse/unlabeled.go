@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks/internal/exportfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -37,5 +38,13 @@ func (s *Sweep) ReportUnlabeled(folder string) {
 		if strings.HasPrefix(location, folder) {
 			s.Report(location, -1, "it is not in the current version of "+s.table.Name()+", and cannot be searched without twgd's metadata columns")
 		}
+	}
+}
+
+// ReportExport reports a file that is not in the table's format if it is an export in the table's own folder.
+func (s *Sweep) ReportExport(folder, location string) {
+	key, inFolder := strings.CutPrefix(location, strings.TrimRight(folder, "/")+"/")
+	if inFolder && exportfile.Is(key) {
+		s.Report(location, -1, "it is in the folder of "+s.table.Name()+", in a format that is not searched")
 	}
 }
