@@ -29,6 +29,11 @@ func (id ID) String() string {
 // bytes are too many.
 func (id ID) Tail() [8]byte { return [8]byte(id[8:]) }
 
+// IsForeignID reports whether id is neither zero nor a UUID of version 8, so that no record can have it.
+func IsForeignID(id ID) bool {
+	return id != ID{} && (id[6]&0xf0 != 0x80 || id[8]&0xc0 != 0x80)
+}
+
 // EnsureID returns id, unless it is zero because it has not been computed. It then returns the id of r.
 func EnsureID(id ID, p Partition, r *Record) ID {
 	if id != (ID{}) {

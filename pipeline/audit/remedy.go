@@ -92,7 +92,8 @@ func (j *judge) remedies() {
 			continue
 		}
 		f.Remedy, names = j.command("apply"), append(names, f.Sink)
-		if f.Kind == "rows_extra" {
+		examined := j.sinkNamed(f.Sink).examination
+		if f.Kind == "rows_extra" || examined != nil && examined.ForeignRows > 0 {
 			caveat = " (rows that another program has added stay, so delete those yourself)"
 		}
 	}

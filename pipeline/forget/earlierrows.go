@@ -81,6 +81,9 @@ func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Parti
 		if err != nil {
 			return known, unknown, err
 		}
+		if record.IsForeignID(idOf(row)) {
+			continue
+		}
 		w := replaced.Write{Offset: row.Offset, Timestamp: ability.TimestampOf(row), Deletes: isDelete(row)}
 		w.Row = key.IdentifyRow(func(field string) sinks.Value { return unchangedField(row, sources, field) })
 		_, hasKeyColumn := cell(row, "__kafka_key")

@@ -57,6 +57,7 @@ type olderRows struct {
 	matches            map[int64]record.ID // the id is zero if no row has shown it
 	decided, undecided map[string]spanList // the offsets of the rows, by sink
 	rekeyed            string              // see Totals.Rekeyed
+	foreign            foreignMatches
 }
 
 // limit keeps the first n matches.
@@ -93,7 +94,8 @@ func (o *olderRows) report(p record.Partition, t *Totals) {
 
 // searchRows finds the next batch of matching rows from is.NextRow on, and advances that.
 func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition, is *Progress) (*olderRows, error) {
-	o := &olderRows{span: record.Span{From: is.NextRow, To: is.Older}, matches: map[int64]record.ID{}, decided: map[string]spanList{}, undecided: map[string]spanList{}}
+	o := &olderRows{span: record.Span{From: is.NextRow, To: is.Older}, matches: map[int64]record.ID{}, decided: map[string]spanList{}, undecided: map[string]spanList{},
+		foreign: foreignMatches{}}
 	seen := map[string]bool{}
 	for _, s := range w.opt.Sinks {
 		if s.Rows == nil {
@@ -104,6 +106,7 @@ func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition,
 		}
 	}
 	o.limit(w.opt.Batch)
+	o.setAsideForeign(p, &is.Totals)
 	o.report(p, &is.Totals)
 	is.NextRow = o.span.To
 	is.Rekeyed = cmp.Or(is.Rekeyed, o.rekeyed)
@@ -125,6 +128,11 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 		if err != nil {
 			return err
 		}
+		id := idOf(row)
+		o.foreign.note(s.Name, row.Offset, id, v)
+		if record.IsForeignID(id) {
+			continue
+		}
 		if v == unknown {
 			undecided.add(row.Offset)
 			continue
@@ -133,7 +141,7 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 		if v == differs || row.Offset >= o.span.To {
 			continue
 		}
-		o.matches[row.Offset] = cmp.Or(o.matches[row.Offset], idOf(row))
+		o.matches[row.Offset] = cmp.Or(o.matches[row.Offset], id)
 		o.rekeyed = cmp.Or(o.rekeyed, m.keyUpdate(p, recordOf(row)))
 		if len(m.filter.Keys) > 0 {
 			seen[string(recordOf(row).Key)] = true
@@ -180,7 +188,7 @@ func (s Sink) recordsAt(ctx context.Context, p record.Partition, offsets record.
 			if err != nil {
 				return nil, &sinkError{s.Name, err}
 			}
-			if row.Layout.Shared {
+			if row.Layout.Shared || record.IsForeignID(idOf(row)) {
 				continue
 			}
 			records = append(records, sinks.Erased{Offset: row.Offset, ID: idOf(row)})

@@ -65,7 +65,8 @@ func (s *Sink) SeekRows(ctx context.Context, p record.Partition, within record.S
 	return s.readRows(ctx, p, []record.Span{within}, array(texts))
 }
 
-// Examine implements ability.Examiner. It counts the rows at offsets that no stream covers.
+// Examine implements ability.Examiner. It counts the rows at offsets that no stream covers, and those whose
+// record id is no UUID of version 8.
 func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool) (found ability.Examination, err error) {
 	t := s.table()
 	if t == nil {
@@ -76,8 +77,13 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 			found.Uncounted = true
 			return err
 		}
+		madeUp := "substr(r._twg_record_id::text, 15, 1) <> '8'"
+		if t.metadata.NoID {
+			madeUp = "false"
+		}
 		rows, err := ss.scan(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" r WHERE NOT EXISTS (SELECT FROM "+t.coverage.sql()+
-			" c WHERE c.topic = r.__kafka_topic::text AND c.partition = r.__kafka_partition AND r.__kafka_offset::bigint <@ ANY (c.spans))"))
+			" c WHERE c.topic = r.__kafka_topic::text AND c.partition = r.__kafka_partition AND r.__kafka_offset::bigint <@ ANY (c.spans)"+
+			" AND ("+madeUp+") IS NOT TRUE)"))
 		if err == nil {
 			found.ForeignRows, err = strconv.ParseInt(string(rows[0][0]), 10, 64)
 		}

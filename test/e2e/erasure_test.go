@@ -122,6 +122,15 @@ func (c customerTables) reportsFormerTable() {
 	c.forget(0, "--key 4 --dropped-sink "+suggested[1])
 }
 
+// awaitRetention returns when raw has no address any more.
+func (c customerTables) awaitRetention() {
+	harness.Await(c, "retention", icebergPatience, func() (string, bool) {
+		c.Send(harness.Record{Key: []byte("filler"), Value: []byte("{}")})
+		code, out := c.node.Ask("raw", "cat")
+		return out, code == 0 && strings.Contains(out, "filler") && !strings.Contains(out, "@x.org")
+	})
+}
+
 func TestWhereErasesRowsOlderThanRawFromPostgresAndIceberg_Long(t *testing.T) {
 	t.Parallel()
 	c := layCustomers(t, harness.Raw{Fold: "2s", Retain: "4s"})
@@ -131,11 +140,7 @@ func TestWhereErasesRowsOlderThanRawFromPostgresAndIceberg_Long(t *testing.T) {
 	c.succeeds("run --once")
 	c.set("2", "moved") // the replica's file keeps the replaced row
 	c.node.Start()
-	harness.Await(t, "retention", icebergPatience, func() (string, bool) {
-		c.Send(harness.Record{Key: []byte("filler"), Value: []byte("{}")})
-		code, out := c.node.Ask("raw", "cat")
-		return out, code == 0 && strings.Contains(out, "filler") && !strings.Contains(out, "@x.org")
-	})
+	c.awaitRetention()
 	const rows = "db-history 2, db-latest 1, lake-history 2, lake-latest 1"
 	c.forget(0, "--where email=gone@x.org", rows)
 	c.forget(0, "--where email=gone@x.org --yes", rows)

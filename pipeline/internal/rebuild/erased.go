@@ -91,7 +91,8 @@ func (t *transactions) removeErased(ctx context.Context, plans []plan) error {
 	for len(wanted) > 0 && ability.Of(t.Sink).Repairer != nil {
 		rows, n := map[record.Partition][]sinks.Erased{}, 0
 		err := t.eachRow(ctx, wanted, func(p record.Partition, row sinks.StoredRow) {
-			if id, ok := idOf(row); (ok || omitted && !row.Layout.Shared) && n < bulkRows {
+			id, ok := idOf(row)
+			if (ok || omitted && !row.Layout.Shared) && !record.IsForeignID(id) && n < bulkRows {
 				rows[p], n = append(rows[p], sinks.Erased{Offset: row.Offset, ID: id}), n+1
 			}
 		})

@@ -65,8 +65,8 @@ func (r *repair) findUnlisted(ctx context.Context) error {
 	return r.findLost(ctx, false)
 }
 
-// countForeignRows adds the visible rows at offsets that no sink covers. It starts with the smallest files, because the
-// large ones come from compaction.
+// countForeignRows adds the visible rows at offsets that no sink covers, and those with a made-up id. It starts with the
+// smallest files, because the large ones come from compaction.
 func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *ability.Examination) error {
 	covered := map[datafile.Origin]record.SpanSet{}
 	for _, spans := range []tablesink.Spans{v.Covered, v.Others} {
@@ -89,7 +89,7 @@ func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *abilit
 			to.Uncounted = true
 			break
 		}
-		n, err := v.rowsOutside(ctx, f, covered)
+		n, err := v.foreignRowsIn(ctx, f, covered)
 		if isArchived(err) && !thorough {
 			to.Uncounted = true
 			continue
@@ -102,7 +102,7 @@ func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *abilit
 	return nil
 }
 
-func (v *Survey) rowsOutside(ctx context.Context, f tablesink.File, covered map[datafile.Origin]record.SpanSet) (int64, error) {
+func (v *Survey) foreignRowsIn(ctx context.Context, f tablesink.File, covered map[datafile.Origin]record.SpanSet) (int64, error) {
 	file, err := v.Rows.Open(ctx, f)
 	if err != nil {
 		return 0, err
@@ -112,11 +112,17 @@ func (v *Survey) rowsOutside(ctx context.Context, f tablesink.File, covered map[
 		return 0, err
 	}
 	deleted, err := deletedIn(ctx, f)
-	rows := file.NumRows() - int64(len(deleted))
-	for origin, runs := range index {
-		for _, run := range datafile.Without(datafile.Within(runs, covered[origin]), deleted) {
-			rows -= run.Len()
-		}
+	if err != nil {
+		return 0, err
 	}
-	return rows, err
+	rows := file.NumRows() - int64(len(deleted))
+	var inside []datafile.Run
+	for origin, runs := range index {
+		inside = append(inside, datafile.Without(datafile.Within(runs, covered[origin]), deleted)...)
+	}
+	for _, run := range inside {
+		rows -= run.Len()
+	}
+	madeUp, err := v.Rows.Filter(ctx, f, inside, v.Rows.HasForeignID)
+	return rows + int64(len(madeUp)), err
 }

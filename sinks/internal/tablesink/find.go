@@ -205,6 +205,12 @@ func (v Finder) HasID(ids map[record.ID]bool) RowTest {
 	}
 }
 
+// HasForeignID is the RowTest for the rows whose record id another program has made up.
+func (v Finder) HasForeignID(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+	stored, err := v.recordIDs(g)
+	return func(row parquetfile.RowAt) bool { return record.IsForeignID(stored[row.Index]) }, err
+}
+
 // identities has what tells the rows of some records from others at their offsets.
 type identities struct {
 	ids       map[record.ID]bool

@@ -20,8 +20,13 @@ import (
 
 // export writes a Parquet file with an address and no metadata columns, and returns its size.
 func (l *lab) export(path, email string) int {
-	schema := arrow.NewSchema([]arrow.Field{{Name: "email", Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
-	table, err := array.TableFromJSON(memory.DefaultAllocator, schema, []string{fmt.Sprintf(`[{"email":%q}]`, email)})
+	return l.writeParquet(path, fmt.Sprintf(`[{"email":%q}]`, email))
+}
+
+// writeParquet writes rows with the column email and some others, and returns the file's size.
+func (l *lab) writeParquet(path, rows string, others ...arrow.Field) int {
+	schema := arrow.NewSchema(append(others, arrow.Field{Name: "email", Type: arrow.BinaryTypes.String, Nullable: true}), nil)
+	table, err := array.TableFromJSON(memory.DefaultAllocator, schema, []string{rows})
 	l.must(err)
 	defer table.Release()
 	var data bytes.Buffer
@@ -71,6 +76,16 @@ func (l *lab) parquetFiles(table string) (paths []string) {
 	return paths
 }
 
+// commitBackfill adds backfill.parquet to the Delta table.
+func (l *lab) commitBackfill(size int) {
+	commits, err := filepath.Glob(l.dir + "/people/_delta_log/*.json")
+	l.must(err)
+	last, err := strconv.Atoi(strings.TrimSuffix(filepath.Base(slices.Max(commits)), ".json"))
+	l.must(err)
+	add := fmt.Appendf(nil, `{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true}}`+"\n", size)
+	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, last+1), add, 0o644))
+}
+
 func TestErasureNamesTheSinksWithRowsOfOtherPrograms(t *testing.T) {
 	const line = "not checked: sink people has rows that other programs have added; `twgd audit --rows` counts them"
 	l := newMaskLab(t, "", "")
@@ -80,17 +95,45 @@ func TestErasureNamesTheSinksWithRowsOfOtherPrograms(t *testing.T) {
 	l.ok("run", "--once")
 	l.says(exit.Done, "removed everywhere", "forget")
 
-	size := l.export(l.dir+"/people/backfill.parquet", "a@x")
-	commits, err := filepath.Glob(l.dir + "/people/_delta_log/*.json")
-	l.must(err)
-	last, err := strconv.Atoi(strings.TrimSuffix(filepath.Base(slices.Max(commits)), ".json"))
-	l.must(err)
-	add := fmt.Appendf(nil, `{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true}}`+"\n", size)
-	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, last+1), add, 0o644))
+	l.commitBackfill(l.export(l.dir+"/people/backfill.parquet", "a@x"))
 	l.says(exit.Done, line, "forget", "--where", "email=a@x")
 	id := l.request("--where", "email=a@x")
 	l.ok("run", "--once")
 	l.says(exit.Done, line, "forget", "--request", id)
 	l.says(exit.Done, "matches removed, rows of other programs not checked", "forget")
 	l.says(exit.Done, "sink people has 1 row that twgd has not written", "audit", "--rows")
+}
+
+func TestBackfilledRowDoesNotEraseTheOldRecordAtItsOffset(t *testing.T) {
+	for name, id := range map[string]string{"random id": `"7b0c1f0e-5a52-4c1d-9c57-0d6f3a1e2b44"`, "no id": "null"} {
+		t.Run(name, func(t *testing.T) {
+			l := newMaskLab(t, "", "")
+			l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
+			l.ok("run", "--once")
+			others := l.expire(2, 10)
+			l.commitBackfill(l.writeParquet(l.dir+"/people/backfill.parquet",
+				`[{"email":"added@x","__kafka_topic":"orders","__kafka_partition":0,"__kafka_offset":0,"_twg_record_id":`+id+`}]`,
+				arrow.Field{Name: "__kafka_topic", Type: arrow.BinaryTypes.String},
+				arrow.Field{Name: "__kafka_partition", Type: arrow.PrimitiveTypes.Int32},
+				arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
+				arrow.Field{Name: "_twg_record_id", Type: arrow.BinaryTypes.String, Nullable: true}))
+			request := l.request("--where", "email=added@x")
+			l.ok("run", "--once")
+			l.says(exit.Audit, "sink people has matching rows that another program has added", "forget", "--request", request)
+			l.has("1 2"+others, "lake")
+		})
+	}
+}
+
+func TestErasureReportsExportsInOtherFormats(t *testing.T) {
+	l := newMaskLab(t, "", "")
+	l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
+	l.ok("run", "--once")
+	for _, folder := range []string{"people", "lake/orders"} {
+		export := filepath.Join(l.dir, folder, "export.csv")
+		l.must(os.WriteFile(export, []byte("email\na@x\n"), 0o644))
+		l.says(exit.Audit, "/export.csv", "forget", "--where", "email=a@x")
+		l.must(os.Remove(export))
+	}
+	l.ok("forget", "--where", "email=a@x")
 }

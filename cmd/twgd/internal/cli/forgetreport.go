@@ -172,11 +172,13 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	}
 }
 
+const foreignAdvice = "delete them by their values with your query engine, and then run VACUUM or expire the snapshots, because earlier versions of the table keep them"
+
 // writeForeign names the sinks that have rows of other programs, or may have some.
 func writeForeign(to io.Writer, t forget.Totals) {
 	for _, sink := range t.Foreign {
 		fmt.Fprintf(to, "not checked: sink %s has rows that other programs have added; `twgd audit --rows` counts them. "+
-			"If this person may be in those rows, delete them with your query engine\n", sink)
+			"If this person may be in those rows, %s\n", sink, foreignAdvice)
 	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
@@ -233,6 +235,8 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 		return fmt.Sprintf("%s is corrupt, so records may have been missed; repeat the request, and then run `twgd audit --values` and `twgd apply`", u.Object)
 	case forget.CorruptQuarantine:
 		return fmt.Sprintf("quarantine file %s is corrupt and was not searched; restore it, or move it out of the quarantine and review it, and then repeat the request", u.Object)
+	case forget.ForeignRows:
+		return fmt.Sprintf("sink %s has matching rows that another program has added, in %s; %s", u.Sink, place, foreignAdvice)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
