@@ -51,7 +51,7 @@ func offsetsWithRows(ctx context.Context, reader sinks.RowReader, p record.Parti
 			if err != nil || len(found) == mostReturned {
 				return found, err
 			}
-			if !row.Layout.Shared && !slices.Contains(found, row.Offset) {
+			if !ability.MayBeOthers(row) && !slices.Contains(found, row.Offset) {
 				found = append(found, row.Offset)
 			}
 		}

@@ -81,7 +81,7 @@ func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Parti
 		if err != nil {
 			return known, unknown, err
 		}
-		if record.IsForeignID(idOf(row)) {
+		if record.IsForeignID(ability.IDOf(row)) {
 			continue
 		}
 		w := replaced.Write{Offset: row.Offset, Timestamp: ability.TimestampOf(row), Deletes: isDelete(row)}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -34,6 +35,24 @@ func (w *Worker) findForeignRows(ctx context.Context, s *Selection, rows map[rec
 	return nil
 }
 
+// vacated returns those offsets of erased rows at which the sink has no row left. If one is left, the erased row was
+// that of another program, and the record at its offset must not count as erased. After an error it returns none, so
+// that only the number of the rows is stored.
+func (s Sink) vacated(ctx context.Context, p record.Partition, erased spanList) []record.Span {
+	offsets := erased.set()
+	if s.Rows == nil || len(offsets.Spans()) > mostSearchedSpans {
+		return erased
+	}
+	left, err := s.recordsAt(ctx, p, offsets, nil)
+	if err != nil {
+		return nil
+	}
+	for _, row := range left {
+		offsets.Remove(only(row.Offset))
+	}
+	return offsets.Spans()
+}
+
 // foreignMatches has, by sink, what tells whether a matching row is that of the record whose offset it names. Another
 // program may have given its row any offset, and erasing that offset would remove someone else's rows from all sinks.
 type foreignMatches map[string]*identifiedRows
@@ -43,11 +62,12 @@ type identifiedRows struct {
 	madeUp    spanList // matching rows with an id that no record can have
 	anonymous spanList // matching rows without an id
 	differing spanList // rows that do not match, with the id of a record
+	rivals    spanList // rows that do not match, without an id, in a sink that has one row for each record
 	hasIDs    bool     // some row has the id of a record
 }
 
-func (all foreignMatches) note(sink string, offset int64, id record.ID, v verdict) {
-	rows := all[sink]
+func (all foreignMatches) note(sink string, row sinks.StoredRow, id record.ID, v verdict) {
+	rows, offset := all[sink], row.Offset
 	if rows == nil {
 		rows = new(identifiedRows)
 		all[sink] = rows
@@ -58,8 +78,11 @@ func (all foreignMatches) note(sink string, offset int64, id record.ID, v verdic
 			rows.madeUp.add(offset)
 		}
 	case id == record.ID{}:
+		_, unnested := cell(row, column.RowIndex)
 		if v == equals {
 			rows.anonymous.add(offset)
+		} else if v == differs && !unnested {
+			rows.rivals.add(offset)
 		}
 	default:
 		rows.hasIDs = true
@@ -69,8 +92,9 @@ func (all foreignMatches) note(sink string, offset int64, id record.ID, v verdic
 	}
 }
 
-// setAsideForeign reports the matching rows of other programs, and keeps their offsets out of the matches. In a sink
-// that stores ids, a row without one is such a row if the record's own rows do not match.
+// setAsideForeign reports the matching rows of other programs, and keeps their offsets out of the matches. A row
+// without an id counts as such if its sink has a differing row at the same offset, or if its sink stores ids and the
+// record's own rows do not match.
 func (o *olderRows) setAsideForeign(p record.Partition, t *Totals) {
 	var differing record.SpanSet
 	for _, rows := range o.foreign {
@@ -79,9 +103,13 @@ func (o *olderRows) setAsideForeign(p record.Partition, t *Totals) {
 	for _, sink := range slices.Sorted(maps.Keys(o.foreign)) {
 		rows := o.foreign[sink]
 		left := rows.madeUp
-		for _, span := range rows.anonymous.set().Intersection(differing).Spans() {
+		contested := rows.rivals.set()
+		if rows.hasIDs {
+			contested.Union(differing)
+		}
+		for _, span := range rows.anonymous.set().Intersection(contested).Spans() {
 			for offset := span.From; offset < span.To; offset++ {
-				if rows.hasIDs && o.matches[offset] == (record.ID{}) {
+				if o.matches[offset] == (record.ID{}) {
 					delete(o.matches, offset)
 					left.add(offset)
 				}

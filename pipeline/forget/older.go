@@ -128,8 +128,8 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 		if err != nil {
 			return err
 		}
-		id := idOf(row)
-		o.foreign.note(s.Name, row.Offset, id, v)
+		id := ability.IDOf(row)
+		o.foreign.note(s.Name, row, id, v)
 		if record.IsForeignID(id) {
 			continue
 		}
@@ -188,10 +188,10 @@ func (s Sink) recordsAt(ctx context.Context, p record.Partition, offsets record.
 			if err != nil {
 				return nil, &sinkError{s.Name, err}
 			}
-			if row.Layout.Shared || record.IsForeignID(idOf(row)) {
+			if ability.MayBeOthers(row) {
 				continue
 			}
-			records = append(records, sinks.Erased{Offset: row.Offset, ID: idOf(row)})
+			records = append(records, sinks.Erased{Offset: row.Offset, ID: ability.IDOf(row)})
 			if seen != nil {
 				seen[string(recordOf(row).Key)] = true
 			}

@@ -129,7 +129,7 @@ const (
 	LaggingReplica Cause = "lagging_replica"
 	// CorruptQuarantine means that Object is a file of the quarantine that cannot be read.
 	CorruptQuarantine Cause = "corrupt_quarantine"
-	// ForeignRows means that another program has added matching rows, and has given them the offsets of records.
+	// ForeignRows means that matching rows may be those of another program, which has given them the offsets of records.
 	ForeignRows Cause = "foreign_rows"
 )
 

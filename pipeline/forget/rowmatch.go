@@ -108,16 +108,6 @@ func cell(row sinks.StoredRow, name string) (sinks.Value, bool) {
 	return row.Values[i], true
 }
 
-// idOf returns the zero value for a row without an id.
-func idOf(row sinks.StoredRow) (id record.ID) {
-	v, _ := cell(row, "_twg_record_id")
-	if len(v.Text) == len(id) {
-		return record.ID([]byte(v.Text))
-	}
-	id, _ = record.ParseID(v.Text)
-	return id
-}
-
 // recordOf returns what the metadata columns of a row have of its record.
 func recordOf(row sinks.StoredRow) *record.Record {
 	r := &record.Record{Offset: row.Offset, Timestamp: -1}

@@ -297,6 +297,9 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows})
 		got.Rows = 0
 	}
+	if erase && got.Rows > 0 {
+		got.Offsets = s.vacated(ctx, p, got.Offsets)
+	}
 	is.addSearched(s.Name, p, got)
 	return nil
 }

@@ -12,7 +12,7 @@ const backfillIceberg = `
 import uuid, pyarrow
 table = catalog().load_table("sales.history")
 rows = table.scan(row_filter="email == 'first@x.org'").to_arrow().to_pylist()
-rows[0].update(email="added@x.org", _twg_record_id=uuid.uuid4().bytes)
+rows[0].update(email="added@x.org", __kafka_key=b"9", _twg_record_id=uuid.uuid4().bytes)
 table.append(pyarrow.Table.from_pylist(rows, schema=table.schema().as_arrow()))
 print("null")
 `
@@ -23,7 +23,7 @@ func (c customerTables) backfill() {
 	c.set("2", "second")
 	c.succeeds("run --once")
 	harness.Exec(c, c.dsn, `CREATE TABLE more AS SELECT * FROM history WHERE email = 'first@x.org';
-		UPDATE more SET email = 'added@x.org', _twg_record_id = gen_random_uuid(); INSERT INTO history TABLE more`)
+		UPDATE more SET email = 'added@x.org', __kafka_key = '9', _twg_record_id = gen_random_uuid(); INSERT INTO history TABLE more`)
 	harness.Must(c, c.lake.catalog.Python(c.Context(), backfillIceberg, nil, new(struct{})))
 }
 
@@ -47,10 +47,16 @@ func TestBackfilledRowDoesNotSelectTheOldRecordAtItsOffset_Long(t *testing.T) {
 	c.backfill()
 	c.node.Start()
 	c.awaitRetention()
-	c.forget(3, "--where email=added@x.org --yes", "db-history has matching rows that another program", "lake-history has matching rows that another program")
+	c.forget(3, "--where email=added@x.org --yes", "db-history has matching rows at offsets that another", "lake-history has matching rows at offsets that another")
 	c.node.Stop()
 	c.expect("history", "added first second", "added first second")
 	c.expect("latest", "first second", "first second")
+
+	c.node.Start()
+	c.forget(0, "--key 9 --yes")
+	c.node.Stop()
+	c.succeeds("audit --values") // the record at that offset does not count as erased
+	c.expect("history", "first second", "first second")
 }
 
 const exportFromIceberg = `

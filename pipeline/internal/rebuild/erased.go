@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -91,8 +90,8 @@ func (t *transactions) removeErased(ctx context.Context, plans []plan) error {
 	for len(wanted) > 0 && ability.Of(t.Sink).Repairer != nil {
 		rows, n := map[record.Partition][]sinks.Erased{}, 0
 		err := t.eachRow(ctx, wanted, func(p record.Partition, row sinks.StoredRow) {
-			id, ok := idOf(row)
-			if (ok || omitted && !row.Layout.Shared) && !record.IsForeignID(id) && n < bulkRows {
+			id := ability.IDOf(row)
+			if (id != record.ID{} || omitted) && !ability.MayBeOthers(row) && n < bulkRows {
 				rows[p], n = append(rows[p], sinks.Erased{Offset: row.Offset, ID: id}), n+1
 			}
 		})
@@ -106,18 +105,4 @@ func (t *transactions) removeErased(ctx context.Context, plans []plan) error {
 		}
 	}
 	return nil
-}
-
-// idOf returns false for a row that may be of another topic with the same name.
-func idOf(row sinks.StoredRow) (id record.ID, ok bool) {
-	i := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == "_twg_record_id" })
-	if i < 0 || row.Layout.Shared {
-		return id, false
-	}
-	text := row.Values[i].Text
-	if len(text) == len(id) {
-		return record.ID([]byte(text)), true
-	}
-	id, err := record.ParseID(text)
-	return id, err == nil
 }

@@ -105,21 +105,25 @@ func TestErasureNamesTheSinksWithRowsOfOtherPrograms(t *testing.T) {
 }
 
 func TestBackfilledRowDoesNotEraseTheOldRecordAtItsOffset(t *testing.T) {
-	for name, id := range map[string]string{"random id": `"7b0c1f0e-5a52-4c1d-9c57-0d6f3a1e2b44"`, "no id": "null"} {
+	for name, c := range map[string]struct{ id, options string }{
+		"random id":         {id: `"7b0c1f0e-5a52-4c1d-9c57-0d6f3a1e2b44"`},
+		"no id":             {id: "null"},
+		"table without ids": {id: "null", options: "metadata: offset, "},
+	} {
 		t.Run(name, func(t *testing.T) {
-			l := newMaskLab(t, "", "")
+			l := newMaskLab(t, "", c.options)
 			l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
 			l.ok("run", "--once")
 			others := l.expire(2, 10)
 			l.commitBackfill(l.writeParquet(l.dir+"/people/backfill.parquet",
-				`[{"email":"added@x","__kafka_topic":"orders","__kafka_partition":0,"__kafka_offset":0,"_twg_record_id":`+id+`}]`,
+				`[{"email":"added@x","__kafka_topic":"orders","__kafka_partition":0,"__kafka_offset":0,"_twg_record_id":`+c.id+`}]`,
 				arrow.Field{Name: "__kafka_topic", Type: arrow.BinaryTypes.String},
 				arrow.Field{Name: "__kafka_partition", Type: arrow.PrimitiveTypes.Int32},
 				arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
 				arrow.Field{Name: "_twg_record_id", Type: arrow.BinaryTypes.String, Nullable: true}))
 			request := l.request("--where", "email=added@x")
 			l.ok("run", "--once")
-			l.says(exit.Audit, "sink people has matching rows that another program has added", "forget", "--request", request)
+			l.says(exit.Audit, "sink people has matching rows at offsets that another program", "forget", "--request", request)
 			l.has("1 2"+others, "lake")
 		})
 	}

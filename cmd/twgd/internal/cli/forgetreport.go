@@ -172,13 +172,16 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	}
 }
 
-const foreignAdvice = "delete them by their values with your query engine, and then run VACUUM or expire the snapshots, because earlier versions of the table keep them"
+const foreignAdvice = "delete the person's rows by their values. In Delta, then run VACUUM with a retention of zero; in Iceberg, " +
+	"expire the snapshots and remove the orphan files. Then repeat the request"
 
 // writeForeign names the sinks that have rows of other programs, or may have some.
 func writeForeign(to io.Writer, t forget.Totals) {
 	for _, sink := range t.Foreign {
-		fmt.Fprintf(to, "not checked: sink %s has rows that other programs have added; `twgd audit --rows` counts them. "+
-			"If this person may be in those rows, %s\n", sink, foreignAdvice)
+		fmt.Fprintf(to, "not checked: sink %s has rows that other programs have added; `twgd audit --rows` counts them\n", sink)
+	}
+	if len(t.Foreign) > 0 {
+		fmt.Fprintln(to, "if this person may be in such rows,", foreignAdvice)
 	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
@@ -236,7 +239,7 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.CorruptQuarantine:
 		return fmt.Sprintf("quarantine file %s is corrupt and was not searched; restore it, or move it out of the quarantine and review it, and then repeat the request", u.Object)
 	case forget.ForeignRows:
-		return fmt.Sprintf("sink %s has matching rows that another program has added, in %s; %s", u.Sink, place, foreignAdvice)
+		return fmt.Sprintf("sink %s has matching rows at offsets that another program has used too, in %s; %s", u.Sink, place, foreignAdvice)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
