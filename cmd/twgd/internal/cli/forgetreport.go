@@ -172,8 +172,8 @@ func writeEarlier(to io.Writer, t forget.Totals, remedy string) {
 	}
 }
 
-const foreignAdvice = "delete the person's rows by their values. In Delta, then run VACUUM with a retention of zero; in Iceberg, " +
-	"expire the snapshots and remove the orphan files. Then repeat the request"
+const foreignAdvice = "delete the person's rows by their values. In Delta and Iceberg, earlier versions keep them until VACUUM, or snapshot expiry and " +
+	"orphan removal, has deleted their files, which happens only after the table's retention period. Then repeat the request"
 
 // writeForeign names the sinks that have rows of other programs, or may have some.
 func writeForeign(to io.Writer, t forget.Totals) {
