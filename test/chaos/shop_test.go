@@ -26,12 +26,17 @@ const (
 	keptName   = "shop_kept"
 )
 
+// keptAhead is how many partitions the table kept has in advance, as with pg_partman. After a crash of the server, an
+// unseen partition with rows cannot be told from an attached one, and requires a copy.
+const keptAhead = 8
+
 // shopTable is a table with its own producer. mu guards the other fields.
 type shopTable struct {
 	mu sync.Mutex
 	*sourceTable
 	writer *producer
-	newest int // the number of the newest partition; it and the one before it get rows
+	newest int // the number of the newest partition in use; it and the one before it get rows
+	ahead  int // how many further partitions exist
 }
 
 func (s *soak) shopSource() source {
@@ -64,8 +69,8 @@ func (s *shop) tables() []*shopTable { return []*shopTable{&s.steady, &s.moving,
 func (s *shop) create(p *producer) {
 	s.steady.create(p, steadyName, "")
 	s.moving.create(p, "shop_moving", "")
-	s.expiring.createPartitioned(p, "shop_expiring")
-	s.kept.createPartitioned(p, keptName)
+	s.expiring.createPartitioned(p, "shop_expiring", 0)
+	s.kept.createPartitioned(p, keptName, keptAhead)
 }
 
 // send commits a transaction to a random table, unless a fault is using it.
@@ -85,17 +90,19 @@ func (t *shopTable) create(parent *producer, name, options string) {
 	t.writer.note(entry{Event: "named", Name: name})
 }
 
-func (t *shopTable) createPartitioned(parent *producer, name string) {
+func (t *shopTable) createPartitioned(parent *producer, name string, ahead int) {
 	t.create(parent, name, "PARTITION BY RANGE (person)")
-	for range 2 {
+	t.newest, t.ahead = -ahead, ahead
+	for range 2 + ahead {
 		harness.Exec(parent.t, parent.bed.sourceDSN, fmt.Sprintf(t.nextPartition(), name))
 	}
 }
 
-// nextPartition returns the statement that creates it. %[1]s is the table.
+// nextPartition begins to use the next partition, and returns the statement that creates one more. %[1]s is the table.
 func (t *shopTable) nextPartition() string {
 	t.newest++
-	return fmt.Sprintf("CREATE TABLE %s PARTITION OF %%[1]s FOR VALUES FROM ('%s') TO ('%s')", partitionName(t.newest), keyPrefix(t.newest), keyPrefix(t.newest+1))
+	number := t.newest + t.ahead
+	return fmt.Sprintf("CREATE TABLE %s PARTITION OF %%[1]s FOR VALUES FROM ('%s') TO ('%s')", partitionName(number), keyPrefix(number), keyPrefix(number+1))
 }
 
 // partitionName does not match the source's pattern, so a detached partition is not read. %[1]s is the table.
