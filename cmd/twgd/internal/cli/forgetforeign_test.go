@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 )
 
 // export writes a Parquet file with an address and no metadata columns, and returns its size.
@@ -140,4 +141,19 @@ func TestErasureReportsExportsInOtherFormats(t *testing.T) {
 		l.must(os.Remove(export))
 	}
 	l.ok("forget", "--where", "email=a@x")
+}
+
+func TestHeadlineNamesWhatAnErasureHasLeftUnchecked(t *testing.T) {
+	for want, totals := range map[string]forget.Totals{
+		"removed everywhere":                 {Records: 1},
+		"tombstones with the value":          {Records: 1, Tombstones: 1},
+		"records without a key not checked":  {Records: 1, Keyless: 1},
+		"rows of other programs not checked": {Records: 1, ForeignUnchecked: []string{"db"}},
+	} {
+		var result forgotten
+		result.Totals = totals
+		if got := result.headline(); !strings.Contains(got, want) {
+			t.Errorf("the headline is %q, want %q in it", got, want)
+		}
+	}
 }
