@@ -2,6 +2,7 @@ package forget_test
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"testing"
@@ -44,4 +45,24 @@ func TestResultNamesASinkThatWasNotSearchedForEarlierErasures(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRowsStayCountedWhenALaterSinkInterruptsTheStep(t *testing.T) {
+	withRequest(t, func(d *desk, r forget.Request) {
+		second := &desk{erased: map[int64]int{}}
+		d.sinks = append(d.sinks, forget.Sink{Name: "db", Eraser: second, Covers: d.sinks[0].Covers})
+		d.work()
+		d.must(d.worker.Work(d.Context()))
+		before := d.step(r, forget.Sinks)
+		d.expireLogs()
+		second.away = errors.New("away")
+		_, err := d.worker.Finish(d.Context())
+		if !errors.Is(err, second.away) {
+			d.Fatalf("the error is %v", err)
+		}
+		got, want := d.step(r, forget.Sinks).Rows["lake"], before.Rows["lake"]+2 // this sink has found the first batch again
+		if got != want {
+			d.Errorf("%d rows are counted, want %d", got, want)
+		}
+	})
 }

@@ -335,9 +335,7 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 	is, err := w.progress(ctx, r, p)
 	for next := true; next && err == nil && is.Step != Done; {
 		advance := func(ctx context.Context) (err error) {
-			if next, err = w.step(ctx, r, p, &is); next && err == nil {
-				next, err = w.storeProgress(ctx, r, p, &is)
-			}
+			next, err = w.advance(ctx, r, p, &is)
 			return err
 		}
 		if is.Step == Searching && !is.hasRowsToSearch() || is.Step == Found && !is.Untraced { // they change only raw's bucket, and hold no records afterwards
@@ -347,6 +345,21 @@ func (w *Worker) partition(ctx context.Context, r *job, p record.Partition) erro
 		}
 	}
 	return err
+}
+
+// advance makes one step and stores the progress. A step that has to be repeated may already have removed rows from some
+// sinks. Their number is stored too, because the next attempt no longer finds them.
+func (w *Worker) advance(ctx context.Context, r *job, p record.Partition, is *Progress) (next bool, err error) {
+	step, rows := is.Step, maps.Clone(is.Rows)
+	next, err = w.step(ctx, r, p, is)
+	if next && err == nil {
+		return w.storeProgress(ctx, r, p, is)
+	}
+	if is.Step == step && !maps.Equal(rows, is.Rows) {
+		_, failed := w.storeProgress(ctx, r, p, is)
+		err = errors.Join(err, failed)
+	}
+	return false, err
 }
 
 // storeProgress returns false if p has another owner now. A step can be long, and a new owner's progress must stay.
