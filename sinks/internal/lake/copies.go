@@ -77,8 +77,9 @@ func (s *Sink) isExport(key string) bool {
 
 // countCopies returns the number of selected rows in a file, or -1 if that cannot be determined.
 func (s *Sink) countCopies(ctx context.Context, e Entry, f sinks.Filter, sought soughtRows) (n int64, err error) {
+	_, _, ofSink := s.parseAnyKey(e.Key) // its partition may be newer than the request
 	err = s.eachGroup(ctx, e, func(g Group) error {
-		rows, err := sought.count(g, f)
+		rows, err := sought.count(g, f, ofSink)
 		n += rows
 		return err
 	})
@@ -88,7 +89,9 @@ func (s *Sink) countCopies(ctx context.Context, e Entry, f sinks.Filter, sought 
 	return n, err
 }
 
-func (all soughtRows) count(g Group, f sinks.Filter) (n int64, err error) {
+// count returns ErrNoColumn if a row may be selected. Unless the sink has written the file, that includes a row that names
+// none of the partitions, as in a backfill.
+func (all soughtRows) count(g Group, f sinks.Filter, ofSink bool) (n int64, err error) {
 	offsets, err := g.Offsets()
 	if err != nil || len(offsets) != g.Len() {
 		return 0, errors.Join(ErrNoColumn, err)
@@ -99,7 +102,11 @@ func (all soughtRows) count(g Group, f sinks.Filter) (n int64, err error) {
 	}
 	candidates := all.byRow(g)
 	for i, o := range offsets {
-		for _, sought := range candidates(i) {
+		partitions := candidates(i)
+		if len(partitions) == 0 && !ofSink {
+			return 0, ErrNoColumn
+		}
+		for _, sought := range partitions {
 			if matches == nil && o < sought.Older {
 				return 0, ErrNoColumn
 			}
