@@ -101,6 +101,10 @@ type EraseResult struct {
 	// Offsets has the offsets of all rows that a Search has removed, in any order. If a sink leaves it
 	// empty, audits know only the number of those rows.
 	Offsets []Span
+
+	// ForeignHistory is set by a Sweep if files still store rows of other programs that readers of the current version
+	// may not see. Such rows name no record, so they were not searched.
+	ForeignHistory bool
 }
 
 // CopyFinder is implemented by file sinks, whose rows other programs may copy into files of their own.

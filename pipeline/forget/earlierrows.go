@@ -36,18 +36,34 @@ func (t *rowTracer) read(ctx context.Context, key replaced.Key, p record.Partiti
 		return nil
 	}
 	var identified, unidentified record.SpanSet
-	for _, s := range replicasFirst(t.opt.Sinks) {
-		rest := record.NewSpanSet(span).Difference(identified)
-		if s.Rows == nil || rest.Len() == 0 {
-			continue
+	identify := func(s Sink, offsets record.SpanSet, trusts func(sinks.StoredRow) bool) {
+		if s.Rows == nil || offsets.Len() == 0 {
+			return
 		}
-		known, unknown, err := s.identifyRows(ctx, key, p, hull(rest), visit)
+		known, unknown, err := s.identifyRows(ctx, key, p, hull(offsets), trusts, visit)
 		if err != nil {
 			t.opt.Log.Warn("rows older than raw were not searched for earlier records of erased keys", "sink", s.Name, "error", err)
 			unknown = spanList{span}
 		}
 		identified.Union(known.set())
 		unidentified.Union(unknown.set())
+	}
+	unproved := map[string]rowPlaces{}
+	for _, s := range replicasFirst(t.opt.Sinks) {
+		unproved[s.Name] = rowPlaces{}
+		identify(s, record.NewSpanSet(span).Difference(identified), func(row sinks.StoredRow) bool {
+			if s.Rows.Replica || !isUnproved(row) { // a replica's rows have versions, which other programs do not compute
+				return true
+			}
+			unproved[s.Name].add(row)
+			return false
+		})
+	}
+	// A row that may be another program's counts only if no other row claims its offset.
+	for _, s := range t.opt.Sinks {
+		rows := unproved[s.Name]
+		alone := rows.offsets().Difference(rows.repeated()).Difference(identified)
+		identify(s, alone, func(row sinks.StoredRow) bool { return alone.Overlaps(only(row.Offset)) })
 	}
 	if unidentified.Difference(identified).Len() > 0 {
 		t.unchecked = true
@@ -68,8 +84,9 @@ func replicasFirst(all []Sink) (ordered []Sink) {
 	return ordered
 }
 
-// identifyRows visits the rows that show their key, and returns the offsets of those and of the others.
-func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Partition, span record.Span, visit func(replaced.Write)) (known, unknown spanList, err error) {
+// identifyRows visits the trusted rows that show their key, and returns the offsets of those and of the others.
+func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Partition, span record.Span,
+	trusts func(sinks.StoredRow) bool, visit func(replaced.Write)) (known, unknown spanList, err error) {
 	var sources sourceOf
 	if s.Rows.Sources != nil {
 		sources, err = s.Rows.Sources(ctx, p)
@@ -88,7 +105,7 @@ func (s Sink) identifyRows(ctx context.Context, key replaced.Key, p record.Parti
 		w.Row = key.IdentifyRow(func(field string) sinks.Value { return unchangedField(row, sources, field) })
 		_, hasKeyColumn := cell(row, "__kafka_key")
 		keyless := w.Deletes || hasKeyColumn && len(key.Columns) == 0
-		if row.Layout.Shared || w.Row == "" && !keyless {
+		if row.Layout.Shared || w.Row == "" && !keyless || !trusts(row) {
 			unknown.add(row.Offset)
 			continue
 		}

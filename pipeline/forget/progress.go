@@ -96,6 +96,8 @@ type Totals struct {
 	Foreign []string `json:"foreign,omitempty"`
 	// ForeignUnchecked names those that may have such rows, because they are large or could not be read.
 	ForeignUnchecked []string `json:"foreign_unchecked,omitempty"`
+	// ForeignHistory names further sinks, whose files may still store such rows after they were deleted.
+	ForeignHistory []string `json:"foreign_history,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.

@@ -39,6 +39,9 @@ func (w *Worker) sweep(ctx context.Context, s *Selection, m *matcher, rows map[r
 			more.Rows = map[string]int64{sink.Name: got.Rows}
 		}
 		t.add(more)
+		if got.ForeignHistory && !s.namesRecords() {
+			t.ForeignHistory = append(t.ForeignHistory, sink.Name)
+		}
 	}
 	return seen, failed
 }

@@ -170,6 +170,8 @@ func (s *sweep) searchHistory(ctx context.Context, v *view, listed []objstore.En
 			s.Report(location, int64(len(found)), "change data, or a file that another writer has not committed to "+s.name+"; a full VACUUM deletes it once it is older than the retention")
 		case doubtful:
 			s.Report(location, -1, "it is not in the current version of "+s.name+", and has rows that are older than raw and cannot be searched")
+		case foreignRows(f.Key):
+			s.NoteForeign(file)
 		}
 	}
 	s.ReportUnlabeled(s.name)

@@ -157,7 +157,8 @@ func (v *view) whyUndeleted() string {
 	return v.whyUnreferenced() + "; the store refuses to delete it"
 }
 
-func (v *view) inHistory(ctx context.Context, e *lakehouse.Erasure) ([]match, error) {
+// historyFiles returns the files that only other snapshots than the current one reference.
+func (v *view) historyFiles(ctx context.Context) ([]snapshots.Entry, error) {
 	var others []int64
 	for _, s := range v.meta.Snapshots {
 		if s.ID != v.meta.CurrentSnapshotID {
@@ -165,10 +166,15 @@ func (v *view) inHistory(ctx context.Context, e *lakehouse.Erasure) ([]match, er
 		}
 	}
 	old, err := v.tree.OnlyIn(ctx, v.meta, others)
+	return old.Files, err
+}
+
+func (v *view) inHistory(ctx context.Context, e *lakehouse.Erasure) ([]match, error) {
+	old, err := v.historyFiles(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return v.matchesIn(ctx, e, old.Files)
+	return v.matchesIn(ctx, e, old)
 }
 
 // matchesIn returns those of the files of old snapshots that exist and have matching rows.

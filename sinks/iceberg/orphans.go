@@ -166,6 +166,9 @@ func (s *sweeper) sweepOrphans(ctx context.Context) error {
 		case err != nil && !unreadable:
 			return err
 		case len(found) == 0 && !doubtful && !unreadable:
+			if foreignRows(f.Key) {
+				s.NoteForeign(orphan)
+			}
 		case v.mayDeleteOrphan(f.Key):
 			own = append(own, f.Key)
 		case unreadable:

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	ice "github.com/apache/iceberg-go"
+
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -56,6 +58,9 @@ func (s *sweeper) run(ctx context.Context) error {
 	if err == nil {
 		err = s.sweepManifests(ctx)
 	}
+	if err == nil {
+		err = s.noteForeignHistory(ctx)
+	}
 	if err == nil && s.table.deletionRefused.recent() {
 		for _, list := range s.table.known().purgeLists() {
 			s.Report(list, -1, "it lists files of expired snapshots, including manifests that can have erased values; the store refuses to delete them")
@@ -64,6 +69,17 @@ func (s *sweeper) run(ctx context.Context) error {
 	if err == nil && len(s.Doubtful) > 0 {
 		s.Report(v.meta.DataPath(), -1, fmt.Sprintf("%s outside the current snapshot, such as %s, with rows that are older than raw and cannot be searched",
 			plural.Count(len(s.Doubtful), "file"), slices.Min(slices.Collect(maps.Keys(s.Doubtful)))))
+	}
+	return err
+}
+
+// noteForeignHistory passes the files of other engines in the remaining old snapshots to NoteForeign.
+func (s *sweeper) noteForeignHistory(ctx context.Context) error {
+	old, err := s.table.known().historyFiles(ctx)
+	for _, entry := range old {
+		if entry.Content == ice.EntryContentData && foreignRows(entry.Location) {
+			s.NoteForeign(fileOf(entry))
+		}
 	}
 	return err
 }

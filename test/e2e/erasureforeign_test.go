@@ -76,3 +76,16 @@ func TestErasureReportsACSVFileInAnIcebergTable_Long(t *testing.T) {
 	harness.Must(c, c.lake.catalog.Python(c.Context(), exportFromIceberg, nil, new(struct{})))
 	c.forget(3, "--key 1", "/data/export.csv (it is in the folder of")
 }
+
+const deleteBackfill = `
+catalog().load_table("sales.history").delete("email == 'added@x.org'")
+print("null")
+`
+
+func TestErasureReportsADeletedBackfillInOldSnapshots_Long(t *testing.T) {
+	t.Parallel()
+	c := layCustomers(t, harness.Raw{})
+	c.backfill()
+	harness.Must(c, c.lake.catalog.Python(c.Context(), deleteBackfill, nil, new(struct{})))
+	c.forget(0, "--where email=second@x.org", "the files of sink lake-history may still store rows")
+}

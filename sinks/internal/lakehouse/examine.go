@@ -65,9 +65,8 @@ func (r *repair) findUnlisted(ctx context.Context) error {
 	return r.findLost(ctx, false)
 }
 
-// countForeignRows adds the visible rows at offsets that no sink covers, and those with a made-up id. It starts with the
-// smallest files, because the large ones come from compaction.
-func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *ability.Examination) error {
+// coveredByAnySink returns the offsets that twgd has loaded into the table.
+func (v *Survey) coveredByAnySink() map[datafile.Origin]record.SpanSet {
 	covered := map[datafile.Origin]record.SpanSet{}
 	for _, spans := range []tablesink.Spans{v.Covered, v.Others} {
 		for p, set := range spans {
@@ -76,10 +75,22 @@ func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *abilit
 			covered[datafile.OriginOf(p)] = all
 		}
 	}
+	return covered
+}
+
+// foreignFiles returns the current files of other engines. The smallest come first, because the large ones come from
+// compaction.
+func (v *Survey) foreignFiles() []tablesink.File {
 	files := slices.DeleteFunc(slices.Clone(v.Rows.Files), func(f tablesink.File) bool { return !f.Foreign })
 	slices.SortFunc(files, func(a, b tablesink.File) int { return cmp.Compare(a.Size, b.Size) })
+	return files
+}
+
+// countForeignRows adds the visible rows at offsets that no sink covers, and those with a made-up id.
+func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *ability.Examination) error {
+	covered := v.coveredByAnySink()
 	var read int64
-	for _, f := range files {
+	for _, f := range v.foreignFiles() {
 		if f.Format != "" {
 			to.Uncounted = true
 			continue

@@ -25,7 +25,11 @@ func (f *Front) Sweep(ctx context.Context, q sinks.SweepQuery) (sinks.EraseResul
 		}
 		s := &Sweep{Query: q, Doubtful: map[string]bool{}, rows: rows, twins: map[record.Partition]bool{}}
 		s.Erasure = &Erasure{table: t, find: s.selectRows, copied: f.copiedFrom(q.Filter, certain), result: &result}
-		if err := t.Sweep(ctx, s); err != nil {
+		err := t.Sweep(ctx, s)
+		if err == nil && !result.ForeignHistory {
+			result.ForeignHistory, err = s.hasForeignHistory(ctx)
+		}
+		if err != nil {
 			return result, t.Failure("search the files of", err)
 		}
 	}
@@ -43,7 +47,9 @@ type Sweep struct {
 	rows  map[record.Partition]sinks.Sought // those of the query that belong to the table
 	twins map[record.Partition]bool         // the partitions whose rows only their ids tell from another's
 
-	unlabeled []string // see noteUnlabeled
+	unlabeled   []string         // see noteUnlabeled
+	foreign     []tablesink.File // see NoteForeign
+	usesForeign bool             // the current version has files of other engines
 }
 
 // SearchCurrent erases or counts the selected rows of the current version. hasTwin is as in tablesink.Scan.
@@ -77,6 +83,7 @@ func (s *Sweep) SearchUnused(ctx context.Context, v tablesink.Finder, in tablesi
 }
 
 func (s *Sweep) selectRows(ctx context.Context, v tablesink.Finder, in tablesink.File, current bool) ([]int64, error) {
+	s.usesForeign = s.usesForeign || current && in.Foreign && !in.Loaded
 	found, doubtful, err := s.search(ctx, v, in, current)
 	if doubtful && !current { // Front.Search reports the current ones
 		s.Doubtful[in.Location] = true

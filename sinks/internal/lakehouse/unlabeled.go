@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/exportfile"
+	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -22,12 +23,16 @@ func (s *Sweep) noteUnlabeled(ctx context.Context, v tablesink.Finder, in tables
 	if err != nil {
 		return err
 	}
-	columns := file.MetaData().Schema
-	positionDeletes := columns.NumColumns() == 2 && columns.Column(0).Name() == "file_path" && columns.Column(1).Name() == "pos"
-	if file.NumRows() > 0 && !positionDeletes {
+	if file.NumRows() > 0 && !hasPositionDeletes(file) {
 		s.unlabeled = append(s.unlabeled, in.Location)
 	}
 	return nil
+}
+
+// hasPositionDeletes recognizes a delete file of Iceberg, which has no values of rows.
+func hasPositionDeletes(file *parquetfile.File) bool {
+	columns := file.MetaData().Schema
+	return columns.NumColumns() == 2 && columns.Column(0).Name() == "file_path" && columns.Column(1).Name() == "pos"
 }
 
 // ReportUnlabeled reports the files in the table's own folder that SearchUnused could not search for lack of metadata

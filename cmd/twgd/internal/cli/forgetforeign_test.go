@@ -79,12 +79,27 @@ func (l *lab) parquetFiles(table string) (paths []string) {
 
 // commitBackfill adds backfill.parquet to the Delta table.
 func (l *lab) commitBackfill(size int) {
+	l.commitAction(fmt.Sprintf(`{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true}}`, size))
+}
+
+// writeBackfill writes a row with the address added@x, the key 7, and offset 0 of a topic. id is JSON.
+func (l *lab) writeBackfill(folder, topic, id string) (size int) {
+	return l.writeParquet(filepath.Join(l.dir, folder, "backfill.parquet"),
+		`[{"email":"added@x","k":7,"__kafka_topic":"`+topic+`","__kafka_partition":0,"__kafka_offset":0,"_twg_record_id":`+id+`}]`,
+		arrow.Field{Name: "k", Type: arrow.PrimitiveTypes.Int64},
+		arrow.Field{Name: "__kafka_topic", Type: arrow.BinaryTypes.String},
+		arrow.Field{Name: "__kafka_partition", Type: arrow.PrimitiveTypes.Int32},
+		arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
+		arrow.Field{Name: "_twg_record_id", Type: arrow.BinaryTypes.String, Nullable: true})
+}
+
+// commitAction adds a version to the Delta table.
+func (l *lab) commitAction(action string) {
 	commits, err := filepath.Glob(l.dir + "/people/_delta_log/*.json")
 	l.must(err)
 	last, err := strconv.Atoi(strings.TrimSuffix(filepath.Base(slices.Max(commits)), ".json"))
 	l.must(err)
-	add := fmt.Appendf(nil, `{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true}}`+"\n", size)
-	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, last+1), add, 0o644))
+	l.must(os.WriteFile(fmt.Sprintf("%s/people/_delta_log/%020d.json", l.dir, last+1), []byte(action+"\n"), 0o644))
 }
 
 func TestErasureNamesTheSinksWithRowsOfOtherPrograms(t *testing.T) {
@@ -116,12 +131,7 @@ func TestBackfilledRowDoesNotEraseTheOldRecordAtItsOffset(t *testing.T) {
 			l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
 			l.ok("run", "--once")
 			others := l.expire(2, 10)
-			l.commitBackfill(l.writeParquet(l.dir+"/people/backfill.parquet",
-				`[{"email":"added@x","__kafka_topic":"orders","__kafka_partition":0,"__kafka_offset":0,"_twg_record_id":`+c.id+`}]`,
-				arrow.Field{Name: "__kafka_topic", Type: arrow.BinaryTypes.String},
-				arrow.Field{Name: "__kafka_partition", Type: arrow.PrimitiveTypes.Int32},
-				arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
-				arrow.Field{Name: "_twg_record_id", Type: arrow.BinaryTypes.String, Nullable: true}))
+			l.commitBackfill(l.writeBackfill("people", "orders", c.id))
 			request := l.request("--where", "email=added@x")
 			l.ok("run", "--once")
 			l.says(exit.Audit, "sink people has matching rows at offsets that another program", "forget", "--request", request)
@@ -156,4 +166,60 @@ func TestHeadlineNamesWhatAnErasureHasLeftUnchecked(t *testing.T) {
 			t.Errorf("the headline is %q, want %q in it", got, want)
 		}
 	}
+}
+
+func TestBackfilledRowInADerivedTableDoesNotSelectAnOldRecord(t *testing.T) {
+	for name, c := range map[string]struct{ query, lakeFrom string }{
+		"alone at its offset": {"select * from orders where id > 1", ""},
+		"unnested":            {"select id, email, part from orders, unnest(string_to_array(email, '@')) as part", "from: hidden, "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newPeopleLab(t)
+			l.onlySink("from: derived, ", "metadata: offset, ")
+			l.edited(l.file, "tables: [", `tables: [{name: derived, sql: "`+c.query+`"}, `)
+			l.edited(l.file, "key: k}", "key: k, shards: 1}")
+			l.addSink(`{name: lake, ` + c.lakeFrom + `parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
+			l.write("a", person(1, 1, "a@x"), person(2, 2, "b@x"))
+			l.ok("run", "--once")
+			l.expire(2, 10)
+			l.commitBackfill(l.writeBackfill("people", "orders", "null"))
+			l.says(exit.Audit, "sink people has matching rows at offsets that another program", "forget", "--where", "email=added@x")
+			l.says(exit.Done, "lake 1, people", "forget", "--where", "email=b@x")
+		})
+	}
+}
+
+func TestBackfilledRowDoesNotMakeItsOffsetAnEarlierRecordOfItsKey(t *testing.T) {
+	l := newMaskLab(t, "", "metadata: offset, ")
+	l.addSink(`{name: latest, delta: {` + replicaByK + `to: "file://` + l.dir + `/latest"}}`)
+	l.write("b", person(3, 1, "a2@x"), person(4, 7, "old@x"), person(5, 7, "new@x"))
+	l.ok("run", "--once")
+	l.expire(5, 10)
+	l.commitBackfill(l.writeBackfill("people", "orders", "null"))
+	l.says(exit.Done, "1 earlier record", "forget", "--where", "email=new@x")
+}
+
+func TestErasureNamesASinkWhoseOldFilesHaveRowsOfOtherPrograms(t *testing.T) {
+	const line = "the files of sink people may still store rows that other programs"
+	l := newMaskLab(t, "", "")
+	l.commitBackfill(l.writeBackfill("people", "backfill", "null"))
+	l.commitAction(`{"remove":{"path":"backfill.parquet","deletionTimestamp":1,"dataChange":true}}`)
+	l.says(exit.Done, line, "forget", "--where", "email=a@x")
+	id := l.request("--where", "email=a@x")
+	l.ok("run", "--once")
+	l.says(exit.Done, line, "forget", "--request", id)
+	l.says(exit.Done, "rows of other programs not checked", "forget")
+	l.must(os.Remove(l.dir + "/people/backfill.parquet"))
+	out := l.ok("forget", "--where", "email=b@x")
+	if strings.Contains(out, line) {
+		t.Errorf("the file is gone, and the result is:\n%s", out)
+	}
+}
+
+func TestErasureReportsABackfillInAParquetFolder(t *testing.T) {
+	l := newMaskLab(t, "", "")
+	l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
+	l.ok("run", "--once")
+	l.writeBackfill("lake/orders", "backfill", "null")
+	l.says(exit.Audit, "/backfill.parquet may contain", "forget", "--where", "email=a@x")
 }

@@ -183,6 +183,13 @@ func writeForeign(to io.Writer, t forget.Totals) {
 	if len(t.Foreign) > 0 {
 		fmt.Fprintln(to, "if this person may be in such rows,", foreignAdvice)
 	}
+	for _, sink := range t.ForeignHistory {
+		fmt.Fprintf(to, "not checked: the files of sink %s may still store rows that other programs have added and deleted\n", sink)
+	}
+	if len(t.ForeignHistory) > 0 {
+		fmt.Fprintln(to, "if this person may be in such files, rewrite the files that have deleted rows. After the table's retention period, "+
+			"run VACUUM, or snapshot expiry and orphan removal. Then repeat the request")
+	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
 			"twgd does not erase such rows; `twgd audit --rows` counts them\n", sink)
