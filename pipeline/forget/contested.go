@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -55,22 +56,32 @@ func (all rowPlaces) repeated() record.SpanSet {
 // foreignMatches has the rows of a search, by sink.
 type foreignMatches map[string]*identifiedRows
 
-// identifiedRows has the offsets of a sink's rows, by their ids and verdicts.
+// identifiedRows has the offsets of a sink's rows, by their origins and verdicts.
 type identifiedRows struct {
-	madeUp    spanList  // matching rows with an id that no record can have
-	anonymous rowPlaces // matching rows without an id
-	proved    spanList  // matching rows that twgd has written
-	differing spanList  // rows that do not match, with the id of a record
-	rivals    rowPlaces // rows that do not match, without an id
-	denying   spanList  // rows that do not match, and stand for a whole record since they are not unnested
-	hasIDs    bool      // some row has the id of a record
+	madeUp              spanList // matching rows with an id that no record can have
+	matching, differing judgedRows
+	hasIDs              bool // some row has the id of a record
+	typed, replica      bool
 }
 
-func (all foreignMatches) note(sink string, row sinks.StoredRow, id record.ID, v verdict) {
-	rows := all[sink]
+// judgedRows has the offsets of the rows with one verdict. See isUnproved.
+type judgedRows struct{ proved, unproved spanList }
+
+func (r *judgedRows) add(row sinks.StoredRow) {
+	if isUnproved(row) {
+		r.unproved.add(row.Offset)
+	} else {
+		r.proved.add(row.Offset)
+	}
+}
+
+func (r *judgedRows) all() record.SpanSet { return slices.Concat(r.proved, r.unproved).set() }
+
+func (all foreignMatches) note(sink Sink, row sinks.StoredRow, id record.ID, v verdict) {
+	rows := all[sink.Name]
 	if rows == nil {
-		rows = &identifiedRows{anonymous: rowPlaces{}, rivals: rowPlaces{}}
-		all[sink] = rows
+		rows = &identifiedRows{typed: row.Layout.Typed, replica: sink.Rows.Replica}
+		all[sink.Name] = rows
 	}
 	if record.IsForeignID(id) {
 		if v == equals {
@@ -78,65 +89,51 @@ func (all foreignMatches) note(sink string, row sinks.StoredRow, id record.ID, v
 		}
 		return
 	}
-	hasID := id != record.ID{}
-	rows.hasIDs = rows.hasIDs || hasID
+	rows.hasIDs = rows.hasIDs || id != record.ID{}
 	switch v {
 	case equals:
-		if !hasID {
-			rows.anonymous.add(row)
-		}
-		if !isUnproved(row) {
-			rows.proved.add(row.Offset)
-		}
+		rows.matching.add(row)
 	case differs:
-		if hasID {
-			rows.differing.add(row.Offset)
-		} else {
-			rows.rivals.add(row)
-		}
-		_, unnested := cell(row, column.RowIndex)
-		if !unnested {
-			rows.denying.add(row.Offset)
-		}
+		rows.differing.add(row)
 	}
 }
 
-// contested returns the offsets of a sink's matching rows without an id that count as another program's, because:
-//   - the sink has a differing row in the same place,
-//   - the sink stores ids, and the record's own rows do not match, or
-//   - some sink's row of the whole record does not match, and no matching row is known to be twgd's.
-func (all foreignMatches) contested(sink string) record.SpanSet {
+// mustAgree reports whether a record whose row matches in one sink cannot have a differing row in another. That can
+// happen if the sinks show different parts of it: a wildcard finds more fields in one, typed rows omit the old values
+// of a change, and a replica combines several records.
+func mustAgree(matching, other *identifiedRows, wildcard bool) bool {
+	return matching == other || !wildcard && !matching.replica && !other.replica && (matching.typed || !other.typed)
+}
+
+// contested returns the offsets at which other rows contradict an unproved row of a sink. If that row matches, an erasure
+// would remove another person's record. If it differs, a sink without ids would lose it together with the record.
+func (all foreignMatches) contested(sink string, wildcard bool) record.SpanSet {
 	rows := all[sink]
-	var contested, denied, proved record.SpanSet
-	for index, matching := range rows.anonymous {
-		contested.Union(matching.set().Intersection(rows.rivals[index].set()))
-	}
+	var denied, matched, proved record.SpanSet
 	for _, other := range all {
-		denied.Union(other.denying.set())
-		proved.Union(other.proved.set())
-		if rows.hasIDs {
-			contested.Union(other.differing.set())
+		proved.Union(other.matching.proved.set())
+		if rows.hasIDs || mustAgree(rows, other, wildcard) {
+			denied.Union(other.differing.all())
+		}
+		if !rows.hasIDs && mustAgree(other, rows, wildcard) {
+			matched.Union(other.matching.all())
 		}
 	}
-	contested.Union(denied.Difference(proved))
-	return rows.anonymous.offsets().Intersection(contested)
+	contested := rows.matching.unproved.set().Intersection(denied).Difference(proved)
+	contested.Union(rows.differing.unproved.set().Intersection(matched))
+	return contested
 }
 
-// setAsideForeign reports the matching rows of other programs, and keeps their offsets out of the matches.
-func (o *olderRows) setAsideForeign(p record.Partition, t *Totals) {
+// setAsideForeign reports the offsets that other programs have used too, and keeps them out of the matches.
+func (o *olderRows) setAsideForeign(p record.Partition, m *matcher, t *Totals) {
+	wildcard := slices.ContainsFunc(m.conditions, func(c Condition) bool { return strings.Contains(c.Field, "*") })
 	for _, sink := range slices.Sorted(maps.Keys(o.foreign)) {
-		left := o.foreign[sink].madeUp
-		for _, span := range o.foreign.contested(sink).Spans() {
-			for offset := span.From; offset < span.To; offset++ {
-				if o.matches[offset] == (record.ID{}) {
-					delete(o.matches, offset)
-					left.add(offset)
-				}
-			}
-		}
-		offsets := left.set().Within(o.span)
-		if offsets.Len() > 0 {
-			t.skip(Unsearched{Sink: sink, Partition: p.String(), Offsets: hull(offsets), Cause: ForeignRows, Count: offsets.Len()})
+		left := o.foreign.contested(sink, wildcard)
+		maps.DeleteFunc(o.matches, func(offset int64, _ record.ID) bool { return left.Overlaps(only(offset)) })
+		left.Union(o.foreign[sink].madeUp.set())
+		left = left.Within(o.span)
+		if left.Len() > 0 {
+			t.skip(Unsearched{Sink: sink, Partition: p.String(), Offsets: hull(left), Cause: ForeignRows, Count: left.Len()})
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition,
 		}
 	}
 	o.limit(w.opt.Batch)
-	o.setAsideForeign(p, &is.Totals)
+	o.setAsideForeign(p, m, &is.Totals)
 	o.report(p, &is.Totals)
 	is.NextRow = o.span.To
 	is.Rekeyed = cmp.Or(is.Rekeyed, o.rekeyed)
@@ -129,7 +129,7 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 			return err
 		}
 		id := ability.IDOf(row)
-		o.foreign.note(s.Name, row, id, v)
+		o.foreign.note(s, row, id, v)
 		if record.IsForeignID(id) {
 			continue
 		}

@@ -47,7 +47,7 @@ func TestBackfilledRowDoesNotSelectTheOldRecordAtItsOffset_Long(t *testing.T) {
 	c.backfill()
 	c.node.Start()
 	c.awaitRetention()
-	c.forget(3, "--where email=added@x.org --yes", "db-history has matching rows at offsets that another", "lake-history has matching rows at offsets that another")
+	c.forget(3, "--where email=added@x.org --yes", "db-history has rows at matching offsets that another", "lake-history has rows at matching offsets that another")
 	c.node.Stop()
 	c.expect("history", "added first second", "added first second")
 	c.expect("latest", "first second", "first second")

@@ -134,7 +134,7 @@ func TestBackfilledRowDoesNotEraseTheOldRecordAtItsOffset(t *testing.T) {
 			l.commitBackfill(l.writeBackfill("people", "orders", c.id))
 			request := l.request("--where", "email=added@x")
 			l.ok("run", "--once")
-			l.says(exit.Audit, "sink people has matching rows at offsets that another program", "forget", "--request", request)
+			l.says(exit.Audit, "sink people has rows at matching offsets that another program", "forget", "--request", request)
 			l.has("1 2"+others, "lake")
 		})
 	}
@@ -169,22 +169,28 @@ func TestHeadlineNamesWhatAnErasureHasLeftUnchecked(t *testing.T) {
 }
 
 func TestBackfilledRowInADerivedTableDoesNotSelectAnOldRecord(t *testing.T) {
+	const parts = "select id, email, part from orders, unnest(string_to_array(email, '@')) as part"
 	for name, c := range map[string]struct{ query, lakeFrom string }{
-		"alone at its offset": {"select * from orders where id > 1", ""},
-		"unnested":            {"select id, email, part from orders, unnest(string_to_array(email, '@')) as part", "from: hidden, "},
+		"alone at its offset":      {"select * from orders where id > 1", ""},
+		"unnested":                 {parts, "from: hidden, "},
+		"beside an unnested table": {"select * from orders where id > 1", "from: parts, "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPeopleLab(t)
 			l.onlySink("from: derived, ", "metadata: offset, ")
-			l.edited(l.file, "tables: [", `tables: [{name: derived, sql: "`+c.query+`"}, `)
+			l.edited(l.file, "tables: [", `tables: [{name: derived, sql: "`+c.query+`"}, {name: parts, sql: "`+parts+`"}, `)
 			l.edited(l.file, "key: k}", "key: k, shards: 1}")
 			l.addSink(`{name: lake, ` + c.lakeFrom + `parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
 			l.write("a", person(1, 1, "a@x"), person(2, 2, "b@x"))
 			l.ok("run", "--once")
 			l.expire(2, 10)
 			l.commitBackfill(l.writeBackfill("people", "orders", "null"))
-			l.says(exit.Audit, "sink people has matching rows at offsets that another program", "forget", "--where", "email=added@x")
+			for _, email := range []string{"added@x", "a@x"} {
+				l.says(exit.Audit, "set __kafka_topic of the added rows", "forget", "--where", "email="+email)
+			}
 			l.says(exit.Done, "lake 1, people", "forget", "--where", "email=b@x")
+			l.commitBackfill(l.writeBackfill("people", "backfill", "null"))
+			l.says(exit.Done, "lake 1", "forget", "--where", "email=a@x")
 		})
 	}
 }
@@ -222,4 +228,10 @@ func TestErasureReportsABackfillInAParquetFolder(t *testing.T) {
 	l.ok("run", "--once")
 	l.writeBackfill("lake/orders", "backfill", "null")
 	l.says(exit.Audit, "/backfill.parquet may contain", "forget", "--where", "email=a@x")
+}
+
+func TestAuditFindsAnAddedRowWithTheOffsetOfARecord(t *testing.T) {
+	l := newMaskLab(t, "", "metadata: offset, ")
+	l.commitBackfill(l.writeBackfill("people", "orders", "null"))
+	l.says(exit.Audit, "sink people", "audit", "--rows")
 }

@@ -188,7 +188,7 @@ func writeForeign(to io.Writer, t forget.Totals) {
 	}
 	if len(t.ForeignHistory) > 0 {
 		fmt.Fprintln(to, "if this person may be in such files, rewrite the files that have deleted rows. After the table's retention period, "+
-			"run VACUUM, or snapshot expiry and orphan removal. Then repeat the request")
+			"run a full VACUUM, or snapshot expiry and orphan removal. Then repeat the request")
 	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
@@ -246,7 +246,8 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.CorruptQuarantine:
 		return fmt.Sprintf("quarantine file %s is corrupt and was not searched; restore it, or move it out of the quarantine and review it, and then repeat the request", u.Object)
 	case forget.ForeignRows:
-		return fmt.Sprintf("sink %s has matching rows at offsets that another program has used too, in %s; %s", u.Sink, place, foreignAdvice)
+		return fmt.Sprintf("sink %s has rows at matching offsets that another program has used too, in %s; "+
+			"set __kafka_topic of the added rows to a name of your own, and repeat the request. If this person is in the added rows, %s", u.Sink, place, foreignAdvice)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.NoValues:
