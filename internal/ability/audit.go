@@ -21,6 +21,7 @@ type Examination struct {
 	Damage       []string // as in Condition
 	ForeignRows  int64    // that no stream has written
 	Uncounted    bool     // a table may have more ForeignRows
+	LacksIDs     bool     // a table that other programs may have written has no record ids, so ForeignRows omits rows at covered offsets
 	ForeignFiles int64    // whose rows name no record
 	SkippedFiles int      // that could not be listed, and are left to later audits
 	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped

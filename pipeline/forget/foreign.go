@@ -28,6 +28,9 @@ func (w *Worker) findForeignRows(ctx context.Context, s *Selection, rows map[rec
 		if err != nil && ctx.Err() == nil {
 			w.opt.Log.Warn("cannot look for rows of other programs", "sink", sink.Name, "error", err)
 		}
+		if found.LacksIDs && sink.Rows != nil && !sink.Rows.Replica { // versions identify the rows of a replica
+			t.WithoutIDs = append(t.WithoutIDs, sink.Name)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -98,6 +98,8 @@ type Totals struct {
 	ForeignUnchecked []string `json:"foreign_unchecked,omitempty"`
 	// ForeignHistory names further sinks, whose files may still store such rows after they were deleted.
 	ForeignHistory []string `json:"foreign_history,omitempty"`
+	// WithoutIDs names the sinks in which such a row would count as that of the record whose offset it has.
+	WithoutIDs []string `json:"without_ids,omitempty"`
 }
 
 // Unsearched are rows that are older than raw, and whose columns do not show whether they match.

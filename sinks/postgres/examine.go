@@ -72,6 +72,7 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 	if t == nil {
 		return found, s.notOpen()
 	}
+	found.LacksIDs = t.metadata.NoID
 	err = s.sessionFor(ctx, maintenance, "examine "+t.name.String(), func(ss *session) error {
 		if small, _, err := tableAccess(ctx, ss, t); err != nil || !small && !thorough {
 			found.Uncounted = true
@@ -125,6 +126,7 @@ func (m *topicTables) Examine(ctx context.Context, partitions []record.Partition
 		}
 		all.ForeignRows += found.ForeignRows
 		all.Uncounted = all.Uncounted || found.Uncounted
+		all.LacksIDs = all.LacksIDs || found.LacksIDs
 	}
 	return all, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/filememo"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -91,6 +92,7 @@ func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *abilit
 	covered := v.coveredByAnySink()
 	var read int64
 	for _, f := range v.foreignFiles() {
+		to.LacksIDs = to.LacksIDs || !v.Columns.Has(metacol.RecordID)
 		if f.Format != "" {
 			to.Uncounted = true
 			continue

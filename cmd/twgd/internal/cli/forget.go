@@ -382,7 +382,7 @@ func (f *forgotten) headline() string {
 		return "matches removed, tombstones with the value as their key kept; ended"
 	case f.Keyless > 0:
 		return "matches removed, records without a key not checked; ended"
-	case len(f.Foreign)+len(f.ForeignUnchecked)+len(f.ForeignHistory) > 0:
+	case len(f.Foreign)+len(f.ForeignUnchecked)+len(f.ForeignHistory)+len(f.WithoutIDs) > 0:
 		return "matches removed, rows of other programs not checked; ended"
 	}
 	return "removed everywhere"

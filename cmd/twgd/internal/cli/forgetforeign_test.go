@@ -230,8 +230,9 @@ func TestErasureReportsABackfillInAParquetFolder(t *testing.T) {
 	l.says(exit.Audit, "/backfill.parquet may contain", "forget", "--where", "email=a@x")
 }
 
-func TestAuditFindsAnAddedRowWithTheOffsetOfARecord(t *testing.T) {
+func TestAuditAndErasureWarnOfAnAddedRowWithTheOffsetOfARecord(t *testing.T) {
 	l := newMaskLab(t, "", "metadata: offset, ")
 	l.commitBackfill(l.writeBackfill("people", "orders", "null"))
 	l.says(exit.Audit, "sink people", "audit", "--rows")
+	l.says(exit.Done, "to sink people, because it has no record ids", "forget", "--where", "email=a@x")
 }

@@ -190,6 +190,10 @@ func writeForeign(to io.Writer, t forget.Totals) {
 		fmt.Fprintln(to, "if this person may be in such files, rewrite the files that have deleted rows. After the table's retention period, "+
 			"run a full VACUUM, or snapshot expiry and orphan removal. Then repeat the request")
 	}
+	for _, sink := range t.WithoutIDs {
+		fmt.Fprintf(to, "not checked: whether other programs have added rows with the stream's topic to sink %s, because it has no record ids. "+
+			"Such a row and the record at its offset are erased together; give it another __kafka_topic before you erase\n", sink)
+	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+
 			"twgd does not erase such rows; `twgd audit --rows` counts them\n", sink)
