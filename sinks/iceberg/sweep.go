@@ -75,7 +75,11 @@ func (s *sweeper) run(ctx context.Context) error {
 
 // noteForeignHistory passes the files of other engines in the remaining old snapshots to NoteForeign.
 func (s *sweeper) noteForeignHistory(ctx context.Context) error {
-	old, err := s.table.known().historyFiles(ctx)
+	v, err := s.table.load(ctx)
+	if err != nil {
+		return err
+	}
+	old, err := v.historyFiles(ctx)
 	for _, entry := range old {
 		if entry.Content == ice.EntryContentData && foreignRows(entry.Location) {
 			s.NoteForeign(fileOf(entry))

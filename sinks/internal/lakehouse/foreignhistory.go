@@ -7,8 +7,8 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
-	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
@@ -29,11 +29,12 @@ func (s *Sweep) hasForeignHistory(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	v, err := s.table.Survey(ctx)
-	if v == nil || err != nil {
-		return false, err
+	var found bool
+	if v != nil && err == nil {
+		found, err = v.storesForeignRows(ctx, s.foreign)
 	}
-	found, err := v.storesForeignRows(ctx, s.foreign)
-	if parquetfile.Unreadable(err) || isArchived(err) || errors.Is(err, objstore.ErrPermission) { // must not hold up a request
+	unreadable := isLost(err) || isArchived(err) || errors.Is(err, ErrOutside) || errors.Is(err, objstore.ErrPermission)
+	if unreadable || err != nil && sinks.KindOf(err) == sinks.Blocked { // an unrelated file must not hold up a request
 		return true, nil
 	}
 	return found, err

@@ -236,3 +236,13 @@ func TestAuditAndErasureWarnOfAnAddedRowWithTheOffsetOfARecord(t *testing.T) {
 	l.says(exit.Audit, "sink people", "audit", "--rows")
 	l.says(exit.Done, "to sink people, because it has no record ids", "forget", "--where", "email=a@x")
 }
+
+func TestErasureNamesASinkWhoseDeletionVectorHidesARowOfAnotherProgram(t *testing.T) {
+	const firstRow = `{"storageType":"i","pathOrInlineDv":"^Bg9^0rr910000000000iXQKl0rr91000005c8Xg00000","sizeInBytes":34,"cardinality":1}`
+	l := newMaskLab(t, "", "")
+	l.commitAction(`{"protocol":{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["deletionVectors"],"writerFeatures":["deletionVectors"]}}`)
+	l.commitAction(fmt.Sprintf(`{"add":{"path":"backfill.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true,"deletionVector":%s}}`,
+		l.writeBackfill("people", "backfill", "null"), firstRow))
+	l.says(exit.Done, "the files of sink people may still store rows", "forget", "--where", "email=a@x")
+	l.ok("audit", "--rows") // the vector is readable
+}
