@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/stream-arrow/twgd/cluster/quorum"
@@ -208,14 +209,33 @@ func (n *Node) knownLeader() leaderAt {
 	return n.mu.hint
 }
 
+// recentHints has the times at which hints have last woken the waiting calls. Peers name a dead leader until they notice
+// its death. If each of those answers ended the pauses, the calls would keep waking each other in a busy loop.
+type recentHints map[leaderAt]time.Time
+
+// add reports whether a hint may wake the calls, which it may once in longWait.
+func (h *recentHints) add(at leaderAt, now time.Time) bool {
+	if *h == nil {
+		*h = recentHints{}
+	}
+	maps.DeleteFunc(*h, func(_ leaderAt, woke time.Time) bool { return now.Sub(woke) >= longWait })
+	_, recent := (*h)[at]
+	if !recent {
+		(*h)[at] = now
+	}
+	return !recent
+}
+
+// setLeaderHint stores where a peer says that the leader is, and wakes the waiting calls if that is news.
 func (n *Node) setLeaderHint(at leaderAt) {
 	n.mu.Lock()
-	changed := n.mu.hint != at && at.Address != ""
-	if changed {
+	news := false
+	if n.mu.hint != at && at.Address != "" {
 		n.mu.hint = at
+		news = n.mu.recentHints.add(at, time.Now())
 	}
 	n.mu.Unlock()
-	if changed {
+	if news {
 		n.leaderChanged.tell()
 		n.wakeCheckIn()
 	}

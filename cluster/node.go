@@ -109,6 +109,7 @@ type Node struct {
 		newer             *answer           // of the leader of a newer incarnation of this cluster
 		leaderSeen        time.Time         // when a leader was last known
 		hint              leaderAt          // the leader that an answer named last
+		recentHints       recentHints       // limits how often a hint wakes the calls
 
 		move      membership.Action
 		departure departure
