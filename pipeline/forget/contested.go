@@ -121,6 +121,8 @@ func (all foreignMatches) contested(sink string, wildcard bool) record.SpanSet {
 	}
 	contested := rows.matching.unproved.set().Intersection(denied).Difference(proved)
 	contested.Union(rows.differing.unproved.set().Intersection(matched))
+	// File sinks do not mark the rows of other programs' files, so only a contradiction within the sink reveals them.
+	contested.Union(rows.matching.proved.set().Intersection(rows.differing.proved.set()))
 	return contested
 }
 

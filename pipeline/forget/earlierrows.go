@@ -59,7 +59,7 @@ func (t *rowTracer) read(ctx context.Context, key replaced.Key, p record.Partiti
 			return false
 		})
 	}
-	// A row that may be another program's counts only if no other row claims its offset.
+	// A row that may be another program's counts only if no trusted row, and no other row of its sink, claims its offset.
 	for _, s := range t.opt.Sinks {
 		rows := unproved[s.Name]
 		alone := rows.offsets().Difference(rows.repeated()).Difference(identified)

@@ -246,3 +246,15 @@ func TestErasureNamesASinkWhoseDeletionVectorHidesARowOfAnotherProgram(t *testin
 	l.says(exit.Done, "the files of sink people may still store rows", "forget", "--where", "email=a@x")
 	l.ok("audit", "--rows") // the vector is readable
 }
+
+func TestBackfillAmongParquetFilesDoesNotEraseTheOldRecordAtItsOffset(t *testing.T) {
+	l := newMaskLab(t, "", "metadata: offset, ")
+	l.addSink(`{name: lake, parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
+	l.ok("run", "--once")
+	others := l.expire(2, 10)
+	l.writeBackfill(strings.TrimPrefix(filepath.Dir(l.parquetFiles("lake")[0]), l.dir), "orders", "null")
+	request := l.request("--where", "email=added@x")
+	l.ok("run", "--once")
+	l.says(exit.Audit, "sink lake has rows at matching offsets", "forget", "--request", request)
+	l.has("1 2"+others, "people")
+}
