@@ -102,6 +102,9 @@ type EraseResult struct {
 	// empty, audits know only the number of those rows.
 	Offsets []Span
 
+	// Left has an offset for each selected row in Others, in any order. Audits accept that users remove those rows.
+	Left []Span
+
 	// ForeignHistory is set by a Sweep if files still store rows of other programs that readers of the current version
 	// may not see. Such rows name no record, so they were not searched.
 	ForeignHistory bool

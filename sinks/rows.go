@@ -44,6 +44,8 @@ type RowLayout struct {
 	// UserDefined marks a table that users may design: it can lack columns for some fields, have
 	// columns of its own, and use a field's name in lower case.
 	UserDefined bool
+	// Foreign marks a file that another program has put into a file sink's folder. An Eraser leaves its rows.
+	Foreign bool
 	// Shared means that the rows may belong to another topic of the same name. Only their ids differ.
 	Shared bool
 	// ReplacesNUL means that text may have U+FFFD in place of U+0000.

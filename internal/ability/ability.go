@@ -45,6 +45,7 @@ type Sink struct {
 	BulkEraser      sinks.BulkEraser
 	Sweeper         sinks.Sweeper
 	CopyFinder      sinks.CopyFinder
+	CopySearcher    CopySearcher
 	VersionReporter sinks.VersionReporter
 	Resender        Resender
 	Repairer        Repairer
@@ -95,6 +96,7 @@ func Of(sink any) (can Sink) {
 	can.BulkEraser, _ = sink.(sinks.BulkEraser)
 	can.Sweeper, _ = sink.(sinks.Sweeper)
 	can.CopyFinder, _ = sink.(sinks.CopyFinder)
+	can.CopySearcher, _ = sink.(CopySearcher)
 	can.VersionReporter, _ = sink.(sinks.VersionReporter)
 	can.Resender, _ = sink.(Resender)
 	can.Repairer, _ = sink.(Repairer)

@@ -13,7 +13,11 @@ func IDOf(row sinks.StoredRow) (id record.ID) {
 	if i < 0 {
 		return id
 	}
-	text := row.Values[i].Text
+	return StoredID(row.Values[i].Text)
+}
+
+// StoredID returns the record id that a column stores as bytes or as text, or zero if it is neither.
+func StoredID(text string) (id record.ID) {
 	if len(text) == len(id) {
 		return record.ID([]byte(text))
 	}

@@ -46,7 +46,7 @@ func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []s
 	sink := a.Sinks[i]
 	var exact, rough []removal
 	for _, r := range a.erasures {
-		if r.Totals.Rows[sink.Name] == 0 {
+		if r.Totals.Rows[sink.Name] == 0 && len(r.Totals.Others) == 0 {
 			continue
 		}
 		located, older, err := r.RemovedFrom(ctx, a.Bucket, a.Stream, sink.Name, ability.Of(sink.Sink).BulkEraser != nil, f.Partition)
@@ -54,6 +54,15 @@ func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []s
 			return fmt.Errorf("some are missing, and forget request %s cannot be read: %w", r.ID, err)
 		}
 		for _, one := range located {
+			if one.Manual {
+				remaining, err := sink.Sink.Count(ctx, f.Partition, one.Offsets.Spans())
+				if err != nil {
+					return err
+				}
+				for _, rows := range remaining {
+					one.Rows = max(one.Rows-rows, 0)
+				}
+			}
 			exact = append(exact, removal{Removal: one, ended: r.Ended, exact: true})
 		}
 		rough = append(rough, removal{Removal: older, ended: r.Ended})

@@ -45,7 +45,7 @@ func (w *Worker) conclude(ctx context.Context, r *job, sum Totals) error {
 	if err != nil {
 		return err
 	}
-	if err := w.findCopies(ctx, r.matcher, rows, &sum); err != nil {
+	if err := w.findCopies(ctx, r.Select, r.matcher, rows, &sum); err != nil {
 		return err
 	}
 	seen, err := w.searchQuarantine(ctx, r, rows, &sum)

@@ -17,7 +17,7 @@ import (
 
 // isUnproved reports whether a row has no id, and is in a table or file that other programs may have written.
 func isUnproved(row sinks.StoredRow) bool {
-	return row.Layout.UserDefined && ability.IDOf(row) == record.ID{}
+	return (row.Layout.UserDefined || row.Layout.Foreign) && ability.IDOf(row) == record.ID{}
 }
 
 // rowPlaces has the offsets of rows by their index among the unnested rows of a record. A record has at most one row in
@@ -121,7 +121,7 @@ func (all foreignMatches) contested(sink string, wildcard bool) record.SpanSet {
 	}
 	contested := rows.matching.unproved.set().Intersection(denied).Difference(proved)
 	contested.Union(rows.differing.unproved.set().Intersection(matched))
-	// File sinks do not mark the rows of other programs' files, so only a contradiction within the sink reveals them.
+	// If an added row was copied with its id, only a contradiction within the sink reveals it.
 	contested.Union(rows.matching.proved.set().Intersection(rows.differing.proved.set()))
 	return contested
 }

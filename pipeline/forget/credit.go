@@ -21,9 +21,11 @@ func (s Sink) credit(ctx context.Context, p record.Partition, m *matcher, is *Pr
 	var err error
 	switch {
 	case is.ByRows && s.Rows != nil:
-		var records []sinks.Erased
-		records, err = s.recordsAt(ctx, p, batch.Within(record.Span{To: is.Older}), nil)
-		rows = int64(len(records))
+		err = s.eachRowAt(ctx, p, batch.Within(record.Span{To: is.Older}), func(row sinks.StoredRow) {
+			if !row.Layout.Foreign {
+				rows++
+			}
+		})
 	case final && !m.needsRecords():
 		rows, err = s.countMatching(ctx, p, m, is)
 	}

@@ -75,10 +75,15 @@ type Erased struct {
 	Searched map[string]record.SpanSet
 	// Unlocated has the sinks that have removed such rows at unknown offsets.
 	Unlocated map[string]bool
+
+	manual record.SpanSet // see Progress.Manual
 }
 
 // addSearches adds the rows that the sinks have found for one request.
 func (e *Erased) addSearches(is *Progress) {
+	for _, manual := range is.Manual {
+		e.manual.Union(record.NewSpanSet(manual.Offsets...))
+	}
 	for sink, rows := range is.Rows {
 		searched := is.Searched[sink]
 		offsets := e.Searched[sink]

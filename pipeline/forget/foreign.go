@@ -15,9 +15,6 @@ func (s *Selection) namesRecords() bool { return s.File != "" || len(s.Records) 
 // findForeignRows reports the tables with rows of other programs, which no search finds because they name no record.
 // A table that cannot be examined is reported too, and does not hold up the request.
 func (w *Worker) findForeignRows(ctx context.Context, s *Selection, rows map[record.Partition]sinks.Sought, t *Totals) error {
-	if s.namesRecords() {
-		return nil
-	}
 	partitions := slices.SortedFunc(maps.Keys(rows), record.Partition.Compare)
 	partitions = slices.DeleteFunc(partitions, func(p record.Partition) bool { return !s.Includes(p) })
 	for _, sink := range w.opt.Sinks {
@@ -28,12 +25,13 @@ func (w *Worker) findForeignRows(ctx context.Context, s *Selection, rows map[rec
 		if err != nil && ctx.Err() == nil {
 			w.opt.Log.Warn("cannot look for rows of other programs", "sink", sink.Name, "error", err)
 		}
-		if found.LacksIDs && sink.Rows != nil && !sink.Rows.Replica { // versions identify the rows of a replica
+		if found.LacksIDs {
 			t.WithoutIDs = append(t.WithoutIDs, sink.Name)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case s.namesRecords(): // rows that name no record cannot match
 		case found.ForeignRows > 0:
 			t.Foreign = append(t.Foreign, sink.Name)
 			t.ForeignHistory = slices.DeleteFunc(t.ForeignHistory, func(name string) bool { return name == sink.Name })

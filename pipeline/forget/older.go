@@ -181,23 +181,33 @@ func (w *Worker) batchOlder(ctx context.Context, r *job, p record.Partition, is 
 }
 
 // recordsAt identifies the records that have a row at some offsets. It adds their keys to seen, unless that is nil.
-func (s Sink) recordsAt(ctx context.Context, p record.Partition, offsets record.SpanSet, seen map[string]bool) (records []sinks.Erased, _ error) {
+func (s Sink) recordsAt(ctx context.Context, p record.Partition, offsets record.SpanSet, seen map[string]bool) (records []sinks.Erased, err error) {
+	err = s.eachRowAt(ctx, p, offsets, func(row sinks.StoredRow) {
+		records = append(records, sinks.Erased{Offset: row.Offset, ID: ability.IDOf(row)})
+		if seen != nil {
+			seen[string(recordOf(row).Key)] = true
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return records, nil
+}
+
+// eachRowAt visits the rows of the records at some offsets.
+func (s Sink) eachRowAt(ctx context.Context, p record.Partition, offsets record.SpanSet, visit func(sinks.StoredRow)) error {
 	const spansPerRead = 1000
 	for spans := range slices.Chunk(offsets.Spans(), spansPerRead) {
 		for row, err := range s.Rows.ReadRows(ctx, p, record.NewSpanSet(spans...)) {
 			if err != nil {
-				return nil, &sinkError{s.Name, err}
+				return &sinkError{s.Name, err}
 			}
-			if ability.MayBeOthers(row) {
-				continue
-			}
-			records = append(records, sinks.Erased{Offset: row.Offset, ID: ability.IDOf(row)})
-			if seen != nil {
-				seen[string(recordOf(row).Key)] = true
+			if !ability.MayBeOthers(row) {
+				visit(row)
 			}
 		}
 	}
-	return records, nil
+	return nil
 }
 
 // countOlder adds the matching rows that are older than raw to a dry run, and returns their offsets.

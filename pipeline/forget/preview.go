@@ -70,7 +70,7 @@ func DryRun(ctx context.Context, opt Options, s *Selection, passedOver func(*rec
 	if out.Empty() || len(s.unmatched(matched)) > 0 { // otherwise a dry run needs no database for the records in raw
 		err = errors.Join(err, d.countReturned(ctx, erased, &out.Totals, swept))
 	}
-	out.Failed = errors.Join(out.Failed, err, d.findCopies(ctx, d.matcher, rows, &out.Totals), d.repeatUnerasable(ctx, s, ends, &out.Totals))
+	out.Failed = errors.Join(out.Failed, err, d.findCopies(ctx, s, d.matcher, rows, &out.Totals), d.repeatUnerasable(ctx, s, ends, &out.Totals))
 	out.Failed = errors.Join(out.Failed, d.findFormerPlaces(ctx, s, &out.Totals), d.countEarlier(ctx, matches, &out.Totals))
 	out.Failed = errors.Join(out.Failed, d.findForeignRows(ctx, s, rows, &out.Totals))
 	out.countMatches(s, d.matcher.numbers(matched, swept), out.Empty() && len(swept) == 0)
@@ -151,7 +151,7 @@ func (d *dryRun) countSinks(ctx context.Context, p record.Partition, offsets rec
 		}
 		if err := s.searchOlder(ctx, p, d.matcher, is, false); err != nil {
 			d.failed[s.Name] = cmp.Or(d.failed[s.Name], fmt.Errorf("sink %s: rows that are older than raw were not counted: %w", s.Name, errors.Unwrap(err)))
-		} else if err := s.findMissing(ctx, p, offsets, written[s.Name], is); err != nil {
+		} else if err := d.findMissing(ctx, s, p, offsets, written[s.Name], is); err != nil {
 			d.failed[s.Name] = cmp.Or(d.failed[s.Name], err)
 		}
 	}

@@ -55,6 +55,8 @@ type Progress struct {
 	LocatedOlder map[string]int64 `json:"located_older,omitempty"`
 	// Searched has, by sink, those of Rows that it has found by their key or time, as far as their offsets are known.
 	Searched map[string]searchedRows `json:"searched,omitempty"`
+	// Manual has, by sink, the selected rows older than raw in other programs' files, which the user must remove.
+	Manual map[string]searchedRows `json:"manual,omitempty"`
 	// Credited has, by sink, those of Rows that were counted before their removal, and that it has not reported yet.
 	Credited map[string]int64 `json:"credited,omitempty"`
 

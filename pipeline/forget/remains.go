@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -37,7 +36,7 @@ func (w *Worker) written(ctx context.Context, p record.Partition) (map[string][]
 }
 
 // findMissing reports the offsets that were written to a file which no longer exists.
-func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets record.SpanSet, written []record.Span, is *Progress) error {
+func (w *Worker) findMissing(ctx context.Context, s Sink, p record.Partition, offsets record.SpanSet, written []record.Span, is *Progress) error {
 	missing := intersect(offsets, written)
 	if s.Files == nil || missing.Len() == 0 {
 		return nil
@@ -60,10 +59,35 @@ func (s Sink) findMissing(ctx context.Context, p record.Partition, offsets recor
 	if err = errors.Join(keptErr, err); err != nil {
 		return &sinkError{s.Name, err}
 	}
-	if missing = subtract(intersect(missing, kept.Spans()), rowless); missing.Len() > 0 {
+	missing, err = w.withoutErased(ctx, p, subtract(intersect(missing, kept.Spans()), rowless))
+	if err != nil {
+		return err
+	}
+	if missing.Len() > 0 {
 		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: hull(missing), Cause: MissingFiles, Count: missing.Len()})
 	}
 	return nil
+}
+
+// withoutErased leaves out the offsets that ended requests have erased. A file that another program has merged since
+// covers only the offsets of its rows.
+func (w *Worker) withoutErased(ctx context.Context, p record.Partition, offsets record.SpanSet) (record.SpanSet, error) {
+	if offsets.Len() == 0 {
+		return offsets, nil
+	}
+	requests, err := List(ctx, w.opt.Bucket, w.opt.Stream)
+	var erased Erased
+	if err == nil {
+		ended := slices.DeleteFunc(requests, func(r Request) bool { return r.Ended.IsZero() })
+		erased, err = ErasedIn(ctx, w.opt.Bucket, w.opt.Stream, ended, p)
+	}
+	if isCorrupt(err) { // the report is then more cautious
+		return offsets, nil
+	}
+	for _, searched := range erased.Searched {
+		offsets = offsets.Difference(searched)
+	}
+	return offsets.Difference(erased.Offsets).Difference(erased.manual), err
 }
 
 func intersect(set record.SpanSet, spans []record.Span) (out record.SpanSet) {
@@ -135,24 +159,4 @@ func (m *matcher) sought(offsets record.SpanSet, is *Progress) sinks.Sought {
 		return sinks.Sought{Offsets: offsets, Below: is.Older, Older: is.Older}
 	}
 	return sinks.Sought{Offsets: offsets, Below: is.End, Older: is.Older}
-}
-
-// findCopies reports files of other programs and stores that keep old versions.
-func (w *Worker) findCopies(ctx context.Context, m *matcher, rows map[record.Partition]sinks.Sought, t *Totals) (failed error) {
-	for _, s := range w.opt.Sinks {
-		finder := ability.Of(s.Eraser).CopyFinder
-		if finder == nil {
-			continue
-		}
-		files, err := finder.Copies(ctx, m.filter, rows)
-		if err != nil {
-			failed = errors.Join(failed, &sinkError{s.Name, err})
-		} else if len(files) > 0 {
-			t.AddSink(s.Name, record.Partition{}, sinks.EraseResult{Others: files})
-		}
-	}
-	if w.opt.Versioned != nil {
-		t.Versioned = w.opt.Versioned(ctx)
-	}
-	return failed
 }

@@ -14,6 +14,7 @@ type Removal struct {
 	Offsets record.SpanSet
 	Rows    int64
 	Older   int64 // the offsets below it had already expired from raw
+	Manual  bool  // the request has only reported the rows, so the sink may still have them
 }
 
 // RemovedFrom returns what a request has removed from a partition in a sink: the rows whose offsets are known, and
@@ -24,17 +25,21 @@ func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, strea
 	if bulk && !r.Ended.IsZero() && len(r.Traced) == 0 && progress.Located == nil { // releases up to 0.4.0 counted all rows for one partition
 		rows = r.Totals.Rows[sink]
 	}
+	manual := progress.Manual[sink]
+	if manual.Rows > 0 {
+		located = []Removal{{Offsets: record.NewSpanSet(manual.Offsets...), Rows: manual.Rows, Older: progress.Older, Manual: true}}
+	}
 	if rows == 0 || err != nil {
 		return located, older, err
 	}
 	erased, err := ErasedIn(ctx, bucket, stream, []Request{*r}, p)
 	expired := erased.Offsets.Within(record.Span{To: progress.Older})
 	searched := progress.Searched[sink]
-	located = []Removal{
+	located = append(located, []Removal{
 		{Offsets: erased.Offsets.Difference(expired), Rows: progress.Located[sink] - progress.LocatedOlder[sink], Older: progress.Older},
 		{Offsets: expired, Rows: progress.LocatedOlder[sink], Older: progress.Older},
 		{Offsets: record.NewSpanSet(searched.Offsets...), Rows: searched.Rows, Older: progress.Older},
-	}
+	}...)
 	older = Removal{Offsets: record.NewSpanSet(record.Span{To: progress.Older}), Rows: rows - progress.Located[sink] - searched.Rows, Older: progress.Older}
 	if progress.Located == nil { // releases up to 0.4.0 did not count the two kinds separately
 		older.Offsets.Union(erased.Offsets)
@@ -53,13 +58,14 @@ func (is *Progress) addErased(sink string, p record.Partition, got sinks.EraseRe
 	if !expired {
 		return
 	}
+	is.addManual(sink, got.Left)
 	if is.LocatedOlder == nil {
 		is.LocatedOlder = map[string]int64{}
 	}
 	is.LocatedOlder[sink] += got.Rows
 }
 
-// searchedRows are rows that a sink has found and removed by their key or time.
+// searchedRows are rows that a sink has found by their key or time, or in other programs' files.
 type searchedRows struct {
 	Rows    int64         `json:"rows"`
 	Offsets []record.Span `json:"offsets"`
@@ -83,4 +89,21 @@ func (is *Progress) addSearched(sink string, p record.Partition, got sinks.Erase
 		is.Searched = map[string]searchedRows{}
 	}
 	is.Searched[sink] = searchedRows{Rows: before.Rows + got.Rows, Offsets: offsets}
+}
+
+// addManual adds sinks.EraseResult.Left. A repeated step reports the same rows again.
+func (is *Progress) addManual(sink string, left []record.Span) {
+	manual := is.Manual[sink]
+	known := record.NewSpanSet(manual.Offsets...)
+	for _, span := range left {
+		manual.Rows += span.Len() - known.Within(span).Len()
+	}
+	manual.Offsets = spanList(slices.Concat(manual.Offsets, left)).set().Spans()
+	if manual.Rows == 0 || len(manual.Offsets) > mostSearchedSpans {
+		return
+	}
+	if is.Manual == nil {
+		is.Manual = map[string]searchedRows{}
+	}
+	is.Manual[sink] = manual
 }

@@ -283,6 +283,7 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 	got, err := s.call(ctx, &call{partition: p, query: &sinks.Query{Filter: m.filter, Below: is.Older, Erase: erase && !m.needsRecords()}})
 	if !m.needsRecords() {
 		is.Matched = m.numbers(is.Matched, got.Keys)
+		is.addManual(s.Name, got.Left)
 	}
 	if err != nil {
 		return &sinkError{s.Name, err}

@@ -212,7 +212,7 @@ func (w *Worker) eraseNext(ctx context.Context, r *job, p record.Partition, is *
 		}
 		is.redeem(s.Name, is.expiredRows(s.Name)-before)
 		if one == nil {
-			one = s.findMissing(ctx, p, expected, written[s.Name], is)
+			one = w.findMissing(ctx, s, p, expected, written[s.Name], is)
 		}
 		if one == nil {
 			delete(is.Credited, s.Name)

@@ -28,7 +28,7 @@ func (w *Worker) sweep(ctx context.Context, s *Selection, m *matcher, rows map[r
 			return seen, err
 		}
 		q.Reported = left.others
-		got, err := w.sweepSink(ctx, sink, sweeper, m, q)
+		got, err := w.sweepSink(ctx, sink, sweeper.Sweep, s, m, q)
 		if err != nil {
 			failed = errors.Join(failed, &sinkError{sink.Name, err})
 			continue

@@ -10,7 +10,8 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// valueSweep applies the conditions of a request to the rows in a sink's history that are older than raw.
+// valueSweep applies the conditions of a request to the rows in a sink's history that are older than raw, and to those
+// in other programs' files.
 type valueSweep struct {
 	*Worker
 	sink    Sink
@@ -23,16 +24,24 @@ type valueSweep struct {
 	doubtful  map[record.Partition]record.SpanSet // by the current rows of all sinks too
 }
 
+// sweepFunc is sinks.Sweeper.Sweep, or a search of other programs' files.
+type sweepFunc func(context.Context, sinks.SweepQuery) (sinks.EraseResult, error)
+
 // sweepSink sweeps one sink. A row in its history may lack the fields, for example because they are masked. The rows that
 // other sinks have of that record then decide.
-func (w *Worker) sweepSink(ctx context.Context, sink Sink, sweeper sinks.Sweeper, m *matcher, q sinks.SweepQuery) (sinks.EraseResult, error) {
+func (w *Worker) sweepSink(ctx context.Context, sink Sink, sweep sweepFunc, selection *Selection, m *matcher, q sinks.SweepQuery) (sinks.EraseResult, error) {
 	if sink.Rows == nil || !m.needsRecords() || m.file != "" {
-		return sweeper.Sweep(ctx, q)
+		return sweep(ctx, q)
 	}
 	s := &valueSweep{Worker: w, sink: sink, matcher: m, rows: q.Rows, keys: map[string]bool{}, judges: map[record.Partition]*rowJudge{},
 		undecided: map[record.Partition]spanList{}, doubtful: map[record.Partition]record.SpanSet{}}
-	q.Decide = func(p record.Partition, row sinks.StoredRow) (bool, bool, error) { return s.decide(ctx, p, row) }
-	result, err := sweeper.Sweep(ctx, q)
+	q.Decide = func(p record.Partition, row sinks.StoredRow) (bool, bool, error) {
+		if !selection.Includes(p) {
+			return false, true, nil
+		}
+		return s.decide(ctx, p, row)
+	}
+	result, err := sweep(ctx, q)
 	if err != nil {
 		return result, err
 	}
@@ -46,7 +55,7 @@ func (w *Worker) sweepSink(ctx context.Context, sink Sink, sweeper sinks.Sweeper
 	if len(s.doubtful) == 0 {
 		return result, nil
 	}
-	again, err := sweeper.Sweep(ctx, q) // names the files that have those rows
+	again, err := sweep(ctx, q) // names the files that have those rows
 	result.Others = again.Others
 	return result, err
 }
@@ -70,8 +79,10 @@ func (s *valueSweep) decide(ctx context.Context, p record.Partition, row sinks.S
 		return v == equals, true, err
 	case s.rows[p].Offsets.Overlaps(only(row.Offset)):
 		return true, true, nil
-	case row.Layout.Shared:
+	case row.Layout.Shared || row.Offset < 0:
 		return false, false, nil
+	case row.Offset >= s.rows[p].Older: // the search of raw has decided
+		return false, true, nil
 	}
 	offsets := s.undecided[p]
 	offsets.add(row.Offset)

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
@@ -70,6 +71,35 @@ func (r *reader) Groups(visit func(lake.Group) error) error {
 	return r.File.Groups(func(g *file.RowGroupReader) error { return visit(group{g}) })
 }
 
+// Rows implements lake.File.
+func (r *reader) Rows(ctx context.Context, yield func(sinks.StoredRow) bool) error {
+	var err error
+	more := true
+	for i := 0; i < r.NumRowGroups() && more && err == nil; i++ {
+		err = r.WithGroup(ctx, i, nil, func(g *parquetfile.GroupRows) (err error) {
+			more, err = r.yieldGroup(i, g, yield)
+			return err
+		})
+	}
+	return err
+}
+
+// yieldGroup yields the rows of the decoded row group i, and reports whether yield wants more.
+func (r *reader) yieldGroup(i int, g *parquetfile.GroupRows, yield func(sinks.StoredRow) bool) (more bool, err error) {
+	defer r.Damaged(&err)
+	positions, err := parquetfile.GroupOffsets(r.RowGroup(i), nil)
+	if err != nil {
+		return false, err
+	}
+	for _, at := range positions {
+		row, err := g.Row(at)
+		if err != nil || !yield(row) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
 // Copy implements lake.File.
 func (r *reader) Copy(out *lake.Spool, drop []bool, f lake.Footer) error {
 	_, err := r.File.Copy(out, r.sink.encoding(r.types), drop, describe(f, r.types))
@@ -87,13 +117,22 @@ func (g group) Offsets() ([]int64, error) {
 }
 
 func (g group) IDs() ([]record.ID, error) {
-	if g.MetaData().Schema.ColumnIndexByName("_twg_record_id") < 0 {
+	schema := g.MetaData().Schema
+	i := schema.ColumnIndexByName("_twg_record_id")
+	switch {
+	case i < 0:
 		return nil, nil
+	case schema.Column(i).PhysicalType() == parquet.Types.ByteArray: // as other programs may store it
+		return readIDs[parquet.ByteArray](g)
 	}
-	c, err := parquetfile.ReadNamed[parquet.FixedLenByteArray](g.RowGroupReader, "_twg_record_id")
+	return readIDs[parquet.FixedLenByteArray](g)
+}
+
+func readIDs[T ~[]byte](g group) ([]record.ID, error) {
+	c, err := parquetfile.ReadNamed[T](g.RowGroupReader, "_twg_record_id")
 	ids := make([]record.ID, len(c.Values))
 	for i, id := range c.Values {
-		copy(ids[i][:], id)
+		ids[i] = ability.StoredID(string(id))
 	}
 	return ids, err
 }

@@ -101,7 +101,7 @@ func TestTablesWithoutRecordIDsAreAuditedErasedAndRebuilt_Long(t *testing.T) {
 	w.run(true)
 	w.erased = append(w.erased, "p0")
 	out := w.twgd(0, "forget", "--yes", "--key", "p0")
-	if !strings.Contains(out, "to sink postgres, because it has no record ids") || strings.Contains(out, "to sink delta, because") {
+	if !strings.Contains(out, "to sink postgres, because it has rows without record ids") || strings.Contains(out, "to sink delta, because") {
 		t.Errorf("only Postgres cannot tell who has written its rows, but the result is:\n%s", out)
 	}
 	w.run(false)

@@ -20,8 +20,13 @@ func (s *Sink) Versioned(ctx context.Context) bool { return objstore.Versioned(c
 // soughtRows are the selected rows of the partitions that a file may contain.
 type soughtRows map[record.Partition]sinks.Sought
 
-// Copies implements sinks.CopyFinder. It lists the stream's folder once.
-func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Partition]sinks.Sought) (out []sinks.OthersFile, err error) {
+// Copies implements sinks.CopyFinder.
+func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Partition]sinks.Sought) ([]sinks.OthersFile, error) {
+	return s.listCopies(ctx, rows, func(e Entry, sought soughtRows) (int64, error) { return s.countCopies(ctx, e, f, sought) })
+}
+
+// listCopies lists the stream's folder once. It returns the exports, and the other programs' files whose count is not 0.
+func (s *Sink) listCopies(ctx context.Context, rows soughtRows, count func(Entry, soughtRows) (int64, error)) (out []sinks.OthersFile, err error) {
 	byFolder := make(map[string]soughtRows, len(rows))
 	for p, sought := range rows {
 		byFolder[s.folder(p)] = soughtRows{p: sought}
@@ -57,7 +62,7 @@ func (s *Sink) Copies(ctx context.Context, f sinks.Filter, rows map[record.Parti
 			if !inPartition {
 				sought = rows
 			}
-			n, err := s.countCopies(ctx, Entry{Key: e.Key, Size: e.Size}, f, sought)
+			n, err := count(Entry{Key: e.Key, Size: e.Size}, sought)
 			if err != nil {
 				return out, Classify("search "+e.Key, err)
 			}

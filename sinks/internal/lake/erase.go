@@ -41,7 +41,7 @@ func (s *Sink) Erase(ctx context.Context, p record.Partition, records []sinks.Er
 			wrong = err
 		}
 	}
-	if out.Others, err = s.othersWith(ctx, p, others, gone); err != nil {
+	if err := s.noteOthers(ctx, p, others, gone, &out); err != nil {
 		return out, err
 	}
 	return out, wrong
@@ -86,19 +86,31 @@ func marked(offsets, gone []int64) (drop []bool, n int64) {
 	return drop, n
 }
 
-// othersWith returns the files that have rows of these offsets, or may have them.
-func (s *Sink) othersWith(ctx context.Context, p record.Partition, others []Entry, gone []int64) (out []sinks.OthersFile, err error) {
+// noteOthers adds the files that have rows of these offsets, or may have them, to a result.
+func (s *Sink) noteOthers(ctx context.Context, p record.Partition, others []Entry, gone []int64, out *sinks.EraseResult) error {
 	for _, e := range others {
 		offsets, err := s.readOffsets(ctx, p, e)
-		_, n := marked(offsets, gone)
-		if Unreadable(err) {
-			n = -1
-		} else if err != nil {
-			return out, Classify("read "+e.Key, err)
-		}
-		if n != 0 {
-			out = append(out, sinks.OthersFile{Key: e.Key, Rows: n})
+		switch {
+		case Unreadable(err):
+			out.Others = append(out.Others, sinks.OthersFile{Key: e.Key, Rows: -1})
+		case err != nil:
+			return Classify("read "+e.Key, err)
+		default:
+			noteLeft(out, e, slices.DeleteFunc(offsets, func(offset int64) bool {
+				_, selected := slices.BinarySearch(gone, offset)
+				return !selected
+			}))
 		}
 	}
-	return out, nil
+	return nil
+}
+
+// noteLeft adds the selected rows of another program's file to a result, if there are any.
+func noteLeft(out *sinks.EraseResult, e Entry, offsets []int64) {
+	if len(offsets) > 0 {
+		out.Others = append(out.Others, sinks.OthersFile{Key: e.Key, Rows: int64(len(offsets))})
+	}
+	for _, offset := range offsets {
+		out.Left = record.AppendOffset(out.Left, offset)
+	}
 }

@@ -71,6 +71,8 @@ type File interface {
 	Form() (Form, error)
 	// Groups visits the rows in order. If visit fails, the file is unreadable.
 	Groups(visit func(Group) error) error
+	// Rows yields all rows in order, with all their columns. Each must have an offset.
+	Rows(ctx context.Context, yield func(sinks.StoredRow) bool) error
 	// Copy writes the file without the rows to drop, which has an element for each row. Footer was called before.
 	Copy(out *Spool, drop []bool, f Footer) error
 }
@@ -87,7 +89,8 @@ type Group interface {
 	Len() int
 	// Offsets returns the values of __kafka_offset that are not null.
 	Offsets() ([]int64, error)
-	// IDs returns the value of _twg_record_id for each row, or nil and no error if no row has that column.
+	// IDs returns the value of _twg_record_id for each row, or nil and no error if no row has that column. A null
+	// is zero or left out.
 	IDs() ([]record.ID, error)
 	// Places returns the values of __kafka_topic and __kafka_partition that are readable and not null.
 	Places() (topics [][]byte, numbers []int32)

@@ -50,8 +50,8 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 			out.Others = append(out.Others, sinks.OthersFile{Key: f.Key, Rows: -1})
 		case err != nil:
 			return out, Classify("search "+f.Key, err)
-		case len(found) > 0:
-			out.Others = append(out.Others, sinks.OthersFile{Key: f.Key, Rows: int64(len(found))})
+		default:
+			noteLeft(&out, f, found)
 		}
 	}
 	return out, wrong

@@ -100,6 +100,7 @@ type Store interface {
 	sinks.Expirer
 	sinks.Eraser
 	sinks.CopyFinder
+	ability.CopySearcher
 	sinks.FileRewriter
 	ability.Repairer
 	ability.Converter

@@ -167,6 +167,7 @@ func (m *rowMerger) load(ctx context.Context, w waitingGroup) (err error) {
 	if g.GroupRows, err = newGroupRows(r, r.RowGroup(w.index), w.file.Name); err != nil {
 		return err
 	}
+	g.layout.Foreign = w.file.Foreign
 	m.open = append(m.open, g)
 	return nil
 }
@@ -177,9 +178,10 @@ func memoryOf(g *file.RowGroupReader) int64 {
 	return g.ByteSize() + perCell*g.NumRows()*int64(g.NumColumns())
 }
 
-func tooLarge(key string) error {
-	return fmt.Errorf("%s needs more than %d MiB of memory; rewrite it sorted by __kafka_offset, in smaller row groups", key, maxOpenBytes>>20)
-}
+// ErrTooLarge is returned for a file whose row groups do not fit into memory.
+var ErrTooLarge = fmt.Errorf("needs more than %d MiB of memory; rewrite it sorted by __kafka_offset, in smaller row groups", maxOpenBytes>>20)
+
+func tooLarge(key string) error { return fmt.Errorf("%s %w", key, ErrTooLarge) }
 
 // groupMemory limits the row groups that the calls of WithGroup hold together.
 var groupMemory = semaphore.NewWeighted(maxOpenBytes)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -186,7 +187,9 @@ func (x *identityIndex) of(values []datum.Value) (id identity) {
 		}
 	}
 	offset, topic, partition, key, timestamp := v[0], v[1], v[2], v[3], v[4]
-	copy(id.recordID[:], v[5].Text)
+	if v[5].Text != "" {
+		id.recordID = ability.StoredID(v[5].Text)
+	}
 	id.hasID = x.at[5] >= 0
 	id.record.Offset, id.hasOffset = integer(offset)
 	id.topic, id.hasTopic = topic.Text, topic.Kind == datum.Text

@@ -20,7 +20,7 @@ const maxSorted = 1 << 30
 // selection says which rows MergeRows wants.
 type selection struct {
 	only    *record.Partition
-	offsets record.SpanSet
+	offsets func(record.Span) bool
 }
 
 // cursor is a sequence of rows with its current one.
@@ -31,7 +31,7 @@ type cursor struct {
 
 // MergeRows implements lake.Format. It opens one of the sink's own files when its first offset is due.
 func (f *Format) MergeRows(ctx context.Context, own, others []lake.Entry, only *record.Partition, wanted record.SpanSet, yield func(sinks.StoredRow) bool) error {
-	want := selection{only, wanted}
+	want := selection{only, wanted.Overlaps}
 	sorted, err := f.sortedRows(ctx, others, want)
 	if err != nil {
 		return err
@@ -60,6 +60,20 @@ func (f *Format) MergeRows(ctx context.Context, own, others []lake.Entry, only *
 	return err
 }
 
+// Rows implements lake.File.
+func (f *file) Rows(_ context.Context, yield func(sinks.StoredRow) bool) error {
+	next := f.rows(selection{offsets: func(record.Span) bool { return true }}, false)
+	for {
+		row, err := next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil || !yield(row) {
+			return err
+		}
+	}
+}
+
 // rows returns a function that reads the next wanted row. If own is set, offsets must ascend within the file's range.
 func (f *file) rows(want selection, own bool) func() (sinks.StoredRow, error) {
 	var r rowReader
@@ -81,6 +95,7 @@ func (f *file) rows(want selection, own bool) func() (sinks.StoredRow, error) {
 			}
 			if at.update(r.columns()) {
 				layout = f.layoutOf(r.columns())
+				layout.Foreign = !own
 			}
 			id := at.of(row.Values)
 			row.Offset, row.Layout = id.record.Offset, layout
@@ -91,7 +106,7 @@ func (f *file) rows(want selection, own bool) func() (sinks.StoredRow, error) {
 				return row, false, fmt.Errorf("offset %d is out of order or outside the range in its name", row.Offset)
 			case p != nil && (!id.hasTopic || !id.hasNumber):
 				return row, false, errors.New("a row has no " + topicColumn + " or " + partitionColumn)
-			case (p == nil || id.topic == p.Topic && id.number == p.Number) && want.offsets.Overlaps(record.Span{From: row.Offset, To: row.Offset + 1}):
+			case (p == nil || id.topic == p.Topic && id.number == p.Number) && want.offsets(record.Span{From: row.Offset, To: row.Offset + 1}):
 				left.From = row.Offset
 				return row, true, nil
 			}

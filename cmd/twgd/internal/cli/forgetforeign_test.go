@@ -234,7 +234,8 @@ func TestAuditAndErasureWarnOfAnAddedRowWithTheOffsetOfARecord(t *testing.T) {
 	l := newMaskLab(t, "", "metadata: offset, ")
 	l.commitBackfill(l.writeBackfill("people", "orders", "null"))
 	l.says(exit.Audit, "sink people", "audit", "--rows")
-	l.says(exit.Done, "to sink people, because it has no record ids", "forget", "--where", "email=a@x")
+	l.says(exit.Done, "to sink people, because it has rows without record ids", "forget", "--where", "email=a@x")
+	l.says(exit.Done, "to sink people, because it has rows without record ids", "forget", "--record", "orders/0@0")
 }
 
 func TestErasureNamesASinkWhoseDeletionVectorHidesARowOfAnotherProgram(t *testing.T) {

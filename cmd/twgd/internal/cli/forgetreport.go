@@ -191,8 +191,8 @@ func writeForeign(to io.Writer, t forget.Totals) {
 			"run a full VACUUM, or snapshot expiry and orphan removal. Then repeat the request")
 	}
 	for _, sink := range t.WithoutIDs {
-		fmt.Fprintf(to, "not checked: whether other programs have added rows with the stream's topic to sink %s, because it has no record ids. "+
-			"Such a row and the record at its offset are erased together; give it another __kafka_topic before you erase\n", sink)
+		fmt.Fprintf(to, "not checked: whether other programs have added rows with the stream's topic to sink %s, because it has rows without record ids. "+
+			"Such a row is taken for that of the record at its offset, so both may be erased; give it another __kafka_topic before you erase\n", sink)
 	}
 	for _, sink := range t.ForeignUnchecked {
 		fmt.Fprintf(to, "not checked: whether other programs have added rows to sink %s, because it is large or could not be read completely. "+

@@ -29,7 +29,7 @@ type abilities struct {
 const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed Rehearsable "
-	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder VersionReporter Repairer Converter Remover IDOmitter "
+	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter "
 	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
