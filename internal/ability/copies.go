@@ -16,6 +16,6 @@ type CopySearcher interface {
 // Copies describes the files that other programs have written in a sink's location.
 type Copies struct {
 	Files    []sinks.OthersFile // that have selected rows, or may have them
-	LacksIDs bool               // another file has a row without a record id
-	Unread   bool               // another file was too large to decode, so only its offsets were compared
+	LacksIDs bool               // a row names a record by its offset, and has no id
+	Unread   bool               // a file was too large to decode, so only its offsets were compared
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
@@ -150,7 +149,7 @@ func (g group) Places() (topics [][]byte, numbers []int32) {
 }
 
 func (g group) Match(f sinks.Filter, matched func(row int, key []byte)) ([]bool, error) {
-	return parquetfile.MatchRows(g.RowGroupReader, f, time.Millisecond, matched)
+	return parquetfile.MatchRows(g.RowGroupReader, f, parquetfile.TimestampUnit(g.RowGroupReader), matched)
 }
 
 // parseFooter reads the keys that describe wrote.

@@ -47,16 +47,16 @@ func (s *copySearch) count(ctx context.Context, e Entry, sought soughtRows) (n i
 		return 0, err
 	}
 	byMetadata := sought.byMetadata(s.query)
-	lacksIDs := false
 	err = file.Groups(func(g Group) error {
 		ids, err := g.IDs()
 		if err != nil && !errors.Is(err, ErrNoColumn) {
 			return err
 		}
+		lacksIDs := len(ids) < g.Len() || slices.Contains(ids, record.ID{})
+		s.found.LacksIDs = s.found.LacksIDs || lacksIDs && sought.namedIn(g)
 		if slices.ContainsFunc(ids, record.IsForeignID) {
 			return errors.New("another program has added a row")
 		}
-		lacksIDs = lacksIDs || len(ids) < g.Len() || slices.Contains(ids, record.ID{})
 		rows, err := byMetadata.count(g, s.query.Filter, false)
 		n += rows
 		return err
@@ -68,10 +68,19 @@ func (s *copySearch) count(ctx context.Context, e Entry, sought soughtRows) (n i
 		s.found.Unread = true
 		n, err = s.countCopies(ctx, e, s.query.Filter, sought)
 	}
-	if n == 0 && err == nil && lacksIDs {
-		s.found.LacksIDs = true
-	}
 	return n, err
+}
+
+// namedIn reports whether a group has a row with an offset of one of the partitions.
+func (all soughtRows) namedIn(g Group) bool {
+	offsets, _ := g.Offsets() // count reports the error
+	candidates := all.byRow(g)
+	for i := range offsets {
+		if len(candidates(i)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // byMetadata returns the rows that a query selects without their values. A filter that is the whole selection applies at

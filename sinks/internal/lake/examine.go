@@ -82,7 +82,15 @@ func (s *Sink) isForeign(ctx context.Context, e Entry) (bool, error) {
 	if len(parts) == 1 || len(parts) == 2 && s.by == 0 {
 		return true, nil
 	}
-	err := s.eachGroup(ctx, e, func(g Group) error { _, err := rowsOf(g, nil); return err })
+	topic, _, _, _, _ := record.ParsePath(parts[0] + "/0") // empty unless it is a topic's folder
+	err := s.eachGroup(ctx, e, func(g Group) error {
+		topics, _ := g.Places()
+		if topic != "" && slices.ContainsFunc(topics, func(name []byte) bool { return string(name) != topic }) {
+			return errors.New("a row has another topic")
+		}
+		_, err := rowsOf(g, nil)
+		return err
+	})
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || Unreadable(err) {
 		return Unreadable(err), nil
 	}

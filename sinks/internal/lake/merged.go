@@ -45,13 +45,13 @@ func setOf(offsets []int64) (set record.SpanSet) {
 // readOffsets reads the column of offsets. If there is none, the file is unreadable.
 func (s *Sink) readOffsets(ctx context.Context, p record.Partition, e Entry) (out []int64, err error) {
 	err = s.eachGroup(ctx, e, func(g Group) error {
-		if only := s.only(p); only != nil {
-			rows, err := rowsOf(g, only)
-			out = appendOffsets(out, rows)
+		rows, err := s.rowsIn(g, p, e)
+		if errors.Is(err, errNullOffset) && s.by == 0 { // the other rows still count
+			offsets, err := g.Offsets()
+			out = append(out, offsets...)
 			return err
 		}
-		offsets, err := g.Offsets()
-		out = append(out, offsets...)
+		out = appendOffsets(out, rows)
 		return err
 	})
 	return out, err
@@ -66,10 +66,24 @@ func (s *Sink) eachGroup(ctx context.Context, e Entry, visit func(Group) error) 
 	return f.Groups(visit)
 }
 
+var errNullOffset = errors.New("a row has no __kafka_offset")
+
 // rowAt is the position of an offset in a group.
 type rowAt struct {
 	offset int64
 	index  int
+}
+
+// rowsIn returns the rows of p in a group of a file from its folder. Another program's file may have rows that name
+// another topic or partition, such as those of a backfill.
+func (s *Sink) rowsIn(g Group, p record.Partition, e Entry) ([]rowAt, error) {
+	rows, err := rowsOf(g, s.only(p))
+	isOwn := !e.Span.Empty()
+	if err != nil || s.by != 0 || isOwn {
+		return rows, err
+	}
+	candidates := soughtRows{p: {}}.byRow(g)
+	return slices.DeleteFunc(rows, func(r rowAt) bool { return len(candidates(r.index)) == 0 }), nil
 }
 
 // rowsOf returns the rows with the topic name and number of p, or all rows if p is nil.
@@ -79,7 +93,7 @@ func rowsOf(g Group, p *record.Partition) ([]rowAt, error) {
 		return nil, err
 	}
 	if len(offsets) != g.Len() {
-		return nil, errors.New("a row has no __kafka_offset")
+		return nil, errNullOffset
 	}
 	var topics [][]byte
 	var numbers []int32

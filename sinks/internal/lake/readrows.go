@@ -18,7 +18,12 @@ func (s *Sink) ReadRows(ctx context.Context, p record.Partition, offsets record.
 		files, others, err := s.Files(ctx, p)
 		files = slices.DeleteFunc(files, func(e Entry) bool { return !offsets.Overlaps(e.Span) })
 		if err == nil {
-			err = s.format.MergeRows(ctx, files, others, s.only(p), offsets, func(r sinks.StoredRow) bool { return yield(r, nil) })
+			err = s.format.MergeRows(ctx, files, others, s.only(p), offsets, func(r sinks.StoredRow) bool {
+				if r.Layout.Foreign && placeOf(r).excludes(p) {
+					return true
+				}
+				return yield(r, nil)
+			})
 		}
 		if err != nil {
 			yield(sinks.StoredRow{}, Classify("read the rows of "+p.String(), err))

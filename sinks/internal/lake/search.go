@@ -61,7 +61,7 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 // column. It finds columns by name, so that it also reads files of other programs.
 func (s *Sink) searchFile(ctx context.Context, p record.Partition, e Entry, q sinks.Query, seen map[string]bool) (found []int64, unsearched record.Span, err error) {
 	err = s.eachGroup(ctx, e, func(g Group) error {
-		rows, err := rowsOf(g, s.only(p))
+		rows, err := s.rowsIn(g, p, e)
 		if rows = slices.DeleteFunc(rows, func(r rowAt) bool { return r.offset >= q.Below }); len(rows) == 0 {
 			return err
 		}

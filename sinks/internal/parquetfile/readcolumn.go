@@ -83,6 +83,20 @@ func MatchRows(g *file.RowGroupReader, f sinks.Filter, unit time.Duration, match
 	return matches, nil
 }
 
+// TimestampUnit returns the unit of __kafka_timestamp, or milliseconds if the column does not state one.
+func TimestampUnit(g *file.RowGroupReader) time.Duration {
+	columns := g.MetaData().Schema
+	at := columns.ColumnIndexByName("__kafka_timestamp")
+	if at < 0 {
+		return time.Millisecond
+	}
+	t, timed := columns.Column(at).LogicalType().(schema.TemporalLogicalType)
+	if !timed || storedUnits[t.TimeUnit()] == 0 {
+		return time.Millisecond
+	}
+	return storedUnits[t.TimeUnit()]
+}
+
 // ErrNoColumn is returned for a column that cannot be read by name.
 var ErrNoColumn = errors.New("column is missing or has an unexpected type")
 

@@ -38,7 +38,7 @@ func TestErasureReportsAParquetFileWithInventedOffsets(t *testing.T) {
 		path := folder + "/backfill.parquet"
 		for _, offset := range []int{-1, 1, 9000} {
 			l.writeAtOffset(path, "a@x", offset, "null")
-			l.says(exit.Audit, reported, "forget", "--where", "email=a@x")
+			l.wants(exit.Audit, []string{reported, "rows without record ids", "with --yes before"}, "forget", "-c", l.file, "--where", "email=a@x")
 			l.says(exit.Audit, reported, "forget", "--key", "7")
 		}
 		l.says(exit.Done, "to sink lake, because it has rows without record ids", "forget", "--where", "email=b@x")
@@ -118,4 +118,29 @@ func TestAuditExcusesOnlyTheReportedRowsOfAMergedFile(t *testing.T) {
 	l.writeAtOffset(merged, "b@x", 1, "null")
 	l.ok("audit", "--rows")
 	l.ok("forget", "--key", "99")
+}
+
+func TestRowOfAnotherTopicInAPartitionsFolderStandsForNoRecord(t *testing.T) {
+	l, own := newLakeLab(t, "")
+	others := l.expire(2, 10)
+	l.writeBackfill(strings.TrimPrefix(filepath.Dir(own), l.dir), "backfill", "null")
+	l.says(exit.Done, "sink lake has 1 file", "audit", "--rows")
+
+	aside := l.dir + "/aside"
+	l.must(os.Rename(own, aside))
+	l.says(exit.Audit, "sink lake is missing 2 rows", "audit", "--rows")
+	l.must(os.Rename(aside, own))
+
+	l.request("--where", "email=a@x")
+	l.ok("run", "--once")
+	l.has("2"+others, "people")
+}
+
+func TestErasureByTimeSearchesAMergedFileWithMicroseconds(t *testing.T) {
+	l, _ := newLakeLab(t, "")
+	l.writeParquet(l.dir+"/lake/orders/merged.parquet", `[{"email":"a@x","__kafka_offset":0,"__kafka_timestamp":"2001-02-03T04:05:06Z"}]`,
+		arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
+		arrow.Field{Name: "__kafka_timestamp", Type: arrow.FixedWidthTypes.Timestamp_us})
+	l.says(exit.Audit, "/merged.parquet may contain", "forget", "--from", "2001-02-03T04:05:00Z", "--to", "2001-02-03T04:06:00Z")
+	l.ok("forget", "--from", "2001-02-03T04:06:00Z", "--to", "2001-02-03T04:07:00Z")
 }
