@@ -102,7 +102,8 @@ type EraseResult struct {
 	// empty, audits know only the number of those rows.
 	Offsets []Span
 
-	// Left has an offset for each selected row in Others, in any order. Audits accept that users remove those rows.
+	// Left has an offset for each selected row in Others, in any order. Audits expect that users remove all rows at
+	// those offsets.
 	Left []Span
 
 	// ForeignHistory is set by a Sweep if files still store rows of other programs that readers of the current version

@@ -25,6 +25,7 @@ type expiredFacts struct {
 	err     error
 
 	returned  []int64 // erased offsets that have rows again
+	left      leftRow // zero if there is none
 	unlocated bool    // the offsets of some erased rows are unknown
 }
 
@@ -177,6 +178,7 @@ func (j *judge) expiredRows() {
 				j.unchecked(findingAt(f.Partition, "sink", s.Name), "the rows of %v in sink %s that are older than raw were not counted: %s", f.Partition, s.Name, reason(e.err))
 			}
 			j.returnedRows(f.Partition, s.Name, e.returned)
+			j.leftRow(f.Partition, s.Name, e.left)
 			if e.missing > 0 {
 				j.found(f.Partition, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
 					"or set the sink's expect_rows_for if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition)

@@ -37,26 +37,44 @@ func (a *auditor) findReturned(ctx context.Context, f *PartitionFacts) {
 		e.unlocated = erased.Unlocated[s.Name]
 		offsets := erased.Offsets.Within(expired)
 		offsets.Union(erased.Searched[s.Name].Within(expired))
-		var readErr error
-		e.returned, readErr = offsetsWithRows(ctx, reader, f.Partition, offsets)
+		readErr := e.readErased(ctx, reader, f.Partition, offsets, erased.Manual[s.Name].Within(expired))
 		e.err = cmp.Or(e.err, err, readErr)
 	}
 }
 
-// offsetsWithRows returns up to mostReturned of the offsets.
-func offsetsWithRows(ctx context.Context, reader sinks.RowReader, p record.Partition, offsets record.SpanSet) (found []int64, _ error) {
+// readErased notes up to mostReturned erased offsets that have rows, and the first such row in another program's file.
+// At the manual offsets, only the latter kind counts.
+func (e *expiredFacts) readErased(ctx context.Context, reader sinks.RowReader, p record.Partition, erased, manual record.SpanSet) error {
 	const spansPerRead = 1000
+	offsets := erased.Clone()
+	offsets.Union(manual)
 	for spans := range slices.Chunk(offsets.Spans(), spansPerRead) {
 		for row, err := range reader.ReadRows(ctx, p, record.NewSpanSet(spans...)) {
-			if err != nil || len(found) == mostReturned {
-				return found, err
-			}
-			if !ability.MayBeOthers(row) && !slices.Contains(found, row.Offset) {
-				found = append(found, row.Offset)
+			switch {
+			case err != nil || len(e.returned) == mostReturned:
+				return err
+			case ability.MayBeOthers(row):
+			case row.Layout.Foreign:
+				e.left = cmp.Or(e.left, leftRow{row.Layout.File, row.Offset})
+			case erased.Overlaps(only(row.Offset)) && !slices.Contains(e.returned, row.Offset):
+				e.returned = append(e.returned, row.Offset)
 			}
 		}
 	}
-	return found, nil
+	return nil
+}
+
+// leftRow is an erased row in a file that twgd does not change.
+type leftRow struct {
+	file   string
+	offset int64
+}
+
+func (j *judge) leftRow(p record.Partition, sink string, row leftRow) {
+	if row.file != "" {
+		j.found(p, "erased_rows", sink, nil, "sink %s has erased rows in files of other programs, such as offset %d of %v in %s; "+
+			"twgd does not change those files, so remove the rows yourself", sink, row.offset, p, termtext.Quote(row.file))
+	}
 }
 
 func (j *judge) returnedRows(p record.Partition, sink string, offsets []int64) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -75,14 +76,14 @@ type Erased struct {
 	Searched map[string]record.SpanSet
 	// Unlocated has the sinks that have removed such rows at unknown offsets.
 	Unlocated map[string]bool
-
-	manual record.SpanSet // see Progress.Manual
+	// Manual has, by sink, the offsets of Progress.Manual.
+	Manual map[string]record.SpanSet
 }
 
 // addSearches adds the rows that the sinks have found for one request.
 func (e *Erased) addSearches(is *Progress) {
-	for _, manual := range is.Manual {
-		e.manual.Union(record.NewSpanSet(manual.Offsets...))
+	for sink, manual := range is.Manual {
+		e.Manual[sink] = spanList(slices.Concat(e.Manual[sink].Spans(), manual.Offsets)).set()
 	}
 	for sink, rows := range is.Rows {
 		searched := is.Searched[sink]
@@ -114,7 +115,8 @@ func (e Erased) UnknownTo(replicas ...string) int64 {
 
 // ErasedIn returns what the requests have removed from a partition, or are about to.
 func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, requests []Request, p record.Partition) (out Erased, err error) {
-	out = Erased{InReplica: map[string]record.SpanSet{}, Searched: map[string]record.SpanSet{}, Unlocated: map[string]bool{}}
+	out = Erased{InReplica: map[string]record.SpanSet{}, Searched: map[string]record.SpanSet{}, Unlocated: map[string]bool{},
+		Manual: map[string]record.SpanSet{}}
 	for _, r := range requests {
 		progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
 		if err != nil {

@@ -59,7 +59,7 @@ func (w *Worker) findMissing(ctx context.Context, s Sink, p record.Partition, of
 	if err = errors.Join(keptErr, err); err != nil {
 		return &sinkError{s.Name, err}
 	}
-	missing, err = w.withoutErased(ctx, p, subtract(intersect(missing, kept.Spans()), rowless))
+	missing, err = w.withoutErased(ctx, s.Name, p, subtract(intersect(missing, kept.Spans()), rowless))
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (w *Worker) findMissing(ctx context.Context, s Sink, p record.Partition, of
 
 // withoutErased leaves out the offsets that ended requests have erased. A file that another program has merged since
 // covers only the offsets of its rows.
-func (w *Worker) withoutErased(ctx context.Context, p record.Partition, offsets record.SpanSet) (record.SpanSet, error) {
+func (w *Worker) withoutErased(ctx context.Context, sink string, p record.Partition, offsets record.SpanSet) (record.SpanSet, error) {
 	if offsets.Len() == 0 {
 		return offsets, nil
 	}
@@ -84,10 +84,7 @@ func (w *Worker) withoutErased(ctx context.Context, p record.Partition, offsets 
 	if isCorrupt(err) { // the report is then more cautious
 		return offsets, nil
 	}
-	for _, searched := range erased.Searched {
-		offsets = offsets.Difference(searched)
-	}
-	return offsets.Difference(erased.Offsets).Difference(erased.manual), err
+	return offsets.Difference(erased.Offsets).Difference(erased.Searched[sink]).Difference(erased.Manual[sink]), err
 }
 
 func intersect(set record.SpanSet, spans []record.Span) (out record.SpanSet) {

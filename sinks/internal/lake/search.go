@@ -1,6 +1,7 @@
 package lake
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -54,7 +55,33 @@ func (s *Sink) Search(ctx context.Context, p record.Partition, q sinks.Query) (o
 			noteLeft(&out, f, found)
 		}
 	}
-	return out, wrong
+	out.Left, err = s.withoutCollisions(ctx, p, out.Left)
+	return out, cmp.Or(wrong, err)
+}
+
+// withoutCollisions returns those spans of selected rows at which the sink has no other row. Elsewhere, an offset may be
+// invented, and does not identify what the user has to remove.
+func (s *Sink) withoutCollisions(ctx context.Context, p record.Partition, selected []record.Span) (exact []record.Span, _ error) {
+	if len(selected) == 0 {
+		return nil, nil
+	}
+	slices.SortFunc(selected, func(a, b record.Span) int { return cmp.Compare(a.From, b.From) })
+	runs := record.NewSpanSet(selected...).Spans()
+	counts, err := s.Count(ctx, p, runs)
+	if err != nil {
+		return nil, err
+	}
+	for i, run := range runs {
+		n := 0
+		for ; n < len(selected) && selected[n].From < run.To; n++ {
+			counts[i] -= selected[n].Len()
+		}
+		if counts[i] == 0 {
+			exact = append(exact, selected[:n]...)
+		}
+		selected = selected[n:]
+	}
+	return exact, nil
 }
 
 // searchFile returns the offsets of the rows that match, and the bounds of those that lack a

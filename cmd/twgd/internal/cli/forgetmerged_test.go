@@ -13,8 +13,8 @@ import (
 )
 
 // newLakeLab adds the Parquet sink "lake" to a mask lab, and returns the file that has the offsets 0 and 1.
-func newLakeLab(t *testing.T, ofSink string) (l *restoreLab, file string) {
-	l = newMaskLab(t, "", "")
+func newLakeLab(t *testing.T, ofSink, ofDelta string) (l *restoreLab, file string) {
+	l = newMaskLab(t, "", ofDelta)
 	l.addSink(`{name: lake, ` + ofSink + `parquet: {to: "file://` + l.dir + `/lake", rows: typed}}`)
 	l.ok("run", "--once")
 	return l, l.parquetFiles("lake")[0]
@@ -33,7 +33,7 @@ func (l *lab) writeAtOffset(path, email string, offset int, id string) {
 
 func TestErasureReportsAParquetFileWithInventedOffsets(t *testing.T) {
 	const reported = "/backfill.parquet may contain"
-	l, own := newLakeLab(t, "")
+	l, own := newLakeLab(t, "", "")
 	for _, folder := range []string{filepath.Dir(own), l.dir + "/lake/orders"} {
 		path := folder + "/backfill.parquet"
 		for _, offset := range []int{-1, 1, 9000} {
@@ -65,7 +65,7 @@ func TestErasureReportsATextFileWithInventedOffsets(t *testing.T) {
 func TestMergedFileIsReportedOnlyWhileItHasAMatchingRow(t *testing.T) {
 	for name, ofSink := range map[string]string{"plain": "", "masked": "from: hidden, "} {
 		t.Run(name, func(t *testing.T) {
-			l, own := newLakeLab(t, ofSink)
+			l, own := newLakeLab(t, ofSink, "")
 			l.write("b", person(3, 3, "c@x"))
 			l.ok("run", "--once")
 			l.expire(3, 10)
@@ -92,7 +92,7 @@ func TestMergedFileIsReportedOnlyWhileItHasAMatchingRow(t *testing.T) {
 }
 
 func TestLoneBackfillInAParquetFolderDoesNotSelectAnOldRecord(t *testing.T) {
-	l, own := newLakeLab(t, "")
+	l, own := newLakeLab(t, "", "metadata: offset, ")
 	others := l.expire(2, 10)
 	l.must(os.Remove(own))
 	l.writeAtOffset(filepath.Dir(own)+"/backfill.parquet", "added@x", 0, "null")
@@ -103,13 +103,14 @@ func TestLoneBackfillInAParquetFolderDoesNotSelectAnOldRecord(t *testing.T) {
 }
 
 func TestAuditExcusesOnlyTheReportedRowsOfAMergedFile(t *testing.T) {
-	l, own := newLakeLab(t, "")
+	l, own := newLakeLab(t, "", "")
 	l.expire(2, 10)
 	merged := filepath.Dir(own) + "/part-0.parquet"
 	l.must(os.Rename(own, merged))
 	id := l.request("--key", "1")
 	l.ok("run", "--once")
 	l.says(exit.Audit, "/part-0.parquet may contain", "forget", "--request", id)
+	l.says(exit.Audit, "files of other programs, such as offset 0", "audit", "--rows")
 
 	l.writeAtOffset(merged, "a@x", 0, "null") // the wrong row was removed
 	l.says(exit.Audit, "sink lake is missing 1 row", "audit", "--rows")
@@ -121,7 +122,7 @@ func TestAuditExcusesOnlyTheReportedRowsOfAMergedFile(t *testing.T) {
 }
 
 func TestRowOfAnotherTopicInAPartitionsFolderStandsForNoRecord(t *testing.T) {
-	l, own := newLakeLab(t, "")
+	l, own := newLakeLab(t, "", "")
 	others := l.expire(2, 10)
 	l.writeBackfill(strings.TrimPrefix(filepath.Dir(own), l.dir), "backfill", "null")
 	l.says(exit.Done, "sink lake has 1 file", "audit", "--rows")
@@ -137,10 +138,23 @@ func TestRowOfAnotherTopicInAPartitionsFolderStandsForNoRecord(t *testing.T) {
 }
 
 func TestErasureByTimeSearchesAMergedFileWithMicroseconds(t *testing.T) {
-	l, _ := newLakeLab(t, "")
+	l, _ := newLakeLab(t, "", "")
 	l.writeParquet(l.dir+"/lake/orders/merged.parquet", `[{"email":"a@x","__kafka_offset":0,"__kafka_timestamp":"2001-02-03T04:05:06Z"}]`,
 		arrow.Field{Name: "__kafka_offset", Type: arrow.PrimitiveTypes.Int64},
 		arrow.Field{Name: "__kafka_timestamp", Type: arrow.FixedWidthTypes.Timestamp_us})
 	l.says(exit.Audit, "/merged.parquet may contain", "forget", "--from", "2001-02-03T04:05:00Z", "--to", "2001-02-03T04:06:00Z")
 	l.ok("forget", "--from", "2001-02-03T04:06:00Z", "--to", "2001-02-03T04:07:00Z")
+}
+
+func TestAuditDoesNotTakeAMergedRowForAnErasedBackfillAtItsOffset(t *testing.T) {
+	l, own := newLakeLab(t, "", "")
+	l.expire(2, 10)
+	l.must(os.Rename(own, filepath.Dir(own)+"/part-0.parquet"))
+	backfill := filepath.Dir(own) + "/backfill.parquet"
+	l.writeAtOffset(backfill, "added@x", 0, "null")
+	id := l.request("--key", "7")
+	l.ok("run", "--once")
+	l.says(exit.Audit, "/backfill.parquet may contain", "forget", "--request", id)
+	l.must(os.Remove(backfill))
+	l.ok("audit", "--rows")
 }
