@@ -71,7 +71,7 @@ func (c *forgetCount) write(to io.Writer) error {
 	writeEarlier(to, c.Totals, "select the keys instead, or use --earlier afterwards")
 	writeForeign(to, c.Totals)
 	if len(c.Others) > 0 {
-		fmt.Fprintln(to, "run the request with --yes before you change the following files: it may need their rows to find those of other sinks, "+
+		fmt.Fprintln(to, "run the request with --yes before you remove rows from the following files: it may need their rows to find those of other sinks, "+
 			"and audits excuse only the rows that a request has found")
 	}
 	writeRemaining(to, "", c.Totals, c.sole)
