@@ -22,6 +22,7 @@ type expiredFacts struct {
 	missing int64       // rows that no erasure explains
 	span    record.Span // in which they are missing
 	erased  int64       // rows that are missing too, and that forget requests may have removed
+	extra   int64       // rows beyond those that retention has counted
 	err     error
 
 	returned  []int64 // erased offsets that have rows again
@@ -85,6 +86,7 @@ func (a *auditor) compareCounts(ctx context.Context, f *PartitionFacts, i int, c
 		case counted:
 			h.expired.counted += c.Len()
 			lacks = needed - rows
+			h.expired.extra += max(rows-c.Rows[s.Name], 0)
 		case s.Table == nil || covered == 0:
 			lacks = max(lacks, needed-covered)
 		}
@@ -164,10 +166,15 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 func (j *judge) expiredRows() {
 	for i, s := range j.facts.Sinks {
 		j.unlocatedErasures(i)
-		var missing, erased int64
+		var missing, erased, extra int64
 		for _, f := range j.facts.Partitions {
 			missing += f.Sinks[i].expired.missing
 			erased += f.Sinks[i].expired.erased
+			extra += f.Sinks[i].expired.extra
+		}
+		if extra > 0 { // without the records, the audit cannot tell whether they are wrong
+			j.note("sink %s has %s older than raw beyond those that were counted when the records expired; "+
+				"look for repeated offsets, which a backfill or an unfinished merge of files leaves", s.Name, plural.Count(extra, "row"))
 		}
 		if erased > 0 {
 			j.note("sink %s lacks %s older than raw, and `twgd forget` has erased up to %d of them", s.Name, plural.Count(missing+erased, "row"), erased)

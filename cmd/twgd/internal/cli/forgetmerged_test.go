@@ -158,3 +158,16 @@ func TestAuditDoesNotTakeAMergedRowForAnErasedBackfillAtItsOffset(t *testing.T) 
 	l.must(os.Remove(backfill))
 	l.ok("audit", "--rows")
 }
+
+func TestAuditNotesOldRowsThatAnUnfinishedMergeHasDoubled(t *testing.T) {
+	const note = "rows older than raw beyond those that were counted"
+	l, own := newLakeLab(t, "", "")
+	l.expire(2, 10)
+	l.must(os.Link(own, filepath.Dir(own)+"/part-0.parquet"))
+	l.says(exit.Done, "sink lake has 2 "+note, "audit", "--rows")
+	l.must(os.Remove(own))
+	out := l.ok("audit", "--rows")
+	if strings.Contains(out, note) {
+		t.Errorf("the merge is complete, and the audit says:\n%s", out)
+	}
+}
