@@ -59,7 +59,10 @@ func hugeRowGroup(t *testing.T) []byte {
 	}
 	var body bytes.Buffer
 	w := file.NewParquetWriter(&body, schema.MustGroup(schema.NewGroupNode("schema", parquet.Repetitions.Required, fields, -1)))
-	group := w.AppendRowGroup()
+	group, err := w.AppendRowGroupChecked()
+	if err != nil {
+		t.Fatal(err)
+	}
 	values, levels := make([]int64, 100_000), make([]int16, 100_000)
 	for range fields {
 		column, err := group.NextColumn()
