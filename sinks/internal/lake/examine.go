@@ -88,7 +88,14 @@ func (s *Sink) isForeign(ctx context.Context, e Entry) (bool, error) {
 		if topic != "" && slices.ContainsFunc(topics, func(name []byte) bool { return string(name) != topic }) {
 			return errors.New("a row has another topic")
 		}
-		_, err := rowsOf(g, nil)
+		ids, err := g.IDs()
+		if err != nil && !errors.Is(err, ErrNoColumn) {
+			return err
+		}
+		if slices.ContainsFunc(ids, record.IsForeignID) {
+			return errors.New("another program has added a row")
+		}
+		_, err = rowsOf(g, nil)
 		return err
 	})
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || Unreadable(err) {

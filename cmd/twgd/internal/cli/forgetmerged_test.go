@@ -171,3 +171,12 @@ func TestAuditNotesOldRowsThatAnUnfinishedMergeHasDoubled(t *testing.T) {
 		t.Errorf("the merge is complete, and the audit says:\n%s", out)
 	}
 }
+
+func TestAuditReportsAFileWithAnIDThatNoRecordCanHave(t *testing.T) {
+	l, own := newLakeLab(t, "", "")
+	l.must(os.Remove(own))
+	for offset := range 2 { // the counts are right
+		l.writeAtOffset(fmt.Sprintf("%s/backfill%d.parquet", filepath.Dir(own), offset), "added@x", offset, `"7b0c1f0e-5a52-4c1d-9c57-0d6f3a1e2b44"`)
+	}
+	l.says(exit.Audit, "sink lake has 2 files that twgd has not written", "audit", "--rows", "--strict")
+}
