@@ -36,6 +36,7 @@ type Sink struct {
 	ParallelReader sinks.ParallelReader
 	Divider        sinks.Divider
 	RowScanner     sinks.RowScanner
+	Digester       Digester
 
 	// Repair and erase
 	TableRewriter   sinks.TableRewriter
@@ -89,6 +90,7 @@ func Of(sink any) (can Sink) {
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)
 	can.RowScanner, _ = sink.(sinks.RowScanner)
+	can.Digester, _ = sink.(Digester)
 	can.TableRewriter, _ = sink.(sinks.TableRewriter)
 	can.FileRewriter, _ = sink.(sinks.FileRewriter)
 	can.BulkRewriter, _ = sink.(sinks.BulkRewriter)

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/stream-arrow/twgd/internal/guard"
+	"github.com/stream-arrow/twgd/internal/rowdigest"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -28,6 +29,14 @@ func Tail(ctx context.Context, s sinks.Sink, p sinks.Partition, from int64) ([]s
 	}
 	covered, err := s.Coverage(ctx, p)
 	return covered.Within(sinks.Span{From: from, To: math.MaxInt64}).Spans(), err
+}
+
+// Digester is a sinks.RowReader that can reduce rows to digests, at a fraction of the cost of reading them.
+type Digester interface {
+	// DigestRows divides offsets into parts of at most about maxRows rows, whose digests are those of the rows that
+	// ReadRows would yield. Offsets that are in no part must be read with ReadRows. If a part fails, so must all
+	// offsets of its partitions, even those of earlier parts. If the sink is a sinks.ParallelReader, calls may overlap.
+	DigestRows(ctx context.Context, offsets map[sinks.Partition]sinks.SpanSet, maxRows int64) ([]rowdigest.Part, error)
 }
 
 // IDOmitter is implemented by sinks whose rows may lack the column _twg_record_id.

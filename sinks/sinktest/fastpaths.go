@@ -24,7 +24,7 @@ type twins struct {
 // testFastPaths checks that each bulk interface of the sink gives the same results as its plain one.
 func testFastPaths(t *testing.T, s *suite) {
 	w := &twins{suite: s, can: ability.Of(s.sink)}
-	if w.can.BulkEraser == nil && w.can.BulkRewriter == nil && w.can.RowScanner == nil {
+	if w.can.BulkEraser == nil && w.can.BulkRewriter == nil && w.can.RowScanner == nil && w.can.Digester == nil {
 		return
 	}
 	w.fill(t)
@@ -37,6 +37,9 @@ func testFastPaths(t *testing.T, s *suite) {
 	}
 	if w.can.RowScanner != nil {
 		t.Run("ScanRows", w.testScanRows)
+	}
+	if w.can.Digester != nil {
+		t.Run("DigestRows", w.testDigestRows)
 	}
 }
 

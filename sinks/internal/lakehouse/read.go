@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/rowdigest"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
@@ -100,6 +101,49 @@ func (f *Front) Divide(ctx context.Context, offsets tablesink.Spans, rows, maxRo
 		parts = append(parts, more...)
 	}
 	return parts, nil
+}
+
+// DigestRows implements ability.Digester.
+func (f *Front) DigestRows(ctx context.Context, offsets tablesink.Spans, maxRows int64) (parts []rowdigest.Part, _ error) {
+	if f.KeepsLatest() {
+		return nil, errors.ErrUnsupported
+	}
+	divided, err := f.Divide(ctx, offsets, maxRows/4, maxRows)
+	for _, part := range divided {
+		parts = append(parts, rowdigest.Part{Offsets: part, Groups: f.digests(ctx, part)})
+	}
+	return parts, err
+}
+
+// digests looks up the current version of a table only when the sequence starts, because earlier parts may take long.
+func (f *Front) digests(ctx context.Context, offsets tablesink.Spans) iter.Seq2[rowdigest.Group, error] {
+	return func(yield func(rowdigest.Group, error) bool) {
+		stopped := false
+		for t, offsets := range tablesink.ByTable(offsets, f.shared.tableOf) {
+			err := withCurrent(ctx, t, reading, func(v Version) error {
+				renamed, err := v.Renamed()
+				if err != nil {
+					return err
+				}
+				for group, err := range v.Rows().Digests(ctx, offsets, renamed) {
+					if err != nil {
+						return err
+					}
+					stopped = !yield(group, nil)
+					if stopped {
+						break
+					}
+				}
+				return nil
+			})
+			if err != nil {
+				yield(nil, err)
+			}
+			if err != nil || stopped {
+				return
+			}
+		}
+	}
 }
 
 // Snapshot implements sinks.Snapshotter.

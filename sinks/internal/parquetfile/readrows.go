@@ -105,7 +105,7 @@ func (m *rowMerger) wantedRows(e Source, f *File, group int) (rows []RowAt, err 
 		return nil, err
 	}
 	rows = slices.DeleteFunc(rows, func(r RowAt) bool { return !m.wanted.Overlaps(record.Span{From: r.Offset, To: r.Offset + 1}) })
-	slices.SortStableFunc(rows, func(a, b RowAt) int { return cmp.Compare(a.Offset, b.Offset) })
+	SortByOffset(rows)
 	return rows, nil
 }
 

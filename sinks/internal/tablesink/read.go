@@ -1,7 +1,6 @@
 package tablesink
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -33,19 +32,32 @@ func (s *Scan) ReadRows(ctx context.Context, p record.Partition, offsets record.
 
 // RowGroups implements sinks.RowScanner. It opens each file once. renamed is as in ReadRows.
 func (s *Scan) RowGroups(ctx context.Context, offsets Spans, renamed [][2]string) iter.Seq2[sinks.RowGroup, error] {
-	return func(yield func(sinks.RowGroup, error) bool) {
+	return eachGroup(ctx, s, offsets, func(e File, found located, shared map[record.Partition]bool) ([]sinks.RowGroup, error) {
+		return s.groupsWith(ctx, rowView{file: e, table: s.Columns, renamed: renamed}, found, shared)
+	})
+}
+
+// eachGroup yields the groups of the files that have visible rows with some offsets. It tells groupsOf these rows,
+// and which partitions may share their topic name and number with another one.
+func eachGroup[G any](ctx context.Context, s *Scan, offsets Spans, groupsOf func(File, located, map[record.Partition]bool) ([]G, error)) iter.Seq2[G, error] {
+	return func(yield func(G, error) bool) {
+		var none G
 		shared := map[record.Partition]bool{}
 		for p, set := range offsets {
 			var err error
 			if shared[p], err = s.HasTwin(ctx, p, hull(set.Spans())); err != nil {
-				yield(nil, err)
+				yield(none, err)
 				return
 			}
 		}
 		for _, e := range s.Files {
-			groups, err := s.groupsOf(ctx, rowView{file: e, table: s.Columns, renamed: renamed}, offsets, shared)
+			var groups []G
+			found, err := s.locateVisible(ctx, e, offsets)
+			if len(found) > 0 && err == nil {
+				groups, err = groupsOf(e, found, shared)
+			}
 			if err != nil {
-				yield(nil, err)
+				yield(none, err)
 				return
 			}
 			for _, g := range groups {
@@ -64,12 +76,16 @@ func hull(spans []record.Span) (all record.Span) {
 	return all
 }
 
-func (s *Scan) groupsOf(ctx context.Context, view rowView, offsets Spans, shared map[record.Partition]bool) (groups []sinks.RowGroup, _ error) {
-	found, err := s.locateVisible(ctx, view.file, offsets)
-	if len(found) == 0 || err != nil {
-		return nil, err
+// inGroup returns the rows that are among the n rows from a position on, each partition's in offset order.
+func (l located) inGroup(position, n int64) map[record.Partition][]parquetfile.RowAt {
+	wanted := map[record.Partition][]parquetfile.RowAt{}
+	for p, runs := range l {
+		if at := datafile.Rows(runs, position, n); len(at) > 0 {
+			parquetfile.SortByOffset(at)
+			wanted[p] = at
+		}
 	}
-	return s.groupsWith(ctx, view, found, shared)
+	return wanted
 }
 
 // GroupsAt is RowGroups for some rows of one file.
@@ -87,13 +103,7 @@ func (s *Scan) groupsWith(ctx context.Context, view rowView, found located, shar
 		first := next
 		next += g.NumRows
 		groups = append(groups, func(take func(record.Partition, sinks.StoredRow) error) error {
-			wanted := map[record.Partition][]parquetfile.RowAt{}
-			for p, runs := range found {
-				if at := datafile.Rows(runs, first, g.NumRows); len(at) > 0 {
-					slices.SortStableFunc(at, func(a, b parquetfile.RowAt) int { return cmp.Compare(a.Offset, b.Offset) })
-					wanted[p] = at
-				}
-			}
+			wanted := found.inGroup(first, g.NumRows)
 			if len(wanted) == 0 {
 				return nil
 			}

@@ -32,7 +32,7 @@ const (
 	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter "
 	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
-	lakeSink     = tableSink + "Maintainer Divider RowScanner BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
+	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
 
@@ -49,7 +49,7 @@ var builtInSinks = map[string]struct {
 	yaml string
 	want abilities
 }{
-	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink + "ColumnNamer AccessChecker", writer: "Spiller"}},
+	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink + "ColumnNamer AccessChecker Digester", writer: "Spiller"}},
 	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
