@@ -8,6 +8,7 @@ const arenaValues = 2048
 type Arena struct {
 	values []Value
 	stack  []Value // for the parser
+	member Value   // for EachMember
 }
 
 // Values returns an empty slice with room for n null values, which are valid until Reset.

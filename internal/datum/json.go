@@ -40,6 +40,32 @@ func (a *Arena) ParseJSON(text string) (v Value, _ error) {
 	return v, nil
 }
 
+// EachMember calls take for the members of a JSON object in their order, even if names repeat. A member is valid during
+// its call. It returns false as soon as take does, and for any text that ParseJSON does not accept as an object.
+func (a *Arena) EachMember(text string, take func(*Value) bool) bool {
+	p := parser{rest: text, arena: a, stack: a.stack, values: 1}
+	defer func() { a.stack = p.stack[:0] }()
+	if !p.take('{') {
+		return false
+	}
+	for first := true; !p.take('}'); first = false {
+		if !first && !p.take(',') {
+			return false
+		}
+		name, ok := p.quoted()
+		a.member = Value{}
+		if !ok || !p.take(':') || !p.value(&a.member, 1) {
+			return false
+		}
+		a.member.Name = name
+		if !take(&a.member) {
+			return false
+		}
+	}
+	p.space()
+	return p.rest == ""
+}
+
 type parser struct {
 	rest     string
 	arena    *Arena
@@ -77,8 +103,7 @@ func (p *parser) take(token byte) bool {
 	return true
 }
 
-var literals = map[string]Value{
-	"null": {}, "true": OfBool(true), "false": OfBool(false),
+var notFinite = map[string]Value{
 	"NaN": OfFloat(Float64, math.NaN()), "Infinity": OfFloat(Float64, math.Inf(1)), "-Infinity": OfFloat(Float64, math.Inf(-1)),
 }
 
@@ -123,8 +148,17 @@ func (p *parser) word(v *Value) (ok bool) {
 		v.Kind, v.Text = Number, word
 		return true
 	}
-	*v, ok = literals[word]
-	return ok
+	switch word {
+	case "null":
+	case "true":
+		v.Kind, v.Int = Bool, 1
+	case "false":
+		v.Kind = Bool
+	default:
+		*v, ok = notFinite[word]
+		return ok
+	}
+	return true
 }
 
 // items parses a list or an object from its opening bracket on.

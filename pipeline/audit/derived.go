@@ -120,7 +120,7 @@ func (j *rowJoin) derivedBatch(ctx context.Context, b *record.Batch, dropped []i
 		j.rowsBefore(offset)
 		found := j.pairDerived(ctx, d)
 		_, duplicate := slices.BinarySearch(dropped, offset)
-		if j.err != nil || found == 0 && (duplicate || j.isExcused(offset)) {
+		if j.err != nil || found == 0 && (duplicate || isExcused(j.excused, offset)) {
 			return j.err
 		}
 		noteMisread(j.result, d)

@@ -61,7 +61,7 @@ func (j *rowJoin) batch(ctx context.Context, b *record.Batch) {
 			j.err = j.latest.withoutRow(r)
 			continue
 		}
-		if _, duplicate := slices.BinarySearch(dropped, r.Offset); !duplicate && !j.isExcused(r.Offset) {
+		if _, duplicate := slices.BinarySearch(dropped, r.Offset); !duplicate && !isExcused(j.excused, r.Offset) {
 			j.result.Add(compare.NoRow, "", r.Offset)
 		}
 	}
@@ -95,8 +95,9 @@ func (j *rowJoin) pair(ctx context.Context, r *record.Record, id record.ID) (fou
 	return found
 }
 
-func (j *rowJoin) isExcused(offset int64) bool {
-	for _, set := range j.excused {
+// isExcused reports whether a record needs no row for one of several reasons.
+func isExcused(excused map[string]record.SpanSet, offset int64) bool {
+	for _, set := range excused {
 		if set.Overlaps(only(offset)) {
 			return true
 		}

@@ -136,7 +136,7 @@ func TestSample(t *testing.T) {
 }
 
 // recreated adds a row with another id before each row, as a recreated topic does in a table.
-type recreated struct{ *parquet.Sink }
+type recreated struct{ *watched }
 
 func (s recreated) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
@@ -154,7 +154,9 @@ func (s recreated) ReadRows(ctx context.Context, p record.Partition, offsets rec
 func TestValuesIgnoreRowsOfARecreatedTopic(t *testing.T) {
 	w := newWorld(t, "file://"+t.TempDir())
 	w.lake(except())
-	w.opt.Sinks[0].Sink = recreated{w.opt.Sinks[0].Sink.(*parquet.Sink)}
+	s := w.watch()
+	s.withoutDigests = true
+	w.opt.Sinks[0].Sink = recreated{s}
 	prints(t, w.run(nil), "90 rows compared with raw, 0 differences")
 }
 

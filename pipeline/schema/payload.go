@@ -46,6 +46,8 @@ type Unframer struct {
 	known    map[subjectRef]writerSchema
 	values   *Values
 	loose    map[Ref]map[string]func([]byte) bool // see LooseFields
+
+	topic, subject string // of the previous record, which saves building the subject again
 }
 
 type subjectRef struct {
@@ -75,7 +77,10 @@ func (v *Values) Unframer() *Unframer {
 // SchemaOf returns the writer schema of a record's value, and the value in that schema's standard
 // encoding. The error is a *Refusal if the value names no known schema.
 func (u *Unframer) SchemaOf(ctx context.Context, topic string, r *record.Record) (Schema, []byte, error) {
-	key, payload := subjectRef{subject: subjectOf(topic, u.keys)}, r.Value
+	if u.topic != topic || u.subject == "" {
+		u.topic, u.subject = topic, subjectOf(topic, u.keys)
+	}
+	key, payload := subjectRef{subject: u.subject}, r.Value
 	ok := true
 	if u.embedded {
 		key.Ref, payload, ok = openEmbedded(r)

@@ -12,8 +12,11 @@ var errMalformed = errors.New("the value does not match its Avro schema")
 
 // Decode returns the fields of a value as an Object. A value that is not a record becomes the
 // field "value".
-func (s *Schema) Decode(payload []byte) (datum.Value, error) {
-	d := decoder{rest: payload}
+func (s *Schema) Decode(payload []byte) (datum.Value, error) { return s.DecodeIn(nil, payload) }
+
+// DecodeIn is Decode with the memory of an arena, which may be nil.
+func (s *Schema) DecodeIn(arena *datum.Arena, payload []byte) (datum.Value, error) {
+	d := decoder{rest: payload, arena: arena}
 	v := d.value(s.root, 0)
 	switch {
 	case d.err != nil:
@@ -31,6 +34,7 @@ func (s *Schema) Decode(payload []byte) (datum.Value, error) {
 // decoder keeps the first error, and returns zero values after it.
 type decoder struct {
 	rest   []byte
+	arena  *datum.Arena
 	values int
 	err    error
 }
@@ -83,7 +87,7 @@ func (d *decoder) value(n *node, depth int) (v datum.Value) {
 		}
 		return v
 	case "record":
-		v.Kind = datum.Object
+		v.Kind, v.Items = datum.Object, d.arena.Values(len(n.children))
 		for i := 0; i < len(n.children) && d.err == nil; i++ {
 			v.Items = append(v.Items, d.value(n.children[i], depth+1).Named(n.names[i]))
 		}
@@ -100,11 +104,7 @@ func (d *decoder) value(n *node, depth int) (v datum.Value) {
 }
 
 func (d *decoder) blocks(n *node, depth int) (items []datum.Value) {
-	for count := d.long(); count != 0; count = d.long() {
-		if count < 0 {
-			count = -count
-			d.long() // the size of the block
-		}
+	for count := d.blockCount(); count != 0; count = d.blockCount() {
 		for ; count > 0 && d.err == nil; count-- {
 			key := ""
 			if n.kind == "map" {
@@ -114,6 +114,24 @@ func (d *decoder) blocks(n *node, depth int) (items []datum.Value) {
 		}
 	}
 	return items
+}
+
+// blockCount returns the number of items in the next block of an array or map, which is 0 at its end.
+func (d *decoder) blockCount() int64 {
+	count := d.long()
+	if count < 0 {
+		d.long() // the size of the block
+		return -count
+	}
+	return count
+}
+
+// bytes reads a string, bytes or a fixed.
+func (d *decoder) bytes(n *node) []byte {
+	if n.kind == "fixed" {
+		return d.take(int64(n.size))
+	}
+	return d.take(d.long())
 }
 
 func (d *decoder) scalar(n *node) datum.Value {
@@ -127,11 +145,9 @@ func (d *decoder) scalar(n *node) datum.Value {
 	case "double":
 		return datum.OfFloat(datum.Float64, math.Float64frombits(binary.LittleEndian.Uint64(d.take(8))))
 	case "string":
-		return datum.OfText(string(d.take(d.long())))
-	case "bytes":
-		return datum.Value{Kind: datum.Bytes, Text: string(d.take(d.long()))}
-	case "fixed":
-		return datum.Value{Kind: datum.Bytes, Text: string(d.take(int64(n.size)))}
+		return datum.OfText(string(d.bytes(n)))
+	case "bytes", "fixed":
+		return datum.Value{Kind: datum.Bytes, Text: string(d.bytes(n))}
 	case "enum":
 		if i, ok := d.index(len(n.names)); ok {
 			return datum.OfText(n.names[i])

@@ -63,13 +63,17 @@ func logicalType(v datum.Value) (name string, scale int) {
 	return cmp.Or(v.Member("logicalType").Text, v.Member("connect.name").Text), whole(given)
 }
 
+func (n *node) isDecimal() bool { return n.logical == "decimal" || n.logical == connect+"Decimal" }
+
+func (n *node) isVariableScale() bool { return n.logical == variableScale || n.name == variableScale }
+
 // interpret applies the node's logical type. The encoded form remains as an alternative, because
 // columns that were created without the logical type keep receiving it.
 func (n *node) interpret(encoded datum.Value) datum.Value {
 	var v datum.Value
 	ok := false
 	switch {
-	case n.logical == variableScale || n.name == variableScale:
+	case n.isVariableScale():
 		if len(encoded.Items) == 2 {
 			v, ok = decimal([]byte(encoded.Items[1].Text), whole(encoded.Items[0]))
 		}
@@ -112,7 +116,7 @@ func (t ticks) of(number datum.Value) (datum.Value, bool) {
 
 func (n *node) fromBytes(b []byte) (v datum.Value, ok bool) {
 	switch {
-	case n.logical == "decimal" || n.logical == connect+"Decimal":
+	case n.isDecimal():
 		return decimal(b, n.scale)
 	case n.logical == "big-decimal":
 		d := decoder{rest: b}

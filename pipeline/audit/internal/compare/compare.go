@@ -50,6 +50,8 @@ type Comparer struct {
 
 	fedIn *Result
 	fed   []bool // the columns that fedIn knows to be fed
+
+	plans []*screenPlan // those that its screens have made last
 }
 
 // New returns a Comparer. config may be nil if rows are not typed. If hide is true, results contain

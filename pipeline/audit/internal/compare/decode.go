@@ -183,7 +183,7 @@ func (d *decoder) avroFields(s schema.Schema, payload []byte) ([]field, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, err := p.Decode(payload)
+	v, err := p.DecodeIn(d.memory.arena(), payload)
 	if err != nil {
 		return nil, malformedError{err}
 	}
@@ -225,8 +225,8 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 	out := d.memory.fields(len(v.Items))
 	for i := range v.Items {
 		item := &v.Items[i]
-		isCode, loose := d.loose[item.Name]
-		if isCode != nil && item.Kind == datum.Text && isCode([]byte(strings.TrimSpace(item.Text))) {
+		_, loose := d.loose[item.Name]
+		if d.isCode(item) {
 			out[i] = field{Value: *item, code: true}
 			continue
 		}
@@ -251,6 +251,15 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 		}
 	}
 	return out, nil
+}
+
+// isCode reports whether a field of the current record is a text such as 01234, which no number stores.
+func (d *decoder) isCode(v *datum.Value) bool {
+	if v.Kind != datum.Text {
+		return false
+	}
+	isCode := d.loose[v.Name]
+	return isCode != nil && isCode([]byte(strings.TrimSpace(v.Text)))
 }
 
 // fieldsFor returns a field for each member of a record.
