@@ -7,12 +7,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/stream-arrow/twgd/pipeline/codec/codectest"
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
@@ -33,6 +35,15 @@ func inFolder(kind string) func(string) string {
 	return func(dir string) string { return fmt.Sprintf(`%s: {to: "file://%s/lake", rows: typed}`, kind, dir) }
 }
 
+var localDelta = sinkUnderCommand{"Delta", inFolder("delta")}
+
+// inCatalog returns an Iceberg sink that has a new table each time.
+func inCatalog(uri string) sinkUnderCommand {
+	return sinkUnderCommand{"Iceberg", func(string) string {
+		return fmt.Sprintf("iceberg: {catalog: {uri: %q}, table: bench.t%s, rows: typed}", uri, rand.Text())
+	}}
+}
+
 // commandInput is a topic and the way to decode it.
 type commandInput struct {
 	topic, decode string
@@ -50,6 +61,15 @@ func (b *bench) produceInput(ctx context.Context, w workload, decode string) (co
 func (b *bench) produceFlatInput(ctx context.Context, records, partitions int) (commandInput, error) {
 	w, _ := newFlatOrders(records, partitions, time.Now())
 	return b.produceInput(ctx, w, "{value: {format: json, columns: "+flatOrderColumns+"}}")
+}
+
+func (b *bench) produceAvroInput(ctx context.Context) (commandInput, error) {
+	schema := filepath.Join(b.dir, "order.avsc")
+	w, err := newOrders(b.records/typedShare, b.partitions, time.Now())
+	if err := errors.Join(err, os.WriteFile(schema, []byte(codectest.OrderSchema), 0o644)); err != nil {
+		return commandInput{}, err
+	}
+	return b.produceInput(ctx, w, fmt.Sprintf(`{value: {format: avro, schema: "file://%s"}}`, schema))
 }
 
 // withLoaded loads a topic into a sink, and calls f before it deletes the files.
@@ -92,14 +112,36 @@ func (b *bench) runOn(ctx context.Context, s loadedSink, c sinkCommand) (u used,
 	return u, wall, nil
 }
 
-// measureAudit compares audit --values with the load, and its cost per row at three sizes.
-func measureAudit(ctx context.Context, b *bench) error {
-	inputs, err := b.scaledInputs(ctx)
+// measureAuditCost compares audit --values with the load, for the JSON and Avro orders in each file format.
+func measureAuditCost(ctx context.Context, b *bench) (err error) {
+	json, err := b.produceFlatInput(ctx, b.records, b.partitions)
 	if err != nil {
 		return err
 	}
-	parquet := sinkUnderCommand{"Parquet", inFolder("parquet")}
-	if err := b.auditAgainstLoad(ctx, "JSON to Parquet", inputs[1], parquet); err != nil {
+	avro, err := b.produceAvroInput(ctx)
+	if err != nil {
+		return err
+	}
+	catalog, err := servers.Iceberg(ctx, servers.IcebergOptions{})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, catalog.Close()) }()
+	for _, sink := range []sinkUnderCommand{localDelta, {"Parquet", inFolder("parquet")}, inCatalog(catalog.URL)} {
+		if err := b.auditAgainstLoad(ctx, "JSON to "+sink.name, json, sink, aim{AtMost: 0.8}); err != nil {
+			return err
+		}
+		if err := b.auditAgainstLoad(ctx, "Avro to "+sink.name, avro, sink, aim{AtMost: 0.9}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measureAudit compares audit --values with the load of a replica, and its cost per row at three sizes.
+func measureAudit(ctx context.Context, b *bench) error {
+	inputs, err := b.scaledInputs(ctx)
+	if err != nil {
 		return err
 	}
 	if err := b.needPostgres(ctx); err != nil {
@@ -112,14 +154,14 @@ func measureAudit(ctx context.Context, b *bench) error {
 	replica := sinkUnderCommand{"Postgres", func(string) string {
 		return fmt.Sprintf("postgres: {dsn: %q, table: t%s, rows: typed, keep: latest}", b.dsn, strings.ToLower(rand.Text()))
 	}}
-	if err := b.auditAgainstLoad(ctx, "Debezium to Postgres", events, replica); err != nil {
+	if err := b.auditAgainstLoad(ctx, "Debezium to Postgres", events, replica, aim{AtMost: 3.3}); err != nil {
 		return err
 	}
 	_, err = b.scaleInTables(ctx, inputs, auditValues)
 	return err
 }
 
-func (b *bench) auditAgainstLoad(ctx context.Context, name string, in commandInput, sink sinkUnderCommand) error {
+func (b *bench) auditAgainstLoad(ctx context.Context, name string, in commandInput, sink sinkUnderCommand, cost aim) error {
 	var loads, audits, cores, peaks []float64
 	for range b.runs {
 		if err := b.withLoaded(ctx, in, sink, func(s loadedSink) error {
@@ -134,8 +176,8 @@ func (b *bench) auditAgainstLoad(ctx context.Context, name string, in commandInp
 	b.report.add(name+": load", "records/CPU-s", loads)
 	b.report.add(name+": audit --values", "records/CPU-s", audits)
 	b.report.add(name+": audit --values, cores in use", "cores", cores)
-	b.report.add(name+": audit --values, peak RSS", "MB", peaks)
-	b.report.add(name+": records/CPU-s of audit --values / of the load", "ratio", ratios(audits, loads), aim{AtLeast: 0.3})
+	b.report.add(name+": audit --values, peak RSS", "MB", peaks, aim{AtMost: 350})
+	b.report.add(name+": CPU time of audit --values / of the load", "ratio", ratios(loads, audits), cost)
 	return nil
 }
 
@@ -176,11 +218,8 @@ func (b *bench) scaleInTables(ctx context.Context, inputs [3]commandInput, c sin
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, catalog.Close()) }()
-	iceberg := func(string) string {
-		return fmt.Sprintf("iceberg: {catalog: {uri: %q}, table: bench.t%s, rows: typed}", catalog.URL, rand.Text())
-	}
 	rates = map[string][]float64{}
-	for _, sink := range []sinkUnderCommand{{"Iceberg", iceberg}, {"Delta", inFolder("delta")}} {
+	for _, sink := range []sinkUnderCommand{inCatalog(catalog.URL), localDelta} {
 		if rates[sink.name], err = b.scale(ctx, inputs, sink, c); err != nil {
 			break
 		}

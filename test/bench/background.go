@@ -44,12 +44,12 @@ func (b *bench) auditsAfter(ctx context.Context, history int) (seconds []float64
 		}
 		if history == b.records {
 			const every = 100 * time.Second // the shortest whose budget is the same share as by default
-			cpu, share, err := b.auditInNode(ctx, dir, stream, every)
+			c, share, err := b.auditInNode(ctx, dir, stream, every)
 			if err != nil {
 				return err
 			}
 			b.report.add("audit of a backlog: verified share", "ratio", []float64{share})
-			b.report.add("audit of a backlog: CPU time / its interval", "cores", []float64{cpu / every.Seconds()}, aim{AtMost: 0.1})
+			b.report.add("audit of a backlog: CPU time / its interval", "cores", []float64{c.cpu.Seconds() / every.Seconds()}, aim{AtMost: 0.1})
 		}
 		if _, _, err := b.runOn(ctx, loadedSink{dir: dir, records: in.records}, auditValues); err != nil {
 			return err
@@ -66,29 +66,29 @@ func (b *bench) auditsAfter(ctx context.Context, history int) (seconds []float64
 			if _, err := b.runOnce(ctx, dir, stream); err != nil {
 				return err
 			}
-			cpu, share, err := b.auditInNode(ctx, dir, stream, 4*time.Second)
+			c, share, err := b.auditInNode(ctx, dir, stream, 4*time.Second)
 			if err != nil || share < 1 {
 				return errors.Join(fmt.Errorf("the verified share is %v", share), err)
 			}
-			seconds = append(seconds, cpu)
+			seconds = append(seconds, c.cpu.Seconds())
 		}
 		return nil
 	})
 	return seconds, err
 }
 
-// auditInNode starts a node, and returns the CPU seconds of its first audit and the verified share.
-func (b *bench) auditInNode(ctx context.Context, dir, stream string, every time.Duration) (cpu, share float64, err error) {
+// auditInNode starts a node, and returns the cost of its first audit and the verified share.
+func (b *bench) auditInNode(ctx context.Context, dir, stream string, every time.Duration) (c cost, share float64, err error) {
 	n, err := launch(b.twgd, dir, "id: bench", fmt.Sprintf("streams:%s    audit: {every: %v}\n", stream, every), nil)
 	if err != nil {
-		return 0, 0, err
+		return c, 0, err
 	}
 	defer n.stop()
 	var before time.Duration
 	for n.sleep(ctx, 10*time.Millisecond) == nil {
 		var stored struct {
-			Attempted time.Time
-			Sinks     map[string]struct {
+			Attempted, Ended time.Time
+			Sinks            map[string]struct {
 				State string
 				At    time.Time
 				Share float64
@@ -98,14 +98,14 @@ func (b *bench) auditInNode(ctx context.Context, dir, stream string, every time.
 		body, _ := os.ReadFile(filepath.Join(dir, "raw/bench/_audit/verdicts.json"))
 		if json.Unmarshal(body, &stored) != nil || stored.Attempted.Before(n.began) {
 			before = used
-		} else if v := stored.Sinks["lake"]; v.At.After(n.began) {
+		} else if v := stored.Sinks["lake"]; v.At.Equal(stored.Attempted) {
 			if v.State != "verified" {
-				return 0, 0, fmt.Errorf("the audit has not passed: %s", body)
+				return c, 0, fmt.Errorf("the audit has not passed: %s", body)
 			}
-			return (used - before).Seconds(), v.Share, nil
+			return cost{cpu: used - before, wall: stored.Ended.Sub(stored.Attempted)}, v.Share, nil
 		}
 	}
-	return 0, 0, errors.Join(ctx.Err(), n.logTail())
+	return c, 0, errors.Join(ctx.Err(), n.logTail())
 }
 
 // auditIdleCluster counts the store requests of three nodes between audits, and adds those of one audit an hour.

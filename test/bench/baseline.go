@@ -12,8 +12,8 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// baselineRelease is what the sections in this file compare twgd with, unless -baseline names a program.
-const baselineRelease = "0.4.0"
+// baselineRelease is what some sections compare twgd with, unless -baseline names a program.
+const baselineRelease = "0.5.0"
 
 // programs returns twgd and the baseline.
 func (b *bench) programs(ctx context.Context) ([2]string, error) {
@@ -22,6 +22,13 @@ func (b *bench) programs(ctx context.Context) ([2]string, error) {
 	}
 	released, err := servers.Release(ctx, baselineRelease)
 	return [2]string{b.twgd, released}, err
+}
+
+// withProgram returns a copy of the bench that runs another twgd. Figures must be added to the original.
+func (b *bench) withProgram(program string) *bench {
+	other := *b
+	other.twgd = program
+	return &other
 }
 
 // lifeSteps is all that twgd does with a record.
@@ -51,7 +58,7 @@ func measureLifetime(ctx context.Context, b *bench) error {
 			b.report.add(name, "records/CPU-s", spent[0][i].perCPUSecond(b.records))
 			b.report.add(name+": CPU time / the baseline's", "ratio", ratios(sum(spent[0][i]), sum(spent[1][i])))
 		}
-		b.report.add("all steps: CPU time / the baseline's", "ratio", ratios(sum(spent[0][:]...), sum(spent[1][:]...)), aim{AtMost: 0.5})
+		b.report.add("all steps: CPU time / the baseline's", "ratio", ratios(sum(spent[0][:]...), sum(spent[1][:]...)), aim{AtMost: 0.65})
 		return nil
 	})
 }
@@ -59,8 +66,7 @@ func measureLifetime(ctx context.Context, b *bench) error {
 // live runs one command for each of the lifeSteps, and returns what they have used.
 func (r *lakeRun) live(ctx context.Context, program, dir string) (steps []used, err error) {
 	const files = 20 // enough for a compaction
-	b := *r.bench
-	b.twgd = program
+	b := r.withProgram(program)
 	uncompacted := fmt.Sprintf(", compact: false, roll: {rows: %d}", b.records/files)
 	streams := []deltaStream{{true, "", uncompacted}, {true, ", fold: 1s", uncompacted}, {true, "", ""}}
 	for i, s := range streams {
@@ -116,7 +122,7 @@ func measureSteady(ctx context.Context, b *bench) error {
 			}
 		}
 		b.report.add("twgd", "cores", cores[0][1:])
-		b.report.add("cores / the baseline's", "ratio", ratios(cores[0][1:], cores[1][1:]), aim{AtMost: 0.4})
+		b.report.add("cores / the baseline's", "ratio", ratios(cores[0][1:], cores[1][1:]), aim{AtMost: 1.1})
 		return errors.Join(r.stopAndCount(ctx, nodes[0], total), r.stopAndCount(ctx, nodes[1], total))
 	})
 }

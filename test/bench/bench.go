@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -140,9 +141,8 @@ func (b *bench) say(format string, args ...any) {
 // stream is the configuration of a stream from a topic into raw below dir, with sinks, in a group
 // of its own.
 func (b *bench) stream(topic, raw, sinks string) string {
-	b.groups++
-	return fmt.Sprintf("  - name: bench\n    source: {kafka: {brokers: [%q], topics: [%s], group: bench-%d}}\n    raw: {to: %q}\n    sinks: [%s]\n",
-		b.kafka.Brokers()[0], topic, b.groups, raw, sinks)
+	return fmt.Sprintf("  - name: bench\n    source: {kafka: {brokers: [%q], topics: [%s], group: bench-%s}}\n    raw: {to: %q}\n    sinks: [%s]\n",
+		b.kafka.Brokers()[0], topic, rand.Text(), raw, sinks)
 }
 
 // fillTopic creates a topic with the records, compressed with lz4.

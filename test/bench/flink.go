@@ -34,103 +34,155 @@ type flinkPeer struct {
 	jobs                 int
 }
 
-// warmUpJobs is how many copies Flink makes before it is measured.
-const warmUpJobs = 2
-
-// flinkRace writes a JSON backlog to Iceberg with twgd and Flink SQL in turn.
+// flinkRace writes JSON backlogs to Iceberg with twgd and Flink SQL in turn.
 type flinkRace struct {
 	*bench
-	flow    flow
+	target  string // where the tables are, for the report
 	catalog string
 	fileIO  string   // the Java class that writes Flink's files
 	jvm     []string // further options
 
-	raw   func(dir string) string  // returns the URL of raw for the node in a folder
-	check func(table string) error // compares a table with the produced records
+	raw   func(dir string) string               // returns the URL of raw for the node in a folder
+	check func(table string, want digest) error // compares a table with the produced records
+}
+
+// flinkHeat is one workload of a flinkRace.
+type flinkHeat struct {
+	shape   orderShape
+	records int
+	warmUps int     // copies that Flink makes before it is measured
+	lead    float64 // target ratio of twgd's records per CPU-second to Flink's
+	pace    []aim   // for the ratio of their records per second
+	memory  aim     // for twgd
+}
+
+// orderTopic is a topic that has been filled with flat orders.
+type orderTopic struct {
+	name  string
+	want  digest
+	bytes int // of keys and values before compression
+}
+
+func (b *bench) produceOrders(ctx context.Context, shape orderShape, records int) (orderTopic, error) {
+	name := "bench_" + rand.Text()
+	w, want := shape.generate(name, records, b.partitions, time.Now())
+	return orderTopic{name, want, w.bytes()}, b.fillTopic(ctx, name, w)
 }
 
 // measureFlink runs the race on a local disk.
-func measureFlink(ctx context.Context, b *bench, f flow, want digest) (err error) {
+func measureFlink(ctx context.Context, b *bench) (err error) {
 	catalog, err := servers.Iceberg(ctx, servers.IcebergOptions{})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, catalog.Close()) }()
-	f.name = "JSON + Iceberg"
-	race := flinkRace{bench: b, flow: f, catalog: catalog.URL, fileIO: "org.apache.iceberg.hadoop.HadoopFileIO",
+	race := flinkRace{bench: b, target: "Iceberg", catalog: catalog.URL, fileIO: "org.apache.iceberg.hadoop.HadoopFileIO",
 		raw: func(dir string) string { return "file://" + dir + "/raw" },
-		check: func(table string) error {
+		check: func(table string, want digest) error {
 			return want.compare(ctx, strings.TrimPrefix(catalog.Warehouse, "file://")+"/bench/"+table+"/data")
 		}}
-	ours, theirs, err := race.run(ctx)
-	if err != nil {
-		return err
-	}
-	b.addJSONPasses("twgd into Iceberg", ours, aim{AtMost: 300})
-	b.addJSONPasses(flinkName, theirs)
-	b.report.addLead("JSON to Iceberg", flinkName, ratios(sum(theirs.costs()), sum(ours.costs())), 3)
-	return nil
+	return race.run(ctx,
+		flinkHeat{shape: smallOrders, records: b.records, warmUps: 2, lead: 3, memory: aim{AtMost: 300}},
+		flinkHeat{shape: largeOrders, records: b.records / 4, warmUps: 1, lead: 1, memory: aim{AtMost: 300}})
 }
 
 const flinkName = "Flink SQL " + servers.FlinkVersion
 
-// run returns the passes of twgd and of Flink. The elapsed time of each includes its start. The CPU time does not:
-// for both, that of a load of a few records is subtracted.
-func (r flinkRace) run(ctx context.Context) (ours, theirs passes, err error) {
-	few := flow{topic: r.flow.topic + "_few", n: r.partitions}
-	w, _ := newFlatOrdersOf(few.topic, few.n, r.partitions, time.Now())
-	if err := r.fillTopic(ctx, few.topic, w); err != nil {
-		return nil, nil, err
-	}
+// run measures the heats with one JVM, so that each also warms it up for the next.
+func (r flinkRace) run(ctx context.Context, heats ...flinkHeat) error {
 	flink, err := r.startFlink(ctx)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	defer flink.kill()
-	for range warmUpJobs {
-		if _, _, err := flink.copy(ctx, r.flow); err != nil {
-			return nil, nil, errors.Join(err, flink.logTail())
+	for _, h := range heats {
+		if err := r.runHeat(ctx, flink, h); err != nil {
+			return fmt.Errorf("%s: %w", h.shape.name, err)
 		}
 	}
-	unprofiled := func(ctx context.Context, f flow) (pass, string, error) { return r.load(ctx, f, false) }
+	return nil
+}
+
+// runHeat alternates passes of Flink and twgd. The elapsed time of each includes its start. The CPU time does not:
+// for both, that of a load of a few records is subtracted.
+func (r flinkRace) runHeat(ctx context.Context, flink *flinkPeer, h flinkHeat) error {
+	few, fewErr := r.produceOrders(ctx, h.shape, r.partitions)
+	backlog, err := r.produceOrders(ctx, h.shape, h.records)
+	if err := errors.Join(fewErr, err); err != nil {
+		return err
+	}
+	for range h.warmUps {
+		if _, _, err := flink.copy(ctx, backlog); err != nil {
+			return errors.Join(err, flink.logTail())
+		}
+	}
+	unprofiled := func(ctx context.Context, t orderTopic) (pass, string, error) { return r.load(ctx, t, false) }
+	var ours, theirs passes
 	for range r.runs {
-		q, err := r.withoutStart(ctx, few, flink.copy)
+		q, err := r.withoutStart(ctx, few, backlog, flink.copy)
 		if err != nil {
-			return nil, nil, errors.Join(err, flink.logTail())
+			return errors.Join(err, flink.logTail())
 		}
 		theirs = append(theirs, q)
-		p, err := r.withoutStart(ctx, few, unprofiled)
+		p, err := r.withoutStart(ctx, few, backlog, unprofiled)
 		if err != nil {
-			return nil, nil, fmt.Errorf("twgd: %w", err)
+			return fmt.Errorf("twgd: %w", err)
 		}
 		ours = append(ours, p)
 	}
-	profiled, _, err := r.load(ctx, r.flow, true)
-	r.report.addSteps(ofBacklog, r.flow.name, passes{profiled}, r.flow.n)
-	return ours, theirs, err
+	r.addHeat(h, backlog.bytes, ours, theirs)
+	if r.profile == "" {
+		return nil
+	}
+	profiled, _, err := r.load(ctx, backlog, true)
+	r.report.addSteps(ofBacklog, r.workload(h.shape), passes{profiled}, h.records)
+	return err
+}
+
+// workload returns the name of a heat in the report.
+func (r flinkRace) workload(s orderShape) string { return s.name + " to " + r.target }
+
+func (r flinkRace) addHeat(h flinkHeat, bytes int, ours, theirs passes) {
+	name := r.workload(h.shape)
+	megabytes := func(p pass) float64 { return p.perCPUSecond(bytes) / 1e6 }
+	peak := func(p pass) float64 { return float64(p.peak) / 1e6 }
+	ourRates := ours.costs().perSecond(h.records)
+	theirRates := theirs.costs().perSecond(h.records)
+
+	r.report.add(name+": input", "bytes/record", []float64{float64(bytes) / float64(h.records)})
+	r.report.addRivals(name, flinkName, ours.costs().perCPUSecond(h.records), theirs.costs().perCPUSecond(h.records), h.lead)
+	r.report.add(name+": twgd", "MB/CPU-s", ours.each(megabytes))
+	r.report.add(name+": "+flinkName, "MB/CPU-s", theirs.each(megabytes))
+	r.report.add(name+": twgd", "records/s", ourRates)
+	r.report.add(name+": "+flinkName, "records/s", theirRates)
+	r.report.add(name+": records/s of twgd / of "+flinkName, "ratio", ratios(ourRates, theirRates), h.pace...)
+	r.report.add(name+": twgd", "cores", ours.each(func(p pass) float64 { return p.cpu.Seconds() / p.wall.Seconds() }))
+	r.report.add(name+": twgd, peak RSS", "MB", ours.each(peak), h.memory)
+	r.report.add(name+": "+flinkName+", peak RSS", "MB", theirs.each(peak))
 }
 
 // withoutStart measures and checks a load of the backlog, and subtracts the CPU time of a load of a few records.
-func (r flinkRace) withoutStart(ctx context.Context, few flow, load func(context.Context, flow) (pass, string, error)) (pass, error) {
+func (r flinkRace) withoutStart(ctx context.Context, few, backlog orderTopic, load func(context.Context, orderTopic) (pass, string, error)) (pass, error) {
 	start, _, err := load(ctx, few)
 	if err != nil {
 		return pass{}, err
 	}
-	p, table, err := load(ctx, r.flow)
+	p, table, err := load(ctx, backlog)
 	if err != nil {
 		return pass{}, err
 	}
 	r.say("%s: %.1f CPU-s, of which %.1f for the start, in %.1f s", table, p.cpu.Seconds(), start.cpu.Seconds(), p.wall.Seconds())
 	p.cpu -= start.cpu
-	return p, r.check(table)
+	return p, r.check(table, backlog.want)
 }
 
 // load measures twgd from the start of its process until a new table has all rows.
-func (r flinkRace) load(ctx context.Context, f flow, profiled bool) (p pass, table string, err error) {
+func (r flinkRace) load(ctx context.Context, t orderTopic, profiled bool) (p pass, table string, err error) {
 	table = "twgd" + rand.Text()
 	err = r.inScratch(func(dir string) error {
 		sink := fmt.Sprintf("{name: lake, iceberg: {catalog: {uri: %q}, table: bench.%s, metadata: key, roll: {age: 5s}}%s}", r.catalog, table, r.laneQueue())
-		n, err := startNode(ctx, r.twgd, dir, r.stream(f.topic, r.raw(dir), sink)+decodeFlatOrders, r.env)
+		decode := "    decode: {value: {format: json, columns: " + t.want.shape.columns() + "}}\n"
+		n, err := startNode(ctx, r.twgd, dir, r.stream(t.name, r.raw(dir), sink)+decode, r.env)
 		if err != nil {
 			return err
 		}
@@ -142,7 +194,7 @@ func (r flinkRace) load(ctx context.Context, f flow, profiled bool) (p pass, tab
 				return err
 			}
 		}
-		end, err := n.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, r.catalog, table, f.n) })
+		end, err := n.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, r.catalog, table, t.want.Rows) })
 		if err != nil {
 			return errors.Join(err, n.logTail())
 		}
@@ -156,7 +208,7 @@ func (r flinkRace) load(ctx context.Context, f flow, profiled bool) (p pass, tab
 			return err
 		}
 		p.steps = stepTimes(found, p.cpu)
-		return r.keepProfile(f.name, found)
+		return r.keepProfile(r.workload(t.want.shape), found)
 	})
 	return p, table, err
 }
@@ -177,12 +229,12 @@ func (r flinkRace) startFlink(ctx context.Context) (*flinkPeer, error) {
 }
 
 // copy measures one job, from its submission until the table has all rows.
-func (k *flinkPeer) copy(ctx context.Context, f flow) (p pass, table string, err error) {
+func (k *flinkPeer) copy(ctx context.Context, t orderTopic) (p pass, table string, err error) {
 	table, script := fmt.Sprint("flink", k.jobs), fmt.Sprint(k.jobs, ".sql")
 	k.jobs++
-	columns := strings.NewReplacer("{", "", "}", "", ":", "", "text", "STRING", "timestamp", "TIMESTAMP_LTZ(6)").Replace(flatOrderColumns)
+	columns := strings.NewReplacer("{", "", "}", "", ":", "", "text", "STRING", "timestamp", "TIMESTAMP_LTZ(6)").Replace(t.want.shape.columns())
 	staged := filepath.Join(k.dir, "next")
-	err = os.WriteFile(staged, fmt.Appendf(nil, flinkScript, k.catalog, table, k.broker, f.topic, columns, k.fileIO), 0o644)
+	err = os.WriteFile(staged, fmt.Appendf(nil, flinkScript, k.catalog, table, k.broker, t.name, columns, k.fileIO), 0o644)
 	if err := errors.Join(err, os.Rename(staged, filepath.Join(k.dir, script))); err != nil {
 		return p, table, err
 	}
@@ -196,6 +248,6 @@ func (k *flinkPeer) copy(ctx context.Context, f flow) (p pass, table string, err
 	}
 	pid := k.cmd.Process.Pid
 	began, before := time.Now(), cpuOf(procFile(pid, "stat"))
-	_, err = k.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, k.catalog, table, f.n) })
+	_, err = k.awaitCheck(ctx, func(ctx context.Context) error { return checkIceberg(ctx, k.catalog, table, t.want.Rows) })
 	return pass{cost: cost{cpu: cpuOf(procFile(pid, "stat")) - before, wall: time.Since(began)}, peak: field(procFile(pid, "status"), "VmHWM") << 10}, table, err
 }

@@ -16,8 +16,12 @@ const flinkInBucket = "flinkbucket"
 
 // measureFlinkInBucket runs a flinkRace with the tables, the catalog's files and raw in a bucket with latency.
 func measureFlinkInBucket(ctx context.Context, b *bench) error {
-	records := 4 * b.records // commits come every 5 s, so a pass must be long
-	return b.withOrdersAndBucket(ctx, records, func(r *lakeRun) (err error) {
+	server, err := servers.S3(ctx)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	return b.inBucket(ctx, server, func(r *bucketRun) (err error) {
 		trust, err := r.certificates.JavaOptions(ctx)
 		if err != nil {
 			return err
@@ -27,26 +31,17 @@ func measureFlinkInBucket(ctx context.Context, b *bench) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, catalog.Close()) }()
-		warehouse := *r.bucketRun
+		warehouse := *r
 		warehouse.bucket, _, _ = strings.Cut(strings.TrimPrefix(catalog.Warehouse, "s3://"), "/")
-		race := flinkRace{bench: b, flow: flow{name: "JSON + Iceberg in a bucket", topic: r.topic, n: records},
-			catalog: catalog.URL, fileIO: "org.apache.iceberg.aws.s3.S3FileIO", jvm: trust,
+		race := flinkRace{bench: b, target: "Iceberg in a bucket", catalog: catalog.URL, fileIO: "org.apache.iceberg.aws.s3.S3FileIO", jvm: trust,
 			raw: func(dir string) string { return r.url(filepath.Base(dir)) },
-			check: func(table string) error {
+			check: func(table string, want digest) error {
 				_, err := warehouse.download(ctx, "warehouse/bench/"+table+"/data/")
-				return errors.Join(err, r.want.check(ctx, r.dir))
+				return errors.Join(err, want.check(ctx, r.dir))
 			}}
-		ours, theirs, err := race.run(ctx)
-		if err != nil {
-			return err
-		}
-		r.report.add("twgd", "records/s", ours.costs().perSecond(records))
-		r.report.add(flinkName, "records/s", theirs.costs().perSecond(records))
-		r.report.add("records/s of twgd / of "+flinkName, "ratio", ratios(ours.costs().perSecond(records), theirs.costs().perSecond(records)), aim{AtLeast: 1.1})
-		r.report.addRivals("JSON to Iceberg in a bucket", flinkName, ours.costs().perCPUSecond(records), theirs.costs().perCPUSecond(records), 1.8)
-		r.report.add("twgd", "cores", ours.each(func(p pass) float64 { return p.cpu.Seconds() / p.wall.Seconds() }))
-		r.report.add("twgd, peak RSS", "MB", ours.each(func(p pass) float64 { return float64(p.peak) / 1e6 }), aim{AtMost: 450})
-		r.report.add(flinkName+", peak RSS", "MB", theirs.each(func(p pass) float64 { return float64(p.peak) / 1e6 }))
-		return nil
+		// Commits come every 5 s, so a pass must be long.
+		return race.run(ctx,
+			flinkHeat{shape: smallOrders, records: 2 * b.records, warmUps: 2, lead: 1.76, pace: []aim{{AtLeast: 1.1}}, memory: aim{AtMost: 450}},
+			flinkHeat{shape: largeOrders, records: b.records / 2, warmUps: 1, lead: 1, memory: aim{AtMost: 450}})
 	})
 }

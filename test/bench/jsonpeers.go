@@ -52,22 +52,14 @@ func (b *bench) jsonPeers(ctx context.Context) (out []*jsonPeer, err error) {
 // measureJSONPeers writes one JSON backlog to typed Parquet with twgd and each peer in turn.
 func measureJSONPeers(ctx context.Context, b *bench) error {
 	rivals, err := b.jsonPeers(ctx)
-	flink := slices.Contains(b.peers, "flink")
-	if err != nil || len(rivals) == 0 && !flink {
+	if err != nil || len(rivals) == 0 {
 		return err
 	}
 	w, want := newFlatOrders(b.records, b.partitions, time.Now())
 	if err := b.fillTopic(ctx, flatOrderTopic, w); err != nil {
 		return err
 	}
-	f := b.flatOrderFlow(want)
-	if len(rivals) > 0 {
-		err = b.againstScripts(ctx, f, rivals)
-	}
-	if err != nil || !flink {
-		return err
-	}
-	return measureFlink(ctx, b, f, want)
+	return b.againstScripts(ctx, b.flatOrderFlow(want), rivals)
 }
 
 func (b *bench) againstScripts(ctx context.Context, f flow, rivals []*jsonPeer) error {

@@ -26,8 +26,16 @@ var peerNames = []string{"pyarrow", "clickhouse", "flink", "bento"}
 
 // measurePeers compares twgd with the selected peers.
 func measurePeers(ctx context.Context, b *bench) error {
-	if err := measureJSONPeers(ctx, b); err != nil || !slices.Contains(b.peers, "bento") {
+	if err := measureJSONPeers(ctx, b); err != nil {
 		return err
+	}
+	if slices.Contains(b.peers, "flink") {
+		if err := measureFlink(ctx, b); err != nil {
+			return err
+		}
+	}
+	if !slices.Contains(b.peers, "bento") {
+		return nil
 	}
 	return measureBento(ctx, b)
 }

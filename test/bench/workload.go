@@ -60,6 +60,16 @@ func (w workload) count() (n int) {
 	return n
 }
 
+// bytes is the size of all keys and values.
+func (w workload) bytes() (n int) {
+	for _, records := range w {
+		for i := range records {
+			n += len(records[i].Key) + len(records[i].Value)
+		}
+	}
+	return n
+}
+
 // share is the first 1/of of every partition.
 func (w workload) share(of int) workload {
 	out := make(workload, len(w))
