@@ -14,11 +14,13 @@ type AuditConfig struct {
 	EndToEnd bool   `yaml:"end_to_end" default:"false" doc:"Also read the source again, as twgd audit --end-to-end does. A stream without raw is audited only with this option."`
 
 	MaxAge config.Duration `yaml:"max_age" default:"0s" example:"#30d" doc:"Compare only the records that raw stored within this time, so that older files can move to a colder storage class. 0s compares all."`
+
+	TimeShare float64 `yaml:"time_share" default:"0" min:"0" max:"0.8" example:"#0.2" doc:"Fraction of the time between audits that each may take, on one core. 0 divides 0.05 among the streams of the file. An audit always gets at least 5s."`
 }
 
 // auditSchedule returns false if nodes do not audit the stream.
 func (s *Config) auditSchedule() (verdicts.Schedule, bool) {
-	schedule := verdicts.Schedule{Stream: s.Name, Streams: s.configured, Every: time.Hour, Auto: s.Audit.Every == "auto"}
+	schedule := verdicts.Schedule{Stream: s.Name, Streams: s.configured, Every: time.Hour, Auto: s.Audit.Every == "auto", TimeShare: s.Audit.TimeShare}
 	if !schedule.Auto {
 		every, _ := config.ParseDuration(s.Audit.Every) // 0 for never
 		schedule.Every = time.Duration(every)
@@ -31,8 +33,8 @@ func (s *Config) checkAudit(d *config.File, path string) {
 	problem := func(key, text string) { d.Problem(path+".audit."+key, config.Problem{Text: text}) }
 	switch a := s.Audit; {
 	case a.Every == "" || d.Noted(path+".audit.every"):
-	case a.Every == "never" && (a.Repair || a.EndToEnd || a.MaxAge > 0):
-		problem("every", "repair, end_to_end and max_age need audits; remove them, or set every to auto or a duration")
+	case a.Every == "never" && (a.Repair || a.EndToEnd || a.MaxAge > 0 || a.TimeShare > 0):
+		problem("every", "repair, end_to_end, max_age and time_share need audits; remove them, or set every to auto or a duration")
 	case a.Every == "never":
 	case schedule.Every < time.Second || schedule.Every > 30*24*time.Hour:
 		problem("every", "must be between 1s and 30d; never turns audits off")
@@ -42,7 +44,7 @@ func (s *Config) checkAudit(d *config.File, path string) {
 		problem("max_age", "must be at least twice the time between audits, or some records would never be compared")
 	case a.Repair && s.Sole():
 		problem("repair", "a stream without raw has nothing to repair from; remove this key")
-	case !on && !schedule.Auto:
+	case !on && (!schedule.Auto || a.TimeShare > 0):
 		problem("every", "a stream without raw can be compared only with its source; add end_to_end: true")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 )
@@ -25,6 +26,9 @@ type AuditStatus struct {
 
 	// CompletePass is when the last comparison of all rows of a replica began. It is zero for other sinks.
 	CompletePass time.Time `json:"complete_pass,omitzero"`
+
+	// FallingBehind is true if background audits cannot keep up with the stream. Text then names the setting to change.
+	FallingBehind bool `json:"falling_behind,omitempty"`
 }
 
 // verdict returns that of a sink or of verdicts.Raw. If background audits are off, only one of `twgd audit` is shown.
@@ -61,7 +65,33 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 	if v.Foreign > 0 {
 		text += "; rows or files of other writers: " + grouped(v.Foreign)
 	}
-	return &AuditStatus{v.State, v.At, v.Share, v.Findings, v.Foreign, text, v.CompletePass}
+	shortage := s.cfg.auditShortage(v.Pace)
+	if shortage != "" {
+		text += "; " + shortage
+	}
+	return &AuditStatus{v.State, v.At, v.Share, v.Findings, v.Foreign, text, v.CompletePass, shortage != ""}
+}
+
+// auditShortage says why background audits cannot keep up and which setting helps, or returns "".
+func (s *Config) auditShortage(p verdicts.Pace) string {
+	schedule, on := s.auditSchedule()
+	remedy, short := schedule.Remedy(p)
+	if !on || !short {
+		return ""
+	}
+	text := "background audits cannot keep up: "
+	if p.Expiring {
+		text += "retention deletes records before they are verified; "
+	} else {
+		text += fmt.Sprintf("the last one had time for %s of %s new records; ", grouped(p.Gained), grouped(p.Arrived))
+	}
+	switch {
+	case remedy.Every > 0:
+		return text + fmt.Sprintf("to run them more often, set `audit.every: %v`", config.Duration(remedy.Every))
+	case remedy.Insufficient:
+		return text + fmt.Sprintf("even the maximum, `audit.time_share: %v`, is not enough, so schedule `twgd audit --since last -c FILE`, which uses all cores", remedy.TimeShare)
+	}
+	return text + fmt.Sprintf("to give them more time, set `audit.time_share: %v`", remedy.TimeShare)
 }
 
 // auditedPart names the whole of which the verified share of a sink is a part.
@@ -117,6 +147,16 @@ func (st *Status) auditFailure() string {
 	for _, k := range st.Sinks {
 		if k.Audit.failed() {
 			return "the audit of sink " + k.Name + " has failed"
+		}
+	}
+	return ""
+}
+
+// auditsFallingBehind names the first sink whose background audits cannot keep up, or returns "".
+func (st *Status) auditsFallingBehind() string {
+	for _, k := range st.Sinks {
+		if k.Audit != nil && k.Audit.FallingBehind {
+			return "the background audits of sink " + k.Name + " cannot keep up"
 		}
 	}
 	return ""

@@ -60,6 +60,9 @@ func (st *Status) verdict() Verdict {
 	if misfits := st.misfitSummary(); misfits != "" && (v.Level == good || v.Level == work) {
 		return Verdict{warn, misfits + "; " + v.Text}
 	}
+	if audits := st.auditsFallingBehind(); audits != "" && (v.Level == good || v.Level == work) {
+		return Verdict{warn, audits + "; " + v.Text}
+	}
 	return v
 }
 

@@ -100,6 +100,27 @@ func TestIncrementalAuditComparesNewOffsetsAndRotatesThroughOldOnes_Slow(t *test
 	h.wants("edited", "accounted", leastRound, leastRound)
 }
 
+func TestIncrementalAuditCountsWhatItHadNoTimeFor_Slow(t *testing.T) {
+	h := newHistory(t, 46_000)
+	h.opt.Budget = time.Nanosecond
+	for _, step := range []struct {
+		written int64
+		want    proof.Increment
+	}{
+		{1000, proof.Increment{New: 1000, Gained: 1000}},
+		{45_000, proof.Increment{New: 44_000, Gained: leastRound, Skipped: 24_000}},
+		{46_000, proof.Increment{New: 1000, Gained: leastRound, Skipped: 5000}},
+		{46_000, proof.Increment{Gained: 5000}},
+	} {
+		h.coverage = set(0, step.written)
+		r, err := Run(h.Context(), h.opt)
+		h.check(err)
+		if got := r.Sinks[0].Increment; got != step.want {
+			t.Errorf("with %d offsets written: %+v, want %+v", step.written, got, step.want)
+		}
+	}
+}
+
 func TestFindingIsRepeatedEvenWithoutTime(t *testing.T) {
 	h := newHistory(t, 21_000)
 	h.lacks, h.opt.Values, h.opt.Incremental = set(5, 6), true, false

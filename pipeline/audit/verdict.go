@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -37,6 +38,9 @@ type SinkVerdict struct {
 
 	ForeignRows  int64 `json:"foreign_rows,omitempty"`  // of a table, that no stream has written
 	ForeignFiles int64 `json:"foreign_files,omitempty"` // in a folder, whose rows name no record
+
+	// Increment tells nodes whether their audits keep up with the stream. It is zero unless the audit is incremental.
+	Increment proof.Increment `json:"-"`
 }
 
 func (j *judge) sinkVerdicts() {
@@ -86,11 +90,16 @@ func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counte
 	if j.facts.incremental {
 		earlier = h.progress.Verified
 	}
+	verified := h.verified(o, earlier)
+	if j.facts.incremental && h.values != nil {
+		v.Increment.Add(proof.Step{Written: h.Coverage, Retained: h.expected(f.Chain), Since: f.since,
+			Before: record.NewSpanSet(earlier...), Selected: h.values.ranges, After: verified})
+	}
 	v.Offsets += written.Len()
 	v.Unexpected += max(0, h.unexpected-f.Chain.Genesis)
 	v.Behind += due.Difference(written).Len()
 	v.Compared += o.compared.Intersection(written).Len()
-	v.Verified += h.verified(o, earlier).Intersection(written).Len()
+	v.Verified += verified.Intersection(written).Len()
 	if counted {
 		v.Counted += j.withoutArchived(f.Partition, written).Len()
 	}

@@ -94,6 +94,11 @@ var scenes = []scene{
 			s.Sinks[0].Audit = &pipeline.AuditStatus{State: "verified", At: time.Now(), Text: "verified 12m ago (100% of raw)"}
 			s.Sinks[1].Audit = &pipeline.AuditStatus{State: "failed", At: time.Now(), Text: "audit failed 12m ago: <b>qty differs"}
 		}},
+	{name: "audits-behind", parts: 24, nodes: 3, level: "warn", young: true, shows: []string{"<span>verified 12m ago (40% of raw)</span>", `class="warn">sink db: verified 12m ago (40% of raw); set audit.time_share`},
+		sentence: "orders: the background audits of sink db cannot keep up; keeping up with the source at 48,201 records/s.",
+		stream: func(s *pipeline.Status) {
+			s.Sinks[1].Audit = &pipeline.AuditStatus{State: "verified", At: time.Now(), Text: "verified 12m ago (40% of raw); set audit.time_share", FallingBehind: true}
+		}},
 	{name: "tables", parts: 24, nodes: 3, young: true, sentence: "orders: keeping up with the source at 48,201 records/s.",
 		shows: []string{"<b>clean</b><span>3,000,000 written, 12,000 filtered</span><span>rule &lt;i&gt;positive: 27 rejected</span><span>failed expressions: 3 rejected</span>",
 			`</div><ul><li><div class="box good leaf"><b>sink db</b>`, "<b>unused</b><span>not computed: no sink reads it</span>", "rule or expression of a table"},

@@ -26,7 +26,7 @@ function backlog(records, seconds, done) {
 
 const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 
-const sinkLevel = (k) => k.audit?.state === "failed" ? "bad" : (k.misfits || k.merged_rows) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
+const sinkLevel = (k) => k.audit?.state === "failed" ? "bad" : (k.misfits || k.merged_rows || k.audit?.falling_behind) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
 const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
 
 // sinkLines returns the lines below the name of a sink.
@@ -126,8 +126,8 @@ function misfits(s) {
 // audits returns the results of the last audit that say more than fits the box of a sink.
 function audits(s) {
   const all = [["stream", s.audit], ...s.sinks.map(k => ["sink " + k.name, k.audit])];
-  return all.filter(([, a]) => a?.at && (a.state !== "verified" || a.foreign > 0 || s.sinks.length === 0))
-    .map(([name, a]) => element("p", `${name}: ${a.text}`, a.state === "failed" ? "bad" : "note"));
+  return all.filter(([, a]) => a?.at && (a.state !== "verified" || a.foreign > 0 || a.falling_behind || s.sinks.length === 0))
+    .map(([name, a]) => element("p", `${name}: ${a.text}`, a.state === "failed" ? "bad" : a.falling_behind ? "warn" : "note"));
 }
 
 // aside says what did not reach the sinks, and how to look at it.

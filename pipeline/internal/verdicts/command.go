@@ -104,7 +104,10 @@ func (v Verdict) afterCommand(r *audit.Report, began time.Time, result Result) V
 	}
 	next.Input = extent.input()
 	next.Suspect = next.State == Failed
-	next.Obstacle = v.Obstacle // the next background audit that passes removes it
+	next.Obstacle = v.Obstacle                                                     // the next background audit that passes removes it
+	if next.State == Verified && (!result.Whole || extent.Depth < change.Values) { // an audit of all values leaves no backlog
+		next.Pace = v.Pace
+	}
 	return next
 }
 

@@ -1,6 +1,7 @@
 package verdicts
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
@@ -11,6 +12,8 @@ const (
 	day = 24 * time.Hour
 	// warmUp is how long a stream that has started is left to catch up.
 	warmUp = 15 * time.Minute
+	// defaultTimeShare is divided among the streams of a file.
+	defaultTimeShare = 0.05
 )
 
 // Schedule decides when a stream is audited.
@@ -19,6 +22,8 @@ type Schedule struct {
 	Streams []string // all of its file, which share the time
 	Every   time.Duration
 	Auto    bool // skip idle sinks, and pause after a slow run
+
+	TimeShare float64 // the part of Every that a run may take; 0 for the stream's part of defaultTimeShare
 }
 
 // period is the time between slots. It divides Every, and is at most an hour so that a missed run is soon made up.
@@ -37,9 +42,14 @@ func (s *Schedule) slot(t time.Time) time.Time {
 	return t.Add(-phase).Truncate(period).Add(phase + period)
 }
 
-// Budget is the time after which a run compares no further spans. It leaves room to finish within the stream's part of
-// a tenth of the time.
-func (s *Schedule) Budget() time.Duration { return max(s.Every/20/s.streams(), 5*time.Second) }
+func (s *Schedule) timeShare() float64 {
+	return cmp.Or(s.TimeShare, defaultTimeShare/float64(s.streams()))
+}
+
+// Budget is the time after which a run compares no further spans. A run may take twice as long before Auto pauses.
+func (s *Schedule) Budget() time.Duration {
+	return max(time.Duration(float64(s.Every)*s.timeShare()).Round(time.Millisecond), 5*time.Second)
+}
 
 // passed reports whether d has passed since a time, to the nearest slot. A time from a wrong clock delays nothing.
 func (s *Schedule) passed(d time.Duration, since, now time.Time) bool {
@@ -49,7 +59,8 @@ func (s *Schedule) passed(d time.Duration, since, now time.Time) bool {
 func (s *Schedule) due(st *State, now time.Time) bool {
 	pause := s.Every
 	if s.Auto {
-		pause = max(pause, min(day, 10*s.streams()*time.Duration(st.Seconds*float64(time.Second))+s.period()/2))
+		seconds := min(st.Seconds/(2*s.timeShare()), day.Seconds())
+		pause = max(pause, min(day, time.Duration(seconds*float64(time.Second))+s.period()/2))
 	}
 	running := st.Ended.Before(st.Attempted) && !s.passed(s.period(), st.Attempted, now) // on a node that shares no leases
 	return !running && s.passed(pause, st.Scheduled, now)

@@ -42,6 +42,8 @@ type Verdict struct {
 	Suspect bool   `json:"suspect,omitempty"` // it has failed, and has not been verified since
 	Input   string `json:"input,omitempty"`   // a digest of the ends of raw, or see Command
 	Settled bool   `json:"settled,omitempty"` // another audit of the same input would verify nothing new
+
+	Pace Pace `json:"pace,omitzero"` // zero unless the last background audit has passed
 }
 
 // State is what the nodes share about the audits of a stream.

@@ -245,6 +245,10 @@ func (w *Worker) run(ctx context.Context, subjects []string, input string) (next
 			v = Verdict{State: Unverified, Reason: objstore.Describe(failure)}
 		}
 		v.At, v.Input = next.Attempted, input
+		k := sinkVerdict(&report, sink)
+		if sink != Raw && v.State == Verified {
+			v.Pace = old.Pace.after(k.Increment, k.Behind, w.opt.Budget())
+		}
 		repair, err := w.planRepair(ctx, sink, &old, &v, report.Findings)
 		if err != nil {
 			return nil, nil, err
@@ -262,9 +266,19 @@ func (w *Worker) run(ctx context.Context, subjects []string, input string) (next
 			extent, _ := old.Command()
 			v.Input = Extent{change.Values, extent.Reach}.input() // the failure is now that of both audits
 		}
-		next.Sinks[sink] = old.then(v, slices.ContainsFunc(report.Sinks, func(k audit.SinkVerdict) bool { return k.Name == sink && k.Compared > 0 }))
+		next.Sinks[sink] = old.then(v, k.Compared > 0)
 	}
 	return next, repairs, nil
+}
+
+// sinkVerdict returns the zero value if the report does not include the sink.
+func sinkVerdict(r *audit.Report, sink string) audit.SinkVerdict {
+	for _, k := range r.Sinks {
+		if k.Name == sink {
+			return k
+		}
+	}
+	return audit.SinkVerdict{}
 }
 
 // publish stores the verdicts of a run, and logs those that have changed.

@@ -315,8 +315,11 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 func auditLines(s *pipeline.Status) (lines []pipeline.Verdict) {
 	add := func(name string, a *pipeline.AuditStatus) {
 		level := "quiet"
-		if a.State == "failed" {
+		switch {
+		case a.State == "failed":
 			level = "bad"
+		case a.FallingBehind:
+			level = "warn"
 		}
 		lines = append(lines, pipeline.Verdict{Level: level, Text: name + ": " + termtext.Line(a.Text)})
 	}
