@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/compress"
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -25,15 +27,20 @@ func valueAt(offset int64) []byte {
 	return bytes.Repeat(sum[:], 2<<10)
 }
 
+func idAt(offset int64) record.ID {
+	return record.NewHasher(record.Partition{Topic: "orders"}).ID(&record.Record{Offset: offset, Timestamp: 1_800_000_000_000 + offset})
+}
+
 // loadedFile returns a file with one row group, as a load writes it. It is small enough to stay in memory.
 func loadedFile(t *testing.T, from, rows int64) *Spool {
 	layout, err := parquetfile.NewLayout(nil, parquetfile.Options{Types: parquetfile.Iceberg})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &sinks.Batch{Partition: record.Partition{Topic: "orders"}, IDs: make([]record.ID, rows)}
+	b := &sinks.Batch{Partition: record.Partition{Topic: "orders"}}
 	for offset := from; offset < from+rows; offset++ {
 		b.Records = append(b.Records, record.Record{Offset: offset, Value: valueAt(offset)})
+		b.IDs = append(b.IDs, idAt(offset))
 	}
 	s := new(Spool)
 	w := parquetfile.NewWriter(layout, s, parquetfile.MaxRowGroup, new(parquetfile.Ratio))
@@ -112,6 +119,50 @@ func TestMergeOfAnEarlierReleasesFilesNamesCalendarAndVersion(t *testing.T) {
 		})
 		if err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// withUncompressedIDs returns a copy of a file whose ids are stored as in release 0.5.0.
+func withUncompressedIDs(t *testing.T, s *Spool) *Spool {
+	in := inputOf(t, s)
+	rows := part{Input: &in, route: make([]int32, in.File.NumRows())}
+	p := pass{Rewriter: Rewriter{Compression: "zstd"}, layout: unchanged(in.File.MetaData().Schema),
+		options: []parquet.WriterProperty{parquet.WithCompressionFor(mapping.RecordID, compress.Codecs.Uncompressed)}}
+	copied := new(Spool)
+	err := p.run(t.Context(), []part{rows}, func(_ int, out *Spool) error {
+		return copied.Download(t.Context(), out, "", out.Tell())
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return copied
+}
+
+func TestMergeKeepsCompressedAndUncompressedIDs(t *testing.T) {
+	for rows, want := range map[int64]string{2 * largeRows: "[UNCOMPRESSED ZSTD]", 3: "[ZSTD]"} {
+		inputs := []Input{inputOf(t, withUncompressedIDs(t, loadedFile(t, 0, rows))), inputOf(t, loadedFile(t, rows, rows))}
+		var ids []record.ID
+		var codecs []compress.Compression
+		err := Rewriter{Compression: "zstd", Dir: t.TempDir()}.Rewrite(t.Context(), inputs, 1, func(_ int, s *Spool) error {
+			return inputOf(t, s).File.Groups(func(g *file.RowGroupReader) error {
+				chunk, err := g.MetaData().ColumnChunk(parquetfile.ColID)
+				if err != nil {
+					return err
+				}
+				codecs = append(codecs, chunk.Compression())
+				more, err := RecordIDs(g, parquetfile.ColID)
+				ids = append(ids, more...)
+				return err
+			})
+		})
+		if err != nil || fmt.Sprint(codecs) != want || int64(len(ids)) != 2*rows {
+			t.Fatalf("two files of %d rows: %d ids with the codecs %v, want %s: %v", rows, len(ids), codecs, want, err)
+		}
+		for offset, id := range ids {
+			if id != idAt(int64(offset)) {
+				t.Errorf("the id of offset %d is %v", offset, id)
+			}
 		}
 	}
 }

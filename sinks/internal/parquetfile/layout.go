@@ -89,7 +89,7 @@ func (o Options) base() (*Layout, error) {
 	if !ok {
 		return nil, fmt.Errorf("unknown compression %q: use zstd, snappy or none", name)
 	}
-	return &Layout{own: o.Metadata, types: o.Types, ids: o.IDs, props: properties(codec), zstd: name == "zstd", pageSize: cmp.Or(o.PageSize, pageSize)}, nil
+	return &Layout{own: o.Metadata, types: o.Types, ids: o.IDs, props: properties(codec, o.Types), zstd: name == "zstd", pageSize: cmp.Or(o.PageSize, pageSize)}, nil
 }
 
 // NewLayout returns the layout of files whose values are decoded into a shape, or are bytes if shape

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
 // Leaf columns in the order of the schema. Typed files have a column of tombstones instead of the
@@ -317,8 +318,12 @@ var codecs = map[string]compress.Compression{
 // zstdFastest is arrow-go's number for klauspost's SpeedFastest.
 const zstdFastest = 1
 
-// properties are the codec. Ids are random and stay uncompressed.
-func properties(codec compress.Compression) *parquet.WriterProperties {
-	return parquet.NewWriterProperties(parquet.WithCreatedBy(CreatedBy()), parquet.WithCompression(codec), parquet.WithCompressionLevel(zstdFastest),
-		parquet.WithCompressionFor("_twg_record_id", compress.Codecs.Uncompressed))
+// properties returns the codec of each column. Record ids begin with a timestamp, so tables compress them.
+// The formats of the Parquet sink specify uncompressed ids.
+func properties(codec compress.Compression, types Types) *parquet.WriterProperties {
+	options := []parquet.WriterProperty{parquet.WithCreatedBy(CreatedBy()), parquet.WithCompression(codec), parquet.WithCompressionLevel(zstdFastest)}
+	if types != Iceberg {
+		options = append(options, parquet.WithCompressionFor(metacol.RecordID, compress.Codecs.Uncompressed))
+	}
+	return parquet.NewWriterProperties(options...)
 }

@@ -17,7 +17,7 @@ const (
 	Portable Types = 2
 	// Iceberg follows the Iceberg specification: __kafka_timestamp has microseconds, and decimals have
 	// the smallest physical type. It uses no delta encodings, which the vectorized reader of Iceberg's
-	// Spark runtime lacks in older releases.
+	// Spark runtime lacks in older releases. Record ids are compressed like any other column.
 	Iceberg Types = 3
 )
 
