@@ -99,7 +99,8 @@ func (c *Column) takeElements(from *Column, rows []int32) {
 
 // takeNulls counts the rows whose values have been appended.
 func (c *Column) takeNulls(from *Column, rows []int32) {
-	if c.nulls > 0 || from.nulls > 0 || len(rows) > 0 && slices.Min(rows) < 0 {
+	isNull := func(row int32) bool { return row < 0 || from.nulls > 0 && from.valid[row] == 0 }
+	if c.nulls > 0 || slices.ContainsFunc(rows, isNull) {
 		if c.nulls == 0 {
 			c.valid = c.appendValid(c.valid[:0], 0, c.rows)
 		}

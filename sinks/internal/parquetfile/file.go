@@ -35,19 +35,17 @@ type encoder struct {
 
 // scratch is memory to encode one column.
 type scratch struct {
-	levels     arena
-	slots      []int32
+	levels     stack[uint8]
+	rows       stack[int32] // for adding rows to a piece
 	dictionary dictionary
 	lengths    []int32
 	scalars    map[scalarType]*column.Column // for joining pieces
 
-	// Values without nulls.
+	// Values that were converted or gathered.
 	bytes    []byte
 	int32s   []int32
 	int64s   []int64
-	float32s []float32
 	float64s []float64
-	decimals []column.Int128
 }
 
 func newScratch() *scratch { return &scratch{scalars: map[scalarType]*column.Column{}} }
@@ -79,14 +77,9 @@ func (w *fileWriter) memory() int64 {
 func (w *fileWriter) write(g *group, workers int) error {
 	used, _ := g.size()
 	workers = workersFor(int(min(int64(workers), g.rows)), used)
-	var joined *column.Batch
-	if w.shape != nil {
-		joined = w.joined.Get().(*column.Batch)
-		defer w.joined.Put(joined)
-	}
 	return w.appendGroup(g.rows, func() error {
 		return encodeInOrder(workers, w.parts, func(p part) ([]*encodedChunk, error) {
-			return w.encode(g.pools, p.leaf, workers, func(e *encoder) error { return e.part(g, p, joined) })
+			return w.encode(g.pools, p.leaf, workers, func(e *encoder) error { return e.part(g, p) })
 		}, func(_ part, chunks []*encodedChunk) error { return w.store(chunks) })
 	})
 }
@@ -110,11 +103,11 @@ func (w *fileWriter) appendGroup(rows int64, columns func() error) (err error) {
 	return nil
 }
 
-// part writes one part of g. joined is memory for nested columns.
-func (w *encoder) part(g *group, p part, joined *column.Batch) (err error) {
+// part writes one part of g.
+func (w *encoder) part(g *group, p part) (err error) {
 	switch {
 	case p.decoded:
-		return w.field(g, p.index, joined.Column(p.index))
+		return w.field(g, p.index)
 	case p.index != ColValue:
 		err = w.column(g, p.index)
 	case w.shape != nil:

@@ -53,10 +53,11 @@ type Layout struct {
 	parts []part // in the order of the file
 
 	// If the values are decoded:
-	shape  *column.Shape
-	fields []plan
-	pieces *sync.Pool // of batches for decodedRows
-	joined *sync.Pool // of batches whose columns have room for a row group
+	shape   *column.Shape
+	fields  []plan
+	plans   []*plan       // the fields at all depths that are not omitted, by plan.index
+	scalars *column.Shape // has the types of the scalars among them, in the same order
+	pieces  *sync.Pool    // for decodedRows
 
 	fieldNames [][2]string // footer entries for renamed columns
 }
@@ -71,9 +72,32 @@ type part struct {
 // plan is how a decoded field is written.
 type plan struct {
 	omit     bool
-	required bool // the column is column.RowIndex, which is never null
+	required bool        // the field is column.RowIndex or the key of a map, which are never null
+	index    int         // in Layout.plans
+	kind     column.Kind // of the decoded field
 	stored   column.Type
 	children []plan
+}
+
+func (p *plan) isScalar() bool {
+	return p.kind != column.Struct && p.kind != column.List && p.kind != column.Map
+}
+
+// numberPlans adds the plans of these fields, and of all fields below them, to l.plans and l.scalars.
+func (l *Layout) numberPlans(plans []plan, fields []column.Field) {
+	for i := range plans {
+		p := &plans[i]
+		if p.omit {
+			continue
+		}
+		p.index = len(l.plans)
+		p.kind = fields[i].Type.Kind
+		l.plans = append(l.plans, p)
+		if p.isScalar() {
+			l.scalars.Fields = append(l.scalars.Fields, fields[i])
+		}
+		l.numberPlans(p.children, fields[i].Type.Fields)
+	}
 }
 
 // Check reports an unknown compression.
@@ -100,10 +124,7 @@ func NewLayout(shape *column.Shape, o Options) (*Layout, error) {
 		return nil, err
 	}
 	b := builder{types: o.Types, ids: o.IDs, target: o.Target}
-	if shape != nil {
-		batch := func() any { return column.NewBatch(shape) }
-		l.shape, l.pieces, l.joined = shape, &sync.Pool{New: batch}, &sync.Pool{New: batch}
-	}
+	l.shape = shape
 	if shape != nil && o.Types == Portable {
 		b.renamed = Collisions(shape)
 		for _, c := range b.renamed {
@@ -112,6 +133,11 @@ func NewLayout(shape *column.Shape, o Options) (*Layout, error) {
 	}
 	if err := b.build(l); err != nil {
 		return nil, err
+	}
+	if shape != nil {
+		l.scalars = new(column.Shape)
+		l.numberPlans(l.fields, shape.Fields)
+		l.pieces = &sync.Pool{New: func() any { return newPiece(l) }}
 	}
 	return l, nil
 }

@@ -232,6 +232,7 @@ func (b *builder) field(path []string, to Target, t column.Type, rep parquet.Rep
 		return b.group(to.Name, rep, schema.NewListLogicalType(), id, b.group("list", repeated, nil, noID, element)), plan{children: []plan{p}}
 	case column.Map:
 		key, k := b.part(path, "key", t.Fields[0], required)
+		k.required = true
 		value, v := b.part(path, "value", t.Fields[1], optional)
 		return b.group(to.Name, rep, schema.MapLogicalType{}, id, b.group("key_value", repeated, nil, noID, key, value)), plan{children: []plan{k, v}}
 	}

@@ -1,6 +1,7 @@
 package parquetfile
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -37,7 +39,11 @@ type Writer struct {
 // MaxRowGroup leaves room for the last rows in a column, which has at most 2 GiB of bytes.
 const MaxRowGroup = 1 << 30
 
-// NewWriter returns a writer that writes a row group when its rows take rowGroup bytes of memory.
+// MaxCells is the number of values and nulls at which a row group ends. A null takes almost no space in a
+// writer or a file, but a reader that decodes a whole row group needs memory for each: see memoryOf.
+const MaxCells = 1 << 23
+
+// NewWriter returns a writer that writes a row group when its rows take rowGroup bytes of memory, or have MaxCells.
 // Writers of similar files share a ratio.
 func NewWriter(l *Layout, out Output, rowGroup int64, ratio *Ratio) *Writer {
 	return &Writer{layout: l, out: out, rowGroup: min(rowGroup, MaxRowGroup), workers: runtime.GOMAXPROCS(0), ratio: ratio, group: newGroup(sharedPools, l)}
@@ -72,7 +78,7 @@ func (w *Writer) Take(b *sinks.Batch, rows []int32) {
 		return
 	}
 	for some := range slices.Chunk(rows, w.step(b)) {
-		w.group.decoded.open(w.layout).Root().Take(b.Values.Root(), some)
+		w.addValues(b.Values, some)
 		w.group.from(&b.Partition, len(some))
 		for _, i := range some {
 			w.group.add(&b.IDs[i], &b.Records[i])
@@ -104,7 +110,7 @@ func (w *Writer) writeAlone(b *sinks.Batch) {
 	if w.Flush(); w.fault != nil {
 		return
 	}
-	w.group.decoded.borrow(b.Values)
+	w.group.decoded.borrow(w.layout, b.Values)
 	w.group.from(&b.Partition, 1)
 	w.group.add(&b.IDs[0], &b.Records[0])
 	w.Flush()
@@ -117,10 +123,11 @@ func (w *Writer) copy(b *sinks.Batch, i, j int) {
 		return
 	}
 	if w.layout.shape != nil {
-		if err := w.group.decoded.open(w.layout).AppendRows(b.Values, i, j); err != nil {
-			w.fault = errors.Join(w.fault, err)
-			return
+		rows := make([]int32, 0, blockRows)
+		for row := i; row < j; row++ {
+			rows = append(rows, int32(row))
 		}
+		w.addValues(b.Values, rows)
 	}
 	w.group.from(&b.Partition, j-i)
 	for ; i < j; i++ {
@@ -129,8 +136,19 @@ func (w *Writer) copy(b *sinks.Batch, i, j int) {
 	w.flushIfFull()
 }
 
+// addValues adds the decoded values of some rows to the current row group.
+func (w *Writer) addValues(values *column.Batch, rows []int32) {
+	if values.Shape() != w.layout.shape {
+		w.fault = cmp.Or(w.fault, errors.New("the batch and the file have different shapes"))
+		return
+	}
+	s := w.group.pools.scratch.Get().(*scratch)
+	w.group.decoded.add(w.layout, values, rows, &s.rows)
+	w.group.pools.scratch.Put(s)
+}
+
 func (w *Writer) flushIfFull() {
-	if used, _ := w.group.size(); used >= w.rowGroup {
+	if used, _ := w.group.size(); used >= w.rowGroup || w.group.decoded.cells >= MaxCells {
 		w.Flush()
 	}
 }
