@@ -38,6 +38,7 @@ func (d *BatchDecoder) decodeValues(b *sinks.Batch, bounds Bounds) (values *colu
 			break
 		}
 	}
+	s.complete()
 	d.infer(t, b)
 	if t.shape == nil || len(d.lacks.refs) > 0 {
 		return nil, nil, false
@@ -59,6 +60,7 @@ type slicer struct {
 	ref        Ref           // most records have the schema of the one before
 	program    codec.Program // for ref
 	unmeasured int64         // estimated growth of the columns since they were measured
+	incomplete bool          // some columns lack their last nulls
 }
 
 // add appends the row of record i, or notes the schema that it needs.
@@ -98,7 +100,8 @@ func (s *slicer) add(i int, r *record.Record) {
 		}
 	case len(d.lacks.refs) == 0:
 		d.longest = max(d.longest, len(value))
-		if err := s.program.Append(d.batch, value); err != nil {
+		if err := s.appendValue(value); err != nil {
+			s.complete()
 			s.refuseFields(i, value, reasonOf(err), located(r, d.nameOf(ref)+err.Error()))
 		} else if d.Unwrap.FindsUnchanged() {
 			d.noteChange(i, s.program, "")
@@ -125,6 +128,7 @@ func (s *slicer) ends(i, length int) bool {
 		return false
 	}
 	s.unmeasured = 0
+	s.complete()
 	batch := s.d.batch
 	used, _ := batch.Size()
 	switch limit := s.bounds.Expansion; {

@@ -167,6 +167,48 @@ func (c *Column) AppendNull() {
 	}
 }
 
+// AppendNulls appends n nulls. It is faster than n calls of AppendNull.
+func (c *Column) AppendNulls(n int) {
+	if n == 0 {
+		return
+	}
+	if c.nulls == 0 {
+		c.valid = c.appendValid(c.valid[:0], 0, c.rows)
+	}
+	c.valid = appendZeros(c.valid, n)
+	c.nulls += n
+	c.rows += n
+	switch c.typ.Kind {
+	case Bool:
+		c.data = appendZeros(c.data, n)
+	case Int32, Date:
+		c.int32s = appendZeros(c.int32s, n)
+	case Int64, Time, Timestamp, LocalTimestamp:
+		c.int64s = appendZeros(c.int64s, n)
+	case Float32:
+		c.float32s = appendZeros(c.float32s, n)
+	case Float64:
+		c.float64s = appendZeros(c.float64s, n)
+	case Decimal:
+		c.decimals = appendZeros(c.decimals, n)
+	case UUID:
+		c.data = appendZeros(c.data, 16*n)
+	case Struct:
+		for _, child := range c.children {
+			child.AppendNulls(n)
+		}
+	default:
+		offsets := c.offsets
+		end := offsets[len(offsets)-1]
+		for range n {
+			offsets = append(offsets, end)
+		}
+		c.offsets = offsets
+	}
+}
+
+func appendZeros[T any](to []T, n int) []T { return append(to, make([]T, n)...) }
+
 // Truncate takes back all but the first n rows, and what was appended to children without End.
 func (c *Column) Truncate(n int) {
 	if n < c.rows {

@@ -3,6 +3,7 @@ package column
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 )
 
@@ -80,6 +81,34 @@ func TestTake(t *testing.T) {
 			if got := string(to.Value(i).AppendJSON(nil)); got != want[i] {
 				t.Fatalf("row %d is %s, want %s", i, got, want[i])
 			}
+		}
+	}
+}
+
+func TestAppendNullsEqualsSingleNulls(t *testing.T) {
+	scalars := Type{Kind: Struct}
+	for _, kind := range []Kind{Bool, Int32, Int64, Float32, Float64, Decimal, UUID, Text} {
+		scalars.Fields = append(scalars.Fields, Field{Name: kind.String(), Type: Type{Kind: kind}})
+	}
+	typ := Type{Kind: Struct, Fields: []Field{{Name: "s", Type: scalars}, {Name: "l", Type: ListOf(scalars)}, {Name: "m", Type: MapOf(scalars)}}}
+	for seed := range uint64(100) {
+		fill := func(appendNulls func(c *Column, n int)) *Column {
+			c, r := New(typ), rand.New(rand.NewPCG(seed, 2))
+			for range 5 {
+				appendRandomValue(c, r, seed%2 == 0)
+				appendRandomValue(c, r, false)
+				c.Truncate(c.Rows() - 1) // leaves a value in the spare capacity
+				appendNulls(c, r.IntN(4))
+			}
+			return c
+		}
+		want := fill(func(c *Column, n int) {
+			for range n {
+				c.AppendNull()
+			}
+		})
+		if got := fill((*Column).AppendNulls); !reflect.DeepEqual(got, want) {
+			t.Fatalf("seed %d: the columns differ", seed)
 		}
 	}
 }

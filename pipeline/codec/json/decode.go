@@ -15,6 +15,7 @@ type decoder struct {
 	places int    // how many elements may still take in columns
 	ignore bool   // members without a column are left out
 	misfit bool   // something was met that no column takes, and that is not in rest yet
+	sparse bool   // absent members get no null yet: see program.AppendSparse
 	buffer []byte // a string without its escapes
 	binary []byte // what a string in base 64 stands for
 	rest
@@ -51,6 +52,9 @@ func (d *decoder) fields(o *object, c *column.Column, i int) int {
 			continue
 		}
 		to := c.Child(m.at)
+		if to.Rows() < rows { // AppendSparse has left out these nulls
+			to.AppendNulls(rows - to.Rows())
+		}
 		if to.Rows() > rows { // of a name that comes twice the last one counts
 			to.Truncate(rows)
 			filled--
@@ -78,7 +82,7 @@ func (d *decoder) fields(o *object, c *column.Column, i int) int {
 		d.appendRest(c.Child(o.rest))
 		filled++
 	}
-	if filled < len(o.members) {
+	if filled < len(o.members) && !d.sparse {
 		for k := range o.members {
 			if child := c.Child(k); child.Rows() == rows {
 				child.AppendNull()

@@ -46,6 +46,16 @@ func (p *program) Append(to *column.Batch, value []byte) error {
 	return &fault
 }
 
+// AppendSparse is like Append, but does not visit the columns of absent members. A field of a struct may
+// therefore have fewer rows than the struct. The missing rows are nulls, which the caller must append
+// before it reads the batch or adds a value in any other way.
+func (p *program) AppendSparse(to *column.Batch, value []byte) error {
+	p.sparse = true
+	err := p.Append(to, value)
+	p.sparse = false
+	return err
+}
+
 // decode appends a value to each column, or leaves the batch as it was and returns false.
 func (p *program) decode(to *column.Batch, value []byte) bool {
 	p.ahead = column.Pad(&p.padded, value)
