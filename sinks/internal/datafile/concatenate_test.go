@@ -167,6 +167,18 @@ func TestMergeKeepsCompressedAndUncompressedIDs(t *testing.T) {
 	}
 }
 
+func TestRowGroupsAreCombinedOnlyUpToTheLimitOfCells(t *testing.T) {
+	in := inputOf(t, loadedFile(t, 0, 1))
+	footer := in.File.MetaData()
+	limit := int64(parquetfile.MaxCells / footer.Schema.NumColumns())
+	for rows, want := range map[int64]int{1: 4, limit / 3: 3, limit: 1, 2 * limit: 1} {
+		footer.RowGroups[0].NumRows = rows
+		if got := partsToCombine(slices.Repeat([]part{{Input: &in}}, 4)); got != want {
+			t.Errorf("of four row groups with %d rows, %d are combined, want %d", rows, got, want)
+		}
+	}
+}
+
 func TestMergeRefusesAPageWithAWrongChecksum(t *testing.T) {
 	for _, content := range [][]byte{valueAt(largeRows)[:16], []byte("orders")} { // in a data page, and in a dictionary
 		damaged := loadedFile(t, largeRows, largeRows)
