@@ -110,7 +110,7 @@ func (n *storedNode) read() (v datum.Value) {
 	}
 	for {
 		v.Items = append(v.Items, n.readPresent())
-		if int(first.at.level) == len(first.reps) || first.reps[first.at.level] < n.rep {
+		if int(first.at.level) >= len(first.reps) || first.reps[first.at.level] < n.rep {
 			return v
 		}
 	}

@@ -17,11 +17,15 @@ import (
 
 // storedLeaf is one decoded column chunk with a read position.
 type storedLeaf struct {
-	defs, reps []int16
-	value      func(i int32, to *datum.Value) // to is null
-	rows       []leafPosition                 // where each row starts; nil if all rows have the same single level, which is then stored once
-	taken      datum.Value                    // for take, because a local variable would escape to the heap
-	at         leafPosition
+	defs  []int16
+	reps  []int16                        // nil if each row has one level
+	value func(i int32, to *datum.Value) // to is null
+	taken datum.Value                    // for take, because a local variable would escape to the heap
+	at    leafPosition
+
+	// The first level and the first value of each row. firstLevels is nil if each row has one level. firstValues is
+	// nil if these levels are all the same, and defs then has that level once.
+	firstLevels, firstValues []int32
 }
 
 type leafPosition struct{ level, value int32 }
@@ -37,16 +41,40 @@ func (l *storedLeaf) take() datum.Value {
 
 // seek moves to the start of a row.
 func (l *storedLeaf) seek(row int) {
-	if l.rows == nil {
+	switch {
+	case l.firstValues == nil:
 		l.at = leafPosition{value: int32(row)}
-	} else {
-		l.at = l.rows[row]
+	case l.firstLevels == nil:
+		l.at = leafPosition{level: int32(row), value: l.firstValues[row]}
+	default:
+		l.at = leafPosition{level: l.firstLevels[row], value: l.firstValues[row]}
 	}
 }
 
-// isUniform reports whether each of n rows has one level, and all have the same.
-func (l *storedLeaf) isUniform(n int64) bool {
-	return n > 0 && int64(len(l.defs)) == n && slices.Max(l.reps) == 0 && slices.Min(l.defs) == slices.Max(l.defs)
+// indexRows prepares seek for a row group of n rows. It keeps little for a column that is mostly null, because a
+// table can have thousands of those. present is the definition level of a value.
+func (l *storedLeaf) indexRows(n int64, present int16) {
+	single := n > 0 && int64(len(l.defs)) == n && slices.Max(l.reps) == 0
+	if single && slices.Min(l.defs) == slices.Max(l.defs) {
+		l.defs, l.reps = []int16{l.defs[0]}, nil
+		return
+	}
+	l.firstValues = make([]int32, 0, n)
+	var values int32
+	for level, def := range l.defs {
+		if l.reps[level] == 0 {
+			l.firstValues = append(l.firstValues, values)
+		}
+		if l.reps[level] == 0 && !single {
+			l.firstLevels = append(l.firstLevels, int32(level))
+		}
+		if def == present {
+			values++
+		}
+	}
+	if single {
+		l.reps = nil
+	}
 }
 
 func readStoredLeaf(g *file.RowGroupReader, i int, calendar Calendar) (*storedLeaf, error) {
@@ -65,20 +93,7 @@ func readStoredLeaf(g *file.RowGroupReader, i int, calendar Calendar) (*storedLe
 	if err != nil {
 		return nil, err
 	}
-	if l.isUniform(g.NumRows()) {
-		l.defs, l.reps = []int16{l.defs[0]}, []int16{0}
-		return l, nil
-	}
-	l.rows = make([]leafPosition, 0, g.NumRows())
-	values, present := int32(0), c.Descriptor().MaxDefinitionLevel()
-	for level, def := range l.defs {
-		if l.reps[level] == 0 {
-			l.rows = append(l.rows, leafPosition{int32(level), values})
-		}
-		if def == present {
-			values++
-		}
-	}
+	l.indexRows(g.NumRows(), c.Descriptor().MaxDefinitionLevel())
 	return l, nil
 }
 
@@ -110,6 +125,9 @@ func decodeStoredLeaf(c file.ColumnChunkReader, n int64, calendar Calendar) (*st
 func newStoredLeaf[T any](n int64, read func(int64, []T, []int16, []int16) (int64, int, error), convert func(T, *datum.Value)) (*storedLeaf, error) {
 	c, err := ReadLevels(n, read)
 	values := c.Values // without the levels, which may be dropped
+	if len(values) < cap(values)/2 {
+		values = slices.Clone(values) // without the room for a value at each level
+	}
 	return &storedLeaf{defs: c.Defs, reps: c.Reps, value: func(i int32, to *datum.Value) { convert(values[i], to) }}, err
 }
 
