@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
@@ -27,10 +28,10 @@ import (
 // storedRecord is a record with its row, and with the layout and digest of that row.
 type storedRecord struct {
 	Record
-	config *schema.Values
-	row    sinks.StoredRow
-	layout *rowdigest.Layout
-	digest uint64
+	comparer *Comparer
+	row      sinks.StoredRow
+	layout   *rowdigest.Layout
+	digest   uint64
 }
 
 // store loads a record into a Parquet file as a lane does. It returns nil if the record is rejected.
@@ -41,7 +42,7 @@ func store(t *testing.T, config *schema.Values, o parquet.Options, r record.Reco
 	defer s.Close()
 	check(t, s.Open(t.Context()))
 	p := record.Partition{Topic: "orders", Number: 3}
-	out := &storedRecord{Record: Record{&r, p, record.NewHasher(p).ID(&r)}, config: config}
+	out := &storedRecord{Record: Record{&r, p, record.NewHasher(p).ID(&r)}, comparer: New(config, false)}
 	b := &sinks.Batch{Partition: p, Span: record.Span{From: r.Offset, To: r.Offset + 1}, Records: []record.Record{r}, IDs: []record.ID{out.ID}}
 	if o.Typed && !decode(t, config.Decoder(false), b) {
 		return nil
@@ -89,7 +90,7 @@ func decode(t *testing.T, d *schema.BatchDecoder, b *sinks.Batch) bool {
 func (s *storedRecord) confirms(t *testing.T, r record.Record) bool {
 	t.Helper()
 	var screened, compared Result
-	screen := New(s.config, false).Screen(s.Partition, &screened)
+	screen := s.comparer.Screen(s.Partition, &screened)
 	confirmed := screen.Confirm(t.Context(), &r, &s.ID, s.layout, s.digest)
 	if again := screen.Confirm(t.Context(), &r, &s.ID, s.layout, s.digest); again != confirmed {
 		t.Errorf("the first result for %q is %t, and the second %t", r.Value, confirmed, again)
@@ -97,7 +98,7 @@ func (s *storedRecord) confirms(t *testing.T, r record.Record) bool {
 	if !confirmed {
 		return false
 	}
-	check(t, New(s.config, false).Compare(t.Context(), Record{&r, s.Partition, s.ID}, s.row, &compared))
+	check(t, s.comparer.Compare(t.Context(), Record{&r, s.Partition, s.ID}, s.row, &compared))
 	for _, tally := range compared.Tallies() {
 		t.Errorf("%q is confirmed for the row %v, but Compare notes %+v", r.Value, s.row.Values, *tally)
 	}
@@ -171,7 +172,7 @@ var usualJSON = [][2]string{
 
 var fileTypes = []string{"native", "portable"}
 
-func TestScreenConfirmsUsualJSONAndTellsValuesApart(t *testing.T) {
+func TestScreenConfirmsUsualJSONAndTellsValuesApart_Slow(t *testing.T) {
 	for _, types := range fileTypes {
 		for _, pair := range usualJSON {
 			for i, value := range pair {
@@ -311,7 +312,7 @@ func TestScreenDigestsAvroOrdersWithoutAllocating(t *testing.T) {
 		if !s.confirms(t, r) {
 			t.Errorf("%+v is not confirmed", order)
 		}
-		screen := New(s.config, false).Screen(s.Partition, new(Result))
+		screen := s.comparer.Screen(s.Partition, new(Result))
 		if n := testing.AllocsPerRun(5, func() { screen.Confirm(t.Context(), &r, &s.ID, s.layout, s.digest) }); n > 0 {
 			t.Errorf("%+v takes %v allocations", order, n)
 		}
@@ -336,22 +337,44 @@ func FuzzScreenAcceptsOnlyAvroThatCompareAccepts(f *testing.F) {
 	})
 }
 
+// borderScalars are JSON values at the limits of what a Screen supports.
+var borderScalars = []string{`1`, `-0`, `1.50`, `1e400`, `9007199254740993`, `"9007199254740993"`, `"0x1p4"`, `"Inf"`, `true`, `"007"`, `[1, NaN]`,
+	`253402300799999`, `253402300800000`, `-62135596800001`, `"2026-02-29"`, `"0000-01-01"`, `"2026-03-01T24:00:00Z"`, `"2026-03-01T23:59:60Z"`,
+	`"0001-01-01T00:00:00+14:59"`, `"9999-12-31T23:59:59.999999-01:00"`, `"9999-12-31T23:59:59.999999Z"`, `"2026-03-01T09:30:00.1234567Z"`,
+	`"2026-03-01T09:30:00.Z"`, `"2026-03-01 09:30:00-00:00"`, `"2026-03-01 09:30:00"`, `"123E4567-e89b-12d3-a456-426614174000"`}
+
 // FuzzScreenExpectsOnlyScalarsThatCompareAccepts builds the row that a Screen expects, even if no load would store it.
 func FuzzScreenExpectsOnlyScalarsThatCompareAccepts(f *testing.F) {
-	for _, value := range []string{`1`, `-0`, `1.50`, `1e400`, `9007199254740993`, `"9007199254740993"`, `"0x1p4"`, `"Inf"`, `true`, `"007"`, `[1, NaN]`,
-		`253402300799999`, `253402300800000`, `-62135596800001`, `"2026-02-29"`, `"0000-01-01"`, `"2026-03-01T24:00:00Z"`, `"2026-03-01T23:59:60Z"`,
-		`"0001-01-01T00:00:00+14:59"`, `"9999-12-31T23:59:59.999999-01:00"`, `"9999-12-31T23:59:59.999999Z"`, `"2026-03-01T09:30:00.1234567Z"`,
-		`"2026-03-01T09:30:00.Z"`, `"2026-03-01 09:30:00-00:00"`, `"2026-03-01 09:30:00"`, `"123E4567-e89b-12d3-a456-426614174000"`} {
+	for _, value := range borderScalars {
 		f.Add(value)
 	}
-	f.Fuzz(func(t *testing.T, value string) {
-		config := everyType(t)
-		for _, name := range []string{"n", "x", "s", "b", "day", "at", "local", "id", "ms", "price", "undeclared"} {
-			for _, c := range scalarColumns {
-				expectScalar(t, config, name, c, value)
+	f.Fuzz(func(t *testing.T, value string) { expectInEveryColumn(t, New(everyType(t), false), value) })
+}
+
+// A fuzzer rarely changes a digit of a time and leaves the rest intact.
+func TestScreenExpectsOnlyScalarsThatCompareAcceptsWhateverTheirDigits_Slow(t *testing.T) {
+	rounds := 10_000
+	if testing.Short() {
+		rounds = 500
+	}
+	random, comparer := rand.New(rand.NewPCG(1, 2)), New(everyType(t), false)
+	for range rounds {
+		value := []byte(borderScalars[random.IntN(len(borderScalars))])
+		for i, c := range value {
+			if '0' <= c && c <= '9' && random.IntN(6) == 0 {
+				value[i] = '0' + byte(random.IntN(10))
 			}
 		}
-	})
+		expectInEveryColumn(t, comparer, string(value))
+	}
+}
+
+func expectInEveryColumn(t *testing.T, comparer *Comparer, value string) {
+	for _, name := range []string{"n", "x", "s", "b", "day", "at", "local", "id", "ms", "price", "undeclared"} {
+		for _, c := range scalarColumns {
+			expectScalar(t, comparer, name, c, value)
+		}
+	}
 }
 
 var scalarColumns = []rowdigest.Column{{Kind: datum.Bool}, {Kind: datum.Number}, {Kind: datum.Number, Decimal: true, Scale: 2}, {Kind: datum.Float64},
@@ -359,9 +382,9 @@ var scalarColumns = []rowdigest.Column{{Kind: datum.Bool}, {Kind: datum.Number},
 	{Kind: datum.Timestamp, Unit: time.Nanosecond}, {Kind: datum.LocalTimestamp, Unit: time.Microsecond}}
 
 // expectScalar offers a Screen the rows that could have the digest which it expects for one field.
-func expectScalar(t *testing.T, config *schema.Values, name string, c rowdigest.Column, value string) {
+func expectScalar(t *testing.T, comparer *Comparer, name string, c rowdigest.Column, value string) {
 	r := record.Record{Value: []byte(`{"` + name + `":` + value + `}`)}
-	s := &storedRecord{Record: Record{Record: &r}, config: config}
+	s := &storedRecord{Record: Record{Record: &r}, comparer: comparer}
 	c.Name = name
 	types := []rowdigest.Column{c, {Name: "__kafka_topic", Kind: datum.Text}, {Name: "__kafka_partition", Kind: datum.Number}, {Name: "__kafka_offset", Kind: datum.Number}}
 	s.row = sinks.StoredRow{Layout: &sinks.RowLayout{Typed: true}, Values: []datum.Value{{}, datum.OfText(""), datum.OfInt(0), datum.OfInt(0)}}
@@ -369,7 +392,7 @@ func expectScalar(t *testing.T, config *schema.Values, name string, c rowdigest.
 		s.row.Layout.Columns = append(s.row.Layout.Columns, sinks.StoredColumn{Name: c.Name})
 	}
 	s.layout = rowdigest.NewLayout(s.row.Layout, types)
-	screen := New(config, false).Screen(s.Partition, new(Result))
+	screen := comparer.Screen(s.Partition, new(Result))
 	screen.Confirm(t.Context(), &r, &s.ID, s.layout, 0)
 	want, _ := datum.ParseJSON(value)
 	predicted, _ := storedForm(&screen.plan.fields.all[0], &want)
