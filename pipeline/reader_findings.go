@@ -30,7 +30,11 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 			}
 		}
 		if len(found) > mostFindings {
-			found = []change.Finding{{Kind: found[0].Kind, Sink: sink, Depth: depth, At: began.UTC()}}
+			kind := found[0].Kind
+			if kind == "unreadable" { // without a topic, it would stand only for the files that a plan finds missing
+				kind = "uncounted"
+			}
+			found = []change.Finding{{Kind: kind, Sink: sink, Depth: depth, At: began.UTC()}}
 		}
 		proved := sawAll(o, r, sink) && !slices.Contains(o.SkipSinks, sink) && (sink == "" || r.Verdict != audit.Damaged) &&
 			!slices.ContainsFunc(slices.Concat(r.Unchecked, r.Findings), func(f audit.Finding) bool {

@@ -24,7 +24,12 @@ type Repairer interface {
 
 // Goal describes the rows that a rebuild will write.
 type Goal struct {
+	// Partitions has all partitions of the tables that the rebuild concerns. No other table may be changed.
 	Partitions []sinks.Partition
+	// OtherTables means that the sink has further tables, so the texts of a Condition should name their table.
+	OtherTables bool
+	// Sought names the fields about which Condition.LacksSought is asked.
+	Sought []string
 	// Columns has the columns of each topic by name, after queries and new types. It is empty for rows of bytes,
 	// and lacks the columns that decoding adds, such as column.Key.
 	Columns map[string]*column.Shape
@@ -79,6 +84,10 @@ type Condition struct {
 	Covered map[sinks.Partition]sinks.SpanSet
 	// Carried counts the rows that a replacement converts from their stored values, because raw cannot reproduce them.
 	Carried int64
+
+	// LacksSought means that no row can have a value of a field in Goal.Sought, and that no column has to change.
+	// It is false if the sink cannot prove that.
+	LacksSought bool
 
 	// Chores is work for Mend that changes no rows, such as deleting an abandoned replacement.
 	Chores []string

@@ -115,19 +115,28 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	e.Range = cmp.Or(o.Range, e.Range)
 	for _, text := range k.Changes {
 		e.addConversion(text, true)
+		e.Topic = "" // the change may be that of another table
 	}
+	ranged := e.Range != period.Range{}
+	e.Narrow = e.Narrow && !ranged
 	s := Step{Kind: Rewrite, Sink: k.Name, Edit: e, Reasons: appendNew(e.Reasons, k.Damage...), Loss: k.Losses, Meanwhile: k.meanwhile(e)}
 	f.addRepairs(&s, k)
-	if e.Pending() {
+	if e.Pending() && (!e.Narrow || k.Tables == nil) {
 		s.Spans = nil
+	}
+	tables := k.rewrittenTables(&s)
+	s.Effects = k.describeTables(tables)
+	if e.Pending() {
 		k.describeEffects(&s)
 	}
 	if k.Older && len(k.Damage)+len(k.Findings) > 0 {
 		s.Warn("rows older than raw cannot be written again; if the sink has lost those too, restore it from a backup first")
 	}
-	ranged := e.Range != period.Range{}
 	if s.Text = "rewrite the records of the range from raw"; !ranged {
 		s.Records = f.size(s.Spans, k)
+		if e.Pending() && s.Spans != nil {
+			s.Records = f.sizeOfTables(tables, k)
+		}
 		s.Text = "rewrite " + plural.Count(s.Records, "record") + " from raw"
 	}
 	if k.Kept && e.Pending() {
@@ -175,7 +184,7 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (audit of %s)", cmp.Or(symptoms[found.Kind], found.Kind), found.At.UTC().Format("2006-01-02 15:04 UTC")))
 	}
 	s.Spans = f.Suspect(k)
-	if k.Unfinished && len(s.Reasons) == 0 {
+	if k.RestartsRewrite() {
 		s.Spans = nil
 	}
 	if k.Unfinished || k.Begun != nil {
@@ -190,11 +199,17 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 	}
 }
 
+// RestartsRewrite reports whether all rows are rewritten only because a rewrite is unfinished. A sink with several
+// tables continues with those that the rewrite had selected.
+func (k *Sink) RestartsRewrite() bool {
+	return k.Unfinished && k.Tables == nil && len(k.Damage)+len(k.Changes)+len(k.Findings) == 0
+}
+
 // Suspect returns the offsets that the findings about a sink concern.
 func (f *Facts) Suspect(k *Sink) Spans {
 	spans := Spans{}
 	for _, found := range k.Findings {
-		spans = union(spans, found.spans(f.Raw))
+		spans = union(spans, found.spans(f.Raw, k))
 	}
 	return spans
 }

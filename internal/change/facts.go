@@ -80,6 +80,11 @@ type Destination struct {
 	Chores, Notes           []string
 	Older                   bool // it may have rows that are older than raw
 
+	// Tables has the table of each topic. It is nil unless the sink has several, and can rewrite each on its own.
+	Tables map[string]string
+	// Affected names those of the tables that the inspection would rewrite.
+	Affected []string
+
 	Effect *Effect // nil unless its edit was tried
 }
 
@@ -97,6 +102,10 @@ type Edit struct {
 	// Converts means that it only changes types or partitions, or clears columns, which rows can follow without their records.
 	Converts bool `json:"converts,omitempty"`
 	NewRows  bool `json:"-"` // it only stops the filling of columns
+
+	// Narrow means that it leaves a table as it is if that fits the configuration, and has no value of any of Columns.
+	Narrow  bool     `json:"narrow,omitempty"`
+	Columns []string `json:"columns,omitempty"` // with Narrow, those whose declarations were edited
 }
 
 // noteFormer adds the former types of columns, unless they are known.
@@ -175,6 +184,7 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 		e = e.continuing(k.Begun)
 	}
 	f.addUnfilled(&e, k)
+	e.Columns, e.Narrow = f.editedColumns(k)
 	e.Converts = e.Converts && e.Pending()
 	if k.Effect != nil {
 		e.noteFormer(k.Effect.Former)

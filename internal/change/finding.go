@@ -50,10 +50,10 @@ func (f Finding) repeats(other Finding) bool {
 	return reflect.DeepEqual(f, other)
 }
 
-// spans returns the offsets of raw that a finding concerns.
-func (f Finding) spans(raw map[record.Partition]record.Span) Spans {
-	if f.Kind == "unreadable" || f.Kind == "uncounted" { // the file may have rows of any partition
-		return nil
+// spans returns the offsets of raw that a finding about a sink concerns.
+func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
+	if f.Kind == "unreadable" || f.Kind == "uncounted" {
+		return f.unreadableSpans(raw, k)
 	}
 	out := Spans{}
 	for p, span := range raw {
@@ -65,4 +65,22 @@ func (f Finding) spans(raw map[record.Partition]record.Span) Spans {
 		}
 	}
 	return out
+}
+
+// unreadableSpans is spans for a file that cannot be read, and that may have rows of any partition of its table.
+func (f Finding) unreadableSpans(raw map[record.Partition]record.Span, k *Sink) Spans {
+	table, known := k.Tables[f.Topic]
+	switch {
+	case known:
+		out := Spans{}
+		for p, span := range raw {
+			if k.Tables[p.Topic] == table {
+				out[p] = record.NewSpanSet(span)
+			}
+		}
+		return out
+	case k.Tables != nil && f.Kind == "unreadable" && f.Topic == "" && (len(k.Damage) > 0 || k.Unfinished):
+		return Spans{} // the audit has found missing files, whose tables the inspection or the unfinished repair knows
+	}
+	return nil
 }

@@ -123,7 +123,13 @@ func (a *executor) directPass(k *change.Sink) pass {
 		return p
 	}
 	p.repairs, p.settles = true, true
-	p.Rekeyed = a.facts.EditOf(k).Rekeyed
+	edit := a.facts.EditOf(k)
+	p.Rekeyed = edit.Rekeyed
+	if len(p.Retyped) > 0 && edit.Narrow {
+		p.Narrow = true
+		p.Columns = slices.Concat(edit.Columns, p.Retyped)
+		p.Spans = a.facts.Suspect(k)
+	}
 	if k.Begun != nil {
 		p.Retyped, p.KeepPlans = slices.Concat(p.Retyped, k.Begun.Retyped), false
 		p.Converts = p.Converts && k.Begun.Converts
@@ -158,7 +164,7 @@ func (a *executor) planRetype(ctx context.Context, to column.Field, allowMisfits
 		if !c.Options.Typed() {
 			continue
 		}
-		found, err := trial.inspectSink(ctx, c.Name, *a.direct)
+		found, err := trial.inspectSink(ctx, c.Name, a.directPass(a.sink(c.Name)).Request)
 		if err != nil {
 			return fmt.Errorf("sink %s: %w", c.Name, err)
 		}

@@ -76,25 +76,41 @@ func (r *rebuilder) oldestID(ctx context.Context, p record.Partition, except rec
 
 // inspectEmptiness notices a table that has its coverage, although it was emptied.
 func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
+	if r.job.Tables != nil { // inspectGroups has looked at the whole sink
+		return nil
+	}
 	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
 		return nil
 	}
-	damage := "the table was emptied"
-	suspect, err := r.HasNoRows(ctx, r.job.Sink)
-	if ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission) {
-		return nil // the table has a corrupt data file, which a rewrite replaces
-	}
-	if !suspect && err == nil && r.opt.KeepPlans && !r.allRows {
-		damage = "the oldest rows are missing, as after a TRUNCATE"
-		suspect, err = r.looksTruncated(ctx, found.Written)
-	}
-	if !suspect || err != nil {
+	damage, err := r.suspectEmptiness(ctx, found.Written)
+	if damage == "" || err != nil {
 		return err
 	}
 	if r.Config.Emptied(ctx, r.Reader, r.sink.Name) {
 		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
 	}
 	return ctx.Err()
+}
+
+// suspectEmptiness describes the damage that an audit would have to confirm, or returns "". The sink has written this
+// number of offsets.
+func (r *rebuilder) suspectEmptiness(ctx context.Context, written int64) (string, error) {
+	empty, err := r.HasNoRows(ctx, r.job.Sink)
+	switch {
+	case ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission):
+		return "", nil // the table has a corrupt data file, which a rewrite replaces
+	case err != nil:
+		return "", err
+	case empty:
+		return "the table was emptied", nil
+	case !r.opt.KeepPlans || r.allRows:
+		return "", nil
+	}
+	truncated, err := r.looksTruncated(ctx, written)
+	if !truncated || err != nil {
+		return "", err
+	}
+	return "the oldest rows are missing, as after a TRUNCATE", nil
 }
 
 // HasNoRows reports whether an open sink is empty. It returns false for one that cannot be read back.

@@ -273,6 +273,7 @@ func (a *executor) passOf(ctx context.Context, r *Reader, s *change.Step) (_ pas
 	p := pass{Request: requestFor(s.Edit, a.opt), accepted: k.Obstacles.Accepted(a.opt.Partial),
 		repairs: !ranged && (a.opt.Task == nil || a.opt.Task.Repair), settles: s.Edit.Pending(), kept: ranged}
 	p.Fresh = k.Begun == nil
+	p.Narrow, p.Columns = s.Edit.Narrow && s.Edit.Pending(), s.Edit.Columns
 	p.Spans, p.Partial = s.Spans, p.Partial || len(k.Obstacles) > 0
 	for _, f := range k.Findings { // rows that an interrupted rewrite has passed may have been damaged since
 		p.Token = max(p.Token, f.At.Format(time.RFC3339Nano))

@@ -1,12 +1,10 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,7 +34,9 @@ func (s *Reader) inspectSink(ctx context.Context, sink string, q Request) (found
 // preview is inspectSink for a rebuilder that only reads.
 func (r *rebuilder) preview(ctx context.Context) (found rebuild.Inspection, err error) {
 	if written, err := r.hasWritten(ctx); err != nil || !written && len(r.opt.Retyped) == 0 && !r.lakeMayHaveRows(ctx) {
-		return rebuild.Inspection{Supported: r.job.Supported()}, err
+		found.Supported = r.job.Supported()
+		r.groups = []group{{r, found}}
+		return found, err
 	}
 	if found, err = r.inspect(ctx); found.Opened {
 		found.Covered = rebuild.Offsets{}
@@ -57,10 +57,12 @@ type rebuilder struct {
 	opt        Request
 	sink       *SinkConfig
 	period     period.Range
-	partitions []record.Partition // of all topics
+	partitions []record.Partition // of all topics, or in a group those of its tables
+	suspect    rebuild.Offsets    // with Request.Narrow, the spans of the request
 	erasures   []forget.Request   // before raw was first read
 	derived    Tables
 	job        *rebuild.Job
+	groups     []group // the jobs that the sink needs; set by inspect
 
 	formerTable bool            // the sink has rows of a derived table, and no longer takes one
 	otherQuery  bool            // some rows have another plan than the configured one
@@ -75,6 +77,10 @@ func (s *Reader) newRebuilder(ctx context.Context, sink string, q Request, readO
 	i := slices.Index(s.Config.sinkNames(), sink)
 	q = q.withDefaults()
 	r = &rebuilder{Reader: s, opt: q, sink: &s.Config.Sinks[i]}
+	if q.Narrow {
+		r.suspect = q.Spans
+		r.opt.Spans = nil
+	}
 	if r.period, err = period.Parse(q.From, q.To); err != nil {
 		return nil, &change.RequestError{Text: err.Error()}
 	}
@@ -124,7 +130,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 			q.Progress(fmt.Sprintf("rebuilding sink %s: %d of %d offsets%s", c.Name, done, total, eta.after(total-done, time.Now())))
 		}}
 	j.Goal = ability.Goal{Partitions: r.partitions, Retyped: slices.Clone(q.Retyped), Rekeyed: q.Rekeyed, InRaw: j.Reproducible, AllowLoss: q.AllowLoss, Verify: !readOnly,
-		Whole:  !q.InPlace && q.Spans == nil && q.Topic == "" && r.period == period.Range{},
+		Whole:  r.rewritesWhole(),
 		Erased: r.erasedOffsets,
 		Former: map[string]column.Type{}, Convert: r.converterFor,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
@@ -141,6 +147,11 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 	}
 	r.job = j
 	return nil
+}
+
+// rewritesWhole is the value of ability.Goal.Whole.
+func (r *rebuilder) rewritesWhole() bool {
+	return !r.opt.InPlace && r.opt.Spans == nil && r.opt.Topic == "" && r.period == period.Range{}
 }
 
 func (r *rebuilder) close() {
@@ -166,7 +177,7 @@ func (r *rebuilder) lakeMayHaveRows(ctx context.Context) bool {
 	})
 }
 
-// inspect examines the sink, and sets the job's offsets.
+// inspect examines the sink, and sets r.groups.
 func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err error) {
 	j := r.job
 	if !j.Supported() {
@@ -176,14 +187,20 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if err := r.describeRows(ctx); err != nil {
 		return found, err
 	}
+	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
+		return found, err
+	}
+	return r.inspectGroups(ctx)
+}
+
+// inspectJob examines the job's tables together, and sets its offsets.
+func (r *rebuilder) inspectJob(ctx context.Context) (found rebuild.Inspection, err error) {
+	j := r.job
 	if len(r.opt.Retyped) > 0 && j.Ranges == nil && ability.Of(j.Sink).PerTopic == nil {
 		j.Topic, j.Partitions = "", r.partitions // all topics share the altered column
 	}
 	within, err := r.periodOffsets(ctx)
 	if err != nil {
-		return found, err
-	}
-	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
 		return found, err
 	}
 	j.Spans, j.OnlyRepairs = r.spans(within, nil), !r.edits()
@@ -192,12 +209,9 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	}
 	allRetyped := len(r.opt.Retyped) > 0 && len(j.Goal.Columns) == 1 // of several topics, some may have had the type before
 	j.Goal.Unconverted = allRetyped && r.opt.Fresh && !found.Unfinished
-	if found.Unsound && len(j.Partitions) < len(r.partitions) {
-		found.Refusal = cmp.Or(found.Refusal, fmt.Sprintf("%s, and a repair concerns all topics; first run `twgd sink rebuild %s/%s` without --topic",
-			found.Damage[0], r.Config.Label, j.Name))
-	}
-	if j.Spans = r.spans(within, found.Missing); found.Unsound || found.Reshapes() {
-		j.Spans, j.Topic, j.Partitions = nil, "", r.partitions
+	j.Spans = r.spans(within, found.Missing)
+	if found.Unsound || found.Reshapes() { // any row of these tables may be affected, whatever its topic
+		j.Spans, j.Topic, j.Partitions = nil, "", j.Goal.Partitions
 	}
 	if err == nil && j.Ranges == nil && !found.Opened && !found.Replace && (len(found.Changes) > 0 || found.Unsound && r.edits()) {
 		found.Obstacles, err = j.ExpiredRows(ctx, found)
@@ -333,8 +347,8 @@ type retypedColumn struct {
 // eachRetyped visits the columns of the open sink that must be altered.
 func (r *rebuilder) eachRetyped(ctx context.Context, visit func(retypedColumn) error) error {
 	g := r.job.Goal
-	for _, topic := range slices.Sorted(maps.Keys(g.Columns)) {
-		if len(g.Retyped) == 0 || r.opt.Topic != "" && topic != r.opt.Topic {
+	for _, topic := range record.TopicNames(g.Partitions) {
+		if len(g.Retyped) == 0 || g.Columns[topic] == nil || r.opt.Topic != "" && topic != r.opt.Topic {
 			continue
 		}
 		sink, err := sinks.ForTopic(ctx, r.job.Sink, topic)

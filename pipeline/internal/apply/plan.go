@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -203,37 +204,28 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 	if f.NoRaw && !edit.Pending() || k.Paused && !edit.Pending() {
 		return nil
 	}
-	q := requestFor(edit, o)
-	q.Topic = "" // damage in any topic is of interest
-	if o.Range != (period.Range{}) {
-		q.Spans = change.Spans{}
-	} else if !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 {
-		q.Spans = f.Suspect(k)
-	}
-	r, err := s.newRebuilder(ctx, k.Name, q, true)
+	q := previewRequest(f, k, edit, o)
+	r, in, err := s.describeDestination(ctx, k, q)
 	if err != nil {
 		return err
 	}
-	defer r.close()
-	in, err := r.preview(ctx)
-	if err != nil {
-		return err
-	}
-	onlyUnfinished := in.Unfinished && len(in.Damage)+len(in.Changes)+len(k.Findings) == 0
-	if onlyUnfinished && q.Spans != nil && o.Range == (period.Range{}) { // the step rewrites all offsets, and meets their obstacles
-		q.Spans = nil
-		in, err = s.inspectSink(ctx, k.Name, q)
-		if err != nil {
+	// What was found decides between some and all offsets, and the plan must show the obstacles and losses of that choice.
+	if again := previewRequest(f, k, edit, o); (again.Spans == nil) != (q.Spans == nil) {
+		r.close()
+		if r, in, err = s.describeDestination(ctx, k, again); err != nil {
 			return err
 		}
 	}
-	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
-		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older}
+	defer r.close()
 	if f.NoRaw {
 		return nil
 	}
-	if edit.Pending() && in.Supported && in.Refusal == "" && o.Task == nil && !o.NewRowsOnly {
-		if err := r.tryEdit(ctx, stored, k, in, cmp.Or(o.Range, edit.Range)); err != nil {
+	if edit.Pending() && len(r.groups) > 0 && in.Supported && in.Refusal == "" && o.Task == nil && !o.NewRowsOnly {
+		g := r.groups[0] // an edit has no other
+		if g.found.Opened {
+			g.found.Covered = in.Covered
+		}
+		if err := g.tryEdit(ctx, stored, k, g.found, cmp.Or(o.Range, edit.Range)); err != nil {
 			return err
 		}
 	}
@@ -249,6 +241,40 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 		return nil
 	}
 	return err
+}
+
+// previewRequest returns the request with which a plan inspects a sink, given what is known of it so far.
+func previewRequest(f *change.Facts, k *change.Sink, edit change.Edit, o *change.Options) Request {
+	q := requestFor(edit, o)
+	q.Topic = "" // damage in any topic is of interest
+	switch {
+	case o.Range != period.Range{}:
+		q.Spans = change.Spans{}
+	case edit.Pending() && edit.Narrow:
+		q.Narrow = true
+		q.Columns = edit.Columns
+		q.Spans = f.Suspect(k)
+	case !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 && !k.RestartsRewrite():
+		q.Spans = f.Suspect(k)
+	}
+	return q
+}
+
+// describeDestination inspects a sink, and sets its Destination. Unless it fails, the caller closes the rebuilder.
+func (s *Reader) describeDestination(ctx context.Context, k *change.Sink, q Request) (*rebuilder, rebuild.Inspection, error) {
+	r, err := s.newRebuilder(ctx, k.Name, q, true)
+	if err != nil {
+		return nil, rebuild.Inspection{}, err
+	}
+	in, err := r.preview(ctx)
+	if err != nil {
+		r.close()
+		return nil, in, err
+	}
+	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
+		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older,
+		Tables: r.tableNames(), Affected: r.affectedTables()}
+	return r, in, nil
 }
 
 // findRelocations adds the steps for an edit of the option to of sink i, which also explains its missing rows.

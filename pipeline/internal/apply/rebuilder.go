@@ -9,7 +9,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/permit"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -27,10 +26,13 @@ func (s *Reader) rebuildSink(ctx context.Context, sink string, q Request) (Resul
 	if err == nil {
 		err = q.admit(r.sink, found, &r.result)
 	}
-	if err == nil {
-		err = r.run(ctx, found)
+	result := r.result
+	for i := 0; i < len(r.groups) && err == nil; i++ {
+		g := r.groups[i]
+		err = g.run(ctx, g.found)
+		result.add(g.result)
 	}
-	return r.result, err
+	return result, err
 }
 
 func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err error) {
@@ -203,10 +205,7 @@ func (r *rebuilder) replan(ctx context.Context) (err error) {
 	if !r.replans() {
 		return nil
 	}
-	r.replanned = rebuild.Offsets{}
-	for _, p := range j.Partitions {
-		r.replanned[p] = record.NewSpanSet(rebuild.Everything)
-	}
+	r.replanned = rebuild.AllOffsets(j.Partitions)
 	if j.Spans != nil {
 		if r.replanned, err = j.Extent(ctx); err != nil {
 			return err
@@ -263,8 +262,11 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 		return nil
 	}
 	rewrite := proof.Rewrite{Offsets: r.job.Spans, Running: running, Lossy: r.job.Goal.Reshaped && r.opt.AllowLoss}
+	if r.job.Spans == nil && r.job.Tables != nil { // what audits have proved about the other tables stays valid
+		rewrite.Offsets = rebuild.AllOffsets(r.job.Partitions)
+	}
 	for _, done := range r.result.Sinks {
-		accepted := r.opt.AllowLoss && r.opt.Partial && r.job.Spans == nil && r.job.Topic == ""
+		accepted := r.opt.AllowLoss && r.opt.Partial && r.job.Spans == nil && r.job.CoversSink()
 		rewrite.Lossy = rewrite.Lossy || accepted || len(done.Discarded) > 0
 	}
 	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)

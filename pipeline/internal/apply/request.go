@@ -20,6 +20,9 @@ type Request struct {
 	// Spans is nil for all offsets. Those that the sink has lost are added. Like From and To, it is ignored if the
 	// damage or the change concerns all rows.
 	Spans rebuild.Offsets
+	// Narrow and Columns are as in change.Edit. With Narrow, Spans selects further tables, whose rows are all rewritten.
+	Narrow  bool
+	Columns []string
 
 	Partial       bool   // start even if some rows cannot be rebuilt
 	AllowLoss     bool   // discard rows that raw cannot reproduce, if they are in the way
@@ -111,6 +114,7 @@ func (r *Result) add(more Result) {
 	r.Sinks = append(r.Sinks, more.Sinks...)
 	r.Problems = append(r.Problems, more.Problems...)
 	r.causes = append(r.causes, more.causes...)
+	r.older = r.older || more.older
 }
 
 // outcome describes one pass, and the obstacles that its plan has announced.
@@ -118,7 +122,15 @@ func (r *Result) outcome(announced change.Problems) string {
 	if len(r.Sinks) == 0 {
 		return ""
 	}
-	s := r.Sinks[0]
+	var s rebuild.Result
+	for _, job := range r.Sinks {
+		s.Rows += job.Rows
+		s.Repaired += job.Repaired
+		s.Rejected += job.Rejected
+		s.Removed += job.Removed
+		s.Filtered += job.Filtered
+		s.Misfits += job.Misfits
+	}
 	text := plural.Count(s.Rows, "row") + " rewritten"
 	if s.Repaired > 0 {
 		text += fmt.Sprintf(" (%d previously rejected)", s.Repaired)

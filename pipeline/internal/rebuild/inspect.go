@@ -43,12 +43,17 @@ func (j *Job) Supported() bool {
 }
 
 // Inspect examines a supported sink, which need not be open. With a read-only sink, it changes nothing.
-func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
-	can := ability.Of(j.Sink)
+func (j *Job) Inspect(ctx context.Context) (Inspection, error) {
 	earlier, err := j.readProgress(ctx)
 	if err != nil {
-		return found, err
+		return Inspection{}, err
 	}
+	return j.inspect(ctx, earlier, j.Sink.Open)
+}
+
+// inspect is Inspect, given the progress of an unfinished rebuild, which may be nil, and what opens the sink.
+func (j *Job) inspect(ctx context.Context, earlier *progress, open func(context.Context) error) (found Inspection, err error) {
+	can := ability.Of(j.Sink)
 	found.Supported, found.Unfinished = true, earlier != nil
 	written, older, err := j.written(ctx) // before the destination, which is then never behind it
 	if err == nil && can.Repairer != nil {
@@ -67,7 +72,7 @@ func (j *Job) Inspect(ctx context.Context) (found Inspection, err error) {
 		return found, nil
 	}
 	if j.Ranges == nil {
-		err = j.Sink.Open(ctx)
+		err = open(ctx)
 		found.Opened = err == nil
 	}
 	if errors.Is(err, sinks.ErrNotCreated) {

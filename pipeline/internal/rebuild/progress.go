@@ -80,8 +80,12 @@ func (j *Job) readProgress(ctx context.Context) (*progress, error) {
 	}
 	stored := new(progress)
 	if json.Unmarshal(body, stored) != nil || stored.Version != progressVersion || stored.Wanted == nil || stored.Done == nil {
+		all, err := j.Raw.Partitions(ctx)
+		if err != nil {
+			return nil, err
+		}
 		stored = &progress{Wanted: map[string][]record.Span{}}
-		for _, p := range j.Partitions {
+		for _, p := range all {
 			stored.Wanted[p.Path()] = []record.Span{Everything}
 		}
 	}
@@ -232,13 +236,31 @@ func (r *run) checkpoint(ctx context.Context) error {
 
 // finish deletes the progress, except for the offsets that are still wanted in other topics.
 func (j *Job) finish(ctx context.Context) error {
-	left := j.state.Wanted
+	left, err := j.wantedElsewhere(ctx)
+	if err != nil {
+		return err
+	}
+	if len(left) == 0 {
+		return j.Bucket.Delete(ctx, j.progressKey())
+	}
+	j.state = &progress{Version: progressVersion, Wanted: left, Converted: j.state.Converted, Done: map[string][]record.Span{}}
+	return j.storeProgress(ctx)
+}
+
+// wantedElsewhere returns the entries of progress.Wanted for the partitions in raw that the job leaves out.
+func (j *Job) wantedElsewhere(ctx context.Context) (map[string][]record.Span, error) {
+	if j.CoversSink() {
+		return nil, nil
+	}
+	all, err := j.Raw.Partitions(ctx)
+	left := map[string][]record.Span{}
+	for _, p := range all {
+		if spans, wanted := j.state.Wanted[p.Path()]; wanted {
+			left[p.Path()] = spans
+		}
+	}
 	for _, p := range j.Partitions {
 		delete(left, p.Path())
 	}
-	if len(left) == 0 || j.Topic == "" {
-		return j.Bucket.Delete(ctx, j.progressKey())
-	}
-	j.state = &progress{Version: progressVersion, Wanted: left, Done: map[string][]record.Span{}}
-	return j.storeProgress(ctx)
+	return left, err
 }

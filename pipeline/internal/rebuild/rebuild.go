@@ -43,7 +43,8 @@ type Job struct {
 	Window       int64 // offsets that are read together
 
 	Topic      string             // empty for all topics
-	Partitions []record.Partition // all partitions of Topic
+	Tables     []string           // set by Only; nil for all tables
+	Partitions []record.Partition // all partitions of Topic, or else of Tables
 	Spans      Offsets            // nil for all offsets
 	Goal       ability.Goal
 	Through    map[record.Partition]int64 // a replacement also gets the offsets before these that the sink has never written
@@ -150,7 +151,10 @@ func (j *Job) Run(ctx context.Context, lease *permit.Lease) (Result, error) {
 	if j.Spans != nil { // the counts of misfits have no offsets
 		return r.result, j.finish(ctx)
 	}
-	maps.DeleteFunc(old, func(k misfits.Key, _ int64) bool { return k.Sink != j.Name || j.Topic != "" && k.Topic != j.Topic })
+	topics := record.TopicNames(j.Partitions)
+	maps.DeleteFunc(old, func(k misfits.Key, _ int64) bool {
+		return k.Sink != j.Name || !j.CoversSink() && !slices.Contains(topics, k.Topic)
+	})
 	if len(r.result.Problems) > 0 && !j.Partial { // the rows that were left may have the old misfits
 		for k, n := range old {
 			r.misfits[k] = max(r.misfits[k], n)

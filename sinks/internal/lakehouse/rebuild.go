@@ -25,15 +25,23 @@ func (f *Front) WithRows(ctx context.Context, records []sinks.Erased) (stored re
 // is left to the table's owner, unless Inspect asks for a replacement.
 func (f *Front) PlanRetype(field column.Field) sinks.Alteration {
 	for _, t := range f.shared.Seen() {
-		columns := t.Columns()
-		l, err := f.shared.Encoder.Layout(columns, &column.Shape{Fields: []column.Field{field}})
-		if err != nil {
-			continue
+		if a := (Topic{f.shared, t}).PlanRetype(field); a.Manual {
+			return a
 		}
-		if _, err := columns.Fit(l.Schema()); err != nil {
-			c, _ := columns.Column(field.Name)
-			return sinks.Alteration{Statement: t.DropStatement(c.Name), Manual: true}
-		}
+	}
+	return sinks.Alteration{}
+}
+
+// PlanRetype is that of Front for the topic's table.
+func (t Topic) PlanRetype(field column.Field) sinks.Alteration {
+	columns := t.table.Columns()
+	l, err := t.shared.Encoder.Layout(columns, &column.Shape{Fields: []column.Field{field}})
+	if err != nil {
+		return sinks.Alteration{}
+	}
+	if _, err := columns.Fit(l.Schema()); err != nil {
+		c, _ := columns.Column(field.Name)
+		return sinks.Alteration{Statement: t.table.DropStatement(c.Name), Manual: true}
 	}
 	return sinks.Alteration{}
 }

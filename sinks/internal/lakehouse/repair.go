@@ -334,8 +334,11 @@ func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Con
 	if c.Replace {
 		c.Covered = tablesink.Spans{}
 	}
+	if c.LacksSought, err = lackSought(ctx, repairs); err != nil {
+		return c, err
+	}
 	err = forEach(repairs, rebuilding, func(r *repair) error {
-		if len(repairs) == 1 {
+		if len(repairs) == 1 && !r.goal.OtherTables {
 			return r.describe(ctx, &c, "")
 		}
 		return r.describe(ctx, &c, fmt.Sprintf("table %s: ", r.table.Name()))

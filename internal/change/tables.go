@@ -1,0 +1,101 @@
+package change
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file limits a rewrite to some of the tables of a sink that has a table per topic.
+
+// editedColumns returns the columns whose declarations were edited. only reports whether a rewrite has nothing else to
+// apply, so that it cannot change the rows of records without these fields.
+func (f *Facts) editedColumns(k *Sink) (names []string, only bool) {
+	// A query may compute anything from a declared column, and an ignored field leaves no trace in the rows.
+	if k.Settings[Query] != "" || k.OtherQuery || k.Reshaped || k.Settings[othersKey] == "ignore" {
+		return nil, false
+	}
+	// A finished rewrite records that all rows follow all earlier edits.
+	if k.Kept || len(k.Remains.Edits)+len(k.Remains.Columns)+len(k.Corrupt) > 0 || k.Key.Edited || k.Key.Computed {
+		return nil, false
+	}
+	if k.Begun != nil {
+		if !k.Begun.Narrow {
+			return nil, false
+		}
+		names = k.Begun.Columns
+	}
+	for _, s := range f.Found {
+		if s.Kind == Rewrite && s.Sink == k.Name && (s.Edit.Rekeyed || len(s.Edit.Retyped) > 0) {
+			return nil, false
+		}
+	}
+	for _, c := range f.Columns {
+		switch {
+		case !k.Typed:
+		case c.OfKey:
+			return nil, false
+		default:
+			names = appendNew(names, c.Name)
+		}
+	}
+	for _, old := range k.Written {
+		for _, path := range k.Settings.Differences(old) {
+			name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+			if !isColumn {
+				return nil, false
+			}
+			top, _, _ := strings.Cut(name, ".")
+			names = appendNew(names, name, top)
+		}
+	}
+	return names, true
+}
+
+// rewrittenTables returns the sorted names of the tables that a Rewrite is limited to, or nil if it is not limited.
+func (k *Sink) rewrittenTables(s *Step) []string {
+	if table, known := k.Tables[s.Edit.Topic]; known {
+		return []string{table}
+	}
+	if k.Tables == nil || s.Spans == nil {
+		return nil
+	}
+	names := append([]string{}, k.Affected...)
+	for p, set := range s.Spans {
+		if table, known := k.Tables[p.Topic]; known && set.Len() > 0 {
+			names = append(names, table)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// mostNamedTables bounds the names in a step.
+const mostNamedTables = 5
+
+// describeTables returns the effect of a step that is limited to some tables. It returns none for nil.
+func (k *Sink) describeTables(names []string) []string {
+	if names == nil {
+		return nil
+	}
+	all := slices.Compact(slices.Sorted(maps.Values(k.Tables)))
+	text := fmt.Sprintf("affects %d of %d tables", len(names), len(all))
+	switch {
+	case len(names) > mostNamedTables:
+		text += fmt.Sprintf(": %s and %d more", strings.Join(names[:mostNamedTables], ", "), len(names)-mostNamedTables)
+	case len(names) > 0:
+		text += ": " + strings.Join(names, ", ")
+	}
+	return []string{text}
+}
+
+// sizeOfTables counts the offsets of raw that belong to some tables, whose names are sorted.
+func (f *Facts) sizeOfTables(names []string, k *Sink) (n int64) {
+	for p, span := range f.Raw {
+		if _, found := slices.BinarySearch(names, k.Tables[p.Topic]); found {
+			n += span.Len()
+		}
+	}
+	return n
+}
