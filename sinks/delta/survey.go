@@ -63,10 +63,13 @@ func (t *table) complete(s *txlog.State) (err error) {
 
 // Survey implements lakehouse.Table.
 func (t *table) Survey(ctx context.Context) (*lakehouse.Survey, error) {
-	v, err := t.salvaging().snapshot(ctx)
+	salvaging := t.salvaging()
+	salvaging.log.Metered = true // nothing else has this connection
+	v, err := salvaging.snapshot(ctx)
 	if err != nil || !v.exists() {
 		return nil, err
 	}
+	t.adopt(&salvaging.log)
 	s, err := v.survey(ctx)
 	if err != nil {
 		return nil, err
@@ -80,6 +83,16 @@ func (t *table) Survey(ctx context.Context) (*lakehouse.Survey, error) {
 		s.result.Keys, err = t.deletedKeys.Survey(ctx)
 	}
 	return s.result, err
+}
+
+// adopt saves a table that was not read yet from loading its log again. It does not wait for a table that is in use.
+func (t *table) adopt(log *txlog.Log) {
+	select {
+	case t.turn <- struct{}{}:
+		t.log.Adopt(log)
+		<-t.turn
+	default:
+	}
 }
 
 // restoredBeforeRepair reports whether a RESTORE has brought back a version from before the latest repair.
@@ -163,7 +176,7 @@ func (s *survey) ForeignDelete(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	first := max(s.state.Txn(repairedApp), s.state.Version-recentVersions)
-	version, err := s.store.LastForeignDelete(ctx, first, s.state.Version, engine)
+	version, err := s.log.LastForeignDelete(ctx, first, s.state.Version)
 	if err != nil && !errors.Is(err, txlog.ErrCorrupt) && !errors.Is(err, objstore.ErrNotFound) {
 		return "", err
 	} else if version < 0 {

@@ -61,7 +61,7 @@ type view struct {
 
 func newTable(s *Sink, path string) *table {
 	store := txlog.Store{Bucket: s.bucket, Root: path}
-	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp}, turn: make(chan struct{}, 1)}
+	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp, Engine: engine}, turn: make(chan struct{}, 1)}
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, t.name)
 	}

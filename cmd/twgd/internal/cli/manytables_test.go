@@ -214,3 +214,35 @@ func TestNewTypeRewritesAllTablesAfterAnEditOfOnlyNewRows_Slow(t *testing.T) {
 	m.run(exit.Done, "apply --yes", "3 rows rewritten")
 	m.complete()
 }
+
+func TestPlanReadsEachDeltaLogEntryOnce_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b", "c")
+	for range 4 {
+		m.load("", m.topics...)
+	}
+	var mu sync.Mutex
+	reads := map[string]int{}
+	m.lake.Fault(func(c storetest.Call) (none storetest.Fault) {
+		mu.Lock()
+		defer mu.Unlock()
+		if strings.HasPrefix(c.Op, "read") {
+			reads[c.Key]++
+		}
+		return none
+	})
+	m.run(exit.Done, "plan --check")
+	for _, table := range m.topics {
+		entries := slices.DeleteFunc(m.lake.Keys(), func(key string) bool {
+			return !strings.HasPrefix(key, table+"/_delta_log/0") || !strings.HasSuffix(key, ".json")
+		})
+		slices.Sort(entries)
+		if len(entries) < 5 {
+			t.Fatalf("table %s has only the entries %q", table, entries)
+		}
+		for _, key := range entries[:len(entries)-1] { // the last one shows whether the table is still the same
+			if reads[key] != 1 {
+				t.Errorf("%s was read %d times", key, reads[key])
+			}
+		}
+	}
+}

@@ -11,7 +11,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/remedy"
 )
 
@@ -121,8 +123,28 @@ type Log struct {
 	// state a protocol and metadata if it has none.
 	Salvage func(*State) error
 	Damage  Damage
+	// Metered makes Update call guard.Claim for the files that it reads. No other item of the caller may wait for this Log.
+	Metered bool
+	// Engine is the name in the commits of this program.
+	Engine string
 
 	sum [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
+
+	salvaged      bool        // State was read from a corrupt log
+	loaded        record.Span // the versions whose entries the last load has read
+	foreignDelete int64       // the latest of those that isForeignDelete, or -1
+}
+
+// Adopt gives a Log that has no state a copy of that of another one for the same table, unless that was salvaged.
+// The next Update then reads only the last entry and the new ones.
+func (l *Log) Adopt(other *Log) {
+	if l.State != nil || other.State == nil || other.salvaged {
+		return
+	}
+	l.State = other.State.Clone()
+	l.sum = other.sum
+	l.Checkpoint = other.Checkpoint
+	l.Backlog = other.Backlog
 }
 
 // Update reads the new entries. It starts over if the last known one was deleted or overwritten, as by
@@ -181,7 +203,9 @@ func (l *Log) reload(ctx context.Context) (err error) {
 		}
 	}
 	l.Damage = Damage{}
-	if l.Salvage != nil && errors.Is(err, ErrCorrupt) {
+	l.salvaged = l.Salvage != nil && errors.Is(err, ErrCorrupt)
+	if l.salvaged {
+		l.loaded = record.Span{}
 		err = l.salvage(ctx)
 	}
 	if err != nil {
@@ -208,6 +232,9 @@ func (l *Log) load(ctx context.Context, last int64) error {
 	if err != nil {
 		return err
 	}
+	if err := l.claim(ctx, listed); err != nil {
+		return err
+	}
 	l.State, l.sum, l.Checkpoint, l.Backlog = newState(), [sha256.Size]byte{}, 0, 0
 	if parts != nil {
 		l.Checkpoint = parts[0].version
@@ -227,7 +254,13 @@ func (l *Log) load(ctx context.Context, last int64) error {
 	gap := func() error {
 		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or run %w to repair the table from raw", ErrCorrupt, entryKey(l.State.Version+1), errGap, remedy.ErrApply)
 	}
+	l.loaded = record.Span{From: start, To: start}
+	l.foreignDelete = -1
 	err = l.entries(ctx, listed, start, last, func(e entry) error {
+		l.loaded.To = e.version + 1
+		if e.isForeignDelete(l.Engine) {
+			l.foreignDelete = e.version
+		}
 		switch {
 		case e.version > l.State.Version+1:
 			return gap()
@@ -243,6 +276,18 @@ func (l *Log) load(ctx context.Context, last int64) error {
 		return gap() // there is only an incomplete checkpoint or a checksum
 	}
 	return err
+}
+
+// claim waits until a Metered log may read some files.
+func (l *Log) claim(ctx context.Context, files []logFile) error {
+	if !l.Metered {
+		return nil
+	}
+	var bytes int64
+	for _, f := range files {
+		bytes += f.Size
+	}
+	return guard.Claim(ctx, bytes)
 }
 
 // Outcomes of Commit.
