@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -38,12 +39,9 @@ func (r *rebuilder) preview(ctx context.Context) (found rebuild.Inspection, err 
 		r.groups = []group{{r, found}}
 		return found, err
 	}
-	if found, err = r.inspect(ctx); found.Opened {
-		found.Covered = rebuild.Offsets{}
-		for i := 0; i < len(r.partitions) && err == nil; i++ {
-			found.Covered[r.partitions[i]], err = r.job.Sink.Coverage(ctx, r.partitions[i])
-			err = IgnoreNotCreated(err)
-		}
+	found, err = r.inspect(ctx)
+	if found.Opened && err == nil {
+		found.Covered, err = r.job.Coverage(ctx)
 	}
 	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*change.RequestError)) {
 		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
@@ -285,10 +283,16 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	g.Columns = map[string]*column.Shape{}
 	g.Cleared = slices.Clone(r.opt.Cleared)
 	g.Recomputed = (r.replans() || r.formerTable) && !j.Converts
-	for _, p := range record.Topics(r.partitions) {
-		stored, err := r.topicColumns(ctx, p)
+	topics := record.Topics(r.partitions)
+	columns, err := guard.Collect(ctx, guard.Requests, topics, r.topicColumns)
+	if err != nil {
+		return err
+	}
+	for i, p := range topics {
+		stored := columns[i]
 		shape := stored
-		if err == nil && len(stored.Fields) > 0 && j.Table.Derives() {
+		var err error
+		if len(stored.Fields) > 0 && j.Table.Derives() {
 			shape, err = r.derivedShape(ctx, p, stored)
 		}
 		switch invalid := errors.As(err, new(*tables.TableError)); {

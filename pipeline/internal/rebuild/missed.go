@@ -16,7 +16,7 @@ func (r *run) logMissed(ctx context.Context) error {
 	if !sinks.KeepsLatest(r.Sink) || !r.found.Older || r.Goal.Migration != nil {
 		return nil
 	}
-	coverage := oneAtATime(r.Sink.Coverage)
+	coverage := r.oneAtATime(r.Sink.Coverage)
 	offsets, err := eachPartition(ctx, guard.Requests, r.Partitions, func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 		return r.missedOffsets(ctx, coverage, p)
 	})

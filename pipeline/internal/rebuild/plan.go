@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -51,7 +52,7 @@ func (j *Job) plan(ctx context.Context) ([]plan, error) {
 	if can.FileRewriter != nil {
 		parallel = ability.Parallel(j.Sink)
 	}
-	coverage := oneAtATime(j.Sink.Coverage)
+	coverage := j.oneAtATime(j.Sink.Coverage)
 	plans, err := eachPartition(ctx, parallel, j.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
 		switch {
 		case can.FileRewriter != nil:
@@ -81,14 +82,44 @@ func eachPartition[R any](ctx context.Context, parallel int, all []record.Partit
 // coverageFunc is the Coverage of a table.
 type coverageFunc = func(context.Context, record.Partition) (record.SpanSet, error)
 
-// oneAtATime serializes the calls of f. Concurrent ones would each load the table's metadata or take a connection.
-func oneAtATime(f coverageFunc) coverageFunc {
-	var calling guard.LongLock
+// oneAtATime serializes the calls of f for each table of the job, since concurrent ones would each load its metadata.
+// Unless the sink can read several tables at once, it serializes all calls.
+func (j *Job) oneAtATime(f coverageFunc) coverageFunc {
+	byTable := j.tablesAtOnce() > 1
+	locks := map[string]*guard.LongLock{}
+	lockOf := map[record.Partition]*guard.LongLock{}
+	for _, p := range j.Partitions {
+		var table string
+		if byTable {
+			table = ability.TableName(j.Sink, p.Topic)
+		}
+		if locks[table] == nil {
+			locks[table] = new(guard.LongLock)
+		}
+		lockOf[p] = locks[table]
+	}
 	return func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-		calling.Lock()
-		defer calling.Unlock()
+		lockOf[p].Lock()
+		defer lockOf[p].Unlock()
 		return f(guard.Unmetered(ctx), p)
 	}
+}
+
+// Coverage returns what the open sink covers of the job's partitions. A table that does not exist covers nothing.
+func (j *Job) Coverage(ctx context.Context) (Offsets, error) {
+	coverage := j.oneAtATime(j.Sink.Coverage)
+	sets, err := guard.Collect(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+		set, err := coverage(ctx, p)
+		if errors.Is(err, sinks.ErrNotCreated) {
+			return set, nil
+		}
+		return set, err
+	})
+	all := Offsets{}
+	for i, set := range sets {
+		all[j.Partitions[i]] = set
+	}
+	return all, err
 }
 
 // inRaw returns the offsets that raw has. It is called after the sink was read, which is never ahead.

@@ -20,7 +20,7 @@ func (r *run) stage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	live, staged := oneAtATime(r.Sink.Coverage), oneAtATime(r.staged.Coverage)
+	live, staged := r.oneAtATime(r.Sink.Coverage), r.oneAtATime(r.staged.Coverage)
 	for round := range 2 {
 		plans, err := eachPartition(ctx, guard.Requests, r.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
 			return r.planStage(ctx, live, staged, p)

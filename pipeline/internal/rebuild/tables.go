@@ -95,7 +95,7 @@ func (j *Job) InspectTables(ctx context.Context, tables []Table, sought []string
 		_, err := open()
 		return err
 	}
-	return guard.Collect(ctx, j.TablesAtOnce(), tables, func(ctx context.Context, t Table) (TableState, error) {
+	return guard.Collect(ctx, j.tablesAtOnce(), tables, func(ctx context.Context, t Table) (TableState, error) {
 		one := j.Only([]Table{t})
 		one.Spans = Offsets{}
 		one.Goal.Whole = false
@@ -111,8 +111,8 @@ func (j *Job) InspectTables(ctx context.Context, tables []Table, sought []string
 	})
 }
 
-// TablesAtOnce returns how many tables of the sink may be read concurrently. A database would need a connection for each.
-func (j *Job) TablesAtOnce() int {
+// tablesAtOnce returns how many tables of the sink may be read concurrently. A database would need a connection for each.
+func (j *Job) tablesAtOnce() int {
 	if ability.Of(j.Sink).BulkRewriter == nil {
 		return 1
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/recast"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -77,6 +78,9 @@ func (r *repair) sharesOrigins() bool {
 func (r *repair) carriedIn(ctx context.Context, v *Survey, f tablesink.File, older tablesink.Spans) (found map[record.Partition][]datafile.Run, err error) {
 	if len(older) == 0 || f.Format != "" || r.isLost(f) {
 		return nil, nil
+	}
+	if err := guard.ClaimAll(ctx); err != nil {
+		return nil, err
 	}
 	var heirs []int64
 	if v.Columns.Has(datafile.Unchanged) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -147,6 +148,9 @@ func (r *repair) readableLosses(ctx context.Context, in reach, exact bool) (s st
 func (r *repair) outsideIn(ctx context.Context, in reach, f tablesink.File) (rows int64, filled []string, _ error) {
 	if f.Format != "" {
 		return f.Rows, nil, nil
+	}
+	if err := guard.ClaimAll(ctx); err != nil {
+		return 0, nil, err
 	}
 	index, err := r.survey.Rows.Index(ctx, f, record.NewSpanSet(tablesink.AllOffsets))
 	if err != nil {

@@ -8,8 +8,10 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -90,6 +92,9 @@ func (r *repair) examine(ctx context.Context) (err error) {
 
 // mayLackRows is false if each covered offset that raw has also has a row.
 func (r *repair) mayLackRows(ctx context.Context) (bool, error) {
+	if err := guard.ClaimAll(ctx); err != nil {
+		return false, err
+	}
 	for _, p := range r.partitions {
 		inRaw, err := r.goal.InRaw(ctx, p)
 		if err != nil {
@@ -272,6 +277,16 @@ func forEach(repairs []*repair, doing string, f func(*repair) error) error {
 	return nil
 }
 
+// forEachAtOnce is forEach for work that changes nothing, on several tables at a time. f calls guard.Claim before it
+// reads much. With one table, that applies to the caller's budget.
+func forEachAtOnce(ctx context.Context, repairs []*repair, doing string, f func(*repair, context.Context) error) error {
+	work := func(ctx context.Context, r *repair) error { return Failure(r.table, doing, f(r, ctx)) }
+	if len(repairs) == 1 {
+		return work(ctx, repairs[0])
+	}
+	return guard.ForEach(ctx, guard.Requests, repairs, work)
+}
+
 const rebuilding = "rebuild"
 
 // replaces decides between a replacement and a rewrite in place, which keeps the rows that raw cannot reproduce.
@@ -303,24 +318,27 @@ func (f *Front) Inspect(ctx context.Context, g ability.Goal) (ability.Condition,
 }
 
 // withFixedRaw returns a goal that asks raw once for each partition. Retention continues during an inspection, and a row
-// that expired between two questions would count as neither carried nor written again. It is not safe for concurrent use.
+// that expired between two questions would count as neither carried nor written again. Of concurrent answers, all
+// callers get the first.
 func withFixedRaw(g ability.Goal) ability.Goal {
-	ask, answers := g.InRaw, tablesink.Spans{}
+	ask := g.InRaw
+	var answers sync.Map // a record.SpanSet by partition
 	g.InRaw = func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-		if _, known := answers[p]; !known {
+		answer, known := answers.Load(p)
+		if !known {
 			set, err := ask(ctx, p)
 			if err != nil {
 				return set, err
 			}
-			answers[p] = set
+			answer, _ = answers.LoadOrStore(p, set)
 		}
-		return answers[p].Clone(), nil
+		return answer.(record.SpanSet).Clone(), nil
 	}
 	return g
 }
 
 func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Condition, err error) {
-	if err := forEach(repairs, rebuilding, func(r *repair) error { return r.examine(ctx) }); err != nil {
+	if err := forEachAtOnce(ctx, repairs, rebuilding, (*repair).examine); err != nil {
 		return c, err
 	}
 	if c.Replace, err = replaces(ctx, repairs); verify && !c.Replace && err == nil {

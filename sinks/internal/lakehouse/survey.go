@@ -11,6 +11,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/filememo"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
@@ -83,6 +84,9 @@ const Undone = "the table was rolled back to before its last rebuild"
 // maxProbed is the number of files up to which each one's footer is read. For more, a listing has to suffice.
 const maxProbed = 1000
 
+// footerBytes estimates the memory of a footer while it is parsed.
+const footerBytes = 256 << 10
+
 // findLost returns the locations of the data files that are missing or corrupt, or whose deleted rows are unknown.
 // If rewritten is not nil, it also decodes what a rewrite of those rows in place would read.
 func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string, _ error) {
@@ -97,6 +101,9 @@ func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string,
 	parallel := 16
 	if verify { // each holds a column chunk
 		parallel = 2
+	}
+	if err := guard.Claim(ctx, int64(min(parallel, len(doubtful)))*footerBytes); err != nil {
+		return nil, err
 	}
 	probe := func(ctx context.Context, f tablesink.File) (location string, err error) {
 		if f.Format == "" {
