@@ -183,7 +183,7 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 	for _, found := range k.Findings {
 		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (audit of %s)", cmp.Or(symptoms[found.Kind], found.Kind), found.At.UTC().Format("2006-01-02 15:04 UTC")))
 	}
-	s.Spans = f.Suspect(k)
+	s.Spans = f.Requested(k)
 	if k.RestartsRewrite() {
 		s.Spans = nil
 	}
@@ -194,7 +194,8 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 	s.Optional = len(s.Reasons) == 0 && k.Refusal == ""
 	for _, other := range f.Found {
 		if other.Kind == Rewrite && other.Sink == k.Name {
-			s.Reasons, s.Spans, s.Optional = appendNew(s.Reasons, other.Reasons...), union(s.Spans, other.Spans), s.Optional && other.Optional
+			s.Reasons = appendNew(s.Reasons, other.Reasons...)
+			s.Optional = s.Optional && other.Optional
 		}
 	}
 }
@@ -210,6 +211,17 @@ func (f *Facts) Suspect(k *Sink) Spans {
 	spans := Spans{}
 	for _, found := range k.Findings {
 		spans = union(spans, found.spans(f.Raw, k))
+	}
+	return spans
+}
+
+// Requested is Suspect with the offsets of the rewrites that other parts of the program have found.
+func (f *Facts) Requested(k *Sink) Spans {
+	spans := f.Suspect(k)
+	for _, other := range f.Found {
+		if other.Kind == Rewrite && other.Sink == k.Name {
+			spans = union(spans, other.Spans)
+		}
 	}
 	return spans
 }

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -207,6 +208,10 @@ func (r *rebuilder) inspectJob(ctx context.Context) (found rebuild.Inspection, e
 	}
 	allRetyped := len(r.opt.Retyped) > 0 && len(j.Goal.Columns) == 1 // of several topics, some may have had the type before
 	j.Goal.Unconverted = allRetyped && r.opt.Fresh && !found.Unfinished
+	if found.Unsound && j.Tables == nil && len(j.Partitions) < len(r.partitions) { // all topics share the damaged table or folder
+		found.Refusal = cmp.Or(found.Refusal, fmt.Sprintf("%s, and a repair concerns all topics; first run `twgd sink rebuild %s/%s` without --topic",
+			found.Damage[0], r.Config.Label, j.Name))
+	}
 	j.Spans = r.spans(within, found.Missing)
 	if found.Unsound || found.Reshapes() { // any row of these tables may be affected, whatever its topic
 		j.Spans, j.Topic, j.Partitions = nil, "", j.Goal.Partitions

@@ -253,7 +253,7 @@ func previewRequest(f *change.Facts, k *change.Sink, edit change.Edit, o *change
 	case edit.Pending() && edit.Narrow:
 		q.Narrow = true
 		q.Columns = edit.Columns
-		q.Spans = f.Suspect(k)
+		q.Spans = f.Requested(k)
 	case !edit.Pending() && !edit.Rekeyed && len(edit.Retyped) == 0 && !k.RestartsRewrite():
 		q.Spans = f.Suspect(k)
 	}
