@@ -126,8 +126,8 @@ func (c *cleaning) look(ctx context.Context) error {
 
 // needed reports whether an object, or one before it in its log, has something that counts and that
 // no segment has.
-func (c *cleaning) needed(log string, o *logObject) bool {
-	for _, e := range o.reaches {
+func (c *cleaning) needed(log string, index *logIndex) bool {
+	for _, e := range index.reaches {
 		if int(e.place) >= len(c.table.Partitions) {
 			return true // the partition is new
 		}
@@ -159,13 +159,13 @@ func (c *cleaning) log(ctx context.Context, name string) (deleted int, err error
 	}
 	for low+1 < high {
 		middle := low + (high-low)/2
-		o, err := c.m.reader.read(ctx, name, middle)
+		index, err := c.m.reader.index(ctx, name, middle)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 			low = middle
 		case err != nil:
 			return 0, err
-		case c.needed(name, o):
+		case c.needed(name, index):
 			high = middle
 		default:
 			low = middle

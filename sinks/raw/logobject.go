@@ -19,20 +19,14 @@ import (
 // logObject is one object of a log: what a node has stored of all its partitions in one commit. Its
 // header says which blocks it has, and where all partitions of the log end.
 type logObject struct {
-	number  int64
-	blocks  []logBlock // ascending by place; one of a partition at most
-	reaches []reach    // ascending by place; all partitions that the log has ever had
-	header  avrofile.Header
-	size    int64
+	number int64
+	logIndex
+	header avrofile.Header
+	size   int64
 
-	ends []logEnd // the same partitions with all that is known; nil in a cache
-	body []byte   // the whole object; nil if only its beginning was read, and in a cache
-
-	keptPages // guarded by the cache
+	ends []logEnd // the same partitions as reaches, with all that is known
+	body []byte   // the whole object; nil if only its beginning was read
 }
-
-// memory is what an object takes in a cache.
-func (o *logObject) memory() int64 { return int64(48*len(o.blocks)+16*len(o.reaches)) + 200 }
 
 // logBlock is the commit of one partition. Its place is that in the table of owners.
 type logBlock struct {
@@ -91,16 +85,6 @@ func find[T any](all []T, place int32, of func(T) int32) (found T, ok bool) {
 // end returns the end of a partition.
 func (o *logObject) end(place int32) (logEnd, bool) {
 	return find(o.ends, place, func(e logEnd) int32 { return e.place })
-}
-
-// reached returns how far the log has a partition.
-func (o *logObject) reached(place int32) (reach, bool) {
-	return find(o.reaches, place, func(r reach) int32 { return r.place })
-}
-
-// block returns the block of a partition.
-func (o *logObject) block(place int32) (logBlock, bool) {
-	return find(o.blocks, place, func(b logBlock) int32 { return b.place })
 }
 
 // table encodes rows of numbers as text, because other programs expect text in the metadata. Most
@@ -233,14 +217,14 @@ func (o *logObject) parseStates(text string) error {
 	return nil
 }
 
-// commit checks one block, whose bytes are given. The caller releases it.
-func (o *logObject) commit(body []byte, b logBlock, of []byte) (commit, error) {
+// readLogBlock checks one block, given its bytes and the header of its object. The caller releases the commit.
+func readLogBlock(h *avrofile.Header, body []byte, b logBlock, of []byte) (commit, error) {
 	r := bytes.NewReader(body)
-	f, err := o.header.NextFrame(r, 0, int64(b.size))
+	f, err := h.NextFrame(r, 0, int64(b.size))
 	if err != nil || f.Size != int64(b.size) {
-		return commit{}, fmt.Errorf("%w: incomplete block at byte %d", avrofile.ErrDamaged, o.header.Size+int64(b.at))
+		return commit{}, fmt.Errorf("%w: incomplete block at byte %d", avrofile.ErrDamaged, h.Size+int64(b.at))
 	}
-	got, err := readCommit(&o.header, r, f, of)
+	got, err := readCommit(h, r, f, of)
 	if err == nil && (got.first != b.first || got.next != b.next) {
 		err = fmt.Errorf("%w: the header specifies [%d, %d), but the block covers [%d, %d)", avrofile.ErrDamaged, b.first, b.next, got.first, got.next)
 		got.release()

@@ -30,6 +30,8 @@ type logReader struct {
 	stream string
 	cache  *objectCache
 
+	wholePage atomic.Bool // the first request for an object asks for maxCached bytes; see fetch
+
 	mu     sync.Mutex
 	places map[logPlace][]foundAt
 	ends   map[string]*latest[*logObject] // by log
@@ -43,21 +45,53 @@ func newLogReader(b objstore.Bucket, stream, dir string) *logReader {
 // partitions, and all of an object that holds a few small records of each.
 const objectPeek = 256 << 10
 
-// read returns an object with its header. A small one is read whole, and kept for those who read
-// other partitions.
-func (r *logReader) read(ctx context.Context, log string, number int64) (*logObject, error) {
-	return r.cache.get(ctx, objectKey{log, number}, func(ctx context.Context) (*logObject, error) {
-		key := r.key(log, number)
-		b, err := r.bucket.ReadRange(ctx, key, 0, objectPeek)
-		if err != nil {
-			return nil, named(key, err)
-		}
-		o, err := parseLogObject(b, r.stream, log, number)
-		if errors.Is(err, errHeaderCut) || err == nil && o.body == nil && o.size <= maxCached {
-			return r.whole(ctx, log, number)
-		}
-		return o, named(key, err)
+// locate returns an object and what it has of a partition. The object is kept for those who read other
+// partitions.
+func (r *logReader) locate(ctx context.Context, log string, number int64, place int32) (*cachedObject, indexEntry, error) {
+	return r.cache.locate(ctx, objectKey{log, number}, place, func(ctx context.Context) (*logObject, error) {
+		return r.fetch(ctx, log, number)
 	})
+}
+
+// index returns what an object has of all partitions.
+func (r *logReader) index(ctx context.Context, log string, number int64) (*logIndex, error) {
+	fetch := func(ctx context.Context) (*logObject, error) { return r.fetch(ctx, log, number) }
+	_, index, err := r.cache.get(ctx, objectKey{log, number}, fetch)
+	if err != nil || index != nil {
+		return index, err
+	}
+	o, err := fetch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &o.logIndex, nil
+}
+
+// fetch reads the header of an object from the store, and its body too if the object is small. The objects
+// of a stream have similar sizes, so the size of one decides how much to request of the next. That saves the second
+// request for objects that are larger than objectPeek and still small.
+func (r *logReader) fetch(ctx context.Context, log string, number int64) (*logObject, error) {
+	key, peek := r.key(log, number), int64(objectPeek)
+	if r.wholePage.Load() {
+		peek = maxCached
+	}
+	b, err := r.bucket.ReadRange(ctx, key, 0, peek)
+	if err != nil {
+		return nil, named(key, err)
+	}
+	o, err := parseLogObject(b, r.stream, log, number)
+	if errors.Is(err, errHeaderCut) || err == nil && o.body == nil && o.size <= maxCached {
+		o, err = r.whole(ctx, log, number)
+	} else {
+		err = named(key, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if o.size > objectPeek {
+		r.wholePage.Store(o.size <= maxCached)
+	}
+	return o, nil
 }
 
 func (r *logReader) key(log string, number int64) string {
@@ -204,7 +238,7 @@ func (r *logReader) seek(ctx context.Context, sh share, place int32, offset, new
 	var damage error // of an object that was passed over
 	for low+1 < high {
 		middle := low + (high-low)/2
-		o, err := r.read(ctx, sh.Log, middle)
+		_, entry, err := r.locate(ctx, sh.Log, middle, place)
 		if errors.Is(err, avrofile.ErrDamaged) {
 			low, damage = middle, err
 			continue
@@ -216,11 +250,10 @@ func (r *logReader) seek(ctx context.Context, sh share, place int32, offset, new
 		if err != nil {
 			return 0, err
 		}
-		end, ok := o.reached(place)
-		if ok {
-			r.learn(sh.Log, middle, end)
+		if entry.hasReach {
+			r.learn(sh.Log, middle, entry.reach)
 		}
-		if ok && end.holds(sh.Term, offset) {
+		if entry.hasReach && entry.reach.holds(sh.Term, offset) {
 			high = middle
 		} else {
 			low = middle
@@ -229,11 +262,11 @@ func (r *logReader) seek(ctx context.Context, sh share, place int32, offset, new
 	if damage == nil {
 		return high, nil
 	}
-	o, err := r.read(ctx, sh.Log, high)
+	_, entry, err := r.locate(ctx, sh.Log, high, place)
 	if err != nil {
 		return 0, err
 	}
-	if b, ok := o.block(place); !ok || b.term != sh.Term || b.first > offset {
+	if b := entry.block; !entry.hasBlock || b.term != sh.Term || b.first > offset {
 		return 0, damage
 	}
 	return high, nil
@@ -251,29 +284,32 @@ func (r *logReader) share(ctx context.Context, sh share, place int32, of []byte,
 		return s.From, err
 	}
 	type read struct {
-		*logObject
-		block  logBlock
+		number int64
+		entry  indexEntry
+		block  logBlock // zero unless the span needs it
 		commit commit
 	}
 	var size atomic.Int64 // of the last commit in memory, as an estimate for the next ones
-	if o, err := r.read(ctx, sh.Log, first); err == nil {
+	if o, _, err := r.locate(ctx, sh.Log, first, place); err == nil {
 		size.Store(o.size)
 	}
 	at = s.From
 	get := func(ctx context.Context, n int64) (got read, err error) {
-		if got.logObject, err = r.read(ctx, sh.Log, n); err != nil {
+		o, entry, err := r.locate(ctx, sh.Log, n, place)
+		if err != nil {
 			return got, err
 		}
-		if b, ok := got.logObject.block(place); ok && b.term == sh.Term && b.next > s.From && b.first < s.To {
+		got = read{number: n, entry: entry}
+		if b := entry.block; entry.hasBlock && b.term == sh.Term && b.next > s.From && b.first < s.To {
 			got.block = b
-			if got.commit, err = r.commit(ctx, sh.Log, got.logObject, b, of); err == nil {
+			if got.commit, err = r.commit(ctx, o, b, of); err == nil {
 				size.Store(int64(len(got.commit.memory.entries)))
 			}
 		}
 		return got, err
 	}
 	use := func(got read) error {
-		end, known := got.reached(place)
+		end, known := got.entry.reach, got.entry.hasReach
 		if known {
 			r.learn(sh.Log, got.number, end)
 		}
@@ -324,28 +360,28 @@ func (r *logReader) share(ctx context.Context, sh share, place int32, of []byte,
 }
 
 // commit reads one block.
-func (r *logReader) commit(ctx context.Context, log string, o *logObject, b logBlock, of []byte) (got commit, err error) {
+func (r *logReader) commit(ctx context.Context, o *cachedObject, b logBlock, of []byte) (got commit, err error) {
 	if err := guard.Claim(ctx, int64(b.size)); err != nil {
 		return commit{}, err
 	}
-	at := o.header.Size + int64(b.at)
+	at := int64(b.at)
 	body := r.cache.read(o, at, int64(b.size))
 	if body == nil {
 		body, err = r.cache.fetchBlock(ctx, o, at, int64(b.size), func(ctx context.Context, at, size int64) ([]byte, error) {
-			return r.bucket.ReadRange(ctx, r.key(log, o.number), at, size)
+			return r.bucket.ReadRange(ctx, r.key(o.key.log, o.key.number), o.header.Size+at, size)
 		})
 	}
 	if err == nil {
 		err = claimDecoded(ctx, &o.header, part{0, body}, 0, int64(len(body)))
 	}
 	if err == nil {
-		got, err = o.commit(body, b, of)
+		got, err = readLogBlock(&o.header, body, b, of)
 	}
 	if errors.Is(err, avrofile.ErrDamaged) {
 		r.cache.forget(o) // the object may be restored
 	}
 	if err != nil {
-		return commit{}, named(r.key(log, o.number), err)
+		return commit{}, named(r.key(o.key.log, o.key.number), err)
 	}
 	return got, nil
 }

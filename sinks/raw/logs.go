@@ -377,12 +377,11 @@ func (m *logs) writtenInLog(ctx context.Context, e extent, offset int64) (at tim
 	if err != nil {
 		return at, false, err
 	}
-	o, err := m.reader.read(ctx, sh.Log, number)
+	_, entry, err := m.reader.locate(ctx, sh.Log, number, e.place)
 	if err != nil {
 		return at, false, err
 	}
-	b, ok := o.block(e.place)
-	return time.UnixMilli(b.written).UTC(), ok, nil
+	return time.UnixMilli(entry.block.written).UTC(), entry.hasBlock, nil
 }
 
 // weigh implements medium. Each offset counts as the mean of all that the chain has ever had.
@@ -457,14 +456,14 @@ func (m *logs) next(ctx context.Context, sh share, e extent, at int64) (int64, e
 		return 0, err
 	}
 	for _, i := range items {
-		o, err := m.reader.read(ctx, sh.Log, i.Number)
+		_, entry, err := m.reader.locate(ctx, sh.Log, i.Number, e.place)
 		if err != nil && !errors.Is(err, avrofile.ErrDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 			return 0, err
 		}
 		if err != nil {
 			continue
 		}
-		if b, ok := o.block(e.place); ok && b.term == sh.Term && b.first > at && b.first < end {
+		if b := entry.block; entry.hasBlock && b.term == sh.Term && b.first > at && b.first < end {
 			return b.first, nil
 		}
 	}

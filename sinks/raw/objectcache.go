@@ -5,23 +5,30 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/scratch"
 )
 
 // objectCache keeps objects of logs. An object has the commits of all partitions of a node, and a lane
 // that is behind reads one partition after the other: without the cache it would ask for each object
-// as often as there are partitions. Headers are kept in memory, and pages of bodies in a file without a name.
+// as often as there are partitions.
+//
+// Pages of bodies are kept in a file without a name, where the newest overwrite the oldest. The index of an
+// object has a row for each partition of the log. It starts in memory, and moves to the file when memory
+// runs out. From then on the object takes objectMemory bytes, whatever the number of partitions.
 type objectCache struct {
-	dir   string
-	limit int64 // bytes in the file
+	dir         string
+	limit       int64 // bytes in the file
+	memoryLimit int64 // bytes of objects and indexes in memory
 
-	mu     sync.Mutex
-	kept   map[objectKey]*list.Element // of *keptObject
-	order  *list.List                  // most recently used first
-	memory int64                       // of the headers
+	mu          sync.Mutex
+	kept        map[objectKey]*cachedObject
+	order       list.List // of the objects that have been read, most recently used first
+	indexed     list.List // of those whose index is in memory, the oldest first
+	indexMemory int64     // bytes of these indexes
 
 	file   *os.File // nil before the first body, and if it cannot be made
 	failed bool
@@ -38,134 +45,223 @@ type objectKey struct {
 	number int64
 }
 
-// keptObject is an object, or a reading that is under way.
-type keptObject struct {
-	done   chan struct{}
-	key    objectKey
-	object *logObject
+// cachedObject is an object of a log in the cache, or a reading that is under way.
+type cachedObject struct {
+	key  objectKey
+	done chan struct{} // closed when the reading has ended
+
+	// These do not change after done is closed.
 	err    error
+	header avrofile.Header
+	size   int64 // including the header
+
+	// These are guarded by the cache.
+	inOrder   *list.Element // nil during the reading, and after the object was removed
+	inIndexed *list.Element // nil unless index is set
+	index     *logIndex     // nil after it has left memory
+	spilled   spilledIndex
+	keptPages
 }
 
-// keptBody is the place of a page of an object's body in the file. Its object is nil if that is not kept any more.
+// bodySize returns the number of bytes after the header.
+func (o *cachedObject) bodySize() int64 { return o.size - o.header.Size }
+
+// pageCount returns the number of pages of the body.
+func (o *cachedObject) pageCount() int { return int((o.bodySize() + maxCached - 1) / maxCached) }
+
+// keptBody is a part of the file: a page of an object's body, or its index.
 type keptBody struct {
-	at, size int64
-	pageKey
+	at, size    int64
+	overwritten atomic.Bool // set before the bytes change
 }
+
+// valid reports whether the file still has the bytes. b may be nil.
+func (b *keptBody) valid() bool { return b != nil && !b.overwritten.Load() }
 
 // keptPages is what the cache knows about an object's body.
 type keptPages struct {
-	pages       []*keptBody // empty, or with an element for each page, which is nil unless that is kept
-	firstWanted int64       // the position of the first block that was not kept; 0 before
+	pages       []*keptBody // empty, or with an element for each page, which is nil if that was never kept
+	wanted      bool        // a block that was not kept has been asked for
+	firstWanted int64       // the position of the first such block
 }
 
+// page returns nil if the page is not kept.
 func (k *keptPages) page(index int64) *keptBody {
-	if index >= int64(len(k.pages)) {
+	if index >= int64(len(k.pages)) || !k.pages[index].valid() {
 		return nil
 	}
 	return k.pages[index]
 }
 
-func (k *keptPages) forget() {
-	for _, page := range k.pages {
-		if page != nil {
-			page.object = nil
-		}
-	}
-	*k = keptPages{}
-}
-
 const (
-	maxHeaders = 64 << 20 // bytes of memory
-	maxBodies  = 1 << 30  // bytes in the file, as much as waits to be folded
-	maxCached  = 1 << 20  // the size of a page; only an object of one page is kept before its blocks are read
+	maxHeaders   = 64 << 20 // bytes of memory
+	objectMemory = 200      // bytes that an object counts for, without its index
+	maxBodies    = 1 << 30  // bytes in the file, as much as waits to be folded
+	maxCached    = 1 << 20  // the size of a page; only an object of one page is kept before its blocks are read
 )
 
 func newObjectCache(dir string) *objectCache {
-	return &objectCache{dir: dir, limit: maxBodies, kept: map[objectKey]*list.Element{}, order: list.New(),
+	return &objectCache{dir: dir, limit: maxBodies, memoryLimit: maxHeaders, kept: map[objectKey]*cachedObject{},
 		loading: map[pageKey]chan struct{}{}, fetching: make(chan struct{}, pagesAtOnce)}
 }
 
+// readObject reads an object from the store.
+type readObject func(context.Context) (*logObject, error)
+
 // get returns an object, with read if it is not kept. Callers that ask for the same object share one
-// reading.
-func (c *objectCache) get(ctx context.Context, key objectKey, read func(context.Context) (*logObject, error)) (*logObject, error) {
+// reading. The index is nil if it has left memory, but never if this call has read the object.
+func (c *objectCache) get(ctx context.Context, key objectKey, read readObject) (*cachedObject, *logIndex, error) {
 	for {
 		c.mu.Lock()
-		e := c.kept[key]
-		if e == nil {
+		o := c.kept[key]
+		if o == nil {
 			break
 		}
-		k := e.Value.(*keptObject)
-		c.order.MoveToFront(e)
+		if o.inOrder != nil {
+			c.order.MoveToFront(o.inOrder)
+			index := o.index
+			c.mu.Unlock()
+			return o, index, nil
+		}
 		c.mu.Unlock()
 		select {
-		case <-k.done:
+		case <-o.done:
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return nil, nil, ctx.Err()
 		}
-		if !errors.Is(k.err, context.Canceled) || ctx.Err() != nil {
-			return k.object, k.err
+		if o.err != nil && (!errors.Is(o.err, context.Canceled) || ctx.Err() != nil) {
+			return nil, nil, o.err
 		}
 	}
-	k := &keptObject{done: make(chan struct{}), key: key}
-	c.kept[key] = c.order.PushFront(k)
+	o := &cachedObject{key: key, done: make(chan struct{})}
+	c.kept[key] = o
 	c.mu.Unlock()
-	object, err := read(ctx)
+	parsed, err := read(ctx)
 	c.mu.Lock()
-	k.object, k.err = object, err
 	defer c.mu.Unlock()
-	if e := c.kept[key]; e != nil && e.Value == k {
-		if k.err != nil {
-			c.order.Remove(e)
-			delete(c.kept, key)
-		} else {
-			c.add(k.object)
-		}
+	defer close(o.done)
+	if err != nil {
+		o.err = err
+		delete(c.kept, key)
+		return nil, nil, err
 	}
-	close(k.done)
-	return k.object, k.err
+	c.add(o, parsed)
+	return o, &parsed.logIndex, nil
+}
+
+// locate returns what an object has of a partition. It calls read if the object or its index is not kept.
+func (c *objectCache) locate(ctx context.Context, key objectKey, place int32, read readObject) (*cachedObject, indexEntry, error) {
+	for {
+		o, index, err := c.get(ctx, key, read)
+		if err != nil {
+			return nil, indexEntry{}, err
+		}
+		if index != nil {
+			return o, index.entry(place), nil
+		}
+		c.mu.Lock()
+		file, spilled := c.file, o.spilled
+		c.mu.Unlock()
+		if entry, ok := spilled.entry(file, place); ok {
+			return o, entry, nil
+		}
+		c.mu.Lock()
+		c.remove(o)
+		c.mu.Unlock()
+	}
 }
 
 // put adds an object.
-func (c *objectCache) put(key objectKey, o *logObject) {
-	done := make(chan struct{})
-	close(done)
+func (c *objectCache) put(key objectKey, parsed *logObject) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.kept[key] == nil {
-		c.kept[key] = c.order.PushFront(&keptObject{done: done, key: key, object: o})
-		c.add(o)
+		o := &cachedObject{key: key}
+		c.kept[key] = o
+		c.add(o, parsed)
 	}
 }
 
-// add moves the body of an object into the file, and removes the headers of others until there is
-// room. The caller holds mu.
-func (c *objectCache) add(o *logObject) {
-	if o.size <= maxCached && o.body != nil {
-		c.store(pageKey{o, 0}, o.body)
+// add completes an entry with the object that was read, and makes room for it. The caller holds mu.
+func (c *objectCache) add(o *cachedObject, parsed *logObject) {
+	o.header = parsed.header
+	o.size = parsed.size
+	o.index = &logIndex{parsed.blocks, parsed.reaches} // a copy, so that the rest of parsed can be freed
+	o.inOrder = c.order.PushFront(o)
+	o.inIndexed = c.indexed.PushBack(o)
+	c.indexMemory += o.index.memory()
+	if o.pageCount() == 1 && parsed.body != nil {
+		c.storePage(pageKey{o, 0}, parsed.body[o.header.Size:])
 	}
-	o.body, o.ends = nil, nil
-	c.memory += o.memory()
-	for e := c.order.Back(); e != nil && c.memory > maxHeaders; {
-		k, next := e.Value.(*keptObject), e.Prev()
-		if k.object != nil && k.object != o {
-			c.memory -= k.object.memory()
-			k.object.forget()
-			c.order.Remove(e)
-			delete(c.kept, k.key)
+	c.shrink()
+}
+
+// shrink keeps the memory within its limit. It prefers to move indexes to the file, which costs no request
+// later. A quarter of the memory remains for the newest indexes, however many objects a process has
+// seen. The caller holds mu.
+func (c *objectCache) shrink() {
+	for int64(c.order.Len())*objectMemory+c.indexMemory > c.memoryLimit {
+		if c.indexMemory > c.memoryLimit/4 {
+			c.spill(c.indexed.Front().Value.(*cachedObject))
+		} else {
+			c.remove(c.order.Back().Value.(*cachedObject))
 		}
-		e = next
 	}
 }
 
-// store writes a page over the oldest ones. If the disk has no room, bodies are read again from the
-// store. The caller holds mu.
-func (c *objectCache) store(page pageKey, body []byte) {
+// spill moves the index of an object to the file. If that fails, it removes the object. The caller holds mu.
+func (c *objectCache) spill(o *cachedObject) {
+	rows, spilled := encodeIndex(o.index)
+	spilled.body = c.store(rows)
+	if spilled.body == nil {
+		c.remove(o)
+		return
+	}
+	o.spilled = spilled
+	c.releaseIndex(o)
+}
+
+// releaseIndex frees the memory of an object's index, if it has any. The caller holds mu.
+func (c *objectCache) releaseIndex(o *cachedObject) {
+	if o.index == nil {
+		return
+	}
+	c.indexMemory -= o.index.memory()
+	c.indexed.Remove(o.inIndexed)
+	o.index = nil
+	o.inIndexed = nil
+}
+
+// remove takes an object out of the cache, unless that has happened already. Readers that still have it
+// can go on. The caller holds mu.
+func (c *objectCache) remove(o *cachedObject) {
+	if o.inOrder == nil {
+		return
+	}
+	c.releaseIndex(o)
+	c.order.Remove(o.inOrder)
+	o.inOrder = nil
+	delete(c.kept, o.key)
+}
+
+// storePage keeps a page of a body. If the disk has no room, bodies are read again from the store. The
+// caller holds mu.
+func (c *objectCache) storePage(page pageKey, body []byte) {
+	o := page.object
+	if o.pages == nil {
+		o.pages = make([]*keptBody, o.pageCount())
+	}
+	o.pages[page.index] = c.store(body)
+}
+
+// store writes bytes over the oldest ones in the file. It returns nil if that fails. The caller holds mu.
+func (c *objectCache) store(body []byte) *keptBody {
 	if c.file == nil && !c.failed {
 		f, err := scratch.File(c.dir)
 		c.file, c.failed = f, err != nil
 	}
 	if c.file == nil {
-		return
+		return nil
 	}
 	// The oldest bodies lie behind c.at, in order, and newer ones in front of it.
 	size := int64(len(body))
@@ -175,28 +271,32 @@ func (c *objectCache) store(page pageKey, body []byte) {
 	}
 	c.drop(func(b *keptBody) bool { return b.at >= c.at && b.at < c.at+size })
 	_, err := c.file.WriteAt(body, c.at)
-	if c.full = err != nil; c.full {
-		return
+	c.full = err != nil
+	if c.full {
+		return nil
 	}
-	o, kept := page.object, &keptBody{c.at, size, page}
-	if o.pages == nil {
-		o.pages = make([]*keptBody, (o.size-1)/maxCached+1)
-	}
-	o.pages[page.index], c.bodies, c.at = kept, append(c.bodies, kept), c.at+size
+	kept := &keptBody{at: c.at, size: size}
+	c.bodies = append(c.bodies, kept)
+	c.at += size
+	return kept
 }
 
 // drop removes the oldest bodies as long as which says so.
 func (c *objectCache) drop(which func(*keptBody) bool) {
 	for len(c.bodies) > 0 && which(c.bodies[0]) {
-		if b := c.bodies[0]; b.object != nil {
-			b.object.pages[b.index] = nil
-		}
+		c.bodies[0].overwritten.Store(true)
 		c.bodies = c.bodies[1:]
 	}
 }
 
-// read returns bytes of an object, or nil if their pages are not kept.
-func (c *objectCache) read(o *logObject, at, size int64) (b []byte) {
+// readAt fills a buffer from a position in the kept bytes. It reports false if they are not kept any more.
+func (b *keptBody) readAt(file *os.File, into []byte, at int64) bool {
+	_, err := file.ReadAt(into, b.at+at)
+	return err == nil && b.valid()
+}
+
+// read returns bytes of an object's body, or nil if their pages are not kept.
+func (c *objectCache) read(o *cachedObject, at, size int64) (b []byte) {
 	for end := at + size; at < end; {
 		index, within := at/maxCached, at%maxCached
 		c.mu.Lock()
@@ -209,11 +309,7 @@ func (c *objectCache) read(o *logObject, at, size int64) (b []byte) {
 			b = make([]byte, 0, size)
 		}
 		n := min(end-at, kept.size-within)
-		_, err := file.ReadAt(b[len(b):len(b)+int(n)], kept.at+within)
-		c.mu.Lock()
-		overwritten := o.page(index) != kept
-		c.mu.Unlock()
-		if err != nil || overwritten {
+		if !kept.readAt(file, b[len(b):len(b)+int(n)], within) {
 			return nil
 		}
 		b, at = b[:len(b)+int(n)], at+n
@@ -222,23 +318,25 @@ func (c *objectCache) read(o *logObject, at, size int64) (b []byte) {
 }
 
 // forget drops the pages of an object, so that they are read from the store again.
-func (c *objectCache) forget(o *logObject) {
+func (c *objectCache) forget(o *cachedObject) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	o.forget()
+	o.keptPages = keptPages{}
 }
 
-// whole reports whether objects with these numbers are kept with their bodies.
+// whole reports whether objects with these numbers are kept with their indexes and bodies.
 func (c *objectCache) whole(log string, numbers []int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range numbers {
-		e := c.kept[objectKey{log, n}]
-		if e == nil || e.Value.(*keptObject).object == nil {
+		o := c.kept[objectKey{log, n}]
+		if o == nil || o.index == nil && !o.spilled.body.valid() {
 			return false
 		}
-		if pages := e.Value.(*keptObject).object.pages; pages == nil || slices.Contains(pages, nil) {
-			return false
+		for index := range int64(o.pageCount()) {
+			if o.page(index) == nil {
+				return false
+			}
 		}
 	}
 	return true

@@ -7,18 +7,18 @@ const (
 	pagesAtOnce = 16            // limits the memory of the pages that are being fetched
 )
 
-// pageKey is a range of maxCached bytes in an object.
+// pageKey is a range of maxCached bytes in the body of an object.
 type pageKey struct {
-	object *logObject
+	object *cachedObject
 	index  int64
 }
 
-// fetchRange reads a range of one object from the store.
+// fetchRange reads a range of one object's body from the store.
 type fetchRange func(ctx context.Context, at, size int64) ([]byte, error)
 
 // fetchBlock returns the bytes of one partition's commit, which are not kept. From the second small block of an object
 // on, it fetches and keeps whole pages, which have the blocks of the neighboring partitions.
-func (c *objectCache) fetchBlock(ctx context.Context, o *logObject, at, size int64, fetch fetchRange) ([]byte, error) {
+func (c *objectCache) fetchBlock(ctx context.Context, o *cachedObject, at, size int64, fetch fetchRange) ([]byte, error) {
 	if size < smallBlock && c.isShared(o, at) {
 		for index := at / maxCached; index*maxCached < at+size; index++ {
 			if err := c.loadPage(ctx, pageKey{o, index}, fetch); err != nil {
@@ -33,10 +33,11 @@ func (c *objectCache) fetchBlock(ctx context.Context, o *logObject, at, size int
 }
 
 // isShared notes that a block is wanted, and reports whether the object's pages should be kept.
-func (c *objectCache) isShared(o *logObject, at int64) bool {
+func (c *objectCache) isShared(o *cachedObject, at int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o.firstWanted == 0 {
+	if !o.wanted {
+		o.wanted = true
 		o.firstWanted = at
 	}
 	return o.firstWanted != at && !c.failed && !c.full
@@ -75,12 +76,12 @@ func (c *objectCache) loadPage(ctx context.Context, page pageKey, fetch fetchRan
 		return ctx.Err()
 	}
 	at := page.index * maxCached
-	size := min(maxCached, page.object.size-at)
+	size := min(maxCached, page.object.bodySize()-at)
 	body, err := fetch(ctx, at, size)
 	if err == nil && int64(len(body)) == size { // else the object is truncated, which reading the block reports
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.store(page, body)
+		c.storePage(page, body)
 	}
 	return err
 }
