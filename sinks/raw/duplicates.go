@@ -244,8 +244,33 @@ func (d *DuplicateLog) Each(ctx context.Context, p record.Partition, s record.Sp
 
 // Within returns what Each finds, also beside an error.
 func (d *DuplicateLog) Within(ctx context.Context, p record.Partition, s record.Span) (out []Duplicate, err error) {
+	if none, err := d.neverLogged(ctx, p); none || err != nil {
+		return nil, duplicatesError(p, err)
+	}
 	err = d.Each(ctx, p, s, func(one Duplicate) { out = append(out, one) })
 	return out, err
+}
+
+// neverLogged reports whether this process stores p, and p has no chain in the log. That holds for all partitions of a stream that
+// has never dropped a duplicate, and they share one listing of the log's owners.
+//
+// Only the process that stores a partition starts its chain. A listing that began after the takeover therefore shows the chains
+// of earlier owners, and this process knows its own. The listing is repeated after noteEvery, because an earlier owner
+// may have had a request in flight.
+func (d *DuplicateLog) neverLogged(ctx context.Context, p record.Partition) (bool, error) {
+	m, ok := d.store.medium.(*logs)
+	if !ok {
+		return false, nil
+	}
+	h, lost := d.records.medium.(*logs).log.find(p)
+	if _, logged := m.owners.find(p); logged || h == nil || lost {
+		return false, nil
+	}
+	if err := m.owners.refresh(ctx, time.Now().Add(-min(time.Since(h.taken), noteEvery))); err != nil {
+		return false, err
+	}
+	_, logged := m.owners.find(p)
+	return !logged, nil
 }
 
 // Count returns the number of duplicates of p in a span. It reads the entries at both ends only.

@@ -250,3 +250,40 @@ func TestDamagedDuplicatesAreNotListed(t *testing.T) {
 		t.Errorf("Verify names %q, %v; want %s", paths, err, key)
 	}
 }
+
+func TestPartitionsWithoutDuplicatesShareOneListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := storetest.NewFaultBucket()
+		b := openStore(t, raw.Options{Bucket: &storetest.Distant{Bucket: bucket, Latency: latency}})
+		const partitions = 20
+		for n := range partitions {
+			b.p = widePartition(n)
+			b.begin(0)
+		}
+		time.Sleep(time.Millisecond)
+		within := func(want ...int64) {
+			t.Helper()
+			if got, err := b.Duplicates().Within(t.Context(), b.p, everything); err != nil || !slices.Equal(got, duplicatesAt(want...)) {
+				t.Errorf("%v has the duplicates %v, %v; want %v", b.p, got, err, want)
+			}
+		}
+		before := bucket.Calls("list")
+		for n := range partitions {
+			b.p = widePartition(n)
+			within()
+		}
+		if n := bucket.Calls("list") - before; n != 1 {
+			t.Errorf("%d listings for %d partitions", n, partitions)
+		}
+
+		// The listing does not hide what the previous owner of a partition has logged since.
+		other := openStore(t, raw.Options{Bucket: bucket})
+		other.p = widePartition(partitions)
+		other.begin(0)
+		other.put(0, 10)
+		other.logs(3, 7)
+		b.p = other.p
+		b.begin(10)
+		within(3, 7)
+	})
+}
