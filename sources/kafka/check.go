@@ -200,37 +200,39 @@ func Ranges(ctx context.Context, o Options) (map[record.Partition]record.Span, e
 	if o.ClusterID != "" {
 		seen.cluster = o.ClusterID
 	}
-	out := map[record.Partition]record.Span{}
+	var spots []spot
+	var errs []error
 	wanted := o.wanted()
 	for _, name := range slices.Sorted(maps.Keys(seen.topics)) {
 		if !wanted(name) {
 			continue
 		}
 		t := seen.topics[name]
-		err = errors.Join(err, topicError(name, t.err))
+		errs = append(errs, topicError(name, t.err))
 		for n, l := range t.partitions {
 			if t.err == nil && o.pinned(name, n) {
-				p := record.Partition{Cluster: seen.cluster, Topic: name, TopicID: t.id, Number: n}
-				err = errors.Join(err, w.rangeOf(ctx, spot{name, n, l}, p, out))
+				spots = append(spots, spot{name, n, l})
 			}
 		}
 	}
-	if err != nil {
-		err = fmt.Errorf("kafka: %w", err)
+	starts := w.offsets(ctx, spots, askEarliest, 0)
+	ends := w.offsets(ctx, spots, askLatest, w.isolation)
+	out := map[record.Partition]record.Span{}
+	for _, s := range spots {
+		p := record.Partition{Cluster: seen.cluster, Topic: s.topic, TopicID: seen.topics[s.topic].id, Number: s.number}
+		k := key{s.topic, s.number}
+		start, end := starts[k], ends[k]
+		switch {
+		case start.err != nil:
+			errs = append(errs, fmt.Errorf("fetching the start offset of %v: %w", p, start.err))
+		case end.err != nil:
+			errs = append(errs, fmt.Errorf("fetching the end offset of %v: %w", p, end.err))
+		default:
+			out[p] = record.Span{From: start.offset, To: end.offset}
+		}
 	}
-	return out, err
-}
-
-// rangeOf adds the range of one partition to out.
-func (w *wire) rangeOf(ctx context.Context, at spot, p record.Partition, out map[record.Partition]record.Span) error {
-	start, err := w.offset(ctx, at, askEarliest, 0)
-	if err != nil {
-		return fmt.Errorf("fetching the start offset of %v: %w", p, err)
+	if err := errors.Join(errs...); err != nil {
+		return out, fmt.Errorf("kafka: %w", err)
 	}
-	end, err := w.offset(ctx, at, askLatest, w.isolation)
-	if err != nil {
-		return fmt.Errorf("fetching the end offset of %v: %w", p, err)
-	}
-	out[p] = record.Span{From: start, To: end}
-	return nil
+	return out, nil
 }

@@ -1,15 +1,18 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 )
 
@@ -105,28 +108,80 @@ var errNoLeader = fmt.Errorf("the partition has no leader: %w", kerr.LeaderNotAv
 // offset returns the offset for a time in milliseconds, or for one of the special timestamps. It
 // returns -1 for a time after the last record.
 func (w *wire) offset(ctx context.Context, s spot, millis int64, isolation int8) (int64, error) {
-	if s.broker < 0 {
-		return 0, errNoLeader
+	got := w.offsets(ctx, []spot{s}, millis, isolation)[key{s.topic, s.number}]
+	return got.offset, got.err
+}
+
+// listedOffset is the answer about one partition.
+type listedOffset struct {
+	offset int64
+	err    error
+}
+
+// offsets is offset for several partitions, with one request for each leader. The result has all of them.
+func (w *wire) offsets(ctx context.Context, spots []spot, millis int64, isolation int8) map[key]listedOffset {
+	byBroker := map[int32][]spot{}
+	for _, s := range spots {
+		byBroker[s.broker] = append(byBroker[s.broker], s)
+	}
+	out := make(map[key]listedOffset, len(spots))
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for broker, led := range byBroker {
+		guard.Go(ctx, &asking, func() {
+			listed, err := w.listOffsets(ctx, broker, led, millis, isolation)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, s := range led {
+				k := key{s.topic, s.number}
+				got, ok := listed[k]
+				if !ok {
+					got.err = cmp.Or(err, errNotListed)
+				}
+				out[k] = got
+			}
+		})
+	}
+	asking.Wait()
+	return out
+}
+
+var errNotListed = errors.New("the ListOffsets response lacks the requested partition")
+
+// listOffsets sends one request to a broker, about partitions that it leads.
+func (w *wire) listOffsets(ctx context.Context, broker int32, spots []spot, millis int64, isolation int8) (map[key]listedOffset, error) {
+	if broker < 0 {
+		return nil, errNoLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	topics := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
+	for _, s := range spots {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition = s.number
+		p.Timestamp = millis
+		p.CurrentLeaderEpoch = s.epoch
+		topics[s.topic] = append(topics[s.topic], p)
+	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.Timestamp, p.CurrentLeaderEpoch = s.number, millis, s.epoch
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic, t.Partitions = s.topic, []kmsg.ListOffsetsRequestTopicPartition{p}
-	req.Topics = []kmsg.ListOffsetsRequestTopic{t}
-	got, err := w.Broker(int(s.broker)).Request(ctx, req)
+	for name, partitions := range topics {
+		t := kmsg.NewListOffsetsRequestTopic()
+		t.Topic = name
+		t.Partitions = partitions
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := w.Broker(int(broker)).Request(ctx, req)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	resp := got.(*kmsg.ListOffsetsResponse)
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the ListOffsets response lacks the requested partition")
+	listed := make(map[key]listedOffset, len(spots))
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			listed[key{t.Topic, p.Partition}] = listedOffset{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+		}
 	}
-	rp := resp.Topics[0].Partitions[0]
-	return rp.Offset, kerr.ErrorForCode(rp.ErrorCode)
+	return listed, nil
 }
 
 // from returns the offset that a start means for a partition.
