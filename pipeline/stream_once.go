@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -243,6 +244,7 @@ func (s *Stream) finalEnds(ctx context.Context, o *openStream) (map[record.Parti
 	if err != nil {
 		return nil, err
 	}
+	ctx = asof.Now(ctx) // one listing of raw's owners serves all partitions
 	ends := make(map[record.Partition]int64, len(logs))
 	for id, log := range logs {
 		earlier, ok, err := o.raw.Earlier(ctx, id)
