@@ -220,6 +220,9 @@ func (st *Status) intake() string {
 
 // late is the verdict for a sink that reads from raw what it has not taken.
 func (k *SinkStatus) late(pending string) Verdict {
+	if k.Covered == Unknown && k.Behind == Unknown {
+		return Verdict{work, "sink " + k.Name + " is opening; its backlog is not known yet"}
+	}
 	text := "sink " + k.Name + " is behind: " + records(k.Behind) + pending
 	if k.Done == nil {
 		return Verdict{warn, text + tooSlow(";", k.Rate)}

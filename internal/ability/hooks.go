@@ -66,6 +66,20 @@ func Parallel(sink any) int {
 	return 1
 }
 
+// ParallelTables is implemented by a PerTopic sink whose tables share no lock or connection, so that reading the
+// coverage of several at once takes no longer than that of one.
+type ParallelTables interface {
+	OpensTablesInParallel()
+}
+
+// TablesAtOnce returns how many tables of a sink a lane may ask for their coverage at once.
+func TablesAtOnce(s sinks.Sink) int {
+	if _, ok := s.(ParallelTables); ok {
+		return guard.Requests
+	}
+	return 1
+}
+
 // TableNamer is implemented by a PerTopic sink in which several topics can get the same table.
 type TableNamer interface {
 	// TableName returns a name that is equal for the topics that share a table. It does no I/O.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -87,10 +88,11 @@ func (l *Lane) look(now time.Time) bool {
 // wait longer.
 const manyAgain = 100
 
-// unknown lists the partitions to ask about.
+// unknown lists the partitions to ask about. Those to ask about again are chosen by topic, so that one
+// reading of a table serves all its partitions.
 func (l *Lane) unknown() (out []record.Partition) {
 	links, now := l.links(), time.Now()
-	var again []record.Partition
+	again := map[string][]record.Partition{} // by topic
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	trusted := now.Add(-askAgain)
@@ -104,49 +106,70 @@ func (l *Lane) unknown() (out []record.Partition) {
 		switch g := l.mu.progress[p]; {
 		case !c.known && c.live:
 			out = append(out, p)
-		case !c.live || len(again) == manyAgain:
+		case !c.live:
 		case g != nil && c.set.Len() == 0 && c.links == links && g.raw.Empty(): // nothing can be missing
 		case c.doubtful(links, trusted), g != nil && c.othersFill(record.Span{From: g.raw.From, To: g.from}, now):
-			again = append(again, p)
+			again[p.Topic] = append(again[p.Topic], p)
 		}
 	}
-	if len(out) == 0 {
-		return again
+	if len(out) > 0 {
+		return out
+	}
+	for _, partitions := range again {
+		out = append(out, partitions...)
+		if len(out) >= manyAgain {
+			return out[:manyAgain]
+		}
 	}
 	return out
 }
 
-// askedAtOnce is how many partitions a file sink is asked about at the same time, as that takes
-// requests to object storage. A table answers over one connection.
-const askedAtOnce = 16
-
-// askCoverage asks about each partition. After a fault that the others would have too it stops.
+// askCoverage asks the sink about partitions. A worker stops after a fault that the other partitions would
+// probably have too. An outage thus costs one request for each worker, and one failing table does not delay the
+// others.
 func (l *Lane) askCoverage(ctx context.Context, partitions []record.Partition) error {
-	if l.opt.Ranges == nil {
-		return l.askInTurn(ctx, partitions)
+	groups, workers := l.askedTogether(partitions)
+	queue := make(chan []record.Partition, len(groups))
+	for _, group := range groups {
+		queue <- group
 	}
-	faults := make([]error, askedAtOnce)
+	close(queue)
+	faults := make([]error, min(workers, len(groups)))
 	var asking sync.WaitGroup
 	for i := range faults {
-		var some []record.Partition
-		for j := i; j < len(partitions); j += askedAtOnce {
-			some = append(some, partitions[j])
-		}
-		guard.Go(ctx, &asking, func() { faults[i] = l.askInTurn(ctx, some) })
+		guard.Go(ctx, &asking, func() { faults[i] = l.askInTurn(ctx, queue) })
 	}
 	asking.Wait()
 	return errors.Join(faults...)
 }
 
-func (l *Lane) askInTurn(ctx context.Context, partitions []record.Partition) (fault error) {
+// askedTogether divides partitions into groups, and returns how many groups may be asked about at once.
+// The partitions of a table form a group, because Iceberg and Delta answer consecutive questions about a table
+// with one reading of its metadata. A file sink has separate files for each partition.
+func (l *Lane) askedTogether(partitions []record.Partition) (groups [][]record.Partition, atOnce int) {
+	if l.opt.Ranges != nil {
+		return slices.Collect(slices.Chunk(partitions, 1)), guard.Requests
+	}
+	tables := map[string][]record.Partition{}
 	for _, p := range partitions {
-		err := l.Ask(ctx, p)
-		if err == nil {
-			continue
-		}
-		fault = err
-		if sinks.KindOf(err) != sinks.Blocked { // else perhaps of this partition alone
-			break
+		name := ability.TableName(l.opt.Sink, p.Topic)
+		tables[name] = append(tables[name], p)
+	}
+	return slices.Collect(maps.Values(tables)), ability.TablesAtOnce(l.opt.Sink)
+}
+
+// askInTurn asks about the partitions of one group after the other, and returns the last fault.
+func (l *Lane) askInTurn(ctx context.Context, groups <-chan []record.Partition) (fault error) {
+	for group := range groups {
+		for _, p := range group {
+			err := l.Ask(ctx, p)
+			if err == nil {
+				continue
+			}
+			fault = err
+			if sinks.KindOf(err) != sinks.Blocked { // else perhaps of this partition alone
+				return fault
+			}
 		}
 	}
 	return fault

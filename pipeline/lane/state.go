@@ -14,7 +14,7 @@ import (
 // States of a lane. Package pipeline shows them in the status and in metrics.
 const (
 	live    = "live"    // it takes batches from memory
-	behind  = "behind"  // it reads from raw what it has not taken
+	behind  = "behind"  // it opens its tables, or reads from raw what it has not taken
 	waiting = "waiting" // the destination does not answer, or records wait for other rows
 	blocked = "blocked" // an operator must act
 	paused  = "paused"  // an operator has stopped all writes
@@ -302,13 +302,24 @@ type Status struct {
 	Behind              Behind
 }
 
+// opensTables reports whether the lane still has to learn the coverage of a partition that it fills. The mutex is
+// held.
+func (l *Lane) opensTables() bool {
+	for p := range l.mu.progress {
+		if !l.of(p).known {
+			return true
+		}
+	}
+	return false
+}
+
 // Status of the lane.
 func (l *Lane) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.mu.health
 	st := Status{Name: l.opt.Name, State: h.state, Reason: h.reason, Since: h.since, Backoff: h.backoff, QueueBytes: l.mu.bytes, Behind: l.behind(time.Now())}
-	if st.State == live && st.Behind.Lags {
+	if st.State == live && (st.Behind.Lags || l.opensTables()) {
 		st.State = behind
 	}
 	if r := l.blockedTopic(); r != nil && st.Reason == "" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
@@ -184,7 +185,13 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 // topicTables is a Sink with a table per topic.
 type topicTables struct{ *Sink }
 
-var _ sinks.PerTopic = topicTables{}
+var (
+	_ sinks.PerTopic         = topicTables{}
+	_ ability.ParallelTables = topicTables{}
+)
+
+// OpensTablesInParallel implements ability.ParallelTables.
+func (topicTables) OpensTablesInParallel() {}
 
 // topicTable is the part of it that stores one topic.
 type topicTable struct {

@@ -49,7 +49,9 @@ func New(config Config) (_ *Client, err error) {
 	if config.Address() == "" {
 		return nil, errors.New("catalog.uri is not a valid URL")
 	}
-	c := &Client{config: config, http: &http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone(),
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.MaxIdleConnsPerHost = transport.MaxIdleConns // a sink reads many tables at once
+	c := &Client{config: config, http: &http.Client{Transport: transport,
 		// A redirect could send the credentials to another host.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 	if config.TLS != (TLSConfig{}) {
