@@ -123,10 +123,14 @@ func runJob(t *testing.T, text string) {
 				ticks.Add(1)
 			}
 		}()
-		newWorld(j, func(r result) {
+		w := newWorld(j, func(r result) {
 			outcome.Store(&r)
 			<-forever
-		}).run()
+		})
+		if w.Tables > 0 {
+			w.startTables()
+		}
+		w.run()
 	})
 }
 

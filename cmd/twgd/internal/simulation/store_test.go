@@ -24,6 +24,10 @@ type store struct {
 	random  *rand.Rand
 	failing float64           // the share of requests that are refused or lose their reply
 	commits map[string][]byte // every entry of a Delta log by its key, including those that a checkpoint has replaced
+
+	// These may be set before the first request.
+	distance time.Duration // is added to the latency of each request
+	observe  func(request) // is called concurrently with each request; it may be nil
 }
 
 func newStore(trace *journal, seed uint64) *store {
@@ -43,7 +47,7 @@ func (s *store) draw() (latency time.Duration, fault storetest.Fault) {
 	if s.random.Float64() < s.failing {
 		fault = []storetest.Fault{storetest.Refuse, storetest.Vanish, storetest.Lost, storetest.Mine}[s.random.IntN(4)]
 	}
-	return time.Duration(2+s.random.IntN(20)) * time.Millisecond, fault
+	return s.distance + time.Duration(2+s.random.IntN(20))*time.Millisecond, fault
 }
 
 var deltaCommit = regexp.MustCompile(`/_delta_log/\d{20}\.json$`)
@@ -110,6 +114,9 @@ func (h *handle) do(ctx context.Context, op, key string, effect func(ctx context
 		return failure(nil, ctx.Err())
 	}
 	h.process.pass(r)
+	if h.store.observe != nil {
+		h.store.observe(r)
+	}
 	latency, fault := h.store.draw()
 	time.Sleep(latency)
 	switch {

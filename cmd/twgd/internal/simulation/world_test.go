@@ -22,6 +22,7 @@ type scenario struct {
 	Hurried bool          // files close, logs fold and audits run much sooner than by default
 	Replica bool          // see settings
 	Actions []string      // the names of those that may be drawn; a repeated name is more likely
+	Tables  int           // if it is not 0, the run only starts a sink with that many tables; see startTables
 }
 
 // world is the state of a run.
