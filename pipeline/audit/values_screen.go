@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,9 +34,9 @@ type screened struct {
 	doubts    int64          // records and rows that it has left to the comparison
 }
 
+// add adds the results of a later pass, except for its commits.
 func (s *screened) add(more *screened) {
 	s.confirmed.Union(more.confirmed)
-	s.commits.Union(more.commits)
 	s.rows += more.rows
 	s.doubts += more.doubts
 }
@@ -98,10 +99,9 @@ func (s *sinkValues) screen(ctx context.Context, all []*partitionValues, wanted 
 		f.run(ctx, todo, wanted, screenRows, readers)
 	} else {
 		atOnce := min(readers, len(todo))
-		_ = guard.ForEach(ctx, atOnce, todo, func(ctx context.Context, p *screening) error {
+		forEachPartition(ctx, atOnce, todo, func(p *screening) {
 			f.run(ctx, []*screening{p}, wanted, screenRows/int64(atOnce), readers/atOnce)
-			return nil
-		}) // it fails only if ctx ends, which the comparison reports
+		})
 	}
 	for _, p := range todo {
 		if p.failed {
@@ -147,13 +147,33 @@ func (f *firstPass) run(ctx context.Context, of []*screening, wanted offsets, ma
 			}
 			continue
 		}
-		_ = guard.ForEach(ctx, readers, todo, func(ctx context.Context, p *screening) error {
+		forEachPartition(ctx, readers, todo, func(p *screening) {
 			c := <-f.idle
 			defer func() { f.idle <- c }()
 			f.screenRanges(ctx, p, c.Screen(p.Partition, &p.values.Result), part.Offsets[p.Partition], digests[p.Partition])
-			return nil
-		}) // it fails only if ctx ends, which the comparison reports
+		})
 	}
+}
+
+// forEachPartition works on some partitions at once, until ctx ends. guard.ForEach would not do: it keeps the memory
+// that an item has claimed until the item is done, so one large partition would hold up all others.
+func forEachPartition(ctx context.Context, atOnce int, all []*screening, work func(*screening)) {
+	todo := make(chan *screening, len(all))
+	for _, p := range all {
+		todo <- p
+	}
+	close(todo)
+	var wg sync.WaitGroup
+	for range min(atOnce, len(all)) {
+		guard.Go(ctx, &wg, func() {
+			for p := range todo {
+				if ctx.Err() == nil {
+					work(p)
+				}
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // errScreenStopped ends the reading of raw in the first pass.
