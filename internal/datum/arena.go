@@ -27,6 +27,7 @@ func (a *Arena) Values(n int) []Value {
 // Reset takes back all values.
 func (a *Arena) Reset() {
 	clear(a.values)
+	a.member = Value{}
 	if a.values = a.values[:0]; cap(a.stack) > arenaValues {
 		a.stack = nil
 	}

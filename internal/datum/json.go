@@ -24,7 +24,7 @@ func ParseJSON(text string) (Value, error) { return (*Arena)(nil).ParseJSON(text
 
 // ParseJSON is like the function ParseJSON. The items of the result are valid until Reset.
 func (a *Arena) ParseJSON(text string) (v Value, _ error) {
-	p := parser{rest: strings.TrimPrefix(text, "\uFEFF"), arena: a}
+	p := parser{rest: strings.TrimPrefix(text, "\uFEFF"), arena: a, escapes: strings.Contains(text, `\`)}
 	if a != nil {
 		p.stack = a.stack
 		defer func() { a.stack = p.stack[:0] }()
@@ -43,7 +43,7 @@ func (a *Arena) ParseJSON(text string) (v Value, _ error) {
 // EachMember calls take for the members of a JSON object in their order, even if names repeat. A member is valid during
 // its call. It returns false as soon as take does, and for any text that ParseJSON does not accept as an object.
 func (a *Arena) EachMember(text string, take func(*Value) bool) bool {
-	p := parser{rest: text, arena: a, stack: a.stack, values: 1}
+	p := parser{rest: text, arena: a, stack: a.stack, values: 1, escapes: strings.Contains(text, `\`)}
 	defer func() { a.stack = p.stack[:0] }()
 	if !p.take('{') {
 		return false
@@ -72,6 +72,7 @@ type parser struct {
 	stack    []Value // the items of the lists and objects that are still open
 	values   int
 	tooLarge bool
+	escapes  bool // the text has a backslash
 }
 
 func (p *parser) space() {
@@ -194,6 +195,14 @@ func (p *parser) quoted() (string, bool) {
 		return "", false
 	}
 	s, escaped := p.rest, false
+	if !p.escapes {
+		end := 1 + strings.IndexByte(s[1:], '"')
+		if end == 0 {
+			return "", false
+		}
+		p.rest = s[end+1:]
+		return s[1:end], true
+	}
 	for i := 1; i < len(s); i++ {
 		switch s[i] {
 		case '\\':

@@ -3,6 +3,7 @@ package compare
 import (
 	"context"
 	"slices"
+	"unsafe"
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -99,7 +100,9 @@ func (s *Screen) addPlainRow(ctx context.Context, r *record.Record) bool {
 	}
 	switch writer.Encoding {
 	case schema.JSON:
-		return d.memory.arena().EachMember(string(payload), s.addPlainField) && s.addTombstone(false)
+		// Nothing keeps a part of this text after the call. A copy would be most of the audit's garbage.
+		text := unsafe.String(unsafe.SliceData(payload), len(payload))
+		return d.memory.arena().EachMember(text, s.addPlainField) && s.addTombstone(false)
 	case schema.Avro:
 		return s.addAvro(writer, payload) && s.addTombstone(false)
 	}

@@ -3,6 +3,7 @@ package compare
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/datum"
@@ -94,7 +95,7 @@ func (s *slots) learn(name string, to *slot) *namedSlot {
 	if s.byName == nil || len(s.byName) > len(s.all)+maxUnknownNames {
 		s.byName, s.first = map[string]*namedSlot{}, nil
 	}
-	s.last = &namedSlot{slot: to, name: string([]byte(name))} // the name may be a slice of a large value
+	s.last = &namedSlot{slot: to, name: strings.Clone(name)} // the name may be in a record's memory
 	s.byName[s.last.name] = s.last
 	return s.last
 }
