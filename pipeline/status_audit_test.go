@@ -92,7 +92,7 @@ func TestTheSettingInTheStatusLetsAuditsKeepUp_Slow(t *testing.T) {
 		enough bool
 	}{
 		"a fast stream":      {steadyStream{rate: 12_000, retention: 30 * day}, "new records; to give them more time, set `audit.time_share: 0.1", true},
-		"with retention":     {steadyStream{rate: 12_000, retention: 5 * time.Hour}, "retention deletes records before they are verified; to give them more time", true},
+		"with retention":     {steadyStream{rate: 12_000, retention: 310 * time.Minute}, "retention deletes records before they are verified; to give them more time", true},
 		"near the maximum":   {steadyStream{rate: 70_000, retention: 30 * day}, "set `audit.time_share: 0.8`", true},
 		"a short retention":  {steadyStream{rate: 100, retention: 20 * time.Minute}, "to run them more often, set `audit.every: 13m`", true},
 		"beyond the maximum": {steadyStream{rate: 90_000, retention: 30 * day}, "even the maximum, `audit.time_share: 0.8`, is not enough", false},

@@ -219,7 +219,11 @@ func (s *Stream) flowStatus(o *openStream) *FlowStatus {
 func (o *openStream) slowestSink() (name string) {
 	most := int64(-1)
 	for _, l := range o.lanes {
-		if st := l.Status(); (st.State != "live" || st.Behind.Age > l.Deadline()/2) && st.Behind.Records > most {
+		st := l.Status()
+		if st.State == "behind" && !st.Behind.Known { // it is opening its tables, and may have no backlog
+			continue
+		}
+		if (st.State != "live" || st.Behind.Age > l.Deadline()/2) && st.Behind.Records > most {
 			name, most = st.Name, st.Behind.Records
 		}
 	}
