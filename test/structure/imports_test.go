@@ -28,7 +28,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/iceberg/**",
 		"internal/iceberg/** internal/awsapi internal/awskeys internal/httpretry internal/oauth internal/objstore internal/remedy internal/scratch internal/tlsfiles"},
 	{"internal/ability", "internal/** sinks pipeline/codec/column"},
-	{"internal/recast", "internal/** sinks pipeline/codec/column"},
+	{"internal/recast internal/rowdigest", "internal/** sinks pipeline/codec/column"},
 	{"internal/change internal/period", "internal/** sinks sinks/raw sinks/internal/** pipeline/codec/column"},
 	{"internal/permit internal/control", "internal/** lease sinks sinks/raw sinks/internal/** pipeline/codec/column"},
 	{"internal/**", ""},
