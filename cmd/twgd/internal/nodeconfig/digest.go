@@ -28,6 +28,10 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 	`quarantine\.to|functions\.(wasm|flight)|lookups\.file|decode\.\w+\.import_paths`,
 }, "|") + `)$`)
 
+// laterDefaults has the default of each option that release 0.5.0 lacked, as `twgd config show` prints it. Such an
+// option is left out while it has that value, so that the digests of earlier releases stay valid.
+var laterDefaults = map[string]string{"audit.time_share": "0"}
+
 // location matches the options whose URL has connection settings in its query.
 var location = regexp.MustCompile(`^((raw|state|sinks\.\w+)\.to|source\.files\.from)$`)
 
@@ -93,7 +97,8 @@ func digest(path string, value any) string {
 
 // appendShared appends the parts of an option that all nodes must agree on.
 func appendShared(b []byte, path string, value any) []byte {
-	if perNode.MatchString(path) {
+	unset, isLater := laterDefaults[path]
+	if perNode.MatchString(path) || isLater && fmt.Sprint(value) == unset {
 		return b
 	}
 	switch v := value.(type) {
