@@ -18,7 +18,7 @@ type int32Leaf = Levels[int32]
 func foreignFile(t *testing.T, calendar Calendar, columns []schema.Node, leaves ...int32Leaf) *File {
 	var out memoryFile
 	w := file.NewParquetWriter(&out, must(schema.NewGroupNode("schema", required, columns, -1)))
-	g := w.AppendRowGroup()
+	g := must(w.AppendRowGroupChecked())
 	for _, leaf := range leaves {
 		c := must(g.NextColumn()).(*file.Int32ColumnChunkWriter)
 		must(c.WriteBatch(leaf.Values, leaf.Defs, leaf.Reps))
