@@ -80,7 +80,7 @@ GOROUTINES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*.go' --e
 # Test support, and packages whose tests are slow and almost entirely sequential.
 PASSIVE := /test/|/testdata/|/simulation$$|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
 # Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
-SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode)
+SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode|Killed\w+TouchesNoOtherTable)
 # The slowest packages start first.
 RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw ./sinks/iceberg ./sinks/delta $(shell printf '%s\n' $(GOROUTINES) | grep -Ev '$(PURE)|$(PASSIVE)')
 
