@@ -67,7 +67,8 @@ func Parallel(sink any) int {
 }
 
 // ParallelTables is implemented by a PerTopic sink whose tables share no lock or connection, so that reading the
-// coverage of several at once takes no longer than that of one.
+// coverage of several at once takes no longer than that of one. A lane commits each table on its own, and calls
+// Writer.Commit concurrently for different tables.
 type ParallelTables interface {
 	OpensTablesInParallel()
 }

@@ -23,12 +23,15 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 		return err
 	}
 	defer end()
+	if err := l.checkReadable(p); err != nil {
+		return err
+	}
 	if _, known := l.Coverage(p); !known && l.opt.Admit != nil {
 		if err := l.Ask(ctx, p); err != nil {
 			return err
 		}
 	}
-	c := &carrier{l: l, p: p, maker: NewIDs(p)}
+	c := &backfill{l: l, p: p, maker: NewIDs(p)}
 	if l.opt.Values != nil {
 		c.decoder = newDecoder(l.opt.Values.Decoder(false), l.opt.Table, l.traces(), false)
 	}
@@ -66,8 +69,8 @@ func (l *Lane) Backfill(ctx context.Context, p record.Partition, s record.Span) 
 	return c.waits
 }
 
-// carrier is one Backfill.
-type carrier struct {
+// backfill is one Backfill.
+type backfill struct {
 	l       *Lane
 	p       record.Partition
 	maker   *IDs
@@ -81,7 +84,7 @@ type carrier struct {
 // errGrown says that a topic has got new columns in the middle of a file, which has one shape.
 var errGrown = errors.New("the topic has new columns")
 
-func (c *carrier) add(ctx context.Context, b *record.Batch) error {
+func (c *backfill) add(ctx context.Context, b *record.Batch) error {
 	if b.First != c.at {
 		return fmt.Errorf("raw continues at offset %d, expected %d", b.First, c.at)
 	}
@@ -93,7 +96,7 @@ func (c *carrier) add(ctx context.Context, b *record.Batch) error {
 	return siftAll(ctx, c.decoder, o.rowsFor(c.l), c.l.limits.Load().MaxRecord, size, func(s sifted) error { return c.addSlice(ctx, s) })
 }
 
-func (c *carrier) addSlice(ctx context.Context, s sifted) error {
+func (c *backfill) addSlice(ctx context.Context, s sifted) error {
 	rows := s.rows
 	if c.open != nil && !c.open.takes(c.p, rows.Values) {
 		if c.l.opt.Ranges != nil {
@@ -108,7 +111,7 @@ func (c *carrier) addSlice(ctx context.Context, s sifted) error {
 		if err != nil {
 			return err
 		}
-		c.open = &load{sink: sink, key: c.p, begun: time.Now()}
+		c.open = &load{sink: sink, partition: c.p, begun: time.Now()}
 		c.open.takes(c.p, rows.Values)
 	}
 	if err := c.l.addRows(c.open, rows, spanRecover, c.open.begun); err != nil {
@@ -127,12 +130,12 @@ func (c *carrier) addSlice(ctx context.Context, s sifted) error {
 
 // enough reports whether what is open should be committed. Memory counts as well as output: a
 // window may hold anything, and the lane beside needs its share.
-func (c *carrier) enough(last sifted) bool {
+func (c *backfill) enough(last sifted) bool {
 	limits := c.l.limits.Load()
 	return c.open.full(limits.Roll, last.rest == nil) || c.open.held >= max(limits.Queue/2, 1<<20)
 }
 
-func (c *carrier) commit(ctx context.Context) error {
+func (c *backfill) commit(ctx context.Context) error {
 	if c.open == nil {
 		return nil
 	}
@@ -149,7 +152,7 @@ func (c *carrier) commit(ctx context.Context) error {
 	return nil
 }
 
-func (c *carrier) discard() {
+func (c *backfill) discard() {
 	if c.open != nil {
 		c.open.release()
 		c.l.charge(-c.open.held)
@@ -157,12 +160,12 @@ func (c *carrier) discard() {
 	}
 }
 
-// failed shows a fault of the destination in the lane's health. That the caller gave up is none.
-func (c *carrier) failed(ctx context.Context, err error) error {
+// failed reports a fault of the sink in the lane's status, unless the caller has canceled ctx.
+func (c *backfill) failed(ctx context.Context, err error) error {
 	if !errors.Is(ctx.Err(), context.Canceled) && !OfTopic(err) {
-		c.l.carryFailed(err)
+		c.l.reportRecoveryFault(err)
 	}
-	return err
+	return c.l.ofTable(err)
 }
 
 // Ranges returns the file ranges of the sink, or nil if it writes no files.

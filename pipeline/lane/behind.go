@@ -20,32 +20,44 @@ type Behind struct {
 
 // behind computes Behind. The mutex is held.
 func (l *Lane) behind(now time.Time) Behind {
-	b, lost := Behind{Known: true}, int64(0)
-	for p, g := range l.mu.progress {
-		set, ok := l.covers(p)
-		if !ok {
+	b, skipped := Behind{Known: true}, int64(0)
+	for p := range l.mu.progress {
+		skipped += l.addBacklog(&b, p, now)
+		if !b.Known {
 			return Behind{}
 		}
-		missing := set.Missing(g.raw)
-		for _, m := range missing {
-			b.Records += m.Len()
-		}
-		if len(missing) == 0 {
-			continue
-		}
-		b.Lags = b.Lags || g.behind || missing[0].From < g.from || g.damage.passed.Len() > 0
-		lost += g.damage.passed.Len()
-		if g.fault != "" && (b.fault == "" || g.fault < b.fault) {
-			b.fault = g.fault
-		}
-		at, ok := g.marks.of(missing[0].From)
-		if !ok {
-			at = g.begun // it is older
-		}
-		b.Age = max(b.Age, now.Sub(at))
 	}
-	b.Rate, b.Done = l.mu.meter.Rate(now, b.Records-lost)
+	b.Rate, b.Done = l.mu.meter.Rate(now, b.Records-skipped)
 	return b
+}
+
+// addBacklog adds the backlog of a filled partition to b, and returns how many of its offsets the reader skips. The
+// mutex is held.
+func (l *Lane) addBacklog(b *Behind, p record.Partition, now time.Time) (skipped int64) {
+	set, known := l.covers(p)
+	if !known {
+		b.Known = false
+		return 0
+	}
+	g := l.mu.progress[p]
+	missing := set.Missing(g.raw)
+	if len(missing) == 0 {
+		return 0
+	}
+	for _, m := range missing {
+		b.Records += m.Len()
+	}
+	skipped = g.damage.passed.Len()
+	b.Lags = b.Lags || g.behind || missing[0].From < g.from || skipped > 0
+	if g.fault != "" && (b.fault == "" || g.fault < b.fault) {
+		b.fault = g.fault
+	}
+	at, dated := g.marks.storedAt(missing[0].From)
+	if !dated {
+		at = g.begun // the backlog is older than that
+	}
+	b.Age = max(b.Age, now.Sub(at))
+	return skipped
 }
 
 // Meter measures how fast work is done, and how fast it grows meanwhile. Both are counted in offsets
@@ -113,8 +125,7 @@ func (l *Lane) Coverage(p record.Partition) (set record.SpanSet, ok bool) {
 	return c.set.Clone(), c.known
 }
 
-// Gaps lists the parts of within that the sink has not got and that the lane does not hold. ok is
-// false while the lane does not know yet what the sink holds.
+// Gaps returns the parts of within that are neither covered nor pending. ok is false while the coverage is unknown.
 func (l *Lane) Gaps(p record.Partition, within record.Span) (gaps []record.Span, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,11 +135,11 @@ func (l *Lane) Gaps(p record.Partition, within record.Span) (gaps []record.Span,
 	return l.gaps(p, within), true
 }
 
-// Holding is what the lane may still write of p, ascending.
+// Holding returns the pending offsets of p, which the lane may still write, in ascending order.
 func (l *Lane) Holding(p record.Partition) []record.Span {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if set := l.mu.holding[p]; set != nil {
+	if set := l.mu.pending[p]; set != nil {
 		return set.Clone().Spans()
 	}
 	return nil

@@ -19,17 +19,17 @@ func TestMarks(t *testing.T) {
 	}
 	now := at(end)
 	for _, offset := range []int64{0, 10, 1000, end / 2, end - 1000, end - 8} {
-		got, ok := m.of(offset)
+		got, ok := m.storedAt(offset)
 		age, want := now.Sub(got), now.Sub(at(offset))
 		if !ok || age < want || age > want*5/2+200*time.Millisecond {
 			t.Errorf("offset %d is %v old, want %v", offset, age, want)
 		}
 	}
-	if _, ok := m.of(5); ok {
+	if _, ok := m.storedAt(5); ok {
 		t.Error("a lower offset has an age, though nothing is known of it any more")
 	}
 	m.add(5, begin)
-	if got, ok := m.of(6); !ok || !got.Equal(begin) {
+	if got, ok := m.storedAt(6); !ok || !got.Equal(begin) {
 		t.Errorf("read again it was stored at %v, %v", got, ok)
 	}
 }

@@ -8,21 +8,20 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// damage is what the reader cannot read of a partition, because raw is damaged there.
+// damage describes a corrupt part of a partition in raw.
 type damage struct {
-	since  time.Time      // since when the reader stands before it; zero if it does not
-	step   int64          // how many offsets were passed over last
-	passed record.SpanSet // what the lane goes on without, until the partition is assigned again
+	since  time.Time      // since when the reader has been stuck at it; zero if it is not
+	step   int64          // how many offsets were skipped last
+	passed record.SpanSet // the offsets that are skipped until the partition is assigned again
 }
 
-// firstStep is how many offsets are passed over at first. It doubles until raw can be read again,
+// firstStep is how many offsets are skipped at first. It doubles until raw can be read again,
 // because nothing tells where the damage ends.
 const firstStep = 1000
 
-// passOver makes the lane go on behind a place of raw that has been damaged for the deadline, so that
-// it does not keep all later records from the sink. at is the reserved file that cannot be written, or
-// an empty span where the damage begins. Faults other than damage are temporary. An ordered sink
-// cannot have a hole, so its partition is blocked instead.
+// passOver skips a part of raw that has been corrupt for the deadline, so that it does not keep all later records
+// from the sink. at is the reserved file that cannot be written, or an empty span where the damage begins. Other
+// faults are temporary, and skip nothing. An ordered sink cannot have a hole, so its partition is blocked instead.
 func (l *Lane) passOver(p record.Partition, g *progress, at record.Span, err error) {
 	if !errors.Is(err, avrofile.ErrDamaged) {
 		return
@@ -47,11 +46,19 @@ func (l *Lane) passOver(p record.Partition, g *progress, at record.Span, err err
 // mustNotSkip reports whether the sink could not take skipped offsets later.
 func (l *Lane) mustNotSkip() bool { return l.opt.Ordered || l.opt.Sink.Traits().Sequenced }
 
+const damageAdvice = "; the sink cannot skip offsets, so restore the corrupt file (`twgd raw verify` names it)"
+
+// isBlockedByDamage reports whether the reader has been unable to read a partition's backlog for the deadline.
+func (l *Lane) isBlockedByDamage(g *progress) bool {
+	since := g.damage.since
+	return !since.IsZero() && time.Since(since) >= l.Deadline() && g.behind && g.fault != ""
+}
+
 // blockedByDamage returns why a partition of an ordered sink cannot continue, and since when. The mutex is held.
 func (l *Lane) blockedByDamage() (reason string, since time.Time) {
 	for _, g := range l.mu.progress {
-		if d := g.damage; !d.since.IsZero() && time.Since(d.since) >= l.Deadline() && g.behind && g.fault != "" && (reason == "" || d.since.Before(since)) {
-			reason, since = g.fault+"; the sink cannot skip offsets, so restore the corrupt file (`twgd raw verify` names it)", d.since
+		if l.isBlockedByDamage(g) && (reason == "" || g.damage.since.Before(since)) {
+			reason, since = g.fault+damageAdvice, g.damage.since
 		}
 	}
 	return reason, since

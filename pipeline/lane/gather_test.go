@@ -214,7 +214,7 @@ func TestPartitionsAreDecodedInParallel(t *testing.T) {
 	s.onAdd = block(first, 0)
 	l.opened = true
 	l.gather(t.Context(), time.Now())
-	if got := l.loads[record.Partition{}].sink.(*sparseWriter).numbers; !slices.Equal(got, []int64{0, 1, 0, 1}) {
+	if got := l.units[unitKey{}].open.sink.(*sparseWriter).numbers; !slices.Equal(got, []int64{0, 1, 0, 1}) {
 		t.Errorf("the load has the rows %v", got)
 	}
 }

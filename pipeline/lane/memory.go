@@ -79,7 +79,7 @@ func (l *Lane) trimDecoders() {
 
 // room reports whether the lane may take more bytes. The mutex is held.
 func (l *Lane) room(bytes int64) bool {
-	return !l.mu.empty && (l.mu.bytes == 0 || l.mu.bytes+l.mu.working+bytes <= l.limits.Load().Queue)
+	return !l.mu.released && (l.mu.bytes == 0 || l.mu.bytes+l.mu.working+bytes <= l.limits.Load().Queue)
 }
 
 // loadsTight reports whether the loads alone nearly fill the lane, so that they are closed early. The
@@ -90,3 +90,6 @@ func (l *Lane) loadsTight() bool {
 
 // overfull reports whether decoding has expanded the loads beyond the queue. The mutex is held.
 func (l *Lane) overfull() bool { return l.loadsTight() && l.mu.bytes > l.limits.Load().Queue }
+
+// tight reports whether the lane is nearly full. The mutex is held.
+func (l *Lane) tight() bool { return l.mu.bytes > l.limits.Load().Queue/10*tightAbove }

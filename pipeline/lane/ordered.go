@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -30,13 +29,8 @@ func (l *Lane) overtakes(e *entry, now time.Time) bool {
 	if g := l.mu.progress[p]; g == nil || g == e.progress && g.era == e.era {
 		return false
 	}
-	for _, queued := range slices.Clone(l.mu.queue) {
-		if queued.Batch.Partition == p {
-			l.unhold(p, queued.span())
-			l.dequeue(queued)
-		}
-	}
-	l.setBack(p, false, now)
+	l.dropEntries(func(queued *entry) bool { return queued.Batch.Partition == p })
+	l.rewind(p, false, now)
 	return true
 }
 
@@ -49,7 +43,7 @@ func (l *Lane) extendToZero(j *job) {
 	p, from := j.rows.Partition, j.rows.Span.From
 	l.mu.Lock()
 	first := j.entry.progress != nil && from <= j.entry.progress.raw.From
-	next := l.of(p).set.ContiguousFrom(0)
+	next := l.coverageOf(p).set.ContiguousFrom(0)
 	l.mu.Unlock()
 	if !first {
 		return
@@ -90,7 +84,7 @@ func (l *Lane) checkSequence(ld *load) error {
 		if g := cmp.Or(l.mu.progress[p], last.progress); g != nil && g.raw.From < last.next {
 			needed.Add(record.Span{From: g.raw.From, To: last.next})
 		}
-		needed = needed.Difference(l.of(p).set)
+		needed = needed.Difference(l.coverageOf(p).set)
 		if needed = needed.Difference(spans[p]); needed.Len() > 0 {
 			return &sinks.Error{Kind: sinks.Fenced, Reason: fmt.Sprintf("the sink must get offsets %v of %v first", needed, p)}
 		}
@@ -116,21 +110,20 @@ func (l *Lane) withInherited(ctx context.Context, ld *load) context.Context {
 
 // reorder handles a load that a sink which is fed in order has refused as Fenced. Later loads are dropped
 // with it, so that they cannot overtake its rows. An ordered sink is asked again where to continue.
-func (l *Lane) reorder(ld *load, cause error, now time.Time) {
-	l.opt.Log.Info("uncommitted rows discarded; they will be reread from "+l.origin(), "sink", l.opt.Name, "reason", cause)
+func (l *Lane) reorder(ld *load, now time.Time) {
 	if l.opt.Ordered {
 		l.mu.Lock()
 		for p := range ld.sink.Spans() {
 			if g := l.mu.progress[p]; g != nil {
-				c := l.of(p)
+				c := l.coverageOf(p)
 				c.overtake()
 				c.known, g.behind, l.mu.assigned = false, true, true
 			}
 		}
 		l.mu.Unlock()
 	}
-	l.ready = append(l.ready, ld)
-	l.putBack(ld.key, now)
+	l.requeue(ld)
+	l.returnToRaw(ld.unit, now)
 }
 
 // CheckReplay returns why an operator cannot have offsets written to the sink again, or nil.

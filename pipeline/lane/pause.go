@@ -11,8 +11,8 @@ import (
 // ErrPaused is returned by Backfill while the sink is paused.
 var ErrPaused = errors.New("the sink is paused; run `twgd sink resume`")
 
-// suspension is the state of an operator's pause. The mutex guards it.
-type suspension struct {
+// pauseState is the state of an operator's pause. The mutex guards it.
+type pauseState struct {
 	since     time.Time // zero unless the sink is paused
 	quiet     bool      // the lane's goroutine has no write in progress, and starts none
 	backfills int       // calls of Backfill in progress
@@ -23,10 +23,10 @@ type suspension struct {
 func (l *Lane) SetPaused(since time.Time) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	changed = l.mu.suspension.since.IsZero() != since.IsZero()
-	if l.mu.suspension.since = since; changed {
-		l.mu.suspension.quiet = false
-		poke(l.wake)
+	changed = l.mu.pause.since.IsZero() != since.IsZero()
+	if l.mu.pause.since = since; changed {
+		l.mu.pause.quiet = false
+		wake(l.wake)
 	}
 	return changed
 }
@@ -35,10 +35,10 @@ func (l *Lane) SetPaused(since time.Time) (changed bool) {
 func (l *Lane) Paused() (paused, quiet bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.mu.suspension.since.IsZero(), l.mu.suspension.settled()
+	return !l.mu.pause.since.IsZero(), l.mu.pause.settled()
 }
 
-func (s *suspension) settled() bool { return s.quiet && s.backfills == 0 }
+func (s *pauseState) settled() bool { return s.quiet && s.backfills == 0 }
 
 // checkLatePause refuses a commit if the sink was paused while its stream was idle.
 func (l *Lane) checkLatePause(ctx context.Context) error {
@@ -54,11 +54,12 @@ func (l *Lane) checkLatePause(ctx context.Context) error {
 // whilePaused replaces the work of a paused lane. It returns false if the sink is not paused.
 func (l *Lane) whilePaused(ctx context.Context, now time.Time) bool {
 	l.mu.Lock()
-	paused := !l.mu.suspension.since.IsZero()
-	holds := !l.mu.empty || len(l.mu.queue)+len(l.loads)+len(l.ready) > 0
+	paused := !l.mu.pause.since.IsZero()
+	holds := !l.mu.released || len(l.mu.queue)+len(l.filling)+l.closed > 0
 	if paused {
-		l.mu.empty = true // so that release does not log an outage
+		l.mu.released = true // so that release does not log an outage
 		l.mu.health = health{state: live}
+		l.forgetTableFaults()
 	}
 	l.mu.Unlock()
 	if !paused {
@@ -67,14 +68,14 @@ func (l *Lane) whilePaused(ctx context.Context, now time.Time) bool {
 	if holds {
 		l.release("")
 	}
-	l.opened, l.retryAt, l.silent = false, time.Time{}, time.Time{} // after the pause, opening the sink ends the release
+	l.opened, l.retryAt, l.downSince = false, time.Time{}, time.Time{} // after the pause, opening the sink ends the release
 	l.backoff.Reset()
 	l.measureBacklog(ctx, now)
 	l.noteDrained()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.suspension.quiet = !l.mu.suspension.since.IsZero() && len(l.inflight) == 0 && !l.opening
+	l.mu.pause.quiet = !l.mu.pause.since.IsZero() && len(l.committing) == 0 && !l.opening
 	return true
 }
 
@@ -84,39 +85,39 @@ func (l *Lane) measureBacklog(ctx context.Context, now time.Time) {
 		l.learnCoverage(ctx, now)
 		return
 	}
-	if l.loading || !l.look(now) || len(l.unrecalled()) == 0 {
+	if l.askingCoverage || !l.scanDue(now) || len(l.unrecalled(l.Partitions())) == 0 {
 		return
 	}
-	l.loading = true
-	l.beside(ctx, recallOutcome{}, func() {
+	l.askingCoverage = true
+	l.background(ctx, recallOutcome{}, func() {
 		ctx, cancel := context.WithTimeout(ctx, answerTime)
 		defer cancel()
-		l.recall(ctx)
+		l.recall(ctx, l.Partitions())
 	})
 }
 
 type recallOutcome struct{}
 
-func (recallOutcome) apply(l *Lane, _ time.Time) { l.loading = false }
+func (recallOutcome) apply(l *Lane, _ time.Time) { l.askingCoverage = false }
 
 // beginBackfill counts a Backfill until end is called, unless the sink is paused.
 func (l *Lane) beginBackfill() (end func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.mu.suspension.since.IsZero() {
+	if !l.mu.pause.since.IsZero() {
 		return nil, ErrPaused
 	}
-	l.mu.suspension.backfills++
+	l.mu.pause.backfills++
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.mu.suspension.backfills--
+		l.mu.pause.backfills--
 	}, nil
 }
 
 // showPause overrides a status once the pause has taken effect. The mutex is held.
 func (l *Lane) showPause(st *Status) {
-	if s := &l.mu.suspension; s.settled() {
+	if s := &l.mu.pause; s.settled() {
 		st.State, st.Since, st.Backoff, st.Behind.Done = paused, s.since, 0, 0
 		st.Reason = "paused until `twgd sink resume " + l.opt.Stream + "/" + l.opt.Name + "`"
 	}

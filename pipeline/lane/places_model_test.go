@@ -191,10 +191,10 @@ func (w *places) store(room bool) bool {
 	l := w.lanes[w.owner]
 	b := w.batch(record.Span{From: w.raw, To: w.raw + 1})
 	w.raw++
-	was := l.mu.empty
-	l.mu.empty = was || !room
+	was := l.mu.released
+	l.mu.released = was || !room
 	l.Offer(NewOffered(b, time.Now(), NewIDs(part)))
-	l.mu.empty = was
+	l.mu.released = was
 	b.Release()
 	return true
 }
@@ -236,28 +236,27 @@ func (w *places) gather(i int) bool {
 // commit closes the open load, commits the first closed one, and loses the answer if err is set.
 func (w *places) commit(i int, err error) bool {
 	l := w.lanes[i]
-	for _, ld := range l.loads {
-		if !ld.partial() {
-			l.closeLoad(ld)
+	for u := range l.filling {
+		if !u.open.partial() {
+			l.closeLoad(u)
 		}
 	}
-	n := l.nextCommit(time.Now().Add(time.Hour))
-	if n < 0 {
+	u := l.nextCommit(time.Now().Add(time.Hour))
+	if u == nil {
 		return false
 	}
-	ld := l.ready[n]
-	l.ready = slices.Delete(l.ready, n, n+1)
-	if l.unreserved(ld) {
-		reserveOutcome{commitOutcome{load: ld, err: l.reserve(w.Context(), ld, 0)}}.apply(l, time.Now())
+	o := l.startCommit(u, time.Now())
+	if o.reserves {
+		o.err = l.reserve(w.Context(), o.load, 0)
+		o.apply(l, time.Now())
 		return true
 	}
 	if w.answer = err; err != nil {
 		w.events--
 	}
-	l.writing++
-	receipt, cerr := l.finishLoad(w.Context(), ld)
+	o.receipt, o.err = l.finishLoad(w.Context(), o.load)
 	w.answer = nil
-	commitOutcome{load: ld, receipt: receipt, err: cerr}.apply(l, time.Now())
+	o.apply(l, time.Now())
 	return true
 }
 
@@ -319,11 +318,13 @@ func (w *places) key() string {
 		for _, o := range l.mu.queue {
 			fmt.Fprint(&b, "q", o.Batch.Span(), o.file)
 		}
-		for _, ld := range l.loads {
-			fmt.Fprint(&b, "l", ld.sink.Spans()[part], ld.file)
+		for u := range l.filling {
+			fmt.Fprint(&b, "l", u.open.sink.Spans()[part], u.open.file)
 		}
-		for _, ld := range l.ready {
-			fmt.Fprint(&b, "r", ld.sink.Spans()[part], ld.file)
+		for _, u := range l.ready {
+			for _, ld := range u.closed {
+				fmt.Fprint(&b, "r", ld.sink.Spans()[part], ld.file)
+			}
 		}
 	}
 	if w.files {

@@ -124,13 +124,13 @@ func TestLaterPortionsAreDecodedAheadAndAddedInOrder(t *testing.T) {
 	r.start(t.Context())
 	for range 2 {
 		j := <-r.done
-		if r.ended(t.Context(), j); !j.decoded || len(l.loads) > 0 {
-			t.Fatalf("%v: decoded is %t, and there are %d loads before the first portion is decoded", j.span, j.decoded, len(l.loads))
+		if r.ended(t.Context(), j); !j.decoded || len(l.filling) > 0 {
+			t.Fatalf("%v: decoded is %t, and there are %d loads before the first portion is decoded", j.span, j.decoded, len(l.filling))
 		}
 	}
 	release()
 	r.ended(t.Context(), <-r.done)
-	if got := l.loads[record.Partition{}].sink.(*sparseWriter).numbers; len(got) != 250 || !slices.IsSorted(got) {
+	if got := l.units[unitKey{}].open.sink.(*sparseWriter).numbers; len(got) != 250 || !slices.IsSorted(got) {
 		t.Errorf("the load has the rows %v", got)
 	}
 }

@@ -8,36 +8,41 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// progress is how far the lane is with one partition that it fills.
+// progress is the state of one partition that the lane fills.
 //
-// Invariant: while behind is false, each offset in [from, raw.To) is covered, held, parked, or passed over
-// because raw is damaged there, unless the coverage is not known yet.
+// Invariant: while behind is false and the coverage is known, each offset in [from, raw.To) is covered, pending,
+// parked, or skipped because raw is corrupt there.
 type progress struct {
-	raw     record.Span // what raw has
-	taken   int64       // where the records end that other processes have stored
-	from    int64       // offsets below are left to recovery
-	behind  bool        // offsets are neither covered nor held: the reader fetches them, and no batch is taken from memory
-	queued  bool        // it waits for its turn to be read
-	era     int         // grows when something that was held is let go, so that the reader begins again
-	file    record.Span // the reserved file that the reader fetches; empty if none
-	ahead   int64       // bytes that the reader has queued
-	ids     *IDs
-	marks   marks
-	pause   pause  // after a fault that concerns this partition
-	refused bool   // a file that the sink did not take was let go
-	fault   string // why raw cannot be read
+	table *table // nil unless the sink's tables are independent
+	ids   *IDs
+	begun time.Time // when the lane began to fill the partition
+
+	raw   record.Span // the offsets in raw
+	taken int64       // the end of the records that other processes have stored
+	from  int64       // offsets before it are left to recovery
+	marks marks
+
+	// behind means that there is a backlog. The reader fetches it, and no batch is taken from memory meanwhile.
+	behind bool
+	queued bool        // the partition is in Lane.mu.toRead
+	era    int         // grows with each rewind, which makes the reader start again
+	file   record.Span // the reserved file that the reader fetches; empty if none
+	ahead  int64       // bytes that the reader has queued
+
+	retry   retryDelay // delays the reader after a fault that concerns this partition
+	refused bool       // a load that the sink did not take was discarded
+	fault   string     // why raw cannot be read
 	damage  damage
 	wait    wait
-	begun   time.Time // when the lane began to fill the partition
 }
 
-// newProgress begins with a partition. Files are written in order, so nothing is taken for them
-// before their coverage is known; a table takes rows in any order.
-func newProgress(p record.Partition, raw record.Span, files bool) *progress {
-	return &progress{raw: raw, taken: raw.To, from: raw.From, behind: files, ids: NewIDs(p), pause: newPause(), begun: time.Now()}
+// newProgress returns the state of a newly assigned partition. With needsCoverage, no batch is taken until the
+// coverage is known.
+func newProgress(p record.Partition, raw record.Span, t *table, needsCoverage bool) *progress {
+	return &progress{table: t, raw: raw, taken: raw.To, from: raw.From, behind: needsCoverage, ids: NewIDs(p), retry: newRetryDelay(), begun: time.Now()}
 }
 
-// extend notes that raw has s too. It returns false if raw has more between s and what was known. The
+// extend notes that raw has stored s. It returns false if s does not follow the offsets that the lane knew of. The
 // mutex is held.
 func (l *Lane) extend(g *progress, s record.Span, stored time.Time) (follows bool) {
 	follows = s.From <= g.raw.To
@@ -49,10 +54,9 @@ func (l *Lane) extend(g *progress, s record.Span, stored time.Time) (follows boo
 	return follows
 }
 
-// gaps returns what raw has of p within a span, and neither the sink nor the lane. The mutex is
-// held.
+// gaps returns the offsets of p within a span that are neither covered nor pending. The mutex is held.
 func (l *Lane) gaps(p record.Partition, within record.Span) (out []record.Span) {
-	c, held := l.mu.coverage[p], l.mu.holding[p]
+	c, held := l.mu.coverage[p], l.mu.pending[p]
 	for _, m := range c.set.Missing(within) {
 		if held == nil {
 			out = append(out, m)
@@ -63,8 +67,7 @@ func (l *Lane) gaps(p record.Partition, within record.Span) (out []record.Span) 
 	return out
 }
 
-// review decides anew whether the lane is behind with p, after coverage or what is held has changed.
-// The mutex is held.
+// review decides whether p has a backlog, after its coverage or its pending offsets have changed. The mutex is held.
 func (l *Lane) review(p record.Partition) {
 	l.wakePutters()
 	g, c := l.mu.progress[p], l.mu.coverage[p]
@@ -83,32 +86,31 @@ func (l *Lane) fallBehind(p record.Partition, g *progress) {
 	g.behind = true
 	if c := l.mu.coverage[p]; !g.queued && c != nil && c.known && !l.trying(p, g) {
 		g.queued = true
-		l.mu.turns = append(l.mu.turns, p)
+		l.mu.toRead = append(l.mu.toRead, p)
 		l.reads.notify()
 	}
 }
 
-// trying reports whether the lane holds a whole file of a partition that the sink refuses: then it reads
-// no other one before it knows what becomes of this one. The mutex is held.
+// trying reports whether a whole load of a refused partition is pending. The reader then fetches no more of the
+// partition until that load is committed or discarded. The mutex is held.
 func (l *Lane) trying(p record.Partition, g *progress) bool {
-	return g.refused && l.mu.holding[p] != nil && len(l.gaps(p, g.file)) == 0
+	return g.refused && l.mu.pending[p] != nil && len(l.gaps(p, g.file)) == 0
 }
 
-// setBack notes that rows of p which the lane held are let go. The reader fetches them again, after a
-// pause if a fault is the reason, so that a batch that the sink never takes costs little. The mutex
-// is held.
-func (l *Lane) setBack(p record.Partition, fault bool, now time.Time) {
+// rewind makes the reader fetch pending rows of p again, after they were discarded. If a fault is the reason, it
+// waits first, so that a batch that the sink never takes costs little. The mutex is held.
+func (l *Lane) rewind(p record.Partition, fault bool, now time.Time) {
 	if g := l.mu.progress[p]; g != nil {
 		g.era++
 		if fault {
-			g.pause.failed(now)
+			g.retry.failed(now)
 		}
 		l.review(p)
 	}
 }
 
-// Lacks returns the parts of within that the sink does not have, by its answer or, after it has failed
-// to answer, by what raw notes. known is false before that, and if the lane does not fill p.
+// Lacks returns the parts of within that the sink does not cover. If the sink has failed to answer, it uses raw's copy
+// of the coverage. known is false if the lane has neither, or does not fill p.
 func (l *Lane) Lacks(p record.Partition, within record.Span) (missing []record.Span, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,14 +118,13 @@ func (l *Lane) Lacks(p record.Partition, within record.Span) (missing []record.S
 	return set.Missing(within), known && l.mu.progress[p] != nil
 }
 
-// Trim tells the lane that raw has a partition from an offset on. What the sink lacks in front of that it
-// will never get.
+// Trim tells the lane the new first offset of a partition in raw. The sink will never get earlier offsets.
 func (l *Lane) Trim(p record.Partition, first int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if g := l.mu.progress[p]; g != nil && first > g.raw.From {
 		g.raw.From, g.from = first, max(g.from, first)
-		g.era++ // what is read now may be in front of it
+		g.era++ // the reader may be at an earlier offset
 		l.review(p)
 	}
 }
@@ -169,8 +170,7 @@ func (m *marks) add(from int64, at time.Time) {
 	*m = append(all, mark{from, at})
 }
 
-// least returns the mark that is missed least: ages become less exact there by the smallest part of
-// themselves.
+// least returns the mark whose removal adds the smallest relative error to any age.
 func (m marks) least(now time.Time) (least int) {
 	smallest := math.Inf(1)
 	for i := 1; i < len(m)-1; i++ {
@@ -181,9 +181,9 @@ func (m marks) least(now time.Time) (least int) {
 	return least
 }
 
-// of returns when raw stored an offset, and forgets what is known of lower ones. ok is false if it is
+// storedAt returns when raw stored an offset, and drops the marks of earlier ones. ok is false if it is
 // not known.
-func (m *marks) of(offset int64) (at time.Time, ok bool) {
+func (m *marks) storedAt(offset int64) (at time.Time, ok bool) {
 	all := *m
 	for len(all) > 1 && all[1].from <= offset {
 		all = all[1:]

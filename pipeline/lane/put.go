@@ -29,7 +29,7 @@ func (l *Lane) Put(ctx context.Context, b *record.Batch) (next int64, taken bool
 			return g.raw.To, false, nil
 		}
 		o := NewOffered(b, time.Now(), g.ids)
-		if l.of(b.Partition).known && !g.behind && (l.room(b.Bytes) || l.fits(o)) {
+		if l.coverageOf(b.Partition).known && !g.behind && !g.table.suspended() && (l.room(b.Bytes) || l.fits(o)) {
 			l.extend(g, b.Span(), o.Stored)
 			l.take(o, nil)
 			return b.Next, true, nil
@@ -63,7 +63,7 @@ func (l *Lane) wakePutters() {
 // Learn asks the sink for its coverage of p, and waits for the answer through any outage.
 func (l *Lane) Learn(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 	l.mu.Lock()
-	c := l.of(p)
+	c := l.coverageOf(p)
 	c.known = false
 	c.overtake()
 	l.mu.Unlock()
@@ -76,13 +76,13 @@ func (l *Lane) Await(ctx context.Context, p record.Partition, s record.Span) (re
 	defer l.mu.Unlock()
 	l.mu.putting++
 	defer func() { l.mu.putting-- }()
-	for c := l.of(p); ; {
+	for c := l.coverageOf(p); ; {
 		if c.known && (s.Empty() || c.set.Covers(s)) {
 			return c.set.Clone(), nil
 		}
 		if !c.known {
 			c.live, l.mu.assigned = true, true
-			poke(l.wake)
+			wake(l.wake)
 		}
 		if err := l.waitForChange(ctx); err != nil {
 			return record.SpanSet{}, err
@@ -94,8 +94,8 @@ func (l *Lane) Await(ctx context.Context, p record.Partition, s record.Span) (re
 func (l *Lane) Flush(p record.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.close[p] = l.mu.offered
-	poke(l.wake)
+	l.mu.flush[p] = l.mu.offered
+	wake(l.wake)
 }
 
 // Given returns the offsets of p that the lane is responsible for, or false if it does not fill p.

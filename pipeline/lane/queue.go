@@ -14,6 +14,7 @@ type entry struct {
 	queued time.Time
 	reader *progress // if it was read from raw
 
+	table    *table    // nil unless the sink's tables are independent
 	progress *progress // of its partition when it was queued
 	era      int       // of progress
 
@@ -34,18 +35,78 @@ func (e *entry) longestValue() int {
 	return e.longest
 }
 
+// Offer gives the lane a batch that raw has stored. The lane queues it if it keeps up and has room.
+// Otherwise the batch is read back from raw later. Offer never waits.
+func (l *Lane) Offer(o *Offered) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, s := o.Batch.Partition, o.Batch.Span()
+	l.unhold(p, s) // in case it was announced
+	g := l.mu.progress[p]
+	if g == nil {
+		return // the partition was revoked, and its next owner reads the batch from raw
+	}
+	follows := l.extend(g, s, o.Stored)
+	full := l.mu.draining || !l.room(o.Batch.Bytes)
+	if full {
+		l.opt.Metrics.refused(l.opt.Stream, l.opt.Name)
+	}
+	// After a restore, raw gets records back that the sink has had. Their rows may have been erased since.
+	covered := l.opt.Reconcile != nil && l.coverageOf(p).set.Overlaps(s)
+	if g.behind || !follows || full || covered || g.table.suspended() {
+		l.fallBehind(p, g)
+		return
+	}
+	l.take(o, nil)
+}
+
+// Announce marks s as stored in raw and on its way to this lane, so that the lane does not read it
+// from raw.
+func (l *Lane) Announce(p record.Partition, s record.Span) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := l.mu.progress[p]; g != nil {
+		if !l.extend(g, s, time.Now()) {
+			l.fallBehind(p, g)
+		}
+		l.hold(p, s)
+	}
+}
+
+// hold marks offsets as pending, so that the reader does not fetch them. The mutex is held.
+func (l *Lane) hold(p record.Partition, s record.Span) {
+	set := l.mu.pending[p]
+	if set == nil {
+		set = &record.SpanSet{}
+		l.mu.pending[p] = set
+	}
+	set.Add(s)
+}
+
+// unhold marks offsets as no longer pending. The mutex is held.
+func (l *Lane) unhold(p record.Partition, s record.Span) {
+	if set := l.mu.pending[p]; set != nil {
+		set.Remove(s)
+		if set.Len() == 0 {
+			delete(l.mu.pending, p)
+		}
+	}
+}
+
 // take queues a batch. reader is nil unless the batch was read from raw. The mutex is held.
 func (l *Lane) take(o *Offered, reader *progress) {
 	o.Batch.Retain()
 	l.mu.offered++
 	e := &entry{Offered: o, number: l.mu.offered, queued: time.Now(), reader: reader, from: o.Batch.First}
-	if e.progress = l.mu.progress[o.Batch.Partition]; e.progress != nil {
+	e.table = l.independentTable(o.Batch.Partition.Topic)
+	e.progress = l.mu.progress[o.Batch.Partition]
+	if e.progress != nil {
 		e.era = e.progress.era
 	}
 	l.mu.queue = append(l.mu.queue, e)
 	l.count(e, o.Batch.Bytes)
 	l.hold(o.Batch.Partition, o.Batch.Span())
-	poke(l.wake)
+	wake(l.wake)
 }
 
 // count adds to the queued bytes. The mutex is held.
@@ -74,20 +135,27 @@ func (l *Lane) free(e *entry) {
 	}
 }
 
-// drop lets go of the rest of a queued batch. The reader fetches it again.
+// drop discards the rest of a queued batch. The reader fetches it again.
 func (l *Lane) drop(e *entry, fault bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unhold(e.Batch.Partition, e.span())
-	l.setBack(e.Batch.Partition, fault, now)
+	l.rewind(e.Batch.Partition, fault, now)
 	l.dequeue(e)
 }
 
-// dropQueue lets go of all queued batches. The mutex is held.
-func (l *Lane) dropQueue() {
-	for len(l.mu.queue) > 0 {
-		e := l.mu.queue[0]
+// dropQueue discards all queued batches. The mutex is held.
+func (l *Lane) dropQueue() { l.dropEntries(func(*entry) bool { return true }) }
+
+// dropEntries discards the queued batches that match. The caller must rewind their partitions, unless the lane is
+// draining. The mutex is held.
+func (l *Lane) dropEntries(matches func(*entry) bool) {
+	l.mu.queue = slices.DeleteFunc(l.mu.queue, func(e *entry) bool {
+		if !matches(e) {
+			return false
+		}
 		l.unhold(e.Batch.Partition, e.span())
-		l.dequeue(e)
-	}
+		l.free(e)
+		return true
+	})
 }

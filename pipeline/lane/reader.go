@@ -12,8 +12,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// The reader of a lane fetches from raw what was not taken from memory: in order, a few partitions at a
-// time, each until a file is full, and as fast as the lane's queue has room.
+// The reader of a lane fetches its backlog from raw, in offset order and as fast as the queue has room. The partitions
+// take turns, a few at a time. A turn lasts until a load is full.
 
 // follow is the reader's goroutine. It returns when ctx has ended.
 func (l *Lane) follow(ctx context.Context) {
@@ -45,54 +45,53 @@ func (l *Lane) nextTurn(now time.Time) (p record.Partition, g *progress, at time
 	at = now.Add(time.Minute)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.draining || !l.mu.suspension.since.IsZero() || len(l.mu.reading) >= l.readers() || l.mu.empty && (l.opt.Ranges == nil || l.opt.Shared == nil) {
+	if l.mu.draining || !l.mu.pause.since.IsZero() || len(l.mu.reading) >= l.readers() || l.mu.released && (l.opt.Ranges == nil || l.opt.Shared == nil) {
 		return p, nil, at
 	}
 	at = l.unpark(now, at)
-	for i := 0; i < len(l.mu.turns); {
-		p = l.mu.turns[i]
+	for i := 0; i < len(l.mu.toRead); {
+		p = l.mu.toRead[i]
 		g = l.mu.progress[p]
 		switch {
 		case g == nil || !g.queued: // revoked, or assigned again
-		case l.mu.reading[p], l.opt.Gate.Holds(p.Topic):
+		case l.mu.reading[p], g.table.suspended(), l.opt.Gate.Holds(p.Topic):
 			i++
 			continue
-		case g.pause.over(now):
+		case g.retry.over(now):
 			g.queued, l.mu.reading[p] = false, true
-			l.mu.turns = append(l.mu.turns[:i], l.mu.turns[i+1:]...)
+			l.mu.toRead = append(l.mu.toRead[:i], l.mu.toRead[i+1:]...)
 			return p, g, now
 		default:
-			if g.pause.until.Before(at) {
-				at = g.pause.until
+			if g.retry.until.Before(at) {
+				at = g.retry.until
 			}
 			i++
 			continue
 		}
-		l.mu.turns = append(l.mu.turns[:i], l.mu.turns[i+1:]...)
+		l.mu.toRead = append(l.mu.toRead[:i], l.mu.toRead[i+1:]...)
 	}
 	return p, nil, at
 }
 
-// errSetBack ends a turn whose partition was revoked or set back. errSilent ends one of a partition that
-// waits until the sink answers. Files that are due are left to other nodes meanwhile, which may reach it.
+// errRewound ends a turn whose partition was revoked or rewound. errUnreachable ends a turn during an outage of the
+// sink. Overdue files are left to other nodes meanwhile, which may be able to reach it.
 var (
-	errSetBack = errors.New("the partition was rewound")
-	errSilent  = errors.New("sink unreachable")
+	errRewound     = errors.New("the partition was rewound")
+	errUnreachable = errors.New("sink unreachable")
 )
 
-// endTurn puts a partition back into the line if the lane is still behind with it. A fault of raw
-// delays this partition alone.
+// endTurn queues a partition for another turn if it still has a backlog. A fault of raw delays only this partition.
 func (l *Lane) endTurn(ctx context.Context, p record.Partition, g *progress, err error) {
-	if errors.Is(err, errSetBack) || ctx.Err() != nil {
+	if errors.Is(err, errRewound) || ctx.Err() != nil {
 		err = nil
 	}
 	l.mu.Lock()
 	delete(l.mu.reading, p)
 	l.reads.notify()
-	poke(l.wake) // loads may be overdue
+	wake(l.wake) // loads may be overdue
 	was := g.fault
-	if errors.Is(err, errSilent) {
-		g.pause.failed(time.Now())
+	if errors.Is(err, errUnreachable) {
+		g.retry.failed(time.Now())
 		err = nil
 	}
 	if g.damage.passed.Len() == 0 {
@@ -100,8 +99,8 @@ func (l *Lane) endTurn(ctx context.Context, p record.Partition, g *progress, err
 	}
 	if err != nil {
 		g.fault = fmt.Sprintf("reading %v from %s: %v", p, l.origin(), err)
-		g.pause.failed(time.Now())
-		l.mu.close[p] = l.mu.offered // the rest of a file may never come, so a part of it must not keep its memory
+		g.retry.failed(time.Now())
+		l.mu.flush[p] = l.mu.offered // the rest of a file may never come, so a part of it must not keep its memory
 	}
 	changed := g.fault != was
 	if l.mu.progress[p] == g {
@@ -147,7 +146,7 @@ func (l *Lane) catchUp(ctx context.Context, p record.Partition, g *progress) err
 			return err
 		}
 		if s.file.Empty() && at < s.span.To && l.tooManyReaders() {
-			return errSetBack
+			return errRewound
 		}
 		return nil
 	})
@@ -185,14 +184,14 @@ func (l *Lane) read(ctx context.Context, p record.Partition, s record.Span, file
 	})
 }
 
-// nextSection decides what to fetch: the first gap of the partition, up to the end of a turn. In a
-// file sink a gap may lie in ranges that were reserved before, by an earlier owner or an earlier
-// load. They are fetched one by one, and each becomes the file that was reserved.
+// nextSection decides what to fetch: the first gap of the partition, up to the end of a turn. In a file sink, the gap
+// may consist of ranges that an earlier owner or load has reserved. These are fetched one by one, and each becomes
+// the file that was reserved.
 func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress) (s section, err error) {
 	l.mu.Lock()
 	if l.mu.progress[p] != g {
 		l.mu.Unlock()
-		return s, errSetBack
+		return s, errRewound
 	}
 	s.era = g.era
 	gaps := l.unread(p, g)
@@ -203,14 +202,14 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 	gap := gaps[0]
 	s.file = g.file
 	s.span = gap.Intersect(s.file)
-	if !s.span.Empty() && s.span.From == g.raw.From { // the file may begin in front of raw
+	if !s.span.Empty() && s.span.From == g.raw.From { // the file may begin before raw's first offset
 		s.span.From = l.gaps(p, s.file)[0].From
 	}
 	l.mu.Unlock()
 	if !s.span.Empty() {
 		return s, nil
 	}
-	switch old, err := l.note(ctx, p, g, gap.From); {
+	switch old, err := l.noteAge(ctx, p, g, gap.From); {
 	case err != nil:
 		l.passOver(p, g, record.Span{From: gap.From, To: gap.From}, err)
 		return section{}, err
@@ -218,10 +217,10 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 		return section{}, l.leaveToRecovery(ctx, p, g, gap)
 	}
 	l.mu.Lock()
-	silent := l.mu.empty
+	released := l.mu.released
 	l.mu.Unlock()
-	if silent {
-		return section{}, errSilent
+	if released {
+		return section{}, errUnreachable
 	}
 	s.file = record.Span{}
 	if l.opt.Ranges != nil {
@@ -232,16 +231,16 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g.file, s.span = s.file, s.file
-	s.stored, _ = g.marks.of(gap.From)
+	s.stored, _ = g.marks.storedAt(gap.From)
 	if s.file.Empty() {
 		s.span = record.Span{From: gap.From, To: min(gap.To, gap.From+max(l.limits.Load().Roll.Rows, turn))}
 	}
 	return s, nil
 }
 
-// note records when raw stored an offset, from which the delay of the sink is computed. old says
-// that it is for recovery.
-func (l *Lane) note(ctx context.Context, p record.Partition, g *progress, offset int64) (old bool, err error) {
+// noteAge records when raw stored an offset, from which the age of the backlog is computed. old means that the
+// offset should be left to recovery.
+func (l *Lane) noteAge(ctx context.Context, p record.Partition, g *progress, offset int64) (old bool, err error) {
 	at, stored, err := l.opt.Raw.Written(ctx, p, offset)
 	if err != nil || !stored {
 		return false, err
@@ -257,7 +256,7 @@ func (l *Lane) note(ctx context.Context, p record.Partition, g *progress, offset
 func (l *Lane) shared(ctx context.Context) bool {
 	now := time.Now()
 	l.mu.Lock()
-	taken := now.Sub(l.mu.takenBack) < aloneFor || !l.mu.alone.over(now)
+	taken := now.Sub(l.mu.takenBack) < aloneFor || !l.mu.sharing.over(now)
 	l.mu.Unlock()
 	if l.opt.Shared == nil || taken {
 		return false
@@ -266,10 +265,10 @@ func (l *Lane) shared(ctx context.Context) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !shared {
-		l.mu.alone.failed(now)
+		l.mu.sharing.failed(now)
 		return false
 	}
-	l.mu.alone.Reset()
+	l.mu.sharing.Reset()
 	return true
 }
 
@@ -288,8 +287,8 @@ func (l *Lane) TakeBack(p record.Partition) {
 	}
 }
 
-// reserved returns the reserved file that has the begin of a gap and is not written yet; empty if the
-// gap lies behind all of them.
+// reserved returns the reserved and unwritten file that contains the start of a gap. It is empty if the gap comes
+// after all reserved files.
 func (l *Lane) reserved(ctx context.Context, p record.Partition, gap record.Span) (file record.Span, err error) {
 	state, err := l.opt.Ranges.State(ctx, p)
 	if err != nil || gap.From >= state.Reserved.To {
@@ -298,31 +297,30 @@ func (l *Lane) reserved(ctx context.Context, p record.Partition, gap record.Span
 	i := slices.IndexFunc(state.Missing, func(f record.Span) bool { return f.Overlaps(gap) })
 	if i < 0 { // others have written it
 		l.noteCovered(p, state.Covered)
-		return file, errSetBack
+		return file, errRewound
 	}
 	there, err := l.Holds(ctx, p, state.Missing[i])
 	switch {
 	case err != nil:
 		return file, err
 	case there: // its writer has stored it meanwhile
-		return file, errSetBack
+		return file, errRewound
 	}
 	return state.Missing[i], nil
 }
 
-// leaveToRecovery hands over what raw has of a partition now, because its oldest records have waited
-// for longer than the deadline: all nodes that recover share this work, while the lane goes on at the
-// end of raw.
+// leaveToRecovery hands over the backlog of a partition, because its oldest records have waited for longer than the
+// deadline. All recovery nodes share that work, while the lane continues at the end of raw.
 func (l *Lane) leaveToRecovery(ctx context.Context, p record.Partition, g *progress, gap record.Span) error {
 	l.mu.Lock()
-	to, silent := g.raw.To, l.mu.empty
+	to, released := g.raw.To, l.mu.released
 	l.mu.Unlock()
 	if l.opt.Ranges != nil {
 		if err := l.opt.Ranges.HandOver(ctx, p, to); err != nil {
 			return ofRanges(err)
 		}
 	}
-	if !silent { // else it was told that rows wait in raw
+	if !released { // otherwise the log already says that the backlog stays in raw
 		l.opt.Log.Info("sink lag exceeds its deadline; the backlog is shared among all recovery nodes", "sink", l.opt.Name, "partition", p.String(), "from", gap.From, "to", to)
 	}
 	l.mu.Lock()
@@ -335,7 +333,7 @@ func (l *Lane) leaveToRecovery(ctx context.Context, p record.Partition, g *progr
 // is written whole, however large it is. And no load is closed for size before the lane is tight, so
 // a large record would wait for its age. The mutex is held.
 func (l *Lane) fits(o *Offered) bool {
-	return !l.mu.empty && len(l.mu.queue) == 0 && (!o.file.Empty() || !l.tight())
+	return !l.mu.released && len(l.mu.queue) == 0 && (!o.file.Empty() || !l.tight())
 }
 
 // queueBlock queues a block of raw in pieces. After a large block it waits until the lane has consumed
@@ -383,7 +381,7 @@ func (l *Lane) await(ctx context.Context, p record.Partition, g *progress, era i
 		l.mu.Unlock()
 		switch {
 		case over:
-			return errSetBack
+			return errRewound
 		case done:
 			return nil
 		}

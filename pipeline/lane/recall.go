@@ -6,16 +6,16 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// agesAtOnce limits the requests to raw for the ages of what a silent sink lacks.
+// agesAtOnce limits the requests to raw for the age of an unreachable sink's backlog.
 const agesAtOnce = 8
 
-// recall reads what raw notes of the sink's coverage. While a sink has not answered since the process
-// began, that tells how far behind it is: it may lack what the sink got last.
-func (l *Lane) recall(ctx context.Context) {
+// recall reads raw's copy of the coverage of those partitions that the sink has not answered for. The status
+// estimates the backlog from it. The copy may lack the sink's last commits.
+func (l *Lane) recall(ctx context.Context, partitions []record.Partition) {
 	if l.opt.Noted == nil {
 		return
 	}
-	for _, p := range l.unrecalled() {
+	for _, p := range l.unrecalled(partitions) {
 		set, err := l.noted(ctx, p)
 		if err != nil {
 			return // the next attempt to open the sink asks again
@@ -24,8 +24,8 @@ func (l *Lane) recall(ctx context.Context) {
 		l.mu.recalled[p] = set
 		l.mu.Unlock()
 	}
-	for p, g := range l.undated() {
-		_, _ = l.note(ctx, p, g.progress, g.offset) // without an answer the age counts from the start of the process
+	for p, g := range l.undated(partitions) {
+		_, _ = l.noteAge(ctx, p, g.progress, g.offset) // without an answer the age counts from the start of the process
 	}
 }
 
@@ -37,12 +37,12 @@ func (l *Lane) noted(ctx context.Context, p record.Partition) (record.SpanSet, e
 	return state.Covered, err
 }
 
-// unrecalled lists partitions whose coverage is not known at all.
-func (l *Lane) unrecalled() (out []record.Partition) {
+// unrecalled returns the filled partitions among the given ones whose coverage is not known at all.
+func (l *Lane) unrecalled(partitions []record.Partition) (out []record.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for p := range l.mu.progress {
-		if _, known := l.covers(p); !known {
+	for _, p := range partitions {
+		if _, known := l.covers(p); !known && l.mu.progress[p] != nil {
 			out = append(out, p)
 		}
 	}
@@ -54,16 +54,19 @@ type undated struct {
 	offset int64
 }
 
-// undated lists partitions of which it is not known when raw stored the first offset that the sink
-// lacks.
-func (l *Lane) undated() map[record.Partition]undated {
+// undated returns some of the partitions that have a backlog of unknown age.
+func (l *Lane) undated(partitions []record.Partition) map[record.Partition]undated {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := map[record.Partition]undated{}
-	for p, g := range l.mu.progress {
+	for _, p := range partitions {
+		g := l.mu.progress[p]
+		if g == nil {
+			continue
+		}
 		set, ok := l.covers(p)
 		if missing := set.Missing(g.raw); ok && len(missing) > 0 && len(out) < agesAtOnce {
-			if _, dated := g.marks.of(missing[0].From); !dated {
+			if _, dated := g.marks.storedAt(missing[0].From); !dated {
 				out[p] = undated{g, missing[0].From}
 			}
 		}
@@ -71,8 +74,7 @@ func (l *Lane) undated() map[record.Partition]undated {
 	return out
 }
 
-// covers returns what the sink covers of p, as was noted if the sink has not been asked. The mutex is
-// held.
+// covers returns the coverage of p, or raw's copy of it if the sink has not answered. The mutex is held.
 func (l *Lane) covers(p record.Partition) (set record.SpanSet, ok bool) {
 	if c := l.mu.coverage[p]; c != nil && c.known {
 		return c.set, true

@@ -229,41 +229,28 @@ func (l *Lane) noteRefusals(ld *load) {
 	}
 }
 
-// block lets go of a load with a topic that the sink refuses. The topic waits in raw, and the other
+// block discards a load with a topic that the sink refuses. The topic waits in raw, and the other
 // rows are read from there at once.
 func (l *Lane) block(ld *load, e *refusedTopic, now time.Time) {
 	partitions := ld.sink.Spans()
-	if l.discard(ld); l.InOrder() { // later loads must not overtake its rows
-		l.putBack(ld.key, now)
+	l.discard(ld)
+	if l.InOrder() { // later loads must not overtake its rows
+		l.returnToRaw(ld.unit, now)
 	}
-	l.healthy()
+	l.noteAnswered(ld.unit)
 	if e.bySink {
 		_ = l.refuse(e.topic, e.text) // it returns an error like e
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dropTopic(e.topic)
+	l.dropEntries(func(queued *entry) bool { return topicOf(queued.Batch.Partition) == e.topic })
 	for p := range l.mu.progress {
 		if _, loaded := partitions[p]; loaded || topicOf(p) == e.topic {
-			l.setBack(p, false, now)
+			l.rewind(p, false, now)
 		}
 		if topicOf(p) == e.topic {
-			l.mu.progress[p].pause.until = now.Add(refusedAgain)
+			l.mu.progress[p].retry.until = now.Add(refusedAgain)
 		}
-	}
-}
-
-// dropTopic lets go of the queued batches of a topic. The mutex is held.
-func (l *Lane) dropTopic(t topic) {
-	queue := l.mu.queue
-	l.mu.queue = nil
-	for _, o := range queue {
-		if topicOf(o.Batch.Partition) != t {
-			l.mu.queue = append(l.mu.queue, o)
-			continue
-		}
-		l.unhold(o.Batch.Partition, o.span())
-		l.free(o)
 	}
 }
 
@@ -276,32 +263,36 @@ func (l *Lane) isBlocked(t topic) bool {
 	return r != nil && !r.blocked.IsZero()
 }
 
-// caughtUp reports whether no more rows are on their way into the loads. A topic that is blocked, or that waits for a
-// migration, may have none for minutes. The mutex is held.
+// caughtUp reports whether no more rows are on their way into the loads. It ignores topics that are blocked or wait
+// for a migration, and suspended tables, since these may get no rows for minutes. The mutex is held.
 func (l *Lane) caughtUp() bool {
 	now := time.Now()
-	return len(l.mu.queue)+len(l.mu.reading) == 0 && !slices.ContainsFunc(l.mu.turns, func(p record.Partition) bool {
+	return len(l.mu.queue)+len(l.mu.reading) == 0 && !slices.ContainsFunc(l.mu.toRead, func(p record.Partition) bool {
 		r, g := l.mu.refusals[topicOf(p)], l.mu.progress[p]
-		refused := r != nil && !r.blocked.IsZero() && g != nil && !g.pause.over(now)
-		return !refused && !l.opt.Gate.Holds(p.Topic)
+		refused := r != nil && !r.blocked.IsZero() && g != nil && !g.retry.over(now)
+		return !refused && !l.tableOf(p.Topic).suspended() && !l.opt.Gate.Holds(p.Topic)
 	})
 }
 
-// blockedTopic returns the topic that has been blocked for the longest time, or nil. One that is not
-// tried any more is another node's by now. The mutex is held.
+// isBlockedHere reports whether the topic is blocked. One that is no longer tried has moved to another node.
+func (r *refusal) isBlockedHere() bool {
+	return r != nil && !r.blocked.IsZero() && time.Since(r.tried) < 5*refusedAgain
+}
+
+// blockedTopic returns the topic that has been blocked for the longest time, or nil. The mutex is held.
 func (l *Lane) blockedTopic() (first *refusal) {
 	for _, r := range l.mu.refusals {
-		if !r.blocked.IsZero() && time.Since(r.tried) < 5*refusedAgain && (first == nil || r.blocked.Before(first.blocked)) {
+		if r.isBlockedHere() && (first == nil || r.blocked.Before(first.blocked)) {
 			first = r
 		}
 	}
 	return first
 }
 
-// OfTopic reports whether an error concerns one topic alone, whose records the sink refuses.
+// OfTopic reports whether an error concerns one topic alone, because the sink refuses its records or its table
+// is independent of the others.
 func OfTopic(err error) bool {
-	var e *refusedTopic
-	return errors.As(err, &e)
+	return errors.As(err, new(*refusedTopic)) || errors.As(err, new(tableError))
 }
 
 // refused converts the error of a sink that could not report rejects because of a blocked topic, or

@@ -13,17 +13,17 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// decoding is how the lane gets values as columns. The schemas for that are fetched beside the
-// lane's goroutine, while the first batch stays in the queue.
+// decoding is the state of the decoders, which turn values into columns. A preparation fetches the schemas for them in
+// the background, while the batch that needs them stays in the queue.
 type decoding struct {
 	decoders  []*decoder       // idle ones; none if the sink takes values as bytes
 	first     *decoder         // the others are its forks
 	held      int64            // memory of the decoders, counted against the queue
 	preparing bool             // then nothing else uses the decoders
 	lacked    bool             // no slice was added since the last preparation, so decoding ahead may be in vain
-	failed    bool             // the last preparation
+	failed    bool             // the last preparation has failed
 	failedAt  record.Partition // of the batch that was last prepared for
-	again     pause
+	again     retryDelay
 	scouted   scouted
 }
 
@@ -32,7 +32,7 @@ func newDecoding(v *schema.Values, tap *tables.Tap, traces tracing.Scope) decodi
 		return decoding{}
 	}
 	d := newDecoder(v.Decoder(true), tap, traces, true)
-	return decoding{first: d, decoders: []*decoder{d}, again: newPause(), scouted: scouted{map[record.Partition]int64{}, map[topic]int{}}}
+	return decoding{first: d, decoders: []*decoder{d}, again: newRetryDelay(), scouted: scouted{map[record.Partition]int64{}, map[topic]int{}}}
 }
 
 // borrow returns an idle decoder, or nil if the sink takes values as bytes.
@@ -65,8 +65,10 @@ const prepareTime = 10 * time.Second
 func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 	v := &l.values
 	v.preparing, v.lacked, v.failedAt = true, true, p
-	o := &prepareOutcome{errFault}
-	l.beside(ctx, o, func() {
+	l.mu.Lock()
+	o := &prepareOutcome{table: l.independentTable(p.Topic), err: errFault}
+	l.mu.Unlock()
+	l.background(ctx, o, func() {
 		ctx, cancel := context.WithTimeout(ctx, prepareTime)
 		defer cancel()
 		err := d.prepare(ctx)
@@ -77,28 +79,45 @@ func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
 	})
 }
 
-// decoded ends a fault that no successful preparation will: that of a sidecar, which the next attempt calls again.
-func (l *Lane) decoded(p record.Partition, now time.Time) {
-	if l.values.lacked = false; l.values.failed && p == l.values.failedAt {
+// decoded ends a fault of the decoder once a slice of the same partition or table has been decoded. A successful
+// preparation would not end that of a sidecar, which only the next attempt to decode calls again.
+func (l *Lane) decoded(e *entry, now time.Time) {
+	l.values.lacked = false
+	if l.values.failed && e.Batch.Partition == l.values.failedAt {
 		prepareOutcome{}.apply(l, now)
+	}
+	if e.table != nil && e.table.undecoded {
+		l.endWriteFault(e.table)
 	}
 }
 
-type prepareOutcome struct{ err error }
+type prepareOutcome struct {
+	table *table // nil unless the sink's tables are independent
+	err   error
+}
 
-// apply shows a fault, which is not one of the destination: what the lane has is committed
-// meanwhile.
+// apply reports a fault, which is not one of the sink: loads are still committed meanwhile. If the batch is for an
+// independent table, that table is suspended, so that the batches of the others can be decoded.
 func (r prepareOutcome) apply(l *Lane, now time.Time) {
 	v := &l.values
-	v.preparing, v.failed = false, r.err != nil
-	if r.err != nil {
-		v.again.failed(now)
-		l.show(r.err, v.again.until.Sub(now))
+	v.preparing = false
+	if t := r.table; t != nil {
+		if r.err != nil {
+			t.undecoded = true
+			l.suspendUntilProbed(t, now)
+			l.setTableFault(t, &t.writeFault, r.err, t.pollRetry.until.Sub(now))
+		}
 		return
 	}
-	v.again = newPause()
-	if l.silent.IsZero() {
-		l.healthy()
+	v.failed = r.err != nil
+	if r.err != nil {
+		v.again.failed(now)
+		l.reportFault(r.err, v.again.until.Sub(now))
+		return
+	}
+	v.again = newRetryDelay()
+	if l.downSince.IsZero() {
+		l.noteReachable()
 	}
 }
 

@@ -3,7 +3,6 @@ package lane
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -41,18 +40,33 @@ func (ld *load) spillable() int64 {
 	return 0
 }
 
-// spillLargest moves the rows of the largest open files to the disk, so that they need not be closed early.
+// spillLargest moves the rows of the largest open loads to disk, so that they need not be closed early.
 func (l *Lane) spillLargest(ctx context.Context) {
-	if excess := l.excess(spillAbove); excess > 0 {
-		l.spill(ctx, largest(slices.Collect(maps.Values(l.loads)), (*load).spillable, excess))
+	excess := l.excess(spillAbove)
+	if excess == 0 {
+		return
 	}
+	var open []*load
+	for u := range l.filling {
+		open = append(open, u.open)
+	}
+	l.spill(ctx, largest(open, (*load).spillable, excess))
 }
 
-// spillWaiting frees the memory of closed files for the next ones, if there are more than can be committed at once.
+// spillWaiting frees the memory of closed loads that cannot be committed soon, so that the next ones can use it.
 func (l *Lane) spillWaiting(ctx context.Context) {
-	if len(l.ready) > l.commitsAtOnce() {
-		l.spill(ctx, slices.DeleteFunc(slices.Clone(l.ready), func(ld *load) bool { return ld.spillable() == 0 }))
+	var waiting []*load
+	for _, u := range l.ready {
+		if l.closed <= l.commitsAtOnce() && !u.table.congested() {
+			continue
+		}
+		for _, ld := range u.closed {
+			if ld.spillable() > 0 {
+				waiting = append(waiting, ld)
+			}
+		}
 	}
+	l.spill(ctx, waiting)
 }
 
 func (l *Lane) spill(ctx context.Context, loads []*load) {
@@ -67,8 +81,8 @@ func (l *Lane) spill(ctx context.Context, loads []*load) {
 		panic(errFault)
 	}
 	for _, ld := range loads {
-		l.reweigh(ld)
+		l.recount(ld)
 	}
 	l.reads.notify()
-	poke(l.wake) // gather may have stopped for lack of memory
+	wake(l.wake) // gather may have stopped for lack of memory
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,13 +117,26 @@ func TestEachTableIsReadOnceAndTheSinkIsLiveAfterwards(t *testing.T) {
 	}
 }
 
-func TestIdleTablesAreReadOnceForAllTheirPartitions(t *testing.T) {
+func TestIdleTablesAreReadInTurnWithinABudget(t *testing.T) {
 	tables := &topicTables{readAt: map[string]time.Time{}}
 	runTables(t, parallelTables{tables}, func(*Lane) {
-		time.Sleep(askAgain + 2*lookIdle)
-		const split = 32 // tables that were being read when only their first partitions became due
-		if reads, _ := tables.counts(); reads < 2*manyTables || reads > 2*manyTables+split {
-			t.Errorf("%d reads to open %d tables and to check them once", reads, manyTables)
+		time.Sleep(askAgain + maxScanInterval/2)
+		before, _ := tables.counts()
+		start := time.Now()
+		for minute := range manyTables/idlePollsPerMinute + 1 {
+			time.Sleep(time.Minute)
+			reads, _ := tables.counts()
+			if reads-before != idlePollsPerMinute {
+				t.Errorf("%d reads in minute %d", reads-before, minute)
+			}
+			before = reads
+		}
+		tables.mu.Lock()
+		defer tables.mu.Unlock()
+		for topic, at := range tables.readAt {
+			if at.Before(start) {
+				t.Errorf("table %s has not had its turn", topic)
+			}
 		}
 	})
 }
@@ -137,12 +151,22 @@ func TestAFailingTableDoesNotDelayTheOpeningOfOthers(t *testing.T) {
 	})
 }
 
-func TestAnOutageEndsTheOpeningOfTables(t *testing.T) {
-	tables := &topicTables{readAt: map[string]time.Time{}, fails: func(string) bool { return true }}
+func TestAnOutageOfAllTablesCausesFewRequestsAndEndsSoon(t *testing.T) {
+	var down atomic.Bool
+	down.Store(true)
+	tables := &topicTables{readAt: map[string]time.Time{}, fails: func(string) bool { return down.Load() }}
 	runTables(t, parallelTables{tables}, func(l *Lane) {
-		time.Sleep(tableLatency + time.Millisecond)
-		if reads, _ := tables.counts(); reads != 32 || l.Status().State != waiting {
-			t.Errorf("%d reads, and the state is %q", reads, l.Status().State)
+		time.Sleep(time.Minute)
+		before, _ := tables.counts()
+		time.Sleep(time.Minute)
+		reads, _ := tables.counts()
+		if st := l.Status(); reads-before > 2*60*retriesAtOnce || st.State != waiting || st.Reason != "320 of 320 tables failing; unreachable" {
+			t.Errorf("%d reads in a minute, and the state is %q: %s", reads-before, st.State, st.Reason)
+		}
+		down.Store(false)
+		time.Sleep(maxRetryDelay + manyTables*tableLatency/retriesAtOnce + 2*minScanInterval)
+		if left, st := unopened(t, l), l.Status(); len(left) > 0 || st.State != live {
+			t.Errorf("%d tables are not open after the outage, and the state is %q", len(left), st.State)
 		}
 	})
 }

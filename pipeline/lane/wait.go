@@ -61,7 +61,7 @@ func (l *Lane) park(r sinks.Receipt, now time.Time, took time.Duration) {
 	defer l.mu.Unlock()
 	for p, more := range r.Waiting {
 		if g := l.mu.progress[p]; g != nil {
-			g.wait.add(more, l.of(p).set, now, took)
+			g.wait.add(more, l.coverageOf(p).set, now, took)
 			l.mu.parked[p] = true
 		}
 	}
@@ -93,7 +93,7 @@ func (l *Lane) longestWaiting(now time.Time) (reason string, since time.Time) {
 	since = now.Add(-waitShown)
 	for p, g := range l.mu.progress {
 		if w := &g.wait; w.offsets.Len() > 0 && w.since.Before(since) {
-			if left := w.offsets.Difference(l.of(p).set).Within(g.raw); left.Len() > 0 {
+			if left := w.offsets.Difference(l.coverageOf(p).set).Within(g.raw); left.Len() > 0 {
 				reason, since = l.describeWait(p, sinks.Wait{Offsets: left, Cause: w.cause}).Error(), w.since
 			} else if w.parked.Len() == 0 {
 				*w = wait{}

@@ -113,6 +113,16 @@ func (g *Gate) Explain(topic, reason string, blocked bool) bool {
 	return reason != old.Reason
 }
 
+// HoldOf returns the hold of a topic, which is zero if there is none.
+func (g *Gate) HoldOf(topic string) Hold {
+	if g == nil {
+		return Hold{}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.holds[topic]
+}
+
 // Worst returns the oldest hold, preferring a blocked one. It is zero if there is none.
 func (g *Gate) Worst() (worst Hold) {
 	if g == nil {
