@@ -164,6 +164,9 @@ func (a *Agent) loop(ctx context.Context, work bool) {
 		switch more, err := a.round(ctx, work); {
 		case err != nil && ctx.Err() == nil:
 			pause = wait.Next(rand.Float64())
+			if more { // one broken table must not slow down the others
+				pause = 0
+			}
 			a.failed(err)
 		case more:
 			pause = 0
@@ -195,7 +198,7 @@ func (a *Agent) failed(err error) {
 
 // round searches for gaps and, if work is set, fills them. A problem of one partition, such as a
 // damaged segment, does not delay the others. A problem of the sink ends the round. more says that
-// windows are left.
+// windows are left, and that the next round should follow at once.
 func (a *Agent) round(ctx context.Context, work bool) (more bool, err error) {
 	if a.paused() {
 		return false, nil
@@ -217,9 +220,10 @@ func (a *Agent) round(ctx context.Context, work bool) (more bool, err error) {
 
 func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error) {
 	begun, bad, refused := time.Now(), map[record.Partition]bool{}, map[string]bool{}
+	wrote := false
 	for _, w := range due {
 		if time.Since(begun) > roundTime || a.paused() {
-			return true, err
+			return wrote || err == nil, err
 		}
 		if bad[w.p] || refused[w.p.Topic] || a.isHeld(w) {
 			continue
@@ -243,6 +247,7 @@ func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error
 			continue
 		}
 		if ok {
+			wrote = true
 			a.filled(w)
 		}
 	}
