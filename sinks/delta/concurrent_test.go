@@ -29,50 +29,40 @@ func ofTopics(n int, offset int64) (batches []*sinks.Batch) {
 	return batches
 }
 
-func TestTablesAreCommittedConcurrentlyWithinTheQueue(t *testing.T) {
-	for _, c := range []struct {
-		queue       int64
-		least, most float64 // requests in flight
-	}{{64 << 20, 12, 64}, {1 << 20, 0.9, 2}} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newReplica(t)
-			bucket := distantTables(l, c.queue)
-			s := l.sink()
-			l.write(s, ofTopics(16, 0)...)
-			before, start := bucket.Requests.Load(), time.Now()
-			receipt := must(l.begin(s, ofTopics(16, 1)...).Commit(t.Context(), noRejects))
-			inFlight := float64(bucket.Requests.Load()-before) * bucket.Latency.Seconds() / time.Since(start).Seconds()
-			if inFlight < c.least || inFlight > c.most {
-				t.Errorf("a queue of %d bytes has %.1f requests in flight", c.queue, inFlight)
+func TestOneWriterTakesSeveralTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newReplica(t)
+		distantTables(l, 64<<20)
+		s := l.sink()
+		l.write(s, ofTopics(16, 0)...)
+		receipt := must(l.begin(s, ofTopics(16, 1)...).Commit(t.Context(), noRejects))
+		for _, b := range ofTopics(16, 1) {
+			if got := receipt.Holds[b.Partition]; got.String() != sinks.Prefix(2).String() {
+				t.Errorf("the receipt has %v of %v", got, b.Partition)
 			}
-			for _, b := range ofTopics(16, 1) {
-				if got := receipt.Holds[b.Partition]; got.String() != sinks.Prefix(2).String() {
-					t.Errorf("the receipt has %v of %v", got, b.Partition)
-				}
-			}
-		})
-	}
+		}
+	})
 }
 
-func TestAFailedTableDoesNotInterruptTheOthers(t *testing.T) {
+func TestARetryOfSeveralTablesWritesEachOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := typedLake(t)
 		distantTables(l, 64<<20)
 		s, batches := l.sink(), ofTopics(8, 0)
 		l.faults.Fault(func(c storetest.Call) storetest.Fault {
-			if strings.HasPrefix(c.Key, "t00/") || strings.HasPrefix(c.Key, "t05/") {
+			if strings.HasPrefix(c.Key, "t03/") || strings.HasPrefix(c.Key, "t05/") {
 				return storetest.Deny
 			}
 			return storetest.None
 		})
 		w := l.begin(s, batches...)
 		_, err := w.Commit(t.Context(), noRejects)
-		if e, ok := errors.AsType[*sinks.TopicError](err); !ok || e.Partition.Topic != "t00" {
-			t.Fatalf("got %v, want the error of the first table", err)
+		if e, ok := errors.AsType[*sinks.TopicError](err); !ok || e.Partition.Topic != "t03" {
+			t.Fatalf("got %v, want the error of the first table that fails", err)
 		}
 		l.faults.Fault(nil)
 		for i, b := range batches {
-			if got, failed := len(l.cells(b.Partition)), i == 0 || i == 5; (got == 0) != failed {
+			if got, failed := len(l.cells(b.Partition)), i >= 3; (got == 0) != failed {
 				t.Errorf("%v has %d rows after the failure", b.Partition, got)
 			}
 		}

@@ -105,6 +105,12 @@ func (t *table) compact(ctx context.Context) error {
 func (v *view) merge(ctx context.Context, groups [][]*txlog.Add) (err error) {
 	u, s := v.newUpload(), v.scanOf(slices.Concat(groups...), v.file)
 	defer u.abandon()
+	var size int64
+	for _, a := range s.adds {
+		size += a.Size
+	}
+	end := v.sink.shared.Upkeep.BeginMerge(size)
+	defer end()
 	hidden := make([][]int64, len(s.Files))
 	superseded, err := s.superseded(ctx)
 	if err != nil {

@@ -101,6 +101,12 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 		defer cancel()
 		u.abandon(ctx)
 	}()
+	var size int64
+	for _, e := range slices.Concat(groups...) {
+		size += e.Size
+	}
+	end := s.sink.shared.Upkeep.BeginMerge(size)
+	defer end()
 	var replaced []snapshots.Entry
 	for _, files := range groups {
 		merged, err := s.merge(ctx, u, files)

@@ -57,8 +57,8 @@ type cacheKey struct {
 	table *mapping.Table
 }
 
-// maxCached bounds a Cache. Each change of a shape or a table brings another Converter.
-const maxCached = 1000
+// maxCached bounds a Cache. Each table needs one Converter, and each change of its shape or columns brings another.
+const maxCached = 10_000
 
 // Get is like New. alters must be the same in all calls.
 func (c *Cache) Get(shape *column.Shape, table *mapping.Table, alters bool) *Converter {

@@ -58,8 +58,8 @@ type layoutKey struct {
 	columns *mapping.Table
 }
 
-// maxLayouts bounds the layouts that are kept. Each change of a shape or a table brings another.
-const maxLayouts = 1000
+// maxLayouts bounds the layouts that are kept. Each table needs one, and each change of its shape or columns brings another.
+const maxLayouts = 10_000
 
 // Layout returns how rows of a shape are encoded. Their field ids are set when they are committed.
 func (e *Encoder) Layout(columns *mapping.Table, shape *column.Shape) (*parquetfile.Layout, error) {

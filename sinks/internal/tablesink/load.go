@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -33,8 +32,6 @@ type Table interface {
 // Load is a sinks.Writer without the commit protocol.
 type Load struct {
 	*Encoder
-	// Serial commits one table at a time. A rebuild needs that, because the stored files decide how much memory it takes.
-	Serial bool
 	// Stored means that the rows were read from the one table that they are for. See convert.ForStored.
 	Stored bool
 
@@ -235,6 +232,38 @@ func (l *Load) limitMemory() {
 	}
 }
 
+// minSpill keeps spilling from making row groups that are hardly larger than their metadata.
+const minSpill = 96 << 10
+
+// spillable returns the memory that writing the file's current row group to disk would free, or 0 if it is too small.
+func (f *Encoded) spillable() int64 {
+	used, held := f.writer.Buffered()
+	if used < minSpill || f.writer.Err() != nil {
+		return 0
+	}
+	return held
+}
+
+// Spillable implements ability.Spiller. A sink with one table has few loads, which limitMemory keeps small enough.
+func (l *Load) Spillable() (bytes int64) {
+	if !l.perTopic {
+		return 0
+	}
+	for _, f := range l.files {
+		bytes += f.spillable()
+	}
+	return bytes
+}
+
+// Spill implements ability.Spiller.
+func (l *Load) Spill() {
+	for _, f := range l.files {
+		if f.spillable() > 0 {
+			f.writer.Flush()
+		}
+	}
+}
+
 // Size implements sinks.Writer.
 func (l *Load) Size() sinks.Size {
 	total := sinks.Size{Held: l.rejects.Memory()}
@@ -248,8 +277,9 @@ func (l *Load) Size() sinks.Size {
 // Spans implements sinks.Writer.
 func (l *Load) Spans() map[record.Partition]record.SpanSet { return maps.Clone(l.spans) }
 
-// CommitWith implements Commit of sinks.Writer. Each table is committed on its own, with its own coverage, and
-// commit is called concurrently for different parts. After an error, any of the other tables may have their rows.
+// CommitWith implements Commit of sinks.Writer. The tables are committed one after the other, each with its own
+// coverage. After an error, the earlier tables have their rows. A lane gives each table a Load of its own, and commits
+// these concurrently.
 func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *Part) error) (sinks.Receipt, error) {
 	l.sealed = true
 	if err := l.rejects.Report(ctx, report); err != nil {
@@ -261,42 +291,15 @@ func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(
 			return sinks.Receipt{}, l.failure(t, err)
 		}
 	}
-	// Only the caller's context interrupts a commit. If another table's failure did, its outcome would be unknown.
-	err := guard.InOrder(context.WithoutCancel(ctx), l.window(), l.parts, func(_ context.Context, t *Part) (Spans, error) {
+	for _, t := range l.parts {
 		if err := commit(ctx, t); err != nil {
-			return nil, l.failure(t, err)
+			return sinks.Receipt{}, l.failure(t, err)
 		}
-		return t.Holds, nil
-	}, func(_ *Part, holds Spans) error {
-		maps.Copy(receipt.Holds, holds)
-		return nil
-	})
-	if err != nil {
-		return sinks.Receipt{}, err
+		maps.Copy(receipt.Holds, t.Holds)
 	}
 	size := l.Size()
 	receipt.Rows, receipt.Bytes = size.Rows, size.Out
 	return receipt, nil
-}
-
-const (
-	tablesAtOnce = 16
-	commitMemory = 1 << 20 // estimated for the metadata and the buffers of any commit
-	splitMemory  = 8       // estimated per byte of a file, which may have to be decoded and encoded again
-)
-
-// window limits the concurrent commits to the memory of half the sink's queue.
-func (l *Load) window() guard.Window[*Part] {
-	if l.Serial {
-		return guard.Window[*Part]{Items: 1}
-	}
-	return guard.Window[*Part]{Items: tablesAtOnce, Bytes: l.Deps.Queue / 2, Size: func(t *Part) int64 {
-		size := int64(commitMemory)
-		for _, f := range t.Files {
-			size += splitMemory * f.writer.Size().Out
-		}
-		return size
-	}}
 }
 
 // Discard implements sinks.Writer.

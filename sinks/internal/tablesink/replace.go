@@ -25,7 +25,6 @@ type Replacement struct {
 
 // NewReplacement returns the Replacement of an empty Load, which must get its batches through it.
 func NewReplacement(l *Load) *Replacement {
-	l.Serial = true
 	return &Replacement{Removed: Spans{}, load: l, ids: map[[8]byte]struct{}{}, found: map[string][]int64{}}
 }
 

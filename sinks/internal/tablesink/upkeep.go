@@ -12,16 +12,23 @@ import (
 const (
 	upkeepBackoff = 30 * time.Second
 	warnEvery     = 10 * time.Minute
+
+	// tablesInUpkeep is how many tables are maintained at a time. The upkeep of a small table mostly waits for requests.
+	tablesInUpkeep = 4
+	// smallMerge is the size of the files up to which a merge needs so little memory that it may run beside others.
+	smallMerge = 2 << 20
 )
 
-// Upkeep maintains the tables of a sink in the background, one at a time, so that it delays no receipt. It is safe
+// Upkeep maintains the tables of a sink in the background, a few at a time, so that it delays no receipt. It is safe
 // for concurrent use.
 type Upkeep struct {
 	deps    *sinks.Deps
 	format  string // of the tables, for messages
 	ctx     context.Context
 	cancel  context.CancelFunc
-	turn    guard.LongLock // held while a table is maintained
+	slots   chan struct{}  // has an element for each table that is being maintained
+	now     guard.LongLock // held by Now
+	merging guard.LongLock // held during a large merge
 	running sync.WaitGroup
 
 	mu        sync.Mutex
@@ -39,6 +46,7 @@ type warning struct {
 // NewUpkeep returns an Upkeep for tables of a format, such as Iceberg. The caller must stop it.
 func NewUpkeep(deps *sinks.Deps, format string) *Upkeep {
 	u := &Upkeep{deps: deps, format: format, started: map[Table]bool{}, failed: map[Table]time.Time{}, warned: map[warning]time.Time{}}
+	u.slots = make(chan struct{}, tablesInUpkeep)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	return u
 }
@@ -52,9 +60,9 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 	}
 	u.started[t] = true
 	u.running.Go(func() {
-		u.turn.Lock()
+		u.slots <- struct{}{}
 		err := work(u.ctx)
-		u.turn.Unlock()
+		<-u.slots
 		if err != nil && u.ctx.Err() == nil {
 			u.Warn(t, u.format+" table maintenance failed; retrying after a later commit", err)
 		}
@@ -76,9 +84,19 @@ func (u *Upkeep) Now(ctx context.Context, work func() error) error {
 	if stop(); ctx.Err() != nil {
 		return ctx.Err()
 	}
-	u.turn.Lock()
-	defer u.turn.Unlock()
+	u.now.Lock()
+	defer u.now.Unlock()
 	return work()
+}
+
+// BeginMerge waits until files of a total size may be merged. Large merges run one at a time, because each may take the
+// memory for sorting. The caller must call end.
+func (u *Upkeep) BeginMerge(bytes int64) (end func()) {
+	if bytes <= smallMerge {
+		return func() {}
+	}
+	u.merging.Lock()
+	return u.merging.Unlock
 }
 
 // Suspend sets whether Start refuses all work.

@@ -112,8 +112,8 @@ type formKey struct {
 	key   string
 }
 
-// maxForms bounds the forms that are kept. Each change of a shape brings another.
-const maxForms = 1000
+// maxForms bounds the forms that are kept. Each topic needs one, and each change of its shape brings another.
+const maxForms = 10_000
 
 func (k *Keeper) formOf(s *column.Shape, by Key) *form {
 	id := formKey{s, strings.Join(by.Columns, "\x00")}

@@ -27,7 +27,6 @@ type Load struct {
 // Begin returns a Load that encodes its rows with an empty tablesink.Load. again means that it is for a rebuild, so
 // that a record replaces the row that it already has.
 func (k *Keeper) Begin(l *tablesink.Load, again bool) *Load {
-	l.Serial = again
 	return &Load{Load: l, keeper: k, again: again, changes: map[*tablesink.Part]*Changes{}}
 }
 
@@ -148,7 +147,7 @@ func (l *Load) deletes() (n int64) {
 
 // CommitWith is that of tablesink.Load, after the keys were checked.
 func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(context.Context, *tablesink.Part) error) (sinks.Receipt, error) {
-	for _, part := range l.Parts() { // the concurrent commits then only read l.changes
+	for _, part := range l.Parts() {
 		if err := l.Changes(part).checkKeys(ctx); err != nil {
 			return sinks.Receipt{}, err
 		}
