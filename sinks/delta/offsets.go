@@ -218,17 +218,32 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 		err = t.inTurn(ctx, func() error {
 			f := feed{w, p}
 			if t.asked.asked[f] || !time.Now().Before(t.asked.expires) {
-				v, err := t.current(ctx)
+				current, err := t.currentOffsets(ctx)
 				if err != nil {
 					return err
 				}
-				t.asked = round{v.offsets, time.Now().Add(time.Second), map[feed]bool{}}
+				t.asked = round{current, time.Now().Add(time.Second), map[feed]bool{}}
 			}
 			set, t.asked.asked[f] = sinks.Prefix(t.asked.offsets[f]), true
 			return nil
 		})
 	}
 	return set, lakehouse.Failure(t, "read the coverage of", err)
+}
+
+// currentOffsets returns the offsets of the latest version. The state of an idle table stays parked. The caller holds
+// the turn.
+func (t *table) currentOffsets(ctx context.Context) (offsets, error) {
+	if t.seen != nil {
+		if same, err := t.log.ParkedIsCurrent(ctx); same || err != nil {
+			return t.seen, err
+		}
+	}
+	v, err := t.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.offsets, nil
 }
 
 // Origins implements sinks.Inventory.

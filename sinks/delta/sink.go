@@ -39,6 +39,8 @@ type Sink struct {
 	terms  []mapping.Term
 	unborn *mapping.Table // the columns of a table that does not exist
 	probed atomic.Bool
+
+	residents residents
 }
 
 type front = lakehouse.Front
@@ -105,8 +107,10 @@ func (s *Sink) tableOf(topic string) *table {
 	}
 	return s.shared.Table(path, func() lakehouse.Table {
 		t := newTable(s, path)
+		t.parkable = s.perTopic()
 		if s.KeepsLatest() {
 			t.deletedKeys = newTable(s, path+deletedFolder)
+			t.deletedKeys.parkable = t.parkable
 		}
 		return t
 	}).(*table)

@@ -90,7 +90,7 @@ func (t *table) adopt(log *txlog.Log) {
 	select {
 	case t.turn <- struct{}{}:
 		t.log.Adopt(log)
-		<-t.turn
+		t.endTurn()
 	default:
 	}
 }

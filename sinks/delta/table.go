@@ -30,12 +30,15 @@ type table struct {
 	store txlog.Store
 	tag   string                      // in the names of the data files of a replacement
 	known atomic.Pointer[description] // nil until the table has been seen
+	// parkable means that the state of its log counts against the limit of the sink's residents.
+	parkable bool
 
 	turn     chan struct{} // held to use the fields below
 	log      txlog.Log
 	restored restoredOffsets
 	asked    round
-	examined int64 // the version at which maintenance was last started
+	seen     offsets // of the state of log, also while that is parked; nil if they are unknown
+	examined int64   // the version at which maintenance was last started
 
 	files    fileCache
 	vacuumed time.Time // used only by the maintenance
@@ -70,9 +73,11 @@ func newTable(s *Sink, path string) *table {
 
 // Close implements lakehouse.Table.
 func (t *table) Close() error {
-	if t.deletedKeys != nil {
-		t.index.Close()
-		t.deletedKeys.index.Close()
+	for ; t != nil; t = t.deletedKeys {
+		if t.index != nil {
+			t.index.Close()
+		}
+		t.log.Close()
 	}
 	return nil
 }
@@ -116,7 +121,7 @@ func (v *view) exists() bool { return v.description != nil }
 func (t *table) inTurn(ctx context.Context, f func() error) error {
 	select {
 	case t.turn <- struct{}{}:
-		defer func() { <-t.turn }()
+		defer t.endTurn()
 		return f()
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -125,6 +130,7 @@ func (t *table) inTurn(ctx context.Context, f func() error) error {
 
 // current reads the new log entries. The caller holds the turn.
 func (t *table) current(ctx context.Context) (*view, error) {
+	t.seen = nil
 	if err := t.log.Update(ctx); err != nil {
 		return nil, err
 	}
@@ -149,6 +155,7 @@ func (t *table) see(ctx context.Context) (v *view, err error) {
 		return nil, blocked("%v", err)
 	}
 	t.known.Store(v.description)
+	t.seen = v.offsets
 	return v, nil
 }
 
@@ -218,6 +225,7 @@ func (v *view) commit(ctx context.Context, c *change) error {
 	if err != nil {
 		return err
 	}
+	v.seen = nil
 	err = v.log.Commit(ctx, actions)
 	c.committed = err == nil
 	for _, u := range []*upload{c.upload, c.vectors} {

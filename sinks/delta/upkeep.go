@@ -40,6 +40,7 @@ func (t *table) Maintain(ctx context.Context) (err error) {
 func (t *table) maintain(ctx context.Context) error {
 	var compact, checkpoint, vacuum bool
 	err := t.inTurn(ctx, func() error {
+		t.log.Unpark()
 		if t.log.State == nil || t.log.State.Version < 0 {
 			return nil
 		}

@@ -110,7 +110,7 @@ func (s Store) list(ctx context.Context, from int64) (files []logFile, _ error) 
 // Log follows the log of a table. It is used by one goroutine at a time.
 type Log struct {
 	Store
-	// State is nil until Update succeeds, and after an error that may have left it incomplete.
+	// State is nil until Update succeeds, after an error that may have left it incomplete, and while it is parked.
 	State *State
 	// Since names an application whose version is that of a log entry. State.Restored takes all later
 	// entries into account, including those that a checkpoint has replaced.
@@ -128,7 +128,8 @@ type Log struct {
 	// Engine is the name in the commits of this program.
 	Engine string
 
-	sum [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
+	sum    [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
+	parked *parked
 
 	salvaged      bool        // State was read from a corrupt log
 	loaded        record.Span // the versions whose entries the last load has read
@@ -138,7 +139,7 @@ type Log struct {
 // Adopt gives a Log that has no state a copy of that of another one for the same table, unless that was salvaged.
 // The next Update then reads only the last entry and the new ones.
 func (l *Log) Adopt(other *Log) {
-	if l.State != nil || other.State == nil || other.salvaged {
+	if l.State != nil || l.parked != nil || other.State == nil || other.salvaged {
 		return
 	}
 	l.State = other.State.Clone()
@@ -150,7 +151,11 @@ func (l *Log) Adopt(other *Log) {
 // Update reads the new entries. It starts over if the last known one was deleted or overwritten, as by
 // a writer without conditional requests, or because the table was replaced.
 func (l *Log) Update(ctx context.Context) error {
-	same, err := l.unchanged(ctx)
+	l.Unpark()
+	if l.State == nil {
+		return l.reload(ctx)
+	}
+	same, err := l.hasEntry(ctx, l.State.Version)
 	if err != nil {
 		return err
 	}
@@ -171,11 +176,12 @@ func (l *Log) Update(ctx context.Context) error {
 	}
 }
 
-func (l *Log) unchanged(ctx context.Context) (bool, error) {
-	if l.State == nil || l.sum == [sha256.Size]byte{} {
+// hasEntry reports whether the entry of the last known version is still the one that was read.
+func (l *Log) hasEntry(ctx context.Context, version int64) (bool, error) {
+	if l.sum == [sha256.Size]byte{} {
 		return false, nil
 	}
-	data, err := l.read(ctx, entryKey(l.State.Version), MaxEntry)
+	data, err := l.read(ctx, entryKey(version), MaxEntry)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil
 	}
@@ -322,7 +328,7 @@ func (l *Log) Commit(ctx context.Context, actions []Action) error {
 		return ErrConflict
 	}
 	// A writer that was suspended can recreate a version that a cleanup has deleted, together with its predecessor.
-	if same, err := l.unchanged(ctx); !same {
+	if same, err := l.hasEntry(ctx, l.State.Version); !same {
 		l.State = nil
 		return cmp.Or(err, ErrUnsure)
 	}

@@ -1,0 +1,82 @@
+package txlog
+
+import (
+	"reflect"
+	"testing"
+)
+
+// filled returns a value in which no field is zero, so that a field that the codec omits fails the test.
+func filled(t reflect.Type, next *int64) reflect.Value {
+	*next++
+	v := reflect.New(t).Elem()
+	switch t.Kind() {
+	case reflect.Pointer:
+		v.Set(filled(t.Elem(), next).Addr())
+	case reflect.Struct:
+		for i := range t.NumField() {
+			v.Field(i).Set(filled(t.Field(i).Type, next))
+		}
+	case reflect.Map:
+		v.Set(reflect.MakeMap(t))
+		v.SetMapIndex(filled(t.Key(), next), filled(t.Elem(), next))
+		v.SetMapIndex(filled(t.Key(), next), reflect.Zero(t.Elem()))
+	case reflect.String:
+		v.SetString("a%20\xff" + string(rune('A'+*next)))
+	case reflect.Bool:
+		v.SetBool(true)
+	default:
+		v.SetInt(-*next)
+	}
+	return v
+}
+
+func stateWithAllFields() *State {
+	var next int64
+	s := newState()
+	s.Version = 7
+	for _, a := range []*Add{filled(reflect.TypeFor[*Add](), &next).Interface().(*Add), {Path: "bare"}, {Path: "file:/empty", Partition: map[string]*string{}, BaseRowID: new(int64)}} {
+		s.Files[identify(a.Path, nil).Path] = a
+	}
+	for _, r := range []*Remove{filled(reflect.TypeFor[*Remove](), &next).Interface().(*Remove), {Path: "gone"}} {
+		s.Tombstones[identify(r.Path, r.Vector)] = r
+	}
+	return s
+}
+
+func TestAParkedStateIsRestoredWithAllFields(t *testing.T) {
+	l := Log{State: stateWithAllFields()}
+	if err := l.Park(t.TempDir()); err != nil || l.State != nil || l.Memory() != 0 {
+		t.Fatalf("after Park, the state is %+v: %v", l.State, err)
+	}
+	l.Unpark()
+	if !reflect.DeepEqual(l.State, stateWithAllFields()) {
+		t.Errorf("the state is %+v", l.State)
+	}
+}
+
+func TestAnUnreadableParkedStateIsNotUsed(t *testing.T) {
+	l := Log{State: stateWithAllFields()}
+	if err := l.Park(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.parked.file.Truncate(10); err != nil {
+		t.Fatal(err)
+	}
+	l.Unpark()
+	if l.State != nil || l.parked != nil {
+		t.Errorf("the state is %+v", l.State)
+	}
+}
+
+func FuzzParkedFiles(f *testing.F) {
+	f.Add(appendFiles(nil, stateWithAllFields()))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var first, second State
+		if readFiles(data, &first) != nil {
+			return
+		}
+		if err := readFiles(appendFiles(nil, &first), &second); err != nil || !reflect.DeepEqual(first, second) {
+			t.Errorf("%+v becomes %+v: %v", first, second, err)
+		}
+	})
+}

@@ -1,0 +1,76 @@
+package delta
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
+)
+
+// addTombstones gives a table the tombstones of a long history, as another engine would.
+func addTombstones(t *testing.T, table *table, n int) {
+	var actions []txlog.Action
+	for i := range n {
+		actions = append(actions, txlog.Action{Remove: &txlog.Remove{Path: fmt.Sprint("old", i), Deleted: new(time.Now().UnixMilli())}})
+	}
+	log := txlog.Log{Store: table.store}
+	if err := log.Update(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := log.Commit(t.Context(), actions); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheHistoriesOfManyTablesShareAMemoryLimit_Slow(t *testing.T) {
+	const tables, tombstones = 8, 12_000
+	synctest.Test(t, func(t *testing.T) {
+		l := newReplica(t)
+		bucket := distantTables(l, 1<<20)
+		s, first := l.sink(), ofTopics(tables, 0)
+		l.write(s, first...)
+		for _, b := range first {
+			addTombstones(t, s.tableOf(b.Partition.Topic), tombstones)
+		}
+		l.write(s, ofTopics(tables, 1)...)
+		s.shared.Upkeep.Wait()
+		var memory int64
+		for _, b := range first {
+			memory += s.tableOf(b.Partition.Topic).log.Memory()
+		}
+		if memory == 0 || memory > minResident {
+			t.Errorf("the states take %d bytes", memory)
+		}
+
+		checkCoverage := func(next int64) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			for _, b := range first {
+				if got := must(s.Coverage(t.Context(), b.Partition)); got.String() != sinks.Prefix(next).String() {
+					t.Errorf("the coverage of %v is %v", b.Partition, got)
+				}
+			}
+		}
+		before := bucket.Requests.Load()
+		checkCoverage(2)
+		if n := bucket.Requests.Load() - before; n != 2*tables {
+			t.Errorf("%d requests to poll %d tables", n, tables)
+		}
+		l.write(l.sink(), ofTopics(tables, 2)...) // another node
+		checkCoverage(3)
+		for _, b := range first {
+			parked, fresh := must(s.tableOf(b.Partition.Topic).snapshot(t.Context())), must(l.unopened().tableOf(b.Partition.Topic).snapshot(t.Context()))
+			if len(parked.state.Tombstones) < tombstones || len(parked.state.Files) != len(fresh.state.Files) {
+				t.Errorf("%v has %d files and %d tombstones", b.Partition, len(parked.state.Files), len(parked.state.Tombstones))
+			}
+			for _, a := range fresh.state.Files {
+				if !parked.state.Has(a) {
+					t.Errorf("%v lacks the file %s", b.Partition, a.Path)
+				}
+			}
+		}
+	})
+}
