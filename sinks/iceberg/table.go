@@ -141,11 +141,14 @@ func (t *table) loaded(response *catalog.Table, err error) (*view, error) {
 	if err := snapshots.CheckWritable(response.Metadata); err != nil {
 		return nil, blocked("%v", err)
 	}
-	t.access.Keep(response)
+	credentials := *response
+	credentials.Metadata = nil
+	t.access.Keep(&credentials)
 	return t.see(response.Metadata), nil
 }
 
-// known returns the latest version that was seen, or nil.
+// known returns the latest version that was seen, or nil. It lacks the earlier snapshots: each transaction loads
+// the table anyway, and the histories of a thousand tables would take too much memory.
 func (t *table) known() *view {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -167,7 +170,7 @@ func (t *table) see(m *catalog.Metadata) *view {
 			v.tree.Store, v.tree.Unnumbered = t.stage, true
 		}
 	}
-	t.latest = v
+	t.latest = &view{table: t, meta: m.WithoutHistory(), columns: v.columns, tree: v.tree}
 	return v
 }
 

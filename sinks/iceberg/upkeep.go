@@ -29,7 +29,7 @@ func (v *view) schedule() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	compact := v.mayCompact() && tablesink.CompactionDue(v.meta.LastSequenceNumber-t.upkeep.examined, v.countFiles("added"), v.countFiles("total"))
-	if (due || compact) && t.sink.shared.Upkeep.Start(t, func(ctx context.Context) error { return v.maintain(ctx, compact) }) && compact {
+	if (due || compact) && t.sink.shared.Upkeep.Start(t, func(ctx context.Context) error { return t.maintain(ctx, compact) }) && compact {
 		t.upkeep.examined = v.meta.LastSequenceNumber
 	}
 }
@@ -44,20 +44,9 @@ func (v *view) countFiles(which string) int {
 // Maintain implements lakehouse.Table.
 func (t *table) Maintain(ctx context.Context) (err error) {
 	for ; t != nil && t.known() != nil; t = t.deletedKeys {
-		err = errors.Join(err, lakehouse.Failure(t, "maintain", t.maintainNow(ctx)))
+		err = errors.Join(err, lakehouse.Failure(t, "maintain", t.maintain(ctx, true)))
 	}
 	return err
-}
-
-// maintainNow loads the table again, since other writers may have deleted the files of the known version.
-func (t *table) maintainNow(ctx context.Context) error {
-	v, err := t.load(ctx)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return v.maintain(ctx, v.mayCompact())
 }
 
 // mayCompact is false if compaction is off, or the table's summary shows too few files and no hidden rows.
@@ -91,17 +80,27 @@ func (v *view) purgeDue() bool {
 	return false
 }
 
-func (v *view) maintain(ctx context.Context, compact bool) (err error) {
-	if v.expiryDue() {
-		err = v.expire(ctx, (*view).outdated)
-	}
-	if v.expiryDue() || v.purgeDue() {
-		err = errors.Join(err, v.purge(ctx))
-	}
-	if !compact {
+// maintain expires snapshots, and with compact merges small files. It loads the table again, since other writers may
+// have deleted the files of the known version.
+func (t *table) maintain(ctx context.Context, compact bool) error {
+	v, err := t.load(ctx)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	if failed := v.known().compact(ctx); !errors.Is(failed, snapshots.ErrNotLive) { // another node was faster
+	expires := v.expiryDue()
+	if expires {
+		err = t.expire(ctx, (*view).outdated)
+	}
+	if expires || v.purgeDue() {
+		err = errors.Join(err, t.purge(ctx))
+	}
+	if !compact || !v.mayCompact() {
+		return err
+	}
+	// A compaction reads only the current snapshot, and loads the table again to commit.
+	if failed := t.known().compact(ctx); !errors.Is(failed, snapshots.ErrNotLive) { // another node was faster
 		err = errors.Join(err, failed)
 	}
 	return err

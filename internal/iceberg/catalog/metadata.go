@@ -151,6 +151,17 @@ func (m *Metadata) Snapshot(id int64) *Snapshot {
 // Current returns the head of Main, or nil.
 func (m *Metadata) Current() *Snapshot { return m.Snapshot(m.CurrentSnapshotID) }
 
+// WithoutHistory returns a copy that has only the current snapshot, and needs much less memory. Nothing may be
+// committed, expired or deleted on its basis.
+func (m *Metadata) WithoutHistory() *Metadata {
+	c := *m
+	c.Snapshots, c.snapshots = nil, nil
+	if current := m.Current(); current != nil {
+		c.Snapshots = []Snapshot{*current}
+	}
+	return &c
+}
+
 // History yields a snapshot and its ancestors, until one has expired.
 func (m *Metadata) History(id int64) iter.Seq[*Snapshot] {
 	return func(yield func(*Snapshot) bool) {
