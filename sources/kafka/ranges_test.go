@@ -1,15 +1,21 @@
 package kafka
 
 import (
+	"context"
 	"errors"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
@@ -63,4 +69,75 @@ func TestRangesReturnsThePartitionsBesideFailedOnes(t *testing.T) {
 			}
 		}
 	}, kfake.SeedTopics(3, "orders"))
+}
+
+func TestConcurrentExtentsShareRequests(t *testing.T) {
+	const partitions, brokers = 300, 3
+	bubble(t, func(w *world) {
+		for n := range int32(3) {
+			for range n {
+				w.check(w.client().ProduceSync(w.ctx, &kgo.Record{Topic: "orders", Partition: n}).FirstErr())
+			}
+		}
+		wire := &wire{Client: w.client()}
+		seen, err := wire.topology(w.ctx, []string{"orders"})
+		w.check(err)
+		var requests atomic.Int64
+		for _, key := range []kmsg.Key{kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch} {
+			w.cluster.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {
+				requests.Add(1)
+				w.cluster.SleepControl(func() { time.Sleep(10 * time.Millisecond) })
+				return nil, nil, false
+			})
+		}
+		var asking sync.WaitGroup
+		for n, l := range seen.topics["orders"].partitions {
+			asking.Go(func() {
+				want := extent{asked: true}
+				if n < 3 {
+					want.end = int64(n)
+					want.epochEnd = int64(n)
+				}
+				if got, err := wire.extent(w.ctx, spot{"orders", n, l}, place{epoch: l.epoch}); got != want || err != nil {
+					w.Errorf("partition %d has the extent %+v, want %+v: %v", n, got, want, err)
+				}
+			})
+		}
+		asking.Wait()
+		if n := requests.Load(); n > 3*3*brokers { // three kinds, and the first caller does not wait for the others
+			w.Errorf("%d partitions need %d requests", partitions, n)
+		}
+	}, kfake.Ports(9092, 9093, 9094), kfake.SeedTopics(partitions, "orders"))
+}
+
+func TestBatcherAsksAgainForALaterQueryAboutAPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b batcher
+		var sent int64
+		send := func(_ context.Context, _ int32, queries []offsetQuery) (map[key]listedOffset, error) {
+			time.Sleep(time.Second)
+			sent++
+			return map[key]listedOffset{queries[0].key(): {offset: sent}}, nil
+		}
+		first, cancel := context.WithCancel(t.Context())
+		answers := make([]int64, 3)
+		var asking sync.WaitGroup
+		for i, ctx := range []context.Context{first, t.Context(), t.Context()} {
+			asking.Go(func() { answers[i], _ = b.ask(ctx, offsetQuery{}, send) })
+			synctest.Wait()
+		}
+		cancel()
+		asking.Wait()
+		if !slices.Equal(answers, []int64{0, 2, 3}) {
+			t.Errorf("the answers are %v", answers)
+		}
+	})
+}
+
+func TestOffsetsFailAfterAPanic(t *testing.T) {
+	ctx := guard.With(t.Context(), func(*guard.Panic) {})
+	withoutClient := &wire{}
+	if _, err := withoutClient.offset(ctx, spot{topic: "orders"}, askLatest, 0); !errors.Is(err, errPanicked) {
+		t.Errorf("the error is %v", err)
+	}
 }

@@ -25,22 +25,30 @@ func (w *wire) uncommitted(ctx context.Context, o *Options, topics map[string]to
 	for k := range known {
 		delete(topics, k.topic)
 	}
-	maps.DeleteFunc(topics, func(name string, t topic) bool { return w.empty(ctx, name, t) })
-	if len(topics) == 0 {
+	names := w.withRecords(ctx, topics)
+	if len(names) == 0 {
 		return "", nil
 	}
 	return fmt.Sprintf("group %s has no committed offsets for %s, so `start: committed` reads from the earliest offset; "+
-		"check the group name, or set `start: earliest`", o.Group, strings.Join(slices.Sorted(maps.Keys(topics)), ", ")), nil
+		"check the group name, or set `start: earliest`", o.Group, strings.Join(names, ", ")), nil
 }
 
-// empty reports whether a topic is known to have no records.
-func (w *wire) empty(ctx context.Context, name string, t topic) bool {
-	for n, l := range t.partitions {
-		if log, err := w.extent(ctx, spot{name, n, l}, place{epoch: -1}); err != nil || log.end > log.start {
-			return false
+// withRecords returns the sorted names of the topics that are not known to be empty.
+func (w *wire) withRecords(ctx context.Context, topics map[string]topic) (names []string) {
+	var spots []spot
+	for name, t := range topics {
+		for n, l := range t.partitions {
+			spots = append(spots, spot{name, n, l})
 		}
 	}
-	return true
+	starts := w.offsets(ctx, spots, askEarliest, 0)
+	for k, end := range w.offsets(ctx, spots, askLatest, 0) {
+		if start := starts[k]; start.err != nil || end.err != nil || end.offset > start.offset {
+			names = append(names, k.topic)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // checkCommitted fails if start is committed and the group has no offsets to start from.

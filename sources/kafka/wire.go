@@ -1,18 +1,15 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/kafkaconn"
 )
 
@@ -23,6 +20,8 @@ type wire struct {
 	connector *kafkaconn.Connector
 	isolation int8 // 1 means read_committed
 	noEpochs  bool // leader epochs of the brokers are ignored
+
+	starts, ends, epochEnds batcher // for extent, which all partitions call at about the same time
 }
 
 // patience is the timeout of one request.
@@ -103,12 +102,14 @@ type spot struct {
 	leader
 }
 
+func (s spot) key() key { return key{s.topic, s.number} }
+
 var errNoLeader = fmt.Errorf("the partition has no leader: %w", kerr.LeaderNotAvailable)
 
 // offset returns the offset for a time in milliseconds, or for one of the special timestamps. It
 // returns -1 for a time after the last record.
 func (w *wire) offset(ctx context.Context, s spot, millis int64, isolation int8) (int64, error) {
-	got := w.offsets(ctx, []spot{s}, millis, isolation)[key{s.topic, s.number}]
+	got := w.offsets(ctx, []spot{s}, millis, isolation)[s.key()]
 	return got.offset, got.err
 }
 
@@ -120,48 +121,58 @@ type listedOffset struct {
 
 // offsets is offset for several partitions, with one request for each leader. The result has all of them.
 func (w *wire) offsets(ctx context.Context, spots []spot, millis int64, isolation int8) map[key]listedOffset {
-	byBroker := map[int32][]spot{}
+	answers := make(map[key]chan listedOffset, len(spots))
+	byBroker := map[int32][]offsetQuery{}
 	for _, s := range spots {
-		byBroker[s.broker] = append(byBroker[s.broker], s)
+		q := offsetQuery{spot: s, answer: make(chan listedOffset, 1)}
+		answers[s.key()] = q.answer
+		byBroker[s.broker] = append(byBroker[s.broker], q)
+	}
+	for broker, led := range byBroker {
+		go answerAll(ctx, broker, led, w.listOffsets(millis, isolation))
 	}
 	out := make(map[key]listedOffset, len(spots))
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for broker, led := range byBroker {
-		guard.Go(ctx, &asking, func() {
-			listed, err := w.listOffsets(ctx, broker, led, millis, isolation)
-			mu.Lock()
-			defer mu.Unlock()
-			for _, s := range led {
-				k := key{s.topic, s.number}
-				got, ok := listed[k]
-				if !ok {
-					got.err = cmp.Or(err, errNotListed)
-				}
-				out[k] = got
-			}
-		})
+	for k, answer := range answers {
+		out[k] = <-answer
 	}
-	asking.Wait()
 	return out
 }
 
-var errNotListed = errors.New("the ListOffsets response lacks the requested partition")
+var (
+	errNotListed = errors.New("the response lacks the requested partition")
+	errPanicked  = errors.New("internal error while requesting offsets")
+)
 
-// listOffsets sends one request to a broker, about partitions that it leads.
-func (w *wire) listOffsets(ctx context.Context, broker int32, spots []spot, millis int64, isolation int8) (map[key]listedOffset, error) {
-	if broker < 0 {
-		return nil, errNoLeader
+// listOffsets returns a function that sends a ListOffsets request.
+func (w *wire) listOffsets(millis int64, isolation int8) askBroker {
+	return func(ctx context.Context, broker int32, queries []offsetQuery) (map[key]listedOffset, error) {
+		if broker < 0 {
+			return nil, errNoLeader
+		}
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		resp, err := w.Broker(int(broker)).Request(ctx, listOffsetsRequest(queries, millis, isolation))
+		if err != nil {
+			return nil, err
+		}
+		listed := make(map[key]listedOffset, len(queries))
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				listed[key{t.Topic, p.Partition}] = listedOffset{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+			}
+		}
+		return listed, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+}
+
+func listOffsetsRequest(queries []offsetQuery, millis int64, isolation int8) *kmsg.ListOffsetsRequest {
 	topics := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
-	for _, s := range spots {
+	for _, q := range queries {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition = s.number
+		p.Partition = q.number
 		p.Timestamp = millis
-		p.CurrentLeaderEpoch = s.epoch
-		topics[s.topic] = append(topics[s.topic], p)
+		p.CurrentLeaderEpoch = q.epoch
+		topics[q.topic] = append(topics[q.topic], p)
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
@@ -171,17 +182,7 @@ func (w *wire) listOffsets(ctx context.Context, broker int32, spots []spot, mill
 		t.Partitions = partitions
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := w.Broker(int(broker)).Request(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	listed := make(map[key]listedOffset, len(spots))
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			listed[key{t.Topic, p.Partition}] = listedOffset{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
-		}
-	}
-	return listed, nil
+	return req
 }
 
 // from returns the offset that a start means for a partition.
@@ -193,18 +194,20 @@ func (w *wire) from(ctx context.Context, s spot, millis int64) (int64, error) {
 	return at, err
 }
 
-// extent returns the range of the log, and where the epoch of the place ends in it.
+// extent returns the range of the log, and where the epoch of the place ends in it. Concurrent calls share their
+// requests.
 func (w *wire) extent(ctx context.Context, s spot, at place) (log extent, err error) {
-	if log.start, err = w.offset(ctx, s, askEarliest, 0); err != nil {
+	q := offsetQuery{spot: s, epochToEnd: at.epoch}
+	if log.start, err = w.starts.ask(ctx, q, w.listOffsets(askEarliest, 0)); err != nil {
 		return log, fmt.Errorf("fetching the log start offset: %w", err)
 	}
-	if log.end, err = w.offset(ctx, s, askLatest, 0); err != nil {
+	if log.end, err = w.ends.ask(ctx, q, w.listOffsets(askLatest, 0)); err != nil {
 		return log, fmt.Errorf("fetching the log end offset: %w", err)
 	}
 	if at.epoch < 0 || s.epoch < 0 {
 		return log, nil
 	}
-	log.epochEnd, err = w.epochEnd(ctx, s, at.epoch)
+	log.epochEnd, err = w.epochEnds.ask(ctx, q, w.listEpochEnds)
 	switch {
 	case err == nil:
 		log.asked = true
@@ -237,28 +240,40 @@ func (w *wire) offers(ctx context.Context, broker kmsg.Requestor, key kmsg.Key, 
 
 var errOldAnswer = errors.New("the broker supports only an older version of the request")
 
-func (w *wire) epochEnd(ctx context.Context, s spot, epoch int32) (int64, error) {
+// listEpochEnds is an askBroker that sends an OffsetForLeaderEpoch request.
+func (w *wire) listEpochEnds(ctx context.Context, broker int32, queries []offsetQuery) (map[key]listedOffset, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	topics := map[string][]kmsg.OffsetForLeaderEpochRequestTopicPartition{}
+	for _, q := range queries {
+		p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+		p.Partition = q.number
+		p.CurrentLeaderEpoch = q.epoch
+		p.LeaderEpoch = q.epochToEnd
+		topics[q.topic] = append(topics[q.topic], p)
+	}
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = s.number, s.epoch, epoch
-	t := kmsg.NewOffsetForLeaderEpochRequestTopic()
-	t.Topic, t.Partitions = s.topic, []kmsg.OffsetForLeaderEpochRequestTopicPartition{p}
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{t}
-	got, err := w.Broker(int(s.broker)).Request(ctx, req)
+	for name, partitions := range topics {
+		t := kmsg.NewOffsetForLeaderEpochRequestTopic()
+		t.Topic = name
+		t.Partitions = partitions
+		req.Topics = append(req.Topics, t)
+	}
+	got, err := w.Broker(int(broker)).Request(ctx, req)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	resp := got.(*kmsg.OffsetForLeaderEpochResponse)
-	switch {
-	case resp.Version < epochVersion:
-		return 0, errOldAnswer
-	case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-		return 0, errors.New("the OffsetForLeaderEpoch response lacks the requested partition")
+	if resp.Version < epochVersion {
+		return nil, errOldAnswer
 	}
-	rp := resp.Topics[0].Partitions[0]
-	return rp.EndOffset, kerr.ErrorForCode(rp.ErrorCode)
+	listed := make(map[key]listedOffset, len(queries))
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			listed[key{t.Topic, p.Partition}] = listedOffset{p.EndOffset, kerr.ErrorForCode(p.ErrorCode)}
+		}
+	}
+	return listed, nil
 }
 
 // commit is the committed offset of one partition.
