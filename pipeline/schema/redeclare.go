@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	planner "github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/infer"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -32,14 +33,13 @@ func (v *Values) Redeclare(ctx context.Context) (changed []planner.Column, err e
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range folders {
-		more, err := v.redeclareTopic(ctx, folder, adds)
-		if err != nil {
-			return nil, err
-		}
-		changed = append(changed, more...)
+	byTopic, err := guard.Collect(ctx, guard.Requests, folders, func(ctx context.Context, folder string) ([]planner.Column, error) {
+		return v.redeclareTopic(ctx, folder, adds)
+	})
+	if err != nil {
+		return nil, err
 	}
-	return changed, nil
+	return append(changed, slices.Concat(byTopic...)...), nil
 }
 
 // addsDeclared reports whether a declaration alone makes a column. With a schema, that must also have the field.
@@ -110,15 +110,18 @@ func (v *Values) DropUndeclared(ctx context.Context) (names []string, err error)
 		return nil, err
 	}
 	folders, err := v.topicFolders(ctx)
-	for _, folder := range folders {
-		more, err := v.dropUndeclaredIn(ctx, columnsIn(v.Bucket, v.Stream, folder))
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, more...)
+	if err != nil {
+		return nil, err
 	}
+	byTopic, err := guard.Collect(ctx, guard.Requests, folders, func(ctx context.Context, folder string) ([]string, error) {
+		return v.dropUndeclaredIn(ctx, columnsIn(v.Bucket, v.Stream, folder))
+	})
+	if err != nil {
+		return nil, err
+	}
+	names = slices.Concat(byTopic...)
 	slices.Sort(names)
-	return slices.Compact(names), err
+	return slices.Compact(names), nil
 }
 
 func (v *Values) dropUndeclaredIn(ctx context.Context, stored columns) ([]string, error) {

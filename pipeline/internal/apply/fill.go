@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/retry"
@@ -36,12 +39,22 @@ func (s *Reader) lacks(ctx context.Context, i int, want map[record.Partition]rec
 	} else if err != nil {
 		return 0, err
 	}
-	for p, span := range want {
-		covered, err := coverage(ctx, p)
-		if IgnoreNotCreated(err) != nil {
-			return 0, err
+	tables := ability.ByTable(sink, slices.SortedFunc(maps.Keys(want), record.Partition.Compare), func(p record.Partition) string { return p.Topic })
+	err = guard.Metered(ctx, ability.TablesAtOnce(sink), tables, func(ctx context.Context, table []record.Partition) (lacking int64, _ error) {
+		for _, p := range table {
+			covered, err := coverage(ctx, p)
+			if IgnoreNotCreated(err) != nil {
+				return 0, err
+			}
+			lacking += want[p].Len() - covered.Within(want[p]).Len()
 		}
-		n += span.Len() - covered.Within(span).Len()
+		return lacking, nil
+	}, func(_ []record.Partition, lacking int64) error {
+		n += lacking
+		return nil
+	})
+	if err != nil {
+		return 0, err
 	}
 	return n, nil
 }
