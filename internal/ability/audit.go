@@ -25,6 +25,9 @@ type Examination struct {
 	ForeignFiles int64    // whose rows name no record
 	SkippedFiles int      // that could not be listed, and are left to later audits
 	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped
+
+	// ReadMemory estimates, by topic, the bytes of memory for reading any rows of its table. Topics may be missing.
+	ReadMemory map[string]int64
 }
 
 // Examine returns the zero value for a sink that is no Examiner.

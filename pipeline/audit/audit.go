@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/avrofile"
@@ -126,7 +128,7 @@ type auditor struct {
 
 	// While partitions are read at once, mu guards the facts that do not belong to one partition.
 	mu       sync.Mutex
-	counting guard.LongLock // held while a sink counts rows, which may scan a table
+	counting *semaphore.Weighted // of countingMemory; held while a sink counts rows, which may scan a table
 
 	first       *firstLook         // nil unless this is the second look
 	checkpoints []proof.Checkpoint // in the order of Sinks
@@ -185,6 +187,7 @@ func newAuditor(o Options) *auditor {
 		o.Window = 100_000
 	}
 	a := &auditor{Options: o, definitions: definitionsOf(&o), cores: runtime.GOMAXPROCS(0), began: time.Now()}
+	a.counting = semaphore.NewWeighted(countingMemory)
 	if o.Budget > 0 {
 		a.cores = 1
 	}
@@ -517,37 +520,68 @@ func (a *auditor) storedBefore(ctx context.Context, f *PartitionFacts, t time.Ti
 	return end, err
 }
 
-// readCoverage reads the coverage of sink i, until the sink fails. A table answers for all partitions from the same
-// metadata, so only files are listed concurrently.
+// coverageAnswer is what a sink has said about a partition.
+type coverageAnswer struct {
+	set, waited record.SpanSet
+	err         error
+}
+
+// readCoverage reads the coverage of sink i, until the sink fails.
 func (a *auditor) readCoverage(ctx context.Context, i int) error {
-	type answer struct {
-		set record.SpanSet
-		err error
-	}
-	parallel := 1
-	if a.facts.Sinks[i].Files {
-		parallel = guard.Requests
-	}
-	return guard.Metered(ctx, parallel, a.allPartitions(), func(ctx context.Context, f *PartitionFacts) (got answer, _ error) {
-		if s := a.sinkFacts(i); s.answers() && s.Fresh == "" {
-			got.set, got.err = a.Sinks[i].Sink.Coverage(ctx, f.Partition)
+	groups, atOnce := a.askedTogether(i)
+	return guard.Metered(ctx, atOnce, groups, func(ctx context.Context, group []*PartitionFacts) ([]coverageAnswer, error) {
+		return a.askCoverage(ctx, i, group), nil
+	}, func(group []*PartitionFacts, answers []coverageAnswer) error {
+		for n, f := range group {
+			a.noteCoverage(i, f, answers[n])
 		}
-		return got, nil
-	}, func(f *PartitionFacts, got answer) error {
-		a.noteCoverage(ctx, i, f, got.set, got.err)
 		return nil
 	})
 }
 
+// askedTogether divides the partitions into groups, and returns how many groups sink i may be asked about at once. A
+// table answers for all its partitions from the same metadata, but each partition has its own files.
+func (a *auditor) askedTogether(i int) (groups [][]*PartitionFacts, atOnce int) {
+	if a.facts.Sinks[i].Files {
+		return slices.Collect(slices.Chunk(a.allPartitions(), 1)), guard.Requests
+	}
+	sink := a.Sinks[i].Sink
+	return ability.ByTable(sink, a.allPartitions(), func(f *PartitionFacts) string { return f.Partition.Topic }), ability.TablesAtOnce(sink)
+}
+
+// askCoverage returns an answer for each partition. Those after a fault of the whole sink are empty.
+func (a *auditor) askCoverage(ctx context.Context, i int, group []*PartitionFacts) []coverageAnswer {
+	answers := make([]coverageAnswer, len(group))
+	if s := a.sinkFacts(i); !s.answers() || s.Fresh != "" {
+		return answers
+	}
+	sink := a.Sinks[i].Sink
+	waiter := ability.Of(sink).Waiter
+	for n, f := range group {
+		got := &answers[n]
+		got.set, got.err = sink.Coverage(ctx, f.Partition)
+		if waiter != nil && got.err == nil {
+			got.waited, got.err = waiter.Waited(ctx, f.Partition)
+		}
+		if got.err != nil && !a.concernsOneTable(i, f.Partition.Topic, got.err) {
+			break
+		}
+	}
+	return answers
+}
+
+// concernsOneTable reports whether an error about a topic leaves the other tables of sink i usable.
+func (a *auditor) concernsOneTable(i int, topic string, err error) bool {
+	return sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, topic)
+}
+
 // noteCoverage records the answer of sink i for a partition, unless the sink has failed for an earlier one.
-func (a *auditor) noteCoverage(ctx context.Context, i int, f *PartitionFacts, set record.SpanSet, err error) {
+func (a *auditor) noteCoverage(i int, f *PartitionFacts, got coverageAnswer) {
 	h := &f.Sinks[i]
 	if s := a.sinkFacts(i); s.answers() && s.Fresh == "" {
-		if w := ability.Of(a.Sinks[i].Sink).Waiter; w != nil && err == nil {
-			h.waited, err = w.Waited(ctx, f.Partition)
-		}
-		h.Coverage = set
-		if err != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, f.Partition.Topic) {
+		h.Coverage = got.set
+		h.waited = got.waited
+		if err := got.err; err != nil && a.concernsOneTable(i, f.Partition.Topic, err) {
 			h.unusable, h.mendable = reason(err), errors.Is(err, remedy.ErrApply)
 			a.updateSink(i, func(s *SinkFacts) {
 				s.lacksTable = true

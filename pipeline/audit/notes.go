@@ -160,11 +160,14 @@ func (a *auditor) there(ctx context.Context, i int, p record.Partition, set reco
 	return found
 }
 
-// rowsOf returns the Count of sink i, for one partition at a time.
+// rowsOf returns the Count of sink i, for one partition at a time unless its tables are small.
 func (a *auditor) rowsOf(i int) sinks.Rows {
 	return func(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
-		a.counting.Lock()
-		defer a.counting.Unlock()
+		share := a.countingShare(i, p.Topic)
+		if err := a.counting.Acquire(ctx, share); err != nil {
+			return nil, err
+		}
+		defer a.counting.Release(share)
 		return a.Sinks[i].Sink.Count(guard.Unmetered(ctx), p, spans)
 	}
 }

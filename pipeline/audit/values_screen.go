@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
@@ -61,7 +59,7 @@ type firstPass struct {
 	digester   ability.Digester
 	partitions map[record.Partition]*screening
 	idle       chan *compare.Comparer
-	doubts     atomic.Int64 // of all partitions
+	doubts     *atomic.Int64 // of all partitions of the sink
 }
 
 // screening is the first pass over one partition. Its results count only when the pass has ended.
@@ -71,21 +69,21 @@ type screening struct {
 	failed bool // the sink could not digest some of its rows
 }
 
-// screen runs the first pass over the wanted offsets, and removes the commits that it confirms entirely.
-func (s *sinkValues) screen(ctx context.Context, all []*partitionValues, wanted offsets) {
+// screen runs the first pass over the wanted offsets, and removes the commits that it confirms entirely. It adds
+// to the doubts of the sink.
+func (s *sinkValues) screen(ctx context.Context, all []*partitionValues, wanted offsets, doubts *atomic.Int64) {
 	can := ability.Of(s.reader)
 	// Without raw, a commit with a doubt would be fetched from the source twice.
 	if can.Digester == nil || !s.Values || s.facts.Sole || s.Sinks[s.sink].Table != nil {
 		return
 	}
 	readers := min(s.cores, maxReaders)
-	f := &firstPass{sinkValues: s, digester: can.Digester, partitions: map[record.Partition]*screening{}, idle: make(chan *compare.Comparer, readers)}
+	f := &firstPass{sinkValues: s, digester: can.Digester, partitions: map[record.Partition]*screening{}, idle: make(chan *compare.Comparer, readers), doubts: doubts}
 	for _, c := range s.comparers[:readers] {
 		f.idle <- c
 	}
 	var todo []*screening
 	for _, p := range all {
-		f.doubts.Add(p.screened.doubts)
 		if next := (&screening{partitionValues: p}); wanted[p.Partition].Len() > 0 && !next.futile() {
 			f.partitions[p.Partition] = next
 			todo = append(todo, next)
@@ -99,7 +97,7 @@ func (s *sinkValues) screen(ctx context.Context, all []*partitionValues, wanted 
 		f.run(ctx, todo, wanted, screenRows, readers)
 	} else {
 		atOnce := min(readers, len(todo))
-		forEachPartition(ctx, atOnce, todo, func(p *screening) {
+		forEachPartition(ctx, atOnce, todo, func(_ int, p *screening) {
 			f.run(ctx, []*screening{p}, wanted, screenRows/int64(atOnce), readers/atOnce)
 		})
 	}
@@ -147,33 +145,12 @@ func (f *firstPass) run(ctx context.Context, of []*screening, wanted offsets, ma
 			}
 			continue
 		}
-		forEachPartition(ctx, readers, todo, func(p *screening) {
+		forEachPartition(ctx, readers, todo, func(_ int, p *screening) {
 			c := <-f.idle
 			defer func() { f.idle <- c }()
 			f.screenRanges(ctx, p, c.Screen(p.Partition, &p.values.Result), part.Offsets[p.Partition], digests[p.Partition])
 		})
 	}
-}
-
-// forEachPartition works on some partitions at once, until ctx ends. guard.ForEach would not do: it keeps the memory
-// that an item has claimed until the item is done, so one large partition would hold up all others.
-func forEachPartition(ctx context.Context, atOnce int, all []*screening, work func(*screening)) {
-	todo := make(chan *screening, len(all))
-	for _, p := range all {
-		todo <- p
-	}
-	close(todo)
-	var wg sync.WaitGroup
-	for range min(atOnce, len(all)) {
-		guard.Go(ctx, &wg, func() {
-			for p := range todo {
-				if ctx.Err() == nil {
-					work(p)
-				}
-			}
-		})
-	}
-	wg.Wait()
 }
 
 // errScreenStopped ends the reading of raw in the first pass.

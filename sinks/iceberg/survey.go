@@ -10,6 +10,7 @@ import (
 
 	ice "github.com/apache/iceberg-go"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -123,6 +124,9 @@ func (s *survey) readManifests(ctx context.Context) error {
 		return nil
 	}
 	for _, m := range manifests {
+		if err := guard.Claim(ctx, int64(snapshots.LiveFiles(m))*memoryPerEntry); err != nil {
+			return err
+		}
 		entries, err := s.tree.Entries(ctx, m)
 		ofData, live := m.ManifestContent() == ice.ManifestContentData, m.HasAddedFiles() || m.HasExistingFiles()
 		switch {
@@ -330,3 +334,6 @@ func (t *table) repair(ctx context.Context, next func(*survey, *upload, snapshot
 	}
 	return err
 }
+
+// memoryPerEntry estimates the bytes of a decoded manifest entry. Several tables may be surveyed at once.
+const memoryPerEntry = 2 << 10

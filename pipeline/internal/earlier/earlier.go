@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
@@ -27,6 +28,7 @@ type Check struct {
 	raw          objstore.Bucket
 	stream, name string
 	sink         sinks.Inventory
+	atOnce       int // tables that may be asked concurrently
 	replayable   bool
 }
 
@@ -37,7 +39,7 @@ func For(raw objstore.Bucket, stream string, source sources.Config, name string,
 	if !numbered || inventory == nil {
 		return nil
 	}
-	return &Check{raw: raw, stream: stream, name: name, sink: inventory, replayable: described.Describe().Traits.Replayable}
+	return &Check{raw: raw, stream: stream, name: name, sink: inventory, atOnce: ability.TablesAtOnce(sink), replayable: described.Describe().Traits.Replayable}
 }
 
 // Rows are the rows of earlier raw stores in a sink. The zero value means that there are none.
@@ -54,19 +56,15 @@ type Rows struct {
 // Find returns the earlier rows in the destinations of some topics. It calls current for raw's partitions
 // after it has asked the sink, so rows that a node writes meanwhile do not count as earlier ones.
 func (c *Check) Find(ctx context.Context, topics []string, current func(context.Context) ([]record.Partition, error)) (rows Rows, err error) {
-	var origins []sinks.Origin
-	for _, topic := range topics {
-		more, err := c.sink.Origins(ctx, topic)
-		if err != nil {
-			return rows, err
-		}
-		origins = append(origins, more...)
+	origins, err := guard.Collect(ctx, c.atOnce, topics, c.sink.Origins)
+	if err != nil {
+		return rows, err
 	}
 	partitions, err := current(ctx)
 	if err != nil {
 		return rows, err
 	}
-	if rows = compare(origins, partitions); rows.TopicIDs == "" {
+	if rows = compare(slices.Concat(origins...), partitions); rows.TopicIDs == "" {
 		return Rows{}, nil
 	}
 	if rows.Accepted = !c.replayable; !rows.Accepted {

@@ -8,54 +8,94 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/filememo"
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
-// examinedRows limits the rows of other engines' files that a quick examination reads.
-const examinedRows = 1_000_000
+const (
+	// examinedRows limits the rows of other engines' files that a quick examination reads.
+	examinedRows = 1_000_000
+
+	// These estimate the memory for reading a table: its buffers, the metadata of each file, and its largest file.
+	memoryPerTable = 1 << 20
+	memoryPerFile  = 1 << 10
+	memoryPerByte  = 12
+	memoryPerRow   = 100
+)
 
 // UseFileMemo implements ability.FileMemoizer.
 func (f *Front) UseFileMemo(m *filememo.Memo) { f.shared.Indexes.Memo = m }
 
-// Examine implements ability.Examiner. It compares the files of each table with one listing.
+// Examine implements ability.Examiner. It compares the files of each table with one listing, for several tables at once.
 func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thorough bool) (found ability.Examination, err error) {
 	found.AddsColumns = f.shared.Encoder.Alters
+	found.ReadMemory = map[string]int64{}
 	repairs := f.shared.repairs(ability.Goal{Partitions: partitions})
 	current := map[filememo.ID]bool{}
-	err = forEach(repairs, "examine", func(r *repair) (err error) {
-		r.survey, err = r.table.Survey(ctx)
-		r.unloadable, _ = errors.AsType[*Unloadable](err)
-		if r.unloadable == nil && (r.survey == nil || err != nil) {
-			return err
+	err = guard.Metered(ctx, guard.Requests, repairs, func(ctx context.Context, r *repair) (ability.Examination, error) {
+		ofTable, err := r.examineFiles(ctx, thorough)
+		return ofTable, Failure(r.table, "examine", err)
+	}, func(r *repair, ofTable ability.Examination) error {
+		for _, text := range ofTable.Damage {
+			if len(repairs) > 1 {
+				text = "table " + r.table.Name() + ": " + text
+			}
+			found.Damage = append(found.Damage, text)
 		}
-		if err := r.findUnlisted(ctx); err != nil {
-			return err
-		}
+		found.ForeignRows += ofTable.ForeignRows
+		found.Uncounted = found.Uncounted || ofTable.Uncounted
+		found.LacksIDs = found.LacksIDs || ofTable.LacksIDs
 		for s := r.survey; s != nil; s = s.Keys {
 			found.SkippedFiles += s.skipped
 			for _, file := range s.Rows.Files {
 				current[file.ID()] = true
 			}
 		}
-		for _, text := range r.damage() {
-			if len(repairs) > 1 {
-				text = "table " + r.table.Name() + ": " + text
-			}
-			found.Damage = append(found.Damage, text)
+		memory := r.survey.readMemory()
+		for _, p := range r.partitions {
+			found.ReadMemory[p.Topic] = memory
 		}
-		if len(r.damage()) > 0 {
-			found.Uncounted = true
-			return nil
-		}
-		return r.survey.countForeignRows(ctx, thorough, &found)
+		r.survey = nil // or the metadata of all tables would stay in memory
+		return nil
 	})
 	if err == nil {
 		f.shared.Indexes.Memo.Retain(current)
 	}
 	return found, err
+}
+
+// examineFiles surveys the table, and looks for its damage and its foreign rows.
+func (r *repair) examineFiles(ctx context.Context, thorough bool) (found ability.Examination, err error) {
+	r.survey, err = r.table.Survey(ctx)
+	r.unloadable, _ = errors.AsType[*Unloadable](err)
+	if r.unloadable == nil && (r.survey == nil || err != nil) {
+		return found, err
+	}
+	if err := r.findUnlisted(ctx); err != nil {
+		return found, err
+	}
+	found.Damage = r.damage()
+	if len(found.Damage) > 0 {
+		found.Uncounted = true
+		return found, nil
+	}
+	err = r.survey.countForeignRows(ctx, thorough, &found)
+	return found, err
+}
+
+// readMemory is a value of ability.Examination.ReadMemory. v is nil for a table without files.
+func (v *Survey) readMemory() int64 {
+	if v == nil {
+		return memoryPerTable
+	}
+	var largest int64
+	for _, f := range v.Rows.Files {
+		largest = max(largest, f.Size*memoryPerByte+f.Rows*memoryPerRow)
+	}
+	return memoryPerTable + int64(len(v.Rows.Files))*memoryPerFile + largest
 }
 
 // findUnlisted is findLost without reading the files that a listing shows with their size.
@@ -90,8 +130,14 @@ func (v *Survey) foreignFiles() []tablesink.File {
 // countForeignRows adds the visible rows at offsets that no sink covers, and those with a made-up id.
 func (v *Survey) countForeignRows(ctx context.Context, thorough bool, to *ability.Examination) error {
 	covered := v.coveredByAnySink()
+	files := v.foreignFiles()
+	if len(files) > 0 {
+		if err := guard.Claim(ctx, v.readMemory()); err != nil {
+			return err
+		}
+	}
 	var read int64
-	for _, f := range v.foreignFiles() {
+	for _, f := range files {
 		to.LacksIDs = to.LacksIDs || !v.Columns.Has(metacol.RecordID)
 		if f.Format != "" {
 			to.Uncounted = true
