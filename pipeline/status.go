@@ -132,6 +132,7 @@ type SinkStatus struct {
 
 	Misfits []MisfitStatus `json:"misfits,omitempty"` // totals of the whole stream, largest first
 	Audit   *AuditStatus   `json:"audit,omitempty"`   // nil if audits are off and none was run
+	Tables  *SinkTables    `json:"tables,omitempty"`  // nil unless the sink has a table for each topic, and fills some
 
 	*SinkGaps // nil in the status of a node of a release without these fields
 }
@@ -329,9 +330,14 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		} else {
 			st.Sinks = append(st.Sinks, sinkStatus(l, st.Partitions))
 		}
+		var held string
 		if o.session.Waits(l.Name()) {
-			st.Sinks[i].State, st.Sinks[i].LastError = "waiting", control.ErrReplaced.Error()
+			held = control.ErrReplaced.Error()
+			st.Sinks[i].State, st.Sinks[i].LastError = "waiting", held
 			st.Sinks[i].Summary = ""
+		}
+		if o.source != nil {
+			st.Sinks[i].Tables = laneTables(l, held)
 		}
 		st.Sinks[i].Rejecting = o.rejects.recent.of(l.Name(), time.Now())
 		st.Sinks[i].Merged = l.Totals().Merged

@@ -64,6 +64,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 	}
 	for i := range out.Sinks {
 		out.Sinks[i].doubtIfUnfed(all)
+		out.Sinks[i].Tables = mergeTables(out.Sinks[i].id(), all)
 	}
 	read := map[partitionName]bool{}
 	for _, p := range out.Partitions {

@@ -40,6 +40,7 @@ var (
 	descBudget   = describe("budget_used_bytes", "Bytes of the budget in use.")
 	descQueue    = describe("lane_queue_bytes", "Bytes queued for a sink, including open files and transactions.", "sink")
 	descState    = describe("sink_state", "0 live, 1 behind, 2 waiting, 3 blocked, 4 paused.", "sink")
+	descTables   = describe("sink_tables", "Tables that this node fills, by state: live, behind, waiting, blocked or paused. Only for a sink with a table for each topic.", "sink", "state")
 	descBackoff  = describe("sink_backoff_seconds", "Delay before the next retry.", "sink")
 	descBehind   = describe("sink_behind_records", "Offsets in raw that are not yet in the sink.", "sink")
 	descDelay    = describe("sink_behind_seconds", "Time since the oldest record not yet in the sink was stored in raw; 0 if caught up.", "sink")
@@ -106,6 +107,11 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 		send(descBackoff, prometheus.GaugeValue, st.Backoff.Seconds(), l.Name())
 		for _, m := range misfitStatuses(st.Misfits) {
 			send(descMisfits, prometheus.GaugeValue, float64(m.Values), l.Name(), m.Topic, m.Field, m.Outcome)
+		}
+		if tables := laneTables(l, ""); tables != nil && o.source != nil {
+			for _, state := range lane.States {
+				send(descTables, prometheus.GaugeValue, float64(tables.States[state]), l.Name(), state)
+			}
 		}
 		if o.source != nil && st.Behind.Known {
 			send(descBehind, prometheus.GaugeValue, float64(st.Behind.Records), l.Name())

@@ -66,7 +66,8 @@ func (st *Status) addOrphans(orphans []adoption.Orphan) {
 }
 
 // Account completes the status that Merge made of all: it adds the partitions in raw for which none of
-// these nodes has answered, and their backlog. silent says that some node did not answer. s is the
+// these nodes has answered, and their backlog. Tables get the state unknown if no node has reported on
+// some of their partitions. silent says that some node did not answer. s is the
 // stream on this node, and may be nil. Account reads raw only if nodes or partitions are missing.
 func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, silent bool) {
 	defer func() { st.Verdict = st.verdict() }()
@@ -75,6 +76,7 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 	if s != nil {
 		o, _ = s.state()
 	}
+	defer st.doubtTables(o, all) // once all unread partitions are known
 	if o == nil || silent && o.exclusive() || (silent || !o.owners.Current()) && o.raw.CheckOwned(ctx) != nil {
 		st.Unchecked = s != nil || silent
 		return
