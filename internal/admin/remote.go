@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 )
 
 // PasswordVariable is the environment variable with the password for Remote.
@@ -29,7 +30,10 @@ func Remote(address string) (*Client, error) {
 }
 
 func (c *Client) getRemote(ctx context.Context, view string) (code int, body []byte, _ error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.remote.JoinPath(view).String(), nil)
+	path, query, _ := strings.Cut(view, "?")
+	address := c.remote.JoinPath(path)
+	address.RawQuery = query
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -30,16 +30,16 @@ import (
 // Options configure a server. Callbacks are called concurrently and must not block, because /live
 // must answer even if everything else is stuck.
 type Options struct {
-	Address  string                               // host:port to listen on; empty: only the socket is served
-	TLS      *tls.Config                          // nil: plain HTTP
-	Password string                               // of everything but the answers of /live and /ready; empty: none
-	Hosts    []string                             // the names that requests may have in Host, besides IP addresses; empty: any
-	DataDir  string                               // an existing directory; the socket in it is twgd.sock
-	Live     func() error                         // why the process should be restarted, or nil
-	Ready    func() []string                      // reasons why it is not ready; empty if it is
-	Views    map[string]func(context.Context) any // what /NAME shows as JSON
-	Metrics  http.Handler                         // handler of /metrics
-	Commands []Command                            // commands of the socket
+	Address  string          // host:port to listen on; empty: only the socket is served
+	TLS      *tls.Config     // nil: plain HTTP
+	Password string          // of everything but the answers of /live and /ready; empty: none
+	Hosts    []string        // the names that requests may have in Host, besides IP addresses; empty: any
+	DataDir  string          // an existing directory; the socket in it is twgd.sock
+	Live     func() error    // why the process should be restarted, or nil
+	Ready    func() []string // reasons why it is not ready; empty if it is
+	Views    map[string]View // what /NAME shows as JSON
+	Metrics  http.Handler    // handler of /metrics
+	Commands []Command       // commands of the socket
 	// Grace is how long running requests may continue after the end of Run's context, and again
 	// after they were cancelled.
 	Grace time.Duration
@@ -49,6 +49,9 @@ type Options struct {
 
 	Socket net.Listener // replaces the socket in DataDir, unless nil
 }
+
+// View returns the content of a route, given the parameters of the request.
+type View func(context.Context, url.Values) any
 
 // Server listens from the moment it is created.
 type Server struct {
@@ -249,7 +252,7 @@ func (s *Server) views() *http.ServeMux {
 	mux.HandleFunc("GET /live", s.live)
 	mux.HandleFunc("GET /ready", s.ready)
 	for name, view := range s.options.Views {
-		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) { show(w, name, view(r.Context())) })
+		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) { show(w, name, view(r.Context(), r.URL.Query())) })
 	}
 	mux.Handle("GET /metrics", s.options.Metrics)
 	files, err := fs.Sub(page, "page")

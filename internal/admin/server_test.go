@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,7 @@ func options(t *testing.T) Options {
 		DataDir: shortDir(t),
 		Live:    func() error { return nil },
 		Ready:   func() []string { return nil },
-		Views:   map[string]func(context.Context) any{"status": func(context.Context) any { return sample() }},
+		Views:   map[string]View{"status": func(context.Context, url.Values) any { return sample() }},
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "twg_build_info 1") }),
 		Grace:   5 * time.Second,
 		Log:     slog.New(slog.DiscardHandler),
@@ -157,7 +158,7 @@ func TestStatusJSON(t *testing.T) {
 
 func TestStatusThatIsNoJSON(t *testing.T) {
 	o := options(t)
-	o.Views["status"] = func(context.Context) any { return func() {} }
+	o.Views["status"] = func(context.Context, url.Values) any { return func() {} }
 	if code, _, _ := get(t, (&Server{options: o}).webHandler(), "/status"); code != 500 {
 		t.Errorf("got %d", code)
 	}
@@ -178,7 +179,7 @@ func TestVerdict(t *testing.T) {
 // TestScriptsShareNoName: the page's scripts have one scope, in which the last function of a name wins.
 func TestScriptsShareNoName(t *testing.T) {
 	files := map[string]string{}
-	for _, file := range []string{"page/verdict.js", "page/parts.js", "page/tables.js", "page/page.js"} {
+	for _, file := range []string{"page/verdict.js", "page/parts.js", "page/tables.js", "page/sinktables.js", "page/page.js"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"net/url"
 	"os"
 	"regexp"
 	"strings"
@@ -43,6 +44,7 @@ type scene struct {
 	shows    []string // more text that the page must contain
 	hides    string   // text that it must not contain
 	idle     bool     // no records have arrived in its history
+	query    string   // of the page's address
 }
 
 func sec(s float64) *float64 { return &s }
@@ -111,7 +113,31 @@ var scenes = []scene{
 				{Name: "items", From: "clean", Sinks: []string{"db"}, BySink: map[string]tables.Counts{"db": {Written: 2_400_000}}},
 				{Name: "unused", From: "orders", Sinks: []string{}}}
 		}},
+	{name: "sink-tables", parts: 24, nodes: 3, level: "bad", young: true, stream: thousandTables, sentence: blockedTable, hides: "lake.topic_0500",
+		shows: []string{"Sink lake: 1,000 tables (1 blocked, 1 behind, 998 live)", "Showing the worst 10 of 1,000.",
+			`<tbody><tr><td>lake.&lt;b&gt;bills</td><td class="bad">blocked</td><td class="number">36,000</td><td class="number">5 min</td><td class="number">6 min ago</td>`,
+			"access denied; check s3:PutObject (for 5 min)", ">none seen</td>"}},
+	{name: "sink-tables-all", parts: 24, nodes: 3, level: "bad", young: true, stream: thousandTables, sentence: blockedTable, query: "?tables=*",
+		shows: []string{"lake.topic_0500", "lake.topic_0999", "Showing all 1,000."}, hides: "names contain"},
+	{name: "sink-tables-filtered", parts: 24, nodes: 3, level: "bad", young: true, stream: thousandTables, sentence: blockedTable, query: "?tables=TOPIC_050",
+		shows: []string{"lake.topic_0500", "10 of 1,000 names contain “TOPIC_050”."}, hides: "<td>lake.&lt;b&gt;bills"},
 	{name: "node-lost", parts: 24, nodes: 3, level: "warn", lost: "node-3", sentence: "orders: 8 partitions are not assigned to a reachable node, including orders/2."},
+}
+
+const blockedTable = "orders: sink lake blocked: all 3 nodes: table lake.<b>bills: access denied; 870,000 records pending, safe in raw."
+
+// thousandTables gives the first sink a blocked table, one that is being opened, and many live ones.
+func thousandTables(s *pipeline.Status) {
+	all := []pipeline.SinkTable{
+		{Name: "lake.<b>bills", State: "blocked", Behind: 12_000, Delay: sec(300), LastError: "PUT: 403", Summary: "access denied; check s3:PutObject", For: sec(300), LastCommit: sec(360)},
+		{Name: "lake." + strings.Repeat("a_long_name_", 12), State: "behind", Behind: pipeline.Unknown},
+	}
+	for i := len(all); i < 1000; i++ {
+		all = append(all, pipeline.SinkTable{Name: fmt.Sprintf("lake.topic_%04d", i), State: "live", Behind: pipeline.Count(90_000 / i), Delay: sec(float64(i % 60)), LastCommit: sec(float64(i%60 + 1))})
+	}
+	s.Sinks[0].Tables = &pipeline.SinkTables{Listed: all}
+	s.Sinks[0].State = "blocked"
+	s.Sinks[0].LastError = "table lake.<b>bills: access denied"
 }
 
 // status is what node i of n says of the stream.
@@ -133,7 +159,7 @@ func (s *scene) status(i, n int) pipeline.Status {
 	return st
 }
 
-func (s *scene) overview() any {
+func (s *scene) overview(tables string) any {
 	nodes, n := []map[string]any{}, max(s.nodes, 1)
 	var all []pipeline.NodeStatus
 	for i := range n {
@@ -145,8 +171,10 @@ func (s *scene) overview() any {
 		nodes = append(nodes, map[string]any{"id": name, "version": "v0.1.0"})
 		all = append(all, pipeline.NodeStatus{Node: name, Status: s.status(i, n)})
 	}
+	merged := new(pipeline.Merger).Merge(time.Now(), all, s.nodes == 0)
+	merged.ListTables(tables)
 	out := map[string]any{"version": "v0.1.0", "node": map[string]any{"id": "node-1", "mode": "both", "uptime_s": 93_784}, "cluster": nil, "nodes": nodes,
-		"streams": []pipeline.Status{new(pipeline.Merger).Merge(time.Now(), all, s.nodes == 0)}}
+		"streams": []pipeline.Status{merged}}
 	if s.nodes > 0 {
 		voters, tolerance := s.nodes, (s.nodes-1)/2
 		c := cluster.Status{Name: "prod", Size: s.nodes, State: "ok", Leader: "node-1", Term: 7, Voters: &voters, Tolerance: &tolerance}
@@ -200,16 +228,19 @@ func (s *scene) happened() any {
 }
 
 // serve returns the URL of a page with this overview, and the scene's history and events.
-func (s *scene) serve(t *testing.T, overview func() any) string {
+func (s *scene) serve(t *testing.T, overview func(tables string) any) string {
 	dir, err := os.MkdirTemp("", "page")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	view := func(v func() any) func(context.Context) any { return func(context.Context) any { return v() } }
+	views := map[string]admin.View{
+		"overview": func(_ context.Context, query url.Values) any { return overview(query.Get("tables")) },
+		"history":  func(context.Context, url.Values) any { return s.past() },
+		"events":   func(context.Context, url.Values) any { return s.happened() },
+	}
 	server, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", DataDir: dir, Metrics: http.NotFoundHandler(), Log: slog.New(slog.DiscardHandler), Grace: time.Second,
-		Live: func() error { return nil }, Ready: func() []string { return nil },
-		Views: map[string]func(context.Context) any{"overview": view(overview), "history": view(s.past), "events": view(s.happened)}})
+		Live: func() error { return nil }, Ready: func() []string { return nil }, Views: views})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +259,7 @@ func TestPage(t *testing.T) {
 	for _, s := range scenes {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			url := s.serve(t, s.overview)
+			url := s.serve(t, s.overview) + s.query
 			text, err := browser.Open(t.Context(), url)
 			if err != nil {
 				t.Fatal(err)
@@ -273,9 +304,9 @@ func TestPageOpensWithOneLinePerStreamAndProblemsFirst(t *testing.T) {
 		streams[i].Name, streams[i].Verdict.Level = fmt.Sprint("s", i), "good"
 	}
 	streams[10].Verdict.Level, streams[20].Verdict.Level, streams[49].Verdict.Level = "work", "warn", "bad"
-	overview := s.overview().(map[string]any)
+	overview := s.overview("").(map[string]any)
 	overview["streams"] = streams
-	text, err := browser.Open(t.Context(), s.serve(t, func() any { return overview }))
+	text, err := browser.Open(t.Context(), s.serve(t, func(string) any { return overview }))
 	if err != nil {
 		t.Fatal(err)
 	}

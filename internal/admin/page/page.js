@@ -6,6 +6,7 @@ let answered = null;
 let past = {end: 0, step_s: 15, plots: []}; // the last hour
 let asked = 0; // when the last hour and the events were asked for
 let shown = []; // the streams of the last response
+let shownPattern = ""; // the tablePattern that it was asked with
 const opened = new Map(); // streams that somebody has opened or closed
 const drawn = new Map(); // stream → its plots
 
@@ -54,7 +55,8 @@ function showStreams(streams) {
     let d = gone.get(s.name);
     gone.delete(s.name);
     if (!d) {
-      d = element("details", undefined, "stream", element("summary"), element("div", undefined, "now"), element("div", undefined, "two plots"), element("div", undefined, "two detail"));
+      d = element("details", undefined, "stream", element("summary"), element("div", undefined, "now"), element("div", undefined, "by-sink"),
+        element("div", undefined, "two plots"), element("div", undefined, "two detail"));
       d.dataset.stream = s.name;
       d.querySelector("summary").addEventListener("click", (e) => {
         e.preventDefault();
@@ -72,6 +74,7 @@ function showStreams(streams) {
     const scrolled = d.querySelector(".tables .scroll")?.scrollLeft;
     d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s), ...tableGraph(s), ...audits(s), ...misfits(s));
     if (scrolled) d.querySelector(".tables .scroll")?.scrollTo(scrolled, 0);
+    showSinkTables(d.querySelector(".by-sink"), s, shownPattern);
     d.querySelector(".detail").replaceChildren(partitions(s), aside(s));
   });
   gone.forEach(e => e.remove());
@@ -141,7 +144,10 @@ async function refresh() {
       showEvents(happened);
       document.querySelectorAll("details.stream[open]").forEach(d => plot(d, d.dataset.stream));
     }
-    show(await ask("overview"));
+    const pattern = tablePattern, now = await ask("overview" + tableQuery());
+    if (pattern !== tablePattern) return; // another request is under way
+    shownPattern = pattern;
+    show(now);
     answered = new Date();
     trouble("");
   } catch (e) {

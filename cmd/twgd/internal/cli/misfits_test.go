@@ -23,7 +23,7 @@ func TestStatusAndTopShowMisfitsAndEscapeFieldNames(t *testing.T) {
 	if err := writeStatus(&status, st, happened, true); err != nil {
 		t.Fatal(err)
 	}
-	top := (&topView{st, new(history.History), happened, 200}).lines()
+	top := (&topView{st: st, was: new(history.History), happened: happened, width: 200}).lines()
 	for _, got := range []string{status.String(), strings.Join(top, "\n")} {
 		for _, want := range []string{`db: misfits in field "a\x1b[2J\nforged" of topic t: 2606, stored in _extra`, "twgd apply", `new columns: a\x1b[2J\nforged`} {
 			if !strings.Contains(got, want) {

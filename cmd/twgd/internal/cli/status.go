@@ -29,10 +29,10 @@ import (
 )
 
 func (prog *Program) statusCommand() *cobra.Command {
-	return watchable(prog.asking(&cobra.Command{
+	return watchable(withTablesFlag(prog.asking(&cobra.Command{
 		Use: "status -c FILE", Short: "Show the status of streams, sinks and the cluster",
-		Example: "  twgd status -c twgd.yaml",
-	}, showStatus))
+		Example: "  twgd status -c twgd.yaml\n  twgd status -c twgd.yaml --tables orders",
+	}, showStatus)))
 }
 
 // answerFor is how long the node may take to answer.
@@ -70,7 +70,8 @@ func get[T any](ctx context.Context, c *admin.Client, view string) (v T, body js
 		err = json.Unmarshal(text, &v)
 	}
 	if err != nil {
-		return v, nil, fmt.Errorf("reading the %s: %w", view, err)
+		name, _, _ := strings.Cut(view, "?")
+		return v, nil, fmt.Errorf("reading the %s: %w", name, err)
 	}
 	return v, text, nil
 }
@@ -78,11 +79,15 @@ func get[T any](ctx context.Context, c *admin.Client, view string) (v T, body js
 func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, answerFor)
 	defer cancel()
-	st, body, err := get[node.Overview](ctx, c, "overview")
+	pattern := tablePattern(cmd)
+	st, body, err := get[node.Overview](ctx, c, overviewWith(pattern))
 	if err != nil {
 		return err
 	}
 	return show(cmd, body, func(to io.Writer) error {
+		if pattern != "" {
+			return writeOnlyTables(to, &st, pattern)
+		}
 		happened, _, err := get[[]events.Event](ctx, c, "events")
 		return errors.Join(err, writeStatus(to, &st, happened, term.IsTerminal(int(os.Stdout.Fd()))))
 	})
@@ -136,6 +141,9 @@ func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, termi
 			return err
 		}
 		if err := writeSinkStates(to, s); err != nil {
+			return err
+		}
+		if err := writeSinkTables(to, s, ""); err != nil {
 			return err
 		}
 		if err := writeTableCounts(to, s.Tables); err != nil {

@@ -23,12 +23,12 @@ import (
 )
 
 func (prog *Program) topCommand() *cobra.Command {
-	return prog.asking(&cobra.Command{
+	return withTablesFlag(prog.asking(&cobra.Command{
 		Use: "top -c FILE", Short: "Watch streams and sinks live in the terminal",
 		Long: "Shows the streams of all nodes: sink lag, throughput over the last hour, the partitions with the highest lag,\n" +
-			"and recent events. Use the arrow keys to scroll and q to quit.",
+			"the worst tables, and recent events. Use the arrow keys to scroll and q to quit.",
 		Example: "  twgd top -c twgd.yaml",
-	}, runTop)
+	}, runTop))
 }
 
 const (
@@ -65,7 +65,7 @@ func runTop(ctx context.Context, cmd *cobra.Command, c *admin.Client) error {
 	go func() { // beside the keys, since a node may take its time
 		for asking.Err() == nil {
 			select {
-			case views <- topLines(asking, c, terminal(out).width):
+			case views <- topLines(asking, c, terminal(out).width, tablePattern(cmd)):
 			case <-asking.Done():
 			}
 			select {
@@ -104,10 +104,10 @@ func terminal(fd int) size {
 }
 
 // topLines asks the node, and returns what there is to show.
-func topLines(ctx context.Context, c *admin.Client, width int) []string {
+func topLines(ctx context.Context, c *admin.Client, width int, pattern string) []string {
 	ctx, cancel := context.WithTimeout(ctx, answerFor)
 	defer cancel()
-	st, _, err := get[node.Overview](ctx, c, "overview")
+	st, _, err := get[node.Overview](ctx, c, overviewWith(pattern))
 	if err != nil {
 		return []string{"node unreachable: " + termtext.Line(err.Error())}
 	}
@@ -116,7 +116,7 @@ func topLines(ctx context.Context, c *admin.Client, width int) []string {
 	if err := errors.Join(err, err2); err != nil {
 		return []string{termtext.Line(err.Error())}
 	}
-	return (&topView{&st, &was, happened, width}).lines()
+	return (&topView{st: &st, was: &was, happened: happened, width: width, pattern: pattern}).lines()
 }
 
 // topView is one picture of `twgd top`.
@@ -125,6 +125,7 @@ type topView struct {
 	was      *history.History
 	happened []events.Event
 	width    int
+	pattern  string // of the tables in st; empty for the worst ones
 }
 
 var colours = map[string]string{"good": "\x1b[32m", "work": "\x1b[34m", "warn": "\x1b[33m", "bad": "\x1b[31m", "bold": "\x1b[1m", "quiet": "\x1b[2m"}
@@ -165,6 +166,9 @@ func (v *topView) lines() (out []string) {
 			}
 		}
 		out = append(out, v.partitions(s)...)
+		for i := range s.Sinks {
+			out = append(out, v.tables(&s.Sinks[i])...)
+		}
 	}
 	if len(v.happened) > 0 {
 		add("", "")

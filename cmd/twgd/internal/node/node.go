@@ -163,8 +163,8 @@ func (n *Node) listen() (_ *admin.Server, err error) {
 	metrics := prometheus.NewRegistry()
 	metrics.MustRegister(namedMetrics{n})
 	o := admin.Options{
-		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]func(context.Context) any{
-			"status": func(context.Context) any { return n.Status() }, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
+		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]admin.View{
+			"status": n.statusView, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
 		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
 		Socket: n.options.Socket,
 	}

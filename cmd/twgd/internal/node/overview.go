@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -40,7 +41,7 @@ func (n *Node) answer(ctx context.Context, question string) ([]byte, error) {
 	}
 	switch verb, arguments, _ := strings.Cut(question, " "); verb {
 	case askStatus:
-		return json.Marshal(statusAnswer{n.Status(), n.agreement.own.Load()})
+		return json.Marshal(statusAnswer{n.fullStatus(), n.agreement.own.Load()})
 	case askReload:
 		return n.answerReload(arguments)
 	case FilesCommand:
@@ -77,7 +78,7 @@ func askAll[T any](ctx context.Context, n *Node, question string, add func(node 
 	}
 }
 
-func (n *Node) overview(ctx context.Context) any {
+func (n *Node) overview(ctx context.Context, query url.Values) any {
 	out := Overview{Nodes: []Summary{}}
 	var names []string
 	streams := map[string][]pipeline.NodeStatus{}
@@ -115,6 +116,7 @@ func (n *Node) overview(ctx context.Context) any {
 		st := &out.Streams[i]
 		st.Verdict = warnOfDifference(st.Verdict, difference(names[i], compared))
 	}
+	listTables(out.Streams, query.Get(TablesParameter))
 	return &out
 }
 
@@ -148,7 +150,7 @@ func (n *Node) account(ctx context.Context, out *Overview, answers map[string][]
 	checking.Wait()
 }
 
-func (n *Node) allHistory(ctx context.Context) any {
+func (n *Node) allHistory(ctx context.Context, _ url.Values) any {
 	var all []history.History
 	askAll(ctx, n, askHistory, func(_ string, h history.History, err error) {
 		if err == nil {
@@ -161,7 +163,7 @@ func (n *Node) allHistory(ctx context.Context) any {
 // mostEvents is how many events /events returns.
 const mostEvents = 500
 
-func (n *Node) allEvents(ctx context.Context) any {
+func (n *Node) allEvents(ctx context.Context, _ url.Values) any {
 	all := []events.Event{}
 	askAll(ctx, n, askEvents, func(node string, list []events.Event, err error) {
 		for _, e := range list {

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -10,9 +12,31 @@ import (
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
-// Status builds the answer of /status. It asks the streams concurrently, each with a timeout, so
-// that a stuck one does not hide the others.
+// TablesParameter is the parameter of /status and /overview that selects tables; see pipeline.Status.ListTables.
+const TablesParameter = "tables"
+
+// Status is the answer of /status without parameters.
 func (n *Node) Status() Status {
+	st := n.fullStatus()
+	listTables(st.Streams, "")
+	return st
+}
+
+func (n *Node) statusView(_ context.Context, query url.Values) any {
+	st := n.fullStatus()
+	listTables(st.Streams, query.Get(TablesParameter))
+	return st
+}
+
+func listTables(streams []pipeline.Status, pattern string) {
+	for i := range streams {
+		streams[i].ListTables(pattern)
+	}
+}
+
+// fullStatus lists all tables that this node fills. It asks the streams concurrently, each with a timeout, so
+// that a stuck one does not hide the others.
+func (n *Node) fullStatus() Status {
 	st := Status{
 		Version: n.options.Version,
 		Node:    ProcessStatus{ID: n.cfg.Node.ID, Mode: n.cfg.Node.Mode, Roles: n.roles(), Uptime: int64(time.Since(n.started).Seconds())},
