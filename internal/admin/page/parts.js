@@ -44,7 +44,7 @@ function flow(s) {
   const sinks = element("div", undefined, "sinks", ...s.sinks.map(k => box(k.name, sinkLevel(k), ...sinkLines(s, k))));
   const level = stateLevels[s.state] || "good";
   const rawFails = Boolean(s.summary && s.flow); // an open stream has a summary only for a failed write
-  const parts = [box("source", rawFails ? "good" : level, topics.length === 1 ? topics[0] : topics.length > 0 ? `${topics.length} topics` : "", `${count(existing(s))} ${existing(s) === 1 ? "partition" : "partitions"}`),
+  const parts = [box("source", rawFails ? "good" : level, topics.length === 1 ? topics[0] : topics.length > 0 ? `${count(topics.length)} topics` : "", `${count(existing(s))} ${existing(s) === 1 ? "partition" : "partitions"}`),
     element("i"), box(intakeLabel(s.sole_sink), rawFails ? level : rawLevel(s), perSecond(s.rate), backlog(s.behind_records, s.behind_s, s.done_s))];
   if (s.sinks.length > 0 && !s.tables) parts.push(element("i"), sinks);
   return element("div", undefined, "flow", ...parts);

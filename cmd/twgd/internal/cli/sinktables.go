@@ -98,7 +98,8 @@ func writeSinkTables(to io.Writer, s *pipeline.Status, pattern string) error {
 			fmt.Fprintln(to, "   ", text)
 		}
 		for _, t := range k.Tables.Listed {
-			if t.LastError != "" {
+			inVerdict := pattern == "" && strings.Contains(s.Verdict.Text, t.LastError)
+			if t.LastError != "" && !inVerdict {
 				fmt.Fprintln(to, "   ", termtext.Line(t.Name+": "+tableProblem(&t, t.LastError)))
 			}
 		}

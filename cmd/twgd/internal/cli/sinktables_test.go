@@ -2,12 +2,20 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/pipeline"
 	"github.com/stream-arrow/twgd/pipeline/history"
@@ -74,5 +82,48 @@ func TestStatusPassesThePatternToARemoteNode(t *testing.T) {
 		if err := cmd.ExecuteContext(t.Context()); err != nil || !strings.HasPrefix(out.String(), want) {
 			t.Errorf("got\n%s\nwant %q: %v", &out, want, err)
 		}
+	}
+}
+
+func TestNodeShowsABrokenTableFirstAndFiltersByName_Slow(t *testing.T) {
+	t.Parallel()
+	var topics []string
+	for i := range 12 {
+		topics = append(topics, fmt.Sprintf("t%02d", i))
+	}
+	l := newLab(t, kfake.SeedTopics(1, topics...))
+	for _, topic := range []string{"t07", "t07", "t11"} {
+		l.must(l.client.ProduceSync(l.Context(), &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr())
+	}
+	log := filepath.Join(l.dir, "lake", "t07", "_delta_log")
+	l.must(os.MkdirAll(log, 0o755))
+	l.must(os.WriteFile(filepath.Join(log, "00000000000000000000.json"), []byte("no JSON"), 0o644))
+	file := filepath.Join(l.dir, "twgd.yaml")
+	l.must(os.WriteFile(file, fmt.Appendf(nil, `version: 2
+node: {id: one, data_dir: %[1]s/one, http: "127.0.0.1:0", shutdown_grace: 10s}
+streams:
+  - name: shop
+    source: {kafka: {brokers: [%[2]q], partitions: {%[3]s: [0]}}}
+    raw: {to: "file://%[1]s/raw", flush: {age: 10ms}}
+    sinks: [{name: lake, delta: {to: "file://%[1]s/lake/{topic}", roll: {age: 1s}}}]
+`, l.dir, l.broker.ListenAddrs()[0], strings.Join(topics, ": [0], ")), 0o644))
+	l.start(file)
+	l.until("one table is blocked, and another has a commit", func() bool {
+		tables := l.status().Sinks[0].Tables
+		return tables != nil && maps.Equal(tables.States, map[string]int{"blocked": 1, "live": 11}) &&
+			decode[node.Overview](l, exit.Done, "status", "-c", file, "--tables", "/t11").Streams[0].Sinks[0].Tables.Listed[0].LastCommit != nil
+	})
+
+	worst := decode[node.Overview](l, exit.Done, "status", "-c", file).Streams[0].Sinks[0].Tables
+	if first := worst.Listed[0]; len(worst.Listed) != 10 || worst.Omitted != 2 || !strings.HasSuffix(first.Name, "/t07") || first.LastError == "" || first.LastCommit != nil {
+		t.Errorf("the worst tables are %+v", worst)
+	}
+	l.wants(exit.Done, []string{"lake: 12 tables (1 blocked, 11 live)", "/t10  live   0       0s     none seen", `10 other names do not contain "lake/T1"`},
+		"status", "-c", file, "--tables", "lake/T1")
+	if _, body := l.get("/status?tables=*"); strings.Count(body, `"last_commit_s"`) != 12 {
+		t.Errorf("/status?tables=* is %s", body)
+	}
+	if _, body := l.get("/metrics"); !strings.Contains(body, `twg_sink_tables{sink="lake",state="blocked",stream="shop"} 1`+"\n") {
+		t.Errorf("the metrics are %s", body)
 	}
 }
