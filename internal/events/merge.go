@@ -2,7 +2,6 @@ package events
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
 
@@ -29,12 +28,18 @@ func (e *Event) repeats(earlier *Event) bool {
 	if e.Text != earlier.Text || e.Level != earlier.Level || e.Level == "INFO" && e.About["stream"] == "" || e.Time.Sub(earlier.Time) > between {
 		return false
 	}
-	essence := func(about map[string]string) map[string]string {
-		about = maps.Clone(about)
-		maps.DeleteFunc(about, func(key, _ string) bool { return slices.Contains(incidental, key) })
-		return about
+	return e.isPartOf(earlier) && earlier.isPartOf(e)
+}
+
+// isPartOf reports whether another event has all attributes of e that are not incidental. It allocates nothing, because
+// Merge compares many pairs if each topic has an event.
+func (e *Event) isPartOf(other *Event) bool {
+	for key, value := range e.About {
+		if theirs, has := other.About[key]; (!has || theirs != value) && !slices.Contains(incidental, key) {
+			return false
+		}
 	}
-	return maps.Equal(essence(e.About), essence(earlier.About))
+	return true
 }
 
 func (e *Event) absorb(earlier *Event) {
