@@ -97,14 +97,35 @@ func writeSinkTables(to io.Writer, s *pipeline.Status, pattern string) error {
 		if text := unlistedTables(k.Tables, len(k.Tables.Listed), pattern); text != "" {
 			fmt.Fprintln(to, "   ", text)
 		}
-		for _, t := range k.Tables.Listed {
-			inVerdict := pattern == "" && strings.Contains(s.Verdict.Text, t.LastError)
-			if t.LastError != "" && !inVerdict {
-				fmt.Fprintln(to, "   ", termtext.Line(t.Name+": "+tableProblem(&t, t.LastError)))
+		for _, same := range byError(k.Tables.Listed) {
+			t := &same[0]
+			if pattern == "" && strings.Contains(s.Verdict.Text, t.LastError) {
+				continue
 			}
+			names := t.Name
+			if len(same) > 1 {
+				names += fmt.Sprintf(" and %d more", len(same)-1)
+			}
+			fmt.Fprintln(to, "   ", termtext.Line(names+": "+tableProblem(t, t.LastError)))
 		}
 	}
 	return nil
+}
+
+// byError groups the tables that have the same error, in the order of the list. It leaves out those without one.
+func byError(tables []pipeline.SinkTable) (groups [][]pipeline.SinkTable) {
+	index := map[string]int{}
+	for _, t := range tables {
+		if t.LastError == "" {
+			continue
+		}
+		if _, known := index[t.LastError]; !known {
+			index[t.LastError] = len(groups)
+			groups = append(groups, nil)
+		}
+		groups[index[t.LastError]] = append(groups[index[t.LastError]], t)
+	}
+	return groups
 }
 
 // writeOnlyTables is the text of `twgd status --tables`.

@@ -47,6 +47,17 @@ func TestStatusListsTheWorstTables(t *testing.T) {
 	}
 }
 
+func TestStatusPrintsAnErrorOfSeveralTablesOnce(t *testing.T) {
+	st := overviewOfTables()
+	listed := st.Streams[0].Sinks[0].Tables.Listed
+	listed[1].LastError = "no answer"
+	listed[2].LastError = "no answer"
+	var out strings.Builder
+	if err := writeOnlyTables(&out, st, "*"); err != nil || !strings.HasSuffix(out.String(), "(for 1m30s)\n    "+listed[1].Name+" and 1 more: no answer\n") {
+		t.Errorf("got\n%s%v", &out, err)
+	}
+}
+
 func TestTopFitsTheTablesIntoTheTerminal(t *testing.T) {
 	const want = `
   lake: 1000 tables (1 blocked, 1 behind, 998 live)
