@@ -177,8 +177,12 @@ func (v *topView) tables(k *pipeline.SinkStatus) (out []string) {
 	for _, t := range shown {
 		colour := map[string]string{"blocked": "bad", "waiting": "warn", "paused": "warn", "unknown": "warn"}[t.State]
 		row(colour, termtext.Line(t.Name), t.State, t.Behind.String(), duration(t.Delay), lastCommit(&t))
-		if t.LastError != "" {
-			out = append(out, v.line("quiet", "      "+tableProblem(&t, cmp.Or(t.Summary, t.LastError))))
+		if t.LastError == "" {
+			continue
+		}
+		const indent = "      "
+		for _, part := range wrapped(termtext.Line(tableProblem(&t, cmp.Or(t.Summary, t.LastError))), v.width-len(indent)) {
+			out = append(out, v.line("quiet", indent+part))
 		}
 	}
 	if text := unlistedTables(k.Tables, len(shown), v.pattern); text != "" {
