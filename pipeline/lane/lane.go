@@ -34,7 +34,8 @@ import (
 // therefore one case: the reader fetches the offsets that are neither covered nor pending.
 type Lane struct {
 	opt      Options
-	perTable bool // the sink has independent tables
+	perTopic bool // the sink has a table for each topic
+	perTable bool // and these tables are independent
 	limits   atomic.Pointer[Limits]
 	wake     chan struct{} // wakes Run
 	reads    signal        // wakes the reader, and callers of Put and Await
@@ -128,6 +129,7 @@ func New(opt Options) *Lane {
 	}
 	l := &Lane{
 		opt:        opt,
+		perTopic:   ability.Of(opt.Sink).PerTopic != nil,
 		perTable:   ability.TablesAtOnce(opt.Sink) > 1,
 		wake:       make(chan struct{}, 1),
 		ending:     make(chan struct{}),

@@ -45,7 +45,7 @@ func (l *Lane) tableOf(topic string) *table {
 	if t := l.mu.tableOfTopic[topic]; t != nil {
 		return t
 	}
-	if _, perTopic := l.opt.Sink.(sinks.PerTopic); !perTopic && !l.perTable {
+	if !l.perTable && !l.perTopic {
 		return nil
 	}
 	name := ability.TableName(l.opt.Sink, topic)
