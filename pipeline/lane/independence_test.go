@@ -487,3 +487,25 @@ func TestBackfillOfABrokenTableFailsAtOnceAndOnlyForItsTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestNewTopicsArePreparedConcurrentlyWhileKnownOnesContinue(t *testing.T) {
+	fresh := topicNames("new", 10*preparationsAtOnce)
+	runLake(t, Options{Values: &schema.Values{}, Roll: sinks.Roll{Age: time.Second}, Workers: 2}, append(fresh, "known"), func(s *lake) {
+		s.produce(1, "known")
+		time.Sleep(5 * time.Second)
+		s.setFault(func(_ context.Context, operation, _ string) error {
+			if operation == "schema" {
+				time.Sleep(time.Second - tableLatency)
+			}
+			return nil
+		})
+		s.produce(1, fresh...)
+		s.produce(1, "known")
+		time.Sleep(1500 * time.Millisecond)
+		if commits := s.commitCounts(); !maps.Equal(commits, map[string]int{"known": 2}) {
+			t.Errorf("the commits are %v", commits)
+		}
+		time.Sleep(10 * time.Second)
+		s.checkComplete()
+	})
+}

@@ -249,7 +249,7 @@ func (l *Lane) background(ctx context.Context, o outcome, f func()) {
 
 // hasBackgroundWork reports whether Run still has an outcome to receive.
 func (l *Lane) hasBackgroundWork() bool {
-	return len(l.committing) > 0 || l.opening || l.askingCoverage || l.polls.running() > 0 || l.values.preparing
+	return len(l.committing) > 0 || l.opening || l.askingCoverage || l.polls.running() > 0 || l.values.preparing > 0
 }
 
 // startDueWork advances each step of the data path as far as it can without waiting for the sink.

@@ -1,6 +1,9 @@
 package lane
 
-import "runtime"
+import (
+	"runtime"
+	"slices"
+)
 
 // This file divides Limits.Queue among queued batches, loads, decoded columns and blocks read from raw.
 
@@ -70,6 +73,9 @@ func (l *Lane) charge(bytes int64) {
 // trimDecoders frees what large values have left in the decoders, which are idle, and counts the rest.
 func (l *Lane) trimDecoders() {
 	v, held := &l.values, int64(0)
+	if surplus := len(v.decoders) - l.workers(); surplus > 0 && v.preparing+len(v.waiting) == 0 { // left by preparations
+		v.decoders = slices.Delete(v.decoders, 0, surplus)
+	}
 	for _, d := range v.decoders {
 		held += d.trim(l.sliceSize())
 	}

@@ -3,6 +3,7 @@ package lane
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -46,7 +47,8 @@ func (l *Lane) scout(ctx context.Context, d *decoder, blocked record.Partition) 
 			if err != nil {
 				return err
 			}
-			if v.scouted.next[p] = b.Next; grown {
+			v.scouted.advance(p, b.Next)
+			if grown {
 				return errScouted
 			}
 			return nil
@@ -64,7 +66,7 @@ func (l *Lane) unscouted(t topic) map[record.Partition]record.Span {
 	defer l.mu.Unlock()
 	spans := map[record.Partition]record.Span{}
 	for p, g := range l.mu.progress {
-		span := record.Span{From: max(g.raw.From, l.values.scouted.next[p]), To: g.raw.To}
+		span := record.Span{From: max(g.raw.From, l.values.scouted.nextOf(p)), To: g.raw.To}
 		if c := l.mu.coverage[p]; topicOf(p) == t && c != nil && c.known && !span.Empty() {
 			if missing := c.set.Missing(span); len(missing) > 0 {
 				spans[p] = record.Span{From: missing[0].From, To: span.To}
@@ -74,15 +76,31 @@ func (l *Lane) unscouted(t topic) map[record.Partition]record.Span {
 	return spans
 }
 
-// scouted is how far the searches have come. Only a preparation uses it.
+// scouted is how far the searches have come. It is safe for concurrent use.
 type scouted struct {
+	mu      sync.Mutex
 	next    map[record.Partition]int64
 	columns map[topic]int
 }
 
 // grows notes the columns of a topic, and reports whether they may be more than the query has seen.
 func (s *scouted) grows(t topic, shape *column.Shape) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	before := s.columns[t]
 	s.columns[t] = len(shape.Fields)
 	return len(shape.Fields) != before
+}
+
+// nextOf returns the first offset of a partition that has not been searched.
+func (s *scouted) nextOf(p record.Partition) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.next[p]
+}
+
+func (s *scouted) advance(p record.Partition, next int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next[p] = next
 }

@@ -3,123 +3,13 @@ package lane
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
-	"github.com/stream-arrow/twgd/pipeline/tracing"
 	"github.com/stream-arrow/twgd/sinks"
 )
-
-// decoding is the state of the decoders, which turn values into columns. A preparation fetches the schemas for them in
-// the background, while the batch that needs them stays in the queue.
-type decoding struct {
-	decoders  []*decoder       // idle ones; none if the sink takes values as bytes
-	first     *decoder         // the others are its forks
-	held      int64            // memory of the decoders, counted against the queue
-	preparing bool             // then nothing else uses the decoders
-	lacked    bool             // no slice was added since the last preparation, so decoding ahead may be in vain
-	failed    bool             // the last preparation has failed
-	failedAt  record.Partition // of the batch that was last prepared for
-	again     retryDelay
-	scouted   scouted
-}
-
-func newDecoding(v *schema.Values, tap *tables.Tap, traces tracing.Scope) decoding {
-	if v == nil {
-		return decoding{}
-	}
-	d := newDecoder(v.Decoder(true), tap, traces, true)
-	return decoding{first: d, decoders: []*decoder{d}, again: newRetryDelay(), scouted: scouted{map[record.Partition]int64{}, map[topic]int{}}}
-}
-
-// borrow returns an idle decoder, or nil if the sink takes values as bytes.
-func (v *decoding) borrow() *decoder {
-	last := len(v.decoders) - 1
-	switch {
-	case v.first == nil:
-		return nil
-	case last < 0:
-		return v.first.fork()
-	}
-	d := v.decoders[last]
-	v.decoders = v.decoders[:last]
-	return d
-}
-
-func (v *decoding) giveBack(d *decoder) {
-	if d != nil {
-		v.decoders = append(v.decoders, d)
-	}
-}
-
-// ready tells whether the lane may go on with its queue.
-func (v *decoding) ready(now time.Time) bool { return !v.preparing && v.again.over(now) }
-
-// prepareTime limits one preparation, so that the status shows what it waits for.
-const prepareTime = 10 * time.Second
-
-// prepare gets what the decoder needs for the batch that it has seen last.
-func (l *Lane) prepare(ctx context.Context, d *decoder, p record.Partition) {
-	v := &l.values
-	v.preparing, v.lacked, v.failedAt = true, true, p
-	l.mu.Lock()
-	o := &prepareOutcome{table: l.independentTable(p.Topic), err: errFault}
-	l.mu.Unlock()
-	l.background(ctx, o, func() {
-		ctx, cancel := context.WithTimeout(ctx, prepareTime)
-		defer cancel()
-		err := d.prepare(ctx)
-		if needsColumn(err) && l.scout(ctx, d, p) {
-			err = nil
-		}
-		o.err = err
-	})
-}
-
-// decoded ends a fault of the decoder once a slice of the same partition or table has been decoded. A successful
-// preparation would not end that of a sidecar, which only the next attempt to decode calls again.
-func (l *Lane) decoded(e *entry, now time.Time) {
-	l.values.lacked = false
-	if l.values.failed && e.Batch.Partition == l.values.failedAt {
-		prepareOutcome{}.apply(l, now)
-	}
-	if e.table != nil && e.table.undecoded {
-		l.endWriteFault(e.table)
-	}
-}
-
-type prepareOutcome struct {
-	table *table // nil unless the sink's tables are independent
-	err   error
-}
-
-// apply reports a fault, which is not one of the sink: loads are still committed meanwhile. If the batch is for an
-// independent table, that table is suspended, so that the batches of the others can be decoded.
-func (r prepareOutcome) apply(l *Lane, now time.Time) {
-	v := &l.values
-	v.preparing = false
-	if t := r.table; t != nil {
-		if r.err != nil {
-			t.undecoded = true
-			l.suspendUntilProbed(t, now)
-			l.setTableFault(t, &t.writeFault, r.err, t.pollRetry.until.Sub(now))
-		}
-		return
-	}
-	v.failed = r.err != nil
-	if r.err != nil {
-		v.again.failed(now)
-		l.reportFault(r.err, v.again.until.Sub(now))
-		return
-	}
-	v.again = newRetryDelay()
-	if l.downSince.IsZero() {
-		l.noteReachable()
-	}
-}
 
 // sifted is the first slice of a batch.
 type sifted struct {

@@ -34,6 +34,7 @@ type table struct {
 	// Only for the goroutine of Run:
 	closed         int        // loads that wait for their commit
 	congestedSince time.Time  // since when more than maxClosed of them wait; zero otherwise
+	preparing      bool       // a decoder is being prepared for it, or it waits for that
 	undecoded      bool       // writeFault is that of the decoder
 	polling        bool       // the coverage is being read
 	pollRetry      retryDelay // after a fault, before the coverage is read again
@@ -76,6 +77,9 @@ func (t *table) suspended() bool { return t != nil && (t.stalled || t.needsProbe
 
 // congested reports whether so many loads of the table wait that no more are filled. t may be nil.
 func (t *table) congested() bool { return t != nil && t.closed > maxClosed }
+
+// takesNoRows reports whether the queued batches of the table must wait. t may be nil.
+func (t *table) takesNoRows() bool { return t.congested() || t != nil && t.preparing }
 
 // countClosed adds to the number of loads that wait for their commit.
 func (t *table) countClosed(added int) {

@@ -101,8 +101,8 @@ func (d *BatchDecoder) redefine(ctx context.Context, t *topic) (columns, error) 
 		if err != nil {
 			return columns{}, err
 		}
-		d.invalidate(t)
-		*t = topic{shape: shape, width: widthOf(shape.Fields), programs: map[Ref]*columnProgram{}, definition: definition}
+		t.invalidate()
+		*t = topic{shape: shape, width: widthOf(shape.Fields), programs: map[Ref]*columnProgram{}, definition: definition, generation: t.generation}
 		clear(d.lacks.refs) // they may be those of superseded records
 	}
 	if t.definition != nil {

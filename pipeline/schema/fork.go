@@ -9,17 +9,18 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec"
 )
 
-// catalog is what a decoder shares with its forks. Prepare changes it while none of them decodes.
+// catalog is what a decoder shares with its forks. Prepare changes a topic while none of them uses that topic.
 type catalog struct {
 	mu     sync.Mutex                  // guards the map of topics, and their warnings during decoding
 	topics map[record.Partition]*topic // without their numbers
 
 	ofKeys *catalog // nil if keys stay bytes
 
-	decoders []*BatchDecoder
-	denied   map[Ref]denial
 	finished atomic.Bool // a batch was completed since the last Prepare, so clearing denied cannot starve it
-	unknown  time.Time   // since when the registry has not had a schema that records name
+
+	deniedMu sync.Mutex // guards the fields below
+	denied   map[Ref]denial
+	unknown  time.Time // since when the registry has not had a schema that records name
 }
 
 func newCatalog(v *Values) *catalog {
@@ -40,40 +41,64 @@ func (c *catalog) topicOf(p record.Partition) *topic {
 }
 
 func newBatchDecoder(v *Values, c *catalog, patient bool) *BatchDecoder {
-	d := &BatchDecoder{Values: v, catalog: c, patient: patient, compiled: map[programKey]codec.Program{}}
+	d := &BatchDecoder{Values: v, catalog: c, patient: patient, compiled: map[*topic]compiledPrograms{}}
 	d.lacks.refs, d.additions = map[Ref]int{}, newAdditions(v, c.ofKeys, patient)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.decoders = append(c.decoders, d)
 	return d
 }
 
 // Fork returns a decoder that shares the schemas and shapes of d. A decoder and its forks may decode
-// concurrently, but while one of them is in Prepare, no other may be used.
+// concurrently, but while one of them is in Prepare, no other may be used for the topic of its last batch.
 func (d *BatchDecoder) Fork() *BatchDecoder { return newBatchDecoder(d.Values, d.catalog, d.patient) }
 
-// invalidate drops all compiled programs of a topic whose columns have changed.
-func (c *catalog) invalidate(t *topic) {
-	for ref, p := range t.programs {
+// invalidate outdates all compiled programs of a topic whose columns have changed.
+func (t *topic) invalidate() {
+	t.generation++
+	for _, p := range t.programs {
 		p.stale = true
-		for _, d := range c.decoders {
-			delete(d.compiled, programKey{t, ref})
-		}
 	}
 }
 
-type programKey struct {
-	topic *topic
-	ref   Ref
+// compiledPrograms are those of one decoder for one generation of a topic.
+type compiledPrograms struct {
+	generation int
+	byRef      map[Ref]codec.Program
+}
+
+// compiledFor returns the decoder's current programs for a topic, to which the caller may add.
+func (d *BatchDecoder) compiledFor(t *topic) map[Ref]codec.Program {
+	c, known := d.compiled[t]
+	if !known || c.generation != t.generation {
+		c = compiledPrograms{t.generation, map[Ref]codec.Program{}}
+		d.compiled[t] = c
+	}
+	return c.byRef
+}
+
+// denialOf returns why records with a schema are rejected, if they are.
+func (c *catalog) denialOf(ref Ref) (no denial, denied bool) {
+	c.deniedMu.Lock()
+	defer c.deniedMu.Unlock()
+	no, denied = c.denied[ref]
+	return no, denied
+}
+
+// limitDenials forgets all denials if there are too many.
+func (c *catalog) limitDenials() {
+	c.deniedMu.Lock()
+	defer c.deniedMu.Unlock()
+	if c.finished.Swap(false) && len(c.denied) >= mostPrograms {
+		clear(c.denied)
+	}
 }
 
 // program returns the decoder's program for a schema, or nil if Prepare is needed.
 func (d *BatchDecoder) program(t *topic, ref Ref) codec.Program {
-	from, key := t.programs[ref], programKey{t, ref}
+	from := t.programs[ref]
 	if from == nil || from.stale {
 		return nil
 	}
-	if p := d.compiled[key]; p != nil {
+	compiled := d.compiledFor(t)
+	if p := compiled[ref]; p != nil {
 		return p
 	}
 	d.mu.Lock()
@@ -82,6 +107,6 @@ func (d *BatchDecoder) program(t *topic, ref Ref) codec.Program {
 	if err != nil {
 		return nil // Prepare reports it
 	}
-	d.compiled[key] = p
+	compiled[ref] = p
 	return p
 }

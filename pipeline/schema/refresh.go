@@ -22,7 +22,7 @@ func (d *BatchDecoder) Refresh(ctx context.Context) (grown bool, err error) {
 	if stored.Version <= t.shape.Version {
 		return grown, nil
 	}
-	d.invalidate(t)
+	t.invalidate()
 	t.shape, t.width = stored, widthOf(stored.Fields)
 	return true, nil
 }

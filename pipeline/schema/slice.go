@@ -93,7 +93,7 @@ func (s *slicer) add(i int, r *record.Record) {
 	case !named:
 		s.refuse(i, sinks.ReasonDecode, located(r, d.Frame.unopened(r).Error()))
 	case s.program == nil:
-		if no, ok := d.denied[ref]; ok && s.t.programs[ref] == nil && s.now.Sub(no.at) < askAgain {
+		if no, ok := d.denialOf(ref); ok && s.t.programs[ref] == nil && s.now.Sub(no.at) < askAgain {
 			s.refuse(i, sinks.ReasonDecode, no.why)
 		} else {
 			d.lacks.refs[ref]++

@@ -247,7 +247,7 @@ func (d *BatchDecoder) adoptInline() {
 	}
 	t := d.topicOf(d.lacks.topic)
 	if len(t.programs) >= maxInlinePrograms && d.finished.Load() {
-		d.invalidate(t)
+		t.invalidate()
 		for ref := range t.programs {
 			if d.lacks.refs[ref] == 0 {
 				delete(t.programs, ref)

@@ -74,9 +74,9 @@ type BatchDecoder struct {
 	*catalog
 	additions
 	patient  bool
-	compiled map[programKey]codec.Program // not shared, because a program has buffers
-	batch    *column.Batch                // used again while the columns stay the same
-	longest  int                          // the longest value that the compiled programs have seen
+	compiled map[*topic]compiledPrograms // not shared, because a program has buffers
+	batch    *column.Batch               // used again while the columns stay the same
+	longest  int                         // the longest value that the compiled programs have seen
 
 	lacks struct { // what the last Decode needed
 		topic  record.Partition
@@ -87,6 +87,8 @@ type BatchDecoder struct {
 
 // topic is the columns of a topic, with a program for each schema that was used.
 type topic struct {
+	generation int // grows whenever its compiled programs become outdated
+
 	shape    *column.Shape // nil until it is known
 	programs map[Ref]*columnProgram
 	messages map[Ref]*messageTypes // the Protobuf schemas; programs has their types
@@ -220,9 +222,7 @@ func (d *BatchDecoder) prepareValues(ctx context.Context) error {
 		}
 		t.shape, t.width = shape, widthOf(shape.Fields)
 	}
-	if d.finished.Swap(false) && len(d.denied) >= mostPrograms {
-		clear(d.denied)
-	}
+	d.limitDenials()
 	var late error
 	subject := subjectOf(d.lacks.topic.Topic, d.keys)
 	unknown, begin := 0, time.Now()
@@ -272,11 +272,15 @@ func (d *BatchDecoder) prepareValues(ctx context.Context) error {
 var errNotAsked = fmt.Errorf("%w, or not requested after too many unknown ids", ErrUnknown)
 
 func (d *BatchDecoder) deny(ref Ref, why string) {
+	d.deniedMu.Lock()
+	defer d.deniedMu.Unlock()
 	d.denied[ref] = denial{time.Now(), d.nameOf(ref) + why}
 }
 
 // mayCome tells whether to wait for a schema that the registry does not have.
 func (d *BatchDecoder) mayCome(now time.Time) bool {
+	d.deniedMu.Lock()
+	defer d.deniedMu.Unlock()
 	if now.Sub(d.unknown) >= lagEvery {
 		d.unknown = now
 	}
@@ -322,7 +326,7 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	}
 	t.full = shape == t.shape && len(d.lacks.fields) > 0
 	if shape != t.shape {
-		d.invalidate(t)
+		t.invalidate()
 		t.shape, t.width = shape, widthOf(shape.Fields)
 	}
 	if err := d.applyDeclarations(ctx, kept, t, false); err != nil {
@@ -335,7 +339,7 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 		return d.unusable(ref, err)
 	}
 	t.programs[ref] = &columnProgram{schema: s, schemaless: schemaless}
-	d.compiled[programKey{t, ref}] = program
+	d.compiledFor(t)[ref] = program
 	return nil
 }
 
