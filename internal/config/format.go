@@ -236,6 +236,13 @@ func (f *field) in(parent reflect.Value) reflect.Value {
 	return reflect.Indirect(v)
 }
 
+// omitted reports whether the option is a list that the file leaves out, and whose default depends on other keys. It must
+// be declared as a pointer, which stays nil, so that it differs from an empty list.
+func (f *field) omitted(parent reflect.Value) bool {
+	v := parent.FieldByIndex(f.index)
+	return f.auto != "" && v.Kind() == reflect.Pointer && v.IsNil()
+}
+
 // place is in for writing.
 func (f *field) place(parent reflect.Value) reflect.Value {
 	v := parent.FieldByIndex(f.index)

@@ -171,7 +171,9 @@ func contains(list []string, s string) bool {
 func (f *field) preset(v reflect.Value) {
 	if f.shape == mapping {
 		for _, c := range f.fields {
-			c.preset(c.place(v))
+			if !c.omitted(v) {
+				c.preset(c.place(v))
+			}
 		}
 		return
 	}

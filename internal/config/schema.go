@@ -194,6 +194,9 @@ func (f *field) style() yaml.Style {
 func (s shower) mapping(f *field, v reflect.Value, path string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for _, c := range f.fields {
+		if c.omitted(v) {
+			continue
+		}
 		if other := f.alternative(c); c.replaces != "" && v.FieldByIndex(c.index).IsZero() || other != nil && !v.FieldByIndex(other.index).IsZero() {
 			continue
 		}
