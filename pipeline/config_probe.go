@@ -175,6 +175,7 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 	if s.filtersSharedTable(c, sink) {
 		*p.Warnings = append(*p.Warnings, topicFilterAdvice)
 	}
+	*p.Warnings = append(*p.Warnings, s.unusedOverrides(ctx, c, sink)...)
 	if err = sink.Open(ctx); err == nil {
 		err = s.probeEarlierRows(ctx, raw, c.Name, sink)
 	}

@@ -123,7 +123,7 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 	o.Unfilled = map[string][]string{}
 	for i := range s.Config.Sinks {
 		c, k := &s.Config.Sinks[i], &stored.Sinks[i]
-		o.Replaced[c.Name] = s.Config.replacedLists(c)
+		o.Replaced[c.Name] = s.Config.flatReplacedLists(ctx, c, s.Raw)
 		var table *audit.Table
 		if tap := derived.Tap(c.Name); tap.Derives() {
 			table = &audit.Table{Tap: tap, Values: s.Config.valuesFor(objstore.Overlay(s.Bucket), c), // it stores no columns

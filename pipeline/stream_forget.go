@@ -95,7 +95,7 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 	opt.Definitions = c.definitions(bucket)
 	opt.Changes = c.Decode.Value.Unwrap == "debezium"
 	opt.RowKeys = func() []replaced.Key { return c.rowKeys(bucket, derived) }
-	opt.ReportedLists = c.reportedLists()
+	opt.ReportedLists = replaced.ListsFor(sinks.Keying{}, false)
 	opt.FormerPlaces = func(ctx context.Context) (map[string][]string, error) { return c.formerPlaces(ctx, bucket) }
 	opt.Versioned = func(ctx context.Context) []string { return c.versioned(ctx, bucket, quarantined, all) }
 	if c.Decode.Value.Given() {
@@ -107,8 +107,9 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 	for i, sink := range all {
 		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
+		lists := c.replacedLists(&c.Sinks[i])
 		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name)),
-			Rows: forgetRows(sink, derived.Tap(name).OrPlain(bucket, c.Name, name)), Replaced: c.replacedLists(&c.Sinks[i]),
+			Rows: forgetRows(sink, derived.Tap(name).OrPlain(bucket, c.Name, name)), Replaced: lists.In(""), ReplacedIn: lists,
 			Examine: examineTables(sink, func() error { return nil })})
 	}
 	return opt

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
@@ -26,8 +27,8 @@ func (s *Config) checksKey(c *SinkConfig) bool {
 
 // keyCheck returns the check of a sink for which checksKey is true. Keys do not depend on what the source has stored.
 func (s *Config) keyCheck(c *SinkConfig, sink sinks.Sink) *replicakey.Check {
-	k, _ := sinks.KeyingOf(c.Options)
-	return &replicakey.Check{Sink: sink, Key: k.Columns, Source: s.Source.Options.(sources.TableSource), Store: sourcestore.New(objstore.Overlay(nil), s.Name)}
+	keyOf := func(topic string) []string { return ability.KeyingFor(c.Options, topic).Columns }
+	return &replicakey.Check{Sink: sink, Key: keyOf, Source: s.Source.Options.(sources.TableSource), Store: sourcestore.New(objstore.Overlay(nil), s.Name)}
 }
 
 // admitsTopics returns the lane.Options.AdmitTopic of a sink.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -15,19 +16,20 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // This file connects replicas to package replaced.
 
 const computedPrefix = "="
 
-// rowKeying returns the key of a replica with the names of the stream's fields. A column that a query computes
+// rowKeying returns a key of a replica with the names of the stream's fields. A column that a query computes
 // has its name in the table, after computedPrefix.
-func (s *Config) rowKeying(c *SinkConfig) sinks.Keying {
-	k, _ := sinks.KeyingOf(c.Options)
+func (s *Config) rowKeying(c *SinkConfig, traits tables.Traits, k sinks.Keying) sinks.Keying {
 	if k.FromValue {
-		fields := s.traitsOf(c).Sources(k.Columns)
+		fields := traits.Sources(k.Columns)
 		for i, name := range k.Columns {
 			fields[i] = cmp.Or(fields[i], computedPrefix+c.From+"."+name)
 		}
@@ -39,25 +41,23 @@ func (s *Config) rowKeying(c *SinkConfig) sinks.Keying {
 }
 
 // replacedLists names the lists of the records that a sink must leave out. It is nil unless the sink is a replica.
-func (s *Config) replacedLists(c *SinkConfig) []string {
+func (s *Config) replacedLists(c *SinkConfig) replaced.Names {
 	if !sinks.KeepsLatest(c.Options) || s.Sole() {
 		return nil
 	}
-	return replaced.ListsFor(s.rowKeying(c), s.Decode.Value.Unwrap == "debezium")
+	traits := s.traitsOf(c)
+	return func(topic string) []string {
+		return replaced.ListsFor(s.rowKeying(c, traits, ability.KeyingFor(c.Options, topic)), s.Decode.Value.Unwrap == "debezium")
+	}
 }
 
-// reportedLists names the lists of all replicas or, if there is none, those of a replica with the default key.
-func (s *Config) reportedLists() (names []string) {
-	for i := range s.Sinks {
-		lists := s.replacedLists(&s.Sinks[i])
-		if len(lists) > 0 {
-			names = append(append(names, lists...), lists[0]+replaced.ByReject)
-		}
+// flatReplacedLists is replacedLists for all topics of raw; see replaced.Names.Flatten.
+func (s *Config) flatReplacedLists(ctx context.Context, c *SinkConfig, store *raw.Store) []string {
+	if !ability.OverridesOf(c.Options).ReplacesKeys() {
+		return s.replacedLists(c).In("")
 	}
-	if len(names) == 0 {
-		return replaced.ListsFor(sinks.Keying{}, false)
-	}
-	return names
+	all, _ := store.Partitions(ctx) // an audit, or the reader of a damaged partition, reports the error
+	return s.replacedLists(c).Flatten(record.TopicNames(all))
 }
 
 // rowKeys returns the keys of all replicas, and the default key for those that are added later.
@@ -69,18 +69,22 @@ func (s *Config) rowKeys(bucket objstore.Bucket, derived *derivation) []replaced
 	keys := []replaced.Key{audit.RowKey(decode, sinks.Keying{}, nil)}
 	for i := range s.Sinks {
 		c := &s.Sinks[i]
-		k := s.rowKeying(c)
-		known := slices.ContainsFunc(keys, func(other replaced.Key) bool { return replaced.NameOf(other.Keying) == replaced.NameOf(k) })
-		switch {
-		case known || !sinks.KeepsLatest(c.Options):
-		case slices.ContainsFunc(k.Columns, func(name string) bool { return strings.HasPrefix(name, computedPrefix) }):
-			ofTable, _ := sinks.KeyingOf(c.Options)
-			values := s.valuesFor(objstore.Overlay(bucket), c).Following(s.definitions(bucket))
-			key := audit.RowKey(decode, ofTable, &audit.Table{Tap: derived.Tap(c.Name), Values: values, MaxRecord: int64(c.MaxRecord)})
-			key.Keying = k
-			keys = append(keys, key)
-		default:
-			keys = append(keys, audit.RowKey(decode, k, nil))
+		if !sinks.KeepsLatest(c.Options) {
+			continue
+		}
+		for _, ofTable := range ability.Keyings(c.Options) {
+			k := s.rowKeying(c, s.traitsOf(c), ofTable)
+			known := slices.ContainsFunc(keys, func(other replaced.Key) bool { return replaced.NameOf(other.Keying) == replaced.NameOf(k) })
+			switch {
+			case known:
+			case slices.ContainsFunc(k.Columns, func(name string) bool { return strings.HasPrefix(name, computedPrefix) }):
+				values := s.valuesFor(objstore.Overlay(bucket), c).Following(s.definitions(bucket))
+				key := audit.RowKey(decode, ofTable, &audit.Table{Tap: derived.Tap(c.Name), Values: values, MaxRecord: int64(c.MaxRecord)})
+				key.Keying = k
+				keys = append(keys, key)
+			default:
+				keys = append(keys, audit.RowKey(decode, k, nil))
+			}
 		}
 	}
 	return keys
@@ -91,7 +95,7 @@ func (s *Config) leaveOutReplaced(bucket objstore.Bucket, c *SinkConfig, duplica
 	store := &replaced.Store{Bucket: bucket, Stream: s.Name}
 	lists := s.replacedLists(c)
 	return func(ctx context.Context, p record.Partition, span record.Span) (func(int64, record.ID) bool, error) {
-		offsets, err := store.Offsets(ctx, p, lists)
+		offsets, err := store.Offsets(ctx, p, lists.In(p.Topic))
 		if err != nil {
 			return nil, err
 		}
@@ -109,14 +113,15 @@ func (s *Config) leaveOutReplaced(bucket objstore.Bucket, c *SinkConfig, duplica
 func (s *Stream) warnOfNewReplicas(ctx context.Context, o *openStream, stored []change.Sink) error {
 	erasures := sync.OnceValues(func() ([]forget.Request, error) { return forget.List(ctx, o.bucket, s.cfg.Name) })
 	for i, k := range stored {
-		lists := s.cfg.replacedLists(&s.cfg.Sinks[i])
-		if len(k.Written) > 0 || len(lists) == 0 {
+		c := &s.cfg.Sinks[i]
+		if len(k.Written) > 0 || s.cfg.replacedLists(c) == nil {
 			continue
 		}
 		requests, err := erasures()
 		if err != nil {
 			return err
 		}
+		lists := s.cfg.flatReplacedLists(ctx, c, o.raw)
 		if text := forget.UntracedWarning(requests, lists); text != "" {
 			s.log.Warn("a new replica may show earlier records of erased people", "sink", k.Name, "reason", text)
 		}

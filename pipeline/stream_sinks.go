@@ -163,10 +163,13 @@ func skipsIDs(all []sinks.Sink, values *schema.Values) bool {
 // valuesFor returns how values are decoded for a typed sink.
 func (s *Config) valuesFor(raw objstore.Bucket, c *SinkConfig) *schema.Values {
 	v := s.Decode.Values(raw, s.Name)
-	if sinks.KeepsLatest(c.Options) {
-		return v.ForReplica(s.deletesBy(c))
+	switch {
+	case !sinks.KeepsLatest(c.Options):
+		return v
+	case len(sinks.DeletesBy(c.Options)) > 0 && ability.OverridesOf(c.Options).ReplacesKeys(): // checkOverrides rules out a query
+		return v.ForReplicaByTopic(func(topic string) []string { return ability.KeyingFor(c.Options, topic).Columns })
 	}
-	return v
+	return v.ForReplica(s.deletesBy(c))
 }
 
 // deletesBy is sinks.DeletesBy with the names of the stream's fields, which a query may change.

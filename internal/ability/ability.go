@@ -128,6 +128,7 @@ type Options struct {
 	Inspectable     sinks.Inspectable
 	PartlyProbed    sinks.PartlyProbed
 	Rehearsable     Rehearsable
+	Overridable     Overridable
 }
 
 // OfOptions returns the abilities of a sink's options, which may be nil.
@@ -139,6 +140,7 @@ func OfOptions(options sinks.Config) (can Options) {
 	can.Inspectable, _ = options.(sinks.Inspectable)
 	can.PartlyProbed, _ = options.(sinks.PartlyProbed)
 	can.Rehearsable, _ = options.(Rehearsable)
+	can.Overridable, _ = options.(Overridable)
 	return can
 }
 

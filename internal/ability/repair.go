@@ -3,6 +3,7 @@ package ability
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -49,6 +50,9 @@ type Goal struct {
 	Reshaped bool
 	// Rekeyed means that keep: latest takes its keys from elsewhere, even if their columns are the same.
 	Rekeyed bool
+	// RekeyedTopics, unless it is empty, limits Rekeyed to the tables of these topics. It is sorted, and set only for a sink
+	// with Overridable options.
+	RekeyedTopics []string
 	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.
 	// It is safe for concurrent use.
 	InRaw func(context.Context, sinks.Partition) (sinks.SpanSet, error)
@@ -69,6 +73,15 @@ type Goal struct {
 	// Scratch is raw's bucket, in which a Replacer may store objects below ScratchPrefix.
 	Scratch       objstore.Bucket
 	ScratchPrefix string
+}
+
+// Rekeys reports whether Rekeyed applies to the table that has these partitions.
+func (g *Goal) Rekeys(partitions []sinks.Partition) bool {
+	listed := func(p sinks.Partition) bool {
+		_, found := slices.BinarySearch(g.RekeyedTopics, p.Topic)
+		return found
+	}
+	return g.Rekeyed && (len(g.RekeyedTopics) == 0 || slices.ContainsFunc(partitions, listed))
 }
 
 // Condition is the result of an inspection. Its texts are clauses for users, such as "2 files are missing".

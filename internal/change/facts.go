@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/topicname"
 )
 
 // Facts is what is known about a stream. A caller that does not connect to the sinks leaves their Destination zero.
@@ -56,6 +57,7 @@ type Sink struct {
 	Typed    bool
 	Settings Settings // as configured
 	Key      ValueKey
+	Rename   *topicname.Rules // its rename_topic, if it can have overrides
 	State
 
 	OtherQuery bool // a schedule gives another query to some of raw
@@ -106,6 +108,13 @@ type Edit struct {
 	// Narrow means that it leaves a table as it is if that fits the configuration, and has no value of any of Columns.
 	Narrow  bool     `json:"narrow,omitempty"`
 	Columns []string `json:"columns,omitempty"` // with Narrow, those whose declarations were edited
+
+	// ByTable means that the sink has or had overrides, and that those, partition_by or key were edited.
+	ByTable bool `json:"by_table,omitempty"`
+	// Topics names those whose tables get another partition_by or key. Even a Narrow edit rewrites them. It is sorted.
+	Topics []string `json:"topics,omitempty"`
+	// RekeyedTopics, unless it is empty, limits Rekeyed to the tables of these topics. It is sorted.
+	RekeyedTopics []string `json:"rekeyed_topics,omitempty"`
 }
 
 // noteFormer adds the former types of columns, unless they are known.
@@ -122,6 +131,9 @@ func (e Edit) continuing(begun *Edit) Edit {
 	both := Edit{Reasons: appendNew(begun.Reasons, e.Reasons...), Retyped: appendNew(begun.Retyped, e.Retyped...), Rekeyed: begun.Rekeyed || e.Rekeyed,
 		Whole: begun.Whole || e.Whole, Range: begun.Range, Former: e.Former, Converts: begun.Converts && e.Converts}
 	both.noteFormer(begun.Former)
+	both.ByTable = begun.ByTable || e.ByTable
+	both.Topics = sortedSet(slices.Concat(begun.Topics, e.Topics))
+	both.RekeyedTopics = rekeyedTopics(begun, &e)
 	return both
 }
 
@@ -180,11 +192,12 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	for _, key := range k.Corrupt {
 		e.add(key+" is corrupt", false)
 	}
+	e.addTableEdits(f.tableEdits(k))
 	if k.Begun != nil {
 		e = e.continuing(k.Begun)
 	}
 	f.addUnfilled(&e, k)
-	e.Columns, e.Narrow = f.editedColumns(k)
+	e.Columns, e.Narrow = f.editedColumns(k, e.ByTable)
 	e.Converts = e.Converts && e.Pending()
 	if k.Effect != nil {
 		e.noteFormer(k.Effect.Former)
@@ -192,6 +205,7 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	var topics []string
 	for _, s := range f.Found {
 		if s.Kind == Rewrite && s.Sink == k.Name {
+			e.RekeyedTopics = rekeyedTopics(&e, &s.Edit)
 			e.Retyped, e.Rekeyed, topics = appendNew(e.Retyped, s.Edit.Retyped...), e.Rekeyed || s.Edit.Rekeyed, appendNew(topics, s.Edit.Topic)
 		}
 	}
@@ -204,7 +218,10 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 	now := k.Settings
 	for _, path := range now.Differences(old) {
-		ofKey := path == "key" || path == "key_from" || strings.HasPrefix(path, "decode.key.") || k.Key.changesWith(path, old[path])
+		if k.editsSomeTables(path, old) {
+			continue
+		}
+		ofKey := path == keyKey || path == "key_from" || strings.HasPrefix(path, "decode.key.") || k.Key.changesWith(path, old[path])
 		if now["keep"] == "latest" && ofKey {
 			e.rekey()
 		}
@@ -215,7 +232,7 @@ func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
 		retyped := isColumn && old[path] != "" && now[path] != ""
 		e.addConversion(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
-		e.Converts = e.Converts && (retyped || path == "partition_by" || k.Begun != nil && declaresAny(path, k.Begun.Retyped))
+		e.Converts = e.Converts && (retyped || path == partitionByKey || k.Begun != nil && declaresAny(path, k.Begun.Retyped))
 		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
 			e.Retyped = appendNew(e.Retyped, name, top)
 		}

@@ -3,11 +3,13 @@ package change
 import (
 	"crypto/sha256"
 	"fmt"
-	"github.com/stream-arrow/twgd/internal/config"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/override"
 )
 
 // Settings are the options that decide the rows of one sink, by their paths. Defaults are omitted, so that an option
@@ -23,7 +25,7 @@ const (
 
 var (
 	// layoutKeys apply to a whole destination, which cannot have rows of two of their values.
-	layoutKeys = []string{From, Unnest, "rows", "format", "value_as", "keep", "key", "key_from", "partition_by"}
+	layoutKeys = []string{From, Unnest, "rows", "format", "value_as", "keep", keyKey, "key_from", partitionByKey, overridesKey}
 	// rowKeys are the other options of sinks that change rows.
 	rowKeys = []string{"deletes", "nul"}
 )
@@ -49,6 +51,8 @@ func (s Settings) add(path string, v reflect.Value, byDefault string, wanted fun
 			}
 		}
 	case v.Type() == reflect.TypeFor[config.Secret]():
+	case v.Type() == reflect.TypeFor[override.Rules](): // one setting, because the order of the rules matters
+		s[path] = v.Interface().(override.Rules).String()
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
 			s.add(fmt.Sprint(path, ".", i), v.Index(i), "", wanted)

@@ -10,14 +10,14 @@ import (
 // This file limits a rewrite to some of the tables of a sink that has a table per topic.
 
 // editedColumns returns the columns whose declarations were edited. only reports whether a rewrite has nothing else to
-// apply, so that it cannot change the rows of records without these fields.
-func (f *Facts) editedColumns(k *Sink) (names []string, only bool) {
-	// A query may compute anything from a declared column, and an ignored field leaves no trace in the rows.
-	if k.Settings[Query] != "" || k.OtherQuery || k.Reshaped || k.Settings[othersKey] == "ignore" {
+// apply, so that it cannot change the rows of records without these fields, apart from those of Edit.Topics. byTable is
+// as in Edit.
+func (f *Facts) editedColumns(k *Sink, byTable bool) (names []string, only bool) {
+	if k.OtherQuery || k.Reshaped {
 		return nil, false
 	}
 	// A finished rewrite records that all rows follow all earlier edits.
-	if k.Kept || len(k.Remains.Edits)+len(k.Remains.Columns)+len(k.Corrupt) > 0 || k.Key.Edited || k.Key.Computed {
+	if k.Kept || len(k.Remains.Edits)+len(k.Remains.Columns)+len(k.Corrupt) > 0 || k.Key.Edited {
 		return nil, false
 	}
 	if k.Begun != nil {
@@ -42,6 +42,9 @@ func (f *Facts) editedColumns(k *Sink) (names []string, only bool) {
 	}
 	for _, old := range k.Written {
 		for _, path := range k.Settings.Differences(old) {
+			if k.editsSomeTables(path, old) {
+				continue
+			}
 			name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
 			if !isColumn {
 				return nil, false
@@ -49,6 +52,13 @@ func (f *Facts) editedColumns(k *Sink) (names []string, only bool) {
 			top, _, _ := strings.Cut(name, ".")
 			names = appendNew(names, name, top)
 		}
+	}
+	if byTable && len(names) == 0 {
+		return nil, true
+	}
+	// A query may compute anything from a declared column, and an ignored field leaves no trace in the rows.
+	if k.Settings[Query] != "" || k.Key.Computed || k.Settings[othersKey] == "ignore" {
+		return nil, false
 	}
 	return names, true
 }

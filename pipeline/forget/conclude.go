@@ -90,7 +90,7 @@ func (w *Worker) sumEarlier(ctx context.Context, r *job, erased map[record.Parti
 	for _, is := range r.done {
 		paths = append(paths, is.EarlierIn...)
 	}
-	earlier, err := w.earlierOf(ctx, r, paths, w.opt.ReportedLists, sum)
+	earlier, err := w.earlierOf(ctx, r, paths, w.reportedLists, sum)
 	for p, offsets := range earlier {
 		sum.Earlier += offsets.Difference(erased[p].Offsets).Len()
 	}

@@ -94,7 +94,7 @@ func (w *Worker) findEarlier(ctx context.Context, s *Selection, m *matcher, topi
 	for _, key := range w.keysToTrace(s, m) {
 		name := replaced.NameOf(key.Keying)
 		search.ReadOlder = nil
-		if len(s.Where) > 0 && w.isMainKey(name) {
+		if len(s.Where) > 0 && w.isMainKey(name, topic) {
 			search.ReadOlder = rows.read
 		}
 		err := search.Find(ctx, key, found.lists)
@@ -114,7 +114,7 @@ func (w *Worker) findEarlier(ctx context.Context, s *Selection, m *matcher, topi
 	}
 	for _, lists := range found.lists {
 		var reported record.SpanSet
-		for _, name := range w.opt.ReportedLists {
+		for _, name := range w.reportedLists(topic) {
 			reported.Union(lists[name])
 		}
 		lists[replaced.Reported] = reported
@@ -140,9 +140,31 @@ func (w *Worker) hasReplica() bool {
 	return slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return len(s.Replaced) > 0 })
 }
 
-// isMainKey reports whether a list has a replica's own key. Without replicas, the only key counts.
-func (w *Worker) isMainKey(name string) bool {
-	return !w.hasReplica() || slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return len(s.Replaced) > 0 && s.Replaced[0] == name })
+// replacedIn names the lists that apply to the table of a topic. It is empty unless the sink is a replica.
+func (s Sink) replacedIn(topic string) []string {
+	if s.ReplacedIn != nil {
+		return s.ReplacedIn(topic)
+	}
+	return s.Replaced
+}
+
+// reportedLists names the lists whose records of a topic count in Totals.Earlier.
+func (w *Worker) reportedLists(topic string) (names []string) {
+	if !w.hasReplica() {
+		return w.opt.ReportedLists
+	}
+	for _, s := range w.opt.Sinks {
+		if lists := s.replacedIn(topic); len(lists) > 0 {
+			names = append(names, lists...)
+			names = append(names, lists[0]+replaced.ByReject)
+		}
+	}
+	return names
+}
+
+// isMainKey reports whether a list has the own key of a replica of a topic. Without replicas, the only key counts.
+func (w *Worker) isMainKey(name, topic string) bool {
+	return !w.hasReplica() || slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return len(s.Replaced) > 0 && s.replacedIn(topic)[0] == name })
 }
 
 // rejectedByReplicas returns the records that all replicas have rejected and still lack.
@@ -171,8 +193,8 @@ func (w *Worker) rejectedByReplicas(ctx context.Context) (common offsetsByPartit
 }
 
 // earlierOf returns what a request has stored in some lists, for the partitions with these paths.
-func (w *Worker) earlierOf(ctx context.Context, r *job, paths, lists []string, t *Totals) (offsetsByPartition, error) {
-	if len(paths) == 0 || len(lists) == 0 {
+func (w *Worker) earlierOf(ctx context.Context, r *job, paths []string, lists replaced.Names, t *Totals) (offsetsByPartition, error) {
+	if len(paths) == 0 {
 		return nil, nil
 	}
 	all, err := w.opt.Raw.Partitions(ctx)
@@ -184,7 +206,7 @@ func (w *Worker) earlierOf(ctx context.Context, r *job, paths, lists []string, t
 		if !slices.Contains(paths, p.Path()) {
 			continue
 		}
-		earlier[p], err = w.replaced.OfRequest(ctx, r.ID, p, lists)
+		earlier[p], err = w.replaced.OfRequest(ctx, r.ID, p, lists(p.Topic))
 		if errors.Is(err, avrofile.ErrDamaged) {
 			t.skip(corruptState(w.opt.Stream + "/_forget/replaced/" + p.Path()))
 		} else if err != nil {
@@ -197,10 +219,10 @@ func (w *Worker) earlierOf(ctx context.Context, r *job, paths, lists []string, t
 // eraseEarlier removes the rows of replaced records from a replica, which has them if it never got the erased record.
 // It returns false while a writer may still hold one of them.
 func (w *Worker) eraseEarlier(ctx context.Context, r *job, s Sink, is *Progress) (done bool, _ error) {
-	if s.Rows == nil || s.Eraser == nil {
+	if s.Rows == nil || s.Eraser == nil || len(s.Replaced) == 0 {
 		return true, nil
 	}
-	earlier, err := w.earlierOf(ctx, r, is.EarlierIn, s.Replaced, &is.Totals)
+	earlier, err := w.earlierOf(ctx, r, is.EarlierIn, s.replacedIn, &is.Totals)
 	if err != nil {
 		return false, err
 	}

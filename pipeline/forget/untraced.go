@@ -52,7 +52,12 @@ func (r *Request) protects(lists []string) bool {
 	case len(r.Traced) == 0: // releases up to 0.4.0 traced nothing
 		return r.Totals.Keys > 0
 	}
-	return slices.ContainsFunc(r.Traced, func(name string) bool { return name == anyKey || slices.Contains(lists, name) })
+	for _, ofTable := range replaced.ByTopic(lists) {
+		if !slices.ContainsFunc(r.Traced, func(name string) bool { return name == anyKey || slices.Contains(ofTable, name) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // UntracedWarning returns a warning if loading a sink from raw may give an erased person a row with earlier values, or

@@ -46,6 +46,8 @@ type Sink struct {
 	Rows *Rows
 	// Replaced names the lists of package replaced that apply to a replica.
 	Replaced []string
+	// ReplacedIn, if set, takes the place of Replaced for each topic, since the tables of a replica can have different keys.
+	ReplacedIn func(topic string) []string
 	// Examine makes a quick examination of the sink's tables. It is nil for a sink without tables.
 	Examine func(ctx context.Context, partitions []record.Partition) (ability.Examination, error)
 
@@ -82,7 +84,7 @@ type Options struct {
 	Changes bool
 
 	// RowKeys, if set, returns the keys under which the earlier records of an erased key are found.
-	// Totals.Earlier counts those in ReportedLists.
+	// Totals.Earlier counts those in the lists of the replicas, or in ReportedLists if there is no replica.
 	RowKeys       func() []replaced.Key
 	ReportedLists []string
 

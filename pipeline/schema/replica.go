@@ -16,9 +16,17 @@ import (
 //   - A truncate event has a column.Refusal too, unless Unwrapping.Truncates is set.
 //   - If valueKey names fields, the rows of change events have them in column.Before.
 func (v *Values) ForReplica(valueKey []string) *Values {
+	if len(valueKey) == 0 {
+		return v.ForReplicaByTopic(nil)
+	}
+	return v.ForReplicaByTopic(func(string) []string { return valueKey })
+}
+
+// ForReplicaByTopic is ForReplica for a sink whose tables have different keys. valueKey may be nil.
+func (v *Values) ForReplicaByTopic(valueKey func(topic string) []string) *Values {
 	out := *v
 	if out.Unwrap.Replica = true; v.Unwrap.Debezium {
-		out.beforeFields = valueKey
+		out.valueKey = valueKey
 	}
 	return &out
 }
@@ -33,11 +41,14 @@ const forwardedEndRefusal = sinks.ReasonContract + ": a copy has ended in anothe
 const beforeID = column.FirstAddedID + 1<<29
 
 func (v *Values) hasBefore(value *column.Shape) bool {
-	return len(v.beforeFields) > 0 && len(value.Fields) > 0
+	return v.valueKey != nil && len(value.Fields) > 0
 }
 
 // emptyBefore makes room for column.Before beside the rows of d.batch.
 func (d *BatchDecoder) emptyBefore() {
+	if d.valueKey != nil {
+		d.beforeFields = d.valueKey(d.lacks.topic.Topic)
+	}
 	switch s := d.batch.Shape(); {
 	case !d.hasBefore(s):
 		d.before = nil

@@ -27,6 +27,7 @@ type additions struct {
 	operation, unchanged *column.Column
 	refusal              *column.Column
 	before               *column.Batch // nil unless rows get column.Before
+	beforeFields         []string      // those that it gets for the current topic
 }
 
 type change struct {

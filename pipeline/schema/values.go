@@ -54,8 +54,8 @@ type Values struct {
 	Unwrap Unwrapping
 	Key    *Values // how keys become the column _key; nil if they stay bytes
 
-	beforeFields []string          // see ForReplica
-	definitions  *tabledef.Catalog // see Following
+	valueKey    func(topic string) []string // see ForReplicaByTopic
+	definitions *tabledef.Catalog           // see Following
 
 	alwaysDouble bool // Lenient does not guess that a new field has only whole numbers
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/override"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -37,6 +38,7 @@ type Config struct {
 	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|offset|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete."`
 	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own until twgd apply."`
+	Overrides        override.Rules   `yaml:"overrides" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own partition_by or key. The first match applies."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A version is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
 	Compact          bool             `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written."`
@@ -67,9 +69,11 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 	}
 	c.Rows = cmp.Or(c.Rows, "bytes")
 	c.stream = metacol.Complete(stream, given, c.Typed(), &c.Metadata, &c.MetadataPosition)
-	for _, text := range c.PartitionBy {
-		term, _ := definition.ParseTerm(text) // Check reports the error
-		c.stream.Absent &^= metacol.PartOf(term.Column)
+	for _, table := range c.TableOptions().All() {
+		for _, text := range table.PartitionBy {
+			term, _ := definition.ParseTerm(text) // Check reports the error
+			c.stream.Absent &^= metacol.PartOf(term.Column)
+		}
 	}
 }
 
@@ -95,8 +99,13 @@ func (c *Config) Check(report config.Report) {
 	if c.Vacuum != 0 && time.Duration(c.Vacuum) < time.Minute {
 		report("vacuum", "", "expected at least 1m, so that running queries keep their files, or 0s to delete nothing")
 	}
+	c.checkPartitionBy(c.PartitionBy, report)
+	c.Overrides.Check(c.template(), report, c.checkOverride)
+}
+
+func (c *Config) checkPartitionBy(items []string, report config.Report) {
 	columns := map[string]bool{}
-	for i, text := range c.PartitionBy {
+	for i, text := range items {
 		key := fmt.Sprintf("partition_by[%d]", i)
 		term, err := definition.ParseTerm(text)
 		if err != nil {
@@ -111,6 +120,20 @@ func (c *Config) Check(report config.Report) {
 			report(key, text, "an earlier item has the same partition column, "+name)
 		}
 		columns[name] = true
+	}
+}
+
+// TableOptions implements ability.Overridable.
+func (c *Config) TableOptions() override.Options {
+	return override.Options{Sink: override.Table{PartitionBy: c.PartitionBy, Key: c.Key}, Rules: c.Overrides, Rename: c.RenameTopic}
+}
+
+func (c *Config) checkOverride(rule override.Rule, report config.Report) {
+	if rule.PartitionBy != nil {
+		c.checkPartitionBy(*rule.PartitionBy, report)
+	}
+	if rule.Key != nil {
+		c.latest().CheckOverride(*rule.Key, c.KeepsLatest(), report)
 	}
 }
 

@@ -48,7 +48,7 @@ func (v *view) checkKeyed() error {
 	case !v.takesVectors() && (!v.sink.config.Create || v.Metadata.Properties[vectorsProperty] != "" && !v.Enabled(vectorsProperty)):
 		return blocked("keep: latest needs the table feature %s; set the property %s to true", definition.DeletionVectors, vectorsProperty)
 	}
-	return cmp.Or(v.sink.shared.Keeper.CheckKey(key), v.checkDelete())
+	return cmp.Or(upsert.CheckKey(&v.options.Latest, key), v.checkDelete())
 }
 
 // upserts is a load of a sink with keep: latest.

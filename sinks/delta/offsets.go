@@ -213,6 +213,9 @@ type round struct {
 // Coverage implements sinks.Sink.
 func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.SpanSet, _ error) {
 	t := s.tableOf(p.Topic)
+	if err := s.overrides.CheckShared(t, p.Topic); err != nil {
+		return set, t.Failure("open", err)
+	}
 	w, err := s.writer(ctx)
 	if err == nil {
 		err = t.inTurn(ctx, func() error {

@@ -18,7 +18,7 @@ import (
 
 // twin implements lakehouse.Shared.Twin.
 func (s *Sink) twin() (sinks.Sink, *lakehouse.Shared) {
-	twin := &Sink{config: s.config, deps: s.deps, bucket: s.bucket, place: s.place, path: s.path, terms: s.terms, unborn: s.unborn}
+	twin := &Sink{config: s.config, deps: s.deps, bucket: s.bucket, place: s.place, path: s.path, overrides: s.overrides, unborn: s.unborn}
 	twin.share()
 	return twin, twin.shared
 }
@@ -55,7 +55,7 @@ func (s *survey) define(l lakehouse.Layout) (*definition.Definition, error) {
 		return nil, err
 	}
 	if l.Repartition {
-		if partitioned, err := d.Partitioned(s.sink.terms); err == nil {
+		if partitioned, err := d.Partitioned(s.options.Terms); err == nil {
 			d = partitioned
 		} else if !l.Partial || !errors.Is(err, mapping.ErrNoSource) {
 			return nil, err

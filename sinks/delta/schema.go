@@ -28,7 +28,7 @@ func (t *table) open(ctx context.Context, create bool) error {
 			}
 			return c, err
 		}
-		if len(s.terms) > 0 && !v.awaitsPartitioning() && !v.PartitionedBy(s.terms) {
+		if len(t.options.Terms) > 0 && !v.awaitsPartitioning() && !v.PartitionedBy(t.options.Terms) {
 			s.deps.Log.Warn("partition_by is ignored because the Delta table exists with other partition columns; if you have edited it, run `twgd apply`", "table", t.name, "columns", strings.Join(v.Metadata.PartitionColumns, ", "))
 		}
 		if kept, err := v.retention(); err == nil && s.config.Vacuum > 0 && kept > time.Duration(s.config.Vacuum) {
@@ -51,7 +51,7 @@ func (t *table) create() (*change, error) {
 	if !s.config.Create {
 		return nil, blocked("it does not exist; create it, or set create: true")
 	}
-	if len(s.terms) > 0 {
+	if len(t.options.Terms) > 0 {
 		properties[definition.Pending] = "true"
 	}
 	l, err := s.shared.Encoder.Layout(s.unborn, s.shared.Encoder.EmptyShape())
@@ -69,7 +69,7 @@ func (t *table) create() (*change, error) {
 	if err != nil {
 		return nil, blocked("%v", err)
 	}
-	if partitioned, err := d.Partitioned(s.terms); err == nil {
+	if partitioned, err := d.Partitioned(t.options.Terms); err == nil {
 		d = partitioned
 	} else if !errors.Is(err, mapping.ErrNoSource) {
 		return nil, blocked("%v", err)
@@ -127,7 +127,7 @@ func (v *view) evolve(files []*tablesink.Encoded) (*change, error) {
 	if len(files) == 0 || !v.awaitsPartitioning() {
 		return nil, nil
 	}
-	d, err := v.Partitioned(v.sink.terms)
+	d, err := v.Partitioned(v.options.Terms)
 	if errors.Is(err, mapping.ErrNoSource) {
 		err = fmt.Errorf("%w; a Delta table gets its partition columns before its first row, so declare the field in decode.value.columns, or change partition_by", err)
 	}
@@ -162,7 +162,7 @@ func (t *table) TryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 	}
 	next, err := d.With(fit.Table)
 	if err == nil {
-		_, err = next.Partitioned(t.sink.terms)
+		_, err = next.Partitioned(t.options.Terms)
 	}
 	if err != nil && !errors.Is(err, mapping.ErrNoSource) {
 		return fit, blocked("%v", err)
@@ -202,7 +202,11 @@ type topicTable struct {
 // ForTopic implements sinks.PerTopic.
 func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
 	t := s.tableOf(topic)
-	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic)}, lakehouse.Failure(t, "open", t.open(ctx, false))
+	err := s.overrides.CheckShared(t, topic)
+	if err == nil {
+		err = t.open(ctx, false)
+	}
+	return topicTable{Sink: s.Sink, Topic: s.shared.Topic(topic)}, lakehouse.Failure(t, "open", err)
 }
 
 // CheckRows implements sinks.RowChecker. It also refuses a table that has the partition from another sink.

@@ -165,7 +165,7 @@ func TestRenamedPeriodColumnIsStillFilled(t *testing.T) {
 	m.Schema, m.PartitionColumns = strings.Replace(m.Schema, `"name":"_twg_day"`, `"name":"day"`, 1), []string{"day"}
 	l.commit(txlog.Action{Metadata: &m})
 	l.write(s, typed(0, n, []any{1}))
-	if v := l.view(); len(l.objectsWith(`"partitionValues":{"day":"2023-11-14"}`)) != 1 || !v.PartitionedBy(s.terms) {
+	if v := l.view(); len(l.objectsWith(`"partitionValues":{"day":"2023-11-14"}`)) != 1 || !v.PartitionedBy(s.tableOf("").options.Terms) {
 		t.Errorf("got the partition %v", v.scan().adds[0].Partition)
 	}
 	l.fails(l.try(s, typed(1, []column.Field{field("Day", column.Int64)}, []any{1})), sinks.Blocked, "rename that column")

@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -30,15 +29,15 @@ import (
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
 	front
-	shared *lakehouse.Shared
-	config Config
-	deps   sinks.Deps
-	bucket objstore.Bucket
-	place  string // the bucket's location, without a query and with a trailing slash
-	path   string // of a table within the bucket; empty unless it depends on the topic
-	terms  []mapping.Term
-	unborn *mapping.Table // the columns of a table that does not exist
-	probed atomic.Bool
+	shared    *lakehouse.Shared
+	config    Config
+	deps      sinks.Deps
+	bucket    objstore.Bucket
+	place     string // the bucket's location, without a query and with a trailing slash
+	path      string // of a table within the bucket; empty unless it depends on the topic
+	overrides *lakehouse.Overrides
+	unborn    *mapping.Table // the columns of a table that does not exist
+	probed    atomic.Bool
 
 	residents residents
 }
@@ -49,17 +48,14 @@ var _ lakehouse.Sink = (*Sink)(nil)
 
 func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 	d.Log = cmp.Or(d.Log, slog.New(slog.DiscardHandler))
+	overrides, err := lakehouse.NewOverrides(c.TableOptions(), *c.latest(), definition.ParseTerm)
+	if err != nil {
+		return nil, err
+	}
 	location, path := c.split()
 	place, _, _ := strings.Cut(location, "?")
 	s := &Sink{config: c, deps: d, bucket: bucket, place: txlog.Unescape(strings.TrimSuffix(place, "/")) + "/", path: path,
-		unborn: definition.Blank(nil).Columns}
-	for _, text := range c.PartitionBy {
-		term, err := definition.ParseTerm(text)
-		if err != nil {
-			return nil, fmt.Errorf("partition_by: %w", err)
-		}
-		s.terms = append(s.terms, term)
-	}
+		overrides: overrides, unborn: definition.Blank(nil).Columns}
 	s.share()
 	return s, nil
 }
@@ -68,7 +64,7 @@ func newSink(c Config, d sinks.Deps, bucket objstore.Bucket) (*Sink, error) {
 func (s *Sink) share() {
 	c := &s.config
 	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: s.deps}
-	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, *c.latest(), s.tableOf)
+	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, s.tableOf)
 	s.shared.Twin = s.twin
 }
 
@@ -106,10 +102,10 @@ func (s *Sink) tableOf(topic string) *table {
 		path = strings.ReplaceAll(path, topicname.Placeholder, topicname.Folder(s.config.RenameTopic.Apply(topic)))
 	}
 	return s.shared.Table(path, func() lakehouse.Table {
-		t := newTable(s, path)
+		t := newTable(s, path, s.overrides.For(topic))
 		t.parkable = s.perTopic()
 		if s.KeepsLatest() {
-			t.deletedKeys = newTable(s, path+deletedFolder)
+			t.deletedKeys = newTable(s, path+deletedFolder, t.options)
 			t.deletedKeys.parkable = t.parkable
 		}
 		return t

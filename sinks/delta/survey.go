@@ -28,7 +28,7 @@ type survey struct {
 
 // salvaging returns another connection to the table, which has nothing cached and accepts a corrupt log.
 func (t *table) salvaging() *table {
-	s := newTable(t.sink, t.store.Root)
+	s := newTable(t.sink, t.store.Root, t.options)
 	s.index, s.log.Store, s.log.Salvage = nil, t.log.Store, s.complete
 	if t.deletedKeys != nil {
 		s.deletedKeys = t.deletedKeys.salvaging()
@@ -119,8 +119,8 @@ func (v *view) survey(ctx context.Context) (*survey, error) {
 	s := &survey{view: v, adds: append(v.scan().adds, strays...)}
 	s.result = &lakehouse.Survey{Description: *v.LastSeen(), Surveyed: s, Rows: v.scanOf(s.adds, v.file).Scan,
 		Covered: v.offsets.coverage(w), Others: tablesink.Spans{}, Identity: fmt.Sprint(v.Identity(), v.state.Txn(repairedApp)),
-		Terms:        v.sink.terms,
-		Repartitions: !v.awaitsPartitioning() && !v.PartitionedBy(v.sink.terms) && (len(v.sink.terms) > 0 || !v.UserDefined),
+		Terms:        v.options.Terms,
+		Repartitions: !v.awaitsPartitioning() && !v.PartitionedBy(v.options.Terms) && (len(v.options.Terms) > 0 || !v.UserDefined),
 		Damage:       lakehouse.DescribeLost("log file", v.log.Damage.Keys), Ruined: v.log.Damage.Holed || len(strays) > 0}
 	for i, a := range s.adds {
 		s.result.Rows.Files[i].Foreign = foreignRows(a.Path)

@@ -33,6 +33,8 @@ type table struct {
 	// parkable means that the state of its log counts against the limit of the sink's residents.
 	parkable bool
 
+	options *lakehouse.TableOptions
+
 	turn     chan struct{} // held to use the fields below
 	log      txlog.Log
 	restored restoredOffsets
@@ -62,9 +64,9 @@ type view struct {
 	offsets      offsets
 }
 
-func newTable(s *Sink, path string) *table {
+func newTable(s *Sink, path string, options *lakehouse.TableOptions) *table {
 	store := txlog.Store{Bucket: s.bucket, Root: path}
-	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, log: txlog.Log{Store: store, Since: headApp, Engine: engine}, turn: make(chan struct{}, 1)}
+	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, options: options, log: txlog.Log{Store: store, Since: headApp, Engine: engine}, turn: make(chan struct{}, 1)}
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, t.name)
 	}
@@ -102,10 +104,13 @@ func (t *table) Columns() *mapping.Table {
 func (t *table) Partitioning() []mapping.Term {
 	d := t.known.Load()
 	if d == nil || d.Metadata.Properties[definition.Pending] != "" {
-		return t.sink.terms
+		return t.options.Terms
 	}
 	return d.Columns.Terms(d.Spec)
 }
+
+// Options implements lakehouse.Table.
+func (t *table) Options() *lakehouse.TableOptions { return t.options }
 
 // Name implements lakehouse.Table.
 func (t *table) Name() string { return t.name }

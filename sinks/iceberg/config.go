@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/override"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -36,6 +37,7 @@ type Config struct {
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own until twgd apply."`
+	Overrides        override.Rules   `yaml:"overrides" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own partition_by or key. The first match applies."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
 	Snapshots        SnapshotsConfig  `yaml:"snapshots" doc:"Snapshot expiry."`
@@ -90,9 +92,11 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 	}
 	c.adoptService(given)
 	c.stream = metacol.Complete(stream, given, c.Typed(), &c.Metadata, &c.MetadataPosition)
-	for _, text := range c.PartitionBy {
-		term, _ := mapping.ParseTerm(text) // Check reports the error
-		c.stream.Absent &^= metacol.PartOf(term.Column)
+	for _, table := range c.TableOptions().All() {
+		for _, text := range table.PartitionBy {
+			term, _ := mapping.ParseTerm(text) // Check reports the error
+			c.stream.Absent &^= metacol.PartOf(term.Column)
+		}
 	}
 }
 
@@ -111,7 +115,12 @@ func (c *Config) Check(report config.Report) {
 	c.checkService(report)
 	c.checkKeep(report)
 	c.metadata().Check(c.Typed(), report)
-	for i, text := range c.PartitionBy {
+	c.checkPartitionBy(c.PartitionBy, report)
+	c.Overrides.Check(c.Table, report, c.checkOverride)
+}
+
+func (c *Config) checkPartitionBy(items []string, report config.Report) {
+	for i, text := range items {
 		key := fmt.Sprintf("partition_by[%d]", i)
 		term, err := mapping.ParseTerm(text)
 		known := slices.ContainsFunc(parquetfile.Columns(c.Typed()), func(f column.Field) bool { return f.Name == term.Column }) &&
@@ -122,6 +131,21 @@ func (c *Config) Check(report config.Report) {
 		case !known && (!c.Typed() || strings.HasPrefix(term.Column, "__kafka_")):
 			report(key, text, "the rows have no such column; the fields of values need rows: typed, and most metadata columns need metadata: all")
 		}
+	}
+}
+
+// TableOptions implements ability.Overridable.
+func (c *Config) TableOptions() override.Options {
+	return override.Options{Sink: override.Table{PartitionBy: c.PartitionBy, Key: c.Key}, Rules: c.Overrides, Rename: c.RenameTopic}
+}
+
+func (c *Config) checkOverride(rule override.Rule, report config.Report) {
+	if rule.PartitionBy != nil {
+		c.checkTransforms(*rule.PartitionBy, report)
+		c.checkPartitionBy(*rule.PartitionBy, report)
+	}
+	if rule.Key != nil {
+		c.latest().CheckOverride(*rule.Key, c.KeepsLatest(), report)
 	}
 }
 

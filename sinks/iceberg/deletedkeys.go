@@ -18,9 +18,9 @@ import (
 // an earlier table with the same name do not count.
 const ownerProperty = "twgd.deleted-from"
 
-// newDeletedKeys returns the table of the keys that were deleted from the one with this name.
-func newDeletedKeys(s *Sink, of catalog.Name) *table {
-	t := newTable(s, append(slices.Clone(of.Namespace()), of.Table()+upsert.DeletedSuffix))
+// newDeletedKeys returns the table of the keys that were deleted from another.
+func newDeletedKeys(of *table) *table {
+	t := newTable(of.sink, append(slices.Clone(of.name.Namespace()), of.name.Table()+upsert.DeletedSuffix), of.options)
 	t.ofKeys = true
 	return t
 }

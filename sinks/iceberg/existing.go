@@ -44,7 +44,10 @@ type topicTable struct {
 // ForTopic implements sinks.PerTopic.
 func (s topicTables) ForTopic(ctx context.Context, topic string) (sinks.Sink, error) {
 	t := s.tableOf(topic)
-	_, err := t.load(ctx)
+	err := s.overrides.CheckShared(t, topic)
+	if err == nil {
+		_, err = t.load(ctx)
+	}
 	switch {
 	case errors.Is(err, catalog.ErrNotFound) && s.config.Create && !s.deps.ReadOnly:
 		err = &sinks.Error{Kind: sinks.Blocked, Reason: "it does not exist yet", Err: sinks.ErrNotCreated}
@@ -68,7 +71,7 @@ func (t *table) TryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
 		fit, err = t.Columns().Fit(l.Schema())
 	}
 	if err == nil && (v == nil || v.awaitsPartitioning()) {
-		if err := mapping.CheckTerms(t.sink.terms, fit.Table); err != nil {
+		if err := mapping.CheckTerms(t.options.Terms, fit.Table); err != nil {
 			return fit, blocked("%v", err)
 		}
 	}

@@ -34,7 +34,7 @@ func (v *view) key() (upsert.Key, error) { return upsert.ParseKey(v.meta.Propert
 func (v *view) checkKeyed(ctx context.Context) error {
 	key, err := v.key()
 	if err == nil {
-		err = v.sink.shared.Keeper.CheckKey(key)
+		err = upsert.CheckKey(&v.options.Latest, key)
 	}
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	ice "github.com/apache/iceberg-go"
 
@@ -75,10 +74,10 @@ func (t *table) create(ctx context.Context) (*view, error) {
 		return nil, blocked("%v", err)
 	}
 	properties := t.sink.newProperties()
-	if len(t.sink.terms) > 0 {
-		properties[termsProperty] = t.sink.termsText()
+	if len(t.options.Terms) > 0 {
+		properties[termsProperty] = t.options.TermsText()
 	}
-	spec, err := mapping.Spec(t.sink.terms, fit.Table, 0, 0)
+	spec, err := mapping.Spec(t.options.Terms, fit.Table, 0, 0)
 	if errors.Is(err, mapping.ErrNoSource) {
 		spec, properties[partitionPending] = ice.NewPartitionSpec(), "true"
 	} else if err != nil {
@@ -145,7 +144,7 @@ func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 			return v.meta.Change().SetSchema(fit.Table), nil
 		}
 	}
-	if len(files) == 0 || len(v.sink.terms) == 0 {
+	if len(files) == 0 || len(v.options.Terms) == 0 {
 		return nil, nil
 	}
 	if !v.awaitsPartitioning() {
@@ -153,14 +152,14 @@ func (v *view) evolve(files []*tablesink.Encoded) (*catalog.Change, error) {
 		return nil, nil
 	}
 	newest := slices.MaxFunc(v.meta.Specs, func(a, b ice.PartitionSpec) int { return cmp.Compare(a.ID(), b.ID()) })
-	spec, err := mapping.Spec(v.sink.terms, v.meta.Schema(), newest.ID()+1, v.meta.LastPartitionID)
+	spec, err := mapping.Spec(v.options.Terms, v.meta.Schema(), newest.ID()+1, v.meta.LastPartitionID)
 	if errors.Is(err, mapping.ErrNoSource) {
 		v.warn("the table stays unpartitioned until the partition column appears", err)
 		return nil, nil
 	} else if err != nil {
 		return nil, blocked("%v", err)
 	}
-	return v.meta.Change().SetSpec(spec).RemoveProperty(partitionPending).Assign(termsProperty, v.sink.termsText()), nil
+	return v.meta.Change().SetSpec(spec).RemoveProperty(partitionPending).Assign(termsProperty, v.options.TermsText()), nil
 }
 
 // awaitsPartitioning reports whether partition_by has yet to be applied to the table.
@@ -169,8 +168,8 @@ func (v *view) awaitsPartitioning() bool {
 }
 
 func (v *view) warnIfSpecDiffers() {
-	if spec, _ := v.meta.Spec(v.meta.DefaultSpecID); !mapping.Describes(v.sink.terms, v.meta.Schema(), spec) {
+	if spec, _ := v.meta.Spec(v.meta.DefaultSpecID); !mapping.Describes(v.options.Terms, v.meta.Schema(), spec) {
 		v.sink.deps.Log.Warn("partition_by is ignored because the Iceberg table exists with a different partitioning; if you have edited it, run `twgd apply`",
-			"table", v.name.String(), "partition_by", strings.Join(v.sink.config.PartitionBy, ", "))
+			"table", v.name.String(), "partition_by", v.options.TermsText())
 	}
 }

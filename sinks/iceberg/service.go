@@ -52,7 +52,13 @@ func (c *Config) checkService(report config.Report) {
 	if service.PortableTypes && c.Types == "native" {
 		report("types", c.Types, service.Title+" accepts only portable types; remove the key")
 	}
-	for i, text := range c.PartitionBy {
+	c.checkTransforms(c.PartitionBy, report)
+}
+
+// checkTransforms reports the items of partition_by that the catalog's service is known to refuse.
+func (c *Config) checkTransforms(items []string, report config.Report) {
+	service := c.Catalog.Known()
+	for i, text := range items {
 		if term, err := mapping.ParseTerm(text); err == nil && service.NoTransforms && !term.Transform.Equals(ice.IdentityTransform{}) {
 			report(fmt.Sprintf("partition_by[%d]", i), text, service.Title+" has no partition transforms; name a column, or remove the item")
 		}
@@ -77,12 +83,15 @@ func (s *Sink) Warnings() (out []string) {
 // partitionWarnings names the items of partition_by that the service may refuse.
 func (s *Sink) partitionWarnings() (out []string) {
 	service := s.catalog.Service()
-	for _, term := range s.terms {
-		if service.FlatPartitions && strings.Contains(term.Column, ".") {
-			out = append(out, fmt.Sprintf("partition_by: %s is reported to refuse partitions by a nested field such as %s; select it as a column in a query", service.Title, term.Column))
+	for _, options := range s.overrides.All() {
+		for _, term := range options.Terms {
+			if service.FlatPartitions && strings.Contains(term.Column, ".") {
+				out = append(out, fmt.Sprintf("partition_by: %s is reported to refuse partitions by a nested field such as %s; select it as a column in a query", service.Title, term.Column))
+			}
 		}
 	}
-	return out
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // columnsOf returns the columns of a table, or of one that does not exist yet if m is nil.

@@ -34,14 +34,14 @@ const topicVariable = "{topic}"
 // Sink writes to one table, or to one per topic. It is safe for concurrent use.
 type Sink struct {
 	front
-	shared  *lakehouse.Shared
-	config  Config
-	deps    sinks.Deps
-	name    catalog.Name // may contain topicVariable
-	terms   []mapping.Term
-	catalog *catalog.Client
-	known   catalog.Service // as far as the configuration tells
-	unborn  *mapping.Table  // the columns of a table that does not exist
+	shared    *lakehouse.Shared
+	config    Config
+	deps      sinks.Deps
+	name      catalog.Name // may contain topicVariable
+	overrides *lakehouse.Overrides
+	catalog   *catalog.Client
+	known     catalog.Service // as far as the configuration tells
+	unborn    *mapping.Table  // the columns of a table that does not exist
 
 	manifests snapshots.Cache
 }
@@ -56,12 +56,9 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	if s.name, err = catalog.ParseName(c.Table); err != nil {
 		return nil, fmt.Errorf("table: %w", err)
 	}
-	for _, text := range c.PartitionBy {
-		term, err := mapping.ParseTerm(text)
-		if err != nil {
-			return nil, fmt.Errorf("partition_by: %w", err)
-		}
-		s.terms = append(s.terms, term)
+	s.overrides, err = lakehouse.NewOverrides(c.TableOptions(), *c.latest(), mapping.ParseTerm)
+	if err != nil {
+		return nil, err
 	}
 	if s.catalog, err = catalog.New(c.Catalog); err != nil {
 		return nil, err
@@ -77,7 +74,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 func (s *Sink) share() {
 	c := &s.config
 	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: s.deps}
-	s.shared, s.front = lakehouse.New("Iceberg", &s.deps, options, *c.latest(), s.tableOf)
+	s.shared, s.front = lakehouse.New("Iceberg", &s.deps, options, s.tableOf)
 	s.shared.Twin = s.twin
 }
 
@@ -109,6 +106,9 @@ func (s *Sink) Begin() (sinks.Writer, error) {
 // Coverage implements sinks.Sink.
 func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 	t := s.tableOf(p.Topic)
+	if err := s.overrides.CheckShared(t, p.Topic); err != nil {
+		return record.SpanSet{}, t.Failure("open", err)
+	}
 	set, err := t.covered(ctx, p)
 	return set, lakehouse.Failure(t, "read the coverage of", err)
 }
@@ -127,9 +127,9 @@ func (s *Sink) tableOf(topic string) *table {
 		name[i] = strings.ReplaceAll(part, topicVariable, s.known.NamePart(s.config.RenameTopic.Apply(topic)))
 	}
 	return s.shared.Table(name.String(), func() lakehouse.Table {
-		t := newTable(s, name)
+		t := newTable(s, name, s.overrides.For(topic))
 		if s.KeepsLatest() {
-			t.deletedKeys = newDeletedKeys(s, name)
+			t.deletedKeys = newDeletedKeys(t)
 		}
 		return t
 	}).(*table)

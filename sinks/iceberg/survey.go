@@ -30,8 +30,6 @@ const (
 	termsProperty = "twgd.partition-by"
 )
 
-func (s *Sink) termsText() string { return strings.Join(s.config.PartitionBy, ", ") }
-
 // survey implements lakehouse.Surveyed.
 type survey struct {
 	*scan
@@ -84,8 +82,8 @@ func (v *view) survey(ctx context.Context, cache *snapshots.Cache) (*survey, err
 	s.result = &lakehouse.Survey{Description: *v.description(), Surveyed: s, Others: spans{}, MixesPartitions: true,
 		Rows:         &tablesink.Scan{Finder: v.finder()},
 		Identity:     fmt.Sprint(v.meta.UUID, v.meta.Properties[repairedKey], v.meta.FormatVersion, v.meta.DefaultSortOrderID),
-		Terms:        v.sink.terms,
-		Repartitions: !mapping.Describes(v.sink.terms, v.meta.Schema(), spec) && !v.awaitsPartitioning() && v.meta.Properties[termsProperty] != v.sink.termsText()}
+		Terms:        v.options.Terms,
+		Repartitions: !mapping.Describes(v.options.Terms, v.meta.Schema(), spec) && !v.awaitsPartitioning() && v.meta.Properties[termsProperty] != v.options.TermsText()}
 	if err := s.readManifests(ctx); err != nil {
 		return nil, err
 	}
@@ -296,11 +294,11 @@ func (s *survey) Mend(ctx context.Context, lost []string, repartition bool) erro
 		}
 		change := now.meta.Change()
 		if repartition {
-			spec, err := mapping.NextSpec(s.sink.terms, now.meta, now.meta.Schema())
+			spec, err := mapping.NextSpec(s.options.Terms, now.meta, now.meta.Schema())
 			if err != nil {
 				return nil, blocked("%v", err)
 			}
-			change.SetSpec(spec).Assign(termsProperty, s.sink.termsText())
+			change.SetSpec(spec).Assign(termsProperty, s.options.TermsText())
 		}
 		return u.proposeIn(ctx, change, now.view, edit, now.own)
 	})

@@ -55,9 +55,9 @@ func (s *survey) define(l lakehouse.Layout) (*catalog.Change, error) {
 	}
 	change := s.meta.Change().SetSchema(schema).Assign(keyProperty, l.Key)
 	if l.Repartition || s.awaitsPartitioning() {
-		spec, err := mapping.NextSpec(s.sink.terms, s.meta, schema)
+		spec, err := mapping.NextSpec(s.options.Terms, s.meta, schema)
 		if err == nil {
-			return change.SetSpec(spec).Assign(termsProperty, s.sink.termsText()).Assign(partitionPending, ""), nil
+			return change.SetSpec(spec).Assign(termsProperty, s.options.TermsText()).Assign(partitionPending, ""), nil
 		} else if l.Repartition || !errors.Is(err, mapping.ErrNoSource) {
 			return nil, blocked("%v", err)
 		}

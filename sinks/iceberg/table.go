@@ -28,6 +28,8 @@ type table struct {
 	files  *storage.Files
 	turn   chan struct{} // held during a transaction, so that the sink does not conflict with itself
 
+	options *lakehouse.TableOptions
+
 	stage *stage // nil unless this is a replacement
 
 	deleteFiles deletes.Cache
@@ -50,8 +52,8 @@ type table struct {
 	unsettled []unsettled
 }
 
-func newTable(s *Sink, name catalog.Name) *table {
-	t := &table{sink: s, name: name, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
+func newTable(s *Sink, name catalog.Name, options *lakehouse.TableOptions) *table {
+	t := &table{sink: s, name: name, options: options, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
 	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Expired: t.access.Expired, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, s.config.Target("")+" "+name.String())
@@ -78,6 +80,9 @@ type view struct {
 	tree    snapshots.Tree
 }
 
+// Options implements lakehouse.Table.
+func (t *table) Options() *lakehouse.TableOptions { return t.options }
+
 // Name implements lakehouse.Table.
 func (t *table) Name() string { return t.name.String() }
 
@@ -98,7 +103,7 @@ func (t *table) Columns() *mapping.Table {
 func (t *table) Partitioning() []mapping.Term {
 	v := t.known()
 	if v == nil || v.awaitsPartitioning() {
-		return t.sink.terms
+		return t.options.Terms
 	}
 	spec, _ := v.meta.Spec(v.meta.DefaultSpecID)
 	return v.columns.Terms(spec)

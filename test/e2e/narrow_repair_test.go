@@ -76,6 +76,7 @@ type manyTables struct {
 	prefix    string // of the topics
 	producers map[string]*harness.Producer
 	declared  []string
+	decoding  string              // further options of decode.value, each after a comma
 	rows      map[string][]string // the ids and names that each table must have
 	others    int                 // rows of another stream among them
 
@@ -84,6 +85,17 @@ type manyTables struct {
 }
 
 func newManyTables(t *testing.T, format string) *manyTables {
+	m := newEmptyManyTables(t, format)
+	for _, topic := range []string{"orders_eu", "orders_us", "users", "items"} {
+		m.send(topic, "")
+		m.send(topic, "")
+	}
+	m.twgd(0, "run --once")
+	return m
+}
+
+// newEmptyManyTables creates neither topics nor tables.
+func newEmptyManyTables(t *testing.T, format string) *manyTables {
 	t.Parallel()
 	m := &manyTables{T: t, dir: harness.Dir(t), producers: map[string]*harness.Producer{}, rows: map[string][]string{}}
 	m.prefix = suite.Topic(t, 1, nil).Name + "-"
@@ -101,11 +113,6 @@ func newManyTables(t *testing.T, format string) *manyTables {
 		m.lake = suite.Bucket(t, "lake")
 		m.sink = fmt.Sprintf("delta: {to: %q", strings.Replace(m.throughSwitch(m.lake), "/lake?", "/lake/{topic}?", 1))
 	}
-	for _, topic := range []string{"orders_eu", "orders_us", "users", "items"} {
-		m.send(topic, "")
-		m.send(topic, "")
-	}
-	m.twgd(0, "run --once")
 	return m
 }
 
@@ -156,9 +163,9 @@ streams:
   - name: %[2]s
     source: {kafka: {brokers: [%[3]q], partitions: {%[5]s}}}
     raw: {to: %[6]q, flush: {age: 10ms}}
-    decode: {value: {format: json, others: infer, columns: {%[7]s}}}
+    decode: {value: {format: json, others: infer, columns: {%[7]s}%[9]s}}
     sinks: [{name: lake, %[8]s, rename_topic: [{match: "^%[4]s([a-z]+).*", replace: "$1"}]}}]
-`, m.dir, stream, suite.Kafka.Brokers()[0], m.prefix, strings.Join(partitions, ", "), m.raw, strings.Join(m.declared, ", "), m.sink), 0o600))
+`, m.dir, stream, suite.Kafka.Brokers()[0], m.prefix, strings.Join(partitions, ", "), m.raw, strings.Join(m.declared, ", "), m.sink, m.decoding), 0o600))
 	cmd := exec.CommandContext(m.Context(), program, append(strings.Fields(args), "-c", file)...)
 	cmd.Env = os.Environ()
 	for name, value := range suite.S3.Env() {

@@ -16,6 +16,7 @@ const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/*
 var rules = []struct{ packages, allowed string }{
 	{"internal/avrofile internal/refill internal/tablecopy internal/tabledef", "internal/record"},
 	{"internal/events", "internal/termtext"},
+	{"internal/override", "internal/topicname"},
 	{"internal/filememo", "internal/binenc internal/record"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/awskeys internal/httpretry internal/scratch"},

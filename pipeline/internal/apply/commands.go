@@ -88,6 +88,9 @@ func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.C
 	}
 	defer derived.Close()
 	a.facts, _, err = s.Config.StoredFacts(ctx, s.Bucket, derived)
+	if err == nil && slices.ContainsFunc(a.facts.Sinks, func(k change.Sink) bool { return a.facts.EditOf(&k).ByTable }) {
+		a.facts.Raw, err = s.Extents(ctx) // the edit depends on the topics
+	}
 	if err == nil {
 		err = a.readRevisions(ctx, derived)
 	}
@@ -125,7 +128,8 @@ func (a *executor) directPass(k *change.Sink) pass {
 	p.repairs, p.settles = true, true
 	edit := a.facts.EditOf(k)
 	p.Rekeyed = edit.Rekeyed
-	if len(p.Retyped) > 0 && edit.Narrow {
+	p.RekeyedTopics = edit.RekeyedTopics
+	if len(p.Retyped) > 0 && edit.Narrow && !edit.ByTable {
 		p.Narrow = true
 		p.Columns = slices.Concat(edit.Columns, p.Retyped)
 		p.Spans = a.facts.Suspect(k)

@@ -215,8 +215,8 @@ func (a *executor) switchTable(ctx context.Context, sink string) error {
 // requestFor returns the rebuild for an edit, or for a repair if none is pending.
 // Only an edit may reject a record that has a row.
 func requestFor(e change.Edit, o *change.Options) Request {
-	return Request{Retyped: e.Retyped, Rekeyed: e.Rekeyed, KeepPlans: !e.Pending(), InNode: o.Task != nil, RejectsRemedy: "use --allow-loss",
-		Topic: e.Topic, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
+	return Request{Retyped: e.Retyped, Rekeyed: e.Rekeyed, RekeyedTopics: e.RekeyedTopics, KeepPlans: !e.Pending(), InNode: o.Task != nil, RejectsRemedy: "use --allow-loss",
+		Topic: e.Topic, ByTable: e.ByTable, Topics: e.Topics, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
 		FewRejects: e.Pending() && !o.AllowLoss, Former: e.Former, Cleared: e.Cleared, Converts: e.Converts,
 		Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Reopen: o.Nodes.Reopen, Log: o.Log}
 }

@@ -52,7 +52,8 @@ func (r *rebuilder) needOf(t *rebuild.TableState) need {
 	if !r.opt.Narrow {
 		return repairNeed(t, r.opt.Spans)
 	}
-	if repairNeed(t, r.suspect) != needsNothing || len(r.opt.Columns) > 0 && !t.LacksSought {
+	hasOtherOptions := slices.ContainsFunc(t.Partitions, func(p record.Partition) bool { return slices.Contains(r.opt.Topics, p.Topic) })
+	if hasOtherOptions || repairNeed(t, r.suspect) != needsNothing || len(r.opt.Columns) > 0 && !t.LacksSought {
 		return needsAllRows
 	}
 	return needsNothing
@@ -66,10 +67,20 @@ func (r *rebuilder) asksForAllTables() bool {
 	return r.opt.Spans == nil || r.allRows || !r.opt.KeepPlans
 }
 
+// separateTables returns the tables among which the request chooses, or nil. There is no need to choose if the sink has only
+// one, unless overrides was edited for other tables.
+func (r *rebuilder) separateTables() []rebuild.Table {
+	tables := r.job.SeparateTables()
+	if len(tables) < 2 && !(r.opt.Narrow && r.opt.ByTable) {
+		return nil
+	}
+	return tables
+}
+
 // inspectGroups sets r.groups, and returns the sum of their inspections.
 func (r *rebuilder) inspectGroups(ctx context.Context) (rebuild.Inspection, error) {
 	j := r.job
-	tables := j.SeparateTables()
+	tables := r.separateTables()
 	switch {
 	case tables == nil || j.Goal.Reshaped || j.Topic == "" && r.asksForAllTables():
 		return r.addGroup(ctx, r)
@@ -174,7 +185,7 @@ func addInspection(sum *rebuild.Inspection, found rebuild.Inspection) {
 
 // tableNames is the value of change.Destination.Tables.
 func (r *rebuilder) tableNames() map[string]string {
-	tables := r.job.SeparateTables()
+	tables := r.separateTables()
 	if tables == nil {
 		return nil
 	}

@@ -133,6 +133,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Erased: r.erasedOffsets,
 		Former: map[string]column.Type{}, Convert: r.converterFor,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
+	j.Goal.RekeyedTopics = q.RekeyedTopics
 	for name, former := range q.Former {
 		j.Goal.Former[name] = typeNamed(former)
 	}

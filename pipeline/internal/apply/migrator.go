@@ -144,7 +144,7 @@ func (m *migrator) describe(ctx context.Context) error {
 
 // checkOptions refuses a key or a declaration that names a column only as it was called before a rename.
 func (m *migrator) checkOptions(t *tabledef.Table) error {
-	keying, _ := sinks.KeyingOf(m.sink.Options)
+	keying := ability.KeyingFor(m.sink.Options, t.Topic)
 	if keying.FromValue && m.job.Table.Derives() { // the key names columns of the query
 		keying.Columns = nil
 	}

@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -54,7 +55,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 	for i := range a.steps {
 		step := &a.steps[i]
 		step.InFolder = slices.ContainsFunc(s.Config.Sinks, func(c SinkConfig) bool { return c.Name == step.Sink && strings.HasPrefix(c.Place, "file:") })
-		if err := s.warnOfErasures(step, erasures); err != nil {
+		if err := a.warnOfErasures(step, erasures); err != nil {
 			return nil, err
 		}
 		if err := a.noteRenames(ctx, step, derived.Tap(step.Sink)); err != nil {
@@ -70,13 +71,14 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 }
 
 // warnOfErasures adds a warning to a step that loads a replica whose key an erasure did not know.
-func (s *Reader) warnOfErasures(step *change.Step, erasures func() ([]forget.Request, error)) error {
-	i := slices.Index(s.Config.sinkNames(), step.Sink)
-	if i < 0 || len(s.Config.Sinks[i].Replaced) == 0 || step.Kind != change.Fill && step.Kind != change.Rewrite {
+func (a *executor) warnOfErasures(step *change.Step, erasures func() ([]forget.Request, error)) error {
+	i := slices.Index(a.Config.sinkNames(), step.Sink)
+	if i < 0 || a.Config.Sinks[i].Replaced == nil || step.Kind != change.Fill && step.Kind != change.Rewrite {
 		return nil
 	}
+	lists := a.Config.Sinks[i].Replaced.Flatten(record.TopicNames(slices.Collect(maps.Keys(a.facts.Raw))))
 	requests, err := erasures()
-	if text := forget.UntracedWarning(requests, s.Config.Sinks[i].Replaced); text != "" {
+	if text := forget.UntracedWarning(requests, lists); text != "" {
 		step.Warn(text)
 	}
 	return err

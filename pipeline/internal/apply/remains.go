@@ -61,7 +61,9 @@ func (a *executor) settle(ctx context.Context, k *change.Sink, remains change.Re
 func (a *executor) planForward() {
 	forward := &a.facts.Forward
 	step, lasting := forward.Step(func(sink string) bool {
-		return slices.ContainsFunc(a.steps, func(s change.Step) bool { return s.Sink == sink && s.Kind == change.Rewrite && s.Edit.Whole })
+		return slices.ContainsFunc(a.steps, func(s change.Step) bool {
+			return s.Sink == sink && s.Kind == change.Rewrite && s.Edit.Whole && (!s.Edit.Narrow || a.sink(sink).Tables == nil)
+		})
 	})
 	a.settleForward = func(ctx context.Context) error {
 		return a.settle(ctx, &change.Sink{Name: change.WholeStream, Settings: forward.Settings}, forward.Remains.With(lasting), false)

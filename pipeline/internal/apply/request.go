@@ -20,9 +20,11 @@ type Request struct {
 	// Spans is nil for all offsets. Those that the sink has lost are added. Like From and To, it is ignored if the
 	// damage or the change concerns all rows.
 	Spans rebuild.Offsets
-	// Narrow and Columns are as in change.Edit. With Narrow, Spans selects further tables, whose rows are all rewritten.
+	// These are as in change.Edit. With Narrow, Spans selects further tables, whose rows are all rewritten.
 	Narrow  bool
 	Columns []string
+	ByTable bool
+	Topics  []string
 
 	Partial       bool   // start even if some rows cannot be rebuilt
 	AllowLoss     bool   // discard rows that raw cannot reproduce, if they are in the way
@@ -30,14 +32,15 @@ type Request struct {
 	FewRejects    bool   // as in rebuild.Job
 	RejectsRemedy string // tells the user how to set AllowRejects
 
-	Retyped   []string // columns whose stored type was changed
-	Rekeyed   bool     // as in ability.Goal
-	KeepPlans bool     // records keep the queries that applied to them
-	InPlace   bool     // replace a table only if necessary
-	InNode    bool     // it gives way to commands
-	Migrates  bool     // it is that of a migrator
-	Fresh     bool     // no earlier apply has begun its edit
-	Token     string   // an interrupted pass with the same one is continued
+	Retyped       []string // columns whose stored type was changed
+	Rekeyed       bool     // as in ability.Goal
+	RekeyedTopics []string // as in ability.Goal
+	KeepPlans     bool     // records keep the queries that applied to them
+	InPlace       bool     // replace a table only if necessary
+	InNode        bool     // it gives way to commands
+	Migrates      bool     // it is that of a migrator
+	Fresh         bool     // no earlier apply has begun its edit
+	Token         string   // an interrupted pass with the same one is continued
 
 	// These are as in change.Edit.
 	Former   map[string]string

@@ -9,10 +9,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/internal/stall"
@@ -43,7 +45,7 @@ type SinkConfig struct {
 	Name, Kind       string
 	Place            string // its directory or bucket, if it has one
 	Options          sinks.Config
-	Replaced         []string // see rebuild.Job
+	Replaced         replaced.Names // see rebuild.Job
 	Queue, MaxRecord int64
 	ExpectRowsFor    time.Duration
 }
@@ -100,6 +102,7 @@ func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derive
 	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], State: states[change.WholeStream]}}
 	for _, c := range s.Sinks {
 		k := change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], State: states[c.Name]}
+		k.Rename = ability.OverridesOf(c.Options).Rename
 		if err == nil {
 			k.Key, err = valueKeyOf(ctx, c.Options, &k, derived.Tap(c.Name).OrPlain(bucket, s.Name, c.Name))
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -17,13 +18,17 @@ func valueKeyOf(ctx context.Context, options sinks.Config, k *change.Sink, tap *
 	if !edited || !keying.FromValue || !sinks.KeepsLatest(options) {
 		return key, nil
 	}
-	now, err := tap.Formula(ctx, k.Settings[change.Query], keying.Columns)
+	var columns []string // of the keys of all tables
+	for _, keying := range ability.Keyings(options) {
+		columns = append(columns, keying.Columns...)
+	}
+	now, err := tap.Formula(ctx, k.Settings[change.Query], columns)
 	if err != nil {
 		return key, IgnoreBlocked(err) // the sink reports it
 	}
 	key = change.ValueKey{Fields: now.Fields, Computed: now.Computed}
 	for _, old := range k.Written {
-		was, err := tap.Formula(ctx, old[change.Query], keying.Columns)
+		was, err := tap.Formula(ctx, old[change.Query], columns)
 		if IgnoreBlocked(err) != nil {
 			return key, err
 		}

@@ -73,7 +73,7 @@ func (j *Job) erasedOffsets(ctx context.Context, p record.Partition) (record.Spa
 	if err != nil || len(j.Erasures) == 0 {
 		return erased.Offsets, err
 	}
-	earlier, err := (&replaced.Store{Bucket: j.Bucket, Stream: j.Stream}).Offsets(ctx, p, j.Replaced)
+	earlier, err := (&replaced.Store{Bucket: j.Bucket, Stream: j.Stream}).Offsets(ctx, p, j.Replaced.In(p.Topic))
 	earlier.Union(erased.Offsets)
 	return earlier, err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
+	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -70,7 +71,7 @@ type Job struct {
 	RejectsRemedy string
 	Progress      func(done, total int64) // in offsets
 	Erasures      []forget.Request        // the result of ErasuresBeside before raw was first read
-	Replaced      []string                // for a replica, the lists of package replaced whose records count as erased
+	Replaced      replaced.Names          // for a replica, the lists of package replaced whose records count as erased
 
 	// Problems is set by Run. It has all obstacles, and the first unforeseen problems.
 	Problems change.Problems

@@ -18,8 +18,8 @@ type Table struct {
 	Partitions []record.Partition
 }
 
-// SeparateTables returns the tables of the job's goal, in the order of its partitions. It returns nil unless there are
-// several, and the sink can rebuild each on its own.
+// SeparateTables returns the tables of the job's goal, in the order of its partitions. It returns nil unless the sink
+// can rebuild each on its own.
 func (j *Job) SeparateTables() (tables []Table) {
 	if can := ability.Of(j.Sink); j.Ranges != nil || can.PerTopic == nil || can.Repairer == nil {
 		return nil
@@ -33,9 +33,6 @@ func (j *Job) SeparateTables() (tables []Table) {
 		}
 		t := &tables[index[name]]
 		t.Partitions = append(t.Partitions, p)
-	}
-	if len(tables) < 2 {
-		return nil
 	}
 	return tables
 }

@@ -94,9 +94,10 @@ func (s *Store) Add(ctx context.Context, request string, p record.Partition, lis
 	return nil
 }
 
-// Offsets returns the union of the named lists of all requests. Without names, it does no I/O.
+// Offsets returns the union of the named lists of all requests. Without names, it does no I/O. The names may come from
+// Names.Flatten.
 func (s *Store) Offsets(ctx context.Context, p record.Partition, names []string) (record.SpanSet, error) {
-	return s.union(ctx, s.folder(p), names)
+	return s.union(ctx, s.folder(p), forTopic(names, p.Topic))
 }
 
 // OfRequest is Offsets for one request.

@@ -15,7 +15,7 @@ import (
 // Check examines one sink. It is safe for concurrent use.
 type Check struct {
 	Sink   sinks.Sink
-	Key    []string // as configured
+	Key    func(topic string) []string // as configured for its table
 	Source sources.TableSource
 	Store  sources.Store
 
@@ -31,7 +31,7 @@ func (c *Check) replicas(ctx context.Context) (map[string]replica, error) {
 	out := map[string]replica{}
 	for _, t := range tables {
 		name := ability.TableName(c.Sink, t.Topic)
-		out[name] = replica{c.Key, append(out[name].tables, t)}
+		out[name] = replica{c.Key(t.Topic), append(out[name].tables, t)}
 	}
 	return out, nil
 }
@@ -113,7 +113,7 @@ func (c *Check) Admit(ctx context.Context, p record.Partition, partitions func(c
 func (c *Check) settled(ctx context.Context, topic string, stored []record.Partition) (bool, error) {
 	name := ability.TableName(c.Sink, topic)
 	shares := func(p record.Partition) bool { return p.Topic != topic && ability.TableName(c.Sink, p.Topic) == name }
-	if len(c.Key) == 0 && name != "" && !slices.ContainsFunc(stored, shares) {
+	if len(c.Key(topic)) == 0 && name != "" && !slices.ContainsFunc(stored, shares) {
 		return true, nil
 	}
 	return c.hasWritten(ctx, topic, stored)

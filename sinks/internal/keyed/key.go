@@ -43,6 +43,18 @@ func (o *Options) Check(keeps, typed bool, report func(key, found, problem strin
 	}
 }
 
+// CheckOverride reports the problems of the key that an override puts in the place of Key.
+func (o *Options) CheckOverride(key []string, keeps bool, report func(key, found, problem string)) {
+	switch {
+	case !keeps:
+		report("key", "", "needs keep: latest on the sink")
+	case o.FromValue && len(key) == 0:
+		report("key", "", "key_from: value needs the list of fields that identify a row")
+	default:
+		(&Options{Key: key}).Check(keeps, true, report)
+	}
+}
+
 // DeletesBy returns the result of sinks.ValueKeyed.
 func (o *Options) DeletesBy() []string {
 	if !o.FromValue || o.IgnoreDeletes {

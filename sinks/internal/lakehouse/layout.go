@@ -53,7 +53,7 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	if err != nil {
 		return l, err
 	}
-	rekeyed := encoder.Latest && l.Key != "" && (r.goal.Rekeyed || r.shared.Keeper.CheckKey(key) != nil)
+	rekeyed := encoder.Latest && l.Key != "" && (r.goal.Rekeys(r.partitions) || upsert.CheckKey(keyOptions(r.table), key) != nil)
 	if rekeyed {
 		l.required = append(l.required, "its rows have another key")
 	}

@@ -164,5 +164,5 @@ func (t Topic) Snapshot(ctx context.Context, use func(sinks.Snapshot) error) err
 	if err != nil {
 		return err
 	}
-	return t.shared.Keeper.Snapshot(ctx, view, func(err error) error { return Failure(t.table, reading, err) }, use)
+	return t.shared.Keeper.Snapshot(ctx, keyOptions(t.table), view, func(err error) error { return Failure(t.table, reading, err) }, use)
 }

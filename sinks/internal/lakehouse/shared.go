@@ -36,14 +36,16 @@ type Shared struct {
 
 // New returns the Shared of a sink, which must close it, and its Front. format is only used in messages.
 // tableOf must get its result from Shared.Table.
-func New[T Table](format string, deps *sinks.Deps, o tablesink.Options, latest keyed.Options, tableOf func(topic string) T) (*Shared, Front) {
+func New[T Table](format string, deps *sinks.Deps, o tablesink.Options, tableOf func(topic string) T) (*Shared, Front) {
 	s := &Shared{Encoder: tablesink.NewEncoder(o), Upkeep: tablesink.NewUpkeep(deps, format), deps: deps, tables: map[string]Table{}}
 	s.tableOf = func(topic string) Table { return tableOf(topic) }
 	if o.Latest {
-		s.Keeper = upsert.NewKeeper(s.Encoder, latest, knownKey)
+		s.Keeper = upsert.NewKeeper(s.Encoder, keyOptions, knownKey)
 	}
 	return s, Front{shared: s}
 }
+
+func keyOptions(t tablesink.Table) *keyed.Options { return &t.(Table).Options().Latest }
 
 func knownKey(t tablesink.Table) (key upsert.Key) {
 	if d := t.(Table).LastSeen(); d != nil {

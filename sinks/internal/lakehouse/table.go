@@ -14,6 +14,7 @@ import (
 type Table interface {
 	tablesink.Table
 	Name() string
+	Options() *TableOptions
 	// LastSeen describes the latest version that was read, without a request. It returns nil if there is none.
 	LastSeen() *Description
 	// Maintain does the maintenance that is due. Unlike the other methods, it applies Failure to its errors.

@@ -30,9 +30,9 @@ import (
 
 // Keeper holds what the loads of one sink share. It is safe for concurrent use.
 type Keeper struct {
-	encoder *tablesink.Encoder
-	options keyed.Options
-	keyOf   func(tablesink.Table) Key
+	encoder   *tablesink.Encoder
+	optionsOf func(tablesink.Table) *keyed.Options
+	keyOf     func(tablesink.Table) Key
 
 	// Accepts is as in sinks.TopicBlocker, and may be nil. It must be set before the first load.
 	Accepts sinks.Accepts
@@ -46,18 +46,18 @@ type Keeper struct {
 	forms map[formKey]*form
 }
 
-// NewKeeper returns the Keeper of a sink whose Encoder has the option Latest. keyOf returns the Key that was last
-// seen in a table's metadata.
-func NewKeeper(e *tablesink.Encoder, o keyed.Options, keyOf func(tablesink.Table) Key) *Keeper {
-	return &Keeper{encoder: e, options: o, keyOf: keyOf, largeTurn: make(chan struct{}, 1), forms: map[formKey]*form{}}
+// NewKeeper returns the Keeper of a sink whose Encoder has the option Latest. optionsOf returns the options of a table,
+// and keyOf the Key that was last seen in its metadata.
+func NewKeeper(e *tablesink.Encoder, optionsOf func(tablesink.Table) *keyed.Options, keyOf func(tablesink.Table) Key) *Keeper {
+	return &Keeper{encoder: e, optionsOf: optionsOf, keyOf: keyOf, largeTurn: make(chan struct{}, 1), forms: map[formKey]*form{}}
 }
 
 // RewriteAgain implements sinks.RepeatedRewriter.
 func (k *Keeper) RewriteAgain() bool { return k.needsEarlier.Swap(false) }
 
-// CheckKey returns an error if the options contradict a table's Key.
-func (k *Keeper) CheckKey(stored Key) error {
-	wanted := newKey(k.options.Key, k.options.FromValue)
+// CheckKey returns an error if the options of a table contradict its Key.
+func CheckKey(o *keyed.Options, stored Key) error {
+	wanted := newKey(o.Key, o.FromValue)
 	if !stored.known() || wanted.equal(stored) || !wanted.known() && !stored.FromValue {
 		return nil
 	}
@@ -70,10 +70,12 @@ func (k *Keeper) keyFor(t tablesink.Table, shape *column.Shape, values *column.B
 	if stored := k.keyOf(t); stored.known() {
 		return stored
 	}
-	columns, schema := k.options.Key, t.Columns().Schema()
-	if len(columns) > 0 {
-		return newKey(columns, k.options.FromValue)
+	o := k.optionsOf(t)
+	if len(o.Key) > 0 {
+		return newKey(o.Key, o.FromValue)
 	}
+	var columns []string
+	schema := t.Columns().Schema()
 	for _, id := range schema.IdentifierFieldIDs {
 		name, _ := schema.FindColumnName(id)
 		columns = append(columns, name)
@@ -88,7 +90,7 @@ func (k *Keeper) keyFor(t tablesink.Table, shape *column.Shape, values *column.B
 			}
 		})
 	}
-	for _, f := range k.options.KeyFields(shape, members) {
+	for _, f := range o.KeyFields(shape, members) {
 		columns = append(columns, f.Name)
 	}
 	return newKey(columns, false)
@@ -108,23 +110,24 @@ type form struct {
 type source struct{ field, member int }
 
 type formKey struct {
-	shape *column.Shape
-	key   string
+	shape   *column.Shape
+	key     string
+	options *keyed.Options
 }
 
 // maxForms bounds the forms that are kept. Each topic needs one, and each change of its shape brings another.
 const maxForms = 10_000
 
-func (k *Keeper) formOf(s *column.Shape, by Key) *form {
-	id := formKey{s, strings.Join(by.Columns, "\x00")}
+func (k *Keeper) formOf(s *column.Shape, by Key, o *keyed.Options) *form {
+	id := formKey{s, strings.Join(by.Columns, "\x00"), o}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.forms[id] == nil {
 		if len(k.forms) >= maxForms {
 			clear(k.forms)
 		}
-		k.forms[id] = newForm(s, newKeyReader(s, by, len(k.options.Key) > 0))
-		k.forms[id].shortens = !k.options.RefusesShortened()
+		k.forms[id] = newForm(s, newKeyReader(s, by, len(o.Key) > 0))
+		k.forms[id].shortens = !o.RefusesShortened()
 	}
 	return k.forms[id]
 }
@@ -163,7 +166,7 @@ func newForm(s *column.Shape, keys keyReader) *form {
 
 // Shape returns the fields that a table gets for decoded rows, without tablesink.StateFields.
 func (k *Keeper) Shape(t tablesink.Table, s *column.Shape) *column.Shape {
-	f := k.formOf(s, k.keyFor(t, s, nil))
+	f := k.formOf(s, k.keyFor(t, s, nil), k.optionsOf(t))
 	return &column.Shape{Version: s.Version, Fields: f.shape.Fields[:len(f.sources)]}
 }
 
@@ -174,12 +177,12 @@ func (k *Keeper) Rows(ctx context.Context, t tablesink.Table, b *sinks.Batch) (*
 	return rows, c.checkKeys(ctx)
 }
 
-// Keying describes a table with this Key for an audit.
-func (k *Keeper) Keying(stored Key) sinks.Keying {
-	out := sinks.Keying{FromValue: k.options.FromValue, IgnoreDeletes: k.options.IgnoreDeletes, Typed: true, Rereads: true,
-		AllowMerges: k.options.AllowMerges, ExactCreates: k.encoder.Deps.ExactCreates}
+// keying describes a table with these options and this Key for an audit.
+func (k *Keeper) keying(o *keyed.Options, stored Key) sinks.Keying {
+	out := sinks.Keying{FromValue: o.FromValue, IgnoreDeletes: o.IgnoreDeletes, Typed: true, Rereads: true,
+		AllowMerges: o.AllowMerges, ExactCreates: k.encoder.Deps.ExactCreates}
 	if !stored.known() {
-		stored = newKey(k.options.Key, k.options.FromValue)
+		stored = newKey(o.Key, o.FromValue)
 	}
 	if !stored.isBytes() {
 		out.Columns = stored.Columns

@@ -32,10 +32,11 @@ func (k *Keeper) Begin(l *tablesink.Load, again bool) *Load {
 
 // Changes is what a Load does to one table.
 type Changes struct {
-	keeper *Keeper
-	table  tablesink.Table
-	part   *tablesink.Part
-	again  bool
+	keeper  *Keeper
+	table   tablesink.Table
+	options *keyed.Options // of the table
+	part    *tablesink.Part
+	again   bool
 
 	key       Key
 	fitted    bool // some record has had that key
@@ -57,7 +58,7 @@ type Changes struct {
 }
 
 func (k *Keeper) newChanges(t tablesink.Table) *Changes {
-	return &Changes{keeper: k, table: t, runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, effects: map[string]tablecopy.Effect{},
+	return &Changes{keeper: k, table: t, options: k.optionsOf(t), runs: map[record.Partition]keyRun{}, truncates: keyed.Truncates{}, effects: map[string]tablecopy.Effect{},
 		moves: newMoves(), undecoded: map[keyed.Version]bool{}, removed: tablesink.Spans{}}
 }
 
@@ -165,7 +166,7 @@ func (l *Load) CommitWith(ctx context.Context, report sinks.Report, commit func(
 
 // Key returns the Key that a table must record with these changes, given the one that it has.
 func (c *Changes) Key(stored Key) (Key, error) {
-	switch err := c.keeper.CheckKey(stored); {
+	switch err := CheckKey(c.options, stored); {
 	case err != nil || !c.fitted:
 		return stored, err
 	case !stored.known():
@@ -189,7 +190,7 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 	if !c.fitted {
 		c.key = c.keeper.keyFor(c.table, b.Values.Shape(), b.Values)
 	}
-	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key), batch: b, partition: keyed.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
+	a := adder{Changes: c, form: c.keeper.formOf(b.Values.Shape(), c.key, c.options), batch: b, partition: keyed.VersionOf(b.Partition), run: c.runs[b.Partition], reject: reject}
 	state := stateColumns()
 	c.uncarried = c.uncarried || !a.form.carriesKey
 	var without []int
@@ -245,7 +246,7 @@ func (a *adder) text(field, i int) []byte {
 
 // record handles row i, and returns its key if the table gets the row.
 func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
-	o, operation, refusal := &a.keeper.options, a.text(a.form.operation, i), a.text(a.form.refusal, i)
+	o, operation, refusal := a.options, a.text(a.form.operation, i), a.text(a.form.refusal, i)
 	if string(refusal) == sinks.FilteredOut {
 		refusal = nil
 	}

@@ -6,7 +6,7 @@ import (
 
 // noteOrigin records what tells the source row of record i from others. moved means that it has vacated a key.
 func (a *adder) noteOrigin(i int, version *keyed.Version, operation []byte, moved bool) {
-	switch o := &a.keeper.options; {
+	switch o := a.options; {
 	case a.batch.Records[i].Key != nil:
 		a.merges.NoteKey(a.key.Columns, o.FromValue, a.batch.Values, a.form.key, i)
 	case a.keeper.encoder.Deps.ExactCreates && !o.IgnoreDeletes && len(operation) > 0:

@@ -268,7 +268,7 @@ func (c *Changes) decideKeys(ctx context.Context, t Table, all []change, truncat
 	if err != nil {
 		return err
 	}
-	if !c.keeper.options.AllowMerges && !c.again && !sinks.IsReplay(ctx) {
+	if !c.options.AllowMerges && !c.again && !sinks.IsReplay(ctx) {
 		c.merged = c.countMerges(t, l, p.sweeps)
 	}
 	for values := l.pending(); len(values) > 0; values = l.pending() {

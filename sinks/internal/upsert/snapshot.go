@@ -22,8 +22,8 @@ type View struct {
 	Renamed  [][2]string // as in sinks.RowLayout
 }
 
-// Snapshot implements sinks.Snapshotter. failure converts the errors of reading the table.
-func (k *Keeper) Snapshot(ctx context.Context, v View, failure func(error) error, f func(sinks.Snapshot) error) error {
+// Snapshot implements sinks.Snapshotter for a table with these options. failure converts the errors of reading the table.
+func (k *Keeper) Snapshot(ctx context.Context, o *keyed.Options, v View, failure func(error) error, f func(sinks.Snapshot) error) error {
 	v.Partitions = nil
 	for p := range v.Coverage {
 		v.Partitions = append(v.Partitions, p)
@@ -32,8 +32,8 @@ func (k *Keeper) Snapshot(ctx context.Context, v View, failure func(error) error
 	if err != nil {
 		return failure(err)
 	}
-	s := &snapshot{keeper: k, ctx: ctx, view: v, truncated: v.truncations(known), failure: failure}
-	if !k.options.FromValue {
+	s := &snapshot{keeper: k, options: o, ctx: ctx, view: v, truncated: v.truncations(known), failure: failure}
+	if !o.FromValue {
 		s.view.Deleted.Index = &Index{byRecordKey: true}
 		defer s.view.Deleted.Index.Close()
 	}
@@ -45,6 +45,7 @@ func (k *Keeper) Snapshot(ctx context.Context, v View, failure func(error) error
 
 type snapshot struct {
 	keeper    *Keeper
+	options   *keyed.Options
 	ctx       context.Context // for DeletedAfter
 	view      View
 	truncated truncations
@@ -56,8 +57,8 @@ type snapshot struct {
 func (*snapshot) RowsInAnyOrder() {}
 
 func (s *snapshot) Keying() sinks.Keying {
-	k := s.keeper.Keying(s.view.Key)
-	if s.keeper.options.RefusesShortened() || s.view.Rows.Columns == nil {
+	k := s.keeper.keying(s.options, s.view.Key)
+	if s.options.RefusesShortened() || s.view.Rows.Columns == nil {
 		return k
 	}
 	for _, name := range k.Columns {
@@ -78,7 +79,7 @@ func (s *snapshot) DeletedAfter(p record.Partition, r *record.Record, fields ...
 		return true
 	}
 	keys := []key{recordKeyOf(&at)}
-	if s.keeper.options.FromValue { // the text does not show whether a field is a number
+	if s.options.FromValue { // the text does not show whether a field is a number
 		var texts, numbers hasher
 		for _, field := range fields {
 			texts.addBytes([]byte(field))

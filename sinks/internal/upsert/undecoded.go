@@ -16,10 +16,12 @@ var _ sinks.RejectNoter = (*Load)(nil)
 // NoteRejects implements sinks.RejectNoter.
 func (l *Load) NoteRejects(rejects []sinks.Reject) {
 	for _, r := range rejects {
-		if l.keeper.options.FromValue || r.Record == nil || r.Record.Key == nil || len(r.Record.Key) < r.Whole.Key {
+		if r.Record == nil || r.Record.Key == nil || len(r.Record.Key) < r.Whole.Key {
 			continue
 		}
-		l.Changes(l.PartFor(r.Partition)).undecoded[keyed.VersionOf(r.Partition).With(r.Record)] = true
+		if c := l.Changes(l.PartFor(r.Partition)); !c.options.FromValue {
+			c.undecoded[keyed.VersionOf(r.Partition).With(r.Record)] = true
+		}
 	}
 }
 

@@ -29,12 +29,21 @@ type manyTables struct {
 	topics    []string
 	raw, lake *storetest.FaultBucket
 	declared  []string
+	options   string // further ones of the sink, each after a comma
+	decoding  string // the same for decode.value
 	records   int
+	renames   string // the rules of rename_topic
+	query     string // of a derived table that the sink takes
 }
 
 func newManyTables(t *testing.T, topics ...string) *manyTables {
+	return newManyTablesWith(t, "", topics...)
+}
+
+// newManyTablesWith gives the sink further options.
+func newManyTablesWith(t *testing.T, options string, topics ...string) *manyTables {
 	t.Parallel()
-	m := &manyTables{lab: newLab(t, kfake.SeedTopics(1, topics...)), topics: topics, raw: storetest.NewFaultBucket(), lake: storetest.NewFaultBucket()}
+	m := &manyTables{options: options, renames: `{match: "_.*"}`, lab: newLab(t, kfake.SeedTopics(1, topics...)), topics: topics, raw: storetest.NewFaultBucket(), lake: storetest.NewFaultBucket()}
 	m.load("", topics...)
 	return m
 }
@@ -60,15 +69,21 @@ func (m *manyTables) loseFiles(topics ...string) {
 
 func (m *manyTables) execute(ctx context.Context, command string, out io.Writer) (code int) {
 	file := filepath.Join(m.dir, "twgd.yaml")
+	var table, from string
+	if m.query != "" {
+		table = fmt.Sprintf("{name: derived, sql: %q}", m.query)
+		from = "from: derived, "
+	}
 	m.must(os.WriteFile(file, fmt.Appendf(nil, `version: 2
 node: {id: one, data_dir: %s/one, http: "127.0.0.1:0"}
 streams:
   - name: s
     source: {kafka: {brokers: [%q], partitions: {%s: [0]}}}
     raw: {to: "s3://raw", flush: {age: 10ms}}
-    decode: {value: {format: json, others: infer, columns: {%s}}}
-    sinks: [{name: lake, delta: {to: "s3://lake/{topic}", rename_topic: [{match: "_.*"}]}}]
-`, m.dir, m.broker.ListenAddrs()[0], strings.Join(m.topics, ": [0], "), strings.Join(m.declared, ", ")), 0o644))
+    decode: {value: {format: json, others: infer, columns: {%s}%s}}
+    tables: [%s]
+    sinks: [{name: lake, %sdelta: {to: "s3://lake/{topic}", rename_topic: [%s]%s}}]
+`, m.dir, m.broker.ListenAddrs()[0], strings.Join(m.topics, ": [0], "), strings.Join(m.declared, ", "), m.decoding, table, from, m.renames, m.options), 0o644))
 	cmd := standard.root()
 	cmd.SetArgs(append(strings.Fields(command), "-c", file))
 	cmd.SetOut(out)
@@ -104,7 +119,7 @@ func (l *lockedText) Write(p []byte) (int, error) {
 
 // killApply runs an apply whose buckets refuse everything after some writes. It reports whether that has happened.
 // The apply may still release its hold on the stream, because the next one would otherwise wait for 30 seconds.
-func (m *manyTables) killApply(writes int64) bool {
+func (m *manyTables) killApply(writes int64, flags ...string) bool {
 	ctx, cancel := context.WithCancel(m.Context())
 	defer cancel()
 	var count atomic.Int64
@@ -124,7 +139,7 @@ func (m *manyTables) killApply(writes int64) bool {
 		})
 		defer b.Fault(nil)
 	}
-	m.execute(ctx, "apply --yes", io.Discard)
+	m.execute(ctx, "apply --yes "+strings.Join(flags, " "), io.Discard)
 	return count.Load() > writes
 }
 

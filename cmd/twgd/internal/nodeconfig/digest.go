@@ -30,7 +30,11 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 
 // laterDefaults has the default of each option that release 0.5.0 lacked, as `twgd config show` prints it. Such an
 // option is left out while it has that value, so that the digests of earlier releases stay valid.
-var laterDefaults = map[string]string{"audit.time_share": "0"}
+var laterDefaults = map[string]string{
+	"audit.time_share":        "0",
+	"sinks.iceberg.overrides": "[]",
+	"sinks.delta.overrides":   "[]",
+}
 
 // location matches the options whose URL has connection settings in its query.
 var location = regexp.MustCompile(`^((raw|state|sinks\.\w+)\.to|source\.files\.from)$`)
@@ -108,6 +112,9 @@ func appendShared(b []byte, path string, value any) []byte {
 		}
 		return b
 	case []any:
+		if len(v) > 0 && strings.HasSuffix(path, ".overrides") {
+			break // it is printed as a whole, because an empty list in it differs from an omitted one
+		}
 		for _, element := range v {
 			b = appendShared(b, path, element)
 		}

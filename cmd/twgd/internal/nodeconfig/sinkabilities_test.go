@@ -36,7 +36,7 @@ const (
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
 
-var lakeAbilities = abilities{options: tableOptions + "VolatileChecker", sink: lakeSink, perTopic: lakeSink + "PerTopic TableNamer",
+var lakeAbilities = abilities{options: tableOptions + "VolatileChecker Overridable", sink: lakeSink, perTopic: lakeSink + "PerTopic TableNamer",
 	rewriter: "Replacement", latestWriter: "Replacement RejectNoter", latestSnapshot: "RowScanner UnorderedSnapshot"}
 
 func (a abilities) with(more string) abilities {

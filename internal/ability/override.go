@@ -1,0 +1,42 @@
+package ability
+
+import (
+	"github.com/stream-arrow/twgd/internal/override"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// Overridable is implemented by the options of sinks that have the option overrides.
+type Overridable interface {
+	// TableOptions returns what decides the partitioning and the key of each table.
+	TableOptions() override.Options
+}
+
+// OverridesOf returns the result of Overridable.TableOptions. It has no rules for other sinks.
+func OverridesOf(c sinks.Config) override.Options {
+	if o := OfOptions(c).Overridable; o != nil {
+		return o.TableOptions()
+	}
+	return override.Options{}
+}
+
+// KeyingFor is sinks.KeyingOf for the table of one topic.
+func KeyingFor(c sinks.Config, topic string) sinks.Keying {
+	k, _ := sinks.KeyingOf(c)
+	if o := OverridesOf(c); o.ReplacesKeys() {
+		k.Columns = o.For(topic).Key
+	}
+	return k
+}
+
+// Keyings returns every result that KeyingFor can have, that of the sink's own options first. Some may be equal.
+func Keyings(c sinks.Config) []sinks.Keying {
+	k, _ := sinks.KeyingOf(c)
+	all := []sinks.Keying{k}
+	for _, rule := range OverridesOf(c).Rules {
+		if rule.Key != nil {
+			k.Columns = *rule.Key
+			all = append(all, k)
+		}
+	}
+	return all
+}

@@ -1,0 +1,45 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// checkOverrides refuses the overrides that a sink's derived table cannot follow. path is that of the sink's options.
+func (s *Config) checkOverrides(d *config.File, path string, c *SinkConfig) {
+	if s.TableOf(c) == "" || len(sinks.DeletesBy(c.Options)) == 0 {
+		return
+	}
+	for i, rule := range ability.OverridesOf(c.Options).Rules {
+		if rule.Key != nil {
+			d.Problem(fmt.Sprintf("%s.overrides[%d].key", path, i), config.Problem{
+				Text: "with key_from: value, a derived table finds the keys of deletes in the same columns for all topics; " +
+					"give these topics a stream of their own, or use the record's key"})
+		}
+	}
+}
+
+// unusedOverrides returns a warning for each override of a sink that applies to none of the stream's topics. It returns
+// none if the topics are not known yet.
+func (s *Config) unusedOverrides(ctx context.Context, c *SinkConfig, sink sinks.Sink) (warnings []string) {
+	options := ability.OverridesOf(c.Options)
+	if len(options.Rules) == 0 {
+		return nil
+	}
+	partitions, _ := s.probedTopics(ctx, sink) // the source and raw have their own probes
+	topics := record.TopicNames(partitions)
+	if len(topics) == 0 {
+		return nil
+	}
+	for _, i := range options.Unused(topics) {
+		warnings = append(warnings, fmt.Sprintf("overrides[%d] applies to no topic, because its pattern matches none or an earlier one matches first; "+
+			"patterns are compared with the names after rename_topic, such as %q", i, options.Rename.Apply(slices.Min(topics))))
+	}
+	return warnings
+}
