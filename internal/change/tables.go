@@ -45,7 +45,7 @@ func (f *Facts) editedColumns(k *Sink, byTable bool) (names []string, only bool)
 			if k.editsSomeTables(path, old) {
 				continue
 			}
-			name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+			name, isColumn := declaredColumn(path, old)
 			if !isColumn {
 				return nil, false
 			}
@@ -61,6 +61,20 @@ func (f *Facts) editedColumns(k *Sink, byTable bool) (names []string, only bool)
 		return nil, false
 	}
 	return names, true
+}
+
+// declaredColumn returns the column whose type or option an edited setting is. It returns false for other settings, and
+// if the old option has stored values as null, so that a table cannot show whether its records had the field.
+func declaredColumn(path string, old Settings) (name string, _ bool) {
+	option, isOption := strings.CutPrefix(path, "decode.value.column_options.")
+	if !isOption {
+		return strings.CutPrefix(path, "decode.value.columns.")
+	}
+	at := strings.LastIndexByte(option, '.')
+	if at < 0 || option[at+1:] == "empty_as_null" && old[path] != "" {
+		return "", false
+	}
+	return option[:at], true
 }
 
 // rewrittenTables returns the sorted names of the tables that a Rewrite is limited to, or nil if it is not limited.

@@ -230,6 +230,37 @@ func TestNewTypeRewritesAllTablesAfterAnEditOfOnlyNewRows_Slow(t *testing.T) {
 	m.complete()
 }
 
+func TestEditOfColumnOptionsRewritesOnlyTheTablesWithValues_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b", "c")
+	m.declared = []string{"at: timestamp"}
+	m.decoding = ", column_options: {at: {epoch: ms, empty_as_null: true}}"
+	m.run(exit.Done, "apply --yes")
+	m.load(`,"at":1700000000`, "a")
+	m.load(`,"at":""`, "b")
+	m.load("", "c")
+	untouched := m.untouched("b", "c")
+	m.decoding = ", column_options: {at: {epoch: s, empty_as_null: true}}"
+	m.run(exit.Done, "apply --yes", "affects 1 of 3 tables: s3://lake/a\n", "2 rows rewritten")
+	untouched()
+	m.complete()
+
+	// Table b has only nulls, but one of them would now be rejected.
+	m.decoding = ", column_options: {at: {epoch: s}}"
+	m.run(exit.Done, "apply --yes --allow-loss", "5 rows rewritten, 1 record rejected (1 had a row)")
+}
+
+func TestNewTypeOfADeclaredColumnSkipsTheTablesWithoutIt_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b")
+	untouched := m.untouched("b")
+	m.declared = []string{"code: bigint"}
+	m.run(exit.Done, "apply --yes", "affects 0 of 2 tables")
+	m.load(`,"code":7`, "a")
+	m.declared = []string{"code: text"}
+	m.run(exit.Done, "apply --yes", "affects 1 of 2 tables: s3://lake/a\n", "2 rows rewritten")
+	untouched()
+	m.complete()
+}
+
 func TestPlanReadsEachDeltaLogEntryOnce_Slow(t *testing.T) {
 	m := newManyTables(t, "a", "b", "c")
 	for range 4 {
