@@ -37,7 +37,7 @@ const (
 )
 
 var lakeAbilities = abilities{options: tableOptions + "VolatileChecker Overridable", sink: lakeSink, perTopic: lakeSink + "PerTopic TableNamer",
-	rewriter: "Replacement", latestWriter: "Replacement RejectNoter", latestSnapshot: "RowScanner UnorderedSnapshot"}
+	writer: "Spiller", rewriter: "Replacement Spiller", latestWriter: "Replacement RejectNoter Spiller", latestSnapshot: "RowScanner UnorderedSnapshot"}
 
 func (a abilities) with(more string) abilities {
 	a.sink += more
