@@ -1,11 +1,13 @@
 // Package vnet lets a context carry a virtual network, so that a test can run several nodes and commands in one
-// process and cut each of them off. Only the admin socket, the Kafka source and the listening sources use it.
+// process and cut each of them off. Only the admin socket, the Kafka source, the listening sources and the client of
+// Iceberg catalogs use it.
 package vnet
 
 import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 )
 
 // Network replaces the operating system's sockets. An address is host:port, or the path of a Unix socket.
@@ -23,6 +25,24 @@ func With(ctx context.Context, n Network) context.Context { return context.WithV
 func From(ctx context.Context) Network {
 	n, _ := ctx.Value(key{}).(Network)
 	return n
+}
+
+// DialFunc is the type of http.Transport.DialContext.
+type DialFunc = func(ctx context.Context, protocol, address string) (net.Conn, error)
+
+// Dialer returns a function that calls system, until a context carries a Network. It then uses that Network for all
+// later calls too, because a client's background work may have a context of its own.
+func Dialer(system DialFunc) DialFunc {
+	var virtual atomic.Pointer[Network]
+	return func(ctx context.Context, protocol, address string) (net.Conn, error) {
+		if n := From(ctx); n != nil {
+			virtual.Store(&n)
+		}
+		if n := virtual.Load(); n != nil {
+			return (*n).Dial(ctx, address)
+		}
+		return system(ctx, protocol, address)
+	}
 }
 
 // Undecided is the Network of a client that does not know its own yet. It reaches nothing.

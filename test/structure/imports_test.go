@@ -27,7 +27,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/kafkaconn", "internal/config internal/httpretry internal/oauth internal/tlsfiles internal/vnet"},
 	{"internal/admin", "internal/vnet"},
 	{"internal/iceberg/**",
-		"internal/iceberg/** internal/awsapi internal/awskeys internal/httpretry internal/oauth internal/objstore internal/remedy internal/scratch internal/tlsfiles"},
+		"internal/iceberg/** internal/awsapi internal/awskeys internal/httpretry internal/oauth internal/objstore internal/remedy internal/scratch internal/tlsfiles internal/vnet"},
 	{"internal/ability", "internal/** sinks pipeline/codec/column"},
 	{"internal/recast internal/rowdigest", "internal/** sinks pipeline/codec/column"},
 	{"internal/change internal/period", "internal/** sinks sinks/raw sinks/internal/** pipeline/codec/column"},

@@ -18,6 +18,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/awsapi"
+	"github.com/stream-arrow/twgd/internal/vnet"
 )
 
 const (
@@ -51,6 +52,7 @@ func New(config Config) (_ *Client, err error) {
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = transport.MaxIdleConns // a sink reads many tables at once
+	transport.DialContext = vnet.Dialer(transport.DialContext)
 	c := &Client{config: config, http: &http.Client{Transport: transport,
 		// A redirect could send the credentials to another host.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
