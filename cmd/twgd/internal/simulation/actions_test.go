@@ -141,7 +141,7 @@ func forgetBehindRebuild(o *operator) {
 	o.followRebuild(o.launch(o.anyMachine(), nil, "sink rebuild orders/lake")) // it takes the lease over, and releases it
 	uploading := func(e *entry) bool {
 		synctest.Wait()
-		return slices.ContainsFunc(must(o.reader.rows(table{Stream: orders, Sink: "lake"})), func(r row) bool {
+		return slices.ContainsFunc(must(o.reader.rows(table{Stream: orders, Sink: "lake", Format: parquet})), func(r row) bool {
 			_, held := uploads.Load(r.file)
 			return held && r.person == e.Person
 		})
@@ -190,7 +190,7 @@ func damage(o *operator) {
 		return
 	}
 	prefix := t.Folder()
-	if !t.Delta {
+	if t.Format == parquet {
 		prefix = pick(o, keys)
 	}
 	o.note("%s is deleted by mistake", prefix)

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path"
+	"strings"
 	"text/template"
 	"time"
 )
@@ -51,30 +53,54 @@ const (
 
 var streams = []string{orders, clicks}
 
-// table is a sink of a stream.
+// format is the kind of a sink, as the configuration spells it.
+type format string
+
+const (
+	parquet format = "parquet"
+	delta   format = "delta"
+	iceberg format = "iceberg"
+)
+
+// table is a destination of a sink.
 type table struct {
-	Stream, Sink   string
-	Delta, Replica bool
+	Stream, Sink string
+	Topic        string // empty unless the sink has a table for each topic
+	Format       format
+	Replica      bool
 }
 
-func (t table) String() string { return t.Stream + "/" + t.Sink }
+func (t table) String() string { return path.Join(t.Stream, t.Sink, t.Topic) }
 
 // Folder returns the prefix of the table's objects.
 func (t table) Folder() string { return "tables/" + t.String() + "/" }
+
+// Destination returns the options that locate all tables of the sink, as members of a YAML flow mapping.
+func (t table) Destination() string {
+	if t.Topic != "" {
+		t.Topic = "{topic}"
+	}
+	if t.Format == iceberg {
+		return fmt.Sprintf(`catalog: {uri: "http://%s"}, table: %q`, catalogAddress, strings.ReplaceAll(t.String(), "/", "."))
+	}
+	return fmt.Sprintf(`to: "%stables/%v"`, bucketURL, t)
+}
 
 const spareSink = "spare"
 
 // Tables returns the sinks of all streams.
 func (s settings) Tables() []table {
 	all := []table{
-		{Stream: orders, Sink: "lake"}, {Stream: orders, Sink: "history", Delta: true},
-		{Stream: clicks, Sink: "lake"}, {Stream: clicks, Sink: "history", Delta: true},
+		{Stream: orders, Sink: "lake", Format: parquet}, {Stream: orders, Sink: "history", Format: delta},
+		{Stream: clicks, Sink: "lake", Format: parquet}, {Stream: clicks, Sink: "history", Format: delta},
 	}
 	if s.Replica {
-		all = append(all, table{Stream: orders, Sink: "current", Delta: true, Replica: true})
+		all = append(all, table{Stream: orders, Sink: "current", Format: delta, Replica: true})
 	}
-	if s.Spare {
-		all = append(all, table{Stream: orders, Sink: spareSink, Delta: s.Replica, Replica: s.Replica})
+	if s.Spare && s.Replica {
+		all = append(all, table{Stream: orders, Sink: spareSink, Format: delta, Replica: true})
+	} else if s.Spare {
+		all = append(all, table{Stream: orders, Sink: spareSink, Format: parquet})
 	}
 	return all
 }
@@ -120,7 +146,7 @@ streams:
     {{- range $.Tables}}{{if eq .Stream $stream}}
       - name: {{.Sink}}
         from: shaped
-        {{if .Delta}}delta{{else}}parquet{{end}}:
+        {{.Format}}:
           to: "s3://bucket/tables/{{.}}"
           {{- if .Replica}}
           keep: latest

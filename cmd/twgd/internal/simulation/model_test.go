@@ -19,6 +19,7 @@ const (
 	falseAlarm   kind = "a command reports a false alarm"
 	refused      kind = "a healthy cluster refuses a request"
 	stuck        kind = "work does not finish"
+	wasteful     kind = "a node makes needless requests or files"
 	crashed      kind = "a process has crashed"
 )
 

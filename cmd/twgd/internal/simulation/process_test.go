@@ -20,6 +20,7 @@ import (
 type process struct {
 	name      string
 	host      *rpctest.Host
+	catalog   *restCatalog
 	ctx       context.Context // carries its network and its buckets
 	terminate func()          // is SIGTERM
 	killed    atomic.Bool
@@ -38,9 +39,9 @@ type hold struct {
 var errKilled = errors.New("the process was killed")
 
 func (w *world) newProcess(name string, host *rpctest.Host) *process {
-	p := &process{name: name, host: host}
+	p := &process{name: name, host: host, catalog: w.catalog}
 	ctx := objstore.WithOpener(vnet.With(context.Background(), p), func(location *url.URL) objstore.Bucket {
-		return &handle{store: w.store, process: p, prefix: strings.Trim(location.Path, "/") + "/"}
+		return &handle{store: w.store, process: p, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
 	})
 	p.ctx, p.terminate = context.WithCancel(ctx)
 	return p
@@ -102,6 +103,9 @@ func (p *process) Dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.host.Dial(ctx, address)
 	if err == nil && p.killed.Load() {
 		return nil, errors.Join(errKilled, conn.Close())
+	}
+	if err == nil && address == catalogAddress {
+		p.catalog.introduce(conn, p)
 	}
 	return conn, err
 }

@@ -30,6 +30,7 @@ import (
 // are decoded by twgd's code. The store must not change during a call.
 type reader struct {
 	store   *store
+	catalog *restCatalog
 	codec   ocf.Codec
 	objects map[*byte]*contents // by the first byte of the body, which the store never modifies
 	logs    map[table]*deltaLog
@@ -37,14 +38,16 @@ type reader struct {
 
 // contents is what an object holds.
 type contents struct {
-	rows     []row    // of a Parquet file
-	ids      []int    // of the records whose JSON it has
-	personal []string // the people and addresses in it
+	rows     []row         // of a Parquet file
+	deletes  []position    // of an Iceberg delete file
+	files    []icebergFile // of an Iceberg manifest list or manifest
+	ids      []int         // of the records whose JSON it has
+	personal []string      // the people and addresses in it
 }
 
-func newReader(s *store) *reader {
+func newReader(s *store, c *restCatalog) *reader {
 	codec := ocf.NopCloser(ocf.MustZstdCodec(nil, []zstd.DOption{zstd.WithDecoderConcurrency(1)}))
-	return &reader{store: s, codec: codec, objects: map[*byte]*contents{}, logs: map[table]*deltaLog{}}
+	return &reader{store: s, catalog: c, codec: codec, objects: map[*byte]*contents{}, logs: map[table]*deltaLog{}}
 }
 
 var (
@@ -65,9 +68,9 @@ func (r *reader) read(key string) *contents {
 	text := bytes.NewBuffer(bytes.Clone(body)) // headers and statistics count too
 	switch {
 	case bytes.HasPrefix(body, []byte("PAR1")):
-		c.rows = readParquet(key, body, text)
+		c.rows, c.deletes = readParquet(key, body, text)
 	case bytes.HasPrefix(body, []byte("Obj\x01")):
-		r.readAvro(body, text)
+		c.files = r.readAvro(body, text)
 	}
 	for _, match := range recordID.FindAllSubmatch(text.Bytes()[len(body):], -1) {
 		c.ids = append(c.ids, must(strconv.Atoi(string(match[1]))))
@@ -81,29 +84,35 @@ func (r *reader) read(key string) *contents {
 	return c
 }
 
-// readAvro writes all values to text.
-func (r *reader) readAvro(body []byte, text io.Writer) {
+// readAvro writes all values to text. If the body is an Iceberg manifest or a list of them, it returns the live files.
+func (r *reader) readAvro(body []byte, text io.Writer) (files []icebergFile) {
 	file := must(ocf.NewReader(bytes.NewReader(body), ocf.WithCodec(r.codec)))
 	defer file.Close()
 	for {
 		var fields map[string]any
 		err := file.Decode(&fields)
 		if errors.Is(err, io.EOF) {
-			return
+			return files
 		}
 		check(err)
 		fmt.Fprintf(text, "%s\n", fields)
+		if f, ok := liveFile(fields); ok {
+			files = append(files, f)
+		}
 	}
 }
 
 var typeNames = map[arrow.Type]string{arrow.INT64: "bigint", arrow.FLOAT64: "double", arrow.STRING: "text"}
 
-// readParquet also writes the values of all columns to text.
-func readParquet(key string, body []byte, text io.Writer) []row {
+// readParquet also writes the values of all columns to text. deletes has a meaning only for an Iceberg delete file.
+func readParquet(key string, body []byte, text io.Writer) (rows []row, deletes []position) {
 	t := must(pqarrow.ReadTable(context.Background(), bytes.NewReader(body), nil, pqarrow.ArrowReadProperties{}, memory.DefaultAllocator))
-	rows := slices.Repeat([]row{{id: -1, file: key}}, int(t.NumRows()))
+	rows = slices.Repeat([]row{{id: -1, file: key}}, int(t.NumRows()))
 	if len(rows) == 0 {
-		return nil
+		return nil, nil
+	}
+	if t.Schema().HasField("file_path") {
+		deletes = make([]position, len(rows))
 	}
 	for i, field := range t.Schema().Fields() {
 		values := must(array.Concatenate(t.Column(i).Data().Chunks(), memory.DefaultAllocator))
@@ -114,6 +123,10 @@ func readParquet(key string, body []byte, text io.Writer) []row {
 				r.id = number(values.ValueStr(j))
 			case "points":
 				r.points = number(values.ValueStr(j))
+			case "file_path":
+				deletes[j].file = keyOf(values.ValueStr(j))
+			case "pos":
+				deletes[j].row = number(values.ValueStr(j))
 			case "person":
 				r.person = values.ValueStr(j)
 			case "email":
@@ -123,7 +136,7 @@ func readParquet(key string, body []byte, text io.Writer) []row {
 			}
 		}
 	}
-	return rows
+	return rows, deletes
 }
 
 // number returns -1 for a null.
@@ -137,8 +150,11 @@ func number(text string) int {
 
 // rows returns what a query of the table would.
 func (r *reader) rows(t table) (rows []row, err error) {
-	if t.Delta {
+	switch t.Format {
+	case delta:
 		return r.deltaRows(t)
+	case iceberg:
+		return r.icebergRows(t)
 	}
 	for _, key := range r.parquetFiles(t) {
 		rows = append(rows, r.read(key).rows...)

@@ -127,8 +127,8 @@ func runJob(t *testing.T, text string) {
 			outcome.Store(&r)
 			<-forever
 		})
-		if w.Tables > 0 {
-			w.startTables()
+		if w.Trial != nil {
+			w.runTrial()
 		}
 		w.run()
 	})

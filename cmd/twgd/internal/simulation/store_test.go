@@ -19,19 +19,56 @@ import (
 type store struct {
 	objects *storetest.FaultBucket
 	trace   *journal // has all writes and deletes
+	latency latency
+	counts  *requestCounts
 
 	mu      sync.Mutex
 	random  *rand.Rand
-	failing float64           // the share of requests that are refused or lose their reply
-	commits map[string][]byte // every entry of a Delta log by its key, including those that a checkpoint has replaced
-
-	// These may be set before the first request.
-	distance time.Duration // is added to the latency of each request
-	observe  func(request) // is called concurrently with each request; it may be nil
+	failing float64             // the share of requests that are refused or lose their reply
+	broken  map[string]breakage // by the folder of a table
+	commits map[string][]byte   // every entry of a Delta log by its key, including those that a checkpoint has replaced
 }
 
-func newStore(trace *journal, seed uint64) *store {
-	return &store{objects: storetest.NewFaultBucket(), trace: trace, random: rand.New(rand.NewPCG(seed, 1)), commits: map[string][]byte{}}
+// latency is added to the 2 to 21 ms that each request takes.
+type latency struct{ Read, List, Write, Catalog time.Duration }
+
+// cloudLatency gives requests about the mean durations of S3, and of a catalog in the same region.
+var cloudLatency = latency{Read: 15 * time.Millisecond, List: 30 * time.Millisecond, Write: 50 * time.Millisecond, Catalog: 50 * time.Millisecond}
+
+func (l latency) of(r request) time.Duration {
+	switch {
+	case r.toCatalog():
+		return l.Catalog
+	case r.writes():
+		return l.Write
+	case r.lists():
+		return l.List
+	}
+	return l.Read
+}
+
+// breakage is what happens to all requests for a broken table, both in the bucket and in the catalog.
+type breakage string
+
+const (
+	sound breakage = ""
+	fails breakage = "fail"
+	hangs breakage = "hang"
+)
+
+func newStore(trace *journal, seed uint64, l latency) *store {
+	return &store{objects: storetest.NewFaultBucket(), trace: trace, latency: l, counts: newRequestCounts(),
+		random: rand.New(rand.NewPCG(seed, 1)), broken: map[string]breakage{}, commits: map[string][]byte{}}
+}
+
+func (s *store) setBroken(t table, b breakage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b == sound {
+		delete(s.broken, t.Folder())
+	} else {
+		s.broken[t.Folder()] = b
+	}
 }
 
 func (s *store) setFailing(share float64) {
@@ -41,13 +78,32 @@ func (s *store) setFailing(share float64) {
 }
 
 // draw decides what happens to a request.
-func (s *store) draw() (latency time.Duration, fault storetest.Fault) {
+func (s *store) draw(r request) (delay time.Duration, fault storetest.Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delay = s.latency.of(r) + time.Duration(2+s.random.IntN(20))*time.Millisecond
+	for folder, b := range s.broken {
+		switch {
+		case !strings.HasPrefix(r.key, folder):
+		case b == hangs:
+			return delay, storetest.Hang
+		default:
+			return delay, storetest.Refuse
+		}
+	}
 	if s.random.Float64() < s.failing {
 		fault = []storetest.Fault{storetest.Refuse, storetest.Vanish, storetest.Lost, storetest.Mine}[s.random.IntN(4)]
 	}
-	return s.distance + time.Duration(2+s.random.IntN(20))*time.Millisecond, fault
+	return delay, fault
+}
+
+// receive counts a request of a process, waits until it has arrived, and returns its fault.
+func (s *store) receive(p *process, r request) storetest.Fault {
+	p.pass(r)
+	s.counts.add(p.name, r)
+	delay, fault := s.draw(r)
+	time.Sleep(delay)
+	return fault
 }
 
 var deltaCommit = regexp.MustCompile(`/_delta_log/\d{20}\.json$`)
@@ -58,6 +114,10 @@ func (s *store) create(key string, body []byte) error {
 	err := s.objects.Create(context.Background(), key, body)
 	if err == nil && deltaCommit.MatchString(key) {
 		s.commits[key] = bytes.Clone(body)
+		if bytes.Contains(body, []byte(`"dataChange":true`)) {
+			folder, _, _ := strings.Cut(key, "_delta_log/")
+			s.counts.addCommit(folder)
+		}
 	}
 	return err
 }
@@ -87,8 +147,12 @@ func (s *store) destroy(prefix string) {
 	}
 }
 
-// request is a call of a process to the store.
+// request is a call of a process to the store or the catalog. For the catalog, key is the folder of the table.
 type request struct{ op, key string }
+
+func (r request) toCatalog() bool { return strings.HasPrefix(r.op, catalogOp) }
+
+func (r request) lists() bool { return r.op == "list" || r.op == "dirs" }
 
 func (r request) writes() bool { return r.op == "create" || r.op == "replace" || r.op == "delete" }
 
@@ -113,15 +177,15 @@ func (h *handle) do(ctx context.Context, op, key string, effect func(ctx context
 	if ctx.Err() != nil {
 		return failure(nil, ctx.Err())
 	}
-	h.process.pass(r)
-	if h.store.observe != nil {
-		h.store.observe(r)
-	}
-	latency, fault := h.store.draw()
-	time.Sleep(latency)
+	fault := h.store.receive(h.process, r)
 	switch {
 	case h.process.killed.Load():
 		return failure(nil, errKilled)
+	case fault == storetest.Hang: // until the timeout of a real driver
+		ctx, cancel := context.WithTimeout(ctx, objstore.DefaultTimeout)
+		defer cancel()
+		<-ctx.Done()
+		return failure(objstore.ErrUnknown, ctx.Err())
 	case fault == storetest.Refuse:
 		return failure(nil, storetest.ErrFault)
 	case fault == storetest.Vanish:

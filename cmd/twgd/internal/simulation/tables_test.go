@@ -1,182 +1,186 @@
 package simulation
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
+	"cmp"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 )
 
-var tablesFlag = flag.Int("tables", 100, "the number of tables that TestManyTablesOpenTogether_Slow opens")
+// The tests of this file count what one node does with a table for each of many topics, with the latency of a cloud.
 
-func TestManyTablesOpenTogether_Slow(t *testing.T) {
-	t.Parallel()
-	r := simulate(t, must(os.Executable()), scenario{Seed: *seedFlag, Nodes: 1, Tables: *tablesFlag})
-	if r.Violation != nil {
-		t.Fatal(r.report())
-	}
-	t.Logf("%s", must(os.ReadFile(filepath.Join(r.job.Reports, historyFile))))
-}
+var (
+	tablesFlag = flag.Int("tables", 0, "the number of tables in the tests named TestManyTables; 0 gives each test its own small number")
+	windowFlag = flag.Duration("window", 3*time.Minute, "the virtual time for which these tests count requests and commits")
+)
 
-const partitionsPerTable = 3
-
-const manyTablesConfig = `version: 2
-node: {id: twgd-0, data_dir: "%s"}
-streams:
-  - name: many
-    source: {kafka: {brokers: ["broker:9092"], topics_regex: "^topic", group: twgd}}
-    raw: {to: "s3://bucket/raw"}
-    decode: {value: {format: json, columns: {id: bigint}}}
-    sinks:
-      - name: lake
-        delta: {to: "s3://bucket/tables/many/{topic}"}
-`
-
-// These allow 30 seconds for 1,000 tables. Opening one table after the other takes about 300 ms for each.
+// The names of the trials.
 const (
-	startTime    = 10 * time.Second
-	timePerTable = 20 * time.Millisecond
+	opening = "opening"
+	idling  = "idling"
+	trickle = "a trickle"
+	broken  = "a broken table"
+	busy    = "a busy topic"
 )
 
-func topicNumber(n int) string { return fmt.Sprint("topic", n) }
-
-func topicTable(n int) table { return table{Stream: "many", Sink: topicNumber(n), Delta: true} }
-
-// startTables loads a Delta table for each of many topics with `run --once`, in a store with the latency of S3. It then
-// starts a node, which has to open them all. It does not return.
-func (w *world) startTables() {
-	w.turn.Lock()
-	m, requests := w.machines[0], &requestCounts{counts: map[string]int{}}
-	w.store.distance = 30 * time.Millisecond
-	w.store.observe = requests.add
-	check(os.WriteFile(m.file, fmt.Appendf(nil, manyTablesConfig, m.dataDir()), 0o644))
-	w.produceToTopics()
-
-	w.runOnce(m)
-	w.checkTopicTables()
-	w.checkOpening(m, requests)
-	w.end(nil)
+var trials = map[string]func(*lake){
+	opening: checkOpening, idling: checkIdling, trickle: checkTrickle, broken: checkBrokenTable, busy: checkBusyTopic,
 }
 
-// checkTopicTables checks that each table has the record of its topic.
-func (w *world) checkTopicTables() {
-	for n := range w.Tables {
-		var ids []int
-		for _, r := range must(w.reader.rows(topicTable(n))) {
-			ids = append(ids, r.id)
-		}
-		if !slices.Equal(ids, []int{n}) {
-			w.fail(wrongRow, "%v has the ids %v", topicTable(n), ids)
-		}
+// runTrials runs a trial for both table formats, and logs its figures.
+func runTrials(t *testing.T, tr trial) {
+	t.Parallel()
+	tr.Tables = cmp.Or(*tablesFlag, tr.Tables)
+	tr.Window = *windowFlag
+	for _, f := range []format{delta, iceberg} {
+		t.Run(string(f), func(t *testing.T) {
+			t.Parallel()
+			tr := tr
+			tr.Format = f
+			r := simulate(t, must(os.Executable()), scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: &tr})
+			if r.Violation != nil {
+				t.Fatal(r.report())
+			}
+			for line := range strings.Lines(string(must(os.ReadFile(filepath.Join(r.job.Reports, historyFile))))) {
+				if _, figure, ok := strings.Cut(line, figureMark); ok {
+					t.Log(strings.TrimSpace(figure))
+				}
+			}
+			t.Logf("%d tables took %.1f CPU-seconds", tr.Tables, r.cpu.Seconds())
+		})
 	}
 }
 
-// checkOpening starts a node, and checks how soon its sink is live, and what it has read by then.
-func (w *world) checkOpening(m *machine, requests *requestCounts) {
-	requests.reset()
-	began := time.Now()
-	w.start(m)
-	for !w.isLive(m) && time.Since(began) < patience {
-		w.sleep(500 * time.Millisecond)
+func TestManyTablesOpenTogether_Slow(t *testing.T) { runTrials(t, trial{Name: opening, Tables: 100}) }
+
+// checkOpening checks how soon the sink is live, and that it has read each table by then.
+func checkOpening(l *lake) {
+	// These allow 30 seconds for 1,000 tables. Opening one table after the other takes about 300 ms for each.
+	const startTime, timePerTable = 10 * time.Second, 20 * time.Millisecond
+	took := l.startNode()
+	counts := l.store.counts.take()
+	l.figure("the sink is live after %v and %d requests for its tables", took, counts.count(l.node.name, "tables/"))
+	if limit := startTime + time.Duration(len(l.tables))*timePerTable; took > limit {
+		l.fail(stuck, "the sink is live after %v, which is more than %v", took, limit)
 	}
-	took := time.Since(began)
-	w.note("%d tables are live after %v and %d requests for them", w.Tables, took, requests.count("tables/"))
-	if limit := startTime + time.Duration(w.Tables)*timePerTable; took > limit {
-		w.fail(stuck, "the sink is live after %v, which is more than %v", took, limit)
-	}
-	for n := range w.Tables {
-		if requests.count(topicTable(n).Folder()) == 0 {
-			w.fail(falseSuccess, "the sink is live before it has opened %v", topicTable(n))
+	for _, t := range l.tables {
+		if counts.count(l.node.name, t.Folder()) == 0 {
+			l.fail(falseSuccess, "the sink is live before it has opened %v", t)
 		}
 	}
 }
 
-// produceToTopics creates the topics, and sends each a record whose id is the topic's number.
-func (w *world) produceToTopics() {
-	var topics []string
-	var records []*kgo.Record
-	for n := range w.Tables {
-		topics = append(topics, topicNumber(n))
-		records = append(records, &kgo.Record{Topic: topicNumber(n), Value: fmt.Appendf(nil, `{"id":%d}`, n)})
+func TestManyTablesShareABudgetWhileIdle_Slow(t *testing.T) {
+	runTrials(t, trial{Name: idling, Tables: 150})
+}
+
+func checkIdling(l *lake) {
+	const mostPerMinute = 250
+	l.startNode()
+	l.sleep(time.Minute)
+	counts := l.countDuring(l.Window)
+	l.figure("idle: %s", counts.perMinute(l.node.name, l.Window.Minutes()))
+	if n := float64(counts.count(l.node.name, "")) / l.Window.Minutes(); n > mostPerMinute {
+		l.fail(wasteful, "an idle node makes %.0f requests a minute, which is more than %d", n, mostPerMinute)
 	}
-	producer := w.sources.producer
-	w.outside(func() {
-		check(must(kadm.NewClient(producer).CreateTopics(context.Background(), partitionsPerTable, 1, nil, topics...)).Error())
-		check(producer.ProduceSync(context.Background(), records...).FirstErr())
+}
+
+func TestManyTablesKeepUpWithATrickle_Slow(t *testing.T) {
+	runTrials(t, trial{Name: trickle, Tables: 20})
+}
+
+// checkTrickle sends 50 records a second to 5% of the topics, and one in ten seconds to 60%.
+func checkTrickle(l *lake) {
+	const longestDelay = 90 * time.Second // the default roll.age, and half as much again
+	l.startNode()
+	stop := l.feed(func(topic, second int) int {
+		switch {
+		case topic%20 == 0:
+			return 50
+		case topic%20 <= 12 && (topic+second)%10 == 0:
+			return 1
+		}
+		return 0
 	})
-}
-
-// runOnce is `twgd run --once`, without signal handlers.
-func (w *world) runOnce(m *machine) {
-	p := w.newProcess("once", m.shell)
-	defer p.kill()
-	cfg := must(nodeconfig.Load(program.Format, m.file, nodeconfig.Peer{}))
-	options := node.Options{Build: program.Build, Embedded: true, Log: w.logger(p), Socket: must(p.Listen(socketPort))}
-	var loads node.Loads
-	var err error
-	w.outside(func() { loads, err = node.Once(p.ctx, cfg, options) })
-	err = errors.Join(err, errors.Join(loads.Failures...))
-	if err != nil {
-		w.fail(falseAlarm, "run --once has failed: %.300v", err)
+	l.sleep(longestDelay)
+	l.store.counts.take()
+	const checkEvery = 20 * time.Second
+	for range l.Window / checkEvery {
+		l.sleep(checkEvery)
+		l.expectRows(l.tables, time.Now().Add(-longestDelay))
 	}
-	w.note("run --once has ended")
+	l.figure("trickle: %s", l.store.counts.take().perMinute(l.node.name, l.Window.Minutes()))
+	stop()
+	l.sleep(longestDelay)
+	l.expectRows(l.tables, time.Now())
 }
 
-// isLive reports whether the node has all partitions, and calls its sink live.
-func (w *world) isLive(m *machine) bool {
-	var status struct {
-		Streams []struct {
-			Partitions []struct{}
-			Sinks      []struct{ State string }
+func TestManyTablesKeepTheirPaceBesideOneThatFails_Slow(t *testing.T) {
+	runTrials(t, trial{Name: broken, Tables: 8, Roll: "{age: 10s}", Breakage: fails})
+}
+
+func TestManyTablesKeepTheirPaceBesideOneThatHangs_Slow(t *testing.T) {
+	runTrials(t, trial{Name: broken, Tables: 8, Roll: "{age: 10s}", Breakage: hangs})
+}
+
+// checkBrokenTable compares the commits of each sound table before and while another table is broken.
+func checkBrokenTable(l *lake) {
+	const leastShare = 0.9
+	l.startNode()
+	stop := l.feed(func(int, int) int { return 1 })
+	l.sleep(30 * time.Second)
+	usual := l.countDuring(l.Window).commits
+	victim, others := l.tables[0], l.tables[1:]
+	l.store.setBroken(victim, l.Breakage)
+	beside := l.countDuring(l.Window).commits
+	l.store.setBroken(victim, sound)
+	stop()
+
+	var allUsual, allBeside int
+	for _, t := range others {
+		allUsual += usual[t.Folder()]
+		allBeside += beside[t.Folder()]
+	}
+	l.figure("the sound tables make %d commits while the requests of one %s, and %d before", allBeside, l.Breakage, allUsual)
+	for _, t := range others {
+		before, during := usual[t.Folder()], beside[t.Folder()]
+		if before == 0 || float64(during) < leastShare*float64(before) {
+			l.fail(stuck, "%v makes %d commits beside a broken table, and %d before", t, during, before)
 		}
 	}
-	if json.Unmarshal(w.query(m, "status"), &status) != nil || len(status.Streams) == 0 {
-		return false
+	l.sleep(3 * time.Minute) // a request that hangs, and the longest backoff
+	l.expectRows(l.tables, time.Now())
+}
+
+func TestManyTablesHaveTheirOwnThresholds_Slow(t *testing.T) {
+	runTrials(t, trial{Name: busy, Tables: 8, Roll: "{rows: 1000, age: 10m}"})
+}
+
+// checkBusyTopic fills one table's threshold twelve times, while each other table gets twelve records.
+func checkBusyTopic(l *lake) {
+	const rounds, rollRows, rollAge = 12, 1000, 10 * time.Minute
+	l.startNode()
+	l.store.counts.take()
+	for range rounds {
+		l.send(func(topic int) int {
+			if topic == 0 {
+				return rollRows
+			}
+			return 1
+		})
+		l.sleep(15 * time.Second)
 	}
-	s := status.Streams[0]
-	return len(s.Partitions) == w.Tables*partitionsPerTable && s.Sinks[0].State == "live"
-}
-
-// requestCounts counts the requests to the store. It is safe for concurrent use.
-type requestCounts struct {
-	mu     sync.Mutex
-	counts map[string]int // by key
-}
-
-func (c *requestCounts) add(r request) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.counts[r.key]++
-}
-
-func (c *requestCounts) reset() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	clear(c.counts)
-}
-
-// count returns the number of requests for keys with a prefix.
-func (c *requestCounts) count(prefix string) (sum int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, n := range c.counts {
-		if strings.HasPrefix(key, prefix) {
-			sum += n
+	l.expectRows(l.tables[:1], time.Now().Add(-time.Minute))
+	l.sleep(rollAge)
+	commits := l.store.counts.take().commits
+	l.figure("the busy table has %d commits, and a quiet one %d", commits[l.tables[0].Folder()], commits[l.tables[1].Folder()])
+	for _, t := range l.tables[1:] {
+		if n := commits[t.Folder()]; n != 1 {
+			l.fail(wasteful, "%v has %d commits for %d records within one roll.age", t, n, rounds)
 		}
 	}
-	return sum
+	l.expectRows(l.tables, time.Now())
 }

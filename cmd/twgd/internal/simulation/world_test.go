@@ -22,7 +22,10 @@ type scenario struct {
 	Hurried bool          // files close, logs fold and audits run much sooner than by default
 	Replica bool          // see settings
 	Actions []string      // the names of those that may be drawn; a repeated name is more likely
-	Tables  int           // if it is not 0, the run only starts a sink with that many tables; see startTables
+	Latency latency
+
+	// Trial replaces the shifts with a fixed sequence of steps, unless it is nil.
+	Trial *trial
 }
 
 // world is the state of a run.
@@ -39,6 +42,7 @@ type world struct {
 
 	network  *rpctest.Network
 	store    *store
+	catalog  *restCatalog
 	machines []*machine
 	laptop   *machine // has the configuration, but never runs a node
 	sources  *sources
@@ -59,8 +63,9 @@ func newWorld(j job, finish func(result)) *world {
 	w := &world{scenario: j.Scenario, model: newModel(j.Scenario.Replica), finish: finish, network: rpctest.New(), claims: map[string]bool{}, began: time.Now()}
 	w.history = newJournal(filepath.Join(j.Reports, historyFile))
 	w.nodeLogs = newJournal(filepath.Join(j.Reports, nodesFile))
-	w.store = newStore(newJournal(filepath.Join(j.Reports, storeFile)), w.Seed)
-	w.reader = newReader(w.store)
+	w.store = newStore(newJournal(filepath.Join(j.Reports, storeFile)), w.Seed, w.Latency)
+	w.catalog = newRESTCatalog(w.network, w.store)
+	w.reader = newReader(w.store, w.catalog)
 	w.seen = map[sighting]bool{}
 	for i := range mostNodes {
 		w.machines = append(w.machines, w.newMachine(fmt.Sprint("twgd-", i), j.Disks))

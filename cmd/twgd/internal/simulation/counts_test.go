@@ -1,0 +1,79 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// requestCounts counts the requests to the store and the catalog, and the commits of rows. It is safe for concurrent use.
+type requestCounts struct {
+	mu      sync.Mutex
+	current tally
+}
+
+// tally has the counts of one period.
+type tally struct {
+	requests map[sentRequest]int
+	commits  map[string]int // by the folder of the table; compactions are not counted
+}
+
+type sentRequest struct {
+	process string
+	request
+}
+
+func newRequestCounts() *requestCounts {
+	c := &requestCounts{}
+	c.take()
+	return c
+}
+
+func (c *requestCounts) add(process string, r request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.requests[sentRequest{process, r}]++
+}
+
+func (c *requestCounts) addCommit(folder string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.commits[folder]++
+}
+
+// take returns the counts since the last call.
+func (c *requestCounts) take() tally {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	past := c.current
+	c.current = tally{requests: map[sentRequest]int{}, commits: map[string]int{}}
+	return past
+}
+
+// count returns the number of a process's requests for keys with a prefix.
+func (t tally) count(process, prefix string) (sum int) {
+	for r, n := range t.requests {
+		if r.process == process && strings.HasPrefix(r.key, prefix) {
+			sum += n
+		}
+	}
+	return sum
+}
+
+// perMinute describes a process's requests by their operation and their top folder.
+func (t tally) perMinute(process string, minutes float64) string {
+	groups := map[string]int{}
+	for r, n := range t.requests {
+		if r.process == process {
+			folder, _, _ := strings.Cut(r.key, "/")
+			groups[r.op+" "+folder+"/"] += n
+		}
+	}
+	var parts []string
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		parts = append(parts, fmt.Sprintf("%s %.1f", group, float64(groups[group])/minutes))
+	}
+	return fmt.Sprintf("%.1f requests a minute (%s)", float64(t.count(process, ""))/minutes, strings.Join(parts, ", "))
+}
