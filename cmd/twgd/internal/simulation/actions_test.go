@@ -35,6 +35,7 @@ var actions = []action{
 	{name: "set a retention", weight: 1, run: setRetention, claim: files},
 	{name: "interrupt an apply", weight: 2, run: interruptApply, claim: files},
 	{name: "damage a table", weight: 1, run: damage, claim: files},
+	{name: "interrupt a repair", weight: 1, run: interruptRepair, claim: files},
 	{name: "rebuild", weight: 3, run: rebuild},
 	{name: "stall a rebuild", weight: 1, run: stallRebuild},
 	{name: "overtake a rebuild", weight: 1, run: overtakeRebuild, claim: files},
@@ -49,6 +50,7 @@ var actions = []action{
 	{name: "partition", weight: 2, run: partitionNode, clustered: true},
 	{name: "scale", weight: 2, run: scale, claim: "scaling", clustered: true},
 	{name: "lose replies", weight: 2, run: loseReplies, claim: "the store"},
+	{name: "break a table", weight: 3, run: breakTable},
 	{name: "reset connections", weight: 1, run: resetConnections},
 
 	{name: "return with an old file", weight: 1, run: returnWithOldFile, alone: true, clustered: true},
@@ -105,8 +107,14 @@ func overtakeRebuild(o *operator) {
 	o.verify(running)
 }
 
+// launchRebuild rebuilds a sink, or one of its tables.
 func (o *operator) launchRebuild() *command {
-	return o.launch(o.anyMachine(), nil, "sink rebuild --partial "+o.anyTable().String())
+	t := o.anyTable()
+	line := "sink rebuild --partial " + t.sinkName()
+	if t.Topic != "" && o.oneIn(2) {
+		line += " --topic " + t.Topic
+	}
+	return o.launch(o.anyMachine(), nil, line)
 }
 
 func (o *operator) followRebuild(c *command) {
@@ -173,7 +181,7 @@ func forgetAddress(o *operator) {
 }
 
 func pauseSink(o *operator) {
-	sink := o.anyTable().String()
+	sink := o.anyTable().sinkName()
 	o.twgd(o.anyMachine(), "sink pause "+sink)
 	o.linger(3 * time.Minute)
 	o.insist("a sink to resume", func() bool {
@@ -182,12 +190,37 @@ func pauseSink(o *operator) {
 	})
 }
 
-// damage deletes a Delta table or a Parquet file, unless a retention would make that irreparable.
 func damage(o *operator) {
+	if o.damageTable() {
+		o.audit()
+		o.apply(o.anyMachine())
+	}
+}
+
+// interruptRepair kills an apply soon after it has begun to rewrite a damaged table. The other tables must keep their rows.
+func interruptRepair(o *operator) {
+	if !o.damageTable() {
+		return
+	}
+	o.audit()
+	m := o.anyMachine()
+	apply := o.launch(m, nil, o.applyLine()+" --yes")
+	rewrite := apply.holdRequests(request.publishesRows)
+	o.await("a rewrite", func() bool { return rewrite.caught.Load() || apply.ended })
+	apply.release()
+	o.linger(time.Second)
+	apply.kill()
+	o.follow(m, apply)
+	o.verify(running)
+}
+
+// damageTable deletes a Delta or Iceberg table, or a Parquet file. It returns false if the table has no files, or if a
+// retention would make the loss irreparable.
+func (o *operator) damageTable() bool {
 	t := o.anyTable()
 	keys := o.reader.parquetFiles(t)
 	if len(keys) == 0 || o.current().Retain > 0 {
-		return
+		return false
 	}
 	prefix := t.Folder()
 	if t.Format == parquet {
@@ -195,9 +228,9 @@ func damage(o *operator) {
 	}
 	o.note("%s is deleted by mistake", prefix)
 	o.store.destroy(prefix)
+	o.catalog.tables.Drop(t.String())
 	delete(o.reader.logs, t)
 	o.damaged[t] = true
 	o.accidents++
-	o.audit()
-	o.apply(o.anyMachine())
+	return true
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"testing/synctest"
 	"time"
@@ -185,10 +186,10 @@ func (w *world) awaitHealth() {
 
 // query returns the JSON output of a command, and leaves it out of the history.
 func (w *world) query(m *machine, line string) []byte {
-	var output string
+	var stdout terminal
 	p := w.newProcess("query", m.shell)
-	w.outside(func() { _, output = execute(p, m.file, nil, line+" -o json") })
-	return []byte(output)
+	w.outside(func() { executeWith(p, m.file, line+" -o json", nil, &stdout, io.Discard) })
+	return stdout.text.Bytes()
 }
 
 // reviewErasures notes the requests that have ended, and reports whether all have.

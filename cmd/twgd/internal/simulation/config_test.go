@@ -17,7 +17,8 @@ type settings struct {
 	Factor  int    // the column points is the id times this
 	Skip    int    // the query leaves out the ids that are a multiple of this, unless it is 0
 	Type    string // of the column qty
-	Replica bool   // the stream orders has a replica, which excludes deduplication
+	Topics  int    // of the stream orders; with several, its Delta and Iceberg sinks have a table for each
+	Replica format // of the replica of the stream orders, which excludes deduplication; empty if there is none
 	Spare   bool   // it has one more sink
 	Retain  time.Duration
 	Mistake string // replaces the expression of the column points
@@ -72,13 +73,23 @@ type table struct {
 
 func (t table) String() string { return path.Join(t.Stream, t.Sink, t.Topic) }
 
+// sinkName returns the name by which commands know the table's sink.
+func (t table) sinkName() string { return t.Stream + "/" + t.Sink }
+
+// receives reports whether a record belongs in the table.
+func (t table) receives(e *entry) bool {
+	return e.stream == t.Stream && (t.Topic == "" || t.Topic == e.topic)
+}
+
 // Folder returns the prefix of the table's objects.
 func (t table) Folder() string { return "tables/" + t.String() + "/" }
+
+const eachTopic = "{topic}"
 
 // Destination returns the options that locate all tables of the sink, as members of a YAML flow mapping.
 func (t table) Destination() string {
 	if t.Topic != "" {
-		t.Topic = "{topic}"
+		t.Topic = eachTopic
 	}
 	if t.Format == iceberg {
 		return fmt.Sprintf(`catalog: {uri: "http://%s"}, table: %q`, catalogAddress, strings.ReplaceAll(t.String(), "/", "."))
@@ -88,25 +99,50 @@ func (t table) Destination() string {
 
 const spareSink = "spare"
 
-// Tables returns the sinks of all streams.
-func (s settings) Tables() []table {
+// Sinks returns the sinks of all streams. One with a table for each topic has the placeholder as its topic.
+func (s settings) Sinks() []table {
+	topic := ""
+	if s.Topics > 1 {
+		topic = eachTopic
+	}
 	all := []table{
-		{Stream: orders, Sink: "lake", Format: parquet}, {Stream: orders, Sink: "history", Format: delta},
-		{Stream: clicks, Sink: "lake", Format: parquet}, {Stream: clicks, Sink: "history", Format: delta},
+		{Stream: orders, Sink: "lake", Format: parquet},
+		{Stream: orders, Sink: "history", Topic: topic, Format: delta},
+		{Stream: orders, Sink: "archive", Topic: topic, Format: iceberg},
+		{Stream: clicks, Sink: "lake", Format: parquet},
+		{Stream: clicks, Sink: "history", Format: delta},
 	}
-	if s.Replica {
-		all = append(all, table{Stream: orders, Sink: "current", Format: delta, Replica: true})
+	spare := table{Stream: orders, Sink: spareSink, Format: parquet}
+	if s.Replica != "" {
+		all = append(all, table{Stream: orders, Sink: "current", Topic: topic, Format: s.Replica, Replica: true})
+		spare = table{Stream: orders, Sink: spareSink, Topic: topic, Format: s.Replica, Replica: true}
 	}
-	if s.Spare && s.Replica {
-		all = append(all, table{Stream: orders, Sink: spareSink, Format: delta, Replica: true})
-	} else if s.Spare {
-		all = append(all, table{Stream: orders, Sink: spareSink, Format: parquet})
+	if s.Spare {
+		all = append(all, spare)
 	}
 	return all
 }
 
+// Tables returns the tables of all sinks.
+func (s settings) Tables() (all []table) {
+	for _, t := range s.Sinks() {
+		if t.Topic == "" {
+			all = append(all, t)
+			continue
+		}
+		for _, topic := range s.TopicNames() {
+			t.Topic = topic
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// TopicNames returns the topics of the stream orders.
+func (s settings) TopicNames() []string { return []string{"east", "north", "west"}[:max(1, s.Topics)] }
+
 // Deduplicates reports whether a cluster drops the repeats of a stream.
-func (s settings) Deduplicates(stream string) bool { return stream == clicks || !s.Replica }
+func (s settings) Deduplicates(stream string) bool { return stream == clicks || s.Replica == "" }
 
 // terminationGrace is Kubernetes' default, which exceeds node.shutdown_grace.
 const terminationGrace = 30 * time.Second
@@ -127,7 +163,7 @@ streams:
 {{- range $stream := .Streams}}
   - name: {{$stream}}
     {{- if eq $stream "orders"}}
-    source: {kafka: {brokers: ["broker:9092"], topics: [orders], group: twgd}}
+    source: {kafka: {brokers: ["broker:9092"], topics: [{{range $.TopicNames}}{{.}}, {{end}}], group: twgd}}
     {{- else}}
     source: {http: {listen: "0.0.0.0:8080", key: person}}
     {{- end}}
@@ -143,17 +179,10 @@ streams:
     decode: {value: {format: json, columns: {id: bigint, person: text, email: text, qty: {{$.Type}}}}}
     tables: [{name: shaped, sql: "{{$.Query $stream}}"}]
     sinks:
-    {{- range $.Tables}}{{if eq .Stream $stream}}
+    {{- range $.Sinks}}{{if eq .Stream $stream}}
       - name: {{.Sink}}
         from: shaped
-        {{.Format}}:
-          to: "s3://bucket/tables/{{.}}"
-          {{- if .Replica}}
-          keep: latest
-          {{- end}}
-          {{- if $.Hurried}}
-          roll: {age: 15s}
-          {{- end}}
+        {{.Format}}: { {{- .Destination}}{{if .Replica}}, keep: latest{{end}}{{if $.Hurried}}, roll: {age: 15s}{{end -}} }
     {{- end}}{{end}}
 {{- end}}
 `))

@@ -109,11 +109,23 @@ func (w *world) leave(m *machine) {
 
 func loseReplies(o *operator) {
 	share := pick(o, []float64{0.02, 0.2, 1})
-	o.note("the store fails %.0f%% of the requests, or loses their replies", 100*share)
+	o.note("the store and the catalog fail %.0f%% of the requests, or lose their replies", 100*share)
 	o.store.setFailing(share)
 	o.linger(time.Minute)
-	o.note("the store works again")
+	o.note("the store and the catalog work again")
 	o.store.setFailing(0)
+}
+
+// breakTable lets all requests for one table fail or hang for a while.
+func breakTable(o *operator) {
+	t, b := o.anyTable(), pick(o, []breakage{fails, hangs})
+	o.holding(t.Folder(), func() {
+		o.note("the requests for %v %s", t, b)
+		o.store.setBroken(t, b)
+		o.linger(4 * time.Minute)
+		o.note("%v works again", t)
+		o.store.setBroken(t, sound)
+	})
 }
 
 // resetConnections loses the replies that are on their way between a node and the broker, the sender or another node.

@@ -216,16 +216,20 @@ func (w *world) twgd(m *machine, line string) int {
 	return c.code
 }
 
-// execute runs a command in a process.
+// execute runs a command in a process, and returns what it has printed on both streams.
 func execute(p *process, file string, stdin io.Reader, line string) (code int, output string) {
+	var out terminal
+	code = executeWith(p, file, line, stdin, &out, &out)
+	return code, strings.ReplaceAll(out.text.String(), file, "twgd.yaml")
+}
+
+func executeWith(p *process, file, line string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	if stdin == nil {
 		stdin = strings.NewReader("")
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 2*patience)
 	defer cancel()
-	var out terminal
-	code = program.Execute(ctx, append(strings.Fields(line), "-c", file), stdin, &out, &out)
-	return code, strings.ReplaceAll(out.text.String(), file, "twgd.yaml")
+	return program.Execute(ctx, append(strings.Fields(line), "-c", file), stdin, stdout, stderr)
 }
 
 // terminal collects what the goroutines of a command print.

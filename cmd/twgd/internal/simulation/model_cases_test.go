@@ -32,12 +32,13 @@ func TestModelReportsEachKindOfWrongTable(t *testing.T) {
 		"a mask that is pending":      {deployMask, history, []row{first, masked}, ""},
 		"a mask that is applied":      {applyMask, history, []row{first, masked}, unmasked},
 		"an erased row":               {eraseSecond, history, []row{first, second}, resurrected},
+		"a row of another topic":      {nil, table{Stream: orders, Topic: "north"}, []row{first}, wrongRow},
 		"the latest row":              {nil, replica, []row{second}, ""},
 		"an earlier row":              {nil, replica, []row{first}, lost},
 		"a key twice":                 {nil, replica, []row{second, first}, doubled},
 		"an erased key's earlier row": {eraseSecond, replica, []row{first}, resurrected},
 	} {
-		m := newModel(true)
+		m := newModel(1, delta)
 		m.ledger = []*entry{
 			{event: event{0, "p", first.email, 5}, stream: orders, copies: 1},
 			{event: event{1, "p", second.email, 6}, stream: orders, copies: 1},

@@ -46,8 +46,9 @@ type entry struct {
 	sent   time.Time
 	copies int // how many rows a table may have, since deduplication passes repeats during faults
 
-	partition int32 // in Kafka
-	offset    int64 // of its last copy in Kafka, or -1
+	topic     string // empty for HTTP
+	partition int32  // in Kafka
+	offset    int64  // of its last copy in Kafka, or -1
 
 	// acknowledged is when twgd had answered the request with 200 or committed the offset, or else zero.
 	acknowledged time.Time
@@ -90,8 +91,8 @@ type model struct {
 	unsettled   bool // a command has failed, and may have left work for the next apply
 }
 
-func newModel(replica bool) model {
-	return model{revisions: []settings{{Factor: 1, Type: "bigint", Replica: replica}}, damaged: map[table]bool{}}
+func newModel(topics int, replica format) model {
+	return model{revisions: []settings{{Factor: 1, Type: "bigint", Topics: topics, Replica: replica}}, damaged: map[table]bool{}}
 }
 
 func (m *model) latest() int       { return len(m.revisions) - 1 }
@@ -130,7 +131,7 @@ func (m *model) judge(t table, r row) *violation {
 	found := func(k kind, detail string) *violation {
 		return &violation{k, fmt.Sprintf("%v has %+v, but %s", t, r, detail)}
 	}
-	if r.id < 0 || r.id >= len(m.ledger) || m.ledger[r.id].stream != t.Stream {
+	if r.id < 0 || r.id >= len(m.ledger) || !t.receives(m.ledger[r.id]) {
 		return found(wrongRow, "no such record was sent")
 	}
 	e := m.ledger[r.id]
@@ -161,7 +162,7 @@ func (m *model) needsRow(t table, e *entry) bool {
 func (m *model) compare(t table, rows []row, due func(*entry) bool) *violation {
 	last := map[string]*entry{} // by person
 	for _, e := range m.ledger {
-		if e.stream == t.Stream {
+		if t.receives(e) {
 			last[e.Person] = e
 		}
 	}
@@ -183,7 +184,7 @@ func (m *model) compare(t table, rows []row, due func(*entry) bool) *violation {
 		people[r.person] = true
 	}
 	for _, e := range m.ledger {
-		if e.stream == t.Stream && counts[e.ID] == 0 && (!t.Replica || last[e.Person] == e) && m.needsRow(t, e) && due(e) {
+		if t.receives(e) && counts[e.ID] == 0 && (!t.Replica || last[e.Person] == e) && m.needsRow(t, e) && due(e) {
 			return &violation{lost, fmt.Sprintf("%v lacks %+v, which was sent on %s", t, e.event, stamp(e.sent))}
 		}
 	}

@@ -21,7 +21,10 @@ var (
 func ordinary(seed uint64) scenario {
 	s := scenario{Seed: seed, Nodes: 3, Shifts: 2, Shift: 2 * time.Minute, Night: 72 * time.Hour, Gap: 10 * time.Second, Traffic: 3 * time.Second}
 	s.Hurried = seed%2 == 0
-	s.Replica = seed%3 != 0
+	s.Replica = []format{"", delta, iceberg}[seed%3]
+	if seed%5 != 0 {
+		s.Topics = 3
+	}
 	s.Actions = ordinaryActions(s.Nodes)
 	return s
 }
@@ -59,7 +62,7 @@ func TestSeeds_Slow(t *testing.T) {
 // Heartbeats make uninterrupted days too slow for a cluster.
 func TestOneNodeRunsForDaysWithDefaultIntervals_Slow(t *testing.T) {
 	t.Parallel()
-	s := scenario{Seed: *seedFlag, Nodes: 1, Replica: true, Shifts: 4, Shift: 24 * time.Hour, Gap: 3 * time.Hour, Traffic: 5 * time.Minute, Actions: ordinaryActions(1)}
+	s := scenario{Seed: *seedFlag, Nodes: 1, Topics: 3, Replica: delta, Shifts: 4, Shift: 24 * time.Hour, Gap: 3 * time.Hour, Traffic: 5 * time.Minute, Actions: ordinaryActions(1)}
 	if testing.Short() {
 		s.Shifts, s.Shift, s.Gap, s.Traffic = 1, 90*time.Minute, 30*time.Minute, time.Minute
 	}

@@ -34,18 +34,19 @@ type sources struct {
 
 // person sends a few records, changes their address halfway, and then never returns.
 type person struct {
-	name string
-	left int // records
+	name  string
+	topic string // of all their records; empty for HTTP
+	left  int    // records
 }
 
 const recordsPerPerson = 4
 
-func newSources(network *rpctest.Network) *sources {
+func newSources(network *rpctest.Network, topics []string) *sources {
 	host := network.Host(senderHost)
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
 	listen := func(string, string) (net.Listener, error) { return network.Host(brokerHost).Listen(":9092") }
 	return &sources{
-		broker:   must(kfake.NewCluster(kfake.ListenFn(listen), kfake.Ports(9092), kfake.SeedTopics(3, orders))),
+		broker:   must(kfake.NewCluster(kfake.ListenFn(listen), kfake.Ports(9092), kfake.SeedTopics(3, topics...))),
 		producer: must(kgo.NewClient(kgo.SeedBrokers(brokerHost+":9092"), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.MetadataMaxAge(time.Hour))),
 		sender:   &http.Client{Timeout: 40 * time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}},
 		active:   map[string]*[3]person{orders: {}, clicks: {}},
@@ -77,13 +78,16 @@ func (o *operator) newEntry(stream string) *entry {
 	if p.left == 0 {
 		o.sources.people++
 		*p = person{name: fmt.Sprintf("person%05d", o.sources.people), left: recordsPerPerson}
+		if stream == orders {
+			p.topic = pick(o, o.current().TopicNames())
+		}
 	}
 	email := p.name + ".old@example.com"
 	if p.left <= recordsPerPerson/2 {
 		email = p.name + ".new@example.com"
 	}
 	p.left--
-	e := &entry{event: event{len(o.ledger), p.name, email, 1 + o.IntN(99)}, stream: stream, sent: time.Now(), offset: -1, oldest: o.applied}
+	e := &entry{event: event{len(o.ledger), p.name, email, 1 + o.IntN(99)}, stream: stream, topic: p.topic, sent: time.Now(), offset: -1, oldest: o.applied}
 	o.ledger = append(o.ledger, e)
 	return e
 }
@@ -95,7 +99,7 @@ func (o *operator) send(e *entry, times int) {
 		e.copies += times
 		var r *kgo.Record
 		for range times {
-			r = &kgo.Record{Topic: orders, Key: []byte(e.Person), Value: value}
+			r = &kgo.Record{Topic: e.topic, Key: []byte(e.Person), Value: value}
 			o.outside(func() { check(o.sources.producer.ProduceSync(context.Background(), r).FirstErr()) })
 		}
 		e.partition, e.offset = r.Partition, r.Offset
@@ -141,7 +145,7 @@ func (w *world) noteCommits() {
 		return
 	}
 	for _, e := range w.ledger {
-		if e.acknowledged.IsZero() && e.offset >= 0 && e.offset < group.Commits[orders][e.partition].Offset {
+		if e.acknowledged.IsZero() && e.offset >= 0 && e.offset < group.Commits[e.topic][e.partition].Offset {
 			e.acknowledged = time.Now()
 		}
 	}

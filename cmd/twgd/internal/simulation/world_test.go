@@ -20,7 +20,8 @@ type scenario struct {
 	Gap     time.Duration // the mean time between two actions
 	Traffic time.Duration // the mean time between two records of a stream
 	Hurried bool          // files close, logs fold and audits run much sooner than by default
-	Replica bool          // see settings
+	Topics  int           // see settings
+	Replica format        // see settings
 	Actions []string      // the names of those that may be drawn; a repeated name is more likely
 	Latency latency
 
@@ -60,7 +61,7 @@ type world struct {
 const mostNodes = 5
 
 func newWorld(j job, finish func(result)) *world {
-	w := &world{scenario: j.Scenario, model: newModel(j.Scenario.Replica), finish: finish, network: rpctest.New(), claims: map[string]bool{}, began: time.Now()}
+	w := &world{scenario: j.Scenario, model: newModel(j.Scenario.Topics, j.Scenario.Replica), finish: finish, network: rpctest.New(), claims: map[string]bool{}, began: time.Now()}
 	w.history = newJournal(filepath.Join(j.Reports, historyFile))
 	w.nodeLogs = newJournal(filepath.Join(j.Reports, nodesFile))
 	w.store = newStore(newJournal(filepath.Join(j.Reports, storeFile)), w.Seed, w.Latency)
@@ -71,7 +72,7 @@ func newWorld(j job, finish func(result)) *world {
 		w.machines = append(w.machines, w.newMachine(fmt.Sprint("twgd-", i), j.Disks))
 	}
 	w.laptop = w.newMachine("laptop", j.Disks)
-	w.sources = newSources(w.network)
+	w.sources = newSources(w.network, w.current().TopicNames())
 	return w
 }
 
