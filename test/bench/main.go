@@ -61,7 +61,14 @@ type section struct {
 
 // sections in the order in which they run.
 var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
-	clusterSections, aloneSections)
+	topicSections, clusterSections, aloneSections)
+
+// topicSections load a table for each of many topics.
+var topicSections = []section{
+	{"topics10", measureTopics(10, deltaTables, icebergTables)},
+	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
+	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
+}
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
 const peers = "peers"
@@ -129,7 +136,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.copyRows, "copy-rows", 10_000_000, "rows that the section pgcopy copies; it also uses a tenth as many")
 	f.IntVar(&o.years, "years", 1, "above 1: measure the history again after so many years")
 	f.StringVar(&o.queue, "queue", "", "what a lane may hold, as in the configuration; empty for its default")
-	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, and for CPU, mutex and allocation profiles of the cluster's commits")
+	f.StringVar(&o.profile, "profile", "", "a directory for the CPU profiles that the steps are read from, for CPU, mutex and allocation profiles of the cluster's commits, and for heap profiles of nodes with many topics")
 	only := f.String("only", "", "sections, separated by commas: "+strings.Join(names(sections), ",")+"; cluster stands for commits,gaps,start,rest")
 	selected := f.String("peers", strings.Join(peerNames, ","), "programs that the sections peers and tables compare twgd with, separated by commas")
 	quick := f.Bool("quick", false, "small and short: shows that the bench works, its figures mean little")

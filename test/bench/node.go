@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -179,7 +180,23 @@ func (n *node) metrics() (map[string]float64, error) {
 	return sumMetrics(resp.Body)
 }
 
+// highest returns the largest value of a metric over its labels.
+func (n *node) highest(metric string) (float64, error) {
+	resp, err := http.Get(n.url + "/metrics")
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	values, err := foldMetrics(resp.Body, math.Max)
+	return values[metric], err
+}
+
 func sumMetrics(r io.Reader) (map[string]float64, error) {
+	return foldMetrics(r, func(sum, value float64) float64 { return sum + value })
+}
+
+// foldMetrics combines the values of each metric, starting with 0.
+func foldMetrics(r io.Reader, combine func(float64, float64) float64) (map[string]float64, error) {
 	out := map[string]float64{}
 	s := bufio.NewScanner(r)
 	for s.Scan() {
@@ -196,7 +213,7 @@ func sumMetrics(r io.Reader) (map[string]float64, error) {
 			return nil, fmt.Errorf("%q is no metric: %w", line, err)
 		}
 		name, _, _ := strings.Cut(line[:at], "{")
-		out[name] += v
+		out[name] = combine(out[name], v)
 	}
 	return out, s.Err()
 }

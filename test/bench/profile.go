@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +52,24 @@ func (p *cpuProfile) end() (*profile.Profile, error) {
 		return nil, fmt.Errorf("profile: %w", err)
 	}
 	return found, nil
+}
+
+// saveHeapProfile writes the live heap of the node whose data directory is in dir to a file.
+func saveHeapProfile(dir, file string) error {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(dir, "data/twgd.sock"))
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	resp, err := client.Get("http://node/debug/pprof/heap?gc=1")
+	if err != nil {
+		return fmt.Errorf("heap profile: %w", err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("heap profile: the node answers %s", resp.Status)
+	}
+	body, err := io.ReadAll(resp.Body)
+	return errors.Join(err, os.WriteFile(file, body, 0o644))
 }
 
 // keepProfile writes a profile into the directory of -profile, if there is one, in place of the
