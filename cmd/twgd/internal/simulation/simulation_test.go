@@ -50,6 +50,7 @@ func TestSeeds_Slow(t *testing.T) {
 			s := ordinary(seed)
 			if testing.Short() {
 				s.Shift /= 2
+				s.Topics = min(s.Topics, 2)
 			}
 			if *actionsFlag != "" {
 				s.Actions = strings.Split(*actionsFlag, ",")

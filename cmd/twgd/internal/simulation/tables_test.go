@@ -107,9 +107,9 @@ func checkTrickle(l *lake) {
 	})
 	l.sleep(longestDelay)
 	l.store.counts.take()
-	const checkEvery = 20 * time.Second
-	for range l.Window / checkEvery {
-		l.sleep(checkEvery)
+	const checks = 9
+	for range checks {
+		l.sleep(l.Window / checks)
 		l.expectRows(l.tables, time.Now().Add(-longestDelay))
 	}
 	l.figure("trickle: %s", l.store.counts.take().perMinute(l.node.name, l.Window.Minutes()))
@@ -118,12 +118,16 @@ func checkTrickle(l *lake) {
 	l.expectRows(l.tables, time.Now())
 }
 
+// briskRoll gives a commit for every second flush of raw. With an age of exactly two flushes, a race would decide
+// between two and three.
+const briskRoll = "{age: 8s}"
+
 func TestManyTablesKeepTheirPaceBesideOneThatFails_Slow(t *testing.T) {
-	runTrials(t, trial{Name: broken, Tables: 8, Roll: "{age: 10s}", Breakage: fails})
+	runTrials(t, trial{Name: broken, Tables: 8, Roll: briskRoll, Breakage: fails})
 }
 
 func TestManyTablesKeepTheirPaceBesideOneThatHangs_Slow(t *testing.T) {
-	runTrials(t, trial{Name: broken, Tables: 8, Roll: "{age: 10s}", Breakage: hangs})
+	runTrials(t, trial{Name: broken, Tables: 8, Roll: briskRoll, Breakage: hangs})
 }
 
 // checkBrokenTable compares the commits of each sound table before and while another table is broken.
