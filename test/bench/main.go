@@ -61,20 +61,17 @@ type section struct {
 
 // sections in the order in which they run.
 var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
-	topicSections, clusterSections, aloneSections)
-
-// topicSections load a table for each of many topics.
-var topicSections = []section{
-	{"topics10", measureTopics(10, deltaTables, icebergTables)},
-	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
-	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
-}
+	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
-var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"compaction", measureCompaction}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb}}
+var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"compaction", measureCompaction}, {"history", measureHistory}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb},
+	{"topics10", measureTopics(10, deltaTables, icebergTables)},
+	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
+	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
+}
 
 // clusterSections need no server. -only cluster selects all of them.
 var clusterSections = []section{{"commits", measureCommits}, {"gaps", measureGaps}, {"start", measureStart}, {"rest", measureRest}}

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog/catalogtest"
@@ -38,7 +38,7 @@ const (
 // manyTopics runs a node for each layout. They read the same topics at the same time.
 type manyTopics struct {
 	*bench
-	prefix   string // of the topics' names
+	broker   string // its address
 	topics   []string
 	rollAge  time.Duration
 	s3       *servers.S3Server
@@ -63,7 +63,7 @@ func measureTopics(count int, layouts ...layout) func(context.Context, *bench) e
 	return func(ctx context.Context, b *bench) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
 		defer cancel()
-		m := &manyTopics{bench: b, prefix: fmt.Sprintf("of%d_", count), rollAge: 2 * time.Duration(b.slow) * time.Second}
+		m := &manyTopics{bench: b, rollAge: 2 * time.Duration(b.slow) * time.Second}
 		defer func() { err = errors.Join(err, m.close()) }()
 		if err := m.createTopics(ctx, count); err != nil {
 			return err
@@ -93,21 +93,22 @@ func (m *manyTopics) close() (err error) {
 	return err
 }
 
+// createTopics starts a broker in memory, because Kafka needs minutes to create thousands of partitions. Each topic gets a record.
 func (m *manyTopics) createTopics(ctx context.Context, count int) (err error) {
 	m.say("creating %d topics", count)
-	if m.producer, err = kgo.NewClient(kgo.SeedBrokers(m.kafka.Brokers()...), kgo.UnknownTopicRetries(-1)); err != nil {
+	for n := range count {
+		m.topics = append(m.topics, fmt.Sprint("topic", n))
+	}
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitionsPerTopic, m.topics...))
+	if err != nil {
+		return err
+	}
+	m.ends = append(m.ends, func() error { broker.Close(); return nil })
+	m.broker = broker.ListenAddrs()[0]
+	if m.producer, err = kgo.NewClient(kgo.SeedBrokers(m.broker)); err != nil {
 		return err
 	}
 	m.ends = append(m.ends, func() error { m.producer.Close(); return nil })
-	for n := range count {
-		m.topics = append(m.topics, fmt.Sprint(m.prefix, n))
-	}
-	for topics := range slices.Chunk(m.topics, 100) {
-		created, err := kadm.NewClient(m.producer).CreateTopics(ctx, partitionsPerTopic, 1, nil, topics...)
-		if err := errors.Join(err, created.Error()); err != nil {
-			return fmt.Errorf("create topics: %w", err)
-		}
-	}
 	return m.send(ctx, func(int) int { return 1 })
 }
 
@@ -159,11 +160,11 @@ func (m *manyTopics) streamsOf(n *topicsNode, bucket string) string {
     raw: {to: %q}
     decode: {value: {format: json, columns: {id: bigint, customer: text, amount: double}}}
     sinks: [{name: lake, %s, roll: {age: %v}}}]
-`, name, m.kafka.Brokers()[0], topics, bucket, name, n.proxy.URL(bucket, "raw"), sink, m.rollAge)
+`, name, m.broker, topics, bucket, name, n.proxy.URL(bucket, "raw"), sink, m.rollAge)
 	}
 	root, settings, _ := strings.Cut(n.proxy.URL(bucket, "lake"), "?")
 	delta := func(table string) string { return fmt.Sprintf(`delta: {to: "%s/%s?%s"`, root, table, settings) }
-	all := "topics_regex: ^" + m.prefix
+	const all = "topics_regex: ^topic"
 	switch n.layout {
 	case deltaTables:
 		return stream("all", all, delta("{topic}"))
@@ -318,7 +319,7 @@ func (m *manyTopics) reportMemory() (err error) {
 		}
 		m.add(n, "peak memory", "MiB", float64(peak)/(1<<20), aim{AtMost: topicsLimitMiB})
 		if m.profile != "" {
-			name := m.prefix + strings.NewReplacer(",", "", " ", "-").Replace(string(n.layout)) + "-heap.pprof"
+			name := m.report.section + "-" + strings.NewReplacer(",", "", " ", "-").Replace(string(n.layout)) + "-heap.pprof"
 			err = errors.Join(err, saveHeapProfile(n.dir, filepath.Join(m.profile, name)))
 		}
 	}

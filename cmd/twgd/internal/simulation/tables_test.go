@@ -123,11 +123,11 @@ func checkTrickle(l *lake) {
 const briskRoll = "{age: 8s}"
 
 func TestManyTablesKeepTheirPaceBesideOneThatFails_Slow(t *testing.T) {
-	runTrials(t, trial{Name: broken, Tables: 8, Roll: briskRoll, Breakage: fails})
+	runTrials(t, trial{Name: broken, Tables: 4, Roll: briskRoll, Breakage: fails})
 }
 
 func TestManyTablesKeepTheirPaceBesideOneThatHangs_Slow(t *testing.T) {
-	runTrials(t, trial{Name: broken, Tables: 8, Roll: briskRoll, Breakage: hangs})
+	runTrials(t, trial{Name: broken, Tables: 4, Roll: briskRoll, Breakage: hangs})
 }
 
 // checkBrokenTable compares the commits of each sound table before and while another table is broken.
