@@ -149,7 +149,14 @@ func (m *manyTopics) addNode(ctx context.Context, l layout) (err error) {
 	}
 	m.ends = append(m.ends, n.kill)
 	m.nodes = append(m.nodes, n)
-	return n.awaitReady(ctx)
+	for { // a hundred streams can take longer to start than awaitReady permits
+		if _, err := n.metrics(); err == nil {
+			return nil
+		}
+		if err := n.sleep(ctx, time.Second); err != nil {
+			return errors.Join(err, n.logTail())
+		}
+	}
 }
 
 // streamsOf returns the YAML of a node's streams.
