@@ -149,14 +149,7 @@ func (m *manyTopics) addNode(ctx context.Context, l layout) (err error) {
 	}
 	m.ends = append(m.ends, n.kill)
 	m.nodes = append(m.nodes, n)
-	for { // a hundred streams can take longer to start than awaitReady permits
-		if _, err := n.metrics(); err == nil {
-			return nil
-		}
-		if err := n.sleep(ctx, time.Second); err != nil {
-			return errors.Join(err, n.logTail())
-		}
-	}
+	return nil
 }
 
 // streamsOf returns the YAML of a node's streams.
@@ -202,14 +195,11 @@ func (m *manyTopics) createTables(ctx context.Context) error {
 	return m.awaitRows(ctx)
 }
 
-// awaitRows waits until each node has written as many rows as were sent.
+// awaitRows waits until each node has written as many rows as were sent. A node may not answer while it starts.
 func (m *manyTopics) awaitRows(ctx context.Context) error {
 	for _, n := range m.nodes {
 		for {
 			metrics, err := n.metrics()
-			if err != nil {
-				return errors.Join(err, n.logTail())
-			}
 			rows := int(metrics["twg_sink_rows_total"])
 			if rows > m.sent {
 				return wantRows(rows, m.sent)
@@ -217,7 +207,11 @@ func (m *manyTopics) awaitRows(ctx context.Context) error {
 			if rows == m.sent {
 				break
 			}
-			m.say("%s: %d of %d rows", n.layout, rows, m.sent)
+			if err != nil {
+				m.say("%s: %v", n.layout, err)
+			} else {
+				m.say("%s: %d of %d rows", n.layout, rows, m.sent)
+			}
 			if err := n.sleep(ctx, 10*time.Second); err != nil {
 				return errors.Join(err, n.logTail())
 			}
