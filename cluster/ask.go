@@ -17,6 +17,8 @@ type Reply struct {
 	Node string
 	Body []byte
 	Err  error // why there is no answer
+	// Down is set if there is no answer, and the leader also reports the node as failed or terminating.
+	Down bool
 }
 
 const (
@@ -30,7 +32,10 @@ const (
 // not look into question and answer. The first reply is that of this node; the others are in the order of
 // the members.
 func (n *Node) Ask(ctx context.Context, question string) []Reply {
-	members := n.Status().Members
+	status := n.Status()
+	members := status.Members
+	// Without a recent answer of a leader, the states are this node's own opinion, and it may be the one that is cut off.
+	confirmed := status.Tolerance != nil
 	out := make([]Reply, 1, len(members)+1)
 	out[0].Node = n.o.Node
 	out[0].Body, out[0].Err = n.o.Answer(ctx, question)
@@ -46,6 +51,7 @@ func (n *Node) Ask(ctx context.Context, question string) []Reply {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			r.Body, r.Err = n.askMember(ctx, m.Address, question)
+			r.Down = r.Err != nil && !refused(r.Err) && confirmed && (m.State == "failed" || m.State == "terminating")
 		})
 	}
 	asking.Wait()

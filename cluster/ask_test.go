@@ -51,6 +51,36 @@ func TestAsk(t *testing.T) {
 	})
 }
 
+func TestAskReportsANodeAsDownOnlyIfTheLeaderDoes(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.three()
+		down := func(want string) {
+			t.Helper()
+			var names []string
+			for _, r := range l.procs["n1"].n.Ask(l.ctx, "any") {
+				if r.Down {
+					names = append(names, r.Node)
+				}
+			}
+			if got := strings.Join(names, " "); got != want {
+				t.Errorf("the nodes %q are down, want %q", got, want)
+			}
+		}
+		down("") // all refuse the question
+		l.procs["n3"].term()
+		down("n3") // it is still listed as terminating
+		l.run("n3")
+		l.until(time.Minute, "n3 is back", func() bool { return l.procs["n1"].state() == "ok" })
+		l.procs["n3"].kill()
+		down("") // the leader has not noticed yet
+		time.Sleep(6 * time.Second)
+		down("n3")
+		l.net.Isolate("n1")
+		time.Sleep(10 * time.Second)
+		down("") // n2 may be running with a quorum
+	})
+}
+
 func TestAskPeersNeedsNoLeader(t *testing.T) {
 	bubble(t, func(l *lab) {
 		for _, name := range []string{"n1", "n2"} { // n3 is silent, so no cluster is founded

@@ -19,7 +19,7 @@ func (prog *Program) reloadCommand() *cobra.Command {
 		Use: "reload -c FILE [--all]", Short: "Reload the running node's configuration (same as SIGHUP)",
 		Long: "Applies configuration changes and restarts stopped streams. Other streams run without interruption.\n\n" +
 			"Exit codes: 0 applied, 1 a stream did not start, 2 invalid configuration (nothing applied),\n5 some keys require a node restart.\n\n" +
-			"With --all, each node reloads its own files. The exit code is also 1 if a node does not respond or the nodes' streams\nstill differ, and 6 if their versions differ.",
+			"With --all, each node reloads its own files. The exit code is also 1 if a node does not respond or the nodes' streams\nstill differ, and 6 if their versions differ. A node that has failed or is stopping only causes a warning.",
 		Example: "  twgd reload -c twgd.yaml",
 		Args:    usage(cobra.NoArgs),
 	}
@@ -60,6 +60,10 @@ func callReload(cmd *cobra.Command, c *admin.Client, command string, out interfa
 
 func writeClusterReload(to io.Writer, all *node.ClusterReload) error {
 	for _, r := range all.Nodes {
+		if r.Down {
+			fmt.Fprintf(to, "%s: warning: not reloaded, because it has failed or is stopping; if it returns without a restart, run `twgd reload` on it\n", r.Node)
+			continue
+		}
 		text := bytes.NewBufferString(r.Invalid + r.Error)
 		if r.Result != nil {
 			if err := writeReload(text, r.Result); err != nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/retry"
 )
@@ -30,6 +31,7 @@ type NodeReload struct {
 	Result  *ReloadResult `json:"result,omitempty"`
 	Invalid string        `json:"invalid,omitempty"` // why the node has applied nothing
 	Error   string        `json:"error,omitempty"`   // why its outcome is unknown
+	Down    bool          `json:"down,omitempty"`    // with Error: the node has failed or is stopping, which is only a warning
 }
 
 // reloadAnswer answers askReload.
@@ -64,16 +66,13 @@ func (n *Node) reloadAll(ctx context.Context, _ json.RawMessage, _ func(any)) (a
 	question, answers := askReload+" "+rand.Text(), map[string]reloadAnswer{}
 	for {
 		busy := false
-		askAll(ctx, n, question, func(node string, a reloadAnswer, err error) {
-			if err != nil {
-				a.Error = err.Error()
-			} else if a.Busy {
-				a.Error, busy = "it left the cluster during the reload", true // unless it answers again
+		for _, r := range n.ask(ctx, question) {
+			a := decodeReloadAnswer(r)
+			busy = busy || a.Busy
+			if before, asked := answers[r.Node]; !asked || before.Error != "" {
+				answers[r.Node] = a
 			}
-			if before, asked := answers[node]; !asked || before.Error != "" {
-				answers[node] = a
-			}
-		})
+		}
 		if !busy {
 			return summarizeReloads(n.options.Version, answers), nil
 		}
@@ -81,6 +80,20 @@ func (n *Node) reloadAll(ctx context.Context, _ json.RawMessage, _ func(any)) (a
 			return nil, err
 		}
 	}
+}
+
+// decodeReloadAnswer returns the outcome that holds if this is the node's last reply.
+func decodeReloadAnswer(r cluster.Reply) (a reloadAnswer) {
+	if r.Err == nil {
+		r.Err = json.Unmarshal(r.Body, &a)
+	}
+	switch {
+	case r.Err != nil:
+		a.NodeReload = NodeReload{Error: r.Err.Error(), Down: r.Down}
+	case a.Busy:
+		a.NodeReload = NodeReload{Error: "it left the cluster during the reload", Down: true}
+	}
+	return a
 }
 
 func summarizeReloads(version string, answers map[string]reloadAnswer) *ClusterReload {
@@ -104,11 +117,13 @@ func summarizeReloads(version string, answers map[string]reloadAnswer) *ClusterR
 	return out
 }
 
-// Err returns an error with the command's exit code, unless one configuration is in effect on all nodes.
+// Err returns an error with the command's exit code, unless one configuration is in effect on all nodes that are not down.
 func (c *ClusterReload) Err() error {
 	var restart error
 	for _, r := range c.Nodes {
 		switch {
+		case r.Down:
+			continue
 		case r.Invalid != "":
 			return exit.With(exit.Usage, fmt.Errorf("node %s has applied nothing; fix the cause and reload again", r.Node))
 		case r.Result == nil:
